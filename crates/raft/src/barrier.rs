@@ -13,7 +13,11 @@ use conclave_core::mutants::Mutant;
 use conclave_core::replica::{Barrier, Unavailable};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
+
+/// How often a round that waits for the applier looks whether anybody still waits for it.
+const LOOK_EVERY: Duration = Duration::from_secs(10);
 
 /// Someone who waits for a read point.
 type Waiter = oneshot::Sender<Answer>;
@@ -97,20 +101,37 @@ pub(crate) async fn collect(node: Arc<Inner>, mut arriving: mpsc::UnboundedRecei
             Some(barrier) => {
                 node.rounds_answered.fetch_add(1, Ordering::Relaxed);
                 let ready = std::mem::take(&mut batch);
-                tokio::spawn(release(node.clone(), barrier, ready));
+                let node = node.clone();
+                let applied = async move { node.wait_applied(barrier.index).await };
+                tokio::spawn(release(applied, barrier, ready));
             }
             // Who has waited too long is gone; the others join the next round, which is not sent yet.
-            None => batch.retain_mut(|group| {
-                group.waiters.retain(|waiter| !waiter.is_closed());
-                !group.waiters.is_empty()
-            }),
+            None => keep_waiting(&mut batch),
         }
     }
 }
 
-/// Lets a batch go as soon as this node has applied what the leader had committed.
-async fn release(node: Arc<Inner>, barrier: Barrier, batch: Vec<Group>) {
-    let reached = node.wait_applied(barrier.index).await;
+/// Removes those who have given up.
+fn keep_waiting(batch: &mut Vec<Group>) {
+    batch.retain_mut(|group| {
+        group.waiters.retain(|waiter| !waiter.is_closed());
+        !group.waiters.is_empty()
+    });
+}
+
+/// Lets a batch go as soon as this node has applied what the leader had committed. It also ends when all have given up: a
+/// leader that lies can name an index that never comes.
+async fn release(applied: impl Future<Output = bool>, barrier: Barrier, mut batch: Vec<Group>) {
+    let mut applied = std::pin::pin!(applied);
+    let reached = loop {
+        if let Ok(reached) = tokio::time::timeout(LOOK_EVERY, &mut applied).await {
+            break reached;
+        }
+        keep_waiting(&mut batch);
+        if batch.is_empty() {
+            return;
+        }
+    };
     let answer = if reached { Ok(barrier) } else { Err(Unavailable::Stopping) };
     for Group { waiters, told } in batch {
         // If their thread has ended, nobody waits.
@@ -129,5 +150,23 @@ impl Arrived {
 fn drain(arriving: &mut mpsc::UnboundedReceiver<Arrived>, batch: &mut Vec<Group>) {
     while let Ok(arrived) = arriving.try_recv() {
         batch.push(arrived.closed());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use conclave_core::entry::Stamp;
+    use tokio::time::timeout;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_round_for_an_index_that_never_comes_ends_with_its_last_reader() {
+        let ((waiter, reader), (told, _telling)) = (oneshot::channel(), oneshot::channel());
+        let barrier = Barrier { index: u64::MAX, time: Stamp::default() };
+        let batch = vec![Group { waiters: vec![waiter], told }];
+        let mut round = std::pin::pin!(release(std::future::pending(), barrier, batch));
+        assert!(timeout(3 * LOOK_EVERY, &mut round).await.is_err(), "the reader still waits");
+        drop(reader);
+        assert!(timeout(2 * LOOK_EVERY, round).await.is_ok());
     }
 }
