@@ -66,13 +66,14 @@ pub(crate) async fn keep_copying(inner: Arc<Inner>) {
 /// Looks for files that are missing or have changed, and gets what was in them, until the member stops.
 pub(crate) async fn keep_whole(inner: Arc<Inner>) {
     let (mut found, mut nowhere, mut is_checked) = (Found::default(), None, false);
+    let backlog = inner.backlog();
     while !inner.is_stopping() {
         // At first there is nothing in them yet.
         sleep(2 * COPY_EVERY).await;
         inner.look_at_files(&mut found).await;
         inner.fill_gaps(&mut nowhere).await;
-        // A new cluster has no changes that could prove anything.
-        if !is_checked && inner.seams.audit.changes.next() > 0 {
+        // A new cluster has no changes that could prove anything, and catching up goes first.
+        if !is_checked && inner.seams.audit.changes.next() > 0 && !backlog.goes_first() {
             is_checked = true;
             if found.changed.is_none() {
                 inner.check_once(&mut found).await;

@@ -6,7 +6,7 @@ use crate::confirm::Unconfirmed;
 use crate::groups::Groups;
 use crate::join::Disputes;
 use crate::machine::Raft;
-use crate::machine::{Digests, Machine, StateSync};
+use crate::machine::{Backlog, Digests, Machine, StateSync};
 use crate::members::Applicants;
 use crate::promise::Promise;
 use crate::suspicion::Suspicion;
@@ -222,6 +222,10 @@ impl Inner {
     pub(crate) async fn wait_applied(&self, index: u64) -> bool {
         let mut applied = self.applied.clone();
         applied.wait_for(|reached| *reached >= Some(index)).await.is_ok()
+    }
+
+    pub(crate) fn backlog(&self) -> Backlog {
+        Backlog::new(self.log.clone(), self.applied.clone())
     }
 
     /// Joins the next barrier round.

@@ -65,8 +65,8 @@ pub(crate) async fn watch_over(inner: Arc<Inner>, raft: Raft) {
                 }
             }
             _ = scrub.tick() => {
-                let fatal = inner.seams.fatal.clone();
-                machine::scrub(inner.state.clone(), inner.applier.changes(), &*inner.seams.spawner, fatal);
+                let (fatal, changes) = (inner.seams.fatal.clone(), inner.applier.changes());
+                machine::scrub(inner.state.clone(), changes, inner.backlog(), &*inner.seams.spawner, fatal);
             },
             _ = check.tick() => check_digest(&inner, &raft, &mut checked, 1),
             _ = level.tick() => {

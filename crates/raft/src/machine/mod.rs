@@ -4,6 +4,7 @@
 mod adapter;
 mod applied;
 mod applier;
+mod backlog;
 mod digests;
 mod newest;
 mod scrub;
@@ -13,6 +14,7 @@ mod syncs;
 pub use adapter::{Machine, SnapshotBuilder};
 pub(crate) use applied::{APPLIED, AppliedMeta, membership_hash, read_applied};
 pub use applier::{Applier, ApplierParts, StateSync};
+pub(crate) use backlog::Backlog;
 pub use digests::Digests;
 pub(crate) use digests::mismatch;
 pub(crate) use newest::Reader;

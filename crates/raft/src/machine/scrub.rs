@@ -6,6 +6,7 @@
 //! and its new one added.
 
 use super::applied::read_applied;
+use super::backlog::Backlog;
 use conclave_core::digest::{StateDigest, Touched};
 use conclave_core::records::{RecordsRead, Table};
 use conclave_storage::{FatalHook, Lost, Priority, ReadTxn, Spawner, StateFile};
@@ -19,7 +20,11 @@ const PORTION: usize = 1_000;
 
 /// What the applier has changed since the scrub looked last.
 #[derive(Default)]
-pub(crate) struct Changes(Mutex<Since>);
+pub(crate) struct Changes {
+    since: Mutex<Since>,
+    /// Held by the scrub that runs. Two would each miss the changes that the other took.
+    turn: Arc<tokio::sync::Mutex<()>>,
+}
 
 #[derive(Default)]
 pub(super) enum Since {
@@ -36,7 +41,7 @@ impl Changes {
     /// Held while a state becomes visible, so that the scrub sees the state and what was changed in it, or
     /// neither.
     pub(super) fn lock(&self) -> MutexGuard<'_, Since> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.since.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The newest state and what has changed since this was asked the last time.
@@ -143,18 +148,38 @@ impl Drop for Scrub {
     }
 }
 
+/// Runs a scrub to its end; `None` if the member stops before. If the member has to catch up, the scrub starts again
+/// afterwards: following all those changes would take the CPU from applying them.
+async fn add_up(state: StateFile, changes: Arc<Changes>, mut backlog: Backlog) -> Option<Scrub> {
+    loop {
+        let mut scrub = Scrub::begin(state.clone(), changes.clone());
+        while !backlog.goes_first() {
+            if scrub.step() {
+                return Some(scrub);
+            }
+            tokio::task::yield_now().await;
+        }
+        drop(scrub);
+        if !backlog.wait().await {
+            return None;
+        }
+    }
+}
+
 /// Scrubs the state, on a thread of its own while writes go on. A damaged state ends the node.
 pub(crate) fn scrub(
     state: StateFile,
     changes: Arc<Changes>,
+    backlog: Backlog,
     spawner: &dyn Spawner,
     fatal: FatalHook,
 ) {
-    let mut scrub = Scrub::begin(state, changes);
+    let Ok(turn) = changes.turn.clone().try_lock_owned() else {
+        return tracing::warn!("the last scrub of the state is still running; check the disk");
+    };
     let work = async move {
-        while !scrub.step() {
-            tokio::task::yield_now().await;
-        }
+        let _turn = turn;
+        let Some(scrub) = add_up(state, changes, backlog).await else { return };
         match scrub.difference() {
             Ok(None) => tracing::debug!("the state was scrubbed"),
             Ok(Some(damage)) => fatal.raise_lost(Lost::State, &damage),
@@ -170,8 +195,12 @@ pub(crate) fn scrub(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::machine::backlog::{LONG, PATIENCE};
     use conclave_core::records::Records;
-    use conclave_testkit::{Dice, FatalLog, ManualClock, SimDisk};
+    use conclave_storage::LogFile;
+    use conclave_testkit::{Dice, FatalLog, ManualClock, SMALL_LOG, SimDisk, TaskSpawner};
+    use futures::poll;
+    use std::time::Duration;
 
     /// Changes records, as the applier does.
     fn change(state: &StateFile, changes: &Changes, digest: &mut StateDigest, dice: &mut Dice) {
@@ -219,6 +248,38 @@ mod tests {
             assert_eq!(scrub.sum, digest, "seed {seed}");
             assert_eq!(digest, StateDigest::of(&state.read()));
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_scrub_waits_for_a_member_that_catches_up_but_not_for_ever() {
+        assert_eq!(waited_by_a_scrub(LONG).await, Duration::ZERO);
+        assert_eq!(waited_by_a_scrub(0).await, PATIENCE);
+    }
+
+    /// A long backlog comes during a scrub, and is applied up to this index.
+    async fn waited_by_a_scrub(applied_in_the_end: u64) -> Duration {
+        let begun = tokio::time::Instant::now();
+        let (disk, fatal) = (Arc::new(SimDisk::default()), FatalLog::default());
+        let clock = Arc::new(ManualClock::default());
+        let state = StateFile::open(disk.clone(), clock, fatal.hook()).unwrap();
+        let log = LogFile::open(disk, &TaskSpawner, fatal.hook(), SMALL_LOG).unwrap();
+        let (apply, applied) = tokio::sync::watch::channel(None);
+        let (changes, mut digest) = (Arc::new(Changes::default()), StateDigest::default());
+        let is_following = || matches!(*changes.lock(), Since::Records(_));
+        let backlog = Backlog::new(log.clone(), applied);
+        let mut scrub = std::pin::pin!(add_up(state.clone(), changes.clone(), backlog));
+        assert!(poll!(&mut scrub).is_pending() && is_following());
+
+        log.append_synced((0..=LONG).map(|index| (index, Arc::from([7]))).collect()).await.unwrap();
+        for index in [0, LONG / 2] {
+            apply.send_replace(Some(index));
+            assert!(poll!(&mut scrub).is_pending() && !is_following(), "at {index}");
+            change(&state, &changes, &mut digest, &mut Dice::new(index));
+        }
+        apply.send_replace(Some(applied_in_the_end));
+        let scrub = tokio::time::timeout(2 * PATIENCE, scrub).await.expect("it waits for ever");
+        assert_eq!(scrub.unwrap().sum, digest);
+        begun.elapsed()
     }
 
     /// A read that lasts as long as the scrub would pin all that is overwritten meanwhile.
