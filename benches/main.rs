@@ -12,7 +12,7 @@ use conclave_storage::{FsDisk, ThreadSpawner};
 use criterion::{BatchSize, Criterion};
 
 /// The cases that write files: their time is that of a real disk, syncs and all.
-const ON_DISK: [&str; 2] = ["state/switch", "log/append"];
+const ON_DISK: [&str; 3] = ["state/switch", "state/queue", "log/append"];
 
 /// Short, because states and logs grow with each operation.
 const WARM_UP: Duration = Duration::from_secs(1);

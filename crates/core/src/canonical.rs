@@ -10,8 +10,8 @@ const GATHERED: usize = 512;
 pub struct Gathered {
     gathered: [u8; GATHERED],
     len: usize,
-    /// What did not fit.
-    before: Option<blake3::Hasher>,
+    /// What did not fit. A hasher takes 2 KiB, which every form would carry without the box.
+    before: Option<Box<blake3::Hasher>>,
 }
 
 impl Default for Gathered {
@@ -22,13 +22,19 @@ impl Default for Gathered {
 
 impl Gathered {
     /// Adds a part.
+    #[inline]
     pub fn add(&mut self, bytes: &[u8]) -> &mut Gathered {
         if let Some(room) = self.gathered[self.len..].get_mut(..bytes.len()) {
             room.copy_from_slice(bytes);
             self.len += bytes.len();
             return self;
         }
-        let hasher = self.before.get_or_insert_with(blake3::Hasher::new);
+        self.overflow(bytes)
+    }
+
+    #[cold]
+    fn overflow(&mut self, bytes: &[u8]) -> &mut Gathered {
+        let hasher = self.before.get_or_insert_default();
         hasher.update(&self.gathered[..self.len]).update(bytes);
         self.len = 0;
         self
@@ -39,7 +45,7 @@ impl Gathered {
         let gathered = &self.gathered[..self.len];
         match &self.before {
             None => *blake3::hash(gathered).as_bytes(),
-            Some(before) => *before.clone().update(gathered).finalize().as_bytes(),
+            Some(before) => *blake3::Hasher::clone(before).update(gathered).finalize().as_bytes(),
         }
     }
 }

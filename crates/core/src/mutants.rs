@@ -60,6 +60,10 @@ pub enum Mutant {
     StaleFront,
     /// What a sync that runs is writing is not read.
     BlindToSync,
+    /// When two runs of changes are merged, the older change of a key stays.
+    OlderRunWins,
+    /// A sync that removes many records also removes those between them.
+    RemoveBetween,
     /// Nobody has to agree to anything.
     NobodyIsAsked,
     /// Whoever agrees twice counts twice.
@@ -118,7 +122,7 @@ pub enum Mutant {
 
 impl Mutant {
     /// All mutants.
-    pub const ALL: [Mutant; 55] = [
+    pub const ALL: [Mutant; 57] = [
         Mutant::NoReadBarrier,
         Mutant::JoinSentRound,
         Mutant::ConfirmBlindly,
@@ -147,6 +151,8 @@ impl Mutant {
         Mutant::PurgeEarly,
         Mutant::StaleFront,
         Mutant::BlindToSync,
+        Mutant::OlderRunWins,
+        Mutant::RemoveBetween,
         Mutant::NobodyIsAsked,
         Mutant::SamePrincipal,
         Mutant::DoneAgain,
@@ -207,6 +213,8 @@ impl Mutant {
             Mutant::PurgeEarly => "purge_early",
             Mutant::StaleFront => "stale_front",
             Mutant::BlindToSync => "blind_to_sync",
+            Mutant::OlderRunWins => "older_run_wins",
+            Mutant::RemoveBetween => "remove_between",
             Mutant::NobodyIsAsked => "nobody_is_asked",
             Mutant::SamePrincipal => "same_principal",
             Mutant::DoneAgain => "done_again",

@@ -17,7 +17,7 @@ use crate::step::Step;
 use crate::wrapped::WrappedMaterial;
 use aws_lc_rs::signature::{ED25519, UnparsedPublicKey};
 use minicbor::{Decode, Encode};
-use std::cell::Cell;
+use std::cell::RefCell;
 
 /// The key that proves commands, as the state has it.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -153,15 +153,15 @@ pub(crate) fn check(step: &Step<'_, '_>, proposal: &Proposal) -> Result<(), Refu
 /// Whether this key has signed. Proposals that were signed together mostly follow each other, and are checked once.
 fn is_signed(key: &[u8; 32], message: &[u8], signature: &[u8; 64]) -> bool {
     thread_local! {
-        static LAST: Cell<Option<[u8; 32]>> = const { Cell::new(None) };
+        static LAST: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
     }
-    let all = Canonical::new("signed").bytes(key).bytes(message).bytes(signature).finish();
-    if LAST.get() == Some(all) {
+    let all = [key, &signature[..], message].concat();
+    if LAST.with_borrow(|last| *last == all) {
         return true;
     }
     let is_good = UnparsedPublicKey::new(&ED25519, key).verify(message, signature).is_ok();
     if is_good {
-        LAST.set(Some(all));
+        LAST.set(all);
     }
     is_good
 }

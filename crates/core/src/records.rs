@@ -218,6 +218,13 @@ pub trait Records: RecordsRead {
 
     /// Removes the record under `key`; nothing happens if there is none.
     fn delete(&mut self, table: Table, key: &[u8]);
+
+    /// Removes the record under `key` and returns its value, if there is one.
+    fn take(&mut self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
+        let old = self.get(table, key);
+        self.delete(table, key);
+        old
+    }
 }
 
 /// Records in memory, for tests and for replaying a log.

@@ -41,7 +41,7 @@ impl World {
 }
 
 /// The cases, `subject/what`.
-pub const CASES: [&str; 20] = [
+pub const CASES: [&str; 21] = [
     // A call of a client through the services of a node, in process: everything but connection,
     // TLS, HTTP/2 and the round of a read barrier.
     "request/encrypt_64",
@@ -56,6 +56,8 @@ pub const CASES: [&str; 20] = [
     "apply/create",
     // The same in a transaction of the state file, committed and not synced.
     "state/switch",
+    // 256 records enter a queue and 256 leave it, in 16 commits; then the state is synced.
+    "state/queue",
     "audit/hash",
     // An entry as the log keeps it, and the way to the disk and back: one commit, one sync.
     "log/encode",
@@ -86,6 +88,7 @@ pub fn measure<M: Meter>(case: &str, world: World, meter: &mut M) {
         "apply/switch" => machine::switch(&Subject::new(), meter),
         "apply/create" => machine::create(&Subject::new(), meter),
         "state/switch" => storage::switch(&Subject::new(), world, meter),
+        "state/queue" => storage::queue(world, meter),
         "audit/hash" => machine::audit(meter),
         "log/encode" => storage::encode(&Subject::new(), meter),
         "log/append" => storage::append(&Subject::new(), &world, meter),

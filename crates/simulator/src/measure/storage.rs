@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use conclave_core::apply::apply;
-use conclave_core::records::Records;
+use conclave_core::records::{Records, Table};
 use conclave_raft::types::Payload;
 use conclave_storage::{LogFile, LogOptions, StateFile};
 
@@ -14,9 +14,7 @@ use conclave_testkit::{FatalLog, ManualClock};
 
 /// A command applied in a transaction of the state file, which is committed and not synced.
 pub(super) fn switch(subject: &Subject, world: World, meter: &mut impl Meter) {
-    let clock = Arc::new(ManualClock::default());
-    let state = StateFile::open(world.disk, clock, FatalLog::default().hook());
-    let state = state.expect("an empty disk");
+    let state = empty_state(world);
     let mut machine = subject.machine();
     let mut fill = state.begin();
     for (table, key, value) in machine.records.iter() {
@@ -34,6 +32,31 @@ pub(super) fn switch(subject: &Subject, world: World, meter: &mut impl Meter) {
             transaction.commit(&[("applied", machine.index.to_le_bytes().to_vec())]);
         },
     );
+}
+
+/// What audit records, events and remembered requests do to the state, up to its sync.
+pub(super) fn queue(world: World, meter: &mut impl Meter) {
+    const LENGTH: u64 = 1_000;
+    let (state, mut numbers) = (empty_state(world), LENGTH..);
+    meter.meter(
+        || (),
+        |()| {
+            for _ in 0..16 {
+                let mut transaction = state.begin();
+                for number in numbers.by_ref().take(16) {
+                    transaction.insert(Table::Audit, &number.to_be_bytes(), vec![7; 120]);
+                    transaction.take(Table::Audit, &(number - LENGTH).to_be_bytes());
+                }
+                transaction.commit(&[]);
+            }
+            state.sync();
+        },
+    );
+}
+
+fn empty_state(world: World) -> StateFile {
+    let clock = Arc::new(ManualClock::default());
+    StateFile::open(world.disk, clock, FatalLog::default().hook()).expect("an empty disk")
 }
 
 /// As `conclave_core::codec` writes what is stored.

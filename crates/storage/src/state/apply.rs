@@ -7,8 +7,9 @@ use std::fmt;
 use std::ops::Bound;
 
 use conclave_core::records::{Record, Records, RecordsRead, Table};
+use foldhash::fast::FixedState;
 
-use super::overlay::{Change, Changes, Fronts, Merged, is_empty};
+use super::overlay::{Changes, Fronts, Merged, change_of, is_empty};
 use super::turn::Turn;
 use super::{ReadTxn, StateFile};
 
@@ -17,16 +18,16 @@ use super::{ReadTxn, StateFile};
 pub struct ApplyTxn {
     base: ReadTxn,
     seen: RefCell<Seen>,
-    ranges: RefCell<HashMap<Place, Vec<Record>>>,
+    ranges: RefCell<HashMap<Place, Vec<Record>, FixedState>>,
     fronts: RefCell<Fronts>,
     changes: Changes,
     state: StateFile,
     turn: Turn,
 }
 
-/// What was read from the file: an entry asks for the same record several times, and so do those that
+/// What was read from the committed state: an entry asks for the same record several times, and so do those that
 /// follow it, and each time it would be looked for and its check computed.
-type Seen = [HashMap<Vec<u8>, Option<Vec<u8>>>; Table::ALL.len()];
+type Seen = [HashMap<Vec<u8>, Option<Vec<u8>>, FixedState>; Table::ALL.len()];
 
 /// A range of a table, and how many records of it are asked for.
 type Place = (Table, Bound<Vec<u8>>, Bound<Vec<u8>>, usize);
@@ -35,7 +36,7 @@ impl ApplyTxn {
     pub(super) fn new(state: StateFile, turn: Turn) -> ApplyTxn {
         let base = state.read();
         let fronts = RefCell::new(base.version.overlay.fronts().clone());
-        let seen = RefCell::new(array::from_fn(|_| HashMap::new()));
+        let seen = RefCell::new(array::from_fn(|_| HashMap::default()));
         let ranges = RefCell::default();
         ApplyTxn { base, seen, ranges, fronts, changes: Changes::new(), state, turn }
     }
@@ -45,18 +46,11 @@ impl ApplyTxn {
         self.base.meta(name)
     }
 
-    /// What has been changed so far, in order of table and key.
-    pub fn changes(&self) -> impl Iterator<Item = (Table, &[u8], &Change)> {
-        self.changes.iter().flat_map(|(table, records)| {
-            records.iter().map(|(key, change)| (*table, key.as_slice(), change))
-        })
-    }
-
     /// Makes the changes and these applied records visible, in one step. Not durable:
     /// [`super::StateFile::sync`] does that.
     pub fn commit(self, applied: &[(&str, Vec<u8>)]) {
         let ApplyTxn { base, changes, state, turn, fronts, seen: _, ranges: _ } = self;
-        state.replace(&base, changes, applied, fronts.into_inner());
+        state.replace(&base, &changes, applied, fronts.into_inner());
         drop(turn);
     }
 
@@ -65,20 +59,16 @@ impl ApplyTxn {
         drop(self);
     }
 
-    fn change(&self, table: Table, key: &[u8]) -> Option<&Change> {
+    fn change(&self, table: Table, key: &[u8]) -> Option<&Option<Vec<u8>>> {
         self.changes.get(&table)?.get(key)
     }
 
     fn get_committed(&self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
-        let version = &*self.base.version;
-        if let Some(change) = version.change(table, key) {
-            return change.clone();
-        }
         let seen = &mut self.seen.borrow_mut()[usize::from(table.number())];
         if let Some(found) = seen.get(key) {
             return found.clone();
         }
-        let found = version.base.get(table, key);
+        let found = self.base.get(table, key);
         seen.insert(key.to_vec(), found.clone());
         found
     }
@@ -95,7 +85,8 @@ impl ApplyTxn {
         }
         let base = || self.base.iter(table, from, to);
         if let Some(changes) = self.changes.get(&table) {
-            return Merged::new(base(), changes.range::<[u8], _>((from, to))).take(limit).collect();
+            let changes = changes.range::<[u8], _>((from, to)).map(change_of);
+            return Merged::new(base(), changes).take(limit).collect();
         }
         // Each command of a caller reads its roles.
         let place = (table, from.map(<[u8]>::to_vec), to.map(<[u8]>::to_vec), limit);
@@ -141,10 +132,17 @@ impl Records for ApplyTxn {
     fn delete(&mut self, table: Table, key: &[u8]) {
         self.changes.entry(table).or_default().insert(key.to_vec(), None);
     }
+
+    fn take(&mut self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
+        let changed = self.changes.entry(table).or_default().insert(key.to_vec(), None);
+        // Nobody will ask for the old value again.
+        let seen = || self.seen.get_mut()[usize::from(table.number())].remove(key);
+        changed.or_else(seen).unwrap_or_else(|| self.base.get(table, key))
+    }
 }
 
 impl fmt::Debug for ApplyTxn {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ApplyTxn").field("changes", &self.changes().count()).finish()
+        f.write_str("ApplyTxn")
     }
 }

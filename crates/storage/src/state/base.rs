@@ -6,14 +6,12 @@ use std::ops::Bound;
 use std::sync::{Arc, OnceLock};
 
 use conclave_core::records::{Record, Table};
-use redb::{Database, Durability, ReadOnlyTable, ReadTransaction, ReadableDatabase};
+use redb::{Database, ReadOnlyTable, ReadTransaction, ReadableDatabase};
 
-use super::overlay::{Change, Overlay};
 use super::{STATE_FILE, stop, tables};
-use crate::check::{damaged, opened, sealed};
+use crate::check::{damaged, opened};
 use crate::error::Lost;
 use crate::fatal::FatalHook;
-use crate::seams::rest;
 
 /// One synced state, however long it is kept: it pins every page that is freed meanwhile. A damaged
 /// record raises the fatal hook.
@@ -127,45 +125,3 @@ impl Base {
 
 /// A record with its place in the file: place, table, key, value.
 pub(crate) type Placed = (Vec<u8>, Table, Vec<u8>, Vec<u8>);
-
-/// A change with its place in the file.
-type PlacedChange<'a> = (Vec<u8>, Table, &'a Vec<u8>, &'a Change);
-
-/// Writes what was committed since the last sync, in one transaction, durably (two-phase commit, so two
-/// syncs of the disk).
-pub(super) fn write(database: &Database, committed: &Overlay) -> Result<(), redb::Error> {
-    let mut write = database.begin_write()?;
-    write.set_durability(Durability::Immediate)?;
-    write.set_two_phase_commit(true);
-    for (definition, tables) in tables::file_tables() {
-        let mut placed: Vec<PlacedChange<'_>> = tables
-            .into_iter()
-            .flat_map(|table| {
-                committed.all_of(table).map(move |(key, change)| (table, key, change))
-            })
-            .map(|(table, key, change)| (tables::file_key(table, key), table, key, change))
-            .collect();
-        if placed.is_empty() {
-            continue;
-        }
-        // In the order of the file: each page is met once.
-        placed.sort_unstable_by(|(one, ..), (other, ..)| one.cmp(other));
-        let mut open = write.open_table(definition)?;
-        for (place, table, key, change) in placed {
-            rest();
-            match change {
-                Some(value) => open
-                    .insert(place.as_slice(), sealed(table.name(), key, value).as_slice())
-                    .map(drop)?,
-                None => open.remove(place.as_slice()).map(drop)?,
-            }
-        }
-    }
-    let mut applied = write.open_table(tables::APPLIED)?;
-    for (name, value) in committed.applied() {
-        let stored = sealed(tables::APPLIED_NAME, name.as_bytes(), value);
-        applied.insert(name.as_str(), stored.as_slice())?;
-    }
-    drop(applied);
-    Ok(write.commit()?)
-}

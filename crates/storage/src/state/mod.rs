@@ -10,8 +10,10 @@ mod base;
 mod install;
 mod overlay;
 mod read;
+mod runs;
 pub(crate) mod tables;
 mod turn;
+mod write;
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -32,7 +34,6 @@ use turn::{Turn, Turns};
 
 pub use apply::ApplyTxn;
 pub use install::NewState;
-pub use overlay::Change;
 pub use read::ReadTxn;
 
 /// Name of the state file.
@@ -145,7 +146,7 @@ impl StateFile {
     fn replace(
         &self,
         newest: &ReadTxn,
-        changes: Changes,
+        changes: &Changes,
         applied: &[(&str, Vec<u8>)],
         fronts: Fronts,
     ) {
@@ -199,7 +200,7 @@ impl PendingSync {
     /// Writes and syncs; blocks for as long. Others read and commit meanwhile.
     pub fn finish(mut self) -> Synced {
         let shared = &self.state.shared;
-        base::write(&self.database, &self.frozen)
+        write::write(&self.database, &self.frozen)
             .unwrap_or_else(|error| shared.stop("the sync failed", &error));
         let base = Base::new(self.database.clone(), shared.fatal.clone());
         let _turn = self.state.turn();
@@ -220,8 +221,8 @@ impl Drop for PendingSync {
     }
 }
 
-/// What was synced, in memory still. Whoever lets it go last frees it, record by record, which takes
-/// some ten milliseconds for a large sync: that should be somebody for whom nobody waits.
+/// What was synced, in memory still. Whoever lets it go last wipes and frees it, which takes
+/// some milliseconds for a large sync: that should be somebody for whom nobody waits.
 #[must_use = "freeing it takes a while"]
 pub struct Synced {
     _frozen: Arc<Overlay>,

@@ -7,18 +7,21 @@ use std::sync::Arc;
 
 use conclave_core::mutants::Mutant;
 use conclave_core::records::Table;
-use rpds::RedBlackTreeMapSync;
 
-/// What became of a record in a transaction: its new value, or `None` if it was removed.
-pub type Change = Option<Vec<u8>>;
+use super::runs::{Change, Runs};
 
-/// The changes of one batch of entries.
-pub(super) type Changes = BTreeMap<Table, BTreeMap<Vec<u8>, Change>>;
+/// The changes of one batch of entries: the new value of each record, or `None` if it was removed.
+pub(super) type Changes = BTreeMap<Table, BTreeMap<Vec<u8>, Option<Vec<u8>>>>;
+
+/// One of [`Changes`], borrowed.
+pub(super) fn change_of<'a>((key, value): (&'a Vec<u8>, &'a Option<Vec<u8>>)) -> Change<'a> {
+    (key, value.as_deref())
+}
 
 /// Changes over the state in the file. A clone costs next to nothing and stays as it is.
 #[derive(Clone)]
 pub(super) struct Overlay {
-    tables: [RedBlackTreeMapSync<Vec<u8>, Change>; Table::ALL.len()],
+    tables: [Runs; Table::ALL.len()],
     /// All applied records, those in the file too.
     applied: Arc<BTreeMap<String, Vec<u8>>>,
     /// Commits since the last sync.
@@ -29,7 +32,7 @@ pub(super) struct Overlay {
 impl Overlay {
     /// No changes over a file with these applied records.
     pub(super) fn new(applied: BTreeMap<String, Vec<u8>>) -> Overlay {
-        let tables = std::array::from_fn(|_| RedBlackTreeMapSync::new_sync());
+        let tables = array::from_fn(|_| Runs::default());
         Overlay { tables, applied: Arc::new(applied), commits: 0, fronts: Fronts::default() }
     }
 
@@ -40,16 +43,18 @@ impl Overlay {
 
     /// Records that were changed since the last sync.
     pub(super) fn records(&self) -> usize {
-        self.tables.iter().map(RedBlackTreeMapSync::size).sum()
+        self.tables.iter().map(Runs::len).sum()
     }
 
     /// Adds the changes of a batch.
-    pub(super) fn commit(&mut self, changes: Changes, applied: &[(&str, Vec<u8>)], fronts: Fronts) {
+    pub(super) fn commit(
+        &mut self,
+        changes: &Changes,
+        applied: &[(&str, Vec<u8>)],
+        fronts: Fronts,
+    ) {
         for (table, records) in changes {
-            let committed = &mut self.tables[usize::from(table.number())];
-            for (key, change) in records {
-                committed.insert_mut(key, change);
-            }
+            self.tables[usize::from(table.number())].add(records.iter().map(change_of));
         }
         if !applied.is_empty() {
             let named = applied.iter().map(|(name, value)| ((*name).to_owned(), value.clone()));
@@ -71,24 +76,18 @@ impl Overlay {
     }
 
     /// What became of a record; `None` if nothing did.
-    pub(super) fn get(&self, table: Table, key: &[u8]) -> Option<&Change> {
+    pub(super) fn get(&self, table: Table, key: &[u8]) -> Option<Change<'_>> {
         self.of(table).get(key)
     }
 
-    /// What became of the records with keys inside the bounds, ascending. The bounds are not those of an
-    /// empty range.
+    /// What became of the records with keys inside the bounds, ascending.
     pub(super) fn range<'a>(
         &'a self,
         table: Table,
         from: Bound<&'a [u8]>,
         to: Bound<&'a [u8]>,
-    ) -> impl Iterator<Item = (&'a Vec<u8>, &'a Change)> {
-        self.of(table).range::<[u8], _>((from, to))
-    }
-
-    /// What became of all records of a table, ascending.
-    pub(super) fn all_of(&self, table: Table) -> impl Iterator<Item = (&Vec<u8>, &Change)> {
-        self.of(table).iter()
+    ) -> impl Iterator<Item = Change<'a>> {
+        self.of(table).range(from, to)
     }
 
     /// The applied records.
@@ -96,7 +95,7 @@ impl Overlay {
         &self.applied
     }
 
-    fn of(&self, table: Table) -> &RedBlackTreeMapSync<Vec<u8>, Change> {
+    fn of(&self, table: Table) -> &Runs {
         &self.tables[usize::from(table.number())]
     }
 }
@@ -146,7 +145,7 @@ pub(super) struct Merged<B: Iterator, C: Iterator> {
 impl<'a, B, C> Merged<B, C>
 where
     B: Iterator<Item = conclave_core::records::Record>,
-    C: Iterator<Item = (&'a Vec<u8>, &'a Change)>,
+    C: Iterator<Item = Change<'a>>,
 {
     pub(super) fn new(base: B, changes: C) -> Merged<B, C> {
         Merged { base: base.peekable(), changes: changes.peekable() }
@@ -156,7 +155,7 @@ where
 impl<'a, B, C> Iterator for Merged<B, C>
 where
     B: Iterator<Item = conclave_core::records::Record>,
-    C: Iterator<Item = (&'a Vec<u8>, &'a Change)>,
+    C: Iterator<Item = Change<'a>>,
 {
     type Item = conclave_core::records::Record;
 
@@ -165,13 +164,13 @@ where
             let Some((changed, _)) = self.changes.peek() else {
                 return self.base.next();
             };
-            if self.base.peek().is_some_and(|(key, _)| key < *changed) {
+            if self.base.peek().is_some_and(|(key, _)| key.as_slice() < *changed) {
                 return self.base.next();
             }
             // The change stands for the record with its key, if there is one.
-            self.base.next_if(|(key, _)| key == *changed);
+            self.base.next_if(|(key, _)| key == changed);
             if let Some((key, Some(value))) = self.changes.next() {
-                return Some((key.clone(), value.clone()));
+                return Some((key.to_vec(), value.to_vec()));
             }
         }
     }

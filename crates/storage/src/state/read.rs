@@ -9,7 +9,8 @@ use conclave_core::records::{Record, RecordsRead, Table};
 use conclave_core::seams::Clock;
 
 use super::base::{Base, Placed};
-use super::overlay::{Change, Merged, Overlay, is_empty};
+use super::overlay::{Merged, Overlay, is_empty};
+use super::runs::Change;
 use super::tables;
 
 /// A committed state: what is in the file, what is being written to it, and what was committed since.
@@ -21,7 +22,7 @@ pub(super) struct Version {
 
 impl Version {
     /// What became of a record since the last sync; `None` if nothing did.
-    pub(super) fn change(&self, table: Table, key: &[u8]) -> Option<&Change> {
+    fn change(&self, table: Table, key: &[u8]) -> Option<Change<'_>> {
         let frozen = || self.frozen().and_then(|frozen| frozen.get(table, key));
         self.overlay.get(table, key).or_else(frozen)
     }
@@ -119,7 +120,7 @@ impl ReadTxn {
                 let newest = found.by_ref().flatten().next();
                 found.for_each(drop);
                 if let Some((place, table, key, Some(value))) = newest {
-                    return Some((place, table, key.clone(), value.clone()));
+                    return Some((place, table, key.to_vec(), value.to_vec()));
                 }
             }
         })
@@ -129,7 +130,7 @@ impl ReadTxn {
 impl RecordsRead for ReadTxn {
     fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
         match self.version.change(table, key) {
-            Some(change) => change.clone(),
+            Some((_, value)) => value.map(<[u8]>::to_vec),
             None => self.version.base.get(table, key),
         }
     }

@@ -97,6 +97,39 @@ fn a_queue_begins_where_its_first_record_is() {
     }
 }
 
+/// Neighbours are merged and written together. These rows overlap, have holes, and share pages with another table.
+#[test]
+fn long_rows_of_changes_read_like_the_records_in_memory() {
+    for seed in 0..scaled(6, 200) {
+        let state = open_state(&SimDisk::default(), &FatalLog::default()).unwrap();
+        let (mut memory, mut dice) = (MemoryRecords::default(), Dice::new(seed));
+        for batch in 0..60 {
+            let (before, view) = (dump(&memory), state.read());
+            let table = [Table::Audit, Table::History, Table::Usage][dice.below(3) as usize];
+            let (first, count, step) = (dice.below(1_000), 1 << dice.below(11), 1 + dice.below(2));
+            let length = [0, 30, 1_200][dice.below(3) as usize];
+            let removes = dice.chance(40);
+            let mut transaction = state.begin();
+            for number in (0..count).map(|at| first + at * step) {
+                let key = [&[(number / 100) as u8; 16][..], &number.to_be_bytes()].concat();
+                if removes {
+                    let old = transaction.take(table, &key);
+                    assert_eq!(old, memory.take(table, &key), "seed {seed}");
+                } else {
+                    transaction.put(table, &key, vec![batch; length]);
+                    memory.put(table, &key, vec![batch; length]);
+                }
+            }
+            transaction.commit(&[]);
+            if dice.chance(15) {
+                state.sync();
+            }
+            assert!(dump(&state.read()) == dump(&memory), "seed {seed}, batch {batch}");
+            assert!(dump(&view) == before, "seed {seed}, batch {batch}: an old view has changed");
+        }
+    }
+}
+
 #[test]
 fn a_view_stays_as_it_is_though_what_it_shows_is_synced() {
     let state = open_state(&SimDisk::default(), &FatalLog::default()).unwrap();
@@ -187,7 +220,9 @@ fn what_was_not_synced_is_gone_when_the_file_is_closed() {
 #[test]
 fn known_bugs_of_reading_are_caught() {
     use conclave_core::mutants::{Mutant, with};
-    let tests: [(Mutant, fn()); 2] = [
+    let tests: [(Mutant, fn()); 4] = [
+        (Mutant::OlderRunWins, long_rows_of_changes_read_like_the_records_in_memory),
+        (Mutant::RemoveBetween, long_rows_of_changes_read_like_the_records_in_memory),
         (Mutant::StaleFront, a_queue_begins_where_its_first_record_is),
         (Mutant::BlindToSync, others_read_and_commit_while_a_sync_runs),
     ];
@@ -238,20 +273,6 @@ fn a_view_keeps_its_state_and_its_applied_records() {
     assert_eq!(dump(&state.read()), dump(&model(2)));
     assert_eq!(view.meta("unknown"), None);
     assert_eq!(view.all_meta(), [("applied".to_owned(), 1u64.to_be_bytes().to_vec())]);
-}
-
-#[test]
-fn a_transaction_lists_what_it_changed() {
-    let state = open_state(&SimDisk::default(), &FatalLog::default()).unwrap();
-    let mut transaction = state.begin();
-    transaction.put(Table::Versions, b"b", vec![1]);
-    transaction.put(Table::Keys, b"a", vec![2]);
-    transaction.delete(Table::Versions, b"b");
-    let changes: Vec<_> = transaction.changes().collect();
-    assert_eq!(
-        changes,
-        [(Table::Keys, b"a".as_slice(), &Some(vec![2])), (Table::Versions, b"b".as_slice(), &None)]
-    );
 }
 
 #[test]

@@ -21,11 +21,12 @@ const PANICKED: &str = "the run panicked";
 
 /// Mutants that no run can meet, and why; a test of the crate that they are in does. They are hunted when
 /// they are named.
-const OUT_OF_REACH: [(Mutant, &str); 16] = [
+const OUT_OF_REACH: [(Mutant, &str); 17] = [
     (
         Mutant::StaleFront,
         "queues grow at their end only: nothing is due before the time that a tick has reached",
     ),
+    (Mutant::RemoveBetween, "no run removes many records of a table between two syncs"),
     (Mutant::TornFrame, "a write takes no time here: no crash comes in the middle of one"),
     (Mutant::ForeignFloor, "no run lasts for as long as a request is remembered"),
     (Mutant::DeadTokensCount, "no run lasts for as long as a token is good"),

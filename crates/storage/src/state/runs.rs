@@ -1,0 +1,218 @@
+//! The unsynced changes of one table, as sorted runs that never change.
+//!
+//! A commit adds a run, and runs of similar size are merged. A reader keeps the runs that it saw. A run takes a few blocks of
+//! memory however many records it has: a tree with a block for each record spent its time on cache misses.
+
+use std::cmp::Ordering;
+use std::hash::BuildHasher;
+use std::ops::{Bound, Range};
+use std::sync::Arc;
+
+use conclave_core::mutants::Mutant;
+use foldhash::quality::FixedState;
+
+/// A run of this size is not merged again, because callers wait for the commit that merges.
+const FULL_BYTES: usize = 1024 * 1024;
+
+/// A key with its new value, or with `None` if the record was removed.
+pub(super) type Change<'a> = (&'a [u8], Option<&'a [u8]>);
+
+/// Sorted runs, the newest first. A clone is cheap, and later changes do not reach it.
+#[derive(Clone, Default)]
+pub(super) struct Runs(Option<Arc<Link>>);
+
+struct Link {
+    run: Run,
+    filter: Filter,
+    older: Runs,
+}
+
+impl Runs {
+    /// Adds changes, which come in ascending order of their keys.
+    pub(super) fn add<'a>(&mut self, changes: impl ExactSizeIterator<Item = Change<'a>> + Clone) {
+        let (mut run, mut older) = (Run::of(changes), &*self);
+        while let Some(link) = &older.0
+            && link.run.bytes.len() < FULL_BYTES
+            && link.run.len() < 2 * run.len()
+        {
+            (run, older) = (run.over(&link.run), &link.older);
+        }
+        *self = Runs(Some(Arc::new(Link { filter: Filter::of(&run), run, older: older.clone() })));
+    }
+
+    /// How many changes are in memory. A key counts once for each run that has it.
+    pub(super) fn len(&self) -> usize {
+        self.links().map(|link| link.run.len()).sum()
+    }
+
+    /// The newest change of a key.
+    pub(super) fn get(&self, key: &[u8]) -> Option<Change<'_>> {
+        let hash = hash_of(key);
+        self.links().filter(|link| link.filter.may_have(hash)).find_map(|Link { run, .. }| {
+            run.get(run.count_while(|other| other < key)).filter(|(found, _)| *found == key)
+        })
+    }
+
+    /// The newest change of each key inside the bounds, ascending.
+    pub(super) fn range<'a>(
+        &'a self,
+        from: Bound<&[u8]>,
+        to: Bound<&'a [u8]>,
+    ) -> impl Iterator<Item = Change<'a>> + use<'a> {
+        let first = |run: &Run| match from {
+            Bound::Included(from) => run.count_while(|key| key < from),
+            Bound::Excluded(from) => run.count_while(|key| key <= from),
+            Bound::Unbounded => 0,
+        };
+        let mut cursors: Vec<_> = self.links().map(|Link { run, .. }| (run, first(run))).collect();
+        let merged = std::iter::from_fn(move || {
+            // Of equal keys this takes the first, which is the newest.
+            let least =
+                cursors.iter().filter_map(|(run, at)| run.get(*at)).min_by_key(|it| it.0)?;
+            for (run, at) in &mut cursors {
+                *at += usize::from(run.get(*at).is_some_and(|(key, _)| key == least.0));
+            }
+            Some(least)
+        });
+        merged.take_while(move |(key, _)| match to {
+            Bound::Included(to) => *key <= to,
+            Bound::Excluded(to) => *key < to,
+            Bound::Unbounded => true,
+        })
+    }
+
+    fn links(&self) -> impl Iterator<Item = &Link> {
+        std::iter::successors(self.0.as_deref(), |link| link.older.0.as_deref())
+    }
+}
+
+/// A Bloom filter of the keys of a run, with one word for four keys. Most runs do not have the key that is looked up, and
+/// searching one takes a dozen cache misses.
+struct Filter(Vec<u64>);
+
+impl Filter {
+    fn of(run: &Run) -> Filter {
+        let mut filter = Filter(vec![0; (run.len() / 4).next_power_of_two()]);
+        for slot in &run.slots {
+            let (word, bits) = filter.place(slot.hash);
+            filter.0[word] |= bits;
+        }
+        filter
+    }
+
+    fn may_have(&self, hash: u32) -> bool {
+        let (word, bits) = self.place(hash);
+        self.0[word] & bits == bits
+    }
+
+    fn place(&self, hash: u32) -> (usize, u64) {
+        ((hash >> 12) as usize & (self.0.len() - 1), 1 << (hash & 63) | 1 << (hash >> 6 & 63))
+    }
+}
+
+/// It needs no secret: keys that were made to collide cost only the search that the filter would have saved.
+fn hash_of(key: &[u8]) -> u32 {
+    FixedState::default().hash_one(key) as u32
+}
+
+/// Changes in ascending order of their keys, each key once.
+struct Run {
+    /// Each key, followed by its value.
+    bytes: Vec<u8>,
+    slots: Vec<Slot>,
+}
+
+/// Where a change lies in the bytes of its run. It ends where the next one starts.
+#[derive(Clone, Copy)]
+struct Slot {
+    start: u32,
+    key_len: u32,
+    hash: u32,
+    is_removed: bool,
+}
+
+impl Run {
+    fn with_room(changes: usize, bytes: usize) -> Run {
+        Run { bytes: Vec::with_capacity(bytes), slots: Vec::with_capacity(changes) }
+    }
+
+    fn of<'a>(changes: impl ExactSizeIterator<Item = Change<'a>> + Clone) -> Run {
+        let size = |(key, value): Change<'_>| key.len() + value.unwrap_or_default().len();
+        let mut run = Run::with_room(changes.len(), changes.clone().map(size).sum());
+        for (key, value) in changes {
+            let (start, key_len) = (offset(run.bytes.len()), offset(key.len()));
+            run.slots.push(Slot {
+                start,
+                key_len,
+                hash: hash_of(key),
+                is_removed: value.is_none(),
+            });
+            run.bytes.extend_from_slice(key);
+            run.bytes.extend_from_slice(value.unwrap_or_default());
+        }
+        run
+    }
+
+    /// Merges this run with an older one. Neighbours are copied together: a queue changes at its two ends only.
+    fn over(&self, older: &Run) -> Run {
+        let bytes = self.bytes.len() + older.bytes.len();
+        let mut merged = Run::with_room(self.len() + older.len(), bytes);
+        let (mut new, mut old) = (0, 0);
+        while let (Some((new_key, _)), Some((old_key, _))) = (self.get(new), older.get(old)) {
+            match new_key.cmp(old_key) {
+                Ordering::Less => new = merged.copy(self, self.below(new, old_key)),
+                Ordering::Greater => old = merged.copy(older, older.below(old, new_key)),
+                Ordering::Equal if Mutant::OlderRunWins.active() => new += 1,
+                Ordering::Equal => old += 1,
+            }
+        }
+        merged.copy(self, new..self.len());
+        merged.copy(older, old..older.len());
+        merged
+    }
+
+    /// Some changes from `first` on, at least that one, whose keys are below `key` as its own is.
+    fn below(&self, first: usize, key: &[u8]) -> Range<usize> {
+        let mut count = 1;
+        while self.slots.get(first + 2 * count - 1).is_some_and(|slot| self.key(slot) < key) {
+            count *= 2;
+        }
+        first..first + count
+    }
+
+    /// Appends changes of another run, and returns the position that follows them there.
+    fn copy(&mut self, from: &Run, changes: Range<usize>) -> usize {
+        let (was, is) = (from.start(changes.start), self.bytes.len());
+        self.bytes.extend_from_slice(&from.bytes[was..from.start(changes.end)]);
+        let moved = |slot: &Slot| Slot { start: offset(slot.start as usize - was + is), ..*slot };
+        self.slots.extend(from.slots[changes.clone()].iter().map(moved));
+        changes.end
+    }
+
+    fn len(&self) -> usize {
+        self.slots.len()
+    }
+
+    fn count_while(&self, is_before: impl Fn(&[u8]) -> bool) -> usize {
+        self.slots.partition_point(|slot| is_before(self.key(slot)))
+    }
+
+    fn get(&self, at: usize) -> Option<Change<'_>> {
+        let slot = self.slots.get(at)?;
+        let (key, value) =
+            self.bytes[slot.start as usize..self.start(at + 1)].split_at(slot.key_len as usize);
+        Some((key, (!slot.is_removed).then_some(value)))
+    }
+
+    fn key(&self, slot: &Slot) -> &[u8] {
+        &self.bytes[slot.start as usize..][..slot.key_len as usize]
+    }
+
+    fn start(&self, at: usize) -> usize {
+        self.slots.get(at).map_or(self.bytes.len(), |slot| slot.start as usize)
+    }
+}
+
+fn offset(bytes: usize) -> u32 {
+    u32::try_from(bytes).expect("a batch of entries writes far less than 4 GiB to a table")
+}

@@ -1,0 +1,139 @@
+//! Writing committed changes to the file.
+
+use std::ops::Bound;
+
+use conclave_core::mutants::Mutant;
+use conclave_core::records::Table;
+use redb::{Database, Durability, ReadableTable};
+
+use super::overlay::Overlay;
+use super::tables;
+use crate::check::sealed;
+use crate::seams::rest;
+
+/// With fewer changes of one kind in a row, it does not pay to find out whether they are neighbours in the file.
+const FEWEST_TOGETHER: usize = 8;
+/// The thread may rest after this many changes.
+const MOST_TOGETHER: usize = 512;
+
+type FileTable<'t> = redb::Table<'t, &'static [u8], &'static [u8]>;
+
+/// A change with its place in the file.
+struct Placed<'a> {
+    place: Vec<u8>,
+    table: Table,
+    key: &'a [u8],
+    value: Option<&'a [u8]>,
+}
+
+impl Placed<'_> {
+    fn kind(&self) -> (Table, bool) {
+        (self.table, self.value.is_some())
+    }
+
+    /// What the file gets; `None` for a removal.
+    fn stored(&self) -> Option<Vec<u8>> {
+        self.value.map(|value| sealed(self.table.name(), self.key, value))
+    }
+}
+
+/// Writes what was committed since the last sync, in one transaction, durably (two-phase commit, so two
+/// syncs of the disk).
+pub(super) fn write(database: &Database, committed: &Overlay) -> Result<(), redb::Error> {
+    let mut write = database.begin_write()?;
+    write.set_durability(Durability::Immediate)?;
+    write.set_two_phase_commit(true);
+    for (definition, tables) in tables::file_tables() {
+        let mut changes = Vec::new();
+        for table in tables {
+            for (key, value) in committed.range(table, Bound::Unbounded, Bound::Unbounded) {
+                changes.push(Placed { place: tables::file_key(table, key), table, key, value });
+            }
+            rest();
+        }
+        if changes.is_empty() {
+            continue;
+        }
+        // In the order of the file: each page is met once.
+        changes.sort_by(|one, other| one.place.cmp(&other.place));
+        let mut file = write.open_table(definition)?;
+        let alike = changes.chunk_by(|one, other| one.kind() == other.kind());
+        for changes in alike.flat_map(|changes| changes.chunks(MOST_TOGETHER)) {
+            write_alike(&mut file, changes)?;
+        }
+    }
+    let mut applied = write.open_table(tables::APPLIED)?;
+    for (name, value) in committed.applied() {
+        let stored = sealed(tables::APPLIED_NAME, name.as_bytes(), value);
+        applied.insert(name.as_str(), stored.as_slice())?;
+    }
+    drop(applied);
+    Ok(write.commit()?)
+}
+
+/// Writes changes that are all removals, or none. Those of a queue are neighbours in the file, and take one descent of the
+/// tree together.
+fn write_alike(file: &mut FileTable<'_>, mut changes: &[Placed<'_>]) -> Result<(), redb::Error> {
+    while !changes.is_empty() {
+        rest();
+        let mut done = match changes[0].value {
+            _ if changes.len() < FEWEST_TOGETHER => 0,
+            Some(_) => insert_neighbours(file, changes)?,
+            None => remove_neighbours(file, changes)?,
+        };
+        if done == 0 {
+            done = changes.len().min(FEWEST_TOGETHER);
+            changes[..done].iter().try_for_each(|change| write_one(file, change))?;
+        }
+        changes = &changes[done..];
+    }
+    Ok(())
+}
+
+fn write_one(file: &mut FileTable<'_>, change: &Placed<'_>) -> Result<(), redb::StorageError> {
+    match change.stored() {
+        Some(stored) => file.insert(change.place.as_slice(), stored.as_slice()).map(drop),
+        None => file.remove(change.place.as_slice()).map(drop),
+    }
+}
+
+/// Inserts the first changes if enough of them fall into one gap between records. Returns how many.
+fn insert_neighbours(
+    file: &mut FileTable<'_>,
+    changes: &[Placed<'_>],
+) -> Result<usize, redb::Error> {
+    let mut gap = file.lower_bound_mut(Bound::Included(changes[0].place.as_slice()))?;
+    let fitting = gap.peek_next()?.map_or(changes.len(), |(next, _)| {
+        changes.partition_point(|change| change.place.as_slice() < next.value())
+    });
+    let count = if fitting < FEWEST_TOGETHER { 0 } else { fitting };
+    for change in &changes[..count] {
+        gap.insert_before(change.place.as_slice(), change.stored().unwrap_or_default().as_slice())?;
+    }
+    gap.close()?;
+    Ok(count)
+}
+
+/// Does the first removals if enough of them have no record between them that stays. Returns how many.
+fn remove_neighbours(
+    file: &mut FileTable<'_>,
+    changes: &[Placed<'_>],
+) -> Result<usize, redb::Error> {
+    let span = |count: usize| changes[0].place.as_slice()..=changes[count - 1].place.as_slice();
+    let (mut count, mut at) = (changes.len(), 0);
+    for record in file.range(span(count))? {
+        let (place, _) = record?;
+        // This also passes records that came and went since the last sync: the file never had them.
+        at += changes[at..].iter().take_while(|it| it.place.as_slice() < place.value()).count();
+        let stays = changes.get(at).is_none_or(|change| change.place != place.value());
+        if stays && !Mutant::RemoveBetween.active() {
+            count = at;
+            break;
+        }
+    }
+    if count < FEWEST_TOGETHER {
+        return Ok(0);
+    }
+    file.retain_in(span(count), |_, _| false)?;
+    Ok(count)
+}
