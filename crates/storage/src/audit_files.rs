@@ -70,6 +70,8 @@ pub struct Seen {
 
 /// Bytes of files that are looked at in one turn: few enough to be no load, and all that a small cluster has.
 const LOOKED_AT: u64 = 64 * 1024 * 1024;
+/// They are read in parts of this size: an idle node would keep the memory that a whole file took.
+const READ_AT_ONCE: usize = 64 * 1024;
 
 impl AllAuditFiles {
     /// Checks all files, as `audit verify` does: somebody may have changed them while the node was off.
@@ -137,12 +139,22 @@ impl AllAuditFiles {
     /// Whether the bytes that were there the last time are there, and notes those that are there now.
     fn is_as_seen(&self, seen: &mut Seen, name: &str, length: u64) -> io::Result<bool> {
         let Ok(file) = self.disk.open(name, OpenMode::Existing) else { return Ok(true) };
-        let mut bytes = vec![0; usize::try_from(length).map_err(io::Error::other)?];
-        file.read(0, &mut bytes)?;
-        let before = seen.hashes.insert(name.to_owned(), (length, blake3::hash(&bytes)));
-        let Some((length, hash)) = before else { return Ok(true) };
-        let before = usize::try_from(length).map_err(io::Error::other)?;
-        Ok(bytes.get(..before).is_some_and(|bytes| blake3::hash(bytes) == hash))
+        let (mut hasher, mut buffer, mut at) = (blake3::Hasher::new(), vec![0; READ_AT_ONCE], 0);
+        let mut hash_to = |end: u64| -> io::Result<blake3::Hash> {
+            while at < end {
+                let part = &mut buffer[..(end - at).min(READ_AT_ONCE as u64) as usize];
+                file.read(at, part)?;
+                hasher.update(part);
+                at += part.len() as u64;
+            }
+            Ok(hasher.finalize())
+        };
+        let is_as_seen = match seen.hashes.get(name) {
+            Some(&(before, hash)) => before <= length && hash_to(before)? == hash,
+            None => true,
+        };
+        seen.hashes.insert(name.to_owned(), (length, hash_to(length)?));
+        Ok(is_as_seen)
     }
 
     fn lengths(&self) -> BTreeMap<String, Length> {

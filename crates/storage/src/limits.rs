@@ -13,8 +13,8 @@ pub const LOG_BATCH_BYTES: usize = 1024 * 1024;
 /// them.
 pub const LOG_SEGMENT_BYTES: u64 = 16 * 1024 * 1024;
 
-/// Entries of the log that are kept in memory: what a member that is a few seconds behind is sent.
-pub const LOG_IN_MEMORY: usize = 16_000;
+/// Entries of the log that are kept in memory: about a second at full load. Older ones are read from the segments.
+pub const LOG_IN_MEMORY: usize = 4_000;
 
 /// Page cache of the state file. Half of it holds the pages that a sync writes.
 pub const STATE_CACHE_BYTES: usize = 32 * 1024 * 1024;
