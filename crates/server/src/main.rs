@@ -55,7 +55,7 @@ use failure::Failure;
 use server::ServerArgs;
 
 #[global_allocator]
-static ALLOCATOR: allocator::Wiping<mimalloc::MiMalloc> = allocator::Wiping(mimalloc::MiMalloc);
+static ALLOCATOR: allocator::Wiping<allocator::Reusing> = allocator::Wiping(allocator::Reusing);
 
 /// Distributed key management: keys live in a replicated cluster, the root key only in shares.
 #[derive(Parser)]
