@@ -11,10 +11,9 @@ use conclave_core::ids::TokenId;
 use conclave_core::outcome::Refusal;
 use conclave_core::seams::Clock;
 use conclave_core::view::View;
-use conclave_crypto::token;
+use conclave_crypto::token::Shown;
 use conclave_formats::Reason;
 use conclave_formats::names::CertName;
-use conclave_formats::token::Token;
 use http::HeaderMap;
 use http::header::AUTHORIZATION;
 
@@ -26,7 +25,7 @@ pub(crate) enum Claim {
     /// Nothing that names anybody.
     Nothing,
     /// An API token; goes before a certificate.
-    Token(Token),
+    Token(Shown),
     /// A JWT of an issuer; the same.
     Jwt(Jwt),
     /// A certificate of a principal: its SAN URI.
@@ -51,7 +50,8 @@ impl Claim {
             return match text.split('.').count() {
                 3 => Jwt::parse(text).map(Claim::Jwt),
                 _ => {
-                    Token::parse(text).map(Claim::Token).map_err(|e| unauthenticated(e.to_string()))
+                    let shown = peer.standing.last_token.read(text);
+                    shown.map(Claim::Token).map_err(|error| unauthenticated(error.to_string()))
                 }
             };
         }
@@ -132,15 +132,13 @@ fn of_certificate(peer: &PeerIdentity, config: &ApiConfig) -> Result<Claim, ApiE
 }
 
 /// The principal whose token it is. An unknown id takes the same work as a wrong secret.
-fn holder(shown: &Token, view: &View, call: &Call, now_ms: u64) -> Result<Caller, ApiError> {
-    let id = TokenId(shown.token_id());
+fn holder(shown: &Shown, view: &View, call: &Call, now_ms: u64) -> Result<Caller, ApiError> {
+    let id = TokenId(shown.token_id);
     let record = view.token(id);
     // One that was renewed has two secrets for a while.
     let matches = match &record {
-        Some(record) => {
-            record.hashes(now_ms).fold(false, |any, hash| any | token::matches(shown, &hash))
-        }
-        None => token::matches(shown, &[0; 32]),
+        Some(record) => record.hashes(now_ms).fold(false, |any, hash| any | shown.matches(&hash)),
+        None => shown.matches(&[0; 32]),
     };
     let record = record.filter(|_| matches).ok_or(Refusal::CredentialInvalid)?;
     if let Some(bound) = record.bound_certificate

@@ -1,5 +1,6 @@
 //! Who is at the other end of a connection, as the server's TLS and sockets tell it.
 
+use crate::last_token::LastToken;
 use conclave_formats::names::CertName;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
@@ -24,6 +25,7 @@ pub struct PeerIdentity {
 pub struct Standing {
     is_known: AtomicBool,
     shares: Notify,
+    pub(crate) last_token: LastToken,
 }
 
 impl Standing {

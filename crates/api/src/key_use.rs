@@ -257,11 +257,11 @@ impl KeyUse {
                 Ok(decision) => return Ok(decision),
                 Err(Undecided::Guarded(caller, key)) => {
                     let command = UseKey { key, purpose: purpose.in_full() };
-                    consent = Some(self.use_up(call, caller, command).await?);
+                    // On the heap: few calls come here, and all would carry its room.
+                    consent = Some(Box::pin(self.use_up(call, caller, command)).await?);
                     point = self.gate.fresh(call).await?;
                 }
                 Err(Undecided::Unreserved(key)) => {
-                    // On the heap: few calls come here, and all would carry its room.
                     Box::pin(self.reserve(call, key)).await?;
                     point = self.gate.fresh(call).await?;
                 }

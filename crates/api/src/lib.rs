@@ -42,6 +42,7 @@ mod hot;
 mod instances;
 mod key_use;
 mod keys;
+mod last_token;
 mod limits;
 mod lock;
 mod lookout;

@@ -4,6 +4,7 @@ use aws_lc_rs::digest::{SHA256, digest};
 use conclave_core::seams::{Entropy, random_uuid};
 use conclave_formats::token::{SECRET_LEN, Token};
 use subtle::ConstantTimeEq;
+use uuid::Uuid;
 use zeroize::Zeroizing;
 
 /// Length of what the cluster keeps of a token's secret, bytes.
@@ -12,17 +13,14 @@ pub const TOKEN_HASH_LEN: usize = 32;
 /// A fresh token with a random id and secret. [`Token::encode`] gives the text, shown once;
 /// [`hash`] gives what the cluster keeps.
 pub fn issue(entropy: &dyn Entropy) -> Token {
-    let token_id = random_uuid(entropy);
+    renew(random_uuid(entropy), entropy)
+}
+
+/// The token with this id, with a fresh secret.
+pub fn renew(token_id: Uuid, entropy: &dyn Entropy) -> Token {
     let mut secret = Box::new(Zeroizing::new([0u8; SECRET_LEN]));
     entropy.fill(&mut secret[..]);
     Token::new(token_id, secret)
-}
-
-/// The same token with another secret.
-pub fn renew(token: &Token, entropy: &dyn Entropy) -> Token {
-    let mut secret = Box::new(Zeroizing::new([0u8; SECRET_LEN]));
-    entropy.fill(&mut secret[..]);
-    Token::new(token.token_id(), secret)
 }
 
 /// What the cluster keeps of a token: SHA-256 of its secret.
@@ -30,9 +28,25 @@ pub fn hash(token: &Token) -> [u8; TOKEN_HASH_LEN] {
     digest(&SHA256, token.secret()).as_ref().try_into().expect("SHA-256 has 32 bytes")
 }
 
-/// Whether a token is the one of which the hash was kept; takes the same time either way.
-pub fn matches(token: &Token, stored_hash: &[u8]) -> bool {
-    hash(token)[..].ct_eq(stored_hash).into()
+/// A token that somebody has shown, without its secret.
+#[derive(Clone, Copy)]
+pub struct Shown {
+    /// The id under which the cluster keeps the token.
+    pub token_id: Uuid,
+    /// See [`hash`].
+    pub hash: [u8; TOKEN_HASH_LEN],
+}
+
+impl Shown {
+    /// What is needed to judge this token.
+    pub fn of(token: &Token) -> Shown {
+        Shown { token_id: token.token_id(), hash: hash(token) }
+    }
+
+    /// Whether it is the token of which the hash was kept; takes the same time either way.
+    pub fn matches(&self, stored_hash: &[u8]) -> bool {
+        self.hash[..].ct_eq(stored_hash).into()
+    }
 }
 
 #[cfg(test)]
@@ -46,10 +60,10 @@ mod tests {
         let (token, other) = (issue(&entropy), issue(&entropy));
         assert_ne!(token.token_id(), other.token_id());
         let stored = hash(&token);
-        assert!(matches(&token, &stored));
-        assert!(!matches(&other, &stored));
-        assert!(!matches(&token, &stored[..31]));
+        assert!(Shown::of(&token).matches(&stored));
+        assert!(!Shown::of(&other).matches(&stored));
+        assert!(!Shown::of(&token).matches(&stored[..31]));
         let read = Token::parse(&token.encode()).unwrap();
-        assert!(matches(&read, &stored));
+        assert!(Shown::of(&read).matches(&stored));
     }
 }

@@ -64,8 +64,8 @@ impl AccessService {
             let next = "show the token that is to be renewed (`token_file`)";
             return Err(ApiError::new(Reason::Unauthenticated, message, next));
         };
-        let issued = token::renew(shown, &*self.entropy);
-        let (shown, hash) = (token::hash(shown), token::hash(&issued));
+        let issued = token::renew(shown.token_id, &*self.entropy);
+        let (shown, hash) = (shown.hash, token::hash(&issued));
         let command = Command::RenewToken(RenewToken { shown, hash, ttl_ms: ttl_s * 1_000 });
         let done = self.mutations.decide(call, asked, command).await?;
         self.issued(call, done, &issued).await
@@ -78,7 +78,7 @@ impl AccessService {
     ) -> Result<v1::CreateTokenAnswer, ApiError> {
         let asked = call.asked::<rpc::SignIn>(request)?;
         let shown = match call.credential()? {
-            Claim::Token(shown) => Some(token::hash(shown)),
+            Claim::Token(shown) => Some(shown.hash),
             _ => None,
         };
         let certificate = call.peer.certificate.as_ref();

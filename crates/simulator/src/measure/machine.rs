@@ -40,7 +40,7 @@ pub(super) fn judge(subject: &Subject, bindings: u64, meter: &mut impl Meter) {
             let shown = Token::parse(&subject.token).expect("it was issued");
             let id = TokenId(shown.token_id());
             let record = AccessFacts::token(&view, id).expect("issued");
-            assert!(token::matches(&shown, &record.hash));
+            assert!(token::Shown::of(&shown).matches(&record.hash));
             let credential = CredentialRef::Token(id);
             let caller = Caller::Principal { principal: record.principal, credential };
             let who = authenticate(&view, &caller, now_ms).expect("the token is good");

@@ -1,0 +1,50 @@
+//! A token is decoded once for each connection.
+
+use crate::lock::lock;
+use conclave_crypto::token::Shown;
+use conclave_formats::token::{Token, TokenError};
+use std::fmt;
+use std::sync::Mutex;
+
+/// The token that a connection showed last, by the hash of its text: most connections show the same one in every call.
+/// Only decoding and hashing are saved. Whether the token is good is judged anew for each call.
+#[derive(Default)]
+pub(crate) struct LastToken(Mutex<Option<(blake3::Hash, Shown)>>);
+
+impl LastToken {
+    /// The token that this text stands for.
+    pub(crate) fn read(&self, text: &str) -> Result<Shown, TokenError> {
+        let (of_text, mut last) = (blake3::hash(text.as_bytes()), lock(&self.0));
+        if let Some((_, shown)) = last.filter(|(of_last, _)| *of_last == of_text) {
+            return Ok(shown);
+        }
+        let token = Token::parse(text)?;
+        Ok(last.insert((of_text, Shown::of(&token))).1)
+    }
+}
+
+impl fmt::Debug for LastToken {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("LastToken")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use uuid::Uuid;
+    use zeroize::Zeroizing;
+
+    /// A proxy sends the calls of many callers over one connection.
+    #[test]
+    fn each_call_of_a_connection_has_its_own_token() {
+        let last = LastToken::default();
+        for (id, secret) in [(1, 1), (1, 1), (1, 2), (2, 2), (1, 1)] {
+            let token = Token::new(Uuid::from_u128(id), Box::new(Zeroizing::new([secret; 32])));
+            let (text, expected) = (token.encode(), Shown::of(&token));
+            let read = last.read(&text).unwrap();
+            assert_eq!((read.token_id, read.hash), (expected.token_id, expected.hash));
+            assert!(last.read(&text[..text.len() - 1]).is_err());
+        }
+    }
+}
