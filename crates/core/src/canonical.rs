@@ -22,7 +22,7 @@ impl Default for Gathered {
 
 impl Gathered {
     /// Adds a part.
-    #[inline]
+    #[inline(always)]
     pub fn add(&mut self, bytes: &[u8]) -> &mut Gathered {
         if let Some(room) = self.gathered[self.len..].get_mut(..bytes.len()) {
             room.copy_from_slice(bytes);
@@ -33,6 +33,7 @@ impl Gathered {
     }
 
     #[cold]
+    #[inline(never)]
     fn overflow(&mut self, bytes: &[u8]) -> &mut Gathered {
         let hasher = self.before.get_or_insert_default();
         hasher.update(&self.gathered[..self.len]).update(bytes);
@@ -56,13 +57,15 @@ pub struct Canonical(Gathered);
 
 impl Canonical {
     /// Starts a form; `domain` keeps forms of different purposes apart.
+    #[inline]
     pub fn new(domain: &str) -> Self {
         let mut form = Canonical(Gathered::default());
         form.bytes(domain.as_bytes());
         form
     }
 
-    /// Adds a field of bytes.
+    /// Adds a field of bytes. Inlined, because most fields have a fixed length, and copying those takes no call.
+    #[inline(always)]
     pub fn bytes(&mut self, field: &[u8]) -> &mut Self {
         self.0.add(&(field.len() as u64).to_be_bytes()).add(field);
         self
@@ -74,6 +77,7 @@ impl Canonical {
     }
 
     /// Adds a number.
+    #[inline]
     pub fn number(&mut self, field: u64) -> &mut Self {
         self.bytes(&field.to_be_bytes())
     }

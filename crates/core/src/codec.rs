@@ -42,8 +42,27 @@ pub fn encode<T: Stored>(value: &T) -> Vec<u8> {
     // Most records fit: a vector that grows costs more than what is written into it.
     let mut bytes = Vec::with_capacity(USUAL_BYTES);
     bytes.push(T::VERSION);
+    append(value, bytes)
+}
+
+/// Appends a value without its version.
+pub fn append(value: &impl Encode<()>, bytes: Vec<u8>) -> Vec<u8> {
+    let mut bytes = Appending(bytes);
     minicbor::encode(value, &mut bytes).expect("encoding to memory of plain data cannot fail");
-    bytes
+    bytes.0
+}
+
+/// The library's writer for vectors is not inlined, and most of what is written is a byte or two.
+struct Appending(Vec<u8>);
+
+impl minicbor::encode::Write for Appending {
+    type Error = std::convert::Infallible;
+
+    #[inline]
+    fn write_all(&mut self, bytes: &[u8]) -> Result<(), Self::Error> {
+        self.0.extend_from_slice(bytes);
+        Ok(())
+    }
 }
 
 /// Decodes what [`encode`] wrote; every byte must be used.

@@ -79,9 +79,7 @@ mod whole {
         let begins = from.position();
         let value = T::decode(from, ctx)?;
         let sent = &from.input()[begins..from.position()];
-        let mut again = Vec::with_capacity(sent.len());
-        minicbor::encode(&value, &mut again).map_err(minicbor::decode::Error::custom)?;
-        if again != sent {
+        if conclave_core::codec::append(&value, Vec::with_capacity(sent.len())) != sent {
             let why = "an entry has something that this release does not know: upgrade this node";
             return Err(minicbor::decode::Error::message(why));
         }

@@ -1,6 +1,7 @@
 //! A command as the log has it: with its bytes. It is encoded once, by whoever proposes it, and everybody passes
 //! these bytes on.
 
+use conclave_core::codec;
 use conclave_core::entry::Entry;
 use minicbor::encode::Write;
 use minicbor::{Decode, Decoder, Encode, Encoder};
@@ -22,8 +23,7 @@ struct Parts {
 impl Written {
     /// Encodes it, once for all.
     pub fn new(entry: Entry) -> Written {
-        let mut bytes = Vec::with_capacity(USUAL_BYTES);
-        minicbor::encode(&entry, &mut bytes).expect("encoding to memory of plain data cannot fail");
+        let bytes = codec::append(&entry, Vec::with_capacity(USUAL_BYTES));
         Written(Arc::new(Parts { entry, bytes }))
     }
 
