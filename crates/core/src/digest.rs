@@ -108,8 +108,8 @@ impl<'a> Tracked<'a> {
         Self { records, digest, touched }
     }
 
-    fn forget(&mut self, table: Table, key: &[u8], old: Option<Vec<u8>>) {
-        if let Some(old) = old {
+    fn change(&mut self, table: Table, key: &[u8], new: Option<Vec<u8>>) {
+        if let Some(old) = self.records.replace(table, key, new) {
             self.digest.subtract(table, key, &old);
         }
         self.touched.push(Touched { table, key: key.to_vec() });
@@ -134,9 +134,8 @@ impl RecordsRead for Tracked<'_> {
 
 impl Records for Tracked<'_> {
     fn put(&mut self, table: Table, key: &[u8], value: Vec<u8>) {
-        self.forget(table, key, self.records.get(table, key));
         self.digest.add(table, key, &value);
-        self.records.put(table, key, value);
+        self.change(table, key, Some(value));
     }
 
     fn insert(&mut self, table: Table, key: &[u8], value: Vec<u8>) {
@@ -147,7 +146,6 @@ impl Records for Tracked<'_> {
     }
 
     fn delete(&mut self, table: Table, key: &[u8]) {
-        let old = self.records.take(table, key);
-        self.forget(table, key, old);
+        self.change(table, key, None);
     }
 }

@@ -219,10 +219,13 @@ pub trait Records: RecordsRead {
     /// Removes the record under `key`; nothing happens if there is none.
     fn delete(&mut self, table: Table, key: &[u8]);
 
-    /// Removes the record under `key` and returns its value, if there is one.
-    fn take(&mut self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
+    /// Stores `new` under `key`, or removes the record if it is `None`. Returns the value that was there.
+    fn replace(&mut self, table: Table, key: &[u8], new: Option<Vec<u8>>) -> Option<Vec<u8>> {
         let old = self.get(table, key);
-        self.delete(table, key);
+        match new {
+            Some(value) => self.put(table, key, value),
+            None => self.delete(table, key),
+        }
         old
     }
 }

@@ -45,7 +45,7 @@ pub(super) fn queue(world: World, meter: &mut impl Meter) {
                 let mut transaction = state.begin();
                 for number in numbers.by_ref().take(16) {
                     transaction.insert(Table::Audit, &number.to_be_bytes(), vec![7; 120]);
-                    transaction.take(Table::Audit, &(number - LENGTH).to_be_bytes());
+                    transaction.replace(Table::Audit, &(number - LENGTH).to_be_bytes(), None);
                 }
                 transaction.commit(&[]);
             }

@@ -5,6 +5,7 @@
 //! what a thousand entries change is written once, in order. After a crash the file holds the state of
 //! the last sync, with exactly its applied records.
 
+mod ahead;
 mod apply;
 mod base;
 mod install;

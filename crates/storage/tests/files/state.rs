@@ -112,13 +112,9 @@ fn long_rows_of_changes_read_like_the_records_in_memory() {
             let mut transaction = state.begin();
             for number in (0..count).map(|at| first + at * step) {
                 let key = [&[(number / 100) as u8; 16][..], &number.to_be_bytes()].concat();
-                if removes {
-                    let old = transaction.take(table, &key);
-                    assert_eq!(old, memory.take(table, &key), "seed {seed}");
-                } else {
-                    transaction.put(table, &key, vec![batch; length]);
-                    memory.put(table, &key, vec![batch; length]);
-                }
+                let new = (!removes).then(|| vec![batch; length]);
+                let old = transaction.replace(table, &key, new.clone());
+                assert_eq!(old, memory.replace(table, &key, new), "seed {seed}");
             }
             transaction.commit(&[]);
             if dice.chance(15) {
