@@ -16,8 +16,9 @@ pub const LOG_SEGMENT_BYTES: u64 = 16 * 1024 * 1024;
 /// Entries of the log that are kept in memory: about a second at full load. Older ones are read from the segments.
 pub const LOG_IN_MEMORY: usize = 4_000;
 
-/// Page cache of the state file. Half of it holds the pages that a sync writes.
-pub const STATE_CACHE_BYTES: usize = 32 * 1024 * 1024;
+/// Page cache of the state file. Half of it holds the pages that a sync writes. It is never given back, and each page takes
+/// almost twice its size with what the allocator wastes; a miss costs only a read from the system's cache.
+pub const STATE_CACHE_BYTES: usize = 12 * 1024 * 1024;
 
 /// Bytes of the state file and of a snapshot that wait for a sync at most, before whoever writes on syncs
 /// them: some milliseconds of a disk, which is what the log may have to wait.

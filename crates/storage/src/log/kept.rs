@@ -1,6 +1,6 @@
 //! The entries that the log keeps: the newest in memory, the others by where they lie on disk.
 
-use std::collections::BTreeMap;
+use std::collections::VecDeque;
 use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
 
@@ -39,40 +39,46 @@ impl KeptEntry {
     }
 }
 
-/// All entries that were not purged, by their index.
+/// All entries that were not purged, with their indexes, ascending.
 #[derive(Debug, Default)]
 pub(super) struct Kept {
-    entries: BTreeMap<u64, KeptEntry>,
-    /// No entry before this one is in memory.
-    first_in_memory: u64,
+    /// Those that are only on disk. There are hundreds of thousands, so each takes as little room as it can.
+    older: VecDeque<(u64, Place)>,
+    /// Those after them, whose bytes are in memory.
+    newest: VecDeque<(u64, KeptEntry)>,
 }
 
 impl Kept {
     pub(super) fn indexes(&self) -> impl DoubleEndedIterator<Item = u64> {
-        self.entries.keys().copied()
+        let older = self.older.iter().map(|(index, _)| *index);
+        older.chain(self.newest.iter().map(|(index, _)| *index))
     }
 
+    /// Makes this the last entry.
     pub(super) fn insert(&mut self, index: u64, bytes: Arc<[u8]>, place: Option<Place>) {
-        self.entries.insert(index, KeptEntry { bytes: Some(bytes), place });
+        if self.indexes().next_back() >= Some(index) {
+            self.truncate(index);
+        }
+        self.newest.push_back((index, KeptEntry { bytes: Some(bytes), place }));
     }
 
     /// Drops the entries from `first` on.
     pub(super) fn truncate(&mut self, first: u64) {
-        self.entries.split_off(&first);
-        self.first_in_memory = self.first_in_memory.min(first);
+        self.older.truncate(count_before(&self.older, first));
+        self.newest.truncate(count_before(&self.newest, first));
     }
 
     /// Drops the entries up to `last`.
     pub(super) fn purge(&mut self, last: u64) {
-        self.entries = self.entries.split_off(&after(Some(last)));
+        self.older.drain(..count_before(&self.older, after(Some(last))));
+        self.newest.drain(..count_before(&self.newest, after(Some(last))));
     }
 
     /// These are durable. Others may stand under their indexes by now.
     pub(super) fn found(&mut self, entries: &[(u64, Arc<[u8]>)], places: &[Place]) {
         let Some((first, _)) = entries.first() else { return };
-        for ((index, entry), ((of, written), place)) in
-            self.entries.range_mut(first..).zip(entries.iter().zip(places))
-        {
+        let from_first = self.newest.range_mut(count_before(&self.newest, *first)..);
+        for ((index, entry), ((of, written), place)) in from_first.zip(entries.iter().zip(places)) {
             let is_it = entry.bytes.as_ref().is_some_and(|bytes| Arc::ptr_eq(bytes, written));
             if index == of && is_it {
                 entry.place = Some(*place);
@@ -82,27 +88,24 @@ impl Kept {
 
     /// Keeps the newest `in_memory` entries in memory. The bytes of older ones are dropped as soon as they are durable.
     pub(super) fn let_go(&mut self, in_memory: usize) {
-        let Some((last, _)) = self.entries.last_key_value() else { return };
-        let first = after(Some(*last)).saturating_sub(in_memory as u64);
-        if first <= self.first_in_memory {
-            return;
-        }
-        for (index, entry) in self.entries.range_mut(self.first_in_memory..first) {
-            if entry.place.is_none() {
-                return;
+        while self.newest.len() > in_memory
+            && let Some(&(index, KeptEntry { place: Some(place), .. })) = self.newest.front()
+        {
+            if self.older.len() == self.older.capacity() {
+                // Doubling would waste megabytes: a ring uses all of its room in time.
+                self.older.reserve_exact(self.older.len() / 8 + 1_024);
             }
-            entry.bytes = None;
-            self.first_in_memory = after(Some(*index));
+            self.older.push_back((index, place));
+            self.newest.pop_front();
         }
     }
 
     /// See `LogFile::beyond`.
     pub(super) fn beyond(&self, segments: u64) -> Option<u64> {
-        let segment = |entry: &KeptEntry| entry.place.map(|place| place.segment);
-        let (_, newest) = self.entries.iter().rev().find(|(_, entry)| entry.place.is_some())?;
-        let first = segment(newest)?.checked_sub(segments)?;
-        let old = self.entries.iter().take_while(|(_, entry)| segment(entry) <= Some(first));
-        old.last().map(|(index, _)| *index)
+        let places =
+            || self.starting_at(0).filter_map(|(index, entry)| Some((index, entry.place?)));
+        let first = places().next_back()?.1.segment.checked_sub(segments)?;
+        places().take_while(|(_, place)| place.segment <= first).last().map(|(index, _)| index)
     }
 
     /// See `LogFile::entries`.
@@ -117,17 +120,26 @@ impl Kept {
             Bound::Unbounded => 0,
         };
         let mut bytes = 0;
-        self.entries
-            .range(first..)
+        self.starting_at(first)
             .take_while(|(index, _)| range.contains(index))
             .enumerate()
             .take_while(|(position, (_, entry))| {
                 bytes += entry.len();
                 *position == 0 || bytes <= max_bytes
             })
-            .map(|(_, (index, entry))| (*index, entry.clone()))
+            .map(|(_, entry)| entry)
             .collect()
     }
+
+    fn starting_at(&self, first: u64) -> impl DoubleEndedIterator<Item = (u64, KeptEntry)> {
+        let on_disk = |&(index, place)| (index, KeptEntry { bytes: None, place: Some(place) });
+        let older = self.older.range(count_before(&self.older, first)..).map(on_disk);
+        older.chain(self.newest.range(count_before(&self.newest, first)..).cloned())
+    }
+}
+
+fn count_before<T>(entries: &VecDeque<(u64, T)>, first: u64) -> usize {
+    entries.partition_point(|(index, _)| *index < first)
 }
 
 /// The first index after `last`.
