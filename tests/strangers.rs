@@ -34,9 +34,9 @@ const HELD_KIB: u64 = 128 * 1024;
 /// Announced by every message of the attack.
 const MESSAGE: u32 = 1 << 20;
 /// Files that the attacked node may open: 188 connections of clients and what it needs itself.
-const FILES: u32 = 700;
+const FILES: u32 = 828;
 /// More than that, so that whoever waits for a place would wait for ever …
-const CONNECTIONS: usize = 800;
+const CONNECTIONS: usize = 900;
 /// … and so many of them that the node has no file left for another.
 const CROWD: usize = 600;
 

@@ -8,14 +8,21 @@ use std::time::Duration;
 use conclave_core::codec;
 use conclave_core::replica::Member;
 use conclave_harness::network::PEER_PORT;
+use conclave_harness::wait::wait_until;
 use conclave_harness::workload::block_on;
 use conclave_harness::{Cluster, Failure, Result, ensure};
 use conclave_proto::peer::peer_client::PeerClient;
 use conclave_proto::peer::{Frame, Letter};
-use conclave_raft::wire::{Header, Introduction, Knowledge, Leadership, PROTOCOL, Request};
+use conclave_raft::grpc::DIRECT;
+use conclave_raft::wire::{
+    Header, Introduction, Knowledge, Leadership, PROTOCOL, Question, Request,
+};
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio_rustls::client::TlsStream;
 use tonic::metadata::MetadataValue;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Status};
@@ -49,8 +56,64 @@ fn a_certificate_of_node_2_is_no_node_3() -> Result<()> {
         });
         ensure(as_it_should, || format!("{certificate} claimed to be node {claimed}: {answer:?}"))?;
     }
+    block_on(direct_connections_have_the_same_rules(&cluster))?;
+    nodes_connect_directly(&cluster)?;
     foreign_authority(&cluster)?;
     cluster.digests_agree(&cluster.ids()).map(|_| ())
+}
+
+async fn direct_connections_have_the_same_rules(cluster: &Cluster) -> Result<()> {
+    let ask = |claimed, request| Stolen { cluster, certificate: "node-2", claimed }.frame(request);
+    for (what, frame, expected) in [
+        ("a question of a round", ask(2, Request::ReadIndex(None))?, true),
+        ("in the name of another node", ask(3, Request::ReadIndex(None))?, false),
+        ("another question", ask(2, Request::Report(None, 0))?, false),
+        ("the length of a long frame", vec![0xff, 0xff], false),
+        ("bytes without a meaning", vec![0, 2, 7, 7], false),
+    ] {
+        let answered = is_answered(&mut connect_directly(cluster, "node-2").await?, &frame).await?;
+        ensure(answered == expected, || format!("{what}: answered is {answered}"))?;
+    }
+    Ok(())
+}
+
+/// Three nodes have six connections for gRPC. Barrier rounds add direct ones.
+fn nodes_connect_directly(cluster: &Cluster) -> Result<()> {
+    let listening = |id| {
+        let ip = u32::from_ne_bytes(cluster.network().ip(id).octets());
+        format!("{ip:08X}:{PEER_PORT:04X}")
+    };
+    let listening = [1, 2, 3].map(listening);
+    wait_until(Duration::from_secs(30), "direct connections", || {
+        cluster.digests_agree(&cluster.ids()).map_err(|failure| failure.to_string())?;
+        let sockets = fs::read_to_string("/proc/net/tcp").map_err(|error| error.to_string())?;
+        let is_accepted = |line: &&str| {
+            let fields: Vec<_> = line.split_whitespace().collect();
+            listening.iter().any(|address| address == fields[1]) && fields[3] == "01"
+        };
+        let count = sockets.lines().filter(is_accepted).count();
+        if count > 6 { Ok(()) } else { Err(format!("{count} connections")) }
+    })
+}
+
+/// A direct connection to node 1.
+async fn connect_directly(cluster: &Cluster, certificate: &str) -> Result<TlsStream<TcpStream>> {
+    let mut tls = tls_config(cluster, certificate).map_err(Failure::harness)?;
+    tls.alpn_protocols = vec![DIRECT.to_vec()];
+    let ip = cluster.network().ip(1);
+    let socket = TcpStream::connect((ip, PEER_PORT)).await?;
+    Ok(tokio_rustls::TlsConnector::from(Arc::new(tls)).connect(ip.into(), socket).await?)
+}
+
+/// Whether an answer comes; else the node has closed the connection.
+async fn is_answered(stream: &mut TlsStream<TcpStream>, frame: &[u8]) -> Result<bool> {
+    let asked = async {
+        stream.write_all(frame).await?;
+        let mut answer = vec![0; stream.read_u16().await?.into()];
+        stream.read_exact(&mut answer).await
+    };
+    let ended = tokio::time::timeout(Duration::from_secs(10), asked).await;
+    ended.map(|read| read.is_ok()).map_err(|_| Failure::violation("the connection stays silent"))
 }
 
 /// Whoever has the certificate and the data directory of a node that was removed can do nothing with them, on a
@@ -66,6 +129,9 @@ fn a_stolen_identity_is_worth_nothing_once_it_is_removed() -> Result<()> {
         let mut before = PeerClient::new(connect(&cluster, "node-3", 1).await?);
         let answer = before.call(stolen.call(Request::ReadIndex(None))?).await;
         ensure(answer.is_ok(), || format!("a member is answered: {answer:?}"))?;
+        let (mut direct, frame) =
+            (connect_directly(&cluster, "node-3").await?, stolen.frame(Request::ReadIndex(None))?);
+        ensure(is_answered(&mut direct, &frame).await?, || "not answered directly".to_owned())?;
 
         let cli = cluster.cli_for(&[1, 2]).token(&token);
         cli.ok(&["operator", "members", "remove", "3", "--yes"])?;
@@ -81,6 +147,7 @@ fn a_stolen_identity_is_worth_nothing_once_it_is_removed() -> Result<()> {
             let answer = before.call(stolen.call(request)?).await;
             is_refused(&what, answer)?;
         }
+        ensure(!is_answered(&mut direct, &frame).await?, || "answered directly".to_owned())?;
         let frames = || futures::stream::iter([Frame { body: vec![1] }]);
         is_refused("append", before.append(stolen.with_header(frames())?).await)?;
         is_refused("snapshot", before.snapshot(stolen.with_header(frames())?).await)?;
@@ -140,6 +207,12 @@ impl Stolen<'_> {
 
     fn call(&self, request: Request) -> Result<tonic::Request<Frame>> {
         self.with_header(Frame { body: codec::encode(&request) })
+    }
+
+    /// A question as it goes over a direct connection.
+    fn frame(&self, request: Request) -> Result<Vec<u8>> {
+        let body = codec::encode(&Question { header: self.header()?, request });
+        Ok([&(body.len() as u16).to_be_bytes()[..], &body].concat())
     }
 
     pub fn with_header<T>(&self, message: T) -> Result<tonic::Request<T>> {

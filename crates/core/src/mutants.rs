@@ -10,6 +10,10 @@ pub enum Mutant {
     JoinSentRound,
     /// A member confirms a leadership that it has helped to end.
     ConfirmBlindly,
+    /// A leader gives the read index that it gave first, whatever was committed since.
+    ClaimLagsBehind,
+    /// A leader keeps its claim when it votes for another member, or when the membership changes.
+    ClaimNeverEnds,
     /// A request is authorized from the view it finds on arrival, before its barrier.
     AuthorizeBeforeBarrier,
     /// The request memory forgets: a repeat has a second effect.
@@ -122,10 +126,12 @@ pub enum Mutant {
 
 impl Mutant {
     /// All mutants.
-    pub const ALL: [Mutant; 57] = [
+    pub const ALL: [Mutant; 59] = [
         Mutant::NoReadBarrier,
         Mutant::JoinSentRound,
         Mutant::ConfirmBlindly,
+        Mutant::ClaimLagsBehind,
+        Mutant::ClaimNeverEnds,
         Mutant::AuthorizeBeforeBarrier,
         Mutant::ForgetRequests,
         Mutant::ForeignFloor,
@@ -188,6 +194,8 @@ impl Mutant {
             Mutant::NoReadBarrier => "no_read_barrier",
             Mutant::JoinSentRound => "join_sent_round",
             Mutant::ConfirmBlindly => "confirm_blindly",
+            Mutant::ClaimLagsBehind => "claim_lags_behind",
+            Mutant::ClaimNeverEnds => "claim_never_ends",
             Mutant::AuthorizeBeforeBarrier => "authorize_before_barrier",
             Mutant::ForgetRequests => "forget_requests",
             Mutant::ForeignFloor => "foreign_floor",

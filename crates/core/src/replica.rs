@@ -29,6 +29,8 @@ pub trait Replica: Send + Sync + 'static {
 
     /// A linearizable read point: when it returns, this node has applied at least
     /// [`Barrier::index`], which covers everything that was acknowledged before the call.
+    ///
+    /// The round is sent from the runtime of the caller, which needs timers and the network.
     fn read_barrier(&self, timeout: Duration) -> BoxFuture<'_, Result<Barrier, Unavailable>>;
 
     /// Cluster time as far as this node knows it without asking: what was judged by it is judged again by the time of a

@@ -242,12 +242,6 @@ impl State<'_> {
         self.due(Table::Deadlines, u64::MAX, 1).first().map(|(at_ms, _)| *at_ms)
     }
 
-    /// Whether a timer of any key is due by then and has not run. The time of the newest entry does not matter: only a tick,
-    /// or a command on the key, lets a timer run, and the next one of that key may be due as well.
-    pub fn has_deadline(&self, by_ms: u64) -> bool {
-        !self.due(Table::Deadlines, by_ms, 1).is_empty()
-    }
-
     /// Whether a tick at this time finds something to do.
     pub fn has_due(&self, now: Stamp) -> bool {
         let is_due = |table, now_ms| !self.due(table, now_ms, 1).is_empty();

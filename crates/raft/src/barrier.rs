@@ -5,7 +5,7 @@
 //! leader is asked; who arrives while a round is out waits for the next one. A read index taken
 //! before a request arrived says nothing about what was acknowledged before the request.
 //!
-//! Those of one thread gather there, and are told together: each message between threads wakes one.
+//! Each thread sends its own rounds. Waking another thread costs more than a round does.
 
 use crate::lanes::{Lane, Lanes};
 use crate::node::Inner;
@@ -14,142 +14,110 @@ use conclave_core::replica::{Barrier, Unavailable};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::oneshot;
 
 /// How often a round that waits for the applier looks whether anybody still waits for it.
 const LOOK_EVERY: Duration = Duration::from_secs(10);
 
-/// Someone who waits for a read point.
-type Waiter = oneshot::Sender<Answer>;
-type Answer = Result<Barrier, Unavailable>;
+/// Someone who waits for a read point. Dropping it tells them that the node is stopping.
+type Waiter = oneshot::Sender<Barrier>;
 
-/// All who wait for the next round.
-pub(crate) struct Readers {
-    lanes: Lanes<Vec<Waiter>>,
-    arriving: mpsc::UnboundedSender<Arrived>,
+/// All who wait for a round, by the thread that they came to.
+#[derive(Default)]
+pub(crate) struct Readers(Lanes<Option<Vec<Waiter>>>);
+
+/// The readers of one thread that wait for its next round; `None` while no task sends rounds for them.
+struct Filling {
+    lane: Lane<Option<Vec<Waiter>>>,
+    has_ended: bool,
 }
 
-/// Somebody waits in this lane.
-pub(crate) struct Arrived {
-    lane: Lane<Vec<Waiter>>,
-    told: oneshot::Sender<Told>,
-}
-
-/// Those of a lane that were in a round, and what it came to.
-type Told = (Vec<Waiter>, Answer);
-
-impl Readers {
-    pub(crate) fn new() -> (Readers, mpsc::UnboundedReceiver<Arrived>) {
-        let (sender, arriving) = mpsc::unbounded_channel();
-        (Readers { lanes: Lanes::default(), arriving: sender }, arriving)
-    }
-
+impl Inner {
     /// Waits for a round that has not been sent yet.
-    pub(crate) async fn next_round(&self) -> Answer {
+    pub(crate) async fn next_round(self: &Arc<Self>) -> Result<Barrier, Unavailable> {
         let (waiter, waiting) = oneshot::channel();
-        let lane = self.lanes.own();
+        let lane = self.readers.0.own();
         let is_first = {
             let mut waiters = lane.lock();
-            waiters.push(waiter);
-            waiters.len() == 1
+            let is_first = waiters.is_none();
+            waiters.get_or_insert_default().push(waiter);
+            is_first
         };
         if is_first {
-            let (told, telling) = oneshot::channel();
-            let arrived = Arrived { lane: lane.clone(), told };
-            self.arriving.send(arrived).map_err(|_| Unavailable::Stopping)?;
-            tokio::spawn(tell(telling));
+            // A task of its own: whoever gives up does not leave the others without an answer.
+            let filling = Filling { lane: lane.clone(), has_ended: false };
+            tokio::spawn(send_rounds(self.clone(), filling));
         }
-        waiting.await.unwrap_or(Err(Unavailable::Stopping))
+        waiting.await.map_err(|_| Unavailable::Stopping)
     }
 }
 
-/// Tells those of this thread.
-async fn tell(telling: oneshot::Receiver<Told>) {
-    let Ok((waiters, answer)) = telling.await else { return };
-    for waiter in waiters {
-        // A waiter may have given up.
-        let _ = waiter.send(answer.clone());
+impl Filling {
+    /// Moves the readers to `batch`. If it is still empty then, the next reader starts a new task.
+    fn close(&mut self, batch: &mut Vec<Waiter>) {
+        let mut waiters = self.lane.lock();
+        batch.append(waiters.get_or_insert_default());
+        if batch.is_empty() {
+            (*waiters, self.has_ended) = (None, true);
+        }
     }
 }
 
-/// Those of one lane that are in a round.
-struct Group {
-    waiters: Vec<Waiter>,
-    told: oneshot::Sender<Told>,
+impl Drop for Filling {
+    /// The task can also end with its runtime, and another thread may share the lane.
+    fn drop(&mut self) {
+        if !self.has_ended {
+            let _unanswered = self.lane.lock().take();
+        }
+    }
 }
 
 /// Sends rounds as long as somebody waits; one out, one filling.
-pub(crate) async fn collect(node: Arc<Inner>, mut arriving: mpsc::UnboundedReceiver<Arrived>) {
-    let mut batch: Vec<Group> = Vec::new();
-    loop {
+async fn send_rounds(node: Arc<Inner>, mut filling: Filling) {
+    let mut batch = Vec::new();
+    while !node.is_stopping() {
+        filling.close(&mut batch);
         if batch.is_empty() {
-            tokio::select! {
-                arrived = arriving.recv() => match arrived {
-                    Some(arrived) => batch.push(arrived.closed()),
-                    None => return,
-                },
-                () = node.stopped.notified() => return,
-            }
+            return;
         }
-        drain(&mut arriving, &mut batch);
         // Closed: from here on nobody joins this round.
         let round = node.read_index().await;
         if Mutant::JoinSentRound.active() {
-            drain(&mut arriving, &mut batch);
+            filling.close(&mut batch);
         }
-        match round {
-            Some(barrier) => {
-                node.rounds_answered.fetch_add(1, Ordering::Relaxed);
-                let ready = std::mem::take(&mut batch);
-                let node = node.clone();
-                let applied = async move { node.wait_applied(barrier.index).await };
-                tokio::spawn(release(applied, barrier, ready));
-            }
+        let Some(barrier) = round else {
             // Who has waited too long is gone; the others join the next round, which is not sent yet.
-            None => keep_waiting(&mut batch),
+            batch.retain(|waiter| !waiter.is_closed());
+            continue;
+        };
+        node.rounds_answered.fetch_add(1, Ordering::Relaxed);
+        if *node.applied.borrow() >= Some(barrier.index) {
+            tell(batch.drain(..), barrier);
+        } else {
+            let node = node.clone();
+            let applied = async move { node.wait_applied(barrier.index).await };
+            tokio::spawn(release(applied, barrier, std::mem::take(&mut batch)));
         }
     }
-}
-
-/// Removes those who have given up.
-fn keep_waiting(batch: &mut Vec<Group>) {
-    batch.retain_mut(|group| {
-        group.waiters.retain(|waiter| !waiter.is_closed());
-        !group.waiters.is_empty()
-    });
 }
 
 /// Lets a batch go as soon as this node has applied what the leader had committed. It also ends when all have given up: a
 /// leader that lies can name an index that never comes.
-async fn release(applied: impl Future<Output = bool>, barrier: Barrier, mut batch: Vec<Group>) {
+async fn release(applied: impl Future<Output = bool>, barrier: Barrier, mut batch: Vec<Waiter>) {
     let mut applied = std::pin::pin!(applied);
-    let reached = loop {
-        if let Ok(reached) = tokio::time::timeout(LOOK_EVERY, &mut applied).await {
-            break reached;
+    while !batch.is_empty() {
+        match tokio::time::timeout(LOOK_EVERY, &mut applied).await {
+            Ok(true) => return tell(batch, barrier),
+            Ok(false) => return,
+            Err(_) => batch.retain(|waiter| !waiter.is_closed()),
         }
-        keep_waiting(&mut batch);
-        if batch.is_empty() {
-            return;
-        }
-    };
-    let answer = if reached { Ok(barrier) } else { Err(Unavailable::Stopping) };
-    for Group { waiters, told } in batch {
-        // If their thread has ended, nobody waits.
-        let _ = told.send((waiters, answer.clone()));
     }
 }
 
-impl Arrived {
-    /// Whoever comes to the lane from now on waits for another round.
-    fn closed(self) -> Group {
-        let waiters = std::mem::take(&mut *self.lane.lock());
-        Group { waiters, told: self.told }
-    }
-}
-
-fn drain(arriving: &mut mpsc::UnboundedReceiver<Arrived>, batch: &mut Vec<Group>) {
-    while let Ok(arrived) = arriving.try_recv() {
-        batch.push(arrived.closed());
+fn tell(batch: impl IntoIterator<Item = Waiter>, barrier: Barrier) {
+    for waiter in batch {
+        // A waiter may have given up.
+        let _ = waiter.send(barrier);
     }
 }
 
@@ -161,12 +129,21 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_round_for_an_index_that_never_comes_ends_with_its_last_reader() {
-        let ((waiter, reader), (told, _telling)) = (oneshot::channel(), oneshot::channel());
+        let (waiter, reader) = oneshot::channel();
         let barrier = Barrier { index: u64::MAX, time: Stamp::default() };
-        let batch = vec![Group { waiters: vec![waiter], told }];
+        let batch = vec![waiter];
         let mut round = std::pin::pin!(release(std::future::pending(), barrier, batch));
         assert!(timeout(3 * LOOK_EVERY, &mut round).await.is_err(), "the reader still waits");
         drop(reader);
         assert!(timeout(2 * LOOK_EVERY, round).await.is_ok());
+    }
+
+    #[test]
+    fn a_task_that_is_dropped_leaves_its_lane_to_the_next_one() {
+        let (lane, (waiter, mut reader)) = (Lane::default(), oneshot::channel());
+        *lane.lock() = Some(vec![waiter]);
+        drop(Filling { lane: lane.clone(), has_ended: false });
+        assert_eq!(reader.try_recv(), Err(oneshot::error::TryRecvError::Closed));
+        assert!(lane.lock().is_none());
     }
 }

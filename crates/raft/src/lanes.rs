@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// Threads share a lane only if there are more of them.
-const LANES: usize = 16;
+pub(crate) const LANES: usize = 16;
 
 /// The lanes of one member.
 #[derive(Default)]

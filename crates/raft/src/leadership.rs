@@ -1,6 +1,6 @@
 //! The read index: how far the cluster has committed, from a leader that a majority confirms.
 //!
-//! The leader notes in one look at consensus that it leads, how far the cluster has committed, and who
+//! The leader notes in one look at its [`Claim`] that it leads, how far the cluster has committed, and who
 //! votes. Then it asks the other voters whether they have given a vote that surpasses its leadership.
 //!
 //! *Why that is enough.* Another member leads only after a majority has given it their votes. That
@@ -15,21 +15,19 @@
 //! *Why not the library's way.* It sends each follower a heartbeat on a stream of its own, through the
 //! consensus of both sides, see `docs/adr/0019-barrier-rounds.md`.
 
+use crate::claim::Claim;
 use crate::network::target_of;
 use crate::node::Inner;
 use crate::propose::ROUND_TIMEOUT;
-use crate::types::{Membership, TypeConfig};
 use crate::wire::{Answer, Leadership, Proposed, Request};
 use conclave_core::command::{Command, Tick};
 use conclave_core::entry::Stamp;
 use conclave_core::mutants::Mutant;
 use conclave_core::replica::Barrier;
-use conclave_core::state::State;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use openraft::{RaftState, ServerState};
 use std::collections::{BTreeSet, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// A voter that has not confirmed after this is not waited for alone.
@@ -45,48 +43,12 @@ pub(crate) struct Word {
     pub(crate) newest: Option<Leadership>,
 }
 
-/// What a leader says of itself before it is confirmed.
-struct Claim {
-    leadership: Leadership,
-    /// Everything acknowledged so far lies at or below this.
-    index: u64,
-    membership: Arc<Membership>,
-}
-
-impl Claim {
-    /// As the state of consensus has it; `None`: this member does not lead.
-    fn of(state: &RaftState<TypeConfig>, own: u64) -> Option<Claim> {
-        let leadership = Leadership::of(state.vote_ref());
-        // A member that led, was killed and has come back still has its vote. It must not lead on: what it
-        // had acknowledged may be missing from its own log. The library takes the commitment off that
-        // vote, because `enable_leader_restore` is off.
-        let leads = state.server_state == ServerState::Leader && state.vote_ref().committed;
-        if !leads || leadership.leader != own {
-            return None;
-        }
-        let committed = state.cluster_committed().max(state.local_committed());
-        let own = committed.filter(|id| id.committed_leader_id().term == leadership.term);
-        // Until then it may hold what its predecessors have acknowledged, and not know that it was committed.
-        let index = own.or_else(|| state.log_ids.last())?.index;
-        let membership = state.membership_state.effective().clone();
-        Some(Claim { leadership, index, membership })
-    }
-
-    /// Whether these voters are a majority, in both memberships while it changes.
-    fn is_majority(&self, confirmed: &BTreeSet<u64>) -> bool {
-        let configs = self.membership.membership().get_joint_config();
-        configs.iter().all(|voters| voters.intersection(confirmed).count() * 2 > voters.len())
-    }
-}
-
 impl Inner {
     /// A fresh read index, as the leader; `None` if this member cannot prove that it leads. `word`: who
     /// asks may be a voter itself, and need not be asked back.
     pub(crate) async fn read_index_here(&self, word: Option<Word>) -> Option<Barrier> {
-        let own = self.member_id().0;
-        let claim =
-            self.consensus()?.with_raft_state(move |state| Claim::of(state, own)).await.ok()??;
-        let mut confirmed = BTreeSet::from([own]);
+        let claim = self.claim().await?;
+        let mut confirmed = BTreeSet::from([claim.leadership.leader]);
         confirmed
             .extend(word.filter(|word| stands(claim.leadership, word.newest)).map(|w| w.voter));
         if !claim.is_majority(&confirmed) && !self.confirm(&claim, confirmed).await {
@@ -99,14 +61,25 @@ impl Inner {
         self.told(claim.index).await
     }
 
+    async fn claim(&self) -> Option<Claim> {
+        let raft = self.consensus()?;
+        if let Some(claim) = self.claim.get() {
+            return Some(claim);
+        }
+        let (kept, own) = (self.claim.clone(), self.member_id().0);
+        raft.with_raft_state(move |state| kept.renew(state, own)).await.ok()?
+    }
+
     /// A read point at or above `index`. What time does to a key is in the log before anybody is told of it: for the next
     /// leader, whose clock is another one, it has happened too.
     async fn told(&self, index: u64) -> Option<Barrier> {
         let (time, newest) = (self.now()?, self.applier.newest());
-        if Mutant::ToldAhead.active() || !State(newest.records()).has_deadline(time.at_ms) {
+        if Mutant::ToldAhead.active() || !newest.has_deadline(time.at_ms) {
             return Some(Barrier { index, time });
         }
-        match tokio::time::timeout(TICKED_WITHIN, self.propose_own(Command::Tick(Tick))).await {
+        // On the heap: few rounds come here, and all would carry its room.
+        let ticked = Box::pin(self.propose_own(Command::Tick(Tick)));
+        match tokio::time::timeout(TICKED_WITHIN, ticked).await {
             Ok(Proposed::Applied(ticked)) => Some(Barrier { index: ticked.index, time }),
             // A full disk, for one: then it has not happened yet.
             _ => Some(Barrier { index, time: Stamp { at_ms: newest.time().at_ms, ..time } }),

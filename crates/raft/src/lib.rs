@@ -12,6 +12,7 @@ mod anchors;
 pub mod anew;
 mod barrier;
 mod changes;
+pub mod claim;
 mod clocks;
 pub mod codec;
 mod config;

@@ -1,7 +1,9 @@
 //! The Raft log and vote on [`LogFile`]: one ordered queue for votes, entries, truncation and purge.
 
+use crate::claim::KeptClaim;
 use crate::codec::{self, Foreign};
 use crate::config::BYTES_PER_APPEND;
+use crate::explained::changes_members;
 use crate::join::DISPUTES;
 use crate::machine::StateSync;
 use crate::promise::Promise;
@@ -27,6 +29,7 @@ pub struct LogStore {
     recent: Arc<Mutex<Recent>>,
     state: StateSync,
     promise: Promise,
+    claim: KeptClaim,
 }
 
 /// The newest entries as they were appended: whoever replicates or applies them does not decode them again.
@@ -44,7 +47,9 @@ const RECENT_BYTES: usize = 4 * 1024 * 1024;
 impl Recent {
     fn append(&mut self, entry: &LogEntry) {
         let index = entry.log_id.index;
-        self.truncate(index);
+        if self.entries.back().is_some_and(|last| last.log_id.index >= index) {
+            self.truncate(index);
+        }
         if self.entries.back().is_some_and(|last| last.log_id.index + 1 != index) {
             *self = Recent::default();
         }
@@ -96,9 +101,9 @@ fn size_of_entry(entry: &LogEntry) -> usize {
 
 impl LogStore {
     /// Binds a log; `state` is asked before anything is purged, `promise` is told of
-    /// every vote before it is given.
-    pub fn new(log: LogFile, state: StateSync, promise: Promise) -> Self {
-        Self { log, recent: Arc::default(), state, promise }
+    /// every vote before it is given, and `claim` of all that changes it.
+    pub fn new(log: LogFile, state: StateSync, promise: Promise, claim: KeptClaim) -> Self {
+        Self { log, recent: Arc::default(), state, promise, claim }
     }
 
     fn recent(&self) -> MutexGuard<'_, Recent> {
@@ -205,10 +210,12 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
         self.promise.raise(vote);
+        self.claim.end();
         self.log.write_meta(vec![(VOTE, Some(codec::encode(vote)))]).await.map_err(io_error)
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
+        self.claim.committed(committed);
         let Some(id) = committed else {
             return Ok(());
         };
@@ -238,6 +245,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let encoded = entries
             .into_iter()
             .map(|entry| {
+                if changes_members(&entry) {
+                    self.claim.end();
+                }
                 recent.append(&entry);
                 (entry.log_id.index, Arc::from(codec::encode(&entry)))
             })

@@ -1,5 +1,6 @@
 //! The network as the consensus library sees it, over a [`Transport`].
 
+use crate::claim::KeptClaim;
 use crate::codec;
 use crate::explained::changes_members;
 use crate::log_store::{can_be, noted_commit, stored_vote};
@@ -48,24 +49,20 @@ const STALE_REQUESTS: u32 = 20;
 type RpcError = RPCError<TypeConfig>;
 
 /// Makes connections to members.
+#[derive(Clone)]
 pub struct Network {
     pub(crate) transport: Arc<dyn Transport>,
     pub(crate) witness: Arc<Witness>,
     pub(crate) snapshots: Snapshots,
     pub(crate) log: LogFile,
+    pub(crate) claim: KeptClaim,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Network {
     type Network = Connection;
 
     async fn new_client(&mut self, target: u64, node: &Member) -> Connection {
-        Connection {
-            target: target_of(target, node),
-            transport: self.transport.clone(),
-            witness: self.witness.clone(),
-            snapshots: self.snapshots.clone(),
-            log: self.log.clone(),
-        }
+        Connection { target: target_of(target, node), network: self.clone() }
     }
 }
 
@@ -77,10 +74,7 @@ pub(crate) fn target_of(member: u64, node: &Member) -> Target {
 /// One member, as a target.
 pub struct Connection {
     target: Target,
-    transport: Arc<dyn Transport>,
-    witness: Arc<Witness>,
-    snapshots: Snapshots,
-    log: LogFile,
+    network: Network,
 }
 
 impl Connection {
@@ -91,14 +85,15 @@ impl Connection {
     ) -> Result<SnapshotResponse<TypeConfig>, TransportError> {
         // Nothing is written for a member that is not there.
         let asked = Request::Report(None, 0);
-        self.transport.call(self.target.clone(), asked, SNAPSHOT_IDLE).await?;
+        self.network.transport.call(self.target.clone(), asked, SNAPSHOT_IDLE).await?;
         let head = SnapshotHead { vote, meta: snapshot.meta };
-        let prepared = self.snapshots.prepare(snapshot.snapshot).await;
+        let prepared = self.network.snapshots.prepare(snapshot.snapshot).await;
         let out = prepared.map_err(|error| TransportError::NotSent(error.to_string()))?;
         let file = out.file.clone();
-        let sending = self.transport.snapshot(self.target.clone(), head, file, SNAPSHOT_IDLE);
+        let sending =
+            self.network.transport.snapshot(self.target.clone(), head, file, SNAPSHOT_IDLE);
         let answer = sending.await?;
-        if !is_possible(&self.log, &answer.vote) {
+        if !is_possible(&self.network.log, &answer.vote) {
             return Err(TransportError::Lost("there was no such term".to_owned()));
         }
         out.taken();
@@ -109,7 +104,7 @@ impl Connection {
     /// they have applied what was wished. A leader that has just started would say nothing of it until a majority had
     /// taken its first entry, which comes after the change.
     fn with_commit(&self) -> impl Fn(AppendRequest) -> AppendRequest + Send + 'static {
-        let (log, snapshots) = (self.log.clone(), self.snapshots.clone());
+        let Network { log, snapshots, claim, .. } = self.network.clone();
         move |mut request| {
             if request.entries.iter().any(changes_members) {
                 // A log or a state that cannot be read ends the node elsewhere.
@@ -117,12 +112,13 @@ impl Connection {
                 let applied = snapshots.applied().ok().flatten();
                 request.leader_commit = request.leader_commit.max(noted).max(applied);
             }
+            claim.committed(request.leader_commit);
             request
         }
     }
 
     async fn ask(&self, request: Request, option: &RPCOption) -> Result<Answer, RpcError> {
-        match self.transport.call(self.target.clone(), request, option.soft_ttl()).await {
+        match self.network.transport.call(self.target.clone(), request, option.soft_ttl()).await {
             Ok(Answer::NotNow(why)) => Err(unreachable(why)),
             Ok(answer) => Ok(answer),
             Err(error) => Err(unreachable(error)),
@@ -141,7 +137,9 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         let patience = RPCOption::new(option.hard_ttl().max(APPEND_PATIENCE));
         let rpc = self.with_commit()(rpc);
         match self.ask(Request::Append(rpc), &patience).await? {
-            Answer::Append(AppendResponse::HigherVote(vote)) if !is_possible(&self.log, &vote) => {
+            Answer::Append(AppendResponse::HigherVote(vote))
+                if !is_possible(&self.network.log, &vote) =>
+            {
                 Err(unreachable("there was no such term"))
             }
             Answer::Append(answer) => Ok(answer),
@@ -162,8 +160,8 @@ impl RaftNetworkV2<TypeConfig> for Connection {
     {
         // The library pauses after failures inside its request stream, so nothing may fail before the
         // first request was drawn from it: a member that is down would be asked without a pause.
-        let (transport, target) = (self.transport.clone(), self.target.clone());
-        let (log, own, with_commit) = (self.log.clone(), self.log.clone(), self.with_commit());
+        let Network { transport, log, .. } = self.network.clone();
+        let (target, own, with_commit) = (self.target.clone(), log.clone(), self.with_commit());
         let opened = async move {
             let Some(first) = input.next().await else {
                 return Ok(futures::stream::empty().boxed());
@@ -194,9 +192,9 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RpcError> {
         match self.ask(Request::Vote(rpc), &option).await? {
-            Answer::Vote(answer) if is_possible(&self.log, &answer.vote) => {
+            Answer::Vote(answer) if is_possible(&self.network.log, &answer.vote) => {
                 if let Some(member) = self.target.member {
-                    self.witness.saw_vote(member, &answer.vote);
+                    self.network.witness.saw_vote(member, &answer.vote);
                 }
                 Ok(answer)
             }
@@ -233,7 +231,7 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         tokio::select! {
             biased;
             closed = cancel => {
-                self.snapshots.forget_written();
+                self.network.snapshots.forget_written();
                 Err(StreamingError::Closed(closed))
             }
             sent = sending => sent.map_err(|error| {

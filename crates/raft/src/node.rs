@@ -1,6 +1,7 @@
 //! A member: the consensus library, its storage, its peers, and what the API sees of it.
 
 use crate::barrier::Readers;
+use crate::claim::KeptClaim;
 use crate::config::{RaftConfig, Seams};
 use crate::confirm::Unconfirmed;
 use crate::groups::Groups;
@@ -46,6 +47,7 @@ pub(crate) struct Inner {
     pub(crate) witness: Arc<Witness>,
     pub(crate) disputes: Disputes,
     pub(crate) promise: Promise,
+    pub(crate) claim: KeptClaim,
     /// Who confirmed this member's leadership the last time.
     pub(crate) confirmers: std::sync::Mutex<std::collections::BTreeSet<u64>>,
     pub(crate) incarnation: u64,
@@ -220,6 +222,9 @@ impl Inner {
 
     /// Waits until this member has applied `index`; false when it stops before.
     pub(crate) async fn wait_applied(&self, index: u64) -> bool {
+        if *self.applied.borrow() >= Some(index) {
+            return true;
+        }
         let mut applied = self.applied.clone();
         applied.wait_for(|reached| *reached >= Some(index)).await.is_ok()
     }
@@ -229,7 +234,10 @@ impl Inner {
     }
 
     /// Joins the next barrier round.
-    pub(crate) async fn barrier(&self, timeout: Duration) -> Result<Barrier, Unavailable> {
+    pub(crate) async fn barrier(
+        self: &Arc<Self>,
+        timeout: Duration,
+    ) -> Result<Barrier, Unavailable> {
         if self.is_stuck() {
             return Err(Unavailable::Disk);
         }
@@ -238,7 +246,7 @@ impl Inner {
         }
         let (begun, leader) = (Instant::now(), self.leader_id());
         let answered = self.rounds_answered.load(Ordering::Relaxed);
-        match tokio::time::timeout(timeout, self.readers.next_round()).await {
+        match tokio::time::timeout(timeout, self.next_round()).await {
             Ok(answer) => {
                 let barrier = answer?;
                 // The state of another member may have come while this was waited for.

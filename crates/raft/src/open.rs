@@ -1,8 +1,9 @@
 //! Opening a data directory, and taking part.
 
 use crate::anew::become_the_first;
-use crate::barrier::{self, Readers};
+use crate::barrier::Readers;
 use crate::changes::{keep_copying, keep_whole};
+use crate::claim::KeptClaim;
 use crate::clocks::keep_time;
 use crate::config::{ClockRate, RaftConfig, Seams};
 use crate::confirm::Unconfirmed;
@@ -95,7 +96,6 @@ impl RaftNode {
         };
         let (task, applier, applied, digests) = Applier::open(parts)?;
         seams.spawner.spawn("state", Priority::Normal, Box::pin(task.run()))?;
-        let (readers, arriving) = Readers::new();
         let spawner = seams.spawner.clone();
         let machine = Machine::new(state.clone(), applier.clone(), snapshots, spawner, log.clone());
         let witness = Arc::new(Witness::open(log.clone())?);
@@ -114,6 +114,7 @@ impl RaftNode {
             witness,
             disputes,
             promise,
+            claim: KeptClaim::default(),
             confirmers: std::sync::Mutex::default(),
             incarnation,
             transport: OnceLock::new(),
@@ -131,7 +132,7 @@ impl RaftNode {
             seeds: AtomicU64::new(0),
             time,
             is_worse: AtomicBool::new(false),
-            readers,
+            readers: Readers::default(),
             groups: Groups::default(),
             disk_full: AtomicBool::new(false),
             append_streams: AtomicU64::new(0),
@@ -143,7 +144,6 @@ impl RaftNode {
             stopping: AtomicBool::new(false),
             stopped: Notify::new(),
         });
-        tokio::spawn(barrier::collect(inner.clone(), arriving));
         inner.goes_on_confirming()?;
         Ok(RaftNode { inner })
     }
@@ -175,8 +175,10 @@ impl Inner {
         let library = Arc::new(self.config.library().validate().map_err(io_error)?);
         let snapshots = self.machine.snapshots().clone();
         let (witness, log) = (self.witness.clone(), self.log.clone());
-        let network = Network { transport, witness, snapshots, log };
-        let store = LogStore::new(self.log.clone(), self.applier.clone(), self.promise.clone());
+        let claim = self.claim.clone();
+        let network = Network { transport, witness, snapshots, log, claim };
+        let (promise, claim) = (self.promise.clone(), self.claim.clone());
+        let store = LogStore::new(self.log.clone(), self.applier.clone(), promise, claim);
         let machine = self.machine.clone();
         let starting = Raft::new(self.member_id().0, library, network, store, machine);
         let raft = Runtime::scope(self.next_seed(), starting).await.map_err(io_error)?;

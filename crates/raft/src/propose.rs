@@ -16,6 +16,7 @@ use conclave_core::ids::RequestId;
 use conclave_core::outcome::{Applied, Outcome};
 use conclave_core::replica::{Barrier, ProposeError, Unavailable};
 use openraft::async_runtime::watch::WatchReceiver;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -38,7 +39,7 @@ pub(crate) const ROUND_TIMEOUT: Duration = Duration::from_secs(1);
 impl Inner {
     /// Hands a proposal to the leader until it is answered or the time is over.
     pub(crate) async fn propose(
-        &self,
+        self: &Arc<Self>,
         proposal: Proposal,
         timeout: Duration,
     ) -> Result<Applied, ProposeError> {
@@ -78,7 +79,7 @@ impl Inner {
         }
     }
 
-    async fn propose_once(&self, proposal: &Proposal, deadline: Instant) -> Proposed {
+    async fn propose_once(self: &Arc<Self>, proposal: &Proposal, deadline: Instant) -> Proposed {
         if self.leader_id() == Some(self.member_id().0) {
             return self.propose_here(proposal.clone(), deadline).await;
         }

@@ -1,4 +1,4 @@
-//! A member on a thread of its own: consensus, the barrier and the connections of peers share one
+//! A member on a thread of its own: consensus and the connections of peers share one
 //! single-threaded runtime, so that a message costs no wake-up across threads.
 
 use crate::config::{RaftConfig, Seams};

@@ -128,6 +128,19 @@ pub enum Request {
 
 impl Stored for Request {}
 
+/// A question on a direct connection, which has no metadata to say who asks.
+#[derive(Clone, Debug, Encode, Decode)]
+pub struct Question {
+    /// Who asks whom.
+    #[n(0)]
+    pub header: Header,
+    /// What.
+    #[n(1)]
+    pub request: Request,
+}
+
+impl Stored for Question {}
+
 /// An answer; the variant fits the question.
 #[derive(Clone, Debug, Encode, Decode)]
 pub enum Answer {

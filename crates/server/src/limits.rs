@@ -6,8 +6,9 @@ use std::time::Duration;
 /// has shown no good credential. Each costs some 50 KiB of buffers.
 pub const MAX_CONNECTIONS: usize = 4_096;
 
-/// File descriptors that a node keeps for everything but client connections.
-pub const OTHER_FILES: usize = 512;
+/// File descriptors that a node keeps for everything but client connections: its files, handshakes on the peer port, and
+/// the connections of members, two for each of them and each thread.
+pub const OTHER_FILES: usize = 640;
 
 /// How many bytes the call of a stranger counts for while it lasts: its headers, its buffers and its task.
 pub const CALL_BYTES: usize = 16 * 1024;

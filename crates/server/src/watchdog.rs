@@ -78,7 +78,8 @@ impl Watchdog {
         sign: impl Fn() + Send + 'static,
         beside: impl Future<Output = ()> + Send + 'static,
     ) -> io::Result<Watchdog> {
-        let runtime = Builder::new_current_thread().enable_time().build()?;
+        // With the network: what runs beside takes read barriers, and each thread sends its own.
+        let runtime = Builder::new_current_thread().enable_all().build()?;
         let (running, stopped) = oneshot::channel();
         let work = async move {
             let signs = async {

@@ -436,16 +436,17 @@ fn the_end_of_time_never_comes() {
 /// A leader asks before it tells anybody the time: what is due by then must be in the log.
 #[test]
 fn a_timer_that_has_not_run_is_due_however_late_the_last_entry_is() {
+    let is_due = |s: &Script| s.machine.state().next_deadline_ms().is_some_and(|at| at <= s.now_ms);
     let mut s = Script::unsealed();
     s.admin().create_key("orders").unwrap();
     s.admin().delete("orders").unwrap();
     s.wait_ms(72 * HOUR);
-    assert!(!s.machine.state().has_deadline(s.now_ms));
+    assert!(!is_due(&s));
     s.wait_ms(1);
-    assert!(s.machine.state().has_deadline(s.now_ms));
+    assert!(is_due(&s));
     // An entry from then on that is about something else.
     s.admin().create_key("bills").unwrap();
-    assert!(s.machine.state().has_deadline(s.now_ms));
+    assert!(is_due(&s));
     s.tick();
-    assert!(!s.machine.state().has_deadline(s.now_ms));
+    assert!(!is_due(&s));
 }

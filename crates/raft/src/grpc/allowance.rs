@@ -2,6 +2,7 @@
 //! cannot use up the memory and the disks of the others with it.
 
 use super::FRAME_LIMIT;
+use crate::lanes::LANES;
 use conclave_proto::Ledger;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -9,8 +10,10 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tonic::Status;
 
-/// Connections of one node. It needs one, and another while that is replaced.
+/// gRPC connections of one node. It needs one, and another while that is replaced.
 const CONNECTIONS: usize = 8;
+/// Direct connections of one node: one for each of its threads, and as many while those are replaced.
+const DIRECT_CONNECTIONS: usize = 2 * LANES;
 /// Bytes of one node that arrive or wait, and as many that are worked on: some of the longest messages.
 const BYTES: usize = 4 * FRAME_LIMIT;
 /// What a question counts at least.
@@ -21,8 +24,8 @@ const QUESTION: usize = 4 * 1_024;
 pub(super) struct Allowances(Arc<Mutex<BTreeMap<u32, Weak<Allowance>>>>);
 
 impl Allowances {
-    /// A node has connected; `None`: it has too many connections already.
-    pub(super) fn connect(&self, node: u32) -> Option<Visit> {
+    /// A node has connected; `None`: it has too many connections of this kind already.
+    pub(super) fn connect(&self, node: u32, is_direct: bool) -> Option<Visit> {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         all.retain(|_, of_node| of_node.strong_count() > 0);
         let known = all.get(&node).and_then(Weak::upgrade);
@@ -31,7 +34,8 @@ impl Allowances {
             all.insert(node, Arc::downgrade(&new));
             new
         });
-        let connection = allowance.connections.clone().try_acquire_owned().ok()?;
+        let kind = if is_direct { &allowance.direct_connections } else { &allowance.connections };
+        let connection = kind.clone().try_acquire_owned().ok()?;
         Some(Visit { allowance, _connection: Arc::new(connection) })
     }
 }
@@ -39,6 +43,7 @@ impl Allowances {
 /// What is left to a node.
 pub(super) struct Allowance {
     connections: Arc<Semaphore>,
+    direct_connections: Arc<Semaphore>,
     waiting: AtomicUsize,
     work: Arc<Semaphore>,
     states: Arc<Semaphore>,
@@ -48,6 +53,7 @@ impl Default for Allowance {
     fn default() -> Allowance {
         Allowance {
             connections: Arc::new(Semaphore::new(CONNECTIONS)),
+            direct_connections: Arc::new(Semaphore::new(DIRECT_CONNECTIONS)),
             waiting: AtomicUsize::new(0),
             work: Arc::new(Semaphore::new(BYTES)),
             states: Arc::new(Semaphore::new(1)),
@@ -121,11 +127,13 @@ mod tests {
     #[test]
     fn a_node_gets_no_more_than_its_share_and_others_get_theirs() {
         let all = Allowances::default();
-        let mut visits: Vec<_> = (0..CONNECTIONS).filter_map(|_| all.connect(3)).collect();
-        assert!(visits.len() == CONNECTIONS && all.connect(3).is_none());
-        let other = all.connect(2).unwrap();
+        let direct: Vec<_> = std::iter::from_fn(|| all.connect(3, true)).collect();
+        assert_eq!(direct.len(), DIRECT_CONNECTIONS);
+        let mut visits: Vec<_> = (0..CONNECTIONS).filter_map(|_| all.connect(3, false)).collect();
+        assert!(visits.len() == CONNECTIONS && all.connect(3, false).is_none());
+        let other = all.connect(2, false).unwrap();
         visits.pop();
-        visits.push(all.connect(3).expect("one has ended"));
+        visits.push(all.connect(3, false).expect("one has ended"));
 
         let work: Vec<_> = (0..4)
             .map(|at| visits[at].question(FRAME_LIMIT).now_or_never().unwrap().unwrap())

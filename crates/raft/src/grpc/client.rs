@@ -1,6 +1,7 @@
 //! Reaching other members.
 
 use super::connect::{CONNECT_TIMEOUT, Judge, failure, lost, not_sent, open};
+use super::direct::{Borrowed, Dialer, Directs, is_of_a_round};
 use super::lane::{Lane, Question};
 use super::server::Addresses;
 use super::tls::PeerTls;
@@ -8,7 +9,7 @@ use super::{FRAME_LIMIT, frame, put_header, unframe};
 use crate::RaftNode;
 use crate::node::Inner;
 use crate::transport::{AppendAnswers, Target, Transport, TransportError};
-use crate::wire::{Answer, Header, Request, SnapshotAnswer, SnapshotHead};
+use crate::wire::{self, Answer, Header, Request, SnapshotAnswer, SnapshotHead};
 use conclave_core::codec;
 use conclave_core::replica::BoxFuture;
 use conclave_proto::peer::{Frame, peer_client::PeerClient};
@@ -31,9 +32,11 @@ const SNAPSHOT_CHUNK: usize = 256 * 1024;
 
 /// The transport over gRPC and mutual TLS. One connection for each member, kept open.
 pub struct GrpcTransport {
+    this: Weak<GrpcTransport>,
     node: Weak<Inner>,
     tls: PeerTls,
     addresses: Addresses,
+    dialer: Arc<Dialer>,
     peers: Mutex<BTreeMap<Target, Peer>>,
 }
 
@@ -42,6 +45,7 @@ struct Peer {
     channel: Channel,
     /// The stream for short questions, once one was asked.
     lane: Option<Lane>,
+    directs: Directs,
     judge: Arc<Judge>,
     /// The certificate that was shown there.
     own: Option<Arc<CertifiedKey>>,
@@ -61,7 +65,16 @@ impl GrpcTransport {
     /// For a member; lives as long as it. Notes the `addresses` that it connects to.
     pub fn new(node: &RaftNode, tls: PeerTls, addresses: Addresses) -> Arc<GrpcTransport> {
         let node = Arc::downgrade(&node.inner);
-        Arc::new(GrpcTransport { node, tls, addresses, peers: Mutex::default() })
+        let dialer = Dialer::new(node.clone(), &tls, addresses.clone());
+        let peers = Mutex::default();
+        Arc::new_cyclic(|this| GrpcTransport {
+            this: this.clone(),
+            node,
+            tls,
+            addresses,
+            dialer,
+            peers,
+        })
     }
 
     fn client(&self, to: &Target) -> Result<Connected, TransportError> {
@@ -69,6 +82,24 @@ impl GrpcTransport {
         let mut peers = self.lock();
         let peer = self.peer(&mut peers, to, &node)?;
         Ok((client(peer.channel.clone()), node.header(to.member), peer.judge.clone()))
+    }
+
+    /// The direct connection of this thread if it is ready, and what this member says of itself there.
+    fn direct(&self, to: &Target) -> Option<(Borrowed, Header)> {
+        let node = self.node().ok()?;
+        let mut peers = self.lock();
+        let direct = self.peer(&mut peers, to, &node).ok()?.directs.borrow(to, &self.dialer)?;
+        Some((direct, node.header(to.member)))
+    }
+
+    fn call_short(
+        &self,
+        to: &Target,
+        request: &Request,
+        timeout: Duration,
+    ) -> BoxFuture<'static, Result<Answer, TransportError>> {
+        let question = self.ask(to, codec::encode(request));
+        Box::pin(async move { unframe(&question?.answer(timeout).await?).map_err(failure) })
     }
 
     /// Asks on the stream for short questions, a new one if the last has ended.
@@ -100,7 +131,8 @@ impl GrpcTransport {
             let judge = Arc::new(Judge::new(self.node.clone()));
             let (tls, addresses) = (self.tls.clone(), &self.addresses);
             let channel = open(to.clone(), cluster, tls, addresses, judge.clone())?;
-            peers.insert(to.clone(), Peer { channel, lane: None, judge, own });
+            let directs = Directs::default();
+            peers.insert(to.clone(), Peer { channel, lane: None, directs, judge, own });
         }
         peers.get_mut(to).ok_or_else(|| not_sent("the node is stopping"))
     }
@@ -123,7 +155,7 @@ fn client(channel: Channel) -> PeerClient<Channel> {
 
 /// Whether a question is asked often and answered shortly.
 fn is_short(request: &Request) -> bool {
-    matches!(request, Request::ReadIndex(_) | Request::Confirm(_) | Request::Propose(_))
+    is_of_a_round(request) || matches!(request, Request::Propose(_))
 }
 
 impl Transport for GrpcTransport {
@@ -133,12 +165,23 @@ impl Transport for GrpcTransport {
         request: Request,
         timeout: Duration,
     ) -> BoxFuture<'static, Result<Answer, TransportError>> {
+        if is_of_a_round(&request)
+            && let Some((direct, header)) = self.direct(&to)
+        {
+            let (this, question) = (self.this.clone(), wire::Question { header, request });
+            let asked = async move {
+                if let Ok(answer) = direct.ask(&question).await {
+                    return Ok(answer);
+                }
+                // The member may have restarted, or have closed the connection. To ask twice does no harm.
+                let this = this.upgrade().ok_or_else(|| not_sent("the node is stopping"))?;
+                this.call_short(&to, &question.request, timeout).await
+            };
+            let asked = tokio::time::timeout(timeout, asked);
+            return Box::pin(async move { asked.await.map_err(|_| lost("no answer in time"))? });
+        }
         if is_short(&request) {
-            let question = self.ask(&to, codec::encode(&request));
-            return Box::pin(async move {
-                let answer = question?.answer(timeout).await?;
-                unframe(&answer).map_err(failure)
-            });
+            return self.call_short(&to, &request, timeout);
         }
         let client = self.client(&to);
         Box::pin(async move {

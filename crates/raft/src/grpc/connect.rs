@@ -108,7 +108,7 @@ fn tell(to: &Target, lost: &AtomicBool, error: Option<&ConnectError>) {
 }
 
 /// Connects and checks that the certificate at the other end names the node.
-async fn connect(
+pub(super) async fn connect(
     to: &Target,
     cluster: &str,
     tls: PeerTls,

@@ -1,13 +1,15 @@
-//! The transport over gRPC and mutual TLS.
+//! The transport over mutual TLS: gRPC, and direct connections for barrier rounds.
 
 mod allowance;
 mod client;
 mod connect;
+mod direct;
 mod lane;
 mod server;
 mod tls;
 
 pub use client::GrpcTransport;
+pub use direct::DIRECT;
 pub use server::{Addresses, serve};
 pub use tls::{PeerTls, node_named};
 

@@ -1,6 +1,7 @@
 //! Being reached by other members.
 
 use super::allowance::{Allowances, Visit};
+use super::direct::{self, DIRECT};
 use super::tls::PeerTls;
 use super::{FRAME_LIMIT, frame, take_header, unframe};
 use crate::transport::{Handler, NotAdmitted, Shown};
@@ -85,7 +86,7 @@ pub async fn serve(
 ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
     let (ready, connections) = mpsc::channel(HANDSHAKES);
     let door = Door {
-        tls,
+        tls: tls.with_protocol(DIRECT),
         cluster,
         addresses,
         handler: handler.clone(),
@@ -152,6 +153,11 @@ async fn accept(
             match tokio::time::timeout(HANDSHAKE_TIMEOUT, shaking).await {
                 Ok(Ok(Some(stream))) => {
                     door.addresses.remember(from.ip());
+                    if is_direct(&stream.stream) {
+                        let PeerStream { stream, from } = stream;
+                        tokio::spawn(direct::serve(stream, from, door.handler.clone()));
+                        return;
+                    }
                     // The receiver is gone only when the node stops.
                     let _ = ready.send(Ok(stream)).await;
                 }
@@ -179,10 +185,14 @@ impl Door {
         let shown = self.tls.shown(stream.get_ref().1.peer_certificates(), &self.cluster);
         let is_welcome = |shown: &Shown| !self.handler.refuses(shown);
         let Some(shown) = shown.filter(is_welcome) else { return Ok(None) };
-        let visit = self.allowances.connect(shown.node_id);
+        let visit = self.allowances.connect(shown.node_id, is_direct(&stream));
         let visit = visit.ok_or_else(|| io::Error::other("its node has too many connections"))?;
         Ok(Some(PeerStream { stream, from: Visitor { shown, visit } }))
     }
+}
+
+fn is_direct(stream: &TlsStream<TcpStream>) -> bool {
+    stream.get_ref().1.alpn_protocol() == Some(DIRECT)
 }
 
 /// The newest handshakes. Those before them have ended, or end now.
@@ -202,9 +212,30 @@ impl Newest {
 
 /// Whoever has connected.
 #[derive(Clone)]
-struct Visitor {
+pub(super) struct Visitor {
     shown: Shown,
     visit: Visit,
+}
+
+impl Visitor {
+    /// The caller that a header names, if the certificate names the same node and still stands.
+    pub(super) fn caller(
+        &self,
+        header: Header,
+        handler: &Arc<dyn Handler>,
+    ) -> Result<Caller, Status> {
+        let Visitor { shown, visit } = self.clone();
+        if shown.node_id != header.node_id {
+            let (shown, claimed) = (shown.node_id, header.node_id);
+            tracing::warn!(claimed, shown, "a peer claims to be another node");
+            return Err(Status::permission_denied(format!(
+                "the certificate names node {shown}, but the caller says it is node {claimed}; \
+                 start the node with the certificate of its own node id"
+            )));
+        }
+        let caller = Caller { header, shown, visit, handler: handler.clone() };
+        caller.still_stands().map(|()| caller)
+    }
 }
 
 /// A connection, with its other end.
@@ -267,8 +298,8 @@ struct Service {
 
 /// A caller, once the certificate of its connection is seen to name its node.
 #[derive(Clone)]
-struct Caller {
-    header: Header,
+pub(super) struct Caller {
+    pub(super) header: Header,
     shown: Shown,
     visit: Visit,
     handler: Arc<dyn Handler>,
@@ -291,18 +322,8 @@ impl Caller {
 fn caller<T>(call: &Call<T>, handler: &Arc<dyn Handler>) -> Result<Caller, Status> {
     let header = take_header(call.metadata())?;
     let from = call.extensions().get::<Visitor>();
-    if let Some(Visitor { shown, visit }) = from.filter(|it| it.shown.node_id == header.node_id) {
-        let (shown, visit) = (*shown, visit.clone());
-        let caller = Caller { header, shown, visit, handler: handler.clone() };
-        return caller.still_stands().map(|()| caller);
-    }
-    let shown = from.map_or(0, |from| from.shown.node_id);
-    tracing::warn!(claimed = header.node_id, shown, "a peer claims to be another node");
-    Err(Status::permission_denied(format!(
-        "the certificate names node {shown}, but the caller says it is node {}; \
-         start the node with the certificate of its own node id",
-        header.node_id
-    )))
+    from.ok_or_else(|| Status::permission_denied("no certificate was shown"))?
+        .caller(header, handler)
 }
 
 fn turned_away(why: NotAdmitted) -> Status {

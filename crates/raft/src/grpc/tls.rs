@@ -20,6 +20,14 @@ pub struct PeerTls {
 }
 
 impl PeerTls {
+    /// The same, but both ends prefer this protocol to HTTP/2.
+    pub(super) fn with_protocol(&self, protocol: &[u8]) -> PeerTls {
+        let mut tls = self.clone();
+        Arc::make_mut(&mut tls.server).alpn_protocols.insert(0, protocol.to_vec());
+        Arc::make_mut(&mut tls.client).alpn_protocols.insert(0, protocol.to_vec());
+        tls
+    }
+
     /// The certificate that this end shows from now on.
     pub(super) fn own(&self) -> Option<Arc<CertifiedKey>> {
         self.client.client_auth_cert_resolver.resolve(&[], &[])

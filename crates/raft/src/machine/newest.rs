@@ -9,7 +9,7 @@ use conclave_core::replica::StateRead;
 use conclave_core::state::State;
 use conclave_storage::ReadTxn;
 use std::ops::Bound;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 /// Replaced with each batch of entries. It pins no page longer than until the next one: while nothing
 /// is applied, nothing is freed.
@@ -43,6 +43,8 @@ pub(crate) struct AppliedState {
     has_had_keys: bool,
     feature_level: u32,
     next_audit: u64,
+    /// Read when the first barrier round asks for it.
+    next_deadline_ms: OnceLock<Option<u64>>,
 }
 
 impl AppliedState {
@@ -57,6 +59,7 @@ impl AppliedState {
             has_had_keys: machine.next_event > 0,
             feature_level,
             next_audit: machine.next_audit,
+            next_deadline_ms: OnceLock::new(),
         }
     }
 
@@ -88,6 +91,13 @@ impl AppliedState {
     /// Number of the next audit record.
     pub(crate) fn next_audit(&self) -> u64 {
         self.next_audit
+    }
+
+    /// Whether a timer of any key is due by then and has not run. The time of the newest entry does not matter: only a tick,
+    /// or a command on the key, lets a timer run, and the next one of that key may be due as well.
+    pub(crate) fn has_deadline(&self, by_ms: u64) -> bool {
+        let next = self.next_deadline_ms.get_or_init(|| State(&self.read).next_deadline_ms());
+        next.is_some_and(|next_ms| next_ms <= by_ms)
     }
 
     pub(crate) fn records(&self) -> &ReadTxn {

@@ -1,6 +1,8 @@
 //! The word of a majority, without which nothing is read.
 
 use crate::world::{TestMember, World, barrier, propose};
+use crate::{wait_until, wishes};
+use conclave_core::command::{ChangeMember, Command, MemberChange};
 use conclave_core::replica::{NodeRole, Replica};
 use conclave_raft::transport::Handler;
 use conclave_raft::wire::{Answer, Header, Leadership, Request};
@@ -60,6 +62,68 @@ fn the_mutant_that_confirms_blindly_is_caught() {
     use conclave_core::mutants::Mutant;
     let confirmed = crate::world::under(Mutant::ConfirmBlindly, confirmed_before_and_after());
     assert_eq!(confirmed, (true, true));
+}
+
+/// Whether the read index of a leader that has given one before covers a command that came since.
+async fn covers_a_later_command() -> bool {
+    let world = World::new(3);
+    let members = world.form().await;
+    let node = &members[leader_of(&members).await.0].node;
+    propose(node, 1).await.unwrap();
+    barrier(node).await;
+    let later = propose(node, 2).await.unwrap().index;
+    barrier(node).await >= later
+}
+
+/// Whether a leader that has voted for its successor still gives a read index to a voter who has not heard of that.
+async fn claims_after_its_vote() -> bool {
+    let world = World::new(3);
+    let members = world.form().await;
+    let (old, leadership) = leader_of(&members).await;
+    propose(&members[old].node, 1).await.unwrap();
+    barrier(&members[old].node).await;
+    world.cut(old as u32 + 1, true);
+    let later = propose(&members[(old + 1) % 3].node, 2).await.unwrap().index;
+    world.cut(old as u32 + 1, false);
+    let report = members[old].node.report(Some(later), Duration::from_secs(60)).await;
+    assert!(report.term > leadership.term);
+    let from = header(&world, &members, (old + 1) % 3).await;
+    let answer =
+        world.side(old as u32 + 1).1.call(from, Request::ReadIndex(Some(leadership))).await;
+    matches!(answer, Ok(Answer::ReadIndex(_)))
+}
+
+/// How many voters a leader asks in a round when four have become three.
+async fn asked_after_a_removal() -> u64 {
+    let world = World::operated(4);
+    let members = world.form().await;
+    let (leader, _) = leader_of(&members).await;
+    let node = &members[leader].node;
+    propose(node, 1).await.unwrap();
+    barrier(node).await;
+    let (member, to) = (node.members()[(leader + 1) % 4].clone(), MemberChange::Removed);
+    wishes::wish(node, Command::ChangeMember(ChangeMember { member, to })).await;
+    wait_until(|| node.members().len() == 3).await;
+    let before: u64 = world.confirm_asked().values().sum();
+    barrier(node).await;
+    world.confirm_asked().values().sum::<u64>() - before
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_claim_follows_commits_votes_and_the_membership() {
+    assert!(covers_a_later_command().await);
+    assert!(!claims_after_its_vote().await);
+    assert_eq!(asked_after_a_removal().await, 1);
+}
+
+#[cfg(debug_assertions)]
+#[test]
+fn the_mutants_with_an_old_claim_are_caught() {
+    use crate::world::under;
+    use conclave_core::mutants::Mutant;
+    assert!(!under(Mutant::ClaimLagsBehind, covers_a_later_command()));
+    assert!(under(Mutant::ClaimNeverEnds, claims_after_its_vote()));
+    assert_eq!(under(Mutant::ClaimNeverEnds, asked_after_a_removal()), 2);
 }
 
 #[tokio::test(start_paused = true)]

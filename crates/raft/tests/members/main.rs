@@ -19,6 +19,7 @@ mod world;
 
 use conclave_core::records::{Records, Table};
 use conclave_core::replica::{NodeRole, ProposeError, Replica, Unavailable};
+use conclave_raft::claim::KeptClaim;
 use conclave_raft::log_store::LogStore;
 use conclave_raft::machine::{Applier, ApplierParts, Machine};
 use conclave_raft::promise::Promise;
@@ -58,7 +59,7 @@ impl StoreBuilder<TypeConfig, LogStore, Machine> for Builder {
         let spawner = Arc::new(TaskSpawner);
         let machine = Machine::new(state, handle.clone(), snapshots, spawner, log.clone());
         let promise = Promise::of(None);
-        Ok(((), LogStore::new(log, handle, promise), machine))
+        Ok(((), LogStore::new(log, handle, promise, KeptClaim::default()), machine))
     }
 }
 
