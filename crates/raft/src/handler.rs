@@ -273,6 +273,7 @@ impl Inner {
                 read.map(Answer::Changes).map_err(|error| failed(&error))
             }
             Request::ReadIndex(newest) => {
+                self.commit_news.is_wanted();
                 let word = Word { voter: from.member, newest };
                 Ok(match self.read_index_here(Some(word)).await {
                     Some(barrier) => Answer::ReadIndex(barrier),
@@ -290,6 +291,7 @@ impl Inner {
                 Err(NotAdmitted("only the leader itself proposes this".to_owned()))
             }
             Request::Propose(proposal) => {
+                self.commit_news.is_wanted();
                 let deadline = Instant::now() + FORWARDED_TIMEOUT;
                 let proposed = match self.leader() {
                     Some((leader, _)) if leader == self.member_id().0 => {

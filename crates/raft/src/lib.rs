@@ -15,6 +15,7 @@ mod changes;
 pub mod claim;
 mod clocks;
 pub mod codec;
+mod commit_news;
 mod config;
 mod confirm;
 mod disk;

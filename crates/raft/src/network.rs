@@ -2,6 +2,7 @@
 
 use crate::claim::KeptClaim;
 use crate::codec;
+use crate::commit_news::CommitNews;
 use crate::explained::changes_members;
 use crate::log_store::{can_be, noted_commit, stored_vote};
 use crate::machine::{SnapshotData, Snapshots};
@@ -38,7 +39,7 @@ const SNAPSHOT_PAUSE: Duration = Duration::from_secs(1);
 const APPEND_PATIENCE: Duration = Duration::from_secs(1);
 
 /// Entries that are sent to a member before it answers, at most: four of the longest requests.
-const ENTRIES_ON_THEIR_WAY: usize = 1_024;
+pub(crate) const ENTRIES_ON_THEIR_WAY: usize = 1_024;
 
 /// A request with so many takes a while to encode.
 const MANY_ENTRIES: usize = 64;
@@ -56,6 +57,7 @@ pub struct Network {
     pub(crate) snapshots: Snapshots,
     pub(crate) log: LogFile,
     pub(crate) claim: KeptClaim,
+    pub(crate) commit_news: CommitNews,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Network {
@@ -160,7 +162,7 @@ impl RaftNetworkV2<TypeConfig> for Connection {
     {
         // The library pauses after failures inside its request stream, so nothing may fail before the
         // first request was drawn from it: a member that is down would be asked without a pause.
-        let Network { transport, log, .. } = self.network.clone();
+        let Network { transport, log, commit_news, .. } = self.network.clone();
         let (target, own, with_commit) = (self.target.clone(), log.clone(), self.with_commit());
         let opened = async move {
             let Some(first) = input.next().await else {
@@ -171,6 +173,7 @@ impl RaftNetworkV2<TypeConfig> for Connection {
             let (listening, given_up) = oneshot::channel::<()>();
             let requests = futures::stream::once(std::future::ready(first)).chain(input);
             let requests = requests.take_while(unless_stale(log)).map(with_commit);
+            let requests = commit_news.with_entries(requests);
             let answered = Arc::<Window>::default();
             let encoded = as_there_is_room(requests, answered.clone(), given_up);
             let patience = option.soft_ttl().max(APPEND_PATIENCE);

@@ -2,6 +2,7 @@
 
 use crate::barrier::Readers;
 use crate::claim::KeptClaim;
+use crate::commit_news::CommitNews;
 use crate::config::{RaftConfig, Seams};
 use crate::confirm::Unconfirmed;
 use crate::groups::Groups;
@@ -9,6 +10,7 @@ use crate::join::Disputes;
 use crate::machine::Raft;
 use crate::machine::{Backlog, Digests, Machine, StateSync};
 use crate::members::Applicants;
+use crate::network::ENTRIES_ON_THEIR_WAY;
 use crate::promise::Promise;
 use crate::suspicion::Suspicion;
 use crate::time::ClusterTime;
@@ -48,6 +50,7 @@ pub(crate) struct Inner {
     pub(crate) disputes: Disputes,
     pub(crate) promise: Promise,
     pub(crate) claim: KeptClaim,
+    pub(crate) commit_news: CommitNews,
     /// Who confirmed this member's leadership the last time.
     pub(crate) confirmers: std::sync::Mutex<std::collections::BTreeSet<u64>>,
     pub(crate) incarnation: u64,
@@ -225,6 +228,9 @@ impl Inner {
         if *self.applied.borrow() >= Some(index) {
             return true;
         }
+        // Another member can name any index. One that never comes must not hurry the applier for ever.
+        let soon = self.log.last_index().unwrap_or(0).saturating_add(ENTRIES_ON_THEIR_WAY as u64);
+        self.applier.is_wanted(index.min(soon));
         let mut applied = self.applied.clone();
         applied.wait_for(|reached| *reached >= Some(index)).await.is_ok()
     }

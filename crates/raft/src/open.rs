@@ -5,6 +5,7 @@ use crate::barrier::Readers;
 use crate::changes::{keep_copying, keep_whole};
 use crate::claim::KeptClaim;
 use crate::clocks::keep_time;
+use crate::commit_news::CommitNews;
 use crate::config::{ClockRate, RaftConfig, Seams};
 use crate::confirm::Unconfirmed;
 use crate::groups::Groups;
@@ -115,6 +116,7 @@ impl RaftNode {
             disputes,
             promise,
             claim: KeptClaim::default(),
+            commit_news: CommitNews::default(),
             confirmers: std::sync::Mutex::default(),
             incarnation,
             transport: OnceLock::new(),
@@ -175,8 +177,8 @@ impl Inner {
         let library = Arc::new(self.config.library().validate().map_err(io_error)?);
         let snapshots = self.machine.snapshots().clone();
         let (witness, log) = (self.witness.clone(), self.log.clone());
-        let claim = self.claim.clone();
-        let network = Network { transport, witness, snapshots, log, claim };
+        let (claim, commit_news) = (self.claim.clone(), self.commit_news.clone());
+        let network = Network { transport, witness, snapshots, log, claim, commit_news };
         let (promise, claim) = (self.promise.clone(), self.claim.clone());
         let store = LogStore::new(self.log.clone(), self.applier.clone(), promise, claim);
         let machine = self.machine.clone();

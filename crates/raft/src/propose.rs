@@ -98,6 +98,8 @@ impl Inner {
         let Some(transport) = self.transport() else {
             return Proposed::NotEntered;
         };
+        // The answer is read from this member's own state, and the entry lies beyond the end of its log.
+        self.applier.is_wanted(self.log.last_index().unwrap_or(0).saturating_add(1));
         let (transport, target) = (transport.clone(), target_of(leader, &node));
         let request = Request::Propose(Box::new(proposal.clone()));
         // Where the connections live; it ends with whoever asks.

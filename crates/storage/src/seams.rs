@@ -108,13 +108,13 @@ pub trait Spawner: Send + Sync {
 }
 
 /// One operating system thread for each task, with a small executor that waits for nothing but the
-/// task (no network, no timer), so that a blocking sync disturbs nobody.
+/// task and its timers (no network), so that a blocking sync disturbs nobody.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ThreadSpawner;
 
 impl Spawner for ThreadSpawner {
     fn spawn(&self, name: &str, priority: Priority, task: Task) -> io::Result<()> {
-        let runtime = tokio::runtime::Builder::new_current_thread().build()?;
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
         let run = move || {
             if priority == Priority::Background {
                 give_way();

@@ -6,6 +6,7 @@
 use super::applied::{APPLIED, AppliedMeta, membership_hash, read_applied};
 use super::digests::Digests;
 use super::newest::{AppliedState, Newest};
+use super::pace::{Pace, Wanted};
 use super::scrub::Changes;
 use super::syncs::{Ended, SYNC_AFTER_RECORDS, Syncs, WAIT_AFTER_RECORDS};
 use crate::types::{LogEntry, Membership, Payload, TypeConfig, io_error};
@@ -83,6 +84,7 @@ pub struct Applier {
     digests: Arc<Digests>,
     changes: Arc<Changes>,
     jobs: mpsc::UnboundedReceiver<Job>,
+    pace: Pace,
     /// The observer was told that nothing comes.
     is_at_rest: bool,
 }
@@ -92,6 +94,7 @@ pub struct Applier {
 pub struct StateSync {
     jobs: mpsc::UnboundedSender<Job>,
     room: Arc<Semaphore>,
+    wanted: Wanted,
     newest: Newest,
     durable: watch::Receiver<Option<u64>>,
     changes: Arc<Changes>,
@@ -118,6 +121,8 @@ impl Applier {
         let (sender, jobs) = mpsc::unbounded_channel();
         let syncs = Syncs::new(parts.state.clone(), parts.log, parts.spawner, meta.index());
         let (durable, changes) = (syncs.durable(), Arc::<Changes>::default());
+        let wanted = Wanted::default();
+        let pace = Pace::new(&wanted, meta.index());
         let applier = Applier {
             state: parts.state,
             observer: parts.observer,
@@ -130,10 +135,12 @@ impl Applier {
             digests: digests.clone(),
             changes: changes.clone(),
             jobs,
+            pace,
             is_at_rest: false,
         };
         let room = Arc::new(Semaphore::new(ENTRIES_WAITING));
-        Ok((applier, StateSync { jobs: sender, room, newest, durable, changes }, watching, digests))
+        let handle = StateSync { jobs: sender, room, wanted, newest, durable, changes };
+        Ok((applier, handle, watching, digests))
     }
 
     /// Works until it is closed or all handles are gone.
@@ -161,6 +168,7 @@ impl Applier {
         // A receiver that is gone does not need the answer.
         match job {
             Job::Apply { work, room } => {
+                self.pace.turn(self.meta.index()).await;
                 let (work, _rooms) = self.with_those_that_wait(work, room, next);
                 self.apply(work).await?;
             }
@@ -382,7 +390,17 @@ impl StateSync {
         let stopped = || io_error("the applier has stopped");
         let size = u32::try_from(work.len().min(ENTRIES_WAITING)).unwrap_or(u32::MAX);
         let room = self.room.clone().acquire_many_owned(size).await.map_err(|_| stopped())?;
+        let fills_a_batch = ENTRIES_WAITING - self.room.available_permits() >= BATCH;
+        let is_wanted = |(_, responder): &&Work| fills_a_batch || responder.is_some();
+        if let Some((last, _)) = work.iter().rfind(is_wanted) {
+            self.is_wanted(last.log_id.index);
+        }
         self.jobs.send(Job::Apply { work, room }).map_err(|_| stopped())
+    }
+
+    /// Somebody waits until this index is applied.
+    pub(crate) fn is_wanted(&self, index: u64) {
+        self.wanted.raise(index);
     }
 
     /// [`StateSync::apply`] for entries that nobody waits for.

@@ -3,6 +3,7 @@
 use conclave_storage::LogFile;
 use std::time::Duration;
 use tokio::sync::watch;
+use tokio::time::{Instant, sleep_until};
 
 /// Only a member that catches up has this many: it is a second of commands at full load.
 pub(super) const LONG: u64 = 5_000;
@@ -16,21 +17,18 @@ pub(super) const PATIENCE: Duration = Duration::from_secs(300);
 pub(crate) struct Backlog {
     log: LogFile,
     applied: watch::Receiver<Option<u64>>,
-    /// Closed after [`PATIENCE`]. The thread of a check has no timer of its own.
-    patience: watch::Receiver<()>,
+    waits_until: Instant,
 }
 
 impl Backlog {
     /// For a check that is due now.
     pub(crate) fn new(log: LogFile, applied: watch::Receiver<Option<u64>>) -> Backlog {
-        let (open, patience) = watch::channel(());
-        tokio::spawn(async move { tokio::time::timeout(PATIENCE, open.closed()).await });
-        Backlog { log, applied, patience }
+        Backlog { log, applied, waits_until: Instant::now() + PATIENCE }
     }
 
     /// Whether the check should wait, because the member is catching up.
     pub(crate) fn goes_first(&self) -> bool {
-        self.patience.has_changed().is_ok() && self.entries() >= LONG
+        Instant::now() < self.waits_until && self.entries() >= LONG
     }
 
     /// Waits until the check may run; false if the member stops before.
@@ -39,7 +37,7 @@ impl Backlog {
             tokio::select! {
                 biased;
                 applied = self.applied.changed() => if applied.is_err() { return false },
-                _ = self.patience.changed() => break,
+                () = sleep_until(self.waits_until) => break,
             }
         }
         true

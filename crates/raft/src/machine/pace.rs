@@ -1,0 +1,86 @@
+//! Entries that nobody waits for are applied in fewer, longer batches.
+//!
+//! Each batch wakes the applier, finds the processor's caches cold, and costs a transaction. On a follower that serves nobody,
+//! that took more time than the entries did. Entries that come slowly are applied at once.
+
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout_at};
+
+/// A follower may fall behind by so much for each entry that has just come. So it does only above 300 entries a second …
+const FOR_EACH_ENTRY: Duration = Duration::from_millis(3);
+/// … and never by more than this.
+const LONGEST: Duration = Duration::from_millis(20);
+
+/// How long after a batch of so many entries the next one may wait, if nobody needs it.
+pub(crate) fn pause_after(entries: u64) -> Duration {
+    FOR_EACH_ENTRY.saturating_mul(u32::try_from(entries).unwrap_or(u32::MAX)).min(LONGEST)
+}
+
+/// The highest log index that somebody waits for.
+#[derive(Clone, Default)]
+pub(super) struct Wanted(watch::Sender<Option<u64>>);
+
+impl Wanted {
+    /// All up to this index is to be applied without a pause.
+    pub(super) fn raise(&self, index: u64) {
+        self.0.send_if_modified(|wanted| {
+            let is_higher = Some(index) > *wanted;
+            *wanted = Some(index).max(*wanted);
+            is_higher
+        });
+    }
+}
+
+/// When the applier begins its next batch.
+pub(super) struct Pace {
+    wanted: watch::Receiver<Option<u64>>,
+    /// When the last batch began, and what was applied before it.
+    last: (Instant, Option<u64>),
+}
+
+impl Pace {
+    pub(super) fn new(wanted: &Wanted, applied: Option<u64>) -> Pace {
+        Pace { wanted: wanted.0.subscribe(), last: (Instant::now(), applied) }
+    }
+
+    /// Waits until the next batch is due, or somebody waits for more than is `applied`.
+    pub(super) async fn turn(&mut self, applied: Option<u64>) {
+        let (begun, before) = self.last;
+        let due = begun + pause_after(applied.unwrap_or(0).saturating_sub(before.unwrap_or(0)));
+        if Instant::now() < due {
+            // Either way it is time.
+            let _ = timeout_at(due, self.wanted.wait_for(|wanted| *wanted > applied)).await;
+        }
+        self.last = (Instant::now(), applied);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn batches_wait_only_under_load_and_while_nobody_else_does() {
+        let wanted = Wanted::default();
+        let mut pace = Pace::new(&wanted, Some(1));
+        let mut waits_ms = async |applied| {
+            let begun = Instant::now();
+            pace.turn(Some(applied)).await;
+            begun.elapsed().as_millis()
+        };
+        assert_eq!(waits_ms(1).await, 0, "the first batch");
+        tokio::time::sleep(FOR_EACH_ENTRY).await;
+        assert_eq!(waits_ms(2).await, 0, "entries come slowly");
+        assert_eq!(waits_ms(4).await, 6);
+        assert_eq!(waits_ms(100).await, 20);
+        wanted.raise(201);
+        wanted.raise(150);
+        assert_eq!(waits_ms(200).await, 0, "somebody waits for more");
+        let reader = async {
+            tokio::time::sleep(Duration::from_millis(7)).await;
+            wanted.raise(301);
+        };
+        assert_eq!(tokio::join!(waits_ms(300), reader).0, 7, "somebody comes meanwhile");
+    }
+}
