@@ -2,14 +2,13 @@
 
 use std::array;
 use std::cell::RefCell;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::fmt;
 use std::ops::Bound;
 
 use conclave_core::records::{Record, Records, RecordsRead, Table};
 use foldhash::fast::FixedState;
 
-use super::ahead::{Ahead, is_queue};
 use super::overlay::{Changes, Fronts, Merged, change_of, is_empty};
 use super::turn::Turn;
 use super::{ReadTxn, StateFile};
@@ -20,7 +19,6 @@ pub struct ApplyTxn {
     base: ReadTxn,
     seen: RefCell<Seen>,
     ranges: RefCell<HashMap<Place, Vec<Record>, FixedState>>,
-    ahead: RefCell<BTreeMap<Table, Ahead>>,
     fronts: RefCell<Fronts>,
     changes: Changes,
     state: StateFile,
@@ -39,8 +37,8 @@ impl ApplyTxn {
         let base = state.read();
         let fronts = RefCell::new(base.version.overlay.fronts().clone());
         let seen = RefCell::new(array::from_fn(|_| HashMap::default()));
-        let (ranges, ahead) = (RefCell::default(), RefCell::default());
-        ApplyTxn { base, seen, ranges, ahead, fronts, changes: Changes::new(), state, turn }
+        let ranges = RefCell::default();
+        ApplyTxn { base, seen, ranges, fronts, changes: Changes::new(), state, turn }
     }
 
     /// The applied record with this name as it was before this transaction.
@@ -51,7 +49,7 @@ impl ApplyTxn {
     /// Makes the changes and these applied records visible, in one step. Not durable:
     /// [`super::StateFile::sync`] does that.
     pub fn commit(self, applied: &[(&str, Vec<u8>)]) {
-        let ApplyTxn { base, changes, state, turn, fronts, .. } = self;
+        let ApplyTxn { base, changes, state, turn, fronts, seen: _, ranges: _ } = self;
         state.replace(&base, &changes, applied, fronts.into_inner());
         drop(turn);
     }
@@ -88,32 +86,12 @@ impl ApplyTxn {
         let base = || self.base.iter(table, from, to);
         if let Some(changes) = self.changes.get(&table) {
             let changes = changes.range::<[u8], _>((from, to)).map(change_of);
-            return match is_queue(table) {
-                true => Merged::new(self.queue(table, from, to), changes).take(limit).collect(),
-                false => Merged::new(base(), changes).take(limit).collect(),
-            };
+            return Merged::new(base(), changes).take(limit).collect();
         }
         // Each command of a caller reads its roles.
         let place = (table, from.map(<[u8]>::to_vec), to.map(<[u8]>::to_vec), limit);
         let found = || base().take(limit).collect();
         self.ranges.borrow_mut().entry(place).or_insert_with(found).clone()
-    }
-
-    /// The committed records of a queue with keys inside the bounds.
-    fn queue(
-        &self,
-        table: Table,
-        from: Bound<&[u8]>,
-        to: Bound<&[u8]>,
-    ) -> impl Iterator<Item = Record> {
-        let mut last: Option<Vec<u8>> = None;
-        std::iter::from_fn(move || {
-            let from = last.as_deref().map_or(from, Bound::Excluded);
-            let mut ahead = self.ahead.borrow_mut();
-            let record = ahead.entry(table).or_default().first(&self.base, table, from, to)?;
-            last = Some(record.0.clone());
-            Some(record.clone())
-        })
     }
 }
 
@@ -162,10 +140,7 @@ impl Records for ApplyTxn {
         let changed = self.changes.entry(table).or_default().insert(key.to_vec(), new);
         // Nobody will ask for the old value again.
         let seen = || self.seen.get_mut()[usize::from(table.number())].remove(key);
-        changed.or_else(seen).unwrap_or_else(|| match is_queue(table) {
-            true => self.ahead.get_mut().entry(table).or_default().get(&self.base, table, key),
-            false => self.base.get(table, key),
-        })
+        changed.or_else(seen).unwrap_or_else(|| self.base.get(table, key))
     }
 }
 

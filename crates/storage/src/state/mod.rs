@@ -5,7 +5,6 @@
 //! what a thousand entries change is written once, in order. After a crash the file holds the state of
 //! the last sync, with exactly its applied records.
 
-mod ahead;
 mod apply;
 mod base;
 mod install;
