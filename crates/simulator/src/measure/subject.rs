@@ -51,6 +51,8 @@ pub(super) struct Subject {
     _observer: Arc<dyn Observer>,
     /// The token of the worker.
     pub(super) token: String,
+    /// All calls come over one connection, as those of a client do.
+    connection: PeerIdentity,
     requests: u128,
 }
 
@@ -73,7 +75,8 @@ impl Subject {
         let services = Services::new(shared, node.clone());
         let routes = services.routes(journal(clock));
         let (token, requests) = (String::new(), 0);
-        let mut subject = Subject { runtime, routes, node, _observer: observer, token, requests };
+        let (connection, _observer) = (PeerIdentity::default(), observer);
+        let mut subject = Subject { runtime, routes, node, _observer, token, connection, requests };
         subject.set_up();
         assert!(!services.is_sealed(), "the share has opened it");
         subject
@@ -81,7 +84,9 @@ impl Subject {
 
     /// A request of the worker.
     pub(super) fn request<T>(&self, message: T) -> Request<T> {
-        request(message, &self.token)
+        let mut request = request(message, &self.token);
+        request.extensions_mut().insert(self.connection.clone());
+        request
     }
 
     /// A new request id.
