@@ -1,5 +1,4 @@
-//! Calls that arrive in one turn of a runtime share one question for a read barrier. Each would wake
-//! this runtime from the thread of consensus otherwise, and be answered by itself.
+//! Calls that arrive in one turn of a runtime share one question for a read barrier, and are woken together.
 
 use crate::batch::Batch;
 use crate::lock::lock;

@@ -1,7 +1,7 @@
 //! What a leader says of itself in a barrier round, before the voters confirm it.
 //!
-//! Only the task of consensus knows it, and asking that task takes two switches between threads. So the answer is kept, and
-//! is changed *before* anything that it says stops being true for anybody else:
+//! Only the task of consensus knows it, and asking that task takes two switches between threads. So the claim is cached. It is
+//! updated or cleared *before* any client or member can see a change:
 //!
 //! - A commit raises the index before it is applied here, and before any member is told of it.
 //! - A vote ends the claim before the vote is given.
@@ -54,7 +54,8 @@ impl KeptClaim {
         }
         let committed = state.cluster_committed().max(state.local_committed());
         let own = committed.filter(|id| id.committed_leader_id().term == leadership.term);
-        // Until then it may hold what its predecessors have acknowledged, and not know that it was committed.
+        // Until a leader has committed an entry of its own term, its commit index may be too low. It gives the end of its
+        // log instead, and does not cache that.
         let index = own.or_else(|| state.log_ids.last())?.index;
         let membership = state.membership_state.effective().clone();
         let claim = Claim { leadership, index, membership };

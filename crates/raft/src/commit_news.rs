@@ -23,7 +23,7 @@ impl CommitNews {
         self.0.send_replace(Some(Instant::now() + WANTED_FOR));
     }
 
-    /// Holds requests without entries back, and drops one when another follows: that says all that it would have said.
+    /// Delays requests that have no entries. A later request replaces the delayed one: its commit index is at least as high.
     pub(crate) fn with_entries(
         self,
         requests: impl Stream<Item = AppendRequest> + Send + 'static,

@@ -346,6 +346,8 @@ impl Inner {
         append: AppendRequest,
     ) -> Result<AppendRequest, NotAdmitted> {
         self.committed().check_entries(&append)?;
+        let committed = append.leader_commit.map_or(0, |id| id.index);
+        self.heard_commit.store(committed, Ordering::Relaxed);
         if !self.have_come(&append.entries).await {
             return Err(self.refuse_time(from));
         }

@@ -77,7 +77,7 @@ impl Inner {
         if Mutant::ToldAhead.active() || !newest.has_deadline(time.at_ms) {
             return Some(Barrier { index, time });
         }
-        // On the heap: few rounds come here, and all would carry its room.
+        // Boxed: few rounds come here, and the future of every round would be as large as this one.
         let ticked = Box::pin(self.propose_own(Command::Tick(Tick)));
         match tokio::time::timeout(TICKED_WITHIN, ticked).await {
             Ok(Proposed::Applied(ticked)) => Some(Barrier { index: ticked.index, time }),

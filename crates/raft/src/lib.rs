@@ -20,6 +20,7 @@ mod config;
 mod confirm;
 mod disk;
 mod explained;
+mod far_behind;
 #[cfg(debug_assertions)]
 mod forge;
 mod groups;

@@ -4,6 +4,7 @@ use crate::claim::KeptClaim;
 use crate::codec;
 use crate::commit_news::CommitNews;
 use crate::explained::changes_members;
+use crate::far_behind::gently;
 use crate::log_store::{can_be, noted_commit, stored_vote};
 use crate::machine::{SnapshotData, Snapshots};
 use crate::transport::{Target, Transport, TransportError};
@@ -173,7 +174,7 @@ impl RaftNetworkV2<TypeConfig> for Connection {
             let (listening, given_up) = oneshot::channel::<()>();
             let requests = futures::stream::once(std::future::ready(first)).chain(input);
             let requests = requests.take_while(unless_stale(log)).map(with_commit);
-            let requests = commit_news.with_entries(requests);
+            let requests = commit_news.with_entries(gently(requests));
             let answered = Arc::<Window>::default();
             let encoded = as_there_is_room(requests, answered.clone(), given_up);
             let patience = option.soft_ttl().max(APPEND_PATIENCE);

@@ -86,6 +86,8 @@ pub(crate) struct Inner {
     pub(crate) disk_full: AtomicBool,
     /// How many streams of entries to this member are open.
     pub(crate) append_streams: AtomicU64,
+    /// How far the log is committed, by the last request of a leader.
+    pub(crate) heard_commit: Arc<AtomicU64>,
     /// How many states are arriving from other members.
     pub(crate) states_arriving: AtomicU64,
     /// The start count of the member that has opened the newest of them.
@@ -236,7 +238,7 @@ impl Inner {
     }
 
     pub(crate) fn backlog(&self) -> Backlog {
-        Backlog::new(self.log.clone(), self.applied.clone())
+        Backlog::new(self.log.clone(), self.applied.clone(), self.heard_commit.clone())
     }
 
     /// Joins the next barrier round.

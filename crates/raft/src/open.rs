@@ -72,7 +72,7 @@ impl RaftNode {
         let (disk, fatal) = (seams.disk.clone(), seams.fatal.clone());
         let options = LogOptions { salt: config.seed, ..config.log };
         let log = LogFile::open(disk, &*seams.spawner, fatal, options)?;
-        let state = StateFile::open(seams.disk.clone(), seams.clock.clone(), seams.fatal.clone())?;
+        let state = open_state(&seams).await?;
         let machine = State(&state.read()).machine();
         if config.clock_rate == ClockRate::Real && machine.was_scaled() {
             return Err(StartError::ScaledTime { rate: machine.clock_rate });
@@ -138,6 +138,7 @@ impl RaftNode {
             groups: Groups::default(),
             disk_full: AtomicBool::new(false),
             append_streams: AtomicU64::new(0),
+            heard_commit: Arc::default(),
             states_arriving: AtomicU64::new(0),
             leader_start: AtomicU64::new(0),
             suspicion: Suspicion::default(),
@@ -169,6 +170,15 @@ impl RaftNode {
             }
         });
     }
+}
+
+/// Opening checks every page, which takes a core for seconds if there are many keys. Whoever serves on this machine goes first.
+async fn open_state(seams: &Seams) -> Result<StateFile, StartError> {
+    let Seams { disk, clock, fatal, spawner, .. } = seams.clone();
+    let (tell, opened) = tokio::sync::oneshot::channel();
+    let open = async move { drop(tell.send(StateFile::open(disk, clock, fatal))) };
+    spawner.spawn("state-open", Priority::Background, Box::pin(open))?;
+    Ok(opened.await.map_err(io_error)??)
 }
 
 impl Inner {

@@ -1,7 +1,9 @@
 //! Direct connections: the two questions of a barrier round, without gRPC and without the thread of consensus.
 //!
 //! Each thread has its own connection to a member, over the same port and the same mutual TLS as everything else. It
-//! carries one question at a time. A frame is a length of two bytes, then a [`Question`] or an [`Answer`].
+//! carries one question at a time; beyond 16 threads, several share one.
+//!
+//! A frame is a length of two bytes, then a [`Question`] or an [`Answer`].
 //!
 //! It only saves time. While a thread has none, its questions go over gRPC; so they do to a member of an earlier release.
 

@@ -1,6 +1,8 @@
-//! The entries that a member has stored and not applied. While there are many, checks of its files wait.
+//! The entries that a member knows of and has not applied. While there are many, checks of its files wait.
 
 use conclave_storage::LogFile;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
@@ -17,13 +19,19 @@ pub(super) const PATIENCE: Duration = Duration::from_secs(300);
 pub(crate) struct Backlog {
     log: LogFile,
     applied: watch::Receiver<Option<u64>>,
+    /// How far a leader has said that the log is committed: it sends a member that is far behind only a little at a time.
+    heard: Arc<AtomicU64>,
     waits_until: Instant,
 }
 
 impl Backlog {
     /// For a check that is due now.
-    pub(crate) fn new(log: LogFile, applied: watch::Receiver<Option<u64>>) -> Backlog {
-        Backlog { log, applied, waits_until: Instant::now() + PATIENCE }
+    pub(crate) fn new(
+        log: LogFile,
+        applied: watch::Receiver<Option<u64>>,
+        heard: Arc<AtomicU64>,
+    ) -> Backlog {
+        Backlog { log, applied, heard, waits_until: Instant::now() + PATIENCE }
     }
 
     /// Whether the check should wait, because the member is catching up.
@@ -44,7 +52,7 @@ impl Backlog {
     }
 
     fn entries(&self) -> u64 {
-        let last = self.log.last_index().unwrap_or(0);
+        let last = self.log.last_index().unwrap_or(0).max(self.heard.load(Ordering::Relaxed));
         last.saturating_sub(self.applied.borrow().unwrap_or(0))
     }
 }

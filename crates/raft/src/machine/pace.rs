@@ -7,9 +7,9 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
-/// A follower may fall behind by so much for each entry that has just come. So it does only above 300 entries a second …
+/// Each entry of a batch allows this much of a pause before the next one, so entries that come further apart never wait …
 const FOR_EACH_ENTRY: Duration = Duration::from_millis(3);
-/// … and never by more than this.
+/// … and no pause is longer than this.
 const LONGEST: Duration = Duration::from_millis(20);
 
 /// How long after a batch of so many entries the next one may wait, if nobody needs it.

@@ -266,7 +266,7 @@ mod tests {
         let (apply, applied) = tokio::sync::watch::channel(None);
         let (changes, mut digest) = (Arc::new(Changes::default()), StateDigest::default());
         let is_following = || matches!(*changes.lock(), Since::Records(_));
-        let backlog = Backlog::new(log.clone(), applied);
+        let backlog = Backlog::new(log.clone(), applied, Arc::default());
         let mut scrub = std::pin::pin!(add_up(state.clone(), changes.clone(), backlog));
         assert!(poll!(&mut scrub).is_pending() && is_following());
 

@@ -11,7 +11,7 @@ use mimalloc::MiMalloc;
 
 /// The largest block that is kept: the future of a call fits.
 const LARGEST: usize = 8 * 1024;
-/// Blocks that a thread keeps of each class, and their bytes, at most. All classes together come to 1.2 MiB.
+/// A thread keeps at most this many blocks and bytes of each class: about 1.3 MiB in all.
 const KEPT_BLOCKS: usize = 63;
 const KEPT_BYTES: usize = 32 * 1024;
 /// The alignments of kept blocks: the usual one, and that of tokio's tasks.

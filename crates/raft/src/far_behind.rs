@@ -1,0 +1,90 @@
+//! A member that is far behind catches up gently while clients give commands.
+//!
+//! At full speed, reading and sending old entries keeps the leader busy, and the member takes a core and the disk of its
+//! machine. Calls then take five times as long. When nothing is committed, because the cluster is idle or needs this member for
+//! its majority, entries go at full speed.
+
+use crate::explained::last_of;
+use crate::network::ENTRIES_ON_THEIR_WAY;
+use crate::types::AppendRequest;
+use futures::{Stream, StreamExt, stream};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// The member gains one entry on the others in this time: 4 000 a second, so all that the log keeps in about a minute.
+const GAINS_ONE_IN: Duration = Duration::from_micros(250);
+/// Each commit allows this much of a pause. Under a light load that leaves next to none.
+const FOR_EACH_COMMIT: Duration = Duration::from_millis(3);
+/// No pause is longer: a member that is needed goes on after this.
+const LONGEST: Duration = Duration::from_millis(100);
+
+/// Pauses between the requests to a member that is far behind.
+pub(crate) fn gently(
+    requests: impl Stream<Item = AppendRequest> + Send + 'static,
+) -> impl Stream<Item = AppendRequest> + Send + 'static {
+    let state = (requests.boxed(), Progress::default(), Duration::ZERO);
+    stream::unfold(state, |(mut requests, mut progress, pause)| async move {
+        if !pause.is_zero() {
+            tokio::time::sleep(pause).await;
+        }
+        let request = requests.next().await?;
+        let pause = progress.pause_after(&request);
+        Some((request, (requests, progress, pause)))
+    })
+}
+
+#[derive(Default)]
+struct Progress {
+    /// The commit index of the last request.
+    committed: u64,
+    /// When the member began to catch up, and by how many entries it was behind then.
+    begun: Option<(Instant, u64)>,
+}
+
+impl Progress {
+    fn pause_after(&mut self, request: &AppendRequest) -> Duration {
+        let committed = request.leader_commit.map_or(0, |id| id.index);
+        let commits = committed.saturating_sub(std::mem::replace(&mut self.committed, committed));
+        let behind = committed.saturating_sub(last_of(request).map_or(0, |id| id.index));
+        if behind <= ENTRIES_ON_THEIR_WAY as u64 {
+            self.begun = None;
+            return Duration::ZERO;
+        }
+        let (begun, at_first) = *self.begun.get_or_insert((Instant::now(), behind));
+        let times = |each: Duration, count| each * u32::try_from(count).unwrap_or(u32::MAX);
+        let early =
+            times(GAINS_ONE_IN, at_first.saturating_sub(behind)).saturating_sub(begun.elapsed());
+        early.min(times(FOR_EACH_COMMIT, commits)).min(LONGEST)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::{TypeConfig, Vote};
+    use openraft::testing::{blank_ent, log_id};
+
+    /// Seconds that a member takes to gain 100 000 entries on a cluster that commits so many a second, if it can take 50 000 a second.
+    async fn seconds_to_catch_up(commits_per_s: u64) -> u64 {
+        let begun = Instant::now();
+        let requests = stream::unfold(0, move |sent: u64| async move {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+            let committed = 100_000 + commits_per_s * begun.elapsed().as_millis() as u64 / 1_000;
+            let entries = (sent..sent + 250).map(|at| blank_ent::<TypeConfig>(1, 1, at)).collect();
+            let leader_commit = Some(log_id::<TypeConfig>(1, 1, committed));
+            let vote = Vote::new_committed(1, 1);
+            let request = AppendRequest { vote, prev_log_id: None, entries, leader_commit };
+            (sent < committed).then_some((request, sent + 250))
+        });
+        gently(requests).count().await;
+        begun.elapsed().as_secs()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_member_gains_slowly_under_load_and_always_catches_up() {
+        for (commits_per_s, seconds) in [(0, 2..3), (50, 2..4), (3_000, 24..26), (30_000, 24..26)] {
+            let took = seconds_to_catch_up(commits_per_s).await;
+            assert!(seconds.contains(&took), "{commits_per_s} commits a second: {took} s");
+        }
+    }
+}
