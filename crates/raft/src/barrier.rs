@@ -83,6 +83,10 @@ async fn send_rounds(node: Arc<Inner>, mut filling: Filling) {
         // Closed: from here on nobody joins this round.
         let round = node.read_index().await;
         if Mutant::JoinSentRound.active() {
+            // Calls that arrived together with the answer need some turns of this thread to get here.
+            for _ in 0..32 {
+                tokio::task::yield_now().await;
+            }
             filling.close(&mut batch);
         }
         let Some(barrier) = round else {

@@ -47,9 +47,9 @@ const OUT_OF_REACH: [(Mutant, &str); 17] = [
 /// Seeds that have caught mutants which few runs meet: they are tried first. What a seed does changes with the code; then
 /// the hunt goes on as for the others.
 const CAUGHT_BY: [(Mutant, u64); 10] = [
-    (Mutant::ConfirmBlindly, 8),
-    (Mutant::KeepCacheOnInstall, 6),
-    (Mutant::StateOfAnyAge, 59),
+    (Mutant::ConfirmBlindly, 28),
+    (Mutant::KeepCacheOnInstall, 7),
+    (Mutant::StateOfAnyAge, 117),
     (Mutant::ForgetsItsWord, 13),
     (Mutant::AcceptedTwice, 23),
     (Mutant::ReadmitsInSecret, 54),
