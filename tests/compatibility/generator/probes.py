@@ -1,0 +1,182 @@
+"""Probes: commands whose results the tests expect from every later release."""
+
+import shlex
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from .cluster import ADMIN, NODES, Cluster, FixtureError
+from .contents import CREATE_ORDERS, Contents
+
+# Stands for a value that differs between two runs of the same release.
+VARIES = "(varies)"
+# Fields that describe the running cluster and not what is stored.
+TRANSIENT = ("log_index", "backup", "newest")
+# The parts of `status` that are stored.
+STATUS = {
+    "cluster": ("id", "name", "keyspace_id", "initialized"),
+    "seal": ("epoch", "shares", "threshold", "wrapping_generation"),
+}
+CARLA = "--client-cert pki/carla.pem --client-key pki/carla.key"
+
+Result = dict[str, Any]
+
+
+@dataclass(frozen=True)
+class Probe:
+    """A command. With `plain`, it must write the bytes of that file to `out`."""
+
+    line: str
+    plain: str = ""
+
+
+def record(cluster: Cluster, probe: Probe) -> Result:
+    """Runs a probe and returns what the tests will expect."""
+    out = cluster.root / "out"
+    out.unlink(missing_ok=True)
+    code, output = cluster.run(probe.line)
+    if code not in (0, 1):
+        raise FixtureError(f"conclave {probe.line}: exit {code}: {output}")
+    result: Result = {"args": shlex.split(probe.line), "exit": code}
+    if code == 1:
+        return result | {"json": {"error": {"reason": output["error"]["reason"]}}}
+    if probe.plain:
+        if out.read_bytes() != (cluster.root / probe.plain).read_bytes():
+            raise FixtureError(f"conclave {probe.line} did not write {probe.plain}")
+        result["out"] = probe.plain
+    if probe.line.endswith(" status"):
+        output = {
+            part: {name: output[part][name] for name in names if name in output[part]}
+            for part, names in STATUS.items()
+        }
+    is_online = bool(cluster.processes)
+    return result | {"json": _stored(output) if is_online else output}
+
+
+def _stored(value: Any) -> Any:
+    """Drops transient fields, of an answer and of the keys in it."""
+    if isinstance(value, list):
+        return [_stored(item) for item in value]
+    if not isinstance(value, dict):
+        return value
+    kept = {name: item for name, item in value.items() if name not in TRANSIENT}
+    return kept | {
+        name: _stored(kept[name]) for name in ("key", "keys") if name in kept
+    }
+
+
+def without_last_uses(value: Any) -> Any:
+    """Drops `last_used_at`, which follows a use after up to five seconds."""
+    if isinstance(value, list):
+        return [without_last_uses(item) for item in value]
+    if not isinstance(value, dict):
+        return value
+    kept = {name: item for name, item in value.items() if name != "last_used_at"}
+    return {name: without_last_uses(item) for name, item in kept.items()}
+
+
+def common(first: Any, second: Any) -> Any:
+    """What two runs agree on; all other values become VARIES."""
+    if isinstance(first, dict) and isinstance(second, dict):
+        return {name: common(first[name], second[name]) for name in first}
+    if isinstance(first, list) and isinstance(second, list):
+        return [common(one, other) for one, other in zip(first, second, strict=True)]
+    return first if first == second else VARIES
+
+
+def files(cluster: Cluster) -> Iterator[Probe]:
+    """Probes that need no running cluster."""
+    yield Probe("server --config example.toml --check-config")
+    if cluster.has("audit"):
+        for folder in ("audit-export", *(f"node-{n}/data/audit" for n in NODES)):
+            yield Probe(f"audit verify {folder}")
+        yield Probe("approval verify approvals/bundle.json --trust approvals/trusted")
+        yield Probe("operator snapshot verify backup")
+
+
+def journal_of_uses(root: Path, node: int) -> Result:
+    """The result of `audit verify` for a release that did not have the verb."""
+    folder = f"node-{node}/data/audit"
+    segments = [path.read_bytes() for path in (root / folder).glob("uses-*")]
+    uses = 0
+    for segment in segments:
+        # A header of 180 bytes; then records of length, fields and link.
+        offset = 180
+        while offset < len(segment):
+            offset += 2 + int.from_bytes(segment[offset : offset + 2], "little") + 32
+            uses += 1
+    found = {"ok": True, "files": len(segments), "uses": uses}
+    return {"args": ["audit", "verify", folder], "exit": 0, "json": found}
+
+
+def listings(cluster: Cluster) -> Iterator[Probe]:
+    """Probes that list what is stored."""
+    lines = ["status", "instance list", "instance floor"]
+    lines += ["principal list", "token list", "role list"]
+    for instance in cluster.admin("instance list")["instances"]:
+        lines.append(f"--instance {instance['name']} key list --all")
+        lines.append(f"--instance {instance['name']} key-ring list")
+    if cluster.has("approval"):
+        lines += ["policy list", "approval list", "issuer list", "notify list"]
+        lines += [f"principal credential list {name}" for name in ("app", "mary")]
+        yield Probe("--token-file tokens/olga operator snapshot schedule")
+    yield from (Probe(f"{ADMIN} {line}") for line in lines)
+
+
+def details(cluster: Cluster, contents: Contents) -> Iterator[Probe]:
+    """Probes that read histories, and look keys up by their aliases."""
+    lines = [f"key history {key}" for key in contents.keys.values()]
+    lines += [
+        "key show orders-2",
+        "key show dropped",
+        "--instance shop key show invoices",
+    ]
+    lines += ["key list --ring archive", "--instance shop key list --ring billing"]
+    if cluster.has("audit"):
+        lines += ["key usage orders", "audit list --key orders"]
+    yield from (Probe(f"{ADMIN} {line}") for line in lines)
+
+
+def _decrypt(contents: Contents, name: str, login: str = ADMIN) -> Probe:
+    aad, plain = contents.ciphertexts[name]
+    return Probe(f"{login} decrypt cipher/{name} {aad} --out out", f"plain/{plain}")
+
+
+def uses(cluster: Cluster, contents: Contents) -> Iterator[Probe]:
+    """Probes that use every ciphertext and every credential."""
+    yield from (_decrypt(contents, name) for name in contents.ciphertexts)
+    tokens = sorted(path.name for path in (cluster.root / "tokens").iterdir())
+    logins = [f"--token-file tokens/{name}" for name in tokens]
+    logins += [CARLA, f"{CARLA} --token-file tokens/bound"]
+    if cluster.has("key export"):
+        logins.append("--client-cert pki/stolen.pem --client-key pki/stolen.key")
+        yield Probe(f"{ADMIN} key export secret --out out", "plain/secret")
+        yield Probe(f"{ADMIN} key export imported --out out", "plain/imported-v2")
+    yield from (_decrypt(contents, "orders-v1", login) for login in logins)
+    yield _decrypt(contents, "invoices", "--token-file tokens/walter")
+    yield _decrypt(contents, "invoices", "--token-file tokens/app")
+
+
+def changes(cluster: Cluster, contents: Contents) -> Iterator[Probe]:
+    """Probes that continue what the release began."""
+    lines = ["key version-enable orders 2", "key enable disabled"]
+    lines += ["key cancel-deletion regretted", "key enable regretted"]
+    lines += ["key restore destroyed", f"key restore {contents.keys['erased']}"]
+    lines += ["key delete orders --yes --force", "key rotate orders", CREATE_ORDERS]
+    lines += ["key create new", "principal create app", "instance create shop"]
+    yield from (Probe(f"{ADMIN} {line}") for line in lines)
+    for name in ("orders-v2", "disabled", "regretted", "destroyed"):
+        yield _decrypt(contents, name)
+    if cluster.has("approval"):
+        yield Probe(
+            f"--token-file tokens/max approval approve {contents.approvals['open']}"
+            " --sign-key approvals/max"
+        )
+        yield Probe(
+            "--token-file tokens/mary decrypt cipher/guarded --out out", "plain/short"
+        )
+        yield Probe(
+            f"{ADMIN} key import pending --wrapped-file imports/pending"
+            " --params imports/params.pem"
+        )
