@@ -1,4 +1,4 @@
-//! `cargo bench`: how long the cases of the hot path take, by criterion. The cases themselves are in
+//! `cargo microbench`: how long the cases of the hot path take, by criterion. The cases themselves are in
 //! `crates/simulator/src/measure`; the program `instructions` counts the same ones.
 
 #![allow(clippy::unwrap_used)]

@@ -16,6 +16,7 @@ pub struct Binary {
     path: PathBuf,
     env: Vec<(OsString, OsString)>,
     behind: Vec<String>,
+    mutant: Option<String>,
 }
 
 impl Binary {
@@ -29,7 +30,7 @@ impl Binary {
         if !full.is_file() || mode & 0o111 == 0 {
             return Err(Failure::harness(format!("{} is not a program", full.display())));
         }
-        Ok(Binary { path: full, env: Vec::new(), behind: Vec::new() })
+        Ok(Binary { path: full, env: Vec::new(), behind: Vec::new(), mutant: None })
     }
 
     /// The program named by `CONCLAVE_BIN`.
@@ -52,6 +53,17 @@ impl Binary {
     pub fn behind(mut self, prefix: &[&str]) -> Binary {
         self.behind = prefix.iter().map(|part| (*part).to_owned()).collect();
         self
+    }
+
+    /// The same program, whose nodes run with a deliberate bug. Only a debug build has mutants.
+    pub fn with_mutant(mut self, name: &str) -> Binary {
+        self.mutant = Some(name.to_owned());
+        self
+    }
+
+    /// The mutant that its nodes run with.
+    pub fn mutant(&self) -> Option<&str> {
+        self.mutant.as_deref()
     }
 
     /// Path of the program.

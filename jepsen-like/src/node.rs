@@ -88,6 +88,7 @@ impl Node {
         require(!self.is_running(), || format!("node {} runs already", self.config.id))?;
         let mut command = self.binary.command(&self.prefix);
         command.arg("server").arg("--config").arg(self.config_file());
+        command.args(self.binary.mutant().map(|name| format!("--test-mutant={name}")));
         let name = format!("node {}", self.config.id);
         let stdout = self.dir.join("stdout.log");
         self.process = Some(Process::spawn(&name, command, &stdout, &self.log_file())?);

@@ -59,8 +59,6 @@ fn key_protects_dual_authorization() -> Result<()> {
     let admin = cluster.cli();
     let People { wendy, mary, max } = People::join(&cluster)?;
 
-    cluster.wait_features()?;
-
     // Not retroactive: keys that are there stay as they are.
     admin.ok(&["key", "create", "before"])?;
     let set = ["policy", "set", "instance:default", "--preset", "dual-delete"];
@@ -104,7 +102,6 @@ fn a_letter_is_opened_once_when_two_agree() -> Result<()> {
     let cluster = Cluster::unsealed(&binary()?)?;
     let admin = cluster.cli();
     let People { wendy, mary, max } = People::join(&cluster)?;
-    cluster.wait_features()?;
     admin.ok(&["key", "create", "letters"])?;
     let set =
         ["policy", "set", "key:letters", "--operations", "Decrypt", "--approvers", "2", "--yes"];

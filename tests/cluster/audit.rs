@@ -24,7 +24,6 @@ fn list(cli: &Cli, filter: &[&str]) -> Result<(Vec<String>, Value)> {
 #[test]
 fn who_did_what_is_read_on_any_node() -> Result<()> {
     let mut cluster = Cluster::unsealed(&binary()?)?;
-    cluster.wait_features()?;
     let admin = cluster.cli();
     admin.ok(&["principal", "create", "app"])?;
     admin.ok(&["role", "bind", "Reader", "--principal", "app"])?;

@@ -29,7 +29,6 @@ fn files(folder: &Path, prefix: &str) -> Result<Vec<PathBuf>> {
 #[test]
 fn what_somebody_removes_is_missed_and_comes_back() -> Result<()> {
     let mut cluster = Cluster::unsealed(&binary()?)?;
-    cluster.wait_features()?;
     let admin = cluster.cli();
     admin.ok(&["key", "create", "orders"])?;
     admin.stdin(b"data").ok(&["encrypt", "orders"])?;

@@ -60,7 +60,6 @@ fn no_flipped_byte_is_accepted(cli: &Cli, backup: &Path) -> Result<()> {
 #[test]
 fn a_backup_brings_all_keys_back_but_those_that_were_purged() -> Result<()> {
     let mut cluster = Cluster::unsealed(&binary()?)?;
-    cluster.wait_features()?;
     let token = cluster.create_operator()?;
     let (admin, olga) = (cluster.cli(), cluster.cli().token(&token));
     admin.ok(&["instance", "create", "naver", "--preset", "scheduled"])?;
@@ -136,7 +135,6 @@ fn backup_of(cluster: &Cluster, cli: &Cli, key: &str) -> Result<Value> {
 #[test]
 fn nodes_keep_a_backup_up_to_date_by_themselves() -> Result<()> {
     let mut cluster = Cluster::unsealed(&binary()?)?;
-    cluster.wait_features()?;
     let token = cluster.create_operator()?;
     let (cli, olga) = (cluster.cli_at(2), cluster.cli().token(&token));
     let alarms = |cluster: &Cluster, expected: usize| {
@@ -209,7 +207,6 @@ fn says_what_is_wrong(cluster: &mut Cluster, token: &Path) -> Result<()> {
 #[test]
 fn the_only_node_that_is_left_begins_a_new_cluster() -> Result<()> {
     let mut cluster = Cluster::unsealed(&binary()?)?;
-    cluster.wait_features()?;
     let token = cluster.create_operator()?;
     cluster.cli().ok(&["key", "create", "orders"])?;
     let cipher = cluster.cli().stdin(b"data").ok(&["encrypt", "orders"])?.stdout;

@@ -17,7 +17,6 @@ const RELOADS_WITHIN: Duration = Duration::from_secs(20);
 #[test]
 fn all_certificates_and_the_authority_are_replaced_under_load() -> Result<()> {
     let mut cluster = Cluster::unsealed(&binary()?)?;
-    cluster.wait_features()?;
     cluster.cli().ok(&["key", "create", "orders"])?;
     let olga = cluster.create_operator()?;
     let (old, ids) = (cluster.pki().clone(), cluster.ids());

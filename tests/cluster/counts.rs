@@ -24,7 +24,6 @@ fn encrypt(cluster: &Cluster, node: u32, times: u64) -> Result<()> {
 #[test]
 fn uses_are_counted_exactly_and_a_killed_node_loses_the_last_seconds() -> Result<()> {
     let mut cluster = Cluster::unsealed(&binary()?)?;
-    cluster.wait_features()?;
     cluster.cli().ok(&["key", "create", "orders"])?;
     let knows = |cluster: &Cluster, expected: u64| {
         wait_until(PATIENCE, &format!("{expected} uses"), || match counted(cluster, "orders") {

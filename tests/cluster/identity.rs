@@ -23,7 +23,6 @@ fn shows(cluster: &Cluster, node: u32, token: &str) -> Result<Cli> {
 fn people_come_with_the_tokens_of_their_company() -> Result<()> {
     let cluster = Cluster::unsealed(&binary()?)?;
     let admin = cluster.cli();
-    cluster.wait_features()?;
     let (company, another) = (Issuer::start()?, Issuer::start()?);
     admin.ok(&["issuer", "add", "corp", "--url", company.url()])?;
     admin.ok(&["key", "create", "orders"])?;
@@ -91,7 +90,6 @@ fn people_come_with_the_tokens_of_their_company() -> Result<()> {
 fn a_token_renews_itself() -> Result<()> {
     let cluster = Cluster::unsealed(&binary()?)?;
     let admin = cluster.cli();
-    cluster.wait_features()?;
     let path = cluster.dir().join("app.token");
     let text = path.to_string_lossy().into_owned();
     admin.ok(&["principal", "create", "app"])?;
@@ -155,7 +153,6 @@ impl Signer {
 fn signed_approvals_are_verified_without_a_cluster() -> Result<()> {
     let cluster = Cluster::unsealed(&binary()?)?;
     let admin = cluster.cli();
-    cluster.wait_features()?;
     let (mary, max) = (Signer::join(&cluster, "mary")?, Signer::join(&cluster, "max")?);
     admin.ok(&["key", "create", "orders"])?;
     let scope = ["policy", "set", "key:orders", "--preset", "dual-delete", "--signed", "--yes"];
@@ -186,7 +183,6 @@ fn signed_approvals_are_verified_without_a_cluster() -> Result<()> {
 fn an_instance_closes_only_when_two_agree() -> Result<()> {
     let cluster = Cluster::unsealed(&binary()?)?;
     let admin = cluster.cli();
-    cluster.wait_features()?;
     let max = Signer::join(&cluster, "max")?.cli;
     admin.ok(&["role", "bind", "Administrator", "--principal", "max"])?;
     admin.ok(&["instance", "create", "lab"])?;

@@ -55,7 +55,6 @@ fn a_cluster_grows_and_shrinks_under_load() -> Result<()> {
     let mut cluster = Cluster::builder(&binary()?).members(1).readmits().start()?;
     cluster.init()?;
     cluster.unseal(1)?;
-    cluster.wait_features()?;
     cluster.cli().ok(&["key", "create", "orders"])?;
     let token = cluster.create_operator()?;
     for _ in 0..2 {
@@ -147,7 +146,6 @@ fn only_what_is_safe_is_done(cluster: &mut Cluster, token: &Path) -> Result<()> 
 #[test]
 fn every_node_loses_its_data_one_after_the_other() -> Result<()> {
     let mut cluster = Cluster::unsealed(&binary()?)?;
-    cluster.wait_features()?;
     let admin = cluster.cli();
     admin.ok(&["key", "create", "orders"])?;
     let cipher = admin.clone().stdin(b"kept").ok(&["encrypt", "orders"])?.stdout;

@@ -21,5 +21,6 @@ mod repair;
 mod restarts;
 mod secrets;
 mod sinks;
+mod startup;
 mod stories;
 mod uses;

@@ -495,7 +495,6 @@ fn every_call_by_every_role_in_every_place() -> Result<()> {
         .with_env("CONCLAVE__NOTICE__SMTP__FROM", "conclave@example.org");
     let cluster = Cluster::unsealed(&binary)?;
     let admin = cluster.cli();
-    cluster.wait_features()?;
     admin.ok(&["instance", "create", "shop"])?;
     admin.ok(&["--instance", "shop", "key-ring", "create", "till"])?;
     admin.ok(&["--instance", "shop", "key", "create", "orders", "--ring", "till"])?;

@@ -27,7 +27,6 @@ fn a_node_with_a_flipped_byte_comes_back() -> Result<()> {
     let mut cluster = Cluster::builder(&binary()?).readmits().start()?;
     cluster.init()?;
     cluster.unseal_all()?;
-    cluster.wait_features()?;
     cluster.cli().ok(&["key", "create", "orders"])?;
     let token = cluster.create_operator()?;
     let access = Access::new(&cluster, &cluster.ids());
@@ -51,7 +50,6 @@ fn a_node_on_an_old_copy_waits_and_begins_anew_by_one_command() -> Result<()> {
     let mut cluster = Cluster::builder(&binary()?).readmits().start()?;
     cluster.init()?;
     cluster.unseal_all()?;
-    cluster.wait_features()?;
     let token = cluster.create_operator()?;
     let data = cluster.node(3).config().data_dir.clone();
     let copy = data.with_extension("copy");

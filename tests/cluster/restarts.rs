@@ -74,7 +74,6 @@ fn all_nodes_restart_under_load_without_custodians() -> Result<()> {
     let mut cluster = Cluster::builder(&binary()?).readmits().start()?;
     cluster.init()?;
     cluster.unseal_all()?;
-    cluster.wait_features()?;
     cluster.cli().ok(&["key", "create", "orders"])?;
     let access = Access::new(&cluster, &cluster.ids());
     Load::during(&access, 2, |load| {

@@ -77,7 +77,6 @@ fn records_arrive_and_a_stuck_place_holds_up_nobody() -> Result<()> {
     cluster.init()?;
     cluster.unseal(1)?;
     cluster.wait_unsealed(&cluster.ids())?;
-    cluster.wait_features()?;
     let used = |cluster: &Cluster| cluster.cli_at(1).stdin(b"data").ok(&["encrypt", "orders"]);
     cluster.cli().ok(&["key", "create", "orders"])?;
     used(&cluster)?;

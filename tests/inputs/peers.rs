@@ -121,7 +121,6 @@ async fn is_answered(stream: &mut TlsStream<TcpStream>, frame: &[u8]) -> Result<
 #[test]
 fn a_stolen_identity_is_worth_nothing_once_it_is_removed() -> Result<()> {
     let cluster = Cluster::unsealed(&binary()?)?;
-    cluster.wait_features()?;
     let token = cluster.create_operator()?;
     // Node 1 is asked: it must not be the one that goes, and node 3 is.
     let stolen = Stolen { cluster: &cluster, certificate: "node-3", claimed: 3 };

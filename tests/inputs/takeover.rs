@@ -19,7 +19,6 @@ const SOON: Duration = Duration::from_secs(60);
 #[test]
 fn a_leader_that_drops_its_own_removal_is_removed() -> Result<()> {
     let mut cluster = Cluster::unsealed(&binary()?)?;
-    cluster.wait_features()?;
     let token = cluster.create_operator()?;
     cluster.node(3).terminate()?;
     cluster.wait_leader(&[1, 2])?;

@@ -46,7 +46,6 @@ const AT_ONCE: usize = 64;
 #[test]
 fn whoever_has_stolen_a_node_commands_nothing() -> Result<()> {
     let mut cluster = Cluster::unsealed(&binary()?)?;
-    cluster.wait_features()?;
     let admin = cluster.cli_for(&[1, 2]);
     admin.ok(&["key", "create", "orders"])?;
     admin.ok(&["principal", "create", "eve"])?;

@@ -9,13 +9,15 @@ use crate::validate;
 use conclave_core::command::Purpose;
 use conclave_core::journal::Operation;
 use conclave_formats::limits::MAX_PLAINTEXT;
-use conclave_proto::v1;
 use conclave_proto::v1::EchoDepth;
 use conclave_proto::v1::bench_server::Bench;
+use conclave_proto::{dispatch, v1};
 use tonic::{Request, Response, Status};
 
 /// See `proto/conclave/v1/bench.proto`.
 pub(crate) struct BenchService(pub(crate) CryptoService);
+
+conclave_proto::bench_calls! { dispatch Bench for BenchService }
 
 #[tonic::async_trait]
 impl Bench for BenchService {

@@ -19,6 +19,7 @@ use conclave_crypto::data_plane::{DecryptError, EncryptError};
 use conclave_formats::Reason;
 use conclave_formats::ciphertext::{Envelope, EnvelopeError};
 use conclave_formats::limits::{MAX_ASSOCIATED_DATA, MAX_ENVELOPE, MAX_PLAINTEXT, MAX_RANDOM};
+use conclave_proto::dispatch;
 use conclave_proto::v1;
 use conclave_proto::v1::crypto_server::Crypto;
 use std::sync::Arc;
@@ -72,6 +73,7 @@ macro_rules! answered {
 }
 
 conclave_proto::crypto_calls! { handlers Crypto for CryptoService }
+conclave_proto::crypto_calls! { dispatch Crypto for CryptoService }
 
 /// The size that a record gives: of what was sent, or asked for.
 trait Size {

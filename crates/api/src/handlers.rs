@@ -7,6 +7,8 @@ macro_rules! handlers {
         $service:ident for $holder:ident, $take:ident;
         $($method:ident($request:ident) -> $answer:ident: $rpc:ident;)*
     ) => {
+        conclave_proto::dispatch! { $service for $holder; $($method($request) -> $answer: $rpc;)* }
+
         #[tonic::async_trait]
         impl $service for $holder {
             $(

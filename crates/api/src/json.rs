@@ -59,6 +59,14 @@ impl Front {
         Front { routes, calls: Arc::new(calls.collect()) }
     }
 
+    /// Not generic, so that it is compiled in this crate.
+    fn serve(
+        self,
+        request: Request<Body>,
+    ) -> BoxFuture<'static, Result<Response<Body>, Infallible>> {
+        async move { Ok(self.answer(request).await.unwrap_or_else(Refused::into_http)) }.boxed()
+    }
+
     async fn answer(mut self, request: Request<Body>) -> Result<Response<Body>, Refused> {
         let calls = self.calls.clone();
         let path = request.uri().path();
@@ -110,8 +118,7 @@ where
         if speaks_grpc(request.headers()) {
             return self.routes.call(request).boxed();
         }
-        let answer = self.clone().answer(request.map(Body::new));
-        async move { Ok(answer.await.unwrap_or_else(Refused::into_http)) }.boxed()
+        self.clone().serve(request.map(Body::new))
     }
 }
 

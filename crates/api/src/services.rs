@@ -34,16 +34,9 @@ use conclave_core::replica::{Observer, PeerSeal, Replica};
 use conclave_core::seams::{Clock, Entropy};
 use conclave_crypto::node_key::NodeKey;
 use conclave_formats::limits::MAX_MESSAGE;
-use conclave_proto::v1::access_server::AccessServer;
-use conclave_proto::v1::approvals_server::ApprovalsServer;
-use conclave_proto::v1::audit_server::AuditServer;
-use conclave_proto::v1::bench_server::BenchServer;
-use conclave_proto::v1::crypto_server::CryptoServer;
-use conclave_proto::v1::events_server::EventsServer;
-use conclave_proto::v1::instances_server::InstancesServer;
-use conclave_proto::v1::keys_server::KeysServer;
-use conclave_proto::v1::operator_server::OperatorServer;
+use conclave_proto::dispatch::Server;
 use conclave_proto::{PUBLIC_DESCRIPTORS, v1};
+use futures::future::BoxFuture;
 use std::sync::Arc;
 use tonic::service::Routes;
 use tonic_health::pb::health_server::HealthServer;
@@ -160,6 +153,8 @@ impl Shared {
 }
 
 /// The services of a node.
+///
+/// Its futures are boxed: the body of an `async fn` is compiled again in each crate that awaits it.
 #[derive(Clone)]
 pub struct Services(Shared);
 
@@ -186,18 +181,14 @@ impl Services {
         let rounds = Arc::default();
         let journal = self.0.watch.journaled(journal);
         let open = Admission::Open;
-        let keys = KeysServer::new(self.0.keys()).max_decoding_message_size(MAX_MESSAGE);
-        let crypto = CryptoServer::new(self.0.crypto(journal.clone()))
-            .max_decoding_message_size(MAX_MESSAGE);
-        let access = AccessServer::new(self.0.access()).max_decoding_message_size(MAX_MESSAGE);
-        let instances =
-            InstancesServer::new(self.0.instances()).max_decoding_message_size(MAX_MESSAGE);
-        let approvals =
-            ApprovalsServer::new(self.0.approvals()).max_decoding_message_size(MAX_MESSAGE);
-        let audit = AuditServer::new(self.0.audit()).max_decoding_message_size(MAX_MESSAGE);
-        let events = EventsServer::new(self.0.events()).max_decoding_message_size(MAX_MESSAGE);
-        let operator =
-            OperatorServer::new(self.0.operator()).max_decoding_message_size(MAX_OPEN_MESSAGE);
+        let keys = Server::new(self.0.keys(), MAX_MESSAGE);
+        let crypto = Server::new(self.0.crypto(journal.clone()), MAX_MESSAGE);
+        let access = Server::new(self.0.access(), MAX_MESSAGE);
+        let instances = Server::new(self.0.instances(), MAX_MESSAGE);
+        let approvals = Server::new(self.0.approvals(), MAX_MESSAGE);
+        let audit = Server::new(self.0.audit(), MAX_MESSAGE);
+        let events = Server::new(self.0.events(), MAX_MESSAGE);
+        let operator = Server::new(self.0.operator(), MAX_OPEN_MESSAGE);
         let health = HealthServer::new(HealthService(self.0.watch.clone()))
             .max_decoding_message_size(MAX_OPEN_MESSAGE);
         let reflection = tonic_reflection::server::Builder::configure()
@@ -216,42 +207,41 @@ impl Services {
             .add_service(Boundary::new(health, gate(), &rounds, open))
             .add_service(Boundary::new(reflection, gate(), &rounds, Admission::Authenticated));
         if self.0.gate.config.development {
-            let bench = BenchServer::new(BenchService(self.0.crypto(journal)))
-                .max_decoding_message_size(MAX_MESSAGE);
+            let bench = Server::new(BenchService(self.0.crypto(journal)), MAX_MESSAGE);
             routes = routes.add_service(Boundary::new(bench, gate(), &rounds, open));
         }
         routes.prepare()
     }
 
     /// Rotates keys whose schedule says so while this node is unsealed, for as long as it is polled.
-    pub async fn keep_rotating(&self) {
-        self.0.rotations().keep_rotating().await;
+    pub fn keep_rotating(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async { self.0.rotations().keep_rotating().await })
     }
 
     /// Tells the cluster every few seconds how often this node has used keys, for as long as it is polled.
-    pub async fn keep_reporting_uses(&self) {
-        self.0.reporter.keep_reporting().await;
+    pub fn keep_reporting_uses(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async { self.0.reporter.keep_reporting().await })
     }
 
     /// The same once more, for a node that stops.
-    pub async fn report_uses(&self) -> bool {
-        self.0.reporter.report_all().await
+    pub fn report_uses(&self) -> BoxFuture<'_, bool> {
+        Box::pin(async { self.0.reporter.report_all().await })
     }
 
     /// Tells recipients of events if that is this node's part, for as long as it is polled.
-    pub async fn keep_telling(&self) {
-        self.0.teller().keep_telling().await;
+    pub fn keep_telling(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async { self.0.teller().keep_telling().await })
     }
 
     /// Gets the wrapping keys from another member whenever this node is sealed and its configuration permits it, for as
     /// long as it is polled.
-    pub async fn keep_asking_back_in(&self) {
-        self.0.ceremonies.keep_asking_back_in().await;
+    pub fn keep_asking_back_in(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async { self.0.ceremonies.keep_asking_back_in().await })
     }
 
     /// Carries renewals and recoveries on once custodians have acted, for as long as it is polled.
-    pub async fn keep_advancing_ceremonies(&self) {
-        self.0.ceremonies.keep_advancing().await;
+    pub fn keep_advancing_ceremonies(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async { self.0.ceremonies.keep_advancing().await })
     }
 
     /// What the node writes into backups that it makes by itself.
@@ -260,8 +250,8 @@ impl Services {
     }
 
     /// Looks for alarms, and logs those that come and go, for as long as it is polled.
-    pub async fn keep_looking(&self) {
-        self.0.watch.keep_looking().await;
+    pub fn keep_looking(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async { self.0.watch.keep_looking().await })
     }
 
     #[cfg(debug_assertions)]
@@ -275,15 +265,15 @@ impl Services {
     }
 
     /// What can be measured of this node, in the text format of OpenMetrics.
-    pub async fn metrics(&self) -> String {
-        self.0.watch.metrics().await
+    pub fn metrics(&self) -> BoxFuture<'_, String> {
+        Box::pin(async { self.0.watch.metrics().await })
     }
 
     /// Whether this node can serve, or why not.
     ///
     /// # Errors
     /// See [`NotReady`].
-    pub async fn readiness(&self) -> Result<(), NotReady> {
-        self.0.watch.readiness().await
+    pub fn readiness(&self) -> BoxFuture<'_, Result<(), NotReady>> {
+        Box::pin(async { self.0.watch.readiness().await })
     }
 }

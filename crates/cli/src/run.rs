@@ -1,5 +1,7 @@
 //! Runs one verb and turns what it says into output and an exit code.
 
+use std::pin::Pin;
+
 use clap::error::ErrorKind;
 use conclave_client::{Error, Reason, RequestId};
 
@@ -18,7 +20,23 @@ use crate::{
 /// On Ctrl-C or SIGTERM the verb is dropped, which removes what it had half written, and the code is 130. A
 /// read of a terminal or a pipe may still hang then in a thread of its own: end the process with
 /// [`std::process::exit`] instead of waiting for the runtime.
-pub async fn run(verb: Verb, mut globals: Globals, command: clap::Command, offline: Offline) -> u8 {
+///
+/// The future is boxed so that the verbs are compiled in this crate, not in the one that awaits them.
+pub fn run(
+    verb: Verb,
+    globals: Globals,
+    command: clap::Command,
+    offline: Offline,
+) -> Pin<Box<dyn Future<Output = u8>>> {
+    Box::pin(run_verb(verb, globals, command, offline))
+}
+
+async fn run_verb(
+    verb: Verb,
+    mut globals: Globals,
+    command: clap::Command,
+    offline: Offline,
+) -> u8 {
     // Made here, so that an interruption can name it.
     let id = *globals.request_id.get_or_insert_with(RequestId::fresh);
     let of_verb = match &verb {

@@ -1,21 +1,22 @@
 //! One attempt at one node, and what it says about whether the call took effect.
 
 use std::error::Error as _;
-use std::future::Future;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use conclave_proto::rpc;
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderValue};
 use rustls::ClientConfig;
 use tokio::time::{Instant, timeout_at};
+use tonic::codegen::Bytes;
 use tonic::metadata::MetadataMap;
 use tonic::{Code, Request, Response, Status};
-use tonic_health::pb::HealthCheckRequest;
-use tonic_health::pb::health_client::HealthClient;
+use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 
 use crate::connection::TransportError;
+use crate::encoded::{AnyAnswer, EncodedCall};
 use crate::error::Error;
 use crate::node::{Node, Wire};
 use crate::reason::Reason;
@@ -26,6 +27,8 @@ const MIN_INDEX: &str = "x-conclave-min-index";
 const INSTANCE: &str = "x-conclave-instance";
 /// The applied log index of an answer.
 const INDEX: &str = "x-conclave-index";
+/// The standard health check of gRPC.
+const HEALTH_CHECK: &str = "/grpc.health.v1.Health/Check";
 /// How much earlier than ours the node's deadline ends: at most this, so that its own answer (say,
 /// that it has no quorum) still arrives.
 const ANSWER_SLACK: Duration = Duration::from_millis(250);
@@ -34,9 +37,9 @@ const ANSWER_SLACK: Duration = Duration::from_millis(250);
 const REFUSAL_WAIT: Duration = Duration::from_secs(1);
 
 /// What became of one attempt.
-pub(crate) enum Attempt<T> {
+pub(crate) enum Attempt {
     /// The node did it.
-    Answered(T),
+    Answered(AnyAnswer),
     /// The node decided not to.
     Refused(Error),
     /// The request never left: it certainly had no effect.
@@ -94,10 +97,8 @@ impl Caller {
     pub(crate) async fn look(&self, node: &Node, budget: Budget) -> Result<(), Error> {
         // Serves on sealed nodes too, and asks no other node.
         let request = HealthCheckRequest { service: "conclave.v1.Operator".to_owned() };
-        let check = |wire: Wire, request| async move {
-            HealthClient::with_origin(wire.connection, wire.origin).check(request).await
-        };
-        match self.attempt(node, &request, 0, budget, &check).await {
+        let call = EncodedCall::new::<_, HealthCheckResponse>(HEALTH_CHECK, &request);
+        match self.attempt(node, &call, 0, budget).await {
             Attempt::Answered(_) | Attempt::Refused(_) => Ok(()),
             Attempt::NotSent(error) | Attempt::Lost(error) => Err(error),
         }
@@ -105,19 +106,13 @@ impl Caller {
 
     /// One attempt, asking for a state at or above `min_index`. If nothing left because a
     /// connection from before had died, a new one is tried at once.
-    pub(crate) async fn attempt<Req, Res, F, Fut>(
+    pub(crate) async fn attempt(
         &self,
         node: &Node,
-        request: &Req,
+        call: &EncodedCall,
         min_index: u64,
         budget: Budget,
-        call: &F,
-    ) -> Attempt<Res>
-    where
-        Req: Clone,
-        F: Fn(Wire, Request<Req>) -> Fut,
-        Fut: Future<Output = Result<Response<Res>, Status>>,
-    {
+    ) -> Attempt {
         let start = Instant::now();
         let end = start + budget.answer;
         loop {
@@ -129,17 +124,18 @@ impl Caller {
                     return Attempt::NotSent(unreachable(node, &why));
                 }
             };
-            let reused = wire.reused;
+            let Wire { connection, origin, reused } = wire;
             let left = end.saturating_duration_since(Instant::now());
-            let message = self.message(request.clone(), min_index, left);
-            let outcome = match timeout_at(end, call(wire, message)).await {
+            let message = self.message(call.request.clone(), min_index, left);
+            let sent = rpc::unary_encoded(connection, origin, call.path, message);
+            let outcome = match timeout_at(end, sent).await {
                 Ok(outcome) => outcome,
                 Err(_) => {
                     node.forget().await;
                     return Attempt::Lost(no_answer(node, budget.answer));
                 }
             };
-            match self.outcome(node, outcome) {
+            match self.outcome(node, call, outcome) {
                 Attempt::NotSent(_) if reused => node.forget().await,
                 failed @ (Attempt::NotSent(_) | Attempt::Lost(_)) if !reused => {
                     return self.explain(node, end, failed).await;
@@ -151,7 +147,7 @@ impl Caller {
 
     /// The same failure of a fresh connection, unless the cause is that the node refuses our
     /// certificate: then no request was looked at.
-    async fn explain<Res>(&self, node: &Node, end: Instant, failed: Attempt<Res>) -> Attempt<Res> {
+    async fn explain(&self, node: &Node, end: Instant, failed: Attempt) -> Attempt {
         if !self.tls.client_auth_cert_resolver.has_certs() {
             return failed;
         }
@@ -162,18 +158,26 @@ impl Caller {
         }
     }
 
-    fn message<Req>(&self, request: Req, min_index: u64, left: Duration) -> Request<Req> {
+    fn message(&self, request: Bytes, min_index: u64, left: Duration) -> Request<Bytes> {
         let mut message = Request::new(request);
         *message.metadata_mut() = MetadataMap::from_headers(self.headers(min_index));
         message.set_timeout(left.saturating_sub(ANSWER_SLACK.min(left / 10)));
         message
     }
 
-    fn outcome<Res>(&self, node: &Node, outcome: Result<Response<Res>, Status>) -> Attempt<Res> {
+    fn outcome(
+        &self,
+        node: &Node,
+        call: &EncodedCall,
+        outcome: Result<Response<Bytes>, Status>,
+    ) -> Attempt {
         match outcome {
             Ok(answer) => {
                 self.note_index(answer.metadata());
-                Attempt::Answered(answer.into_inner())
+                match (call.decode)(answer.into_inner()) {
+                    Ok(answer) => Attempt::Answered(answer),
+                    Err(status) => classify(node, &status),
+                }
             }
             Err(status) => {
                 self.note_index(status.metadata());
@@ -204,7 +208,7 @@ impl Caller {
 }
 
 /// Tells a node's decision from a failure of the transport.
-fn classify<T>(node: &Node, status: &Status) -> Attempt<T> {
+fn classify(node: &Node, status: &Status) -> Attempt {
     if let Some(refusal) = Error::from_refusal(status) {
         return Attempt::Refused(refusal);
     }

@@ -1,16 +1,16 @@
 //! One call over all nodes: order, repeats, one deadline, and what is known when it ends.
 
-use std::future::Future;
+use std::pin::Pin;
 use std::time::Duration;
 
 use conclave_proto::rpc::{Change, Effect, Rpc};
 use tokio::time::{Instant, sleep};
-use tonic::{Request, Response, Status};
 
 use crate::attempt::{Attempt, Budget};
 use crate::client::Client;
+use crate::encoded::{AnyAnswer, EncodedCall};
 use crate::error::Error;
-use crate::node::{Node, Wire};
+use crate::node::Node;
 use crate::reason::Reason;
 use crate::request_id::RequestId;
 
@@ -99,27 +99,30 @@ impl Client {
         &self,
         kind: Kind,
         request: R::Request,
-        is_good: impl Fn(&R::Answer) -> bool,
+        is_good: fn(&R::Answer) -> bool,
     ) -> Result<R::Answer, Error> {
-        let call = |wire: Wire, request| {
-            conclave_proto::rpc::unary::<R, _>(wire.connection, wire.origin, request)
-        };
-        self.run(kind, request, call, is_good).await
+        let call = EncodedCall::new::<_, R::Answer>(R::PATH, &request);
+        let is_good = move |answer: &AnyAnswer| answer.downcast_ref().is_some_and(is_good);
+        let answer = self.run(kind, &call, &is_good).await?;
+        Ok(*answer.downcast().expect("the call decodes its answer as this type"))
     }
 
-    /// Runs one call to an answer, a refusal, or the deadline.
-    async fn run<Req, Res, F, Fut>(
+    /// Runs one call to an answer, a refusal, or the deadline. Boxed, so that it is compiled in this crate only.
+    fn run<'a>(
+        &'a self,
+        kind: Kind,
+        call: &'a EncodedCall,
+        is_good: &'a (dyn Fn(&AnyAnswer) -> bool + Sync),
+    ) -> Pin<Box<dyn Future<Output = Result<AnyAnswer, Error>> + Send + 'a>> {
+        Box::pin(self.try_nodes(kind, call, is_good))
+    }
+
+    async fn try_nodes(
         &self,
         kind: Kind,
-        request: Req,
-        call: F,
-        is_good: impl Fn(&Res) -> bool,
-    ) -> Result<Res, Error>
-    where
-        Req: Clone,
-        F: Fn(Wire, Request<Req>) -> Fut,
-        Fut: Future<Output = Result<Response<Res>, Status>>,
-    {
+        call: &EncodedCall,
+        is_good: &(dyn Fn(&AnyAnswer) -> bool + Sync),
+    ) -> Result<AnyAnswer, Error> {
         let mut end = Instant::now() + self.timeout();
         let mut poor = None;
         let is_repeat = kind.request_id().is_some_and(|id| id.seen_index.is_some());
@@ -138,7 +141,7 @@ impl Client {
                 let is_first = !is_repeat && !seen.may_have_run;
                 let time = Time { end, waiting };
                 waiting -= 1;
-                match self.ask(node, &mut kind, is_first, &request, time, &call).await {
+                match self.ask(node, &mut kind, is_first, call, time).await {
                     Attempt::Answered(answer) if is_good(&answer) => {
                         self.prefer(place);
                         return Ok(answer);
@@ -177,23 +180,17 @@ impl Client {
 
     /// One attempt at one node. A change says what had been seen before it was sent for the first time; a
     /// client that has seen nothing yet looks first.
-    async fn ask<Req, Res, F, Fut>(
+    async fn ask(
         &self,
         node: &Node,
         kind: &mut Kind,
         is_first: bool,
-        request: &Req,
+        call: &EncodedCall,
         time: Time,
-        call: &F,
-    ) -> Attempt<Res>
-    where
-        Req: Clone,
-        F: Fn(Wire, Request<Req>) -> Fut,
-        Fut: Future<Output = Result<Response<Res>, Status>>,
-    {
+    ) -> Attempt {
         let caller = self.caller();
         let Kind::Mutation { id: RequestId { id, seen_index }, is_new } = *kind else {
-            return caller.attempt(node, request, caller.index(), time.budget(*kind), call).await;
+            return caller.attempt(node, call, caller.index(), time.budget(*kind)).await;
         };
         if is_first && seen_index.is_none() {
             if let Err(error) = caller.look(node, time.budget(*kind)).await {
@@ -202,7 +199,7 @@ impl Client {
             kind.saw(caller.index());
         }
         caller.begins(kind.since());
-        match caller.attempt(node, request, kind.since(), time.budget(*kind), call).await {
+        match caller.attempt(node, call, kind.since(), time.budget(*kind)).await {
             // Others of the same principal have been busy since this client saw an answer. The change is
             // new all the same.
             Attempt::Refused(error)
@@ -210,7 +207,7 @@ impl Client {
             {
                 *kind = Kind::Mutation { id: RequestId { id, seen_index: None }, is_new };
                 kind.saw(caller.index());
-                caller.attempt(node, request, kind.since(), time.budget(*kind), call).await
+                caller.attempt(node, call, kind.since(), time.budget(*kind)).await
             }
             attempt => attempt,
         }

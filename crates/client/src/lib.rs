@@ -32,6 +32,7 @@ mod call;
 mod client;
 mod connection;
 mod crypto;
+mod encoded;
 mod error;
 mod events;
 mod instance_header;

@@ -64,6 +64,14 @@ impl<S> Console<S> {
 }
 
 impl Console<Services> {
+    /// Not generic, so that it is compiled in this crate.
+    fn serve(
+        self,
+        request: Request<Body>,
+    ) -> BoxFuture<'static, Result<Response<Body>, Infallible>> {
+        self.answer(request).map(Ok).boxed()
+    }
+
     async fn answer(self, request: Request<Body>) -> Response<Body> {
         let (parts, body) = request.into_parts();
         if let Some(asset) = assets::find(&parts) {
@@ -120,7 +128,7 @@ where
         if is_ours && !kind.starts_with(b"application/grpc") {
             let Console { services, transport, clock, entropy } = self.clone();
             let services = Services::new(services);
-            return Console { services, transport, clock, entropy }.answer(request).map(Ok).boxed();
+            return Console { services, transport, clock, entropy }.serve(request);
         }
         self.services.call(request).boxed()
     }

@@ -34,6 +34,14 @@ pub fn run() -> Result<(), SelfTestFailure> {
     Ok(())
 }
 
+/// Where the library's generator (TLS, signatures) gets its seed: `getrandom` or `cpu-jitter`.
+pub fn entropy_source() -> &'static str {
+    match aws_lc_rs::try_fips_cpu_jitter_entropy() {
+        Ok(()) => "cpu-jitter",
+        Err(_) => "getrandom",
+    }
+}
+
 /// `Some(true)` if all is well.
 type Test = fn() -> Option<bool>;
 

@@ -54,6 +54,14 @@ impl<S> KeyProtect<S> {
 }
 
 impl KeyProtect<Services> {
+    /// Not generic, so that it is compiled in this crate.
+    fn serve(
+        self,
+        request: Request<Body>,
+    ) -> BoxFuture<'static, Result<Response<Body>, Infallible>> {
+        self.answer(request).map(Ok).boxed()
+    }
+
     async fn answer(self, request: Request<Body>) -> Response<Body> {
         let (parts, body) = request.into_parts();
         let correlation = asked::correlation(&parts.headers);
@@ -98,7 +106,7 @@ where
         if is_ours && !kind.starts_with(b"application/grpc") {
             let KeyProtect { services, clock, entropy } = self.clone();
             let services = BoxCloneSyncService::new(services);
-            return KeyProtect { services, clock, entropy }.answer(request).map(Ok).boxed();
+            return KeyProtect { services, clock, entropy }.serve(request);
         }
         self.services.call(request).boxed()
     }

@@ -1,13 +1,16 @@
 //! Calls made in the process that answers them, as whoever asks a front end.
 
+use crate::codec;
 use crate::rpc::{self, Rpc};
 use http::header::AUTHORIZATION;
 use http::{Extensions, HeaderMap, HeaderValue, Request, Response, Uri};
+use prost::Message;
 use std::convert::Infallible;
 use std::fmt;
 use std::task::{Context, Poll};
 use tonic::Status;
 use tonic::body::Body;
+use tonic::codegen::{BoxFuture, Bytes};
 use tower::Service;
 use tower::util::BoxCloneSyncService;
 
@@ -54,9 +57,14 @@ impl Caller {
     /// # Errors
     /// What the services refuse.
     pub async fn call<R: Rpc>(&self, request: R::Request) -> Result<R::Answer, Status> {
-        let origin = Uri::from_static("http://localhost");
-        let answered = rpc::unary::<R, _>(self.clone(), origin, tonic::Request::new(request));
-        answered.await.map(tonic::Response::into_inner)
+        codec::decode(self.call_encoded(R::PATH, request.encode_to_vec()).await?)
+    }
+
+    /// Boxed, so that it is compiled here and not in each front end.
+    fn call_encoded(&self, path: &'static str, request: Vec<u8>) -> BoxFuture<Bytes, Status> {
+        let (origin, request) = (Uri::from_static("http://localhost"), Bytes::from(request));
+        let answer = rpc::unary_encoded(self.clone(), origin, path, tonic::Request::new(request));
+        Box::pin(async move { answer.await.map(tonic::Response::into_inner) })
     }
 }
 

@@ -1,9 +1,11 @@
-//! Protobuf with buffers that most messages fit into.
+//! The gRPC codecs, with buffers that most messages fit into.
 
 use std::marker::PhantomData;
 
 use prost::Message;
-use tonic::codec::{BufferSettings, Codec};
+use prost::bytes::{Buf, BufMut, Bytes};
+use tonic::Status;
+use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic_prost::ProstCodec;
 
 /// A buffer of tonic has 8 KiB otherwise, two for each call. Nodes wipe what they free, so that would take longer than to
@@ -33,10 +35,89 @@ where
     type Decoder = <ProstCodec<T, U> as Codec>::Decoder;
 
     fn encoder(&mut self) -> Self::Encoder {
-        ProstCodec::<T, U>::raw_encoder(BufferSettings::new(BUFFER_BYTES, TOGETHER_BYTES))
+        ProstCodec::<T, U>::raw_encoder(buffers())
     }
 
     fn decoder(&mut self) -> Self::Decoder {
-        ProstCodec::<T, U>::raw_decoder(BufferSettings::new(BUFFER_BYTES, TOGETHER_BYTES))
+        ProstCodec::<T, U>::raw_decoder(buffers())
     }
+}
+
+/// Decodes a message that was received as bytes.
+///
+/// # Errors
+/// `INTERNAL`, as gRPC specifies for bytes that are not the expected message.
+pub fn decode<M: Message + Default>(bytes: Bytes) -> Result<M, Status> {
+    M::decode(bytes).map_err(|error| undecodable(&error))
+}
+
+fn undecodable(error: &prost::DecodeError) -> Status {
+    Status::internal(error.to_string())
+}
+
+/// A message whose type is erased.
+pub(crate) trait Payload: Send + 'static {
+    fn write(self, to: &mut EncodeBuf<'_>) -> Result<(), Status>;
+}
+
+impl Payload for Bytes {
+    fn write(self, to: &mut EncodeBuf<'_>) -> Result<(), Status> {
+        to.put_slice(&self);
+        Ok(())
+    }
+}
+
+/// One codec for all calls: it sends `P` and receives bytes. tonic's client and server are generic over the codec, so
+/// with this one they are compiled once instead of once for each call.
+pub(crate) struct Untyped<P>(PhantomData<fn(P)>);
+
+impl<P> Untyped<P> {
+    pub(crate) fn new() -> Self {
+        Untyped(PhantomData)
+    }
+}
+
+impl<P: Payload> Codec for Untyped<P> {
+    type Encode = P;
+    type Decode = Bytes;
+    type Encoder = Self;
+    type Decoder = Self;
+
+    fn encoder(&mut self) -> Self {
+        Self::new()
+    }
+
+    fn decoder(&mut self) -> Self {
+        Self::new()
+    }
+}
+
+impl<P: Payload> Encoder for Untyped<P> {
+    type Item = P;
+    type Error = Status;
+
+    fn encode(&mut self, payload: P, to: &mut EncodeBuf<'_>) -> Result<(), Status> {
+        payload.write(to)
+    }
+
+    fn buffer_settings(&self) -> BufferSettings {
+        buffers()
+    }
+}
+
+impl<P> Decoder for Untyped<P> {
+    type Item = Bytes;
+    type Error = Status;
+
+    fn decode(&mut self, from: &mut DecodeBuf<'_>) -> Result<Option<Bytes>, Status> {
+        Ok(Some(from.copy_to_bytes(from.remaining())))
+    }
+
+    fn buffer_settings(&self) -> BufferSettings {
+        buffers()
+    }
+}
+
+fn buffers() -> BufferSettings {
+    BufferSettings::new(BUFFER_BYTES, TOGETHER_BYTES)
 }

@@ -1,29 +1,40 @@
-//! Code generated from `proto/`: the public API (`conclave.v1`) and the protocol between nodes
-//! (`peer.v1`), whose messages are documented in the `.proto` files; and [`Whole`], by which servers take
-//! messages in; and [`Caller`], by which front ends call the services of their node.
+//! The gRPC messages and services of Conclave: [`v1`] is the public API, and [`rpc`] lists its calls. The code in
+//! `generated/` is written by `cargo protogen` from the `.proto` files.
+//!
+//! The feature `server` adds what only a node needs: the protocol between nodes, dispatch of calls to handlers,
+//! buffering of requests, and in-process calls for front ends.
 
 /// The public API.
 pub mod v1 {
     #![allow(missing_docs, clippy::all)]
-    tonic::include_proto!("conclave.v1");
+    include!("../generated/conclave.v1.rs");
 }
 
 /// Node to node.
+#[cfg(feature = "server")]
 pub mod peer {
     #![allow(missing_docs, clippy::all)]
-    tonic::include_proto!("peer.v1");
+    include!("../generated/peer.v1.rs");
 }
 
+#[cfg(feature = "server")]
 mod caller;
 pub mod codec;
+#[cfg(feature = "server")]
+pub mod dispatch;
 pub mod rpc;
+#[cfg(feature = "server")]
 mod whole;
 
+#[cfg(feature = "server")]
 pub use caller::{Caller, Services};
+#[cfg(feature = "server")]
 pub use whole::{Ledger, Unit, Whole};
 
 /// Encoded file descriptors of the public packages, for the reflection service.
-pub const PUBLIC_DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/public.fds"));
+#[cfg(feature = "server")]
+pub const PUBLIC_DESCRIPTORS: &[u8] = include_bytes!("../generated/public.fds");
 
 /// The OpenAPI description of the public calls; the same as `docs/openapi.json`.
-pub const OPENAPI: &str = include_str!(concat!(env!("OUT_DIR"), "/openapi.json"));
+#[cfg(feature = "server")]
+pub const OPENAPI: &str = include_str!("../generated/openapi.json");

@@ -7,7 +7,8 @@ use tonic::codegen::http::Uri;
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::codegen::{Bytes, StdError};
 use tonic::{Request, Response};
-use tonic_prost::ProstCodec;
+
+use crate::codec::{self, Untyped};
 
 /// A call.
 pub trait Rpc {
@@ -60,17 +61,37 @@ where
     T::ResponseBody: http_body::Body<Data = Bytes> + Send + 'static,
     <T::ResponseBody as http_body::Body>::Error: Into<StdError> + Send,
 {
+    let request = request.map(|message| Bytes::from(message.encode_to_vec()));
+    let (metadata, answer, extensions) =
+        unary_encoded(connection, origin, R::PATH, request).await?.into_parts();
+    Ok(Response::from_parts(metadata, codec::decode(answer)?, extensions))
+}
+
+/// Sends an encoded request to `path` and waits for the encoded answer.
+///
+/// # Errors
+/// What the server or the connection says.
+pub async fn unary_encoded<T>(
+    connection: T,
+    origin: Uri,
+    path: &'static str,
+    request: Request<Bytes>,
+) -> Result<Response<Bytes>, tonic::Status>
+where
+    T: GrpcService<Body>,
+    T::ResponseBody: http_body::Body<Data = Bytes> + Send + 'static,
+    <T::ResponseBody as http_body::Body>::Error: Into<StdError> + Send,
+{
     // The node that answers sees all secrets anyway: it needs no limit, and a page of a list may be long.
     let mut client = Grpc::with_origin(connection, origin).max_decoding_message_size(usize::MAX);
     client.ready().await.map_err(|error| {
         let error: StdError = error.into();
         tonic::Status::unknown(format!("the connection is not ready: {error}"))
     })?;
-    let path = PathAndQuery::from_static(R::PATH);
-    client.unary(request, path, ProstCodec::default()).await
+    client.unary(request, PathAndQuery::from_static(path), Untyped::new()).await
 }
 
-include!(concat!(env!("OUT_DIR"), "/calls.rs"));
+include!("../generated/calls.rs");
 
 /// For servers of tests that answer some calls of a service: the type in the server hands each call to the method of
 /// that name which the type inside it has, and refuses the others as unimplemented. So a new call asks nothing of

@@ -12,8 +12,10 @@ use std::time::Duration;
 /// How long a member has to say what it supports.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(2);
 
-/// As the leader: asks all members, learners too, if this one supports more than the cluster uses. One that does not
-/// answer may be an old one.
+/// As the leader: asks all members, learners too, if this one supports more than the cluster uses.
+///
+/// A silent member may run an older release, so it holds the level back. Before the init it does not: a new cluster
+/// must not start without signed commands because one node is down, and that node has no data to lose.
 pub(crate) async fn raise_feature_level(inner: Arc<Inner>) {
     let leads = inner.server(|now| now.state == ServerState::Leader) == Some(true);
     let level = inner.applier.newest().feature_level();
@@ -22,12 +24,12 @@ pub(crate) async fn raise_feature_level(inner: Arc<Inner>) {
     }
     let members = inner.members();
     let asked = members.iter().map(|member| inner.report_of(member, None, ANSWERS_WITHIN));
-    let supported = join_all(asked).await.into_iter().map(|report| {
-        let report = report.ok()?;
-        Some(report.feature_level.unwrap_or(1))
-    });
+    let reports = join_all(asked).await;
+    let is_new = !inner.applier.newest().is_initialized();
+    let levels = reports.into_iter().filter(|report| report.is_ok() || !is_new);
+    let levels = levels.map(|report| Some(report.ok()?.feature_level.unwrap_or(1)));
     // No answer is less than any.
-    if let Some(supported) = supported.min().flatten().filter(|supported| *supported > level) {
+    if let Some(supported) = levels.min().flatten().filter(|supported| *supported > level) {
         let raise = Command::RaiseFeatureLevel(RaiseFeatureLevel { level: supported });
         if let Proposed::Applied(_) = inner.propose_own(raise).await {
             tracing::info!(level = supported, "every member supports a higher feature level");

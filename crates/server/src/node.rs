@@ -393,6 +393,7 @@ fn ready(config: &Config) {
         peer = config.peer.listen,
         local = config.local.listen,
         version = VERSION,
+        entropy = self_test::entropy_source(),
         "ready"
     );
     let mut out = std::io::stdout();

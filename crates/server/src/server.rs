@@ -24,6 +24,10 @@ pub struct ServerArgs {
     /// End when the process with this id ends, so that `conclave dev` leaves no node behind
     #[arg(long, value_name = "PID", hide = true)]
     parent_pid: Option<i32>,
+    /// For tests only: run with this deliberate bug
+    #[cfg(debug_assertions)]
+    #[arg(long, value_name = "NAME", hide = true)]
+    test_mutant: Option<String>,
 }
 
 /// Runs a node until it is told to stop; returns the exit code.
@@ -31,8 +35,6 @@ pub struct ServerArgs {
 /// # Errors
 /// Wrong configuration (exit 2), or what the node cannot start or go on without.
 pub fn run(args: &ServerArgs) -> Result<u8, Failure> {
-    #[cfg(debug_assertions)]
-    crate::mutants::choose(std::env::var_os(crate::mutants::VARIABLE))?;
     if let Some(parent) = args.parent_pid {
         hygiene::end_with_parent(parent).map_err(|error| {
             Failure::refused(format!("--parent-pid {parent}: {error}"), "omit --parent-pid")
@@ -40,6 +42,10 @@ pub fn run(args: &ServerArgs) -> Result<u8, Failure> {
     }
     let config = Arc::new(Config::load(&args.config)?);
     logging::start(&config.log);
+    #[cfg(debug_assertions)]
+    if let Some(name) = &args.test_mutant {
+        crate::mutants::choose(name)?;
+    }
     if args.check_config {
         NodeTls::load(&config, &SystemClock)?;
         // A failed write does not matter: the exit code carries the result too.

@@ -10,22 +10,10 @@ use super::Cluster;
 use crate::cli::Cli;
 use crate::failure::Result;
 
-/// A new cluster has all features almost at once.
-const LEVEL_WITHIN: Duration = Duration::from_secs(30);
 /// A node starts, catches up and gets its vote; a debug build on a busy machine.
 const CHANGES_WITHIN: Duration = Duration::from_secs(60);
 
 impl Cluster {
-    /// Waits until a new cluster has all features of this release.
-    pub fn wait_features(&self) -> Result<()> {
-        let admin = self.cli();
-        self.wait(LEVEL_WITHIN, "the feature level of this release", || {
-            let status = admin.json(&["status"]).map_err(|failure| failure.to_string())?;
-            let level = status["cluster"]["feature_level"].as_u64();
-            if level >= Some(4) { Ok(()) } else { Err(status.to_string()) }
-        })
-    }
-
     /// Makes a token for most of a year, whatever the clocks do meanwhile.
     pub fn lasting_token(&self, of: &str, file: &Path) -> Result<()> {
         let out = file.to_string_lossy().into_owned();

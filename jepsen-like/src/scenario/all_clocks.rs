@@ -39,7 +39,6 @@ pub fn run(context: &Context) -> Result<Report> {
 fn all(cluster: &mut Cluster, clock: &FakeClock) -> Result<Report> {
     cluster.init()?;
     cluster.unseal_all()?;
-    cluster.wait_features()?;
     let (admin, bob) = (cluster.cli(), cluster.dir().join("bob.token"));
     admin.ok(&["principal", "create", "bob"])?;
     admin.ok(&["role", "bind", "Manager", "--principal", "bob"])?;

@@ -41,7 +41,6 @@ pub fn run(context: &Context) -> Result<Report> {
     cluster.start_all()?;
     cluster.init()?;
     cluster.unseal_all()?;
-    cluster.wait_features()?;
     // If a wrong clock ended grace periods, this one would still see it.
     cluster.outlast()?;
     let token = cluster.create_operator()?;

@@ -29,7 +29,6 @@ pub fn run(context: &Context) -> Result<Report> {
     let mut cluster = Cluster::builder(&context.binary).readmits().start()?;
     cluster.init()?;
     cluster.unseal_all()?;
-    cluster.wait_features()?;
     let operator = cluster.create_operator()?;
     let mut voters = cluster.ids();
     let mut tally = Tally::default();

@@ -8,9 +8,6 @@ use crate::failure::{Failure, Result, require};
 use crate::history::History;
 use crate::workload::revocation::Judge;
 
-/// Chooses a bug in a debug build.
-pub const MUTANT_VARIABLE: &str = "CONCLAVE_MUTANT";
-
 /// Bugs of the read path: without the barrier, joining a round already sent, deciding before the barrier.
 pub const READ_PATH: [&str; 3] = ["no_read_barrier", "join_sent_round", "authorize_before_barrier"];
 
@@ -38,21 +35,21 @@ pub fn run(context: &Context) -> Result<Report> {
     Ok(report)
 }
 
-/// A release ignores the variable, and would pass for one whose bugs are not found.
+/// Only a debug build knows the flag.
 fn has_mutants(binary: &Binary) -> Result<()> {
     let dir = directory()?;
-    let binary = binary.clone().with_env(MUTANT_VARIABLE, "no_such_bug");
-    let out = Cli::new(binary.clone(), dir.path()).run(&["server", "--config", "absent.toml"])?;
-    require(out.code == 2 && out.stderr.contains("no_such_bug"), || {
+    let args = ["server", "--config", "absent.toml", "--test-mutant", READ_PATH[0]];
+    let out = Cli::new(binary.clone(), dir.path()).run(&args)?;
+    require(!out.stderr.contains("--test-mutant"), || {
         let path = binary.path().display();
-        format!("{path} is no debug build: it has no known bugs\n{}", out.describe())
+        format!("{path} is not a debug build: it has no mutants\n{}", out.describe())
     })
 }
 
 /// After how many uses the mutant was caught.
 fn caught_after(context: &Context, binary: &Binary, mutant: &str) -> Result<u64> {
     let rounds = context.scale.pick(300, 1_000);
-    let mut cluster = Cluster::unsealed(&binary.clone().with_env(MUTANT_VARIABLE, mutant))?;
+    let mut cluster = Cluster::unsealed(&binary.clone().with_mutant(mutant))?;
     let (history, ids) = (History::default(), cluster.ids());
     let outcome = revocation::on_nodes(context, &cluster, &ids, rounds, Judge::Disables, &history)
         .and_then(|_| revocation::followers_asleep(context, &mut cluster, rounds, &history));

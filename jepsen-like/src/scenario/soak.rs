@@ -39,7 +39,6 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 pub fn run(context: &Context) -> Result<Report> {
     let binary = context.binary.clone().with_env("CONCLAVE__NOTICE__ALLOW", "[\"127.0.0.0/8\"]");
     let mut cluster = Cluster::unsealed(&binary)?;
-    cluster.wait_features()?;
     let admin = cluster.cli();
     // Each key is purged as soon as it is deleted.
     let at_once =

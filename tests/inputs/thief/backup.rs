@@ -23,7 +23,6 @@ use crate::common::binary;
 #[test]
 fn a_made_up_backup_cannot_bring_the_real_seal_later() -> Result<()> {
     let mut cluster = Cluster::unsealed(&binary()?)?;
-    cluster.wait_features()?;
     cluster.node(3).terminate()?;
     let (file, data_dir) = (cluster.dir().join("forged"), cluster.dir().join("restored"));
     fs::write(&file, forged(&Disk::of(&cluster, 3)?)?)?;

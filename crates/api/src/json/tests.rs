@@ -289,16 +289,10 @@ async fn what_is_no_call_is_not_found() {
     }
 }
 
-/// `docs/openapi.json` is what every node serves. A test that is told to write it does so.
+/// `docs/openapi.json` is what every node serves.
 #[test]
 fn the_description_in_the_documentation_is_that_of_this_build() {
     let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/openapi.json");
-    if std::env::var_os("INSTA_UPDATE").is_some_and(|how| how == "always") {
-        std::fs::write(file, conclave_proto::OPENAPI).unwrap();
-    }
     let kept = std::fs::read_to_string(file).unwrap_or_default();
-    assert!(
-        kept == conclave_proto::OPENAPI,
-        "INSTA_UPDATE=always cargo test -p conclave-api writes it anew"
-    );
+    assert!(kept == conclave_proto::OPENAPI, "run `cargo protogen`");
 }

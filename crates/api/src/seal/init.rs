@@ -61,7 +61,7 @@ impl Ceremonies {
         let caller = Caller::Operator { name: self.initializer(call)? };
         let plan = self.plan(request)?;
         self.refuse_before_the_cluster().await?;
-        self.wait_for_features(&call.deadline).await;
+        self.wait_for_features(&call.deadline).await?;
         for _ in 0..PREPARE_ATTEMPTS {
             let point = self.gate.barrier(call.deadline.remaining()).await?.point;
             let Prepared { command, shares, admin } = self.prepare_init(&point, &plan)?;
@@ -112,17 +112,27 @@ impl Ceremonies {
         ))
     }
 
-    /// Waits until the cluster uses what all of its nodes support: within a moment of its beginning.
-    async fn wait_for_features(&self, deadline: &Deadline) {
+    /// Waits until the cluster is at the newest feature level that its running nodes support. The leader raises it as
+    /// soon as it is elected. A cluster that was initialized below it would lack the key that signs commands.
+    async fn wait_for_features(&self, deadline: &Deadline) -> Result<(), ApiError> {
+        if self.gate.view.load().seal().is_some() {
+            return Ok(());
+        }
         let replica = self.gate.replica();
         let reports = replica.report_all(None, REPORT_TIMEOUT).await;
-        let levels = reports.into_iter().map(|(_, report)| report.ok()?.feature_level);
-        let supported = levels.min().flatten();
-        let level = || State(&*replica.state()).machine().feature_level();
+        let levels = reports.into_iter().filter_map(|(_, report)| report.ok());
+        let supported = levels.map(|report| report.feature_level.unwrap_or(1)).min();
         let patience = Deadline::after(&self.gate.clock, deadline.at_most(FEATURES_WITHIN));
-        while Some(level()) < supported && !patience.is_over() {
+        while Some(State(&*replica.state()).machine().feature_level()) < supported {
+            if patience.is_over() {
+                let error = "the nodes have not agreed on the feature level of the new cluster yet";
+                let next =
+                    "check that all nodes run and reach each other, then initialize again: `Init`";
+                return Err(ApiError::no_quorum(error).with_next(next));
+            }
             tokio::time::sleep(FEATURES_PAUSE).await;
         }
+        Ok(())
     }
 
     /// Who may initialize: the holder of an operator certificate that the configuration accepts.

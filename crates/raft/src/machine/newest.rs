@@ -83,6 +83,11 @@ impl AppliedState {
         self.has_had_keys
     }
 
+    /// Whether shares have been dealt.
+    pub(crate) fn is_initialized(&self) -> bool {
+        State(&self.read).seal().is_some()
+    }
+
     /// What every member understands.
     pub(crate) fn feature_level(&self) -> u32 {
         self.feature_level

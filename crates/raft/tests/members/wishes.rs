@@ -30,8 +30,7 @@ pub async fn let_in(node: &RaftNode, member: Member) {
 
 /// Gives a command as the operator. The first one makes the cluster know who that is.
 pub async fn wish(node: &RaftNode, command: Command) {
-    let operator = Caller::Operator { name: "ops".to_owned() };
-    if let Outcome::Done(_) = decided(node, given(operator, initialize())).await {
+    if let Outcome::Done(_) = initialize(node).await {
         for command in [share(), complete()] {
             done(node, given(Caller::Custodian, command)).await;
         }
@@ -40,6 +39,12 @@ pub async fn wish(node: &RaftNode, command: Command) {
         }
     }
     done(node, given(principal_of(OPERATOR), command)).await;
+}
+
+/// Deals the shares.
+pub async fn initialize(node: &RaftNode) -> Outcome {
+    let operator = Caller::Operator { name: "ops".to_owned() };
+    decided(node, given(operator, init_command())).await
 }
 
 async fn done(node: &RaftNode, proposal: Proposal) {
@@ -69,7 +74,7 @@ fn principal_of(id: Uuid) -> Caller {
     Caller::Principal { principal: PrincipalId(id), credential }
 }
 
-fn initialize() -> Command {
+fn init_command() -> Command {
     Command::InitializeSeal(InitializeSeal {
         keyspace: KeyspaceId(ADMIN),
         epoch: 1,

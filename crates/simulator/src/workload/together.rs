@@ -54,12 +54,7 @@ impl People {
             preset: "dual-delete".to_owned(),
             ..Default::default()
         };
-        // The leader has yet to hear that all members know approvals.
-        while let Reply::Refused(reason) = setup.admin.set_approval_policy(1, policy.clone()).await
-        {
-            assert_eq!(reason, "FEATURE_LEVEL");
-            tokio::time::sleep(PATIENCE / 10).await;
-        }
+        expect(setup.admin.set_approval_policy(1, policy).await);
         People { one: [caller(10, &first), caller(11, &second)], others }
     }
 }

@@ -4,7 +4,7 @@ use crate::Rule;
 use crate::sources::production_lines;
 
 /// What each of our crates may import of ours. What is not listed imports nothing of ours.
-const ALLOWED: [(&str, &[&str]); 14] = [
+const ALLOWED: [(&str, &[&str]); 15] = [
     ("crypto", &["core", "formats"]),
     ("storage", &["core", "formats"]),
     ("raft", &["core", "storage", "proto"]),
@@ -34,6 +34,7 @@ const ALLOWED: [(&str, &[&str]); 14] = [
     ("testkit", &["core", "storage"]),
     ("simulator", &["core", "crypto", "formats", "storage", "raft", "proto", "api", "testkit"]),
     ("harness", &["bench", "client"]),
+    ("microbench", &["simulator", "storage"]),
     ("core", &["formats"]),
 ];
 
@@ -53,7 +54,7 @@ const FOREIGN: [(&str, &[&str]); 9] = [
     ("getrandom", &["server"]),
     ("rand", &["harness"]),
     // Only benches measure by it.
-    ("criterion", &[]),
+    ("criterion", &["microbench"]),
 ];
 
 pub const OUR_CRATES_IN_MANIFESTS: Rule = Rule {
@@ -113,10 +114,11 @@ fn is_manifest(path: &str) -> bool {
     path.ends_with("/Cargo.toml")
 }
 
-/// `crates/api/src/lib.rs` -> `api`; the black-box harness lives beside them.
+/// `crates/api/src/lib.rs` -> `api`; the benches and the black-box harness live beside them.
 fn crate_of(path: &str) -> &str {
     match path.strip_prefix("crates/") {
         Some(rest) => rest.split('/').next().unwrap_or_default(),
+        None if path.starts_with("benches/") => "microbench",
         None => "harness",
     }
 }

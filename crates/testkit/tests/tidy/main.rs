@@ -106,6 +106,9 @@ fn tree() -> Vec<(String, String)> {
 fn collect(root: &Path, folder: &Path, files: &mut Vec<(String, String)>) {
     let entries = fs::read_dir(folder).unwrap_or_else(|error| panic!("{folder:?}: {error}"));
     for path in entries.map(|entry| entry.unwrap().path()) {
+        if path.ends_with("proto/generated") {
+            continue;
+        }
         if path.is_dir() {
             collect(root, &path, files);
         } else if let Some(text) = text_of(&path) {

@@ -1,7 +1,5 @@
 //! The program `simulate`, and that a seed says everything about a run.
 
-#![allow(clippy::unwrap_used, clippy::panic)]
-
 use std::path::{Path, PathBuf};
 use std::process::Command;
 

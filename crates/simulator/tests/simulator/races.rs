@@ -1,7 +1,5 @@
 //! Races at moments that are known: commands that need approvals, and keys that expire.
 
-#![allow(clippy::unwrap_used, clippy::panic)]
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -100,11 +98,7 @@ impl Company {
             life_s: LIFE.as_secs(),
             ..Default::default()
         };
-        // The leader has yet to hear that all members know approvals.
-        while let Reply::Refused(reason) = self.admin.set_approval_policy(1, policy.clone()).await {
-            assert_eq!(reason, "FEATURE_LEVEL");
-            sleep(PATIENCE / 10).await;
-        }
+        assert!(matches!(self.admin.set_approval_policy(1, policy).await, Reply::Answer(_)));
     }
 
     /// Asks for the deletion of a new key, and says when the request ends.

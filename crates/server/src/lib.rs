@@ -3,7 +3,7 @@
 //!
 //! Reading order: [`server`] and [`node`] (the order in which a node starts and stops), [`config`],
 //! [`listen`], [`data_dir`], [`tls`]; then [`dev`]. [`system`] is the one file that reads the clock
-//! and draws entropy, [`allocator`] the only one with `unsafe`.
+//! and draws entropy, [`allocator`] and [`entropy_source`] are the only ones with `unsafe`.
 //!
 //! Deliberately absent: what a call means (`conclave-api`), what a command does (`conclave-core`),
 //! how it is replicated (`conclave-raft`).
@@ -18,6 +18,7 @@ mod config;
 mod data_dir;
 mod dev;
 mod diagnose;
+mod entropy_source;
 mod exit;
 mod failure;
 mod fetch;
@@ -77,7 +78,8 @@ enum Command {
     Verb(Verb),
 }
 
-fn main() {
+/// Runs the command line, and ends the process with its exit code.
+pub fn main() -> ! {
     let code = match conclave_cli::parse::<Conclave>() {
         Ok(Conclave { globals, command }) => run(globals, command),
         Err(error) => conclave_cli::usage_error(&error),

@@ -1,0 +1,30 @@
+//! A call without its message types, so that retries and failover are compiled once and not once for each call.
+
+use std::any::Any;
+
+use conclave_proto::codec;
+use prost::Message;
+use tonic::Status;
+use tonic::codegen::Bytes;
+
+/// The decoded answer to an [`EncodedCall`].
+pub(crate) type AnyAnswer = Box<dyn Any + Send>;
+
+/// A request, encoded once for all attempts.
+pub(crate) struct EncodedCall {
+    pub(crate) path: &'static str,
+    pub(crate) request: Bytes,
+    pub(crate) decode: fn(Bytes) -> Result<AnyAnswer, Status>,
+}
+
+impl EncodedCall {
+    /// A call whose answer is an `A`.
+    pub(crate) fn new<Q, A>(path: &'static str, request: &Q) -> Self
+    where
+        Q: Message,
+        A: Message + Default + 'static,
+    {
+        let decode = |bytes| Ok(Box::new(codec::decode::<A>(bytes)?) as AnyAnswer);
+        EncodedCall { path, request: request.encode_to_vec().into(), decode }
+    }
+}

@@ -1,0 +1,157 @@
+//! A gRPC server for unary calls that is compiled once.
+//!
+//! The generated `*Server` types instantiate tonic's framing, decoding and response code for each call, which is a
+//! quarter of the compile time of a node's services. [`Server`] runs that code over bytes, and only the decoding of
+//! the request and the encoding of the answer are specific to a call. Handlers implement the generated service traits
+//! either way.
+
+use crate::codec::{self, Payload, Untyped};
+use prost::Message;
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use tonic::body::Body;
+use tonic::codec::EncodeBuf;
+use tonic::codegen::{BoxFuture, Bytes};
+use tonic::server::{Grpc, NamedService, UnaryService};
+use tonic::{Request, Response, Status};
+
+/// The handlers of one service. Implemented by [`dispatch!`](crate::dispatch!).
+pub trait Handlers: Send + Sync + Sized + 'static {
+    /// The full name of the service.
+    const NAME: &'static str;
+
+    /// The handler of the call at an HTTP path.
+    fn find(path: &str) -> Option<Handler<Self>>;
+}
+
+/// Decodes a request and answers it.
+pub type Handler<H> = fn(Arc<H>, Request<Bytes>) -> BoxFuture<Response<Answer>, Status>;
+
+/// The answer to any call.
+pub struct Answer(Box<dyn Encode>);
+
+/// A gRPC service.
+pub struct Server<H> {
+    handlers: Arc<H>,
+    max_request_bytes: usize,
+}
+
+impl<H> Server<H> {
+    /// Serves `handlers`, and refuses longer requests with `OUT_OF_RANGE`.
+    pub fn new(handlers: H, max_request_bytes: usize) -> Self {
+        Server { handlers: Arc::new(handlers), max_request_bytes }
+    }
+}
+
+impl<H> Clone for Server<H> {
+    fn clone(&self) -> Self {
+        Server { handlers: self.handlers.clone(), max_request_bytes: self.max_request_bytes }
+    }
+}
+
+impl<H: Handlers> NamedService for Server<H> {
+    const NAME: &'static str = H::NAME;
+}
+
+impl<H: Handlers> tower::Service<http::Request<Body>> for Server<H> {
+    type Response = http::Response<Body>;
+    type Error = Infallible;
+    type Future = BoxFuture<http::Response<Body>, Infallible>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
+        let Some(handler) = H::find(request.uri().path()) else {
+            return Box::pin(std::future::ready(Ok(Status::unimplemented("").into_http())));
+        };
+        let handlers = self.handlers.clone();
+        let call = Call(Box::new(move |request| handler(handlers.clone(), request)));
+        serve(call, request, self.max_request_bytes)
+    }
+}
+
+/// A handler with its service.
+struct Call(Box<dyn Fn(Request<Bytes>) -> BoxFuture<Response<Answer>, Status> + Send>);
+
+impl UnaryService<Bytes> for Call {
+    type Response = Answer;
+    type Future = BoxFuture<Response<Answer>, Status>;
+
+    fn call(&mut self, request: Request<Bytes>) -> Self::Future {
+        (self.0)(request)
+    }
+}
+
+fn serve(
+    call: Call,
+    request: http::Request<Body>,
+    max_request_bytes: usize,
+) -> BoxFuture<http::Response<Body>, Infallible> {
+    Box::pin(async move {
+        let mut grpc = Grpc::new(Untyped::new()).max_decoding_message_size(max_request_bytes);
+        Ok(grpc.unary(call, request).await)
+    })
+}
+
+/// Decodes the message of a request. For [`dispatch!`](crate::dispatch!).
+///
+/// # Errors
+/// See [`codec::decode`].
+pub fn typed<M: Message + Default>(request: Request<Bytes>) -> Result<Request<M>, Status> {
+    let (metadata, extensions, message) = request.into_parts();
+    Ok(Request::from_parts(metadata, extensions, codec::decode(message)?))
+}
+
+/// Erases the type of an answer. For [`dispatch!`](crate::dispatch!).
+pub fn untyped<M: Message + 'static>(response: Response<M>) -> Response<Answer> {
+    response.map(|message| Answer(Box::new(message)))
+}
+
+/// [`Message::encode`] for trait objects.
+trait Encode: Send {
+    fn encode_to(&self, buffer: &mut EncodeBuf<'_>) -> Result<(), prost::EncodeError>;
+}
+
+impl<M: Message> Encode for M {
+    fn encode_to(&self, buffer: &mut EncodeBuf<'_>) -> Result<(), prost::EncodeError> {
+        self.encode(buffer)
+    }
+}
+
+impl Payload for Answer {
+    fn write(self, to: &mut EncodeBuf<'_>) -> Result<(), Status> {
+        self.0.encode_to(to).map_err(|error| Status::internal(error.to_string()))
+    }
+}
+
+/// Implements [`Handlers`] for a type that implements the generated trait of a service:
+/// `keys_calls! { dispatch Keys for KeysService }`.
+#[macro_export]
+macro_rules! dispatch {
+    (
+        $service:ident for $holder:ident;
+        $($method:ident($request:ident) -> $answer:ident: $rpc:ident;)*
+    ) => {
+        impl $crate::dispatch::Handlers for $holder {
+            const NAME: &'static str = concat!("conclave.v1.", stringify!($service));
+
+            fn find(path: &str) -> Option<$crate::dispatch::Handler<Self>> {
+                match path {
+                    $(
+                        <$crate::rpc::$rpc as $crate::rpc::Rpc>::PATH => Some(|holder, request| {
+                            Box::pin(async move {
+                                let request = $crate::dispatch::typed(request)?;
+                                let answer = $service::$method(&*holder, request).await?;
+                                Ok($crate::dispatch::untyped(answer))
+                            })
+                        }),
+                    )*
+                    _ => None,
+                }
+            }
+        }
+    };
+}

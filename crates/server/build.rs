@@ -1,0 +1,6 @@
+//! Links AWS-LC so that it seeds from the operating system; `src/entropy_source.rs` explains why and how.
+
+fn main() {
+    println!("cargo:rerun-if-changed=build.rs");
+    println!("cargo:rustc-link-arg-bins=-Wl,--wrap=aws_lc_0_47_0_CRYPTO_get_vm_ube_supported");
+}
