@@ -24,13 +24,13 @@ ci *SECTIONS:
 dev *OPTIONS:
     cargo run --release -- dev {{ OPTIONS }}
 
-# Build the programs for the next three recipes
+# Simulate a cluster under faults: one seed (`just simulate 7`), or many
+simulate *ARGUMENTS="--seeds 1..201":
+    cargo simulate {{ ARGUMENTS }}
+
+# Build the programs for the next two recipes
 programs:
     cargo build --workspace --bins
-
-# Simulate a cluster under faults: one seed (`just simulate 7`), or many
-simulate *ARGUMENTS="--seeds 1..201": programs
-    target/debug/simulate {{ ARGUMENTS }}
 
 # List the scenarios
 scenarios: programs
@@ -42,8 +42,8 @@ scenario NAME *OPTIONS: programs
 
 # Measure the times of the hot path, or of one CASE
 bench *CASE:
-    cargo bench -- {{ CASE }}
+    cargo microbench -- {{ CASE }}
 
 # Compare the instructions of the hot path with their budget
 instructions:
-    .ci/run release instructions
+    .ci/run instructions
