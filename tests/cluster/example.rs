@@ -65,6 +65,8 @@ fn examples_of_the_help(cli: &Cli, here: &Path) -> Result<()> {
         "conclave key purge ",
         // Takes a key that somebody has wrapped; see `imports`.
         "conclave key import ",
+        // Runs for several seconds; `.ci/api` covers it.
+        "conclave bench ",
     ];
     for example in conclave_cli::EXAMPLES {
         if elsewhere.iter().any(|start| example.starts_with(start)) {

@@ -3,7 +3,7 @@
 use crate::call::Call;
 use crate::crypto::{CryptoService, within};
 use crate::error::ApiError;
-use crate::journaled::Draft;
+use crate::journaled::{Draft, Unrecorded};
 use crate::key_use::Wanted;
 use crate::validate;
 use conclave_core::command::Purpose;
@@ -29,11 +29,16 @@ impl Bench for BenchService {
         if depth == EchoDepth::Bare {
             return Ok(Response::new(v1::EchoAnswer { payload: request.into_inner().payload }));
         }
-        // What it would be recorded as: an echo gives nobody anything, so it is not.
+        // Only the depth `Audited` writes this record.
         let mut draft = Draft::new(Operation::Encrypt, request.get_ref().payload.len());
         let call = self.0.gate.call(&request)?;
-        self.descend(&call, request.get_ref(), depth, &mut draft).await?;
-        Ok(Response::new(v1::EchoAnswer { payload: request.into_inner().payload }))
+        let outcome = self.descend(&call, request.get_ref(), depth, &mut draft).await;
+        let outcome = outcome.map(|()| v1::EchoAnswer { payload: request.into_inner().payload });
+        if depth == EchoDepth::Audited {
+            let ended = draft.ends(&*self.0.gate.clock, outcome.map(Unrecorded::new));
+            return self.0.journal.answer(ended).await;
+        }
+        Ok(Response::new(outcome?))
     }
 
     async fn count(
@@ -70,7 +75,7 @@ impl BenchService {
                     .permit_use(call, &Purpose::Encrypt { bytes: 0 }, &target, draft)
                     .await?;
             }
-            EchoDepth::Encrypted => {
+            EchoDepth::Encrypted | EchoDepth::Audited => {
                 let purpose = Purpose::Encrypt { bytes: request.payload.len() as u64 };
                 self.0
                     .encrypt_under(call, &request.key, purpose, &request.payload, &[], draft)
@@ -82,7 +87,7 @@ impl BenchService {
 }
 
 fn unknown_depth() -> ApiError {
-    ApiError::field("depth", "0 to 4 are known; see bench.proto")
+    ApiError::field("depth", "0 to 5 are known; see bench.proto")
 }
 
 #[cfg(test)]

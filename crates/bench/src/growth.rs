@@ -91,7 +91,7 @@ struct Side {
 /// Measures growth up to `keys` keys. `progress` is told what is under way.
 ///
 /// # Errors
-/// As [`crate::run`].
+/// As [`crate::measure`].
 pub async fn run(options: &Options, keys: u64, progress: impl Fn(&str)) -> Result<Growth, Error> {
     let target = Target::find(options).await?;
     progress("getting ready");

@@ -1,4 +1,4 @@
-//! `conclave-bench`: what calls cost, as ratios to baselines that are measured beside them.
+//! `conclave bench` and `conclave-bench`: what calls cost, as ratios to baselines that are measured beside them.
 //!
 //! Absolute times say as much about the machine as about the program. So every round measures each
 //! subject and its baseline one after the other, several rounds are made, and what is reported is the
@@ -11,6 +11,7 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 
+mod args;
 mod bao;
 mod cipher;
 pub mod conclave;
@@ -28,12 +29,14 @@ mod rounds;
 pub mod target;
 pub mod text;
 
+pub use args::BenchArgs;
+
 use std::path::PathBuf;
 use std::time::Duration;
 
 use conclave_client::Error;
-
-use report::Report;
+use futures::future::LocalBoxFuture;
+use serde_json::{Value, json};
 
 /// How often everything is measured.
 pub const ROUNDS: usize = 5;
@@ -55,13 +58,34 @@ pub struct Options {
     pub only: Vec<String>,
 }
 
-/// Measures. `progress` is told what is under way.
+/// The result of a benchmark, in both output formats.
+#[derive(Debug)]
+pub struct Results {
+    /// The report with all rounds.
+    pub json: Value,
+    /// The medians as a table.
+    pub text: String,
+}
+
+/// Runs the benchmark, or with `keys` the growth benchmark. `progress` is called with the name of each step.
+///
+/// The function is not generic and boxes its future, so that callers do not compile the benchmark again.
 ///
 /// # Errors
-/// The cluster cannot be reached or does not permit it, or a call failed while it was measured: figures
-/// of a cluster that refuses are no figures.
-pub async fn run(options: &Options, progress: impl Fn(&str)) -> Result<Report, Error> {
-    let measured = plan::chosen(&options.only)?;
-    let target = target::Target::find(options).await?;
-    rounds::run(&target, &measured, options.span, progress).await
+/// The cluster is unreachable or denies access, or a call failed during a measurement.
+pub fn measure<'a>(
+    options: &'a Options,
+    keys: Option<u64>,
+    progress: &'a dyn Fn(&str),
+) -> LocalBoxFuture<'a, Result<Results, Error>> {
+    Box::pin(async move {
+        if let Some(keys) = keys {
+            let growth = growth::run(options, keys, progress).await?;
+            return Ok(Results { json: json!(growth), text: text::of_growth(&growth) });
+        }
+        let measured = plan::chosen(&options.only)?;
+        let target = target::Target::find(options).await?;
+        let report = rounds::run(&target, &measured, options.span, progress).await?;
+        Ok(Results { json: json!(report), text: text::of_report(&report) })
+    })
 }

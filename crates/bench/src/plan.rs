@@ -124,7 +124,7 @@ const ETCD: &str = "etcd_put_64";
 const FSYNC: &str = "fsync";
 
 /// Everything that is measured, in the order of a round: what is compared stands close together.
-pub const MEASUREMENTS: [Measurement; 22] = [
+pub const MEASUREMENTS: [Measurement; 23] = [
     measure("idle", Work::Idle, 0),
     measure("cipher", Work::Cipher, 1),
     measure(ECHO, Work::Echo(EchoDepth::Bare), 64),
@@ -132,6 +132,7 @@ pub const MEASUREMENTS: [Measurement; 22] = [
     measure("echo_barrier", Work::Echo(EchoDepth::Barrier), 64),
     measure("echo_permitted", Work::Echo(EchoDepth::Permitted), 64),
     measure("echo_encrypted", Work::Echo(EchoDepth::Encrypted), 64),
+    measure("echo_audited", Work::Echo(EchoDepth::Audited), 64),
     measure(ENCRYPT, Work::Encrypt(Where::Leader), 64),
     measure(JSON, Work::EncryptJson, 64),
     measure(BAO, Work::BaoEncrypt, 64),
@@ -150,12 +151,13 @@ pub const MEASUREMENTS: [Measurement; 22] = [
 ];
 
 /// Every figure of the report.
-pub const ROWS: [Row; 31] = [
+pub const ROWS: [Row; 32] = [
     row("echo", ECHO, Figure::Rate),
     row("echo_authenticated", "echo_authenticated", Figure::Rate).beside(ECHO),
     row("echo_barrier", "echo_barrier", Figure::Rate).beside(ECHO),
     row("echo_permitted", "echo_permitted", Figure::Rate).beside(ECHO),
     row("echo_encrypted", "echo_encrypted", Figure::Rate).beside(ECHO),
+    row("echo_audited", "echo_audited", Figure::Rate).beside(ECHO),
     row(ENCRYPT, ENCRYPT, Figure::Rate).beside(ECHO).least(0.7),
     row("encrypt_leader_64_cpu", ENCRYPT, Figure::Cpu).beside(ECHO).most(1.5),
     row("encrypt_64_bao", ENCRYPT, Figure::PerCpuSecond).beside(BAO).least(8.0),

@@ -47,4 +47,21 @@ mod tests {
             assert_eq!(of(&Error::new(reason.clone(), "m", "n")), expected, "{reason}");
         }
     }
+
+    /// `.ci/api` compares these tables with the tables of earlier releases, so they must match the code.
+    #[test]
+    fn the_manual_lists_the_exit_code_of_every_reason() {
+        let manual = include_str!("../../../docs/errors/README.md");
+        for reason in Reason::KNOWN {
+            let starts = [format!("| [{reason}]"), format!("| `{reason}`")];
+            let row = manual.lines().find(|line| starts.iter().any(|it| line.starts_with(it)));
+            let row = row.unwrap_or_else(|| panic!("{reason} is not listed"));
+            let mut error = Error::new(reason.clone(), "m", "n");
+            if row.contains("| `UNAVAILABLE` |") {
+                error.code = tonic::Code::Unavailable;
+            }
+            let listed = row.rsplit('|').nth(1).and_then(|cell| cell.split(',').next());
+            assert_eq!(listed.map(str::trim), Some(of(&error).to_string().as_str()), "{reason}");
+        }
+    }
 }

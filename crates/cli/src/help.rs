@@ -80,6 +80,7 @@ pub const EXAMPLES: &[&str] = &[
     "conclave pki init --dir pki --cluster example",
     "conclave pki issue --dir pki --node 1 --host kms-1.example.org",
     "conclave pki issue --operator alice --dir pki",
+    "conclave bench --dir conclave-dev --seconds 1 --only cipher",
     "conclave completions bash",
 ];
 

@@ -15,6 +15,7 @@ pub mod pki;
 mod approval;
 mod approval_policy;
 mod audit;
+mod bench;
 mod confirm;
 mod crypto;
 mod failure;

@@ -10,8 +10,8 @@ use crate::offline::Offline;
 use crate::output::{self, Answer, Outcome};
 use crate::verb::Verb;
 use crate::{
-    approval, approval_policy, audit, completions, crypto, exit, instance, issuer, key, key_ring,
-    notify, operator, pki, principal, role, status, token,
+    approval, approval_policy, audit, bench, completions, crypto, exit, instance, issuer, key,
+    key_ring, notify, operator, pki, principal, role, status, token,
 };
 
 /// Runs `verb`, prints its result, and returns the exit code. `command` is the whole command line
@@ -100,6 +100,7 @@ pub(crate) async fn dispatch(
         Verb::Policy(verb) => approval_policy::run(verb, globals).await,
         Verb::Approval(verb) => approval::run(verb, globals).await,
         Verb::Pki(verb) => pki::run(verb),
+        Verb::Bench(args) => bench::run(args, globals).await,
         Verb::Completions(args) => Ok(completions::run(&args, command)),
     }
 }

@@ -64,6 +64,8 @@ pub enum Verb {
     /// Create the certificate authority and the certificates of a cluster
     #[command(subcommand)]
     Pki(pki::PkiVerb),
+    /// Measure the performance of the cluster and compare it with baselines
+    Bench(conclave_bench::BenchArgs),
     /// Print the completion script for a shell
     Completions(completions::CompletionsArgs),
 }

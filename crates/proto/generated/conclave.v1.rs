@@ -12450,6 +12450,8 @@ pub enum EchoDepth {
     Permitted = 3,
     /// The payload is encrypted, and the ciphertext is dropped.
     Encrypted = 4,
+    /// The operation is written to the audit log, as an Encrypt, before the response is sent.
+    Audited = 5,
 }
 impl EchoDepth {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -12463,6 +12465,7 @@ impl EchoDepth {
             Self::Barrier => "ECHO_DEPTH_BARRIER",
             Self::Permitted => "ECHO_DEPTH_PERMITTED",
             Self::Encrypted => "ECHO_DEPTH_ENCRYPTED",
+            Self::Audited => "ECHO_DEPTH_AUDITED",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -12473,6 +12476,7 @@ impl EchoDepth {
             "ECHO_DEPTH_BARRIER" => Some(Self::Barrier),
             "ECHO_DEPTH_PERMITTED" => Some(Self::Permitted),
             "ECHO_DEPTH_ENCRYPTED" => Some(Self::Encrypted),
+            "ECHO_DEPTH_AUDITED" => Some(Self::Audited),
             _ => None,
         }
     }

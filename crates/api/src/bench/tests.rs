@@ -5,12 +5,13 @@ use conclave_proto::v1::EchoDepth;
 use std::sync::atomic::Ordering;
 use tonic::Code;
 
-const DEPTHS: [EchoDepth; 5] = [
+const DEPTHS: [EchoDepth; 6] = [
     EchoDepth::Bare,
     EchoDepth::Authenticated,
     EchoDepth::Barrier,
     EchoDepth::Permitted,
     EchoDepth::Encrypted,
+    EchoDepth::Audited,
 ];
 
 async fn echo(actor: &Actor, depth: EchoDepth) -> Result<(), String> {
@@ -25,8 +26,8 @@ async fn echo(actor: &Actor, depth: EchoDepth) -> Result<(), String> {
 }
 
 /// What each depth answers.
-async fn all_depths(actor: &Actor) -> [Result<(), String>; 5] {
-    let mut answers = [const { Ok(()) }; 5];
+async fn all_depths(actor: &Actor) -> [Result<(), String>; 6] {
+    let mut answers = [const { Ok(()) }; 6];
     for (answer, depth) in answers.iter_mut().zip(DEPTHS) {
         *answer = echo(actor, depth).await;
     }
@@ -43,31 +44,38 @@ async fn each_depth_does_what_it_says() {
     let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     admin.key("orders").await;
     let ok = || Ok(());
-    assert_eq!(all_depths(&admin).await, [ok(), ok(), ok(), ok(), ok()]);
+    assert_eq!(all_depths(&admin).await, [ok(), ok(), ok(), ok(), ok(), ok()]);
 
     let nobody = Actor::nobody(&cluster.nodes[0]);
     let unknown = || refused("UNAUTHENTICATED");
-    assert_eq!(all_depths(&nobody).await, [ok(), unknown(), unknown(), unknown(), unknown()]);
+    assert_eq!(
+        all_depths(&nobody).await,
+        [ok(), unknown(), unknown(), unknown(), unknown(), unknown()]
+    );
 
     let colleague = admin.colleague("carl", "").await;
     let denied = || refused("PERMISSION_DENIED");
-    assert_eq!(all_depths(&colleague).await, [ok(), ok(), ok(), denied(), denied()]);
+    assert_eq!(all_depths(&colleague).await, [ok(), ok(), ok(), denied(), denied(), denied()]);
 
     admin.disable_key(Actor::of_key("orders")).await.unwrap();
     let off = || refused("KEY_STATE");
-    assert_eq!(all_depths(&admin).await, [ok(), ok(), ok(), off(), off()]);
+    assert_eq!(all_depths(&admin).await, [ok(), ok(), ok(), off(), off(), off()]);
     admin.enable_key(Actor::of_key("orders")).await.unwrap();
 
     cluster.quorum.store(false, Ordering::SeqCst);
     let alone = || refused("NO_QUORUM");
-    assert_eq!(all_depths(&admin).await, [ok(), ok(), alone(), alone(), alone()]);
+    assert_eq!(all_depths(&admin).await, [ok(), ok(), alone(), alone(), alone(), alone()]);
     cluster.quorum.store(true, Ordering::SeqCst);
+
+    cluster.nodes[0].journal.set_blocked(true);
+    let blocked = || refused("AUDIT_BLOCKED");
+    assert_eq!(all_depths(&admin).await, [ok(), ok(), ok(), ok(), ok(), blocked()]);
 }
 
 #[tokio::test]
 async fn what_cannot_be_meant_is_refused() {
     let (_, admin, _) = FakeCluster::unsealed(1).await;
-    let unknown = v1::EchoRequest { depth: 5, ..Default::default() };
+    let unknown = v1::EchoRequest { depth: 6, ..Default::default() };
     assert_eq!(reason(&admin.echo(unknown).await.unwrap_err()), "INVALID_ARGUMENT");
     let payload = vec![0; MAX_PLAINTEXT + 1];
     let depth = EchoDepth::Authenticated.into();

@@ -1,6 +1,18 @@
 use super::*;
 use conclave_core::lifecycle::KeyAction;
 
+/// `.ci/api` compares this table with the tables of earlier releases, so it must match the code.
+#[test]
+fn the_manual_lists_the_grpc_code_of_every_reason() {
+    let manual = include_str!("../../../../docs/errors/README.md");
+    for reason in Reason::ALL {
+        let row = manual.lines().find(|line| line.starts_with(&format!("| [{reason}]")));
+        let listed = row.and_then(|row| row.split('|').nth(3)).unwrap_or_default();
+        let actual = format!("{:?}", code_of(*reason)).to_uppercase();
+        assert_eq!(listed.replace(['`', '_', ' '], ""), actual, "{reason}");
+    }
+}
+
 #[test]
 fn every_reason_has_its_code() {
     let mut table = String::new();

@@ -30,7 +30,7 @@ const ALLOWED: [(&str, &[&str]); 15] = [
     ("client", &["proto", "formats"]),
     ("bench", &["client", "proto"]),
     // Signed approvals are verified without a cluster.
-    ("cli", &["client", "proto", "formats", "core"]),
+    ("cli", &["bench", "client", "proto", "formats", "core"]),
     ("testkit", &["core", "storage"]),
     ("simulator", &["core", "crypto", "formats", "storage", "raft", "proto", "api", "testkit"]),
     ("harness", &["bench", "client"]),
