@@ -127,7 +127,8 @@ impl Directory {
         let begun_ms = self.clock.wall_ms();
         let JournalConfig { node, member, cluster, .. } = &self.config;
         let (node, member, cluster) = (*node, *member, cluster.clone());
-        let header = Header { node, member, cluster, worker, number, begun_ms, position };
+        let header =
+            Header { node, member, cluster, worker, number, begun_ms, position, own_link: None };
         Ok(Open { file: self.replace(id, &header.encode())?, begun_ms })
     }
 

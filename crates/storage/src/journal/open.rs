@@ -111,7 +111,7 @@ fn look(directory: &Directory, id: SegmentId) -> Result<Goes, OpenError> {
             return Ok(beyond.map_or(Goes::Unknown, Goes::After));
         }
     };
-    let Scan { whole, position, rest } = segment::scan(&bytes, header.position);
+    let Scan { whole, position, rest } = segment::scan(&bytes, header.start());
     if let Some(rest) = rest {
         if rest.beyond.is_some() || rest.error != FrameError::Short {
             damaged(id, whole, &rest.error.to_string());
@@ -128,8 +128,8 @@ fn look(directory: &Directory, id: SegmentId) -> Result<Goes, OpenError> {
     }
     // What a killed process has written and not synced.
     file.sync_data().map_err(OpenError::file(&name(id), "sync it"))?;
-    if header.member != directory.config.member {
-        // Each segment says which member has written it.
+    if header.member != directory.config.member || header.own_link.is_some() {
+        // Each segment says which member has written it, and in which format.
         return Ok(Goes::After(position));
     }
     Ok(Goes::On(Active {

@@ -8,8 +8,12 @@ use conclave_core::journal::{
 /// First bytes of every segment.
 const MAGIC: &[u8; 8] = b"CNCLUSES";
 
-/// The format that this release writes, and the only one that it reads.
+/// The format that this release writes, and the newest that it reads.
 pub(super) const FORMAT: u32 = 2;
+
+/// The format of release 05cb57e. Its records are the same, but its header ends with a link of its own, which
+/// is part of the chain.
+const LINKED_FORMAT: u32 = 1;
 
 /// Bytes that the name of a cluster has at most; shorter ones are followed by zeros.
 const CLUSTER_BYTES: usize = 64;
@@ -36,6 +40,8 @@ pub(super) struct Header {
     pub(super) begun_ms: u64,
     /// Where the chain stood.
     pub(super) position: Position,
+    /// The link of the header itself, in format 1 only.
+    pub(super) own_link: Option<[u8; LINK_BYTES]>,
 }
 
 /// Why the first bytes of a file are no header of ours.
@@ -69,6 +75,12 @@ pub(super) struct Rest {
 }
 
 impl Header {
+    /// Where the chain stands before the first record.
+    pub(super) fn start(&self) -> Position {
+        Position { head: self.own_link.unwrap_or(self.position.head), ..self.position }
+    }
+
+    /// The bytes in the newest format.
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(HEADER_BYTES);
         bytes.extend_from_slice(MAGIC);
@@ -86,7 +98,7 @@ impl Header {
         bytes
     }
 
-    /// Reads what [`Header::encode`] wrote.
+    /// Reads a header of any format up to [`FORMAT`].
     pub(super) fn decode(bytes: &[u8]) -> Result<Header, HeaderError> {
         let short = HeaderError::Damaged("a header that is cut off");
         let mut rest = bytes;
@@ -106,9 +118,13 @@ impl Header {
         let cluster = take(CLUSTER_BYTES).ok_or(short)?;
         let cluster = cluster.split(|byte| *byte == 0).next().unwrap_or_default();
         let cluster = String::from_utf8_lossy(cluster).into_owned();
-        let (stored, head) = (array(take(LINK_BYTES)), array(take(LINK_BYTES)));
-        let (stored, head) = stored.zip(head).ok_or(short)?;
-        if check(&bytes[..FIELDS_BYTES], &head) != stored {
+        let (first, last) = (array(take(LINK_BYTES)), array(take(LINK_BYTES)));
+        let (first, last) = first.zip(last).ok_or(short)?;
+        let (head, own_link, is_whole) = match format {
+            LINKED_FORMAT => (first, Some(last), link(&bytes[..HEADER_BYTES - LINK_BYTES]) == last),
+            _ => (last, None, check(&bytes[..FIELDS_BYTES], &last) == first),
+        };
+        if !is_whole {
             return Err(HeaderError::Damaged("a header whose check does not match"));
         }
         // Only now the bytes mean what they say: a flipped bit makes no newer format.
@@ -116,7 +132,7 @@ impl Header {
             return Err(HeaderError::Newer(format));
         }
         let position = Position { next_seq, head };
-        Ok(Header { node, member, cluster, worker, number, begun_ms, position })
+        Ok(Header { node, member, cluster, worker, number, begun_ms, position, own_link })
     }
 }
 
@@ -180,8 +196,16 @@ mod tests {
     fn only_a_whole_header_names_a_newer_format() {
         let position = Position { next_seq: 0, head: [0; LINK_BYTES] };
         let cluster = "prod".to_owned();
-        let header =
-            Header { node: 1, member: 2, cluster, worker: 1, number: 1, begun_ms: 3, position };
+        let header = Header {
+            node: 1,
+            member: 2,
+            cluster,
+            worker: 1,
+            number: 1,
+            begun_ms: 3,
+            position,
+            own_link: None,
+        };
         let mut bytes = header.encode();
         bytes[8] = FORMAT as u8 + 1;
         assert!(matches!(Header::decode(&bytes), Err(HeaderError::Damaged(_))));

@@ -121,16 +121,19 @@ pub(crate) fn verify_in(folder: &Folder<'_>, anchors: &Anchors) -> Result<Checke
         let none = "there is no file `changes-…` or `uses-…` in it";
         return Err(io::Error::new(io::ErrorKind::NotFound, none).into());
     }
-    if changes.files == 0 {
-        let reason = "there are no changes that would prove the uses".to_owned();
-        return Err(Broken::Chain { segment: "changes-…".to_owned(), record: 0, reason });
-    }
     let (mut members, mut begun_ms) = (BTreeSet::new(), u64::MAX);
+    // The release that wrote segments in format 1 had no files of changes.
+    let mut needs_changes = false;
     for name in segments.values() {
         if let Ok(header) = Header::decode(&(folder.read)(name)?) {
             members.insert((header.node, header.member));
             begun_ms = begun_ms.min(header.begun_ms);
+            needs_changes |= header.own_link.is_none();
         }
+    }
+    if changes.files == 0 && needs_changes {
+        let reason = "there are no changes that would prove the uses".to_owned();
+        return Err(Broken::Chain { segment: "changes-…".to_owned(), record: 0, reason });
     }
     let mut all = of_journals(&changes.journals, |end| members.contains(&(end.node, end.member)));
     all.extend(anchors.clone());
@@ -232,7 +235,7 @@ fn segment(
         }
     }
     let chain = Some(UseChain { node: header.node, worker: header.worker });
-    let (mut position, mut at) = (header.position, HEADER_BYTES);
+    let (mut position, mut at) = (header.start(), HEADER_BYTES);
     while at < bytes.len() {
         let frame = match read_frame(&bytes[at - LINK_BYTES..]) {
             Ok(frame) if frame.seq == position.next_seq => frame,

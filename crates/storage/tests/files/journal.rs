@@ -8,12 +8,15 @@ use std::sync::Arc;
 use conclave_core::ids::PrincipalId;
 use conclave_core::journal::search::{Reading, Record, Search};
 use conclave_core::journal::{
-    Frame, JournalBlocked, LINK_BYTES, Operation, Use, UseJournal, Verdict, link, read_frame,
+    Frame, JournalBlocked, LINK_BYTES, Operation, Position, Use, UseJournal, Verdict, append_frame,
+    link, read_frame,
 };
 use conclave_core::seams::Clock;
 use conclave_storage::journal::{Anchor, Anchors, verify};
 use conclave_storage::limits::AUDIT_SYNC_INTERVAL;
-use conclave_storage::{AUDIT_DIRECTORY, Disk, Journal, JournalConfig, Journals, OpenError};
+use conclave_storage::{
+    AUDIT_DIRECTORY, Disk, Journal, JournalConfig, Journals, OpenError, write_small_file_atomically,
+};
 use conclave_testkit::{Dice, FatalLog, ManualClock, SimDisk};
 
 use crate::changes::{chain, written};
@@ -675,4 +678,49 @@ fn a_crash_at_every_call_of_a_change_of_segments_is_survived() {
             assert!(world.names().iter().all(|name| !name.ends_with(".new")));
         }
     }
+}
+
+/// A segment of worker 1 as release 05cb57e wrote it; moves `position` to its end.
+fn in_format_1(number: u64, position: &mut Position, sizes: &[u64]) -> Vec<u8> {
+    let mut bytes = b"CNCLUSES".to_vec();
+    bytes.extend([1_u32, 3, 1].map(u32::to_le_bytes).concat());
+    bytes.extend([7, number, 0, position.next_seq].map(u64::to_le_bytes).concat());
+    bytes.resize(HEADER - 2 * LINK_BYTES, 0);
+    bytes.extend(position.head);
+    position.head = link(&bytes);
+    bytes.extend(position.head);
+    sizes.iter().for_each(|size| append_frame(&mut bytes, position, &sized(*size)));
+    bytes
+}
+
+#[test]
+fn segments_in_format_1_are_verified_and_continued() {
+    let (world, copy) = (World::new(LARGE), tempfile::tempdir().unwrap());
+    world.disk.make_directory(AUDIT_DIRECTORY).unwrap();
+    let mut position = Position::START;
+    // An empty segment moves the chain on, too.
+    for (number, sizes) in [(1, &[0, 1][..]), (2, &[]), (3, &[2]), (4, &[])] {
+        let (name, bytes) =
+            (format!("uses-01-{number:010}"), in_format_1(number, &mut position, sizes));
+        write_small_file_atomically(&world.disk, &path(&name), &bytes).unwrap();
+    }
+    let check = || {
+        for name in world.names() {
+            fs::write(copy.path().join(&name), world.bytes(&name)).unwrap();
+        }
+        verify(copy.path(), &Anchors::new()).map(|checked| (checked.files, checked.uses)).ok()
+    };
+    assert_eq!(check(), Some((4, 3)));
+    for at in 0..HEADER + 2 * RECORD {
+        let flip = || world.disk.tamper(&path("uses-01-0000000001"), |bytes| bytes[at] ^= 1);
+        flip();
+        assert_eq!(check(), None, "byte {at}");
+        flip();
+    }
+
+    write(&world.first(), [3]);
+    assert_eq!(check(), None, "format 2 needs the changes");
+    let changes = written(&chain(1), 1).content(&path("changes-000000000000")).unwrap();
+    fs::write(copy.path().join("changes-000000000000"), changes).unwrap();
+    assert_eq!(check(), Some((6, 4)));
 }
