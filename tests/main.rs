@@ -5,6 +5,7 @@ mod common;
 
 mod ceremonies;
 mod cluster;
+mod compatibility;
 mod faults;
 mod inputs;
 mod service;

@@ -67,6 +67,17 @@ impl Cluster {
         }
     }
 
+    /// Three stopped nodes whose files already lie in `dir`: `pki/`, `node-N/data`, `shares/` and
+    /// `admin.token`. Their configuration files are written anew.
+    pub fn adopt(binary: &Binary, name: &str, network: Network, dir: TempDir) -> Result<Cluster> {
+        let builder = Cluster::builder(binary).name(name);
+        let pki = Pki::open(Cli::new(binary.clone(), dir.path()), &dir.path().join("pki"), name);
+        let nodes = (1..=builder.members).map(|id| builder.node(id, &network, &pki, dir.path()));
+        let nodes = nodes.collect::<Result<_>>()?;
+        let Builder { name, binary, .. } = builder;
+        Ok(Cluster { name, binary, network, pki, nodes, timeout: COMMAND_TIMEOUT, dir })
+    }
+
     /// Prepares the next node, which is to join through this one with a token.
     pub fn prepare_next(&mut self, through: u32, token: &Path) -> Result<u32> {
         let id = self.nodes.len() as u32 + 1;

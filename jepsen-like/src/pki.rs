@@ -24,7 +24,12 @@ impl Pki {
     /// Makes a certificate authority for a cluster.
     pub fn init(cli: Cli, dir: &Path, cluster: &str) -> Result<Pki> {
         cli.ok(&["pki", "init", "--dir", &text(dir), "--cluster", cluster])?;
-        Ok(Pki { dir: dir.to_owned(), cluster: cluster.to_owned(), cli })
+        Ok(Pki::open(cli, dir, cluster))
+    }
+
+    /// The certificate authority that exists in `dir`.
+    pub fn open(cli: Cli, dir: &Path, cluster: &str) -> Pki {
+        Pki { dir: dir.to_owned(), cluster: cluster.to_owned(), cli }
     }
 
     /// Issues `node-N`.

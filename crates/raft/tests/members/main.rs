@@ -3,6 +3,8 @@
 #![allow(clippy::unwrap_used, clippy::panic)]
 
 mod adversarial;
+#[path = "../../../../tests/compatibility/archive.rs"]
+mod archive;
 mod disputes;
 mod durability;
 mod going_on;
@@ -10,6 +12,7 @@ mod hand_on;
 mod hostile;
 mod leadership;
 mod learner;
+mod releases;
 mod repeats;
 mod returns;
 mod snapshots;

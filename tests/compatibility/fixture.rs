@@ -1,0 +1,139 @@
+//! A stopped cluster of an earlier release: finding it, unpacking it, and preparing it to run.
+
+use std::fs;
+use std::net::TcpListener;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use conclave_harness::cluster::directory;
+use conclave_harness::network::{API_PORT, Network};
+use conclave_harness::{Binary, Cluster, Failure, Result, require, wait_until};
+use serde::Deserialize;
+
+use super::probe::Probe;
+use super::{archive, clock};
+
+const RELEASES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/fixtures/releases");
+/// How long a test waits while other tests use the addresses of its fixture.
+const LOCK_WITHIN: Duration = Duration::from_secs(900);
+
+/// How the nodes of a fixture were stopped.
+#[derive(Clone, Copy)]
+pub enum Stop {
+    /// SIGTERM. The shares are plain text.
+    Clean,
+    /// `kill -9`: the last changes are only in the logs. The shares are encrypted with age.
+    Killed,
+}
+
+/// The manifest of a fixture, `clean.json` or `killed.json`.
+#[derive(Deserialize)]
+pub struct Fixture {
+    /// The commit and the kind of stop, such as `05cb57e/clean`.
+    #[serde(skip)]
+    pub name: String,
+    /// The format of the data directories.
+    pub data_format: u32,
+    /// The node that led last.
+    pub leader: u32,
+    /// Commands that need no running cluster.
+    pub file_probes: Vec<Probe>,
+    /// Commands for the restarted cluster, in order. The last ones change it.
+    pub cluster_probes: Vec<Probe>,
+    /// The folder with the shares of the file `backup`, if the release had backups.
+    pub backup_shares: Option<String>,
+    /// Commands for a cluster that was restored from that backup.
+    #[serde(default)]
+    pub backup_probes: Vec<Probe>,
+    cluster: String,
+    network: [u8; 2],
+    /// The folder in which the fixture was made.
+    origin: String,
+    /// When the nodes were stopped.
+    clock_s: i64,
+}
+
+/// An unpacked fixture whose nodes can be started.
+pub struct Unpacked {
+    /// The stopped cluster, with plain shares in `shares/`.
+    pub cluster: Cluster,
+    // Dropped after the nodes.
+    _addresses: TcpListener,
+}
+
+impl Fixture {
+    /// The fixtures of all releases.
+    pub fn all(stop: Stop) -> Result<Vec<Fixture>> {
+        let mut fixtures = Vec::new();
+        for entry in fs::read_dir(RELEASES)? {
+            let entry = entry?;
+            if entry.file_type()?.is_dir() {
+                fixtures.push(Fixture::of(&entry.file_name().to_string_lossy(), stop)?);
+            }
+        }
+        require(!fixtures.is_empty(), || format!("{RELEASES} has no release"))?;
+        fixtures.sort_by(|one, other| one.name.cmp(&other.name));
+        Ok(fixtures)
+    }
+
+    /// The fixture of one release.
+    pub fn of(commit: &str, stop: Stop) -> Result<Fixture> {
+        let name = match stop {
+            Stop::Clean => format!("{commit}/clean"),
+            Stop::Killed => format!("{commit}/killed"),
+        };
+        let path = format!("{RELEASES}/{name}.json");
+        let unreadable = |error: String| Failure::harness(format!("{path}: {error}"));
+        let text = fs::read(&path).map_err(|error| unreadable(error.to_string()))?;
+        let fixture = serde_json::from_slice(&text).map_err(|error| unreadable(error.to_string()));
+        Ok(Fixture { name, ..fixture? })
+    }
+
+    /// The program under test, with its wall clock at the moment when the nodes were stopped.
+    pub fn binary(&self) -> Result<Binary> {
+        clock::binary_at(self.clock_s)
+    }
+
+    /// Unpacks all files into `to`. The data directories are `node-N/data`.
+    pub fn unpack(&self, to: &Path) -> Result<()> {
+        Ok(archive::unpack(&PathBuf::from(format!("{RELEASES}/{}.tar.gz", self.name)), to)?)
+    }
+
+    /// Unpacks the fixture as a cluster with its own configuration, certificates and addresses.
+    ///
+    /// The membership in a data directory names addresses, so this waits until no other test, in
+    /// any process, uses the same fixture.
+    pub fn cluster(&self) -> Result<Unpacked> {
+        let network = Network::Loopback { prefix: self.network };
+        let lock = (network.ip(0), API_PORT);
+        let addresses = wait_until(LOCK_WITHIN, "the addresses of the fixture", || {
+            TcpListener::bind(lock).map_err(|error| format!("{lock:?}: {error}"))
+        })?;
+        let dir = directory()?;
+        let root = dir.path().to_owned();
+        self.unpack(&root)?;
+        decrypt_shares(&root.join("shares"))?;
+        let config_file = |id: u32| root.join(format!("node-{id}/conclave.toml"));
+        let configs: Vec<_> = (1..=3).map(|id| fs::read_to_string(config_file(id))).collect();
+        let cluster = Cluster::adopt(&self.binary()?, &self.cluster, network, dir)?;
+        for (id, config) in (1..).zip(configs) {
+            fs::write(config_file(id), config?.replace(&self.origin, &root.to_string_lossy()))?;
+        }
+        Ok(Unpacked { cluster, _addresses: addresses })
+    }
+}
+
+/// Does what custodians do: decrypts each `share-N.age` in a folder to `share-N.txt`.
+pub fn decrypt_shares(folder: &Path) -> Result<()> {
+    for index in 1..=5 {
+        let encrypted = folder.join(format!("share-{index}.age"));
+        if encrypted.exists() {
+            let identity = fs::read_to_string(folder.join(format!("custodian-{index}.key")))?;
+            let identity = identity.lines().find(|line| !line.starts_with('#')).unwrap();
+            let identity: age::x25519::Identity = identity.parse().unwrap();
+            let share = age::decrypt(&identity, &fs::read(&encrypted)?).unwrap();
+            fs::write(encrypted.with_extension("txt"), share)?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,151 @@
+//! This build opens every fixture and shows what the release itself showed.
+
+use std::fs;
+use std::time::Duration;
+
+use conclave_harness::cluster::directory;
+use conclave_harness::{Cli, Cluster, Result, ensure};
+use serde_json::Value;
+
+use super::fixture::{Fixture, Stop, decrypt_shares};
+use super::probe::check_all;
+
+/// Two days pass in each second, so the timers of a fixture run within two seconds.
+const FAST_CLOCK: &str = "\n[development]\nenabled = true\nclock_rate = 172800\n";
+const TIMERS_WITHIN: Duration = Duration::from_secs(60);
+
+#[test]
+fn data_opens_after_a_clean_stop() -> Result<()> {
+    for_each(&[Stop::Clean], |fixture| data_opens(fixture, fixture.leader))
+}
+
+/// A follower is the harder case for a migration: it may not know that its last entries are committed.
+#[test]
+fn data_opens_after_kill_9() -> Result<()> {
+    for_each(&[Stop::Killed], |fixture| data_opens(fixture, fixture.leader % 3 + 1))
+}
+
+#[test]
+fn configuration_audit_files_bundles_and_backups_verify() -> Result<()> {
+    for_each(&[Stop::Clean, Stop::Killed], |fixture| {
+        let dir = directory()?;
+        fixture.unpack(dir.path())?;
+        check_all(&fixture.file_probes, &Cli::new(fixture.binary()?, dir.path()), dir.path())
+    })
+}
+
+/// The clean fixture has a manual backup from before a rekey, the killed one a scheduled backup.
+#[test]
+fn backups_restore_with_their_ledger() -> Result<()> {
+    let mut restored = 0;
+    for_each(&[Stop::Clean, Stop::Killed], |fixture| {
+        let Some(shares) = &fixture.backup_shares else { return Ok(()) };
+        restored += 1;
+        let mut unpacked = fixture.cluster()?;
+        let cluster = &mut unpacked.cluster;
+        let root = cluster.dir().to_owned();
+        decrypt_shares(&root.join(shares))?;
+        if shares != "shares" {
+            fs::remove_dir_all(root.join("shares"))?;
+            fs::rename(root.join(shares), root.join("shares"))?;
+        }
+        fs::remove_dir_all(root.join("node-1/data"))?;
+        let restore = "operator snapshot restore backup --data-dir node-1/data --ledger ledger";
+        cluster.cli_bare(&[1]).ok(&restore.split(' ').collect::<Vec<_>>())?;
+        start(cluster, &[1])?;
+        check_all(&fixture.backup_probes, &cluster.cli_bare(&[1]), &root)?;
+        takes_writes(&cluster.cli_at(1))
+    })?;
+    ensure(restored > 0, || "no fixture has a backup".to_owned())
+}
+
+fn for_each(stops: &[Stop], mut check: impl FnMut(&Fixture) -> Result<()>) -> Result<()> {
+    for stop in stops {
+        for fixture in Fixture::all(*stop)? {
+            check(&fixture).map_err(|failure| failure.context(&fixture.name))?;
+        }
+    }
+    Ok(())
+}
+
+/// Format 1 is migrated from the directory of the node `source`; later formats open in place.
+fn data_opens(fixture: &Fixture, source: u32) -> Result<()> {
+    let mut unpacked = fixture.cluster()?;
+    let cluster = &mut unpacked.cluster;
+    let (mut nodes, mut probes) = (cluster.ids(), fixture.cluster_probes.clone());
+    if fixture.data_format == 1 {
+        migrate(cluster, source)?;
+        nodes = vec![source];
+        // A migration starts a new cluster.
+        probes.iter_mut().for_each(|probe| probe.mask("/cluster/id"));
+    }
+    start(cluster, &nodes)?;
+    check_all(&probes, &cluster.cli_bare(&nodes), cluster.dir())?;
+    takes_writes(&cluster.cli_for(&nodes))?;
+    audit_log_is_kept(&cluster.cli_for(&nodes))?;
+    cluster.digests_agree(&nodes)?;
+
+    for id in &nodes {
+        cluster.node(*id).terminate()?;
+        // The audit log continues the chains that the release began.
+        cluster.cli_bare(&nodes).ok(&["audit", "verify", &format!("node-{id}/data/audit")])?;
+        let config = cluster.node(*id).config_file();
+        fs::write(&config, fs::read_to_string(&config)? + FAST_CLOCK)?;
+    }
+    start(cluster, &nodes)?;
+    timers_run(cluster, &cluster.cli_for(&nodes))
+}
+
+fn migrate(cluster: &Cluster, id: u32) -> Result<()> {
+    let (old, new) = (format!("node-{id}/format-1"), format!("node-{id}/data"));
+    fs::rename(cluster.dir().join(&new), cluster.dir().join(&old))?;
+    cluster.cli_bare(&[id]).ok(&["migrate", "data", "--from", &old, "--data-dir", &new]).map(drop)
+}
+
+fn start(cluster: &mut Cluster, nodes: &[u32]) -> Result<()> {
+    for id in nodes {
+        cluster.node(*id).spawn()?;
+    }
+    for id in nodes {
+        cluster.node(*id).wait_ready()?;
+    }
+    cluster.wait_leader(nodes)?;
+    cluster.unseal(nodes[0])?;
+    cluster.wait_unsealed(nodes)
+}
+
+fn takes_writes(admin: &Cli) -> Result<()> {
+    admin.ok(&["key", "create", "after-the-upgrade"])?;
+    let cipher = admin.clone().stdin(b"data").ok(&["encrypt", "after-the-upgrade"])?.stdout;
+    let plain = admin.clone().stdin(&cipher).ok(&["decrypt"])?;
+    ensure(plain.stdout == b"data", || plain.describe())
+}
+
+/// Release 05cb57e kept an audit log but could not show it, so its fixtures have no such probe.
+fn audit_log_is_kept(admin: &Cli) -> Result<()> {
+    let times = |list: &Value| -> Vec<Value> {
+        list.as_array().into_iter().flatten().map(|entry| entry["at"].clone()).collect()
+    };
+    let history = times(&admin.json(&["key", "history", "leaving"])?["entries"]);
+    let audited = times(&admin.json(&["audit", "list", "--key", "leaving"])?["records"]);
+    let is_kept = !history.is_empty() && history.iter().all(|at| audited.contains(at));
+    ensure(is_kept, || format!("the history has {history:?}, the audit log {audited:?}"))
+}
+
+/// A read works out due timers on a copy of the key, even if the cluster has lost their schedule.
+/// Only an audit record shows that a timer has really run.
+fn timers_run(cluster: &Cluster, admin: &Cli) -> Result<()> {
+    let timers = [
+        ("expiring", "ExpiryReached"),
+        ("leaving", "GraceOver"),
+        ("rotating", "ScheduledRotation"),
+    ];
+    for (key, action) in timers {
+        cluster.wait(TIMERS_WITHIN, &format!("{action} of the key {key}"), || {
+            let listed = admin.json(&["audit", "list", "--key", key, "--action", action]);
+            let listed = listed.map_err(|failure| failure.to_string())?;
+            listed["records"].get(0).map(Value::clone).ok_or_else(|| listed.to_string())
+        })?;
+    }
+    Ok(())
+}

@@ -1,0 +1,105 @@
+//! Repeats a command that a release ran, and compares the results.
+
+use std::fs;
+use std::path::Path;
+
+use conclave_harness::{Cli, Result, ensure, require};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+/// Stands for a value that differed between two runs of the release, such as a new id.
+const VARIES: &str = "(varies)";
+
+/// A command, and what the release answered.
+#[derive(Clone, Deserialize)]
+pub struct Probe {
+    args: Vec<String>,
+    exit: i32,
+    /// Null if the command prints no JSON.
+    json: Value,
+    /// The command writes the bytes of this file to the file `out`.
+    out: Option<String>,
+}
+
+/// Runs all probes in order; `root` is the working directory of `cli`. Reports every difference.
+pub fn check_all(probes: &[Probe], cli: &Cli, root: &Path) -> Result<()> {
+    require(!probes.is_empty(), || "there are no probes".to_owned())?;
+    let mut failures = Vec::new();
+    for probe in probes {
+        let found = probe.differences(cli, root)?;
+        let command = probe.args.join(" ");
+        failures.extend(found.iter().map(|it| format!("conclave {command}: {it}")));
+    }
+    ensure(failures.is_empty(), || failures.join("\n"))
+}
+
+impl Probe {
+    /// Accepts any value at this JSON pointer of the output, if the release had one there.
+    pub fn mask(&mut self, pointer: &str) {
+        if let Some(value) = self.json.pointer_mut(pointer) {
+            *value = VARIES.into();
+        }
+    }
+
+    fn differences(&self, cli: &Cli, root: &Path) -> Result<Vec<String>> {
+        let args: Vec<&str> = self.args.iter().map(String::as_str).chain(["-o", "json"]).collect();
+        let output = cli.run(&args)?;
+        if output.code != self.exit {
+            return Ok(vec![format!(
+                "the release exited with {}\n{}",
+                self.exit,
+                output.describe()
+            )]);
+        }
+        let mut found = Vec::new();
+        if !self.json.is_null() {
+            compare("", &self.json, &output.json()?, &mut found);
+        }
+        if let Some(expected) = &self.out {
+            if fs::read(root.join("out"))? != fs::read(root.join(expected))? {
+                found.push(format!("the output is not {expected}"));
+            }
+            fs::remove_file(root.join("out"))?;
+        }
+        Ok(found)
+    }
+}
+
+/// Adds the differences to `found`. Objects may have gained fields; everything else must be equal.
+fn compare(path: &str, old: &Value, new: &Value, found: &mut Vec<String>) {
+    match (old, new) {
+        (Value::Object(old), Value::Object(new)) => {
+            for (name, old) in old {
+                match new.get(name) {
+                    Some(new) => compare(&format!("{path}.{name}"), old, new, found),
+                    None => found.push(format!("{path}.{name} was {old} and is missing")),
+                }
+            }
+        }
+        (Value::Array(old), Value::Array(new)) if old.len() == new.len() => {
+            for (index, (old, new)) in old.iter().zip(new).enumerate() {
+                compare(&format!("{path}[{index}]"), old, new, found);
+            }
+        }
+        _ if old == new || (old == VARIES && !new.is_null()) => {}
+        _ => found.push(format!("{path} was {old} and is {new}")),
+    }
+}
+
+#[test]
+fn only_new_fields_and_masked_values_may_differ() {
+    let old = json!({"id": VARIES, "versions": [{"n": 1}], "deletion": null});
+    let table = [
+        (json!({"id": "a", "versions": [{"n": 1, "new": 2}], "deletion": null}), 0),
+        (json!({"id": null, "versions": [{"n": 1}], "deletion": null}), 1),
+        (json!({"id": "a", "versions": [{"n": 2}], "deletion": null}), 1),
+        (json!({"id": "a", "versions": [{"n": 1}, {"n": 2}], "deletion": null}), 1),
+        (json!({"id": "a", "versions": [], "deletion": {}}), 2),
+        (json!({"id": "a", "versions": [{"n": 1}]}), 1),
+    ];
+    for (new, differences) in table {
+        let mut found = Vec::new();
+        compare("", &old, &new, &mut found);
+        assert_eq!(found.len(), differences, "{new}: {found:?}");
+    }
+}
