@@ -21,6 +21,7 @@ fn run(name: &str, scenario: fn(&Context) -> Result<Report>) -> Result<()> {
     let context = Context {
         binary: crate::common::binary()?,
         mutant_binary: None,
+        old_binary: None,
         scale: Scale::from_env().map_err(Failure::harness)?,
         seed: seed_from_env().map_err(Failure::harness)?,
     };

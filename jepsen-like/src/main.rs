@@ -37,6 +37,9 @@ enum Verb {
         /// A debug build of the program, which has the known bugs
         #[arg(long)]
         mutant_bin: Option<PathBuf>,
+        /// The program of an earlier release, from which `upgrade` starts
+        #[arg(long)]
+        old_bin: Option<PathBuf>,
         /// Short (ci) or long (full) counts; default: CONCLAVE_TEST_SCALE, else ci
         #[arg(long)]
         scale: Option<Scale>,
@@ -49,8 +52,8 @@ enum Verb {
 fn main() -> ExitCode {
     match Arguments::parse().verb {
         Verb::List => list(),
-        Verb::Run { scenarios, bin, mutant_bin, scale, seed } => {
-            match prepare(&scenarios, bin, mutant_bin, scale, seed) {
+        Verb::Run { scenarios, bin, mutant_bin, old_bin, scale, seed } => {
+            match prepare(&scenarios, bin, mutant_bin, old_bin, scale, seed) {
                 Ok((chosen, context)) => run_all(&chosen, &context),
                 Err(failure) => {
                     say(&failure.to_string());
@@ -72,6 +75,7 @@ fn prepare(
     names: &[String],
     bin: Option<PathBuf>,
     mutant_bin: Option<PathBuf>,
+    old_bin: Option<PathBuf>,
     scale: Option<Scale>,
     seed: Option<u64>,
 ) -> Result<(Vec<&'static Scenario>, Context)> {
@@ -79,6 +83,7 @@ fn prepare(
     let context = Context {
         binary: bin.map_or_else(Binary::from_env, Binary::new)?,
         mutant_binary: mutant_bin.map(Binary::new).transpose()?,
+        old_binary: old_bin.map(Binary::new).transpose()?,
         scale: scale.map_or_else(Scale::from_env, Ok).map_err(Failure::harness)?,
         seed: seed.map_or_else(seed_from_env, Ok).map_err(Failure::harness)?,
     };

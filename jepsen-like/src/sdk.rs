@@ -19,11 +19,12 @@ pub struct Access {
     pub nodes: Vec<(u32, String)>,
     ca: PathBuf,
     token: PathBuf,
+    fails_over: bool,
 }
 
 /// A client of one node. It never goes to another node, and knows nothing of what other sessions have
 /// seen: an SDK client asks a node to be as fresh as the newest answer it got itself, which would hide
-/// a node that serves from an old state.
+/// a node that serves from an old state. [`Access::with_failover`] makes the exception.
 #[derive(Clone)]
 pub struct Session {
     /// The node.
@@ -38,7 +39,14 @@ impl Access {
             nodes: nodes.iter().map(|id| (*id, cluster.address(*id).to_owned())).collect(),
             ca: cluster.pki().cert("ca"),
             token: cluster.token_file(),
+            fails_over: false,
         }
+    }
+
+    /// The same access with sessions that work like applications: each starts at its own node and
+    /// fails over to the others.
+    pub fn with_failover(&self) -> Access {
+        Access { fails_over: true, ..self.clone() }
     }
 
     /// The same access to these nodes.
@@ -57,7 +65,9 @@ impl Access {
     }
 
     fn session(&self, node: u32, address: &str, timeout: Duration) -> Result<Session> {
-        Ok(Session { node, client: self.client_of([address], timeout)? })
+        let others = self.nodes.iter().filter(|(id, _)| self.fails_over && *id != node);
+        let addresses = std::iter::once(address).chain(others.map(|(_, other)| other.as_str()));
+        Ok(Session { node, client: self.client_of(addresses, timeout)? })
     }
 
     fn client_of<'a>(

@@ -22,6 +22,7 @@ pub mod rewrap;
 pub mod seal_rounds;
 pub mod self_test;
 pub mod soak;
+pub mod upgrade;
 pub mod usage_limit;
 
 /// What a run is given.
@@ -30,6 +31,8 @@ pub struct Context {
     pub binary: Binary,
     /// The same program with known bugs built in, for the runs that must find them.
     pub mutant_binary: Option<Binary>,
+    /// The program of an earlier release, for the run that upgrades from it.
+    pub old_binary: Option<Binary>,
     /// How long.
     pub scale: Scale,
     /// Seed of all draws.
@@ -158,6 +161,11 @@ pub const ALL: &[Scenario] = &[
         name: "soak",
         about: "keys come and go, and a webhook never answers: memory and queues stay as they are",
         run: soak::run,
+    },
+    Scenario {
+        name: "upgrade",
+        about: "a rolling upgrade under load loses no change and fails no call (needs --old-bin)",
+        run: upgrade::run,
     },
     Scenario {
         name: "mutants",

@@ -5,6 +5,7 @@ pub mod encrypting;
 pub mod expect;
 pub mod lifecycle;
 pub mod revocation;
+pub mod round_trips;
 pub mod settle;
 pub mod steady;
 

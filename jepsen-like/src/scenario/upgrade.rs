@@ -1,0 +1,142 @@
+//! A cluster of an earlier release is upgraded one node at a time, under load.
+//!
+//! The steps are those of `docs/operations/upgrade.md`. Both releases lead the mixed cluster, and the
+//! second node is stopped while it leads.
+
+use std::time::Duration;
+
+use super::{Context, Report};
+use crate::binary::Binary;
+use crate::cli::Cli;
+use crate::cluster::Cluster;
+use crate::failure::{Failure, Result, ensure, require};
+use crate::history::{History, Outcome};
+use crate::sdk::Access;
+use crate::wait::wait_until;
+use crate::workload::block_on;
+use crate::workload::lifecycle::{Load, Plan};
+use crate::workload::round_trips::RoundTrips;
+use crate::workload::settle::settle;
+
+/// Clients that change keys.
+const CLIENTS: u32 = 6;
+/// The default deadline of the SDK.
+const TIMEOUT: Duration = Duration::from_secs(10);
+const PROGRESS_WITHIN: Duration = Duration::from_secs(60);
+/// Begins the aliases of the keys that the clients change.
+const PREFIX: &str = "upgrade";
+/// The key of the round trips. It is rotated at each step, so both releases make versions of it.
+const KEY: &str = "data";
+
+/// Runs the scenario.
+pub fn run(context: &Context) -> Result<Report> {
+    let old = context.old_binary.as_ref().ok_or_else(|| {
+        Failure::harness("give the program of the earlier release with --old-bin")
+    })?;
+    require(old.path() != context.binary.path(), || "--old-bin is --bin".to_owned())?;
+    let mut cluster = Cluster::unsealed(old)?;
+    upgrade_and_verify(&mut cluster, context).map_err(|failure| cluster.with_logs(failure))
+}
+
+fn upgrade_and_verify(cluster: &mut Cluster, context: &Context) -> Result<Report> {
+    let operator = cluster.cli().token(&cluster.create_operator()?);
+    cluster.cli().ok(&["key", "create", KEY])?;
+    let access = Access::new(cluster, &cluster.ids());
+    let sessions = access.with_failover().sessions(TIMEOUT)?;
+    let plan =
+        Plan { clients: CLIENTS, prefix: PREFIX.to_owned(), seed: context.seed, timeout: TIMEOUT };
+    let (load, round_trips) = (Load::start(access.with_failover(), plan), RoundTrips::default());
+    let mut upgrade = Upgrade {
+        cluster,
+        operator,
+        new: &context.binary,
+        load: &load,
+        round_trips: &round_trips,
+        calls_per_step: context.scale.pick(50, 1_000),
+    };
+    let upgraded = round_trips.beside(&sessions, KEY, || upgrade.all_nodes());
+    let history = load.stop()?;
+    history.save(&cluster.dir().join("upgrade.jsonl"))?;
+    // A refusal ends the progress of a client, and says more than the timeout that follows.
+    no_call_failed(&history).and(upgraded)?;
+
+    // From here on only the files count, and both releases have written to them.
+    cluster.kill_all()?;
+    cluster.start_all()?;
+    cluster.unseal_all()?;
+    let tally = block_on(settle(&access, &history, PREFIX))?;
+    let done = round_trips.done()?;
+    let decrypted = block_on(round_trips.decrypt_samples(&access.sessions(TIMEOUT)?))?;
+    cluster.digests_agree(&cluster.ids())?;
+
+    let longest = history.events().iter().map(|call| call.returned - call.invoked).max();
+    let mut report = Report::default();
+    report.count("keys", tally.keys as u64);
+    report.count("acknowledged", tally.acknowledged as u64);
+    report.count("round_trips", done);
+    report.count("decrypted_again", decrypted);
+    report.count("longest_change_ms", longest.unwrap_or_default().as_millis() as u64);
+    Ok(report)
+}
+
+fn no_call_failed(history: &History) -> Result<()> {
+    let mut failed = history.events();
+    failed.retain(|call| !matches!(call.outcome, Outcome::Changed(_)));
+    ensure(failed.is_empty(), || format!("{} changes failed, first {:?}", failed.len(), failed[0]))
+}
+
+struct Upgrade<'a> {
+    cluster: &'a mut Cluster,
+    operator: Cli,
+    new: &'a Binary,
+    load: &'a Load,
+    round_trips: &'a RoundTrips,
+    /// Changes, and round trips, that must succeed after each step.
+    calls_per_step: u64,
+}
+
+impl Upgrade<'_> {
+    fn all_nodes(&mut self) -> Result<()> {
+        self.serve()?;
+        let leader = self.cluster.wait_leader(&self.cluster.ids())?;
+        let followers = self.cluster.others(&[leader]);
+        self.replace(followers[0])?;
+        self.lead(followers[0])?;
+        self.lead(leader)?;
+        self.replace(leader)?;
+        self.lead(leader)?;
+        self.replace(followers[1])
+    }
+
+    /// Restarts one node with the new program, and has custodians unseal it.
+    fn replace(&mut self, id: u32) -> Result<()> {
+        let status = self.cluster.node(id).terminate()?;
+        ensure(status.success(), || format!("node {id} exited with {status}"))?;
+        self.serve()?;
+        self.cluster.node(id).set_binary(self.new.clone());
+        self.cluster.node(id).start()?;
+        self.cluster.wait_leader(&self.cluster.ids())?;
+        self.cluster.unseal(id)?;
+        self.cluster.digests_agree(&self.cluster.ids())?;
+        self.serve()
+    }
+
+    fn lead(&self, id: u32) -> Result<()> {
+        self.operator.ok(&["operator", "members", "transfer-leader", &id.to_string()])?;
+        self.cluster.wait_leader_among(&self.cluster.ids(), &[id])?;
+        self.serve()
+    }
+
+    /// Waits until the cluster, as it is now, has served both loads for a while.
+    fn serve(&self) -> Result<()> {
+        self.cluster.cli().ok(&["key", "rotate", KEY])?;
+        let calls = || self.round_trips.done().map(|done| (self.load.acknowledged(), done));
+        let before = calls()?;
+        wait_until(PROGRESS_WITHIN, "changes and round trips", || match calls() {
+            Ok(now) if (now.0 - before.0).min(now.1 - before.1) < self.calls_per_step => {
+                Err(format!("{before:?}, then {now:?}"))
+            }
+            done => Ok(done.map(drop)),
+        })?
+    }
+}

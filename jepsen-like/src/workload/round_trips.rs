@@ -1,0 +1,98 @@
+//! Clients that encrypt at one node and decrypt at the next, and accept no error.
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Mutex, OnceLock};
+use std::time::Duration;
+
+use futures::future::join_all;
+
+use super::block_on;
+use crate::failure::{Failure, Result, ensure};
+use crate::sdk::Session;
+
+/// Between two round trips of a client, so that other loads get their share of the machine.
+const PAUSE: Duration = Duration::from_millis(2);
+/// One in so many ciphertexts is kept for [`RoundTrips::decrypt_samples`].
+const SAMPLED_EVERY: u64 = 20;
+
+/// The state of the load.
+#[derive(Default)]
+pub struct RoundTrips {
+    done: AtomicU64,
+    failure: OnceLock<String>,
+    samples: Mutex<Vec<Sample>>,
+    is_over: AtomicBool,
+}
+
+struct Sample {
+    plaintext: Vec<u8>,
+    ciphertext: Vec<u8>,
+}
+
+impl RoundTrips {
+    /// Runs one client for each session until `work` is done. A failed call is a violation.
+    pub fn beside<T>(
+        &self,
+        sessions: &[Session],
+        key: &str,
+        work: impl FnOnce() -> Result<T>,
+    ) -> Result<T> {
+        let pairs = sessions.iter().zip(sessions.iter().cycle().skip(1));
+        let clients = pairs.map(|(first, second)| self.client(first, second, key));
+        let result = std::thread::scope(|scope| {
+            let load = scope.spawn(|| block_on(async { Ok(join_all(clients).await) }));
+            let result = work();
+            self.is_over.store(true, Ordering::Relaxed);
+            load.join().map_err(|_| Failure::harness("a client panicked"))??;
+            result
+        });
+        self.done().and(result)
+    }
+
+    /// How many round trips have succeeded, or the first failure.
+    pub fn done(&self) -> Result<u64> {
+        match self.failure.get() {
+            Some(failure) => Err(Failure::violation(failure)),
+            None => Ok(self.done.load(Ordering::Relaxed)),
+        }
+    }
+
+    /// Decrypts the kept ciphertexts again, spread over the sessions; returns their number.
+    pub async fn decrypt_samples(self, sessions: &[Session]) -> Result<u64> {
+        let samples = self.samples.into_inner().unwrap_or_else(|poisoned| poisoned.into_inner());
+        for (sample, session) in samples.iter().zip(sessions.iter().cycle()) {
+            sample.decrypt(session).await?;
+        }
+        Ok(samples.len() as u64)
+    }
+
+    async fn client(&self, encrypts: &Session, decrypts: &Session, key: &str) {
+        while !self.is_over.load(Ordering::Relaxed) && self.failure.get().is_none() {
+            if let Err(failure) = self.round_trip(encrypts, decrypts, key).await {
+                self.failure.get_or_init(|| failure.to_string());
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+
+    async fn round_trip(&self, encrypts: &Session, decrypts: &Session, key: &str) -> Result<()> {
+        let plaintext = uuid::Uuid::new_v4().as_bytes().to_vec();
+        let (outcome, ciphertext) = encrypts.encrypt(key, &plaintext).await;
+        let failed = || Failure::violation(format!("encrypt failed: {outcome:?}"));
+        let sample = Sample { plaintext, ciphertext: ciphertext.ok_or_else(failed)? };
+        sample.decrypt(decrypts).await?;
+        if self.done.fetch_add(1, Ordering::Relaxed).is_multiple_of(SAMPLED_EVERY) {
+            self.samples.lock().unwrap_or_else(|poisoned| poisoned.into_inner()).push(sample);
+        }
+        Ok(())
+    }
+}
+
+impl Sample {
+    async fn decrypt(&self, session: &Session) -> Result<()> {
+        let (outcome, plaintext) = session.decrypt(&self.ciphertext).await;
+        ensure(plaintext.as_ref() == Some(&self.plaintext), || {
+            format!("decrypt did not return the plaintext: {outcome:?}")
+        })
+    }
+}
