@@ -4,5 +4,6 @@
 mod archive;
 mod clock;
 mod fixture;
+mod migrate;
 mod opens;
 mod probe;

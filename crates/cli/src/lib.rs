@@ -26,6 +26,7 @@ mod instance;
 mod issuer;
 mod key;
 mod key_ring;
+mod migrate;
 mod notify;
 pub mod offline;
 mod operator;

@@ -61,6 +61,15 @@ pub enum Work {
         /// The directory.
         data_dir: PathBuf,
     },
+    /// Convert a data directory of format 1.
+    MigrateData {
+        /// The old directory.
+        from: PathBuf,
+        /// The directory to create; `None`: only verify the old one.
+        data_dir: Option<PathBuf>,
+        /// Whether to continue if the last write to the old log is incomplete.
+        discard_incomplete_write: bool,
+    },
 }
 
 /// What came of it: in JSON, and for people.

@@ -11,7 +11,7 @@ use crate::output::{self, Answer, Outcome};
 use crate::verb::Verb;
 use crate::{
     approval, approval_policy, audit, bench, completions, crypto, exit, instance, issuer, key,
-    key_ring, notify, operator, pki, principal, role, status, token,
+    key_ring, migrate, notify, operator, pki, principal, role, status, token,
 };
 
 /// Runs `verb`, prints its result, and returns the exit code. `command` is the whole command line
@@ -41,6 +41,7 @@ async fn run_verb(
     let id = *globals.request_id.get_or_insert_with(RequestId::fresh);
     let of_verb = match &verb {
         Verb::Operator(verb) => operator::interruption(verb),
+        Verb::Migrate(_) => Some(migrate::interruption()),
         _ => None,
     };
     let goes_on = matches!(&verb, Verb::Audit(verb) if verb.goes_on());
@@ -101,6 +102,7 @@ pub(crate) async fn dispatch(
         Verb::Approval(verb) => approval::run(verb, globals).await,
         Verb::Pki(verb) => pki::run(verb),
         Verb::Bench(args) => bench::run(args, globals).await,
+        Verb::Migrate(verb) => migrate::run(verb, offline).await,
         Verb::Completions(args) => Ok(completions::run(&args, command)),
     }
 }

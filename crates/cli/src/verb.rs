@@ -3,8 +3,8 @@
 use clap::Subcommand;
 
 use crate::{
-    approval, approval_policy, audit, completions, crypto, instance, issuer, key, key_ring, notify,
-    operator, pki, principal, role, status, token,
+    approval, approval_policy, audit, completions, crypto, instance, issuer, key, key_ring,
+    migrate, notify, operator, pki, principal, role, status, token,
 };
 
 /// A verb and its arguments.
@@ -66,6 +66,9 @@ pub enum Verb {
     Pki(pki::PkiVerb),
     /// Measure the performance of the cluster and compare it with baselines
     Bench(conclave_bench::BenchArgs),
+    /// Bring the data of an earlier release into a cluster
+    #[command(subcommand)]
+    Migrate(migrate::MigrateVerb),
     /// Print the completion script for a shell
     Completions(completions::CompletionsArgs),
 }

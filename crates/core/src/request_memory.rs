@@ -39,6 +39,35 @@ pub fn first_answer(
     (first.digest == digest).then_some(Applied { index: first.index, replayed: true, outcome })
 }
 
+/// A request id that another release has already processed.
+#[derive(Clone, Copy, Debug)]
+pub struct UsedRequestId {
+    /// Who sent the request.
+    pub principal: PrincipalId,
+    /// Its id.
+    pub request: RequestId,
+    /// The digest of its body.
+    pub digest: [u8; 32],
+    /// The log index at which it was applied.
+    pub index: u64,
+    /// When, on the unscaled clock.
+    pub at_ms: u64,
+}
+
+/// Refuses a request id from now on, until it expires like any other. For building a state outside of the log: the
+/// caller adds a principal's ids in log order, and counts them in [`MachineRecord::remembered`].
+pub fn mark_used(state: &mut StateMut<'_>, used: &UsedRequestId) {
+    let UsedRequestId { principal, request, digest, index, at_ms } = *used;
+    let outcome = Outcome::Refused(Refusal::RequestIdReused);
+    let remembered = Remembered { digest, index, at_ms, outcome };
+    state.insert(Table::Requests, &memory_key(principal, request), &remembered);
+    state.add_to_order(principal, index, request);
+    let before = state.read().memory(principal);
+    let oldest_ms = if before.requests == 0 { at_ms } else { before.oldest_ms };
+    let memory = MemoryRecord { requests: before.requests + 1, oldest_ms, ..before };
+    state.put_memory(principal, &before, &memory);
+}
+
 /// How a request is known again.
 #[derive(Clone, Copy)]
 pub(crate) struct Asked {

@@ -1,6 +1,7 @@
 //! A cluster begins anew with one member: from a backup, or from the only copy that is left. Its files are made ready while
 //! the node does not run; at its start it finds no members in its state, and becomes the first one.
 
+use crate::bulk::BulkRecords;
 use crate::config::{RaftConfig, Seams};
 use crate::log_store;
 use crate::machine::{APPLIED, AppliedMeta, Applier, ApplierParts, membership_hash, read_applied};
@@ -8,7 +9,7 @@ use crate::open::StartError;
 use crate::time::newest_time;
 use crate::types::{LogId, Membership, io_error};
 use conclave_core::anew::{Anew, Turned};
-use conclave_core::digest::Touched;
+use conclave_core::digest::{StateDigest, Touched};
 use conclave_core::ids::KeyId;
 use conclave_core::ledger::Fate;
 use conclave_core::lifecycle::KeyState;
@@ -194,15 +195,42 @@ impl Files {
             let off: Vec<_> = keys.iter().filter(is_off).map(|key| (key.id, Fate::Off)).collect();
             turn(&off);
         }
-        let id = LogId::new(CommittedLeaderId { term }, index);
+        self.finish(anew, term, meta).await?;
+        Ok(Begun { index, turned })
+    }
+
+    /// For filling an empty state. Finish the records before any other call.
+    pub fn bulk_records(&self) -> BulkRecords {
+        BulkRecords::new(self.state.clone())
+    }
+
+    /// Like [`Files::begin`], for a state from [`Files::bulk_records`] that is complete up to the entry `last_index` of
+    /// `term`. Keys stay as they are.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub async fn begin_converted(
+        self,
+        action: &'static str,
+        lineage: [u8; 16],
+        term: u64,
+        last_index: u64,
+    ) -> io::Result<()> {
+        let digest = StateDigest::of(&self.state.read());
+        let meta = AppliedMeta { digest, ..AppliedMeta::default() };
+        self.finish(Anew { action, index: last_index + 1, lineage }, term, meta).await
+    }
+
+    /// Removes all members, and restarts the log after the index of `anew`.
+    async fn finish(self, anew: Anew, term: u64, mut meta: AppliedMeta) -> io::Result<()> {
+        let id = LogId::new(CommittedLeaderId { term }, anew.index);
         let mut records = self.state.begin();
         anew.finish(&mut records, &mut meta.digest);
         (meta.last, meta.membership) = (Some(id), Membership::default());
         records.commit(&[(APPLIED, codec::encode(&meta))]);
         self.state.sync();
         log_store::begin_after(&self.log, id).await?;
-        self.log.close().await.map_err(io_error)?;
-        Ok(Begun { index, turned })
+        self.log.close().await.map_err(io_error)
     }
 }
 

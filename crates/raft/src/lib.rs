@@ -11,6 +11,7 @@
 mod anchors;
 pub mod anew;
 mod barrier;
+pub mod bulk;
 mod changes;
 pub mod claim;
 mod clocks;

@@ -86,6 +86,9 @@ pub fn offline(work: Work) -> Pin<Box<dyn Future<Output = Done>>> {
                 Ok((BASE64.encode(&signature).into(), String::new()))
             }
             Work::RecoverQuorum { data_dir } => recover(&data_dir).await,
+            Work::MigrateData { from, data_dir, discard_incomplete_write } => {
+                crate::migrate::data::run(from, data_dir, discard_incomplete_write).await
+            }
         }
     })
 }
@@ -320,7 +323,7 @@ async fn build(
     let Known { fates, until_ms, is_all } = known(&backup.header, &files, ledgers, accepted_s)?;
     let begun = files.begin("RestoreBackup", lineage(), &fates, !is_all).await;
     let begun = begun.map_err(|error| unusable(&disk.root().display(), &error))?;
-    write_mark(disk, READY)?;
+    mark_ready(disk)?;
     let json = json!({
         "backup": backup.json(),
         "data_dir": disk.root(),
@@ -414,6 +417,9 @@ async fn survey(data_dir: &Path) -> Done {
     if !data_dir.exists() {
         return Err(unusable(&data_dir.display(), &"there is no such directory"));
     }
+    if let Some((problem, next)) = data_dir::needs_migration(data_dir) {
+        return Err(Error::new(Reason::LocalFile, problem, next));
+    }
     let (disk, _lock) = take_over(data_dir)?;
     let identity =
         data_dir::read_identity(&*disk).map_err(|error| unusable(&data_dir.display(), &error))?;
@@ -444,7 +450,7 @@ async fn recover(data_dir: &Path) -> Done {
     files.replay().await.map_err(failed)?;
     let begun = files.begin("RecoverQuorum", lineage(), &[], true).await.map_err(failed)?;
     data_dir::leave_the_cluster(&*disk, &SystemEntropy).map_err(failed)?;
-    write_mark(&disk, READY)?;
+    mark_ready(&disk)?;
     let text = format!(
         "The log ended at index {}, of {}; whatever came later is lost.\n{}\
          Next: start the node, unseal it, enable the keys that are to be used, and let other nodes join it.\n",
@@ -456,7 +462,8 @@ async fn recover(data_dir: &Path) -> Done {
     Ok((json, text))
 }
 
-fn lineage() -> [u8; 16] {
+/// A random number that invalidates everything the previous cluster has signed.
+pub fn lineage() -> [u8; 16] {
     let mut random = [0; 16];
     SystemEntropy.fill(&mut random);
     random
@@ -476,7 +483,11 @@ fn take_over(data_dir: &Path) -> Result<(Arc<FsDisk>, DirectoryLock), Error> {
     Ok((Arc::new(disk), DirectoryLock::acquire(data_dir).map_err(refused)?))
 }
 
-fn open_existing(disk: &Arc<FsDisk>) -> Result<Files, Error> {
+/// Opens the state and the log of a node that does not run, and creates them if they are missing.
+///
+/// # Errors
+/// They are damaged, or the disk fails.
+pub fn open_existing(disk: &Arc<FsDisk>) -> Result<Files, Error> {
     let fatal = FatalHook::new(|reason, _| {
         // If nobody reads it, the exit code says enough.
         let _ = writeln!(io::stderr(), "error: {reason}");
@@ -490,6 +501,14 @@ fn open_existing(disk: &Arc<FsDisk>) -> Result<Files, Error> {
 fn open(disk: &Arc<FsDisk>) -> Result<Files, Error> {
     write_mark(disk, UNFINISHED)?;
     open_existing(disk)
+}
+
+/// Makes the next start on this directory begin a new cluster.
+///
+/// # Errors
+/// The disk fails.
+pub fn mark_ready(disk: &FsDisk) -> Result<(), Error> {
+    write_mark(disk, READY)
 }
 
 fn write_mark(disk: &FsDisk, mark: &[u8]) -> Result<(), Error> {

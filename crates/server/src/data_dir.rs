@@ -4,6 +4,7 @@
 //! LOCK  log/  state.redb  snapshots/  audit/  node.key  node.json
 //! ```
 
+use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use conclave_core::canonical::Canonical;
@@ -28,6 +29,8 @@ pub const IDENTITY_FILE: &str = "node.json";
 pub const KEY_FILE: &str = "node.key";
 /// Format of the data directory that this release writes and reads.
 const FORMAT: u32 = 2;
+/// The log of format 1. No later format has a file of this name.
+const FORMAT_1_LOG: &str = "raft.redb";
 
 /// An open data directory. Held until the process ends.
 pub struct DataDir {
@@ -78,6 +81,10 @@ impl DataDir {
     /// The directory is in use, open to others, of another node or cluster, or incomplete.
     pub fn open(config: &Config, entropy: &dyn Entropy) -> Result<DataDir, Failure> {
         let path = &config.node.data_dir;
+        // First of all: the repair below would treat an incomplete old directory as damaged, and discard its files.
+        if let Some((problem, next)) = needs_migration(path) {
+            return Err(Failure::refused(format!("node.data_dir = {problem}"), next));
+        }
         let disk = FsDisk::open(path).map_err(|error| Failure::data_dir(&error))?;
         let lock = DirectoryLock::acquire(path).map_err(|error| Failure::data_dir(&error))?;
         let not_repaired = |error| {
@@ -138,7 +145,7 @@ impl IdentityFile {
 #[cfg(test)]
 impl DataDir {
     /// The identity of a new directory.
-    pub fn identity_for_tests(path: &std::path::Path) -> IdentityFile {
+    pub fn identity_for_tests(path: &Path) -> IdentityFile {
         let disk = Arc::new(FsDisk::open(path).unwrap());
         let identity = Identity {
             keyspace_id: None,
@@ -205,11 +212,11 @@ impl Directory<'_> {
             .map_err(|what| self.damaged(&format!("{IDENTITY_FILE} is damaged: {what}")))?;
         if identity.format != FORMAT {
             let next = match identity.format > FORMAT {
-                true => "start the release that wrote it",
-                false => "start the development version that wrote it, or use an empty directory",
+                true => "start the release that wrote it".to_owned(),
+                false => migration_advice(&self.config.node.data_dir),
             };
             let written = format!("written in format {}", identity.format);
-            return Err(self.refused(&written, &format!("format {FORMAT}"), next));
+            return Err(self.refused(&written, &format!("format {FORMAT}"), &next));
         }
         Ok(identity)
     }
@@ -264,6 +271,43 @@ impl Directory<'_> {
             "check the disk and that the directory belongs to the user that runs the node",
         )
     }
+}
+
+/// The problem and the next step, if the directory has format 1.
+pub fn needs_migration(path: &Path) -> Option<(String, String)> {
+    let problem = format!("{}: written in format 1; allowed: format {FORMAT}", path.display());
+    path.join(FORMAT_1_LOG).exists().then(|| (problem, migration_advice(path)))
+}
+
+fn migration_advice(path: &Path) -> String {
+    format!(
+        "stop all nodes and convert one of them: conclave migrate data --from {} --data-dir NEW \
+         (see docs/operations/migrate.md)",
+        path.display()
+    )
+}
+
+/// Gives a directory a node key and the identity of a new member that belongs to no cluster yet.
+///
+/// # Errors
+/// The disk fails.
+pub fn create_identity(
+    disk: &dyn Disk,
+    cluster_name: &str,
+    node_id: u32,
+    entropy: &dyn Entropy,
+) -> std::io::Result<()> {
+    write_small_file_atomically(disk, KEY_FILE, NodeKey::generate(entropy).to_stored().expose())?;
+    let identity = Identity {
+        keyspace_id: None,
+        cluster_id: None,
+        cluster_name: cluster_name.to_owned(),
+        node_id,
+        member_id: random_member_id(entropy),
+        format: FORMAT,
+        joined: None,
+    };
+    write(disk, &identity)
 }
 
 fn parse(bytes: &[u8]) -> Result<Identity, String> {

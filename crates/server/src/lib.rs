@@ -29,6 +29,7 @@ mod ledger;
 mod limits;
 mod listen;
 mod logging;
+mod migrate;
 #[cfg(debug_assertions)]
 mod mutants;
 mod node;

@@ -124,7 +124,7 @@ fn builder(usage: Usage) -> redb::Builder {
     builder
 }
 
-fn format_of(database: &Database) -> Result<u32, redb::Error> {
+pub(crate) fn format_of(database: &Database) -> Result<u32, redb::Error> {
     let format = database.begin_read()?.open_table(FORMAT_TABLE)?.get("version")?;
     Ok(format.map_or(0, |guard| guard.value()))
 }

@@ -28,6 +28,7 @@ mod fs_disk;
 mod growing_file;
 mod lock;
 mod paced;
+mod read_only;
 mod small_file;
 
 pub use audit_files::{AllAuditFiles, Seen};
@@ -39,6 +40,7 @@ pub use growing_file::GrowingFile;
 pub use journal::{AUDIT_DIRECTORY, Journal, JournalConfig, Journals};
 pub use lock::{DirectoryLock, LOCK_FILE};
 pub use log::{LOG_DIRECTORY, LogFailure, LogFile, LogOptions, MetaKey};
+pub use read_only::{KeyType, ReadOnlyDatabase};
 pub use seams::{Disk, OpenMode, Priority, Spawner, ThreadSpawner};
 pub use small_file::{
     append_durably, read_small_file, sync_repeatedly, write_small_file_atomically,

@@ -39,6 +39,8 @@ fn help_names_what_exists_and_nothing_else() {
             "audit",
             "notify",
             "pki",
+            "bench",
+            "migrate",
             "completions"
         ]
     );
@@ -186,6 +188,8 @@ fn wrong_command_lines_are_refused() {
         "pki issue --dir d --node 0 --host h",
         "pki issue --dir d --operator eve --host h",
         "pki issue --dir d --operator eve --principal eve",
+        "migrate data --from old",
+        "migrate data --data-dir new",
         "completions tcsh",
         "status --request-id 7",
         "status --request-id 00000000-0000-0000-0000-000000000000",

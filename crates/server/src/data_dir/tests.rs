@@ -140,7 +140,9 @@ fn an_incomplete_or_damaged_directory_is_refused() {
     }
     // As an earlier build has written it.
     let json: String = json.split_inclusive('\n').filter(|line| !line.contains("check")).collect();
-    for (other, next) in [(1, "the development version"), (3, "start the release that wrote it")] {
+    for (other, next) in
+        [(1, "conclave migrate data --from"), (3, "start the release that wrote it")]
+    {
         let written = json.replace("\"format\": 2", &format!("\"format\": {other}"));
         fs::write(path.join("node.json"), written).unwrap();
         let refused = refusal(open(&path));

@@ -110,6 +110,30 @@ pub const FOREIGN_CRATES: Rule = Rule {
     clean: ("crates/crypto/Cargo.toml", "[dependencies]\naws-lc-rs.workspace = true\n"),
 };
 
+/// The module with the types of data format 1.
+const OLD_FORMAT_FOLDER: &str = "crates/server/src/migrate/data/format1/";
+/// The command that it serves, and the only lines there that may name it.
+const OLD_FORMAT_USER: (&str, [&str; 2]) =
+    ("crates/server/src/migrate/data/mod.rs", ["mod format1;", "use format1::OldDirectory;"]);
+
+pub const OLD_FORMAT: Rule = Rule {
+    name: "old format",
+    why: "the types of data format 1 stay in their module; `migrate data` sees only `OldDirectory`",
+    applies: |path| {
+        path.ends_with(".rs") && path.contains("/src/") && !path.starts_with(OLD_FORMAT_FOLDER)
+    },
+    broken_lines: |path, text| {
+        let (user, allowed) = OLD_FORMAT_USER;
+        let breaks = |line: &str| {
+            let mut words = line.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
+            words.any(|word| word == "format1") && !(path == user && allowed.contains(&line))
+        };
+        (1..).zip(text.lines()).filter(|(_, line)| breaks(line)).map(|(n, _)| n).collect()
+    },
+    planted: ("crates/server/src/migrate/data/mod.rs", "pub mod format1;\n"),
+    clean: ("crates/server/src/migrate/data/mod.rs", "mod format1;\nuse format1::OldDirectory;\n"),
+};
+
 fn is_manifest(path: &str) -> bool {
     path.ends_with("/Cargo.toml")
 }

@@ -26,10 +26,11 @@ struct Rule {
     clean: (&'static str, &'static str),
 }
 
-const RULES: [Rule; 9] = [
+const RULES: [Rule; 10] = [
     imports::OUR_CRATES_IN_MANIFESTS,
     imports::OUR_CRATES_IN_SOURCES,
     imports::FOREIGN_CRATES,
+    imports::OLD_FORMAT,
     sources::UNFINISHED,
     sources::LONG_FILES,
     sources::CLOCK,

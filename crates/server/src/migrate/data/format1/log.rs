@@ -1,0 +1,86 @@
+//! `raft.redb`: the part of the log that the state file does not contain yet.
+
+use std::io;
+
+use conclave_core::entry::Entry;
+use conclave_storage::{KeyType, ReadOnlyDatabase};
+
+use super::entries::{LogId, log_entry, log_id};
+use super::postcard::decode;
+use super::{STATE_FILE, damaged};
+
+const ENTRIES: &str = "entries";
+const META: &str = "meta";
+
+/// The end of the log.
+pub struct Log {
+    /// The last entry.
+    pub last: LogId,
+    /// How many entries follow the last applied one.
+    pub unapplied: u64,
+    /// The commands among them, with their indexes.
+    ///
+    /// Entries beyond the stored commit index are included. That index is saved lazily, so such an entry may have been
+    /// acknowledged; if it was not, its client never learned the outcome, and either outcome is correct.
+    pub commands: Vec<(u64, Entry)>,
+}
+
+impl Log {
+    /// Verifies the whole log, and that it continues a state whose last entry is `applied`.
+    pub fn read(file: &ReadOnlyDatabase, applied: Option<LogId>) -> io::Result<Log> {
+        let Bounds { purged, committed } = bounds(file)?;
+        let mismatch = |what: &str| damaged(format!("it does not match {STATE_FILE}: {what}"));
+        if purged > applied {
+            return Err(mismatch("entries between the state and the log are missing"));
+        }
+        let (mut last, mut unapplied, mut commands) = (purged, 0, Vec::new());
+        let mut reaches_state = purged == applied;
+        file.scan(ENTRIES, KeyType::Number, &mut |key, stored| {
+            let index = last.map_or(0, |last| last.index + 1);
+            if key != index.to_be_bytes() {
+                return Err(damaged(format!("entry {index} is missing")));
+            }
+            let entry = decode(ReadOnlyDatabase::value(ENTRIES, key, stored)?, log_entry);
+            let entry = entry.ok().filter(|(id, _)| id.index == index);
+            let (id, command) =
+                entry.ok_or_else(|| damaged(format!("entry {index} is invalid")))?;
+            if reaches_state {
+                unapplied += 1;
+                commands.extend(command.map(|command| (index, command)));
+            }
+            last = Some(id);
+            reaches_state |= last == applied;
+            Ok(())
+        })?;
+        if !reaches_state {
+            return Err(mismatch("the log lacks the last entry that the state has applied"));
+        }
+        if let Some(committed) = committed.filter(|committed| Some(*committed) > last) {
+            let index = committed.index;
+            return Err(damaged(format!("it ends before entry {index}, which was committed")));
+        }
+        Ok(Log { last: last.unwrap_or_default(), unapplied, commands })
+    }
+}
+
+#[derive(Default)]
+struct Bounds {
+    /// The last entry that was removed from the start of the log.
+    purged: Option<LogId>,
+    committed: Option<LogId>,
+}
+
+fn bounds(file: &ReadOnlyDatabase) -> io::Result<Bounds> {
+    let mut bounds = Bounds::default();
+    file.scan(META, KeyType::Text, &mut |name, stored| {
+        let value = ReadOnlyDatabase::value(META, name, stored)?;
+        let bound = match name {
+            b"purged" => &mut bounds.purged,
+            b"committed" => &mut bounds.committed,
+            _ => return Ok(()),
+        };
+        *bound = Some(decode(value, log_id).map_err(|_| damaged("a log position is invalid"))?);
+        Ok(())
+    })?;
+    Ok(bounds)
+}

@@ -1,0 +1,132 @@
+//! The parts of the postcard encoding that format 1 uses.
+
+use uuid::Uuid;
+
+/// The first byte of every record and log entry.
+const VERSION: u8 = 3;
+
+/// The bytes are not a value of the expected type.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Malformed;
+
+pub type Decoded<T> = Result<T, Malformed>;
+pub type Decoder<T> = fn(&mut Reader<'_>) -> Decoded<T>;
+
+/// Decodes a record or a log entry. All bytes must be used.
+pub fn decode<T>(bytes: &[u8], value: Decoder<T>) -> Decoded<T> {
+    let mut from = Reader(bytes.strip_prefix(&[VERSION]).ok_or(Malformed)?);
+    let value = value(&mut from)?;
+    if from.0.is_empty() { Ok(value) } else { Err(Malformed) }
+}
+
+/// The bytes that have not been read yet.
+pub struct Reader<'a>(&'a [u8]);
+
+impl Reader<'_> {
+    pub fn u8(&mut self) -> Decoded<u8> {
+        Ok(self.take(1)?[0])
+    }
+
+    pub fn bool(&mut self) -> Decoded<bool> {
+        self.variant(&[false, true])
+    }
+
+    /// Also the index of an enum variant.
+    pub fn u32(&mut self) -> Decoded<u32> {
+        u32::try_from(self.u64()?).map_err(|_| Malformed)
+    }
+
+    /// A varint: seven bits per byte, least significant first.
+    pub fn u64(&mut self) -> Decoded<u64> {
+        let mut number = 0u128;
+        for shift in (0..64).step_by(7) {
+            let byte = self.u8()?;
+            number |= u128::from(byte & 0x7f) << shift;
+            if byte < 0x80 {
+                return u64::try_from(number).map_err(|_| Malformed);
+            }
+        }
+        Err(Malformed)
+    }
+
+    pub fn optional_u64(&mut self) -> Decoded<Option<u64>> {
+        self.option(|from| from.u64())
+    }
+
+    /// An array, which has no length prefix.
+    pub fn hash(&mut self) -> Decoded<[u8; 32]> {
+        self.take(32)?.try_into().map_err(|_| Malformed)
+    }
+
+    pub fn bytes(&mut self) -> Decoded<Vec<u8>> {
+        let length = self.length()?;
+        Ok(self.take(length)?.to_vec())
+    }
+
+    pub fn string(&mut self) -> Decoded<String> {
+        String::from_utf8(self.bytes()?).map_err(|_| Malformed)
+    }
+
+    pub fn optional_string(&mut self) -> Decoded<Option<String>> {
+        self.option(|from| from.string())
+    }
+
+    pub fn strings(&mut self) -> Decoded<Vec<String>> {
+        self.list(|from| from.string())
+    }
+
+    pub fn uuid(&mut self) -> Decoded<Uuid> {
+        let length = self.length()?;
+        Uuid::from_slice(self.take(length)?).map_err(|_| Malformed)
+    }
+
+    /// An enum without fields; `variants` is in the order of format 1.
+    pub fn variant<T: Copy>(&mut self, variants: &[T]) -> Decoded<T> {
+        variants.get(self.u32()? as usize).copied().ok_or(Malformed)
+    }
+
+    pub fn option<T>(&mut self, value: Decoder<T>) -> Decoded<Option<T>> {
+        if self.bool()? { value(self).map(Some) } else { Ok(None) }
+    }
+
+    /// A sequence, set or map.
+    pub fn list<T>(&mut self, item: Decoder<T>) -> Decoded<Vec<T>> {
+        let mut items = Vec::new();
+        for _ in 0..self.length()? {
+            items.push(item(self)?);
+        }
+        Ok(items)
+    }
+
+    /// Skips everything that is left.
+    pub fn skip_rest(&mut self) {
+        self.0 = &[];
+    }
+
+    fn length(&mut self) -> Decoded<usize> {
+        usize::try_from(self.u64()?).map_err(|_| Malformed)
+    }
+
+    fn take(&mut self, count: usize) -> Decoded<&[u8]> {
+        let (taken, rest) = self.0.split_at_checked(count).ok_or(Malformed)?;
+        self.0 = rest;
+        Ok(taken)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_number_is_decoded_only_if_it_is_complete_and_fits() {
+        let number = |bytes: &[u8]| decode(bytes, |from| from.u64());
+        let ten_bytes = |last: u8| [&[VERSION][..], &[0xff; 9], &[last]].concat();
+        assert_eq!(number(&[VERSION, 0xac, 0x02]), Ok(300));
+        assert_eq!(number(&ten_bytes(1)), Ok(u64::MAX));
+        assert_eq!(number(&ten_bytes(2)), Err(Malformed), "overflow");
+        assert_eq!(number(&[VERSION, 0xac]), Err(Malformed), "truncated");
+        assert_eq!(number(&[VERSION, 1, 1]), Err(Malformed), "trailing byte");
+        assert_eq!(number(&[VERSION - 1, 1]), Err(Malformed), "another version");
+    }
+}

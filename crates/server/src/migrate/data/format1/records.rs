@@ -1,0 +1,288 @@
+//! The records of the state. Fields that format 1 lacks are `None`, which today's types read as "from before that field".
+
+use conclave_core::audit::AuditRecord;
+use conclave_core::ids::{
+    CeremonyId, InstanceId, KeyId, KeyspaceId, MemberId, PrincipalId, RequestId, RingId, TokenId,
+};
+use conclave_core::lifecycle::{DeletionPolicy, KeyState};
+use conclave_core::model::{
+    BindingRecord, CeremonyRecord, Counts, Deletion, EventKind, EventRecord, HistoryRecord,
+    InstanceRecord, KeyRecord, MachineRecord, PrincipalRecord, RegistrationRecord, RingRecord,
+    Rotation, SealRecord, TokenRecord, Tombstone, VersionRecord,
+};
+
+use super::postcard::{Decoded, Malformed, Reader};
+use super::values::{algorithm, grant, labels, material, restore_to, wrapping_key};
+
+pub fn seal(from: &mut Reader<'_>) -> Decoded<SealRecord> {
+    Ok(SealRecord {
+        keyspace: KeyspaceId(from.uuid()?),
+        epoch: from.u32()?,
+        threshold: from.u8()?,
+        commitments: from.list(|from| from.hash())?,
+        check_value: from.bytes()?,
+        wrapping_keys: from.list(wrapping_key)?,
+        confirmed: from.bool()?,
+        generation: from.u64()?,
+        last_proven_ms: from.list(|from| from.optional_u64())?,
+        ceremony: from.option(ceremony)?,
+        first_admin: (PrincipalId(from.uuid()?), TokenId(from.uuid()?)),
+        command_key: None,
+        lineage: None,
+        drills: None,
+        renewal: None,
+        dealt_epoch: None,
+        recoveries: None,
+    })
+}
+
+fn ceremony(from: &mut Reader<'_>) -> Decoded<CeremonyRecord> {
+    Ok(CeremonyRecord {
+        id: CeremonyId(from.uuid()?),
+        collector: MemberId(from.u64()?),
+        accepted: from.bytes()?.into_iter().collect(),
+        expires_at_ms: from.u64()?,
+        renewal: None,
+    })
+}
+
+/// Also returns the log index of the newest forgotten request.
+pub fn machine(from: &mut Reader<'_>) -> Decoded<(MachineRecord, u64)> {
+    let mut machine = MachineRecord {
+        cluster_time_ms: from.u64()?,
+        unscaled_ms: from.u64()?,
+        clock_rate: from.u32()?,
+        deletion_floor_ms: from.u64()?,
+        next_event: from.u64()?,
+        remembered: from.u64()?,
+        ..MachineRecord::default()
+    };
+    let request_floor = from.u64()?;
+    let _oldest_request_ms = from.u64()?;
+    (machine.next_audit, machine.audit_head) = (from.u64()?, from.hash()?);
+    Ok((machine, request_floor))
+}
+
+pub fn key(from: &mut Reader<'_>) -> Decoded<KeyRecord> {
+    Ok(KeyRecord {
+        id: KeyId(from.uuid()?),
+        instance: InstanceId(from.uuid()?),
+        ring: RingId(from.uuid()?),
+        aliases: from.strings()?,
+        algorithm: algorithm(from)?,
+        state: key_state(from)?,
+        description: from.string()?,
+        labels: labels(from)?,
+        primary_version: from.u32()?,
+        created_at_ms: from.u64()?,
+        created_by: PrincipalId(from.uuid()?),
+        expires_at_ms: from.optional_u64()?,
+        policy: policy(from)?,
+        rotation: from.option(rotation)?,
+        rotated_at_ms: from.optional_u64()?,
+        disabled_at_ms: from.optional_u64()?,
+        deletion: from.option(deletion)?,
+        registrations: from.u32()?,
+        protecting: from.u32()?,
+        history: from.u64()?,
+        revision: from.u64()?,
+        changed_at: from.u64()?,
+        approvals: None,
+        turned_at: None,
+        origin: None,
+        updated_at_ms: None,
+        told_end_ms: None,
+        usage_limit: None,
+    })
+}
+
+fn key_state(from: &mut Reader<'_>) -> Decoded<KeyState> {
+    use KeyState::{Deactivated, Destroyed, Disabled, Enabled, PendingDeletion};
+    from.variant(&[Enabled, Disabled, Deactivated, PendingDeletion, Destroyed])
+}
+
+fn policy(from: &mut Reader<'_>) -> Decoded<DeletionPolicy> {
+    Ok(DeletionPolicy {
+        grace_ms: from.u64()?,
+        restore_window_ms: from.u64()?,
+        purge_floor_ms: from.u64()?,
+        auto_purge_ms: from.u64()?,
+        delete_now: from.bool()?,
+        rotate_while_disabled: from.bool()?,
+        rotate_while_pending: from.bool()?,
+        restore_to: restore_to(from)?,
+        disable_deactivated: from.bool()?,
+        enable_cooldown_ms: from.u64()?,
+        restore_cooldown_ms: from.u64()?,
+        rotate_cooldown_ms: from.u64()?,
+        rotation_restarts: from.bool()?,
+    })
+}
+
+fn rotation(from: &mut Reader<'_>) -> Decoded<Rotation> {
+    Ok(Rotation { every_ms: from.u64()?, next_at_ms: from.u64()?, on: from.bool()? })
+}
+
+fn deletion(from: &mut Reader<'_>) -> Decoded<Deletion> {
+    Ok(Deletion {
+        requested_at_ms: from.u64()?,
+        requested_by: PrincipalId(from.uuid()?),
+        asked_from: key_state(from)?,
+        force: from.bool()?,
+        destroyed_at_ms: from.optional_u64()?,
+        erased: from.bool()?,
+    })
+}
+
+pub fn version(from: &mut Reader<'_>) -> Decoded<VersionRecord> {
+    Ok(VersionRecord {
+        version: from.u32()?,
+        enabled: from.bool()?,
+        created_at_ms: from.u64()?,
+        material: from.option(material)?,
+        changed_at: from.u64()?,
+        reserved: None,
+    })
+}
+
+pub fn registration(from: &mut Reader<'_>) -> Decoded<RegistrationRecord> {
+    Ok(RegistrationRecord {
+        resource: from.string()?,
+        description: from.string()?,
+        prevent_deletion: from.bool()?,
+        version: from.u32()?,
+        registered_at_ms: from.u64()?,
+        registered_by: PrincipalId(from.uuid()?),
+    })
+}
+
+pub fn history(from: &mut Reader<'_>) -> Decoded<HistoryRecord> {
+    Ok(HistoryRecord {
+        at_ms: from.u64()?,
+        principal: PrincipalId(from.uuid()?),
+        action: from.string()?,
+        refused: from.optional_string()?,
+        from: from.option(key_state)?,
+        to: from.option(key_state)?,
+        version: from.u32()?,
+        request: RequestId(from.uuid()?),
+        index: from.u64()?,
+        approved_by: None,
+    })
+}
+
+pub fn tombstone(from: &mut Reader<'_>) -> Decoded<Tombstone> {
+    let instance = InstanceId(from.uuid()?);
+    Ok(Tombstone { instance, index: from.u64()?, purged_at_ms: from.u64()? })
+}
+
+pub fn event(from: &mut Reader<'_>) -> Decoded<EventRecord> {
+    Ok(EventRecord {
+        seq: from.u64()?,
+        at_ms: from.u64()?,
+        key: Some(KeyId(from.uuid()?)),
+        instance: Some(InstanceId(from.uuid()?)),
+        kind: match from.u32()? {
+            0 => EventKind::StateChanged {
+                from: from.option(key_state)?,
+                to: from.option(key_state)?,
+            },
+            1 => EventKind::VersionsNearLimit { versions: from.u32()? },
+            2 => EventKind::RotationStopped,
+            3 => EventKind::MaterialErased,
+            4 => EventKind::DeletionHeld,
+            _ => return Err(Malformed),
+        },
+        ring: None,
+        by: None,
+        queued_at_ms: None,
+    })
+}
+
+pub fn instance(from: &mut Reader<'_>) -> Decoded<InstanceRecord> {
+    Ok(InstanceRecord {
+        id: InstanceId(from.uuid()?),
+        name: from.string()?,
+        policy: policy(from)?,
+        created_at_ms: from.u64()?,
+        created_by: PrincipalId(from.uuid()?),
+        rings: from.u32()?,
+        approvals: None,
+        key_approvals: None,
+        closing: None,
+        turned_at: None,
+        quota: None,
+    })
+}
+
+pub fn counts(from: &mut Reader<'_>) -> Decoded<Counts> {
+    let mut counts = Counts::default();
+    for count in counts.keys.iter_mut().chain(&mut counts.versions) {
+        *count = from.u64()?;
+    }
+    Ok(counts)
+}
+
+pub fn ring(from: &mut Reader<'_>) -> Decoded<RingRecord> {
+    Ok(RingRecord {
+        id: RingId(from.uuid()?),
+        instance: InstanceId(from.uuid()?),
+        name: from.string()?,
+        created_at_ms: from.u64()?,
+        created_by: PrincipalId(from.uuid()?),
+        keys: from.u64()?,
+    })
+}
+
+pub fn principal(from: &mut Reader<'_>) -> Decoded<PrincipalRecord> {
+    Ok(PrincipalRecord {
+        id: PrincipalId(from.uuid()?),
+        name: from.string()?,
+        disabled: from.bool()?,
+        groups: from.strings()?.into_iter().collect(),
+        certificate: from.optional_string()?,
+        tokens: from.u32()?,
+        since: None,
+        credentials: None,
+        mail: None,
+        until_ms: None,
+    })
+}
+
+pub fn token(from: &mut Reader<'_>) -> Decoded<TokenRecord> {
+    Ok(TokenRecord {
+        id: TokenId(from.uuid()?),
+        principal: PrincipalId(from.uuid()?),
+        hash: from.hash()?,
+        created_at_ms: from.u64()?,
+        expires_at_ms: from.optional_u64()?,
+        revoked: from.bool()?,
+        bound_certificate: from.option(|from| from.hash())?,
+        over_ms: None,
+        since: None,
+        former: None,
+        session: None,
+    })
+}
+
+pub fn binding(from: &mut Reader<'_>) -> Decoded<BindingRecord> {
+    let (id, grant) = (from.uuid()?, grant(from)?);
+    Ok(BindingRecord { id, grant, until_ms: from.optional_u64()?, since: None })
+}
+
+/// Its hash stays the same, so the audit chain continues across the migration.
+pub fn audit(from: &mut Reader<'_>) -> Decoded<AuditRecord> {
+    Ok(AuditRecord {
+        seq: from.u64()?,
+        prev: from.hash()?,
+        at_ms: from.u64()?,
+        index: from.u64()?,
+        principal: PrincipalId(from.uuid()?),
+        action: from.string()?,
+        key: from.option(|from| from.uuid())?.map(KeyId),
+        refused: from.optional_string()?,
+        request: RequestId(from.uuid()?),
+        journals: None,
+        about: None,
+    })
+}

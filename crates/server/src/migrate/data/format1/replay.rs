@@ -1,0 +1,162 @@
+//! Applies the unapplied end of the log to the converted state, and adds the indexes that format 1 lacks.
+//!
+//! At feature level 1 today's state machine decides each command as format 1 did. It differs in how it expires tokens
+//! and request ids, so it does not see those indexes until the log has been applied.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+
+use conclave_core::apply::apply;
+use conclave_core::command::Command;
+use conclave_core::digest::StateDigest;
+use conclave_core::entry::{Caller, Entry};
+use conclave_core::ids::{InstanceId, PrincipalId};
+use conclave_core::model::{Counts, EventKind, EventRecord, KeptAudit};
+use conclave_core::records::{MemoryRecords, Record, Records, RecordsRead, Table};
+use conclave_core::request_memory::{self, UsedRequestId};
+use conclave_core::state::{State, StateMut};
+
+use super::requests::RequestMemory;
+
+/// Records that are read at once.
+const PAGE: usize = 1_000;
+
+/// Returns the number of keys in the finished state.
+///
+/// The state stays at feature level 1. The node therefore accepts the time that has passed since the last entry, as the
+/// old release did, and then raises the level.
+pub fn finish_state(
+    records: &mut dyn Records,
+    mut requests: RequestMemory,
+    commands: &[(u64, Entry)],
+) -> u64 {
+    for (index, entry) in commands {
+        replay(records, &mut requests, *index, entry);
+    }
+    let mut machine = State(records).machine();
+    machine.remembered = index_requests(records, &requests);
+    // Otherwise new audit records would evict old ones before the node has copied those to files.
+    let first = machine.audit_begins();
+    machine.kept_audit = Some(KeptAudit { first, floor: first });
+    StateMut(records).put_machine(&machine);
+    index_tokens(records, machine.unscaled_ms);
+    count_keys(records)
+}
+
+fn replay(records: &mut dyn Records, requests: &mut RequestMemory, index: u64, entry: &Entry) {
+    let proposal = &entry.proposal;
+    let (principal, request) = (proposal.caller.principal(), proposal.request);
+    let known = requests.get(principal, request).filter(|_| proposal.caller != Caller::Cluster);
+    let mut scratch = MemoryRecords::default();
+    requests.write_floor(&mut scratch, principal);
+    if let Some(known) = known {
+        request_memory::mark_used(&mut StateMut(&mut scratch), known);
+    }
+    let is_new = known.is_none();
+    // The digest is computed once, from the finished state.
+    let mut digest = StateDigest::default();
+    apply(&mut WithScratch { records, scratch: &mut scratch }, &mut digest, index, entry);
+    if matches!(proposal.command, Command::SetVersionEnabled(_)) {
+        remove_version_event(records);
+    }
+    if is_new && State(&scratch).memory(principal).requests > 0 {
+        let (digest, at_ms) = (proposal.request_digest, State(records).machine().unscaled_ms);
+        requests.remember(UsedRequestId { principal, request, digest, index, at_ms });
+    }
+}
+
+/// Format 1 has no event for a disabled version.
+fn remove_version_event(records: &mut dyn Records) {
+    let mut machine = State(records).machine();
+    let newest = State(records).events(machine.next_event.saturating_sub(1), 1).pop();
+    if let Some(EventRecord { seq, kind: EventKind::VersionDisabled { .. }, .. }) = newest {
+        machine.next_event = seq;
+        StateMut(records).delete_event(seq);
+        StateMut(records).put_machine(&machine);
+    }
+}
+
+fn index_requests(records: &mut dyn Records, requests: &RequestMemory) -> u64 {
+    requests.write_floor(records, PrincipalId::NOBODY);
+    for principal in State(records).principals(None, usize::MAX) {
+        requests.write_floor(records, principal.id);
+    }
+    requests.write_requests(records)
+}
+
+/// Schedules the expiry of every token. Format 1 does not record when a token was revoked, so `now_ms` stands in.
+fn index_tokens(records: &mut dyn Records, now_ms: u64) {
+    for mut token in State(records).tokens(None, usize::MAX) {
+        token.over_ms = token.revoked.then_some(now_ms);
+        // `put_token` indexes only what differs from the stored record.
+        records.delete(Table::Tokens, token.id.bytes());
+        StateMut(records).put_token(&token);
+    }
+}
+
+/// Stores how many keys of each instance are protected from deletion, and returns the number of all keys.
+fn count_keys(records: &mut dyn Records) -> u64 {
+    let mut protected = BTreeMap::<InstanceId, u64>::new();
+    let (mut all, mut after) = (0, None);
+    loop {
+        let keys = State(records).keys(after, PAGE);
+        let Some(last) = keys.last() else { break };
+        after = Some(last.id);
+        all += keys.len() as u64;
+        for key in &keys {
+            *protected.entry(key.instance).or_default() += u64::from(key.protecting > 0);
+        }
+    }
+    for (instance, count) in protected {
+        let counts = Counts { protected: Some(count), ..State(records).counts(instance) };
+        StateMut(records).put_counts(instance, &counts);
+    }
+    all
+}
+
+/// The state, with the tables for expiring tokens and request ids replaced by ones that last for a single entry.
+struct WithScratch<'a> {
+    records: &'a mut dyn Records,
+    scratch: &'a mut MemoryRecords,
+}
+
+impl WithScratch<'_> {
+    fn is_scratch(table: Table) -> bool {
+        use Table::{Memories, MemoryEnds, RequestOrder, Requests, TokenEnds};
+        matches!(table, Requests | RequestOrder | Memories | MemoryEnds | TokenEnds)
+    }
+
+    fn reading(&self, table: Table) -> &dyn Records {
+        if Self::is_scratch(table) { self.scratch } else { self.records }
+    }
+
+    fn writing(&mut self, table: Table) -> &mut dyn Records {
+        if Self::is_scratch(table) { self.scratch } else { self.records }
+    }
+}
+
+impl RecordsRead for WithScratch<'_> {
+    fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
+        self.reading(table).get(table, key)
+    }
+
+    fn range(
+        &self,
+        table: Table,
+        from: Bound<&[u8]>,
+        to: Bound<&[u8]>,
+        limit: usize,
+    ) -> Vec<Record> {
+        self.reading(table).range(table, from, to, limit)
+    }
+}
+
+impl Records for WithScratch<'_> {
+    fn put(&mut self, table: Table, key: &[u8], value: Vec<u8>) {
+        self.writing(table).put(table, key, value);
+    }
+
+    fn delete(&mut self, table: Table, key: &[u8]) {
+        self.writing(table).delete(table, key);
+    }
+}

@@ -1,0 +1,128 @@
+//! `state.redb`. Its tables have the same names, numbers and keys as today's first 25; their values are encoded differently.
+
+use std::io;
+
+use conclave_core::codec::encode;
+use conclave_core::digest::StateDigest;
+use conclave_core::ids::KeyId;
+use conclave_core::records::Table;
+use conclave_core::state::{MACHINE, SEAL};
+use conclave_storage::{KeyType, ReadOnlyDatabase};
+
+use super::entries::{LogId, log_id, skip_membership};
+use super::postcard::{Decoded, Malformed, Reader, decode};
+use super::requests::RequestMemory;
+use super::{damaged, records};
+
+const TABLES: usize = 25;
+/// The name of both the table and its only record.
+const APPLIED: &str = "applied";
+/// The table of the file that holds these tables of the state together.
+const OF_KEYS: (&str, [Table; 4]) =
+    ("of_keys", [Table::Keys, Table::Versions, Table::Registrations, Table::History]);
+
+/// Takes the table, key and value of a converted record.
+pub type Sink<'a> = &'a mut dyn FnMut(Table, &[u8], Vec<u8>);
+
+/// What the state says about itself.
+pub struct Applied {
+    /// The last entry that it contains.
+    pub last: Option<LogId>,
+    /// The digest of all its records, as [`StateDigest`] prints it.
+    digest: String,
+}
+
+pub fn applied(file: &ReadOnlyDatabase) -> io::Result<Applied> {
+    let mut applied = Applied { last: None, digest: StateDigest::default().to_string() };
+    file.scan(APPLIED, KeyType::Text, &mut |name, stored| {
+        let value = ReadOnlyDatabase::value(APPLIED, name, stored)?;
+        applied = decode(value, applied_record).map_err(|_| invalid_record(APPLIED))?;
+        Ok(())
+    })?;
+    Ok(applied)
+}
+
+fn applied_record(from: &mut Reader<'_>) -> Decoded<Applied> {
+    let last = from.option(log_id)?;
+    let _membership_log_id = from.option(log_id)?;
+    skip_membership(from)?;
+    let [a, b, c, d] = [from.u64()?, from.u64()?, from.u64()?, from.u64()?];
+    Ok(Applied { last, digest: format!("{d:016x}{c:016x}{b:016x}{a:016x}") })
+}
+
+/// Converts every record and verifies the state digest. Remembered requests are returned instead of going to `sink`.
+pub fn read(file: &ReadOnlyDatabase, sink: Sink<'_>) -> io::Result<RequestMemory> {
+    let (mut digest, mut requests) = (StateDigest::default(), RequestMemory::default());
+    let mut visit = |table: Table, key: &[u8], stored: &[u8]| {
+        let value = ReadOnlyDatabase::value(table.name(), key, stored)?;
+        digest.add(table, key, value);
+        let converted = convert(table, key, value, &mut requests);
+        if let Some(value) = converted.map_err(|_| invalid_record(table.name()))? {
+            sink(table, key, value);
+        }
+        Ok(())
+    };
+    for table in Table::ALL.into_iter().take(TABLES).filter(|table| !OF_KEYS.1.contains(table)) {
+        file.scan(table.name(), KeyType::Bytes, &mut |key, stored| visit(table, key, stored))?;
+    }
+    file.scan(OF_KEYS.0, KeyType::Bytes, &mut |file_key, stored| {
+        let (table, key) = split(file_key).ok_or_else(|| invalid_record(OF_KEYS.0))?;
+        visit(table, &key, stored)
+    })?;
+    if digest.to_string() != applied(file)?.digest {
+        return Err(damaged("its records do not match the state digest"));
+    }
+    Ok(requests)
+}
+
+/// A key in `of_keys` is the key id, twice the table's number plus one, and the rest of the record's key.
+fn split(file_key: &[u8]) -> Option<(Table, Vec<u8>)> {
+    let (id, rest) = file_key.split_at_checked(16)?;
+    let (marker, rest) = rest.split_first()?;
+    let table = OF_KEYS.1.into_iter().find(|table| table.number() * 2 + 1 == *marker)?;
+    Some((table, [id, rest].concat()))
+}
+
+fn convert(
+    table: Table,
+    key: &[u8],
+    value: &[u8],
+    requests: &mut RequestMemory,
+) -> Decoded<Option<Vec<u8>>> {
+    Ok(Some(match table {
+        Table::Meta if key == SEAL => encode(&decode(value, records::seal)?),
+        Table::Meta if key == MACHINE => {
+            let (machine, floor) = decode(value, records::machine)?;
+            requests.floor = floor;
+            encode(&machine)
+        }
+        Table::Keys => encode(&decode(value, records::key)?),
+        Table::Versions => encode(&decode(value, records::version)?),
+        Table::Registrations => encode(&decode(value, records::registration)?),
+        Table::History => encode(&decode(value, records::history)?),
+        Table::Tombstones => encode(&decode(value, records::tombstone)?),
+        Table::Events => encode(&decode(value, records::event)?),
+        Table::Instances => encode(&decode(value, records::instance)?),
+        Table::InstanceCounts => encode(&decode(value, records::counts)?),
+        Table::Rings => encode(&decode(value, records::ring)?),
+        Table::Principals => encode(&decode(value, records::principal)?),
+        Table::Tokens => encode(&decode(value, records::token)?),
+        Table::Bindings => encode(&decode(value, records::binding)?),
+        Table::Audit => encode(&decode(value, records::audit)?),
+        // The value is an id, and all kinds of id have one encoding.
+        Table::Aliases
+        | Table::PrincipalNames
+        | Table::CertificateNames
+        | Table::InstanceNames
+        | Table::RingNames => encode(&KeyId(decode(value, |from| from.uuid())?)),
+        Table::InstanceKeys | Table::RingKeys | Table::Deadlines | Table::Rotations => Vec::new(),
+        Table::Requests => return requests.load(key, value).map(|()| None),
+        // An index of `Requests`.
+        Table::RequestOrder => return Ok(None),
+        _ => return Err(Malformed),
+    }))
+}
+
+fn invalid_record(table: &str) -> io::Error {
+    damaged(format!("a record in table `{table}` is invalid"))
+}

@@ -1,0 +1,110 @@
+//! `conclave migrate data`: converts one node's data directory of format 1 into the first node of a new cluster.
+//!
+//! The old directory is verified completely before anything is written. The result is prepared in a staging directory and
+//! starts like a restored backup (see [`crate::anew`]), except that keys and deletions keep their states.
+
+mod format1;
+mod staging;
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use conclave_cli::offline::Done;
+use conclave_client::{Error, Reason};
+use conclave_core::state::State;
+use serde_json::{Value, json};
+use tokio::runtime::Handle;
+use tokio::sync::oneshot;
+
+use crate::system::SystemEntropy;
+use crate::{anew, data_dir};
+use format1::OldDirectory;
+use staging::Staging;
+
+/// The action of the audit record that marks the migration.
+const ACTION: &str = "MigrateData";
+
+/// Converts `from` into `data_dir`; without `data_dir`, only verifies it.
+pub async fn run(from: PathBuf, data_dir: Option<PathBuf>, discard_incomplete_write: bool) -> Done {
+    let (runtime, (done, result)) = (Handle::current(), oneshot::channel());
+    // On its own thread, so that the main thread still notices Ctrl-C.
+    let work = move || {
+        let migration = migrate(&from, data_dir.as_deref(), discard_incomplete_write);
+        drop(done.send(runtime.block_on(migration)));
+    };
+    let failed = |cause: &dyn std::fmt::Display| {
+        let message = format!("the migration did not finish: {cause}");
+        Error::new(Reason::LocalFile, message, "run the same command again")
+    };
+    let thread = std::thread::Builder::new().name("migrate".to_owned());
+    thread.spawn(work).map_err(|error| failed(&error))?;
+    result.await.map_err(|_| failed(&"its thread has ended"))?
+}
+
+async fn migrate(from: &Path, data_dir: Option<&Path>, discard_incomplete_write: bool) -> Done {
+    let target = data_dir.map(|path| staging::resolve_target(path, from)).transpose()?;
+    let old = OldDirectory::open(from, discard_incomplete_write)?;
+    let (mut json, mut text) = describe(&old);
+    let Some(target) = target else {
+        text.push_str(
+            "The directory can be migrated. Nothing was written.\n\
+             Next: migrate the node with the highest term and, within that term, the highest log index.\n",
+        );
+        return Ok((json, text));
+    };
+
+    let staging = Staging::create(&target)?;
+    let failed = |error: io::Error| staging::cannot_write(&target, &error);
+    let files = anew::open_existing(staging.disk())?;
+    let mut records = files.bulk_records();
+    let keys = old.convert_state(&mut records)?;
+    let seal = State(&records).seal().ok_or_else(|| old.not_initialized())?;
+    records.finish();
+    let last = old.last_log_id();
+    files.begin_converted(ACTION, anew::lineage(), last.term, last.index).await.map_err(failed)?;
+    old.copy_journals(&**staging.disk())?;
+    let (cluster_name, node_id) = (old.cluster_name(), old.node_id());
+    data_dir::create_identity(&**staging.disk(), cluster_name, node_id, &SystemEntropy)
+        .map_err(failed)?;
+    anew::mark_ready(staging.disk())?;
+    staging.publish().map_err(failed)?;
+
+    json["data_dir"] = target.display().to_string().into();
+    json["keys"] = keys.into();
+    json["epoch"] = seal.epoch.into();
+    json["threshold"] = seal.threshold.into();
+    text.push_str(&format!(
+        "{} holds the cluster, with {keys} keys. Changes that only another node has are not in it.\n\
+         Next: start node {node_id} on it, unseal it with {} shares, and let the other nodes join it.\n",
+        target.display(),
+        seal.threshold,
+    ));
+    Ok((json, text))
+}
+
+/// What an operator needs to choose among the old nodes.
+fn describe(old: &OldDirectory) -> (Value, String) {
+    let last = old.last_log_id();
+    let json = json!({
+        "cluster_name": old.cluster_name(),
+        "node": old.node_id(),
+        "term": last.term,
+        "log_index": last.index,
+        "replayed_entries": old.unapplied_entries(),
+        "use_records": old.use_records(),
+        "discarded_incomplete_write": old.has_incomplete_write(),
+        "data_dir": null,
+    });
+    let mut text = format!(
+        "Node {} of cluster {}: term {}, log index {} (entries not yet in the state file: {}).\n",
+        old.node_id(),
+        old.cluster_name(),
+        last.term,
+        last.index,
+        old.unapplied_entries(),
+    );
+    if old.has_incomplete_write() {
+        text.push_str("The last write to its log is incomplete and is not included.\n");
+    }
+    (json, text)
+}
