@@ -1,0 +1,5 @@
+"""Compares what this checkout offers to programs with what each release offered. See docs/compatibility.md."""
+
+
+class GuardError(Exception):
+    """The guard cannot do its work, as opposed to having found a difference."""

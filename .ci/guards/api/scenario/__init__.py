@@ -1,0 +1,57 @@
+"""A script that uses a running cluster the way programs written against a release do.
+
+Add steps for new verbs and routes. Do not change or remove a step: the baselines refer to steps by their text.
+"""
+
+from pathlib import Path
+
+from guards.api import GuardError
+from guards.api.cluster import development_cluster
+from guards.api.facts import Facts
+from guards.api.scenario import access, benchmark, http_json, key_protect, keys, monitoring, operations
+from guards.api.session import Session
+
+AREAS = ("exit-codes", "http", "json", "metrics")
+
+# Commands that no step runs to success, with the reason. Recording a release fails for any other such command.
+NOT_EXERCISED = {
+    "conclave dev": "prints no JSON",
+    "conclave server": "prints no JSON",
+}
+
+
+def observe(programs: dict[str, Path], commands: Facts, work: Path) -> Session:
+    """Runs the whole scenario in the directory `work`."""
+    session = Session(programs["conclave"], commands, work)
+    try:
+        operations.first_start(session)
+        with development_cluster(session) as nodes:
+            keys.instances(session)
+            keys.lifecycle(session)
+            keys.cryptography(session)
+            keys.imports(session)
+            access.principals(session)
+            access.credentials(session)
+            http_json.calls(session, nodes[0])
+            key_protect.calls(session, nodes[0])
+            benchmark.reports(session, programs)
+            operations.backups(session)
+            operations.audit(session)
+            access.approvals(session)
+            operations.interruption(session)
+            monitoring.observe(session, nodes)
+            operations.sealing(session, nodes)
+            operations.renewals(session)
+            operations.recovery(session)
+            survivor = operations.membership(session, nodes)
+        operations.restore(session, survivor)
+    except (GuardError, OSError) as error:
+        session.problems.append(f"the scenario stopped early: {error}")
+    return session
+
+
+def unexercised(session: Session) -> list[str]:
+    """Returns the commands whose JSON output the scenario has not seen."""
+    commands = (item.removesuffix(" requires") for item in session.commands.items if item.endswith(" requires"))
+    leaves = {it for it in commands if it.startswith("conclave ") and session.offers(it.removeprefix("conclave "))}
+    return sorted(leaves - session.exercised - NOT_EXERCISED.keys())

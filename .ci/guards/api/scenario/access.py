@@ -1,0 +1,118 @@
+"""Steps for principals, roles, credentials and approvals."""
+
+import base64
+import json
+
+from guards.api.process import output
+from guards.api.scenario.keys import FUTURE
+from guards.api.session import Session
+from guards.api.shapes import pick
+
+# `role check` and `policy set` take these names, which `--help` does not list.
+ACTIONS = """
+    BindRole CancelDeletion CreateInstance CreateKey Decrypt DeleteInstance DeleteKey DisableKey EnableKey Encrypt
+    GetHistory GetInstance GetKey ListAccess ListKeys ManageAliases ManagePrincipals ManageRings PurgeKey Random
+    RegisterResource RestoreKey RotateKey Seal SetDeletionFloor SetInstancePolicy SetKeyPolicy Status UpdateKey
+"""
+LATER_ACTIONS = "ExportKey ManageMembers ReadAudit Rewrap SetApprovalPolicy"
+ED25519_KEY_BYTES = 32
+SSH_ED25519_PREFIX = b"\0\0\0\x0bssh-ed25519\0\0\0\x20"
+
+
+def principals(s: Session) -> None:
+    """Creates the Managers `mary` and `max` and the Operator `olga`, each with a token."""
+    for name, role in (("mary", "Manager"), ("max", "Manager"), ("olga", "Operator")):
+        s.ok(f"principal create {name}")
+        s.ok(f"role bind {role} --principal {name}")
+        s.ok(f"token create {name} --ttl 90d --token-out {name}.token")
+    s.ok("pki issue --dir dev/pki --principal app")
+    s.ok("principal create app --cert-san conclave://dev/principal/app")
+    s.ok("principal update app --email app@example.org")
+    s.ok("principal group add services app")
+    s.ok(f"role bind Reader --group services --scope ring:billing --until {FUTURE}")
+    s.ok("role bind Writer --principal app --scope key:demo")
+    s.ok("role bind Auditor --principal app --scope instance:shop")
+    s.ok("role check app Encrypt orders")
+    s.ok("role check app DeleteKey orders")
+    for action in (ACTIONS + (LATER_ACTIONS if s.offers("policy set") else "")).split():
+        s.ok(f"role check mary {action}")
+    s.ok("role list")
+    s.fails("SAME_PRINCIPAL", "role bind Operator --principal admin")
+    token = pick(s.ok("token create app --token-out app.token"), "token.id")
+    s.ok("token create app --bind-cert dev/pki/app.pem --token-out bound.token")
+    s.fails("PERMISSION_DENIED", "key disable orders --yes --token-file app.token")
+    s.fails("LOCAL_FILE", "key list --token-file missing")
+    s.ok("token renew --token-file purger.token --token-out renewed.token")
+    s.ok("token revoke {token}", token=token)
+    s.fails("UNAUTHENTICATED", "key list --token-file app.token")
+    s.ok("token list app")
+    s.ok("principal show app")
+    s.ok("principal list")
+    s.ok("role unbind Reader --group services --scope ring:billing")
+    s.ok("principal group remove services app")
+    s.ok("principal disable app")
+
+
+def credentials(s: Session) -> None:
+    """Adds an issuer, and gives `mary` and `max` signing keys that the file `trusted` lists."""
+    if not s.offers("issuer add"):
+        return
+    trusted = []
+    for name in ("mary", "max"):
+        public = generate_key(s, name)
+        trusted.append(f"{name} ssh-ed25519 {base64.b64encode(SSH_ED25519_PREFIX + public).decode()}\n")
+        s.ok(f"principal credential add {name} --signing-key {name}.pub")
+    (s.work / "trusted").write_text("".join(trusted))
+    coordinate = base64.urlsafe_b64encode(generate_key(s, "issuer")).decode().rstrip("=")
+    jwk = {"kty": "OKP", "crv": "Ed25519", "kid": "1", "x": coordinate}
+    (s.work / "jwks.json").write_text(json.dumps({"keys": [jwk]}))
+    # With --jwks-file the nodes never contact the URL.
+    s.ok("issuer add sso --url https://localhost/sso --jwks-file jwks.json --audience kms --algorithm EdDSA")
+    s.ok("issuer list")
+    s.ok("principal create robot")
+    credential = pick(s.ok("principal credential add robot --jwt-sub sso:robot"), "principal.credentials.0.id")
+    s.ok("principal credential list max")
+    s.ok("principal credential revoke {credential}", credential=credential)
+    s.ok("issuer remove sso")
+
+
+def generate_key(s: Session, name: str) -> bytes:
+    """Writes an Ed25519 key pair to `NAME.key` and `NAME.pub`, and returns the raw public key."""
+    output(["openssl", "genpkey", "-algorithm", "ed25519", "-out", f"{name}.key"], s.work)
+    pem = output(["openssl", "pkey", "-in", f"{name}.key", "-pubout"], s.work)
+    (s.work / f"{name}.pub").write_text(pem)
+    return base64.b64decode(pem.splitlines()[1])[-ED25519_KEY_BYTES:]
+
+
+def approvals(s: Session) -> None:
+    """Approves, rejects and withdraws requests."""
+    if not s.offers("policy set"):
+        return
+
+    def request(step: str) -> object:
+        return pick(s.fails("exit 4", step), "approval_request.id")
+
+    s.ok("instance create guarded")
+    s.ok("policy set instance:guarded --preset dual-delete --yes")
+    s.ok("policy show instance:guarded")
+    s.ok("policy list")
+    s.ok("approval approve {id} --token-file max.token", id=request("policy remove instance:guarded"))
+    s.ok("approval approve {id} --token-file max.token", id=request("instance close guarded --yes"))
+    s.ok("instance show guarded")
+    s.ok("instance reopen guarded")
+    s.ok("key create letters")
+    s.ok("key policy letters --dual-auth --yes")
+    s.ok("approval reject {id} --token-file max.token", id=request("key delete letters --yes"))
+    withdrawn = request("key delete letters --yes")
+    s.ok("approval withdraw {id}", id=withdrawn)
+    s.fails("APPROVAL_DENIED", "approval approve {id} --token-file max.token", id=withdrawn)
+    s.ok("approval approve {id} --token-file max.token", id=request("key delete letters --yes"))
+    s.ok("key create contracts")
+    s.ok("policy set key:contracts --operations DeleteKey --approvers 2 --role Manager --ttl 2d --signed --yes")
+    signed = request("key delete contracts --yes")
+    s.ok("approval approve {id} --sign-key max.key --token-file max.token", id=signed)
+    s.ok("approval show {id}", id=signed)
+    s.ok("approval approve {id} --sign-key mary.key --token-file mary.token", id=signed)
+    s.ok("approval show {id} --bundle bundle.json", id=signed)
+    s.ok("approval verify bundle.json --trust trusted")
+    s.ok("approval list")

@@ -1,0 +1,117 @@
+"""Steps for instances, key rings, keys and cryptography."""
+
+from guards.api.process import output
+from guards.api.session import Session
+from guards.api.shapes import pick
+
+FUTURE = "2099-01-01T00:00:00Z"
+REQUEST_ID = "0190c3a0-0000-7000-8000-000000000001"
+
+
+def instances(s: Session) -> None:
+    """Creates the instance `shop`, in which keys can be restored and purged at once."""
+    s.ok("instance floor")
+    s.ok("instance floor 0s")
+    s.ok("instance create shop --preset soft-delete --purge-floor 0s --restore-cooldown 0s --enable-cooldown 0s")
+    s.ok("instance policy shop --rotate-cooldown 0s")
+    s.ok("instance create spare --preset scheduled")
+    s.ok("instance policy spare --grace 14d")
+    s.ok("instance quota spare --keys 10 --calls-per-second 1000")
+    s.ok("instance show spare")
+    s.ok("instance show default")
+    s.ok("instance list")
+    s.ok("instance delete spare --yes")
+    s.fails("ALREADY_EXISTS", "instance create shop")
+    s.ok("key-ring create billing")
+    s.ok("key-ring create empty")
+    s.ok("key-ring list")
+    s.ok("key-ring delete empty")
+    s.ok("principal create purger")
+    s.ok("role bind KeyPurge --principal purger")
+    s.ok("token create purger --token-out purger.token")
+
+
+def lifecycle(s: Session) -> None:
+    """Takes the key `orders` through every state, and leaves it enabled."""
+    s.ok(f"key create orders --ring billing --description d --label a=b --expires {FUTURE} --rotate-every 90d")
+    s.ok("key update orders --description Orders --label team=sales --remove-label a")
+    s.ok(f"key rotate orders --request-id {REQUEST_ID}")
+    s.ok(f"key rotate orders --request-id {REQUEST_ID}")
+    s.fails("REQUEST_ID_REUSED", f"key rotate demo --request-id {REQUEST_ID}")
+    s.ok("key version-disable orders 1")
+    s.ok("key version-enable orders 1")
+    s.fails("VERSION_STATE", "key version-disable orders 2")
+    s.ok("key alias add orders sales")
+    s.ok("key alias remove orders sales")
+    s.ok("key policy orders --rotate-every 30d")
+    s.ok("key policy orders --max-uses 1000000 --at-limit rotate")
+    s.ok("key register orders s3:backups --description Backups --prevent-deletion")
+    s.fails("RETENTION", "key delete orders --yes")
+    s.ok("key register orders s3:logs")
+    s.ok("key impact orders")
+    s.ok("key show orders")
+    s.ok("key unregister orders s3:backups")
+    s.fails("REGISTERED", "key delete orders --yes")
+    s.ok("key disable orders --yes")
+    s.fails("KEY_STATE", "key disable orders --yes")
+    s.ok("key enable orders")
+    s.ok("key delete orders --force --yes")
+    s.ok("key show orders")
+    s.ok("key cancel-deletion orders")
+    s.ok("key delete orders --force --yes")
+    key = pick(s.ok("key delete-now orders --yes"), "key.id")
+    s.ok("key list --all")
+    s.fails("TOO_EARLY", "key purge {key} --yes --token-file purger.token", key=key)
+    s.ok("key restore {key}", key=key)
+    s.ok("key enable orders")
+    s.ok("key history orders")
+    s.ok("key list --state Enabled --ring billing")
+    s.ok("key list --search ord")
+    s.ok("key list --cursor {cursor}", cursor=pick(s.ok("key list --limit 1"), "next_cursor"))
+    s.fails("NOT_EMPTY", "key-ring delete billing")
+    s.fails("NOT_FOUND", "key show missing")
+    s.fails("INVALID_ARGUMENT", "key show")
+    s.fails("POLICY_INVALID", "instance policy shop --restore-window 90d --auto-purge 1d")
+    key = pick(s.ok("key create doomed --instance shop"), "key.id")
+    s.ok("key delete doomed --yes --instance shop")
+    s.ok("key purge {key} --yes --token-file purger.token", key=key)
+
+
+def cryptography(s: Session) -> None:
+    """Encrypts and decrypts in each format."""
+    (s.work / "plain").write_text("attack at dawn")
+    s.ok("encrypt orders plain --aad context --out cipher")
+    s.ok("encrypt orders plain")
+    s.ok("encrypt orders plain --format binary --aad-file plain --out stream")
+    s.ok("decrypt cipher --aad context")
+    s.ok("decrypt stream --key orders --aad-file plain --out decrypted")
+    s.fails("CIPHERTEXT_INVALID", "decrypt cipher")
+    s.fails("CIPHERTEXT_WRONG_KEY", "decrypt cipher --aad context --key demo")
+    s.fails("LOCAL_FILE", "decrypt missing")
+    s.ok("rewrap cipher --aad context")
+    s.ok("rewrap cipher --aad context --out rewrapped")
+    s.ok("data-key orders --wrapped-out wrapped.key")
+    s.ok("data-key orders --bytes 16 --wrapped-out wrapped-2.key --plain-out plain.key")
+    s.ok("random")
+    s.ok("random --bytes 32 --out random.key")
+    if s.offers("key usage"):
+        s.wait_for("key.last_used_at", "key show orders")
+    s.ok("key usage orders")
+    s.ok("key impact orders")
+    s.ok("key show orders")
+    s.ok("key versions orders")
+    s.ok("key list")
+
+
+def imports(s: Session) -> None:
+    """Imports and exports keys."""
+    if not s.offers("key import"):
+        return
+    s.ok("key import-params --out params.pem")
+    wrap = "openssl pkeyutl -encrypt -pubin -inkey params.pem -in random.key -out import.wrapped"
+    options = ("rsa_padding_mode:oaep", "rsa_oaep_md:sha256", "rsa_mgf1_md:sha256")
+    output([*wrap.split(), *(word for option in options for word in ("-pkeyopt", option))], s.work)
+    s.ok("key import partner --wrapped-file import.wrapped --params params.pem --exportable")
+    s.ok("key export partner --out exported.key")
+    s.ok("key create webhook --algorithm secret")
+    s.fails("KEY_KIND", "encrypt webhook plain")

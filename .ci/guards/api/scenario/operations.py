@@ -1,0 +1,177 @@
+"""Steps for operators: certificates, ceremonies, backups, the audit log and membership."""
+
+import os
+import re
+import signal
+from pathlib import Path
+
+from guards.api.cluster import Node, background, free_addresses
+from guards.api.process import TIMEOUT_S, wait_until
+from guards.api.scenario import monitoring, notifications
+from guards.api.session import Session
+from guards.api.shapes import pick
+from guards.api.web import Web
+
+OPERATOR = "--token-file olga.token"
+SINGLE_NODE = """
+cluster.name = "example"
+cluster.initial_members = [{{id = 1, api = "{0}", peer = "{1}"}}]
+node = {{id = 1, data_dir = "data"}}
+api.listen = "{0}"
+peer.listen = "{1}"
+local.listen = "{2}"
+tls = {{cert = "pki/node-1.pem", key = "pki/node-1.key", ca = "pki/ca.pem"}}
+"""
+
+
+def share(number: int, directory: str = "dev/shares") -> str:
+    """Returns the flag that gives a share."""
+    return f"--share-file {directory}/share-{number}.txt"
+
+
+def first_start(s: Session) -> None:
+    """Sets up a cluster of one node by hand."""
+    s.ok("completions bash")
+    s.ok("pki init --dir pki --cluster example")
+    s.ok("pki issue --dir pki --node 1 --host 127.0.0.1 --days 90")
+    s.ok("pki issue --dir pki --operator alice")
+    addresses = free_addresses(3)
+    (s.work / "node.toml").write_text(SINGLE_NODE.format(*addresses))
+    s.variables = {"CONCLAVE_ADDR": addresses[0], "CONCLAVE_CA_CERT": "pki/ca.pem"}
+    s.ok("server --config node.toml --check-config")
+    s.fails("exit 2", "server --config missing.toml")
+    s.fails("UNREACHABLE", "status --timeout 1s")
+    command = [str(s.program), "server", "--config", "node.toml"]
+    with background(command, s.work / "node.log", notifications.settings(s)) as process:
+        s.wait_for("cluster", "status")
+        s.fails("exit 1", "server --config node.toml")
+        operator = "--client-cert pki/alice.pem --client-key pki/alice.key"
+        init = f"operator init --shares 3 --threshold 2 --shares-dir shares --token-out first.token {operator}"
+        s.ok(init)
+        s.ok(f"operator unseal {share(1, 'shares')}")
+        s.ok(f"operator unseal {share(2, 'shares')}")
+        s.fails("ALREADY_INITIALIZED", f"operator init --shares-dir again --token-out again.token {operator}")
+        s.variables["CONCLAVE_TOKEN_FILE"] = "first.token"
+        notifications.webhooks(s)
+    s.note_exit("server (SIGTERM)", f"exit {process.returncode}")
+
+
+def backups(s: Session) -> None:
+    """Saves a backup and schedules more."""
+    s.ok(f"operator snapshot save --out backup {OPERATOR}")
+    s.ok("operator snapshot verify backup")
+    s.ok(f"operator snapshot schedule --every 6h --keep 2 --to {{to}} {OPERATOR}", to=s.work / "backups")
+    s.ok(f"operator snapshot schedule {OPERATOR}")
+    s.ok(f"operator snapshot schedule off {OPERATOR}")
+
+
+def audit(s: Session) -> None:
+    """Reads, exports and verifies audit records."""
+    s.ok("audit list --since 1h --key orders")
+    s.ok("audit tail --key orders --lines 1000")
+    s.ok("audit export --out records --from 1h")
+    s.ok("audit verify records")
+
+
+def interruption(s: Session) -> None:
+    """Interrupts a command that waits for its input."""
+    with background([s.program, "encrypt", "orders"], s.work / "interrupted.log", s.variables) as process:
+        wait_until(
+            "`conclave encrypt` handles SIGINT", lambda: process.poll() is not None or handles_sigint(process.pid)
+        )
+        process.send_signal(signal.SIGINT)
+        s.note_exit("encrypt orders (SIGINT)", f"exit {process.wait(TIMEOUT_S)}")
+
+
+def handles_sigint(pid: int) -> bool:
+    """Tells whether a process has installed its handler."""
+    (mask,) = re.findall(r"SigCgt:\s*(\w+)", Path(f"/proc/{pid}/status").read_text())
+    return bool(int(mask, 16) & 1 << signal.SIGINT - 1)
+
+
+def sealing(s: Session, nodes: list[Node]) -> None:
+    """Seals and unseals the cluster."""
+    s.ok("status --at-index 1")
+    # The exit code depends on the machine.
+    s.ends(None, f"operator diagnose {OPERATOR}")
+    s.ok(f"operator reload {OPERATOR}")
+    s.ok(f"operator drill {share(4)}")
+    s.ok(f"operator revoke-certificate dev/pki/app.pem --yes {OPERATOR}")
+    s.ok("operator seal --yes")
+    s.fails("SEALED", "encrypt orders plain")
+    web = Web(s, nodes[0].local, is_api=False)
+    monitoring.wait_until_status(web, "/readyz", 503)
+    web.call("GET /readyz (sealed)")
+    monitoring.scrape(s, nodes[0])
+    s.ok(f"operator unseal {share(1)}")
+    s.ok("status")
+    s.fails("SHARE_REPEATED", f"operator unseal {share(1)}")
+    s.fails("SHARE_OTHER_KEYSPACE", f"operator unseal {share(3, 'shares')}")
+    s.fails("SHARE_DAMAGED", "operator unseal --share-file plain")
+    s.ok(f"operator unseal {share(2)}")
+    s.ok(f"operator unseal {share(3)}")
+    monitoring.observe(s, nodes)
+
+
+def renewals(s: Session) -> None:
+    """Replaces the wrapping key, and then the shares by those in `new-shares/`."""
+    if not s.offers("operator rekey start"):
+        return
+    s.ok("operator rotate-wrapping-key start")
+    s.ok(f"operator rotate-wrapping-key cancel {share(1)}")
+    s.ok("operator rotate-wrapping-key start")
+    s.ok(f"operator rotate-wrapping-key share {share(1)}")
+    s.ok("operator rotate-wrapping-key status")
+    s.ok(f"operator rotate-wrapping-key share {share(2)} {share(3)}")
+    s.ok("operator rotate-wrapping-key status --wait")
+    s.ok("operator rekey start --yes")
+    s.ok(f"operator rekey cancel {share(1)}")
+    s.ok("operator rekey start --shares 3 --threshold 2 --yes")
+    s.ok(f"operator rekey share {share(1)} {share(2)} {share(3)} --shares-dir new-shares")
+    s.ok(f"operator rekey prove {share(1, 'new-shares')} {share(2, 'new-shares')}")
+    s.ok("operator rekey status")
+    s.ok("status")
+    request = pick(s.fails("exit 4", "operator rekey finish"), "approval_request.id")
+    s.ok("approval approve {id} --token-file max.token", id=request)
+    s.ok("operator rekey status --wait")
+    s.fails("SHARE_OLD_EPOCH", f"operator drill {share(1)}")
+
+
+def recovery(s: Session) -> None:
+    """Starts and stops the recovery of an administrator."""
+    s.ok(f"operator recover start --admin --token-out recovery.token {share(1, 'new-shares')}")
+    s.ok(f"operator recover prove {share(2, 'new-shares')}")
+    s.ok("operator recover status")
+    s.ok("status")
+    s.ok("operator recover stop --token-file max.token")
+
+
+def membership(s: Session, nodes: list[Node]) -> Node:
+    """Changes the members, kills nodes until the cluster has no quorum, and returns the last one."""
+    s.ok(f"operator members list {OPERATOR}")
+    s.ok(f"operator members transfer-leader {OPERATOR}")
+    s.ok(f"operator members add 4 --token-out join.token {OPERATOR}")
+    s.ok(f"operator members promote 3 {OPERATOR}")
+    s.ok("operator accept-time --yes")
+    leader = pick(s.ok("status"), "cluster.leader")
+    survivor, first, second = sorted(nodes, key=lambda node: node.id != leader)
+    s.variables["CONCLAVE_ADDR"] = survivor.api
+    os.kill(first.pid, signal.SIGKILL)
+    if s.facts["metrics"].items:
+        s.wait_for("cluster.alarms", "status")
+        monitoring.scrape(s, survivor)
+    s.ok("status")
+    s.ok(f"operator members remove {{node}} --yes {OPERATOR}", node=first.id)
+    os.kill(second.pid, signal.SIGKILL)
+    s.fails("NO_QUORUM", "key show orders --timeout 2s")
+    s.ends("without a quorum", "status")
+    return survivor
+
+
+def restore(s: Session, node: Node) -> None:
+    """Runs the commands that need a stopped node."""
+    data = f"dev/node-{node.id}/data"
+    time = pick(s.ok("operator snapshot inspect backup"), "backup.made_at")
+    restore = "operator snapshot restore backup --data-dir restored"
+    s.ok(restore + " --ledger {data}/ledger --accept-ledger-as-of {time}", data=data, time=time)
+    s.ok("operator recover-quorum --data-dir {data} --yes", data=data)

@@ -1,0 +1,50 @@
+"""Collects the facts of every area from one build."""
+
+import tempfile
+from collections.abc import Collection
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from guards.api import commands, reasons, scenario, sdk
+from guards.api.build import Build
+from guards.api.facts import Facts
+from guards.api.settings import Settings
+
+AREAS = ("commands", "reasons", "sdk", "settings", *scenario.AREAS)
+
+
+@dataclass
+class Surface:
+    """What a build offers to programs, apart from its protos."""
+
+    facts: dict[str, Facts] = field(default_factory=dict)
+    """By area."""
+    problems: list[str] = field(default_factory=list)
+    """Steps of the scenario that did not end as expected."""
+    unexercised: list[str] = field(default_factory=list)
+    """Commands that the scenario lacks."""
+
+
+def observe(build: Build, areas: Collection[str], setting_samples: Collection[str] | None) -> Surface:
+    """Observes `areas`. Without `setting_samples` the settings are discovered, which recording needs."""
+    surface = Surface()
+    with tempfile.TemporaryDirectory(prefix="conclave-api-") as name, ThreadPoolExecutor(1) as pool:
+        work = {part: Path(name, part) for part in ("scenario", "sdk", "settings")}
+        for directory in work.values():
+            directory.mkdir()
+        # The scenario mostly waits, so rustdoc runs beside it.
+        library = pool.submit(sdk.observe, build, work["sdk"]) if "sdk" in areas else None
+        surface.facts["reasons"] = reasons.observe(build.source)
+        if "settings" in areas:
+            settings = Settings(build.programs["conclave"], work["settings"])
+            surface.facts["settings"] = settings.observe(setting_samples) if setting_samples else settings.discover()
+        if any(area in areas for area in ("commands", *scenario.AREAS)):
+            surface.facts["commands"] = commands.observe(build.programs)
+        if any(area in areas for area in scenario.AREAS):
+            session = scenario.observe(build.programs, surface.facts["commands"], work["scenario"])
+            surface.facts |= {area: session.facts[area] for area in scenario.AREAS}
+            surface.problems, surface.unexercised = session.problems, scenario.unexercised(session)
+        if library:
+            surface.facts["sdk"] = library.result()
+    return surface
