@@ -55,10 +55,7 @@ def open_shares(cluster: Cluster, folder: str) -> str:
     plain.mkdir()
     for share in (cluster.root / folder).glob("share-*"):
         identity = share.with_name(f"{share.stem.replace('share', 'custodian')}.key")
-        if share.suffix == ".age":
-            text = cluster.tool(f"age -d -i {identity} {share}")
-        else:
-            text = share.read_bytes()
+        text = cluster.tool(f"age -d -i {identity} {share}") if share.suffix == ".age" else share.read_bytes()
         (plain / f"{share.stem}.txt").write_bytes(text)
     return str(plain)
 

@@ -45,6 +45,7 @@ def observe(programs: dict[str, Path], commands: Facts, work: Path) -> Session:
             operations.recovery(session)
             survivor = operations.membership(session, nodes)
         operations.restore(session, survivor)
+        operations.migration(session)
     except (GuardError, OSError) as error:
         session.problems.append(f"the scenario stopped early: {error}")
     return session

@@ -5,13 +5,15 @@ import re
 import signal
 from pathlib import Path
 
+from guards import ROOT
 from guards.api.cluster import Node, background, free_addresses
-from guards.api.process import TIMEOUT_S, wait_until
+from guards.api.process import TIMEOUT_S, output, wait_until
 from guards.api.scenario import monitoring, notifications
 from guards.api.session import Session
 from guards.api.shapes import pick
 from guards.api.web import Web
 
+FORMAT_1_FIXTURE = ROOT / "tests/fixtures/releases/05cb57e/clean.tar.gz"
 OPERATOR = "--token-file olga.token"
 SINGLE_NODE = """
 cluster.name = "example"
@@ -175,3 +177,12 @@ def restore(s: Session, node: Node) -> None:
     restore = "operator snapshot restore backup --data-dir restored"
     s.ok(restore + " --ledger {data}/ledger --accept-ledger-as-of {time}", data=data, time=time)
     s.ok("operator recover-quorum --data-dir {data} --yes", data=data)
+
+
+def migration(s: Session) -> None:
+    """Converts a data directory of format 1."""
+    (s.work / "format-1").mkdir()
+    output(["tar", "--extract", "--file", FORMAT_1_FIXTURE], s.work / "format-1")
+    s.ok("migrate data --from format-1/node-1/data --dry-run")
+    s.ok("migrate data --from format-1/node-1/data --data-dir migrated")
+    s.fails("LOCAL_FILE", "migrate data --from format-1/node-1/data --data-dir migrated")
