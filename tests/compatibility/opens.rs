@@ -59,13 +59,15 @@ fn backups_restore_with_their_ledger() -> Result<()> {
     ensure(restored > 0, || "no fixture has a backup".to_owned())
 }
 
+/// Checks every fixture, even after a failure, to show which releases are affected.
 fn for_each(stops: &[Stop], mut check: impl FnMut(&Fixture) -> Result<()>) -> Result<()> {
+    let mut failures = Vec::new();
     for stop in stops {
         for fixture in Fixture::all(*stop)? {
-            check(&fixture).map_err(|failure| failure.context(&fixture.name))?;
+            failures.extend(check(&fixture).err().map(|it| format!("{}: {it}", fixture.name)));
         }
     }
-    Ok(())
+    ensure(failures.is_empty(), || failures.join("\n\n"))
 }
 
 /// Format 1 is migrated from the directory of the node `source`; later formats open in place.

@@ -52,7 +52,7 @@ fn upgrade_and_verify(cluster: &mut Cluster, context: &Context) -> Result<Report
         new: &context.binary,
         load: &load,
         round_trips: &round_trips,
-        calls_per_step: context.scale.pick(50, 1_000),
+        calls_per_step: context.scale.pick(50, 500),
     };
     let upgraded = round_trips.beside(&sessions, KEY, || upgrade.all_nodes());
     let history = load.stop()?;

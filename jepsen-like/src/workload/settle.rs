@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use futures::{StreamExt, TryStreamExt, stream};
+
 use super::expect::{Expectation, Shape, expectations};
 use crate::failure::{Failure, Result, ensure};
 use crate::history::{History, KeySeen, Outcome};
@@ -11,6 +13,8 @@ use crate::wait::wait_until_async;
 
 /// A healed cluster answers within this.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(30);
+/// Keys are independent, and the cluster commits concurrent repeats in batches.
+const KEYS_AT_ONCE: usize = 32;
 
 /// What was found.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -47,26 +51,22 @@ impl Tally {
 pub async fn settle(access: &Access, history: &History, prefix: &str) -> Result<Tally> {
     let sessions = access.sessions(Duration::from_secs(20))?;
     let expected = expectations(&history.events())?;
-    let mut tally = Tally { keys: expected.len(), ..Tally::default() };
-    for (place, (alias, expectation)) in expected.iter().enumerate() {
-        let session = &sessions[place % sessions.len()];
-        check_key(session, alias, expectation, &mut tally)
-            .await
-            .map_err(|failure| failure.context(format!("key {alias}, {expectation:?}")))?;
-    }
+    let checks =
+        expected.iter().zip(sessions.iter().cycle()).map(|((alias, key), session)| async move {
+            let checked = check_key(session, alias, key).await;
+            checked.map_err(|failure| failure.context(format!("key {alias}, {key:?}")))
+        });
+    let tallies: Vec<Tally> = stream::iter(checks).buffered(KEYS_AT_ONCE).try_collect().await?;
+    let tally = tallies.into_iter().fold(Tally::default(), Tally::plus);
     no_other_keys(&sessions[0], &expected, prefix).await?;
     Ok(tally)
 }
 
-async fn check_key(
-    session: &Session,
-    alias: &str,
-    expected: &Expectation,
-    tally: &mut Tally,
-) -> Result<()> {
+async fn check_key(session: &Session, alias: &str, expected: &Expectation) -> Result<Tally> {
     let found = read(session, alias).await?;
     let happened = compare(found.as_ref(), expected)?;
-    tally.acknowledged += expected.acknowledged.len();
+    let mut tally =
+        Tally { keys: 1, acknowledged: expected.acknowledged.len(), ..Tally::default() };
     if let Some((op, request_id)) = expected.pending {
         if happened {
             tally.unknown_happened += 1;
@@ -97,7 +97,8 @@ async fn check_key(
     }
     let after = read(session, alias).await?;
     check_shape(after.as_ref(), expected.with_pending(), expected)
-        .map_err(|failure| failure.context("after all repeats"))
+        .map_err(|failure| failure.context("after all repeats"))?;
+    Ok(tally)
 }
 
 /// Whether the pending change has happened; a violation if the key is as neither says.
