@@ -80,9 +80,7 @@ def make(cluster: Cluster, commit: str, stem: Path) -> None:
     if cluster.has("operator snapshot"):
         shares = "shares" if is_killed else "shares-epoch-1"
         manifest["backup_shares"] = shares
-        manifest["backup_probes"] = twice(
-            cluster, archive, lambda: restore(cluster, stored, shares)
-        )
+        manifest["backup_probes"] = twice(cluster, archive, lambda: restore(cluster, stored, shares))
     else:
         unpack(archive, cluster.root)
         for node in NODES:
@@ -154,13 +152,9 @@ def reopen(cluster: Cluster, stored: Contents) -> list[Result]:
     """Starts the stopped cluster and probes it."""
     cluster.start()
     cluster.unseal(contents.open_shares(cluster, "shares"))
-    before = record(
-        cluster, *probes.listings(cluster), *probes.details(cluster, stored)
-    )
-    after = record(
-        cluster, *probes.uses(cluster, stored), *probes.changes(cluster, stored)
-    )
-    return [*before, *probes.without_last_uses(after)]
+    before = record(cluster, *probes.listings(cluster), *probes.details(cluster, stored))
+    after = record(cluster, *probes.uses(cluster, stored), *probes.changes(cluster, stored))
+    return [*before, *probes.without_timing(after)]
 
 
 def restore(cluster: Cluster, stored: Contents, shares: str) -> list[Result]:

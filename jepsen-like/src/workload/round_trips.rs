@@ -19,7 +19,7 @@ const SAMPLED_EVERY: u64 = 20;
 #[derive(Default)]
 pub struct RoundTrips {
     done: AtomicU64,
-    failure: OnceLock<String>,
+    failure: OnceLock<Failure>,
     samples: Mutex<Vec<Sample>>,
     is_over: AtomicBool,
 }
@@ -52,7 +52,9 @@ impl RoundTrips {
     /// How many round trips have succeeded, or the first failure.
     pub fn done(&self) -> Result<u64> {
         match self.failure.get() {
-            Some(failure) => Err(Failure::violation(failure)),
+            Some(Failure::Violation(text) | Failure::Harness(text)) => {
+                Err(Failure::violation(text))
+            }
             None => Ok(self.done.load(Ordering::Relaxed)),
         }
     }
@@ -69,7 +71,7 @@ impl RoundTrips {
     async fn client(&self, encrypts: &Session, decrypts: &Session, key: &str) {
         while !self.is_over.load(Ordering::Relaxed) && self.failure.get().is_none() {
             if let Err(failure) = self.round_trip(encrypts, decrypts, key).await {
-                self.failure.get_or_init(|| failure.to_string());
+                self.failure.get_or_init(|| failure);
             }
             tokio::time::sleep(PAUSE).await;
         }

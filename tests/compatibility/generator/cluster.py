@@ -41,11 +41,7 @@ class Cluster:
         self.root = root
         self.network = network
         self.processes: dict[int, subprocess.Popen[bytes]] = {}
-        self.env = {
-            name: value
-            for name, value in os.environ.items()
-            if not name.startswith("CONCLAVE_")
-        }
+        self.env = {name: value for name, value in os.environ.items() if not name.startswith("CONCLAVE_")}
 
     def ip(self, node: int) -> str:
         """The address of a node."""
@@ -93,9 +89,7 @@ class Cluster:
 
     def tool(self, line: str) -> bytes:
         """Runs another program; returns its output."""
-        return subprocess.run(
-            shlex.split(line), cwd=self.root, capture_output=True, check=True
-        ).stdout
+        return subprocess.run(shlex.split(line), cwd=self.root, capture_output=True, check=True).stdout
 
     def write(self, name: str, content: bytes | str) -> None:
         """Writes a file, and makes its folder."""
@@ -107,10 +101,7 @@ class Cluster:
         """Issues certificates and writes the configuration of each node."""
         self.ok(f"pki init --dir pki --cluster {NAME}")
         self.ok("pki issue --dir pki --operator operator")
-        members = ", ".join(
-            f'{{ id = {n}, peer = "{self.ip(n)}:7401", api = "{self.ip(n)}:7400" }}'
-            for n in NODES
-        )
+        members = ", ".join(f'{{ id = {n}, peer = "{self.ip(n)}:7401", api = "{self.ip(n)}:7400" }}' for n in NODES)
         for node in NODES:
             ip, pki = self.ip(node), self.root / "pki"
             self.ok(f"pki issue --dir pki --node {node} --host {ip}")

@@ -9,10 +9,7 @@ from .cluster import Cluster, wait
 # The description of the last key. It shows which files hold the last changes.
 LATE_MARKER = "acknowledged just before the stop"
 # Creates the key `orders`. The probes repeat it, to find its alias taken.
-CREATE_ORDERS = (
-    "key create orders --description 'Bestellungen, größer als 10 €'"
-    " --label team=shop --label tier=1"
-)
+CREATE_ORDERS = "key create orders --description 'Bestellungen, größer als 10 €' --label team=shop --label tier=1"
 
 
 @dataclass
@@ -91,9 +88,7 @@ def add_key(cluster: Cluster, contents: Contents, alias: str, more: str = "") ->
     return contents.keys[alias]
 
 
-def encrypt(
-    cluster: Cluster, contents: Contents, alias: str, name: str, aad: str = ""
-) -> None:
+def encrypt(cluster: Cluster, contents: Contents, alias: str, name: str, aad: str = "") -> None:
     """Encrypts plain/short to cipher/NAME."""
     key = contents.keys[alias]
     cluster.admin(f"encrypt {key} plain/short --out cipher/{name} {aad}")
@@ -120,9 +115,7 @@ def _instances(cluster: Cluster) -> None:
     cluster.admin("key-ring create archive")
     cluster.admin("key-ring create dropped")
     cluster.admin("key-ring delete dropped")
-    cluster.admin(
-        "instance create brief --grace 0s --restore-window 1s --purge-floor 0s"
-    )
+    cluster.admin("instance create brief --grace 0s --restore-window 1s --purge-floor 0s")
     cluster.admin("instance create dropped --preset scheduled")
     cluster.admin("instance delete dropped --yes")
     cluster.admin("instance floor 2d")
@@ -190,19 +183,12 @@ def _access(cluster: Cluster, contents: Contents) -> None:
     add_principal(cluster, "olga", "Operator")
     add_principal(cluster, "walter")
     cluster.admin("principal group add billing walter")
-    cluster.admin(
-        "--instance shop role bind Writer --group billing --scope ring:billing"
-    )
+    cluster.admin("--instance shop role bind Writer --group billing --scope ring:billing")
     add_principal(cluster, "former", "Manager")
     cluster.admin("principal disable former")
     cluster.ok("pki issue --dir pki --principal carla")
-    cluster.admin(
-        "principal create carla --cert-san conclave://example/principal/carla"
-    )
-    cluster.admin(
-        "role bind ReaderPlus --principal carla --scope key:orders"
-        f" --until {from_now(timedelta(days=200))}"
-    )
+    cluster.admin("principal create carla --cert-san conclave://example/principal/carla")
+    cluster.admin(f"role bind ReaderPlus --principal carla --scope key:orders --until {from_now(timedelta(days=200))}")
     cluster.admin("token create app --bind-cert pki/carla.pem --token-out tokens/bound")
     for name in ("revoked", "revoked-late"):
         created = cluster.admin(f"token create app --token-out tokens/{name}")

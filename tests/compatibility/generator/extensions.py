@@ -41,8 +41,7 @@ def fill(cluster: Cluster, contents: Contents) -> None:
 def _wrap(cluster: Cluster, name: str, material: bytes) -> str:
     cluster.write(f"plain/{name}", material)
     cluster.tool(
-        f"openssl pkeyutl -encrypt -pubin -inkey imports/params.pem {OAEP}"
-        f" -in plain/{name} -out imports/{name}"
+        f"openssl pkeyutl -encrypt -pubin -inkey imports/params.pem {OAEP} -in plain/{name} -out imports/{name}"
     )
     return f"--wrapped-file imports/{name} --params imports/params.pem"
 
@@ -69,9 +68,7 @@ def _credentials(cluster: Cluster) -> None:
     cluster.admin("token create app --token-out tokens/before-renewal")
     cluster.by("before-renewal", "token renew --ttl 60d --token-out tokens/renewed")
     cluster.ok("pki issue --dir pki --principal stolen")
-    cluster.admin(
-        "principal credential add app --cert-san conclave://example/principal/stolen"
-    )
+    cluster.admin("principal credential add app --cert-san conclave://example/principal/stolen")
     cluster.by("olga", "operator revoke-certificate pki/stolen.pem --yes")
 
 
@@ -92,9 +89,7 @@ def _jwt(cluster: Cluster) -> None:
     claims = {"iss": url, "aud": "conclave", "sub": "app-7", "exp": now + 7200}
     signed = ".".join(_base64url(json.dumps(it).encode()) for it in (header, claims))
     cluster.write("../signed", signed)
-    signature = cluster.tool(
-        "openssl pkeyutl -sign -rawin -inkey ../issuer.key -in ../signed"
-    )
+    signature = cluster.tool("openssl pkeyutl -sign -rawin -inkey ../issuer.key -in ../signed")
     cluster.write("tokens/jwt", f"{signed}.{_base64url(signature)}\n")
 
 
@@ -114,9 +109,7 @@ def _approvals(cluster: Cluster, contents: Contents) -> None:
     for name in ("mary", "max"):
         add_principal(cluster, name, "Manager")
         cluster.tool(f"ssh-keygen -q -t ed25519 -N '' -C '' -f approvals/{name}")
-        cluster.admin(
-            f"principal credential add {name} --signing-key approvals/{name}.pub"
-        )
+        cluster.admin(f"principal credential add {name} --signing-key approvals/{name}.pub")
         trusted += f"{name} {(cluster.root / f'approvals/{name}.pub').read_text()}"
     cluster.write("approvals/trusted", trusted)
 
@@ -138,9 +131,7 @@ def _approvals(cluster: Cluster, contents: Contents) -> None:
         key = add_key(cluster, contents, f"signed-{purpose}", "--instance vault")
         sign("mary", request(purpose, f"key delete {key} --yes"))
     sign("max", contents.approvals["executed"])
-    cluster.admin(
-        f"approval show {contents.approvals['executed']} --bundle approvals/bundle.json"
-    )
+    cluster.admin(f"approval show {contents.approvals['executed']} --bundle approvals/bundle.json")
 
     add_key(cluster, contents, "dual")
     cluster.admin("key policy dual --dual-auth --yes")
@@ -162,9 +153,7 @@ def rekey(cluster: Cluster, with_age: bool) -> None:
     files = " ".join(f"--share-file {old}/share-{n}.txt" for n in (1, 2, 3))
     started = cluster.admin("status")["seal"]["renewal"]["id"]
     cluster.admin(f"operator rekey share --id {started} --shares-dir ../dealt {files}")
-    shutil.copytree(
-        cluster.root.parent / "dealt", cluster.root / "shares", dirs_exist_ok=True
-    )
+    shutil.copytree(cluster.root.parent / "dealt", cluster.root / "shares", dirs_exist_ok=True)
     new = open_shares(cluster, "shares")
     files = " ".join(f"--share-file {new}/share-{n}.txt" for n in range(1, 6))
     cluster.admin(f"operator rekey prove {files}")

@@ -12,7 +12,10 @@ from .contents import CREATE_ORDERS, Contents
 # Stands for a value that differs between two runs of the same release.
 VARIES = "(varies)"
 # Fields that describe the running cluster and not what is stored.
-TRANSIENT = ("log_index", "backup", "newest")
+TRANSIENT = ("log_index", "backup", "newest", "waiting")
+# Fields that depend on timing once the probes use and change keys: nodes report
+# uses every five seconds, and those reports are log entries.
+TIMING = ("last_used_at", "log_index", "executed_index")
 # The parts of `status` that are stored.
 STATUS = {
     "cluster": ("id", "name", "keyspace_id", "initialized"),
@@ -47,33 +50,31 @@ def record(cluster: Cluster, probe: Probe) -> Result:
         result["out"] = probe.plain
     if probe.line.endswith(" status"):
         output = {
-            part: {name: output[part][name] for name in names if name in output[part]}
-            for part, names in STATUS.items()
+            part: {name: output[part][name] for name in names if name in output[part]} for part, names in STATUS.items()
         }
     is_online = bool(cluster.processes)
     return result | {"json": _stored(output) if is_online else output}
 
 
 def _stored(value: Any) -> Any:
-    """Drops transient fields, of an answer and of the keys in it."""
+    """Drops transient fields, of an answer and of the objects in it."""
     if isinstance(value, list):
         return [_stored(item) for item in value]
     if not isinstance(value, dict):
         return value
     kept = {name: item for name, item in value.items() if name not in TRANSIENT}
-    return kept | {
-        name: _stored(kept[name]) for name in ("key", "keys") if name in kept
-    }
+    nested = ("key", "keys", "subscriptions")
+    return kept | {name: _stored(kept[name]) for name in nested if name in kept}
 
 
-def without_last_uses(value: Any) -> Any:
-    """Drops `last_used_at`, which follows a use after up to five seconds."""
+def without_timing(value: Any) -> Any:
+    """Drops the fields in TIMING, at any depth."""
     if isinstance(value, list):
-        return [without_last_uses(item) for item in value]
+        return [without_timing(item) for item in value]
     if not isinstance(value, dict):
         return value
-    kept = {name: item for name, item in value.items() if name != "last_used_at"}
-    return {name: without_last_uses(item) for name, item in kept.items()}
+    kept = {name: item for name, item in value.items() if name not in TIMING}
+    return {name: without_timing(item) for name, item in kept.items()}
 
 
 def common(first: Any, second: Any) -> Any:
@@ -169,14 +170,6 @@ def changes(cluster: Cluster, contents: Contents) -> Iterator[Probe]:
     for name in ("orders-v2", "disabled", "regretted", "destroyed"):
         yield _decrypt(contents, name)
     if cluster.has("approval"):
-        yield Probe(
-            f"--token-file tokens/max approval approve {contents.approvals['open']}"
-            " --sign-key approvals/max"
-        )
-        yield Probe(
-            "--token-file tokens/mary decrypt cipher/guarded --out out", "plain/short"
-        )
-        yield Probe(
-            f"{ADMIN} key import pending --wrapped-file imports/pending"
-            " --params imports/params.pem"
-        )
+        yield Probe(f"--token-file tokens/max approval approve {contents.approvals['open']} --sign-key approvals/max")
+        yield Probe("--token-file tokens/mary decrypt cipher/guarded --out out", "plain/short")
+        yield Probe(f"{ADMIN} key import pending --wrapped-file imports/pending --params imports/params.pem")
