@@ -3,6 +3,12 @@
 use std::process::Command;
 
 fn main() {
+    // Following the commit rebuilds the program after each one, and nobody keeps the figures of a debug build.
+    if std::env::var("PROFILE").is_ok_and(|profile| profile != "release") {
+        println!("cargo:rustc-env=CONCLAVE_COMMIT=debug");
+        println!("cargo:rerun-if-changed=build.rs");
+        return;
+    }
     println!("cargo:rustc-env=CONCLAVE_COMMIT={}", commit().unwrap_or("unknown".to_owned()));
     for moves in ["logs/HEAD", "HEAD"] {
         if let Some(path) = git(&["rev-parse", "--git-path", moves]) {

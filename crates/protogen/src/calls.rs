@@ -1,4 +1,4 @@
-//! The list of calls: what `conclave_proto::rpc` includes.
+//! The list of calls: what `crates/proto/src/rpc.rs` includes.
 
 use prost_types::method_options::IdempotencyLevel;
 use prost_types::{FileDescriptorProto, MethodDescriptorProto, ServiceDescriptorProto};
