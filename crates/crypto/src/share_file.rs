@@ -2,6 +2,7 @@
 
 use age::x25519::Recipient;
 use conclave_formats::share_text::ShareText;
+use conclave_formats::wiping_stack;
 
 /// Why a share cannot be encrypted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -23,7 +24,8 @@ pub fn check_recipient(recipient: &str) -> Result<(), ShareFileError> {
 
 /// Encrypts the text of a share to an `age1…` recipient; gives an armored age file.
 pub fn encrypt_share_to(recipient: &str, share: &ShareText) -> Result<String, ShareFileError> {
-    age::encrypt_and_armor(&parse(recipient)?, share.encode().as_bytes())
+    let recipient = parse(recipient)?;
+    wiping_stack(|| age::encrypt_and_armor(&recipient, share.encode().as_bytes()))
         .map_err(|_| ShareFileError::Encrypt)
 }
 
