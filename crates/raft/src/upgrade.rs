@@ -14,8 +14,8 @@ const ANSWERS_WITHIN: Duration = Duration::from_secs(2);
 
 /// As the leader: asks all members, learners too, if this one supports more than the cluster uses.
 ///
-/// A silent member may run an older release, so it holds the level back. Before the init it does not: a new cluster
-/// must not start without signed commands because one node is down, and that node has no data to lose.
+/// A silent member may run an older release, so it holds the level back. Before the init a silent minority does not:
+/// a new cluster must not start without signed commands because one node is down, and that node has no data to lose.
 pub(crate) async fn raise_feature_level(inner: Arc<Inner>) {
     let leads = inner.server(|now| now.state == ServerState::Leader) == Some(true);
     let level = inner.applier.newest().feature_level();
@@ -25,7 +25,8 @@ pub(crate) async fn raise_feature_level(inner: Arc<Inner>) {
     let members = inner.members();
     let asked = members.iter().map(|member| inner.report_of(member, None, ANSWERS_WITHIN));
     let reports = join_all(asked).await;
-    let is_new = !inner.applier.newest().is_initialized();
+    let is_majority = reports.iter().flatten().count() * 2 > reports.len();
+    let is_new = is_majority && !inner.applier.newest().is_initialized();
     let levels = reports.into_iter().filter(|report| report.is_ok() || !is_new);
     let levels = levels.map(|report| Some(report.ok()?.feature_level.unwrap_or(1)));
     // No answer is less than any.
