@@ -9,6 +9,7 @@ use toml::{Table, Value};
 use super::folder::Folder;
 use super::layout::{Layout, Place};
 use crate::config::Config;
+use crate::data_dir::needs_migration;
 use crate::failure::Failure;
 
 /// Name of every development cluster.
@@ -22,6 +23,7 @@ const DAYS: u32 = 3_640;
 /// Makes what is missing in the folder, and sets the clock rate if one is given. The clock rate that the
 /// nodes have.
 pub fn prepare(folder: &Folder, layout: &Layout, clock_rate: Option<u32>) -> Result<u32, Failure> {
+    refuse_format_1(folder, layout)?;
     certificates(folder, layout)?;
     for directory in [folder.path("shares"), folder.path("demo")] {
         folder.make_directory(&directory)?;
@@ -41,6 +43,16 @@ pub fn prepare(folder: &Folder, layout: &Layout, clock_rate: Option<u32>) -> Res
     }
     let config = Config::load(&folder.config(1))?;
     Ok(config.development.clock_rate)
+}
+
+/// A migration makes a cluster of one node, which the others join. `dev` cannot do that, and would wait for a leader.
+fn refuse_format_1(folder: &Folder, layout: &Layout) -> Result<(), Failure> {
+    let old = layout.nodes.iter().find_map(|node| needs_migration(&folder.data(node.id)));
+    let Some((problem, next)) = old else { return Ok(()) };
+    let next = format!(
+        "start a new cluster with another --dir. To keep this one, {next}, and then run the nodes with conclave server"
+    );
+    Err(Failure::refused(problem, next))
 }
 
 /// Changes one line, so that whatever else was written into the file stays.

@@ -76,6 +76,12 @@ impl OldDirectory {
     /// It is in use, of another format, incomplete or damaged, or its cluster was never initialized.
     pub fn open(path: &Path, discard_incomplete_write: bool) -> Result<OldDirectory, Error> {
         fs::read_dir(path).map_err(|error| unreadable(path, &error))?;
+        if ![IDENTITY_FILE, LOG_FILE, STATE_FILE].iter().any(|name| path.join(name).exists()) {
+            let message = format!("{} is not the data directory of a node", path.display());
+            let next =
+                "give --from the directory that node.data_dir names in the old configuration";
+            return Err(Error::new(Reason::LocalFile, message, next));
+        }
         let lock = lock(path)?;
         let identity = read_identity(path)?;
         check_node_key(&path.join(KEY_FILE)).map_err(in_file(path, KEY_FILE))?;
