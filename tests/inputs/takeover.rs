@@ -36,7 +36,8 @@ fn a_leader_that_drops_its_own_removal_is_removed() -> Result<()> {
             for (file, pid) in honest {
                 let text = std::fs::read_to_string(&file)?;
                 std::fs::write(&file, text.replace("[peer]\n", "[peer]\nrefuse = [3]\n"))?;
-                let told = Command::new("kill").args(["-HUP", &pid?.to_string()]).status()?;
+                let hangup = format!("kill -HUP {}", pid?);
+                let told = Command::new("/bin/sh").args(["-c", &hangup]).status()?;
                 ensure(told.success(), || "the node was not told".to_owned())?;
             }
             cluster.wait(SOON, "the others remove the node", || {

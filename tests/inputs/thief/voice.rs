@@ -208,8 +208,24 @@ impl<'a> Thief<'a> {
             if send(append).await? {
                 return Ok(reign);
             }
+            self.wait_for_an_honest_leader().await?;
         }
         Err(Failure::violation("the others never took the thief for their leader"))
+    }
+
+    /// A coup assumes that the last entry is of the current term. A failed one raises the term without an entry, so the
+    /// next would fail too, until an honest leader has written one.
+    async fn wait_for_an_honest_leader(&self) -> Result<()> {
+        let mut polls = tokio::time::interval(Duration::from_millis(50));
+        for _ in 0..100 {
+            polls.tick().await;
+            let report = self.report().await?;
+            let is_honest = report.leader.is_some_and(|leader| leader != self.node.claimed);
+            if is_honest && report.commit_index == report.last_log_index {
+                break;
+            }
+        }
+        Ok(())
     }
 
     /// Leads, with an entry of its own: what follows it has its term.
