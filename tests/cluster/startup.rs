@@ -31,6 +31,6 @@ fn the_environment_cannot_switch_a_mutant_on() -> Result<()> {
     let cli = cluster.cli();
     cli.ok(&["key", "create", "orders"])?;
     cli.ok(&["key", "disable", "orders", "--yes"])?;
-    let out = cli.run(&["data-key", "orders"])?;
+    let out = cli.run(&["data-key", "orders", "--wrapped-out", "wrapped"])?;
     ensure(out.code == 1 && out.stderr.contains("KEY_STATE"), || out.describe())
 }

@@ -21,6 +21,7 @@ static LIBRARY: LazyLock<std::result::Result<PathBuf, String>> =
 /// The program under test, with a wall clock that shows `unix_s` now and runs on from there.
 pub fn binary_at(unix_s: i64) -> Result<Binary> {
     let library = LIBRARY.clone().map_err(Failure::harness)?;
+    #[allow(clippy::disallowed_methods, reason = "the offset is from the real clock")]
     let now_s = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs().cast_signed();
     let shift_s = (unix_s - now_s).to_string();
     Ok(binary()?.with_env("LD_PRELOAD", library).with_env("FIXTURE_CLOCK_SHIFT_S", shift_s))

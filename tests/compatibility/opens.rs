@@ -146,7 +146,7 @@ fn timers_run(cluster: &Cluster, admin: &Cli) -> Result<()> {
         cluster.wait(TIMERS_WITHIN, &format!("{action} of the key {key}"), || {
             let listed = admin.json(&["audit", "list", "--key", key, "--action", action]);
             let listed = listed.map_err(|failure| failure.to_string())?;
-            listed["records"].get(0).map(Value::clone).ok_or_else(|| listed.to_string())
+            listed["records"].get(0).cloned().ok_or_else(|| listed.to_string())
         })?;
     }
     Ok(())

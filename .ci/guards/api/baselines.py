@@ -41,7 +41,8 @@ def check(build: Build, areas: Collection[str]) -> list[str]:
                 messages = list(load(release, area).differences(now.facts[area]))
             found += [Difference(release.name, area, message) for message in messages]
     accepted = exceptions.parse((DIRECTORY / "exceptions.toml").read_text())
-    return exceptions.failures(found, accepted, areas) + [f"scenario: {problem}" for problem in now.problems]
+    problems = now.problems + [f"no step runs `{command}`" for command in now.unexercised]
+    return exceptions.failures(found, accepted, areas) + [f"scenario: {problem}" for problem in problems]
 
 
 def load(release: Path, area: str) -> Facts:

@@ -26,7 +26,10 @@ pub trait Handlers: Send + Sync + Sized + 'static {
 }
 
 /// Decodes a request and answers it.
-pub type Handler<H> = fn(Arc<H>, Request<Bytes>) -> BoxFuture<Response<Answer>, Status>;
+pub type Handler<H> = fn(Arc<H>, Request<Bytes>) -> Answering;
+
+/// A call in progress.
+pub type Answering = BoxFuture<Response<Answer>, Status>;
 
 /// The answer to any call.
 pub struct Answer(Box<dyn Encode>);
@@ -74,11 +77,11 @@ impl<H: Handlers> tower::Service<http::Request<Body>> for Server<H> {
 }
 
 /// A handler with its service.
-struct Call(Box<dyn Fn(Request<Bytes>) -> BoxFuture<Response<Answer>, Status> + Send>);
+struct Call(Box<dyn Fn(Request<Bytes>) -> Answering + Send>);
 
 impl UnaryService<Bytes> for Call {
     type Response = Answer;
-    type Future = BoxFuture<Response<Answer>, Status>;
+    type Future = Answering;
 
     fn call(&mut self, request: Request<Bytes>) -> Self::Future {
         (self.0)(request)
