@@ -10,8 +10,8 @@ use crate::outcome::Refusal;
 /// What this release supports. Level 2 has approvals, level 3 wall clocks that cluster time does not follow, level 4
 /// commands that unsealed members prove, level 5 keys that come from outside or can leave, level 6 schedules of backups and
 /// quotas, level 7 files for audit records, level 8 counts of uses, and notices, level 9 sessions, level 10
-/// drills, level 11 renewals, recoveries and usage limits.
-pub const SUPPORTED: u32 = 11;
+/// drills, level 11 renewals, recoveries and usage limits. The constants below describe level 12.
+pub const SUPPORTED: u32 = 12;
 
 /// From this level on a stamp says how far the wall clocks are ahead.
 pub const WALL_CLOCKS: u32 = 3;
@@ -40,6 +40,10 @@ pub const DRILLS: u32 = 10;
 /// From this level on shares and wrapping keys can be replaced, custodians can recover authority, and keys can have a usage
 /// limit.
 pub const CEREMONIES: u32 = 11;
+
+/// From this level on a policy of an instance or a key delays no command outside its instance, and counts only the
+/// approvers that it has accepted.
+pub const ACCEPTED_APPROVERS: u32 = 12;
 
 /// Whether every member of a cluster at `level` understands a command.
 ///
