@@ -137,10 +137,9 @@ fn a_letter_is_opened_once_when_two_agree() -> Result<()> {
 fn one_manager_is_one(cluster: &Cluster, mary: &Cli, max: &Cli) -> Result<()> {
     let id = delete(mary, "invoices")?;
     mary.refused(&["approval", "approve", &id], 1, "SAME_PRINCIPAL")?;
-    // A second token of one's own needs nobody else, and does not help.
     let other = cluster.cli().token(&cluster.dir().join("mary-2.token"));
-    waits(&token(&cluster.cli(), "mary", "mary-2.token")?)?;
-    other.refused(&["approval", "approve", &id], 1, "UNAUTHENTICATED")?;
+    token(&cluster.cli(), "mary", "mary-2.token")?.done()?;
+    other.refused(&["approval", "approve", &id], 1, "SAME_PRINCIPAL")?;
     decide(max, "reject", &id, "rejected")?;
     let id = delete(mary, "invoices")?;
     decide(mary, "withdraw", &id, "withdrawn")?;
@@ -151,16 +150,33 @@ fn one_manager_is_one(cluster: &Cluster, mary: &Cli, max: &Cli) -> Result<()> {
 fn nobody_makes_an_approver_alone(cluster: &Cluster, admin: &Cli, mary: &Cli) -> Result<()> {
     admin.ok(&["principal", "create", "puppet"])?;
     admin.ok(&["role", "bind", "Reader", "--principal", "puppet"])?;
-    let bind = ["role", "bind", "Manager", "--principal", "puppet", "-o", "json"];
+    let bind = [
+        "role",
+        "bind",
+        "Manager",
+        "--principal",
+        "puppet",
+        "--scope",
+        "instance:default",
+        "-o",
+        "json",
+    ];
     waits(&admin.run(&bind)?)?;
     waits(&admin.run(&["policy", "remove", "instance:default", "-o", "json"])?)?;
 
-    // A token of an approver is written at once, and works once another one agrees.
-    let request = waits(&token(admin, "max", "max-2.token")?)?;
+    // A token that the Administrator makes for an approver works at once, but votes only after its acceptance.
+    token(admin, "max", "max-2.token")?.done()?;
     let second = cluster.cli().token(&cluster.dir().join("max-2.token"));
-    second.refused(&["key", "show", "letters"], 1, "UNAUTHENTICATED")?;
+    let id = delete(admin, "invoices")?;
+    let refused = second.refused(&["approval", "approve", &id], 1, "APPROVAL_DENIED")?;
+    ensure(refused.to_string().contains("conclave policy accept"), || refused.to_string())?;
+    let listed =
+        mary.json(&["policy", "unaccepted", "instance:default"])?["unaccepted"].to_string();
+    ensure(listed.contains("\"max\"") && listed.contains("the token"), || listed.clone())?;
+    let request =
+        waits(&admin.run(&["policy", "accept", "instance:default", "max", "-o", "json"])?)?;
     decide(mary, "approve", request["id"].as_str().unwrap_or_default(), "executed")?;
-    second.ok(&["key", "show", "letters"])?;
+    decide(&second, "approve", &id, "executed")?;
 
     let text = mary.run(&["key", "delete", "letters", "--yes"])?;
     let says = text.stderr.contains("next: another Manager runs: conclave approval approve ");

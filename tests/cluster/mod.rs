@@ -23,4 +23,5 @@ mod secrets;
 mod sinks;
 mod startup;
 mod stories;
+mod tenant_policies;
 mod uses;

@@ -289,6 +289,13 @@ rules! { |client, world|
     });
 
     ListApprovalPolicies => client.list_approval_policies();
+    ListKeyApprovalPolicies => client.list_key_approval_policies(Default::default());
+    ListUnacceptedApprovers => client.list_unaccepted_approvers(v1::ListUnacceptedApproversRequest {
+        scope: "key:orders".into(), ..Default::default()
+    });
+    AcceptApprovers => client.accept_approvers(v1::AcceptApproversRequest {
+        scope: "key:orders".into(), principals: vec!["spare".into()], ..Default::default()
+    });
     GetApprovalPolicy => client.get_approval_policy("key:orders");
     SetApprovalPolicy => client.set_approval_policy(policy());
     RemoveApprovalPolicy => client.remove_approval_policy(v1::RemoveApprovalPolicyRequest {

@@ -85,6 +85,9 @@ fn data_opens(fixture: &Fixture, source: u32) -> Result<()> {
     check_all(&probes, &cluster.cli_bare(&nodes), cluster.dir())?;
     takes_writes(&cluster.cli_for(&nodes))?;
     audit_log_is_kept(&cluster.cli_for(&nodes))?;
+    if fixture.data_format > 1 {
+        tenant_policies_delay_nothing(cluster, &cluster.cli_for(&nodes))?;
+    }
     cluster.digests_agree(&nodes)?;
 
     for id in &nodes {
@@ -121,6 +124,24 @@ fn takes_writes(admin: &Cli) -> Result<()> {
     let cipher = admin.clone().stdin(b"data").ok(&["encrypt", "after-the-upgrade"])?.stdout;
     let plain = admin.clone().stdin(&cipher).ok(&["decrypt"])?;
     ensure(plain.stdout == b"data", || plain.describe())
+}
+
+/// In 54ea8e5, the policies of these keys made every new Operator wait for their approvers.
+fn tenant_policies_delay_nothing(cluster: &Cluster, admin: &Cli) -> Result<()> {
+    for alias in ["dual", "guarded"] {
+        let id = admin.json(&["key", "show", alias])?["key"]["id"].take();
+        cluster.wait(
+            TIMERS_WITHIN,
+            &format!("the policy of the key {alias} in the list"),
+            || {
+                let listed =
+                    admin.ok(&["policy", "list"]).map_err(|failure| failure.to_string())?.text();
+                if id.as_str().is_some_and(|id| listed.contains(id)) { Ok(()) } else { Err(listed) }
+            },
+        )?;
+    }
+    admin.ok(&["principal", "create", "new-operator"])?;
+    admin.ok(&["role", "bind", "Operator", "--principal", "new-operator"]).map(drop)
 }
 
 /// Release 05cb57e kept an audit log but could not show it, so its fixtures have no such probe.

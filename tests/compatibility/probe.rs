@@ -53,7 +53,7 @@ impl Probe {
         }
         let mut found = Vec::new();
         if !self.json.is_null() {
-            compare("", &self.json, &output.json()?, &mut found);
+            compare("", &self.json, &self.without_corrections(output.json()?), &mut found);
         }
         if let Some(expected) = &self.out {
             if fs::read(root.join("out"))? != fs::read(root.join(expected))? {
@@ -62,6 +62,18 @@ impl Probe {
             fs::remove_file(root.join("out"))?;
         }
         Ok(found)
+    }
+
+    /// Removes from an output what the release wrongly left out: 54ea8e5 did not list the policies of keys.
+    fn without_corrections(&self, mut output: Value) -> Value {
+        let is_of_key =
+            |policy: &Value| policy["scope"].as_str().is_some_and(|it| it.starts_with("key:"));
+        let had_keys =
+            self.json["policies"].as_array().is_some_and(|old| old.iter().any(is_of_key));
+        if let Some(Value::Array(policies)) = output.get_mut("policies").filter(|_| !had_keys) {
+            policies.retain(|policy| !is_of_key(policy));
+        }
+        output
     }
 }
 

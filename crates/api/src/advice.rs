@@ -44,13 +44,17 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
         Refusal::NoApprover { .. } => {
             "ask an approver who had both before; or withdraw the request, then give the command again"
         }
+        Refusal::NotAccepted { .. } => {
+            "use an older credential, or ask the approvers to accept you: `AcceptApprovers`"
+        }
+        Refusal::NothingToAccept => "see what lacks acceptance now: `ListUnacceptedApprovers`",
         Refusal::Unsigned => "sign the approval with one of your signing keys: `signature`",
         Refusal::SignatureInvalid => {
             "sign the request as it is now, with a signing key that you had before it was made"
         }
         Refusal::ApprovalOver { .. } => "if you still need the command, give it again",
         Refusal::TooFewApprovers { .. } => {
-            "bind the role to more principals: `BindRole`; signed approvals need a signing key for each: `AddCredential`"
+            "bind the role to more principals: `BindRole`; signed approvals need a signing key for each: `AddCredential`; those newer than the present policy must be accepted: `AcceptApprovers`"
         }
         Refusal::IssuerName => "choose another name for the issuer, without a colon",
         Refusal::PolicyStays => "include all actions of the present policy",

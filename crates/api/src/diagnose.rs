@@ -100,6 +100,7 @@ fn level_of(kind: AlarmKind) -> v1::FindingLevel {
         | AlarmKind::NodeLags
         | AlarmKind::NoticesStuck
         | AlarmKind::PeerSuspect
+        | AlarmKind::PolicyUnsatisfiable
         | AlarmKind::Recovery
         | AlarmKind::RenewalStuck
         | AlarmKind::ShareUnproven

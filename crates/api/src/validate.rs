@@ -299,6 +299,14 @@ pub(crate) fn cursor(text: &str) -> Result<Option<Uuid>, ApiError> {
         .map_err(|_| ApiError::field("cursor", "give `next_cursor` of the page before unchanged"))
 }
 
+/// A cursor that is a position in hexadecimal; empty is the start.
+pub(crate) fn position(text: &str) -> Result<Vec<u8>, ApiError> {
+    let byte = |at| u8::from_str_radix(text.get(at..at + 2)?, 16).ok();
+    let bytes: Option<Vec<u8>> = (0..text.len()).step_by(2).map(byte).collect();
+    bytes
+        .ok_or_else(|| ApiError::field("cursor", "give `next_cursor` of the page before unchanged"))
+}
+
 /// A number with a default for 0 and bounds.
 pub(crate) fn number<N>(
     field: &str,

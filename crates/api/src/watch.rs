@@ -9,6 +9,7 @@ use crate::lookout::{Findings, Lookout};
 use crate::render::rfc3339;
 use crate::reports::Reports;
 use conclave_core::alarms::{Alarm, AlarmKind};
+use conclave_core::approvals::roster::has_unsatisfiable_policy;
 use conclave_core::journal::UseJournal;
 use conclave_core::limits::{HOUR_MS, PROVEN_WITHIN_MS};
 use conclave_core::state::State;
@@ -19,6 +20,8 @@ use std::time::Duration;
 const UNTOLD_MS: u64 = HOUR_MS;
 /// Nodes that have not moved a renewal on for so long need a person.
 const STUCK_MS: u64 = 60_000;
+/// Checking the approval policies reads all principals, and anybody can ask for a status.
+const POLICIES_CHECKED_MS: u64 = 2_000;
 /// So many of them are counted.
 const UNTOLD_SHOWN: usize = 100;
 
@@ -31,6 +34,8 @@ pub(crate) struct Watch {
     last_reports: tokio::sync::Mutex<Option<(u64, Reports)>>,
     /// Those of all runtimes that serve clients.
     journals: Mutex<Vec<Arc<dyn UseJournal>>>,
+    /// When the approval policies were last checked, by the elapsed clock, and whether one had too few approvers.
+    policies_checked: Mutex<Option<(u64, bool)>>,
 }
 
 impl Watch {
@@ -41,6 +46,7 @@ impl Watch {
             lookout: Lookout::default(),
             last_reports: tokio::sync::Mutex::default(),
             journals: Mutex::default(),
+            policies_checked: Mutex::default(),
         }
     }
 
@@ -82,7 +88,21 @@ impl Watch {
             found.push((AlarmKind::NoticesStuck, text, next.to_owned()));
         }
         found.extend([self.unproven(), self.recovery(), self.stuck()].into_iter().flatten());
+        found.extend(self.unsatisfiable_policy());
         found
+    }
+
+    /// Every tenant can read alarms, so this one does not name the policy.
+    fn unsatisfiable_policy(&self) -> Option<(AlarmKind, String, String)> {
+        let (mut checked, now_ms) = (lock(&self.policies_checked), self.gate.clock.elapsed_ms());
+        checked.take_if(|(at_ms, _)| now_ms.saturating_sub(*at_ms) >= POLICIES_CHECKED_MS);
+        let (_, is_found) = checked.get_or_insert_with(|| {
+            let (snapshot, now) = (self.gate.replica().state(), self.gate.local().now);
+            (now_ms, has_unsatisfiable_policy(&State(&*snapshot), now.rights_ms()))
+        });
+        let text = "an approval policy has too few approvers with a role and a valid credential";
+        let next = "see which: `ListApprovalPolicies`; add approvers and accept them: `AcceptApprovers`; if too few remain for that, custodians recover the request";
+        is_found.then(|| (AlarmKind::PolicyUnsatisfiable, text.to_owned(), next.to_owned()))
     }
 
     /// Shares that nobody has shown for long.

@@ -4,7 +4,8 @@
 //! Here the command or the option stands in its place.
 
 /// Names of the API, each with the command or the option that does the same.
-const WORDS: [(&str, &str); 39] = [
+const WORDS: [(&str, &str); 42] = [
+    ("AcceptApprovers", "conclave policy accept SCOPE NAME"),
     ("AcceptTime", "conclave operator accept-time"),
     ("AddCredential", "conclave principal credential add"),
     ("Approve", "conclave approval approve"),
@@ -21,8 +22,10 @@ const WORDS: [(&str, &str); 39] = [
     ("ImportKey", "conclave key import"),
     ("Init", "conclave operator init"),
     ("InviteMember", "conclave operator members add NODE --token-out FILE"),
+    ("ListApprovalPolicies", "conclave policy list"),
     ("ListInstances", "conclave instance list"),
     ("ListSubscriptions", "conclave notify list"),
+    ("ListUnacceptedApprovers", "conclave policy unaccepted SCOPE"),
     ("PurgeKey", "conclave key purge KEY"),
     ("ReopenInstance", "conclave instance reopen NAME"),
     ("RestoreKey", "conclave key restore KEY"),

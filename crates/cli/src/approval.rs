@@ -310,6 +310,7 @@ mod tests {
             requested_at: Some(prost_types::Timestamp { seconds: 1_795_255_200, nanos: 0 }),
             agreements: vec![v1::Agreement { principal: "mary".to_owned(), ..Default::default() }],
             needed: 3,
+            missing: Some(1),
             state: "open".to_owned(),
             expires_at: Some(prost_types::Timestamp { seconds: 1_795_860_000, nanos: 0 }),
             executed_index: None,

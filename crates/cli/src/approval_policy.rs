@@ -1,5 +1,7 @@
 //! `conclave policy …`: who must agree to what.
 
+mod acceptance;
+
 use clap::{Args, Subcommand};
 use conclave_client::{Client, v1};
 use serde_json::{Value, json};
@@ -13,7 +15,7 @@ use crate::values::{parse_seconds, seconds_text, text_json};
 /// Verbs of `policy`. SCOPE is cluster, instance:I or key:K, by id or name.
 #[derive(Debug, Subcommand)]
 pub enum PolicyVerb {
-    /// List the approval policies of the cluster and its instances
+    /// List the approval policies of the cluster, its instances and their keys
     List,
     /// Show the approval policy of the cluster, an instance or a key
     Show(ScopeArg),
@@ -22,6 +24,10 @@ pub enum PolicyVerb {
     Set(SetArgs),
     /// Remove the approval policy of the cluster or an instance; its approvers must agree
     Remove(ScopeArg),
+    /// List the roles and credentials that cannot approve in an instance or for a key, because they are newer than its policy
+    Unaccepted(acceptance::TenantScope),
+    /// Let principals approve with roles and credentials that are newer than the policy; its approvers must agree
+    Accept(acceptance::AcceptArgs),
 }
 
 /// Where a policy is.
@@ -56,6 +62,9 @@ pub struct SetArgs {
     /// Require a signature for each approval; the request itself does not count as one then
     #[arg(long)]
     signed: bool,
+    /// Give the policy of an instance to its existing keys too; they keep it permanently
+    #[arg(long)]
+    existing_keys: bool,
     /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
@@ -64,12 +73,9 @@ pub struct SetArgs {
 pub(crate) async fn run(verb: PolicyVerb, globals: &Globals) -> Outcome {
     let client = globals.client()?;
     let (scope, answer) = match verb {
-        PolicyVerb::List => {
-            let answer = client.list_approval_policies().await?;
-            let policies: Vec<Value> = answer.policies.iter().map(policy_json).collect();
-            let json = json!({"policies": policies, "log_index": answer.log_index});
-            return Ok(Answer::new(json, list_text(&answer.policies)));
-        }
+        PolicyVerb::List => return list(&client).await,
+        PolicyVerb::Unaccepted(arg) => return acceptance::list(arg, &client).await,
+        PolicyVerb::Accept(args) => return acceptance::accept(args, globals, &client).await,
         PolicyVerb::Show(arg) => {
             let answer = client.get_approval_policy(&arg.scope).await?;
             (arg.scope, answer)
@@ -84,8 +90,33 @@ pub(crate) async fn run(verb: PolicyVerb, globals: &Globals) -> Outcome {
     Ok(shown(&scope, &answer))
 }
 
+async fn list(client: &Client) -> Outcome {
+    let v1::ListApprovalPoliciesAnswer { mut policies, log_index } =
+        client.list_approval_policies().await?;
+    let mut request = v1::ListKeyApprovalPoliciesRequest { limit: 1_000, cursor: String::new() };
+    loop {
+        let page = match client.list_key_approval_policies(request.clone()).await {
+            // A node of an earlier release cannot list them.
+            Err(error) if error.code_name() == "UNIMPLEMENTED" => break,
+            page => page?,
+        };
+        policies.extend(page.policies);
+        request.cursor = page.next_cursor;
+        if request.cursor.is_empty() {
+            break;
+        }
+    }
+    let listed = |policy: &v1::ApprovalPolicy| {
+        let mut json = policy_json(policy);
+        json["missing_approvers"] = policy.missing_approvers.into();
+        json
+    };
+    let json = json!({"policies": policies.iter().map(listed).collect::<Vec<_>>(), "log_index": log_index});
+    Ok(Answer::new(json, list_text(&policies)))
+}
+
 async fn set(args: SetArgs, globals: &Globals, client: &Client) -> Outcome {
-    if args.scope.starts_with("key:") {
+    if args.scope.starts_with("key:") || args.existing_keys {
         let question = Question { yes: args.yes, command: "policy set" };
         question.must_be_answerable()?;
         question.ask("A key keeps its approval policy for good: nobody can remove it.").await?;
@@ -99,22 +130,45 @@ async fn set(args: SetArgs, globals: &Globals, client: &Client) -> Outcome {
         role: args.role.unwrap_or_default(),
         life_s: args.ttl.unwrap_or_default(),
         signed: args.signed,
+        existing_keys: args.existing_keys,
     };
     let answer = client.set_approval_policy(request).await?;
-    Ok(shown(&args.scope, &answer))
+    let mut text = text(&args.scope, &answer);
+    match (answer.uncovered_keys.unwrap_or_default(), args.existing_keys) {
+        (0, _) => {}
+        (keys, true) => {
+            text +=
+                &format!("\nexisting keys that will get this policy in the background: {keys}\n")
+        }
+        (keys, false) => {
+            text += &format!(
+                "\nexisting keys that this policy does not cover: {keys}\n\
+                 next: to cover them permanently, run this command again with --existing-keys\n"
+            );
+        }
+    }
+    let mut json = json(&answer);
+    json["uncovered_keys"] = answer.uncovered_keys.into();
+    Ok(Answer::new(json, text))
 }
 
 pub(crate) fn shown(scope: &str, answer: &v1::ApprovalPolicyAnswer) -> Answer {
-    let json = json!({
+    Answer::new(json(answer), text(scope, answer))
+}
+
+fn json(answer: &v1::ApprovalPolicyAnswer) -> Value {
+    json!({
         "policy": answer.policy.as_ref().map(policy_json),
         "log_index": answer.log_index,
         "replayed": answer.replayed,
-    });
-    let text = match &answer.policy {
+    })
+}
+
+fn text(scope: &str, answer: &v1::ApprovalPolicyAnswer) -> String {
+    match &answer.policy {
         Some(policy) => list_text(std::slice::from_ref(policy)),
         None => format!("{scope} has no approval policy of its own"),
-    };
-    Answer::new(json, text)
+    }
 }
 
 fn policy_json(policy: &v1::ApprovalPolicy) -> Value {
@@ -133,13 +187,18 @@ fn list_text(policies: &[v1::ApprovalPolicy]) -> String {
     let rows = policies.iter().map(|policy| {
         let what =
             if policy.preset.is_empty() { policy.actions.join(",") } else { policy.preset.clone() };
+        let missing = policy.missing_approvers;
+        let notes = [
+            policy.signed.then(|| "signed".to_owned()),
+            (missing > 0).then(|| format!("approvers missing: {missing}")),
+        ];
         [
             policy.scope.clone(),
             what,
             policy.approvers.to_string(),
             policy.role.clone(),
             seconds_text(policy.life_s),
-            if policy.signed { "signed" } else { "" }.to_owned(),
+            notes.into_iter().flatten().collect::<Vec<_>>().join(", "),
         ]
     });
     table::table(["SCOPE", "REQUIRED FOR", "APPROVERS", "ROLE", "TTL", ""], rows)
@@ -159,6 +218,7 @@ mod tests {
             role: "Manager".to_owned(),
             life_s: 604_800,
             signed: false,
+            missing_approvers: 0,
         };
         assert_eq!(
             policy_json(&policy),

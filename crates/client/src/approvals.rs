@@ -17,6 +17,40 @@ impl Client {
         self.call::<rpc::ListApprovalPolicies>(request).await
     }
 
+    /// Lists one page of the policies of keys, without those that equal the policy of the key's instance.
+    ///
+    /// # Errors
+    /// `INVALID_ARGUMENT`; what every call may meet.
+    pub async fn list_key_approval_policies(
+        &self,
+        request: v1::ListKeyApprovalPoliciesRequest,
+    ) -> Result<v1::ListKeyApprovalPoliciesAnswer, Error> {
+        self.call::<rpc::ListKeyApprovalPolicies>(request).await
+    }
+
+    /// Lists one page of the roles and credentials that the policies of an instance or a key have not accepted.
+    ///
+    /// # Errors
+    /// `NOT_FOUND`, `INVALID_ARGUMENT`; what every call may meet.
+    pub async fn list_unaccepted_approvers(
+        &self,
+        request: v1::ListUnacceptedApproversRequest,
+    ) -> Result<v1::ListUnacceptedApproversAnswer, Error> {
+        self.call::<rpc::ListUnacceptedApprovers>(request).await
+    }
+
+    /// Asks the approvers of an instance or a key to accept roles and credentials that are newer than their policy.
+    ///
+    /// # Errors
+    /// `APPROVAL_REQUIRED` when the request was made; `INVALID_ARGUMENT` if there is nothing to accept; what every call may
+    /// meet.
+    pub async fn accept_approvers(
+        &self,
+        request: v1::AcceptApproversRequest,
+    ) -> Result<v1::ApprovalPolicyAnswer, Error> {
+        self.change::<rpc::AcceptApprovers>(request).await
+    }
+
     /// The approval policy of the cluster, an instance or a key; `scope` is `cluster`, `instance:I` or `key:K`.
     ///
     /// # Errors
@@ -29,7 +63,7 @@ impl Client {
         self.call::<rpc::GetApprovalPolicy>(request).await
     }
 
-    /// Says who must agree to what. That of an instance holds for keys that are created from then on.
+    /// Says who must agree to what. An instance's policy covers existing keys only with `existing_keys`.
     ///
     /// # Errors
     /// `POLICY_INVALID` if too few could agree, `FEATURE_LEVEL`, `INVALID_ARGUMENT`; what every call may meet.

@@ -372,7 +372,7 @@ fn each_role(
     see: &mut dyn FnMut(Role, Scope),
 ) {
     let mut see = |binding: &BindingRecord| {
-        if binding.until_ms.is_none_or(|end| now_ms < end) {
+        if binding.is_current(now_ms) {
             see(binding.grant.role, binding.grant.scope);
         }
     };

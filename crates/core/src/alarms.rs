@@ -82,6 +82,9 @@ pub enum AlarmKind {
     /// The move to a new wrapping key makes no progress. No node reports it: it is in the state.
     #[n(20)]
     RenewalStuck,
+    /// An approval policy has too few approvers. No node reports it: it is in the state.
+    #[n(21)]
+    PolicyUnsatisfiable,
 }
 
 impl AlarmKind {
@@ -109,6 +112,7 @@ impl AlarmKind {
             AlarmKind::ShareUnproven => "share_unproven",
             AlarmKind::Recovery => "recovery",
             AlarmKind::RenewalStuck => "renewal_stuck",
+            AlarmKind::PolicyUnsatisfiable => "policy_unsatisfiable",
         }
     }
 }

@@ -274,7 +274,9 @@ fn carry_out_as(
     step.approved_by = agreed.filter(|who| *who != record.requested_by).collect();
     // Custodians are no principal.
     step.approved_by.extend(record.recovered_at_ms.map(|_| PrincipalId::NOBODY));
-    rules.apply(step, &who)
+    let effect = rules.apply(step, &who)?;
+    approvals::acceptance::accept_newcomer(step, record);
+    Ok(effect)
 }
 
 /// Whether this caller may give this command at all.

@@ -1,6 +1,7 @@
 //! Commands: everything that changes replicated state, each in a file of its own. Time, ids and wrapped
 //! material are inside.
 
+mod accept_approvers;
 mod accept_time;
 mod add_credential;
 mod add_issuer;
@@ -200,6 +201,7 @@ commands! {
     75 = complete_recovery::CompleteRecovery since 11,
     76 = reserve_uses::ReserveUses since 11,
     77 = rotate_at_limit::RotateAtLimit since 11,
+    78 = accept_approvers::AcceptApprovers since 12,
 }
 
 impl Stored for Command {}

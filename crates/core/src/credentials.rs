@@ -2,6 +2,7 @@
 
 use crate::model::PrincipalRecord;
 use minicbor::{Decode, Encode};
+use std::collections::BTreeSet;
 
 /// What stands for a principal.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -46,6 +47,9 @@ pub struct CredentialRecord {
     /// Log index at which it was added.
     #[n(1)]
     pub since: u64,
+    /// If its holder created it: see [`crate::approvals::acceptance::Entitlement::index`].
+    #[n(2)]
+    pub inherited: Option<BTreeSet<u64>>,
 }
 
 impl PrincipalRecord {

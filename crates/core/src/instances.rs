@@ -2,6 +2,7 @@
 
 use crate::approvals::policy::ApprovalPolicy;
 use crate::audit::{self, NewRecord};
+use crate::features;
 use crate::ids::{InstanceId, KeyId, PrincipalId, RequestId};
 use crate::keys;
 use crate::lifecycle::{DeletionPolicy, KeyState};
@@ -41,6 +42,7 @@ pub(crate) fn add(
         closing: None,
         turned_at: None,
         quota: None,
+        sweep: None,
     });
     state.put_ring(&RingRecord {
         id: id.default_ring(),
@@ -110,6 +112,7 @@ pub(crate) fn remove(step: &mut Step<'_, '_>, instance: &InstanceRecord) {
     for params in step.read().import_params_of(instance.id) {
         step.state.delete_import_params(instance.id, params.id);
     }
+    step.state.delete_accepted(instance.id.0);
     step.state.delete_instance(instance);
     let (index, purged_at_ms) = (step.index, step.now_ms);
     let tombstone = Tombstone { instance: instance.id, index, purged_at_ms };
@@ -165,10 +168,13 @@ pub(crate) fn set_closing(
     step.state.put_instance(&InstanceRecord { closing, turned_at, ..instance.clone() });
 }
 
-/// A key of the instance has this policy from now on: whoever may approve for it is decided in the instance.
+/// Records in the instance that one of its keys has this policy, until the cluster has the index of key policies.
 pub(crate) fn note_approvals(step: &mut Step<'_, '_>, id: InstanceId, policy: &ApprovalPolicy) {
-    let Some(mut instance) = step.read().instance(id) else { return };
     let level = step.machine.feature_level();
+    if level >= features::ACCEPTED_APPROVERS {
+        return;
+    }
+    let Some(mut instance) = step.read().instance(id) else { return };
     let known = instance.key_approvals.get_or_insert_default();
     match known.iter_mut().find(|known| known.role == policy.role) {
         Some(known) if known.includes(policy, level) => return,

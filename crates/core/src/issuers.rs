@@ -27,6 +27,9 @@ pub struct IssuerRecord {
     /// It is trusted no more. Its name stays its own, since credentials and roles of groups still have it.
     #[n(5)]
     pub removed: bool,
+    /// Log index at which it was added or last changed, set by `apply`; older releases did not record it.
+    #[n(6)]
+    pub changed_at: Option<u64>,
 }
 
 impl Stored for IssuerRecord {}

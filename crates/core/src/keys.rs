@@ -8,6 +8,7 @@ mod store;
 pub(crate) use due::records_of;
 pub(crate) use store::{move_to, remove};
 
+use crate::approvals::policy::ApprovalPolicy;
 use crate::instances;
 use crate::lifecycle::{self, Denied, KeyAction, KeyState, Next};
 use crate::limits;
@@ -60,6 +61,15 @@ pub(crate) fn disable_later(step: &mut Step<'_, '_>, before: KeyRecord, name: &s
     let mut after = before.clone();
     timers::enter(&mut after, Next::State(KeyState::Disabled), step.now_ms);
     changed(step, &before, after, name);
+}
+
+/// Gives a key a policy on behalf of a command on its instance.
+pub(crate) fn set_approval_policy(
+    step: &mut Step<'_, '_>,
+    key: &KeyRecord,
+    policy: ApprovalPolicy,
+) {
+    changed(step, key, KeyRecord { approvals: Some(policy), ..key.clone() }, "SetApprovalPolicy");
 }
 
 /// Writes a key that a command has changed, with an entry in its history.

@@ -141,6 +141,10 @@ pub const APPROVALS_PER_PRINCIPAL: usize = 100;
 pub const PRINCIPALS_LOOKED_AT: usize = 10_000;
 /// … so many at once.
 pub const PRINCIPALS_PER_LOOK: usize = 100;
+/// Entitlements that one command accepts: approvers must be able to read them all.
+pub const ENTITLEMENTS_PER_COMMAND: usize = 100;
+/// Key policies of an instance that the alarm checks one by one, when the instance's own approvers are too few for them.
+pub const KEY_POLICIES_CHECKED: usize = 1_000;
 /// How long a request for approvals is kept when it is over: what was agreed to is asked about later.
 pub const APPROVAL_KEPT_MS: u64 = 30 * 24 * 3_600 * 1_000;
 /// Requests for approvals that lapse or go in one tick.
@@ -184,5 +188,7 @@ pub const REWRAPPED_PER_ENTRY: usize = 64;
 pub const RECOVERY_SIGNED_MS: u64 = DAY_MS;
 /// The public delay of a recovery: people in every time zone can stop it.
 pub const RECOVERY_DELAY_MS: u64 = DAY_MS;
+/// How long after the public delay a request is kept for its recovery: a sealed cluster cannot complete one.
+pub const RECOVERY_HELD_MS: u64 = 30 * DAY_MS;
 /// Life of the Administrator that a recovery makes: enough to appoint one that stays.
 pub const RECOVERED_ADMIN_MS: u64 = HOUR_MS;

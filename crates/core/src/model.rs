@@ -12,7 +12,9 @@ mod seal;
 mod usage;
 
 pub use access::{BindingRecord, FormerSecret, PrincipalRecord, Session, TokenRecord};
-pub use instances::{Closing, Counts, ImportParams, InstanceRecord, Quota, Retrievals, RingRecord};
+pub use instances::{
+    Closing, Counts, ImportParams, InstanceRecord, PolicySweep, Quota, Retrievals, RingRecord,
+};
 pub use keys::{
     Deletion, KeyRecord, Origin, RegistrationRecord, Rotation, UsageLimit, VersionRecord,
 };

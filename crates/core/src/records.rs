@@ -88,11 +88,16 @@ pub enum Table {
     Subscriptions = 36,
     /// Recipient id (16 bytes) -> how far it has been told of events.
     Deliveries = 37,
+    /// Instance id (16 bytes), class of the policy (4), log index at which it was set (u64 big endian), key id
+    /// (16 bytes) -> the key's approval policy.
+    KeyPolicies = 38,
+    /// Instance or key id (16 bytes), principal id (16 bytes) -> what approvers have accepted of the principal.
+    Accepted = 39,
 }
 
 impl Table {
     /// All tables, in ascending order of their number: the order of a snapshot.
-    pub const ALL: [Table; 38] = [
+    pub const ALL: [Table; 40] = [
         Table::Meta,
         Table::Keys,
         Table::Versions,
@@ -131,6 +136,8 @@ impl Table {
         Table::Warnings,
         Table::Subscriptions,
         Table::Deliveries,
+        Table::KeyPolicies,
+        Table::Accepted,
     ];
 
     /// The table with this number, if there is one.
@@ -184,6 +191,8 @@ impl Table {
             Table::Warnings => "warnings",
             Table::Subscriptions => "subscriptions",
             Table::Deliveries => "deliveries",
+            Table::KeyPolicies => "key_policies",
+            Table::Accepted => "accepted",
         }
     }
 }

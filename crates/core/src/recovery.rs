@@ -1,6 +1,7 @@
 //! What custodians do in a recovery of authority. Each function changes the seal; its caller writes that.
 
 use crate::approvals::{ApprovalRecord, ApprovalState};
+use crate::features;
 use crate::ids::{ApprovalId, CeremonyId};
 use crate::limits;
 use crate::model::{EventKind, Recovery, RecoveryGoal, RecoveryNews, SealRecord};
@@ -53,10 +54,17 @@ pub(crate) fn sign(
     }
     let goal = recovery.goal;
     if let RecoveryGoal::Approval(request) = goal {
+        let request = open_request(step, request)?;
         let end_ms = step.time.approvals_ms().saturating_add(limits::RECOVERY_DELAY_MS);
-        if open_request(step, request)?.expires_at_ms <= end_ms {
+        if !holds_requests(step) && request.expires_at_ms <= end_ms {
             return Err(CeremonyProblem::RequestExpiresFirst.into());
         }
+        let held_ms = match is_enough {
+            true => limits::RECOVERY_DELAY_MS + limits::RECOVERY_HELD_MS,
+            // Custodians sign in real time, also where a development clock runs faster.
+            false => limits::RECOVERY_SIGNED_MS.saturating_mul(step.time.rate.into()),
+        };
+        hold(step, request, held_ms);
     }
     if is_enough {
         let due_at_ms = step.now_ms.saturating_add(limits::RECOVERY_DELAY_MS);
@@ -90,9 +98,28 @@ pub(crate) fn stop(
     if let Some((Recovery { goal, .. }, _)) = seal.delayed_recovery().filter(|(it, _)| which(it)) {
         step.announce(None, EventKind::Recovery { goal: *goal, news: RecoveryNews::Stopped });
     }
+    for recovery in seal.recoveries.iter().flatten().filter(|it| which(it)) {
+        if let RecoveryGoal::Approval(id) = recovery.goal
+            && let Ok(request) = open_request(step, id)
+        {
+            hold(step, request, 0);
+        }
+    }
     if let Some(all) = &mut seal.recoveries {
         all.retain(|it| !which(it));
     }
+}
+
+/// Keeps a request from expiring for so long from now on, so that its policy's lifetime cannot prevent a recovery.
+pub(crate) fn hold(step: &mut Step<'_, '_>, mut request: ApprovalRecord, held_ms: u64) {
+    if holds_requests(step) {
+        request.held_until_ms = Some(step.time.approvals_ms().saturating_add(held_ms));
+        step.state.put_approval(&request);
+    }
+}
+
+fn holds_requests(step: &Step<'_, '_>) -> bool {
+    step.machine.feature_level() >= features::ACCEPTED_APPROVERS
 }
 
 /// The recovery with this id, unless it has expired.

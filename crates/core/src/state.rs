@@ -1,8 +1,10 @@
 //! Typed access to the records.
 
+mod approvals;
 mod notices;
 mod places;
 
+pub use approvals::KeyPolicyEntry;
 pub(crate) use places::subject_of;
 pub use places::{alias_of, key_id_of, version_key};
 
@@ -251,6 +253,7 @@ impl State<'_> {
             || is_due(Table::ApprovalEnds, now.at_ms)
             || is_due(Table::Warnings, now.at_ms)
             || self.machine().has_unplanned_warnings()
+            || self.machine().sweeps_policies.is_some()
             || self.has_closed(now.at_ms)
             || self.machine().held.is_some_and(|held| held.noted) != now.is_held()
     }

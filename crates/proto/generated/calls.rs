@@ -938,6 +938,15 @@ type Answer = crate::v1::ListApprovalPoliciesAnswer;
 const PATH: &'static str = "/conclave.v1.Approvals/ListApprovalPolicies";
 const EFFECT: Effect = Effect::None;
 }
+/// `conclave.v1.Approvals/ListKeyApprovalPolicies`.
+#[derive(Clone, Copy, Debug)]
+pub struct ListKeyApprovalPolicies;
+impl Rpc for ListKeyApprovalPolicies {
+type Request = crate::v1::ListKeyApprovalPoliciesRequest;
+type Answer = crate::v1::ListKeyApprovalPoliciesAnswer;
+const PATH: &'static str = "/conclave.v1.Approvals/ListKeyApprovalPolicies";
+const EFFECT: Effect = Effect::None;
+}
 /// `conclave.v1.Approvals/GetApprovalPolicy`.
 #[derive(Clone, Copy, Debug)]
 pub struct GetApprovalPolicy;
@@ -963,6 +972,24 @@ impl Rpc for RemoveApprovalPolicy {
 type Request = crate::v1::RemoveApprovalPolicyRequest;
 type Answer = crate::v1::ApprovalPolicyAnswer;
 const PATH: &'static str = "/conclave.v1.Approvals/RemoveApprovalPolicy";
+const EFFECT: Effect = Effect::Change;
+}
+/// `conclave.v1.Approvals/ListUnacceptedApprovers`.
+#[derive(Clone, Copy, Debug)]
+pub struct ListUnacceptedApprovers;
+impl Rpc for ListUnacceptedApprovers {
+type Request = crate::v1::ListUnacceptedApproversRequest;
+type Answer = crate::v1::ListUnacceptedApproversAnswer;
+const PATH: &'static str = "/conclave.v1.Approvals/ListUnacceptedApprovers";
+const EFFECT: Effect = Effect::None;
+}
+/// `conclave.v1.Approvals/AcceptApprovers`.
+#[derive(Clone, Copy, Debug)]
+pub struct AcceptApprovers;
+impl Rpc for AcceptApprovers {
+type Request = crate::v1::AcceptApproversRequest;
+type Answer = crate::v1::ApprovalPolicyAnswer;
+const PATH: &'static str = "/conclave.v1.Approvals/AcceptApprovers";
 const EFFECT: Effect = Effect::Change;
 }
 /// `conclave.v1.Approvals/ListApprovals`.
@@ -1014,9 +1041,12 @@ const EFFECT: Effect = Effect::Change;
 #[macro_export]
 macro_rules! approvals_calls { ($each:ident $($more:tt)*) => { $each! { $($more)*;
 list_approval_policies(ListApprovalPoliciesRequest) -> ListApprovalPoliciesAnswer: ListApprovalPolicies;
+list_key_approval_policies(ListKeyApprovalPoliciesRequest) -> ListKeyApprovalPoliciesAnswer: ListKeyApprovalPolicies;
 get_approval_policy(GetApprovalPolicyRequest) -> ApprovalPolicyAnswer: GetApprovalPolicy;
 set_approval_policy(SetApprovalPolicyRequest) -> ApprovalPolicyAnswer: SetApprovalPolicy;
 remove_approval_policy(RemoveApprovalPolicyRequest) -> ApprovalPolicyAnswer: RemoveApprovalPolicy;
+list_unaccepted_approvers(ListUnacceptedApproversRequest) -> ListUnacceptedApproversAnswer: ListUnacceptedApprovers;
+accept_approvers(AcceptApproversRequest) -> ApprovalPolicyAnswer: AcceptApprovers;
 list_approvals(ListApprovalsRequest) -> ListApprovalsAnswer: ListApprovals;
 get_approval(GetApprovalRequest) -> ApprovalAnswer: GetApproval;
 approve(ApproveRequest) -> ApprovalAnswer: Approve;
@@ -1115,6 +1145,9 @@ macro_rules! bench_calls { ($each:ident $($more:tt)*) => { $each! { $($more)*;
 echo(EchoRequest) -> EchoAnswer: Echo;
 count(CountRequest) -> CountAnswer: Count;
 } }; }
+impl Change for crate::v1::AcceptApproversRequest {
+fn request_id(&mut self) -> &mut String { &mut self.request_id }
+}
 impl Change for crate::v1::AcceptTimeRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
@@ -1363,9 +1396,12 @@ unbind_role(UnbindRoleRequest) -> BindingAnswer: UnbindRole;
 list_bindings(ListBindingsRequest) -> ListBindingsAnswer: ListBindings;
 check_role(CheckRoleRequest) -> CheckRoleAnswer: CheckRole;
 list_approval_policies(ListApprovalPoliciesRequest) -> ListApprovalPoliciesAnswer: ListApprovalPolicies;
+list_key_approval_policies(ListKeyApprovalPoliciesRequest) -> ListKeyApprovalPoliciesAnswer: ListKeyApprovalPolicies;
 get_approval_policy(GetApprovalPolicyRequest) -> ApprovalPolicyAnswer: GetApprovalPolicy;
 set_approval_policy(SetApprovalPolicyRequest) -> ApprovalPolicyAnswer: SetApprovalPolicy;
 remove_approval_policy(RemoveApprovalPolicyRequest) -> ApprovalPolicyAnswer: RemoveApprovalPolicy;
+list_unaccepted_approvers(ListUnacceptedApproversRequest) -> ListUnacceptedApproversAnswer: ListUnacceptedApprovers;
+accept_approvers(AcceptApproversRequest) -> ApprovalPolicyAnswer: AcceptApprovers;
 list_approvals(ListApprovalsRequest) -> ListApprovalsAnswer: ListApprovals;
 get_approval(GetApprovalRequest) -> ApprovalAnswer: GetApproval;
 approve(ApproveRequest) -> ApprovalAnswer: Approve;

@@ -10122,6 +10122,9 @@ pub struct ApprovalPolicy {
     /// Whether each of them must sign.
     #[prost(bool, tag = "7")]
     pub signed: bool,
+    /// In lists: how many more principals must have the role and a valid credential, both accepted, for the policy to be met.
+    #[prost(uint32, tag = "8")]
+    pub missing_approvers: u32,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListApprovalPoliciesRequest {}
@@ -10131,6 +10134,65 @@ pub struct ListApprovalPoliciesAnswer {
     pub policies: ::prost::alloc::vec::Vec<ApprovalPolicy>,
     #[prost(uint64, tag = "2")]
     pub log_index: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListKeyApprovalPoliciesRequest {
+    /// 1 to 1000; 0: 100.
+    #[prost(uint32, tag = "1")]
+    pub limit: u32,
+    #[prost(string, tag = "2")]
+    pub cursor: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListKeyApprovalPoliciesAnswer {
+    #[prost(message, repeated, tag = "1")]
+    pub policies: ::prost::alloc::vec::Vec<ApprovalPolicy>,
+    #[prost(string, tag = "2")]
+    pub next_cursor: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListUnacceptedApproversRequest {
+    /// `instance:I` or `key:K`.
+    #[prost(string, tag = "1")]
+    pub scope: ::prost::alloc::string::String,
+    /// 1 to 1000; 0: 100.
+    #[prost(uint32, tag = "2")]
+    pub limit: u32,
+    #[prost(string, tag = "3")]
+    pub cursor: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListUnacceptedApproversAnswer {
+    #[prost(message, repeated, tag = "1")]
+    pub entitlements: ::prost::alloc::vec::Vec<Entitlement>,
+    #[prost(string, tag = "2")]
+    pub next_cursor: ::prost::alloc::string::String,
+}
+/// A role, group membership, credential or issuer that a principal's vote depends on.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Entitlement {
+    /// Name of the principal.
+    #[prost(string, tag = "1")]
+    pub principal: ::prost::alloc::string::String,
+    /// Log index of the entry that gave it.
+    #[prost(uint64, tag = "2")]
+    pub index: u64,
+    #[prost(string, tag = "3")]
+    pub description: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AcceptApproversRequest {
+    #[prost(string, tag = "1")]
+    pub request_id: ::prost::alloc::string::String,
+    /// `instance:I` or `key:K`.
+    #[prost(string, tag = "2")]
+    pub scope: ::prost::alloc::string::String,
+    /// Ids or names. Everything that is not accepted of them yet is accepted, as of this call.
+    #[prost(string, repeated, tag = "3")]
+    pub principals: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// If given, only the entitlements with these indexes.
+    #[prost(uint64, repeated, tag = "4")]
+    pub indexes: ::prost::alloc::vec::Vec<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetApprovalPolicyRequest {
@@ -10160,6 +10222,10 @@ pub struct SetApprovalPolicyRequest {
     /// Whether each approver must sign with a key of its own, see `AddCredential`.
     #[prost(bool, tag = "8")]
     pub signed: bool,
+    /// For an instance: its existing keys get the policy too, permanently. A key with a policy of its own keeps its
+    /// approvers, and gets the actions.
+    #[prost(bool, tag = "9")]
+    pub existing_keys: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RemoveApprovalPolicyRequest {
@@ -10177,6 +10243,10 @@ pub struct ApprovalPolicyAnswer {
     pub log_index: u64,
     #[prost(bool, tag = "3")]
     pub replayed: bool,
+    /// After `SetApprovalPolicy` on an instance: how many of its keys the policy does not cover. With `existing_keys`, the
+    /// cluster is still working on them.
+    #[prost(uint64, optional, tag = "4")]
+    pub uncovered_keys: ::core::option::Option<u64>,
 }
 /// A call that waits for others, or has waited.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -10233,6 +10303,9 @@ pub struct Approval {
     /// When custodians have stood in for the missing approvals.
     #[prost(message, optional, tag = "18")]
     pub recovered_at: ::core::option::Option<::prost_types::Timestamp>,
+    /// While it is open: how many more approvals it needs. A requester whom a policy has not accepted does not count.
+    #[prost(uint32, optional, tag = "30")]
+    pub missing: ::core::option::Option<u32>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Agreement {
@@ -10420,8 +10493,7 @@ pub mod approvals_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Those of the cluster and of the instances that the caller may read; keys have theirs from their instance, or their
-        /// own.
+        /// The policies of the cluster and of the instances that the caller may read.
         pub async fn list_approval_policies(
             &mut self,
             request: impl tonic::IntoRequest<super::ListApprovalPoliciesRequest>,
@@ -10445,6 +10517,33 @@ pub mod approvals_client {
             req.extensions_mut()
                 .insert(
                     GrpcMethod::new("conclave.v1.Approvals", "ListApprovalPolicies"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// The policies of keys, except those that equal the current policy of the key's instance.
+        pub async fn list_key_approval_policies(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListKeyApprovalPoliciesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListKeyApprovalPoliciesAnswer>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Approvals/ListKeyApprovalPolicies",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("conclave.v1.Approvals", "ListKeyApprovalPolicies"),
                 );
             self.inner.unary(req, path, codec).await
         }
@@ -10472,7 +10571,7 @@ pub mod approvals_client {
                 .insert(GrpcMethod::new("conclave.v1.Approvals", "GetApprovalPolicy"));
             self.inner.unary(req, path, codec).await
         }
-        /// That of an instance holds for keys that are created from then on. That of a key cannot be removed.
+        /// An instance's policy applies to keys created from then on, unless `existing_keys` is set. A key's cannot be removed.
         pub async fn set_approval_policy(
             &mut self,
             request: impl tonic::IntoRequest<super::SetApprovalPolicyRequest>,
@@ -10521,6 +10620,58 @@ pub mod approvals_client {
                 .insert(
                     GrpcMethod::new("conclave.v1.Approvals", "RemoveApprovalPolicy"),
                 );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Roles and credentials that do not count for the policies of an instance or a key, because they are newer.
+        pub async fn list_unaccepted_approvers(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListUnacceptedApproversRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListUnacceptedApproversAnswer>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Approvals/ListUnacceptedApprovers",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("conclave.v1.Approvals", "ListUnacceptedApprovers"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lets them count. It requires the approvals of those policies.
+        pub async fn accept_approvers(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AcceptApproversRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ApprovalPolicyAnswer>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Approvals/AcceptApprovers",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Approvals", "AcceptApprovers"));
             self.inner.unary(req, path, codec).await
         }
         /// Those that the caller has asked for, or has a role for.
@@ -10649,13 +10800,20 @@ pub mod approvals_server {
     /// Generated trait containing gRPC methods that should be implemented for use with ApprovalsServer.
     #[async_trait]
     pub trait Approvals: std::marker::Send + std::marker::Sync + 'static {
-        /// Those of the cluster and of the instances that the caller may read; keys have theirs from their instance, or their
-        /// own.
+        /// The policies of the cluster and of the instances that the caller may read.
         async fn list_approval_policies(
             &self,
             request: tonic::Request<super::ListApprovalPoliciesRequest>,
         ) -> std::result::Result<
             tonic::Response<super::ListApprovalPoliciesAnswer>,
+            tonic::Status,
+        >;
+        /// The policies of keys, except those that equal the current policy of the key's instance.
+        async fn list_key_approval_policies(
+            &self,
+            request: tonic::Request<super::ListKeyApprovalPoliciesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListKeyApprovalPoliciesAnswer>,
             tonic::Status,
         >;
         async fn get_approval_policy(
@@ -10665,7 +10823,7 @@ pub mod approvals_server {
             tonic::Response<super::ApprovalPolicyAnswer>,
             tonic::Status,
         >;
-        /// That of an instance holds for keys that are created from then on. That of a key cannot be removed.
+        /// An instance's policy applies to keys created from then on, unless `existing_keys` is set. A key's cannot be removed.
         async fn set_approval_policy(
             &self,
             request: tonic::Request<super::SetApprovalPolicyRequest>,
@@ -10676,6 +10834,22 @@ pub mod approvals_server {
         async fn remove_approval_policy(
             &self,
             request: tonic::Request<super::RemoveApprovalPolicyRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ApprovalPolicyAnswer>,
+            tonic::Status,
+        >;
+        /// Roles and credentials that do not count for the policies of an instance or a key, because they are newer.
+        async fn list_unaccepted_approvers(
+            &self,
+            request: tonic::Request<super::ListUnacceptedApproversRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListUnacceptedApproversAnswer>,
+            tonic::Status,
+        >;
+        /// Lets them count. It requires the approvals of those policies.
+        async fn accept_approvers(
+            &self,
+            request: tonic::Request<super::AcceptApproversRequest>,
         ) -> std::result::Result<
             tonic::Response<super::ApprovalPolicyAnswer>,
             tonic::Status,
@@ -10833,6 +11007,57 @@ pub mod approvals_server {
                     };
                     Box::pin(fut)
                 }
+                "/conclave.v1.Approvals/ListKeyApprovalPolicies" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListKeyApprovalPoliciesSvc<T: Approvals>(pub Arc<T>);
+                    impl<
+                        T: Approvals,
+                    > tonic::server::UnaryService<super::ListKeyApprovalPoliciesRequest>
+                    for ListKeyApprovalPoliciesSvc<T> {
+                        type Response = super::ListKeyApprovalPoliciesAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<
+                                super::ListKeyApprovalPoliciesRequest,
+                            >,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Approvals>::list_key_approval_policies(
+                                        &inner,
+                                        request,
+                                    )
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListKeyApprovalPoliciesSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 "/conclave.v1.Approvals/GetApprovalPolicy" => {
                     #[allow(non_camel_case_types)]
                     struct GetApprovalPolicySvc<T: Approvals>(pub Arc<T>);
@@ -10954,6 +11179,99 @@ pub mod approvals_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = RemoveApprovalPolicySvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Approvals/ListUnacceptedApprovers" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListUnacceptedApproversSvc<T: Approvals>(pub Arc<T>);
+                    impl<
+                        T: Approvals,
+                    > tonic::server::UnaryService<super::ListUnacceptedApproversRequest>
+                    for ListUnacceptedApproversSvc<T> {
+                        type Response = super::ListUnacceptedApproversAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<
+                                super::ListUnacceptedApproversRequest,
+                            >,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Approvals>::list_unaccepted_approvers(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListUnacceptedApproversSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Approvals/AcceptApprovers" => {
+                    #[allow(non_camel_case_types)]
+                    struct AcceptApproversSvc<T: Approvals>(pub Arc<T>);
+                    impl<
+                        T: Approvals,
+                    > tonic::server::UnaryService<super::AcceptApproversRequest>
+                    for AcceptApproversSvc<T> {
+                        type Response = super::ApprovalPolicyAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AcceptApproversRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Approvals>::accept_approvers(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AcceptApproversSvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

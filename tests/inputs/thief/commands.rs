@@ -1,5 +1,6 @@
 //! Every command that there is. The thief makes its friend eve an administrator, in whose name it does the rest.
 
+use conclave_core::approvals::acceptance::{Entitlement, EntitlementKind};
 use conclave_core::model::NextWrappingKey;
 use std::collections::BTreeMap;
 
@@ -151,6 +152,7 @@ fn people(loot: &Loot) -> [Command; 6] {
         algorithms: [JwtAlgorithm::ES256].into(),
         keys: Some("{}".into()),
         removed: false,
+        changed_at: None,
     };
     let create =
         CreatePrincipal { id: mallory, name: "mallory".into(), certificate: None, mail: None };
@@ -208,6 +210,12 @@ fn approvals(plan: &mut Plan, loot: &Loot) -> Result<()> {
     plan.give(&admin, Command::RejectApproval(RejectApproval { approval: second }))?;
     plan.give(&eve, Command::WithdrawApproval(WithdrawApproval { approval: third }))?;
     plan.give(&eve, Command::ReopenInstance(ReopenInstance { instance }))?;
+    let role = plan.state().binding(&loot.role_of_eve(Role::Manager)).and_then(|it| it.since);
+    let kind = EntitlementKind::Role(Role::Manager);
+    let entitlements =
+        vec![Entitlement { principal: loot.eve, index: role.unwrap_or_default(), kind }];
+    let scope = Scope::Instance(instance);
+    plan.give(&eve, Command::AcceptApprovers(AcceptApprovers { scope, entitlements }))?;
     plan.give(&eve, Command::DeleteInstance(DeleteInstance { instance }))
 }
 
@@ -256,7 +264,11 @@ fn keys(loot: &Loot) -> [Command; 12] {
         Command::SetAlias(SetAlias { key, alias: "mine".into(), present: true }),
         Command::UpdateKey(update),
         Command::SetKeyPolicy(policy),
-        Command::SetApprovalPolicy(SetApprovalPolicy { scope, policy: policy_of }),
+        Command::SetApprovalPolicy(SetApprovalPolicy {
+            scope,
+            policy: policy_of,
+            existing_keys: None,
+        }),
         Command::UseKey(UseKey { key, purpose: Purpose::decrypt(b"a ciphertext") }),
         Command::RegisterResource(register),
         Command::UnregisterResource(UnregisterResource { key, resource }),

@@ -96,6 +96,10 @@ def approvals(s: Session) -> None:
     s.ok("policy set instance:guarded --preset dual-delete --yes")
     s.ok("policy show instance:guarded")
     s.ok("policy list")
+    if s.offers("policy accept"):
+        s.ok("token create mary --token-out mary-2.token")
+        s.ok("policy unaccepted instance:guarded")
+        s.ok("approval approve {id} --token-file max.token", id=request("policy accept instance:guarded mary"))
     s.ok("approval approve {id} --token-file max.token", id=request("policy remove instance:guarded"))
     s.ok("approval approve {id} --token-file max.token", id=request("instance close guarded --yes"))
     s.ok("instance show guarded")

@@ -137,6 +137,7 @@ async fn policies_are_set_shown_and_removed() {
 #[tokio::test]
 async fn a_token_that_others_must_agree_to_works_once_they_have() {
     let (_, [admin, _, mary, _]) = company().await;
+    admin.guard("DeleteKey").await;
     let answer = admin.token("max", 3_600).await.unwrap();
     assert!(!answer.secret.is_empty() && answer.token.is_none());
     let new = admin.showing(&answer.secret);
@@ -208,8 +209,7 @@ async fn an_export_is_agreed_to_for_one_version() {
         approvers: 2,
         ..policy("cluster", "")
     };
-    let id = waits(&admin.set_approval_policy(guard).await.unwrap_err());
-    mary.approve(agree(&id)).await.unwrap();
+    admin.set_approval_policy(guard).await.unwrap();
     let request = v1::CreateKeyRequest {
         request_id: request_id(),
         alias: "mobile".to_owned(),
@@ -235,4 +235,92 @@ async fn an_export_is_agreed_to_for_one_version() {
     };
     wendy.import_key(import("partner", "")).await.unwrap();
     waits(&wendy.import_key(import("", "partner")).await.unwrap_err());
+}
+
+#[tokio::test]
+async fn key_policies_are_listed_in_pages_to_those_who_see_the_keys() {
+    let (_, admin, _) = FakeCluster::current(1).await;
+    admin.colleague("mary", "Manager").await;
+    let mut own = Vec::new();
+    for instance in ["shop", "bank"] {
+        admin.instance(instance, v1::PolicyChange::default()).await;
+        for alias in ["one", "two", "three"] {
+            let scope = format!("key:{}", admin.in_instance(instance).key(alias).await);
+            own.push(scope);
+        }
+    }
+    let tina = admin.colleague_in("instance:shop", "tina", "Reader").await;
+    let kim = admin.colleague_in(&own[4], "kim", "Reader").await;
+    for scope in &own {
+        admin.set_approval_policy(policy(scope, "dual-delete")).await.unwrap();
+    }
+    // These keys are listed through their instance.
+    admin.set_approval_policy(policy("instance:default", "dual-delete")).await.unwrap();
+    admin.key("copy").await;
+    for (who, visible) in [(&admin, &own[..]), (&tina, &own[..3]), (&kim, &own[4..5])] {
+        let (mut found, mut cursor) = (Vec::new(), String::new());
+        loop {
+            let request = v1::ListKeyApprovalPoliciesRequest { limit: 2, cursor };
+            let page = who.list_key_approval_policies(request).await.unwrap();
+            assert!(page.policies.len() <= 2);
+            found.extend(page.policies.into_iter().map(|policy| policy.scope));
+            cursor = page.next_cursor;
+            if cursor.is_empty() {
+                break;
+            }
+        }
+        let mut visible = visible.to_vec();
+        visible.sort();
+        found.sort();
+        assert_eq!(found, visible);
+    }
+    let bad = v1::ListKeyApprovalPoliciesRequest { limit: 0, cursor: "aä".into() };
+    assert_eq!(
+        reason(&admin.list_key_approval_policies(bad).await.unwrap_err()),
+        "INVALID_ARGUMENT"
+    );
+}
+
+#[tokio::test]
+async fn approvers_accept_only_the_entitlements_that_are_named() {
+    let (_, admin, _) = FakeCluster::current(1).await;
+    let mary = admin.colleague("mary", "Manager").await;
+    let reader = admin.colleague("rita", "Reader").await;
+    admin.set_approval_policy(policy("instance:default", "dual-delete")).await.unwrap();
+    admin.colleague("nina", "Manager").await;
+    let scope = || "instance:default".to_owned();
+    let list = |cursor: &str| v1::ListUnacceptedApproversRequest {
+        scope: scope(),
+        limit: 1,
+        cursor: cursor.into(),
+    };
+    assert_eq!(
+        reason(&reader.list_unaccepted_approvers(list("")).await.unwrap_err()),
+        "PERMISSION_DENIED"
+    );
+    let first = mary.list_unaccepted_approvers(list("")).await.unwrap();
+    let second = mary.list_unaccepted_approvers(list(&first.next_cursor)).await.unwrap();
+    assert_eq!(
+        (first.entitlements.len(), second.entitlements.len(), &*second.next_cursor),
+        (1, 1, "")
+    );
+
+    let accept = |indexes: &[u64]| v1::AcceptApproversRequest {
+        request_id: request_id(),
+        scope: scope(),
+        principals: vec!["nina".into()],
+        indexes: indexes.to_vec(),
+    };
+    assert_eq!(
+        reason(&admin.accept_approvers(accept(&[1])).await.unwrap_err()),
+        "INVALID_ARGUMENT"
+    );
+    let named = &first.entitlements[0];
+    let id = waits(&admin.accept_approvers(accept(&[named.index])).await.unwrap_err());
+    let done = mary.approve(agree(&id)).await.unwrap().approval.unwrap();
+    assert!(done.state == "executed" && done.description.contains(&named.description), "{done:?}");
+    assert_eq!(
+        mary.list_unaccepted_approvers(list("")).await.unwrap().entitlements,
+        second.entitlements
+    );
 }

@@ -4,6 +4,7 @@ use super::access::{hex, scope_text};
 use super::keys::name_of;
 use super::{rfc3339, timestamp};
 use crate::read_point::ReadPoint;
+use conclave_core::approvals::acceptance::Entitlement;
 use conclave_core::approvals::policy::{ApprovalPolicy, Covered};
 use conclave_core::approvals::statement::Signature;
 use conclave_core::approvals::{self, Approval, ApprovalRecord, ApprovalState};
@@ -37,6 +38,16 @@ pub(crate) fn policy(
         role: policy.role.to_string(),
         life_s: policy.life_ms / 1_000,
         signed: policy.signed,
+        missing_approvers: 0,
+    }
+}
+
+/// A role or credential that lacks acceptance.
+pub(crate) fn entitlement(view: &View, entitlement: &Entitlement) -> v1::Entitlement {
+    v1::Entitlement {
+        principal: name_of(view, entitlement.principal),
+        index: entitlement.index,
+        description: entitlement.kind.to_string(),
     }
 }
 
@@ -77,6 +88,8 @@ pub(crate) fn approval(
         expires_at: Some(timestamp(record.expires_at_ms)),
         executed_index,
         failure,
+        missing: (now == ApprovalState::Open)
+            .then(|| record.missing_votes(state, point.now).unwrap_or_default() as u32),
         recovered_at: record.recovered_at_ms.map(timestamp),
         digest: statement.as_ref().map_or_else(String::new, |it| hex(&it.digest())),
         role: needs.first().map_or_else(String::new, |need| need.policy.role.to_string()),
@@ -215,6 +228,11 @@ fn description(state: &State<'_>, view: &View, record: &ApprovalRecord) -> Strin
                     format!("give out, once, the material of version {version} of {key}")
                 }
             }
+        }
+        Command::AcceptApprovers(command) => {
+            let each = command.entitlements.iter();
+            let each = each.map(|it| format!("{} of {}", it.kind, name_of(view, it.principal)));
+            format!("accept for approvals in {target}: {}", each.collect::<Vec<_>>().join("; "))
         }
         Command::SetApprovalPolicy(command) => match command.policy {
             Some(policy) => {

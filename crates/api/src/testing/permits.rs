@@ -30,6 +30,7 @@ impl AccessFacts for Facts {
             credentials: None,
             mail: None,
             until_ms: None,
+            joined: None,
         })
     }
 

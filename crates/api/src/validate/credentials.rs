@@ -99,6 +99,7 @@ pub(crate) fn issuer(given: &v1::AddIssuerRequest) -> Result<IssuerRecord, ApiEr
         algorithms,
         keys: (!given.jwks.is_empty()).then(|| key_set(&given.jwks)).transpose()?,
         removed: false,
+        changed_at: None,
     })
 }
 

@@ -131,6 +131,10 @@ pub struct ApprovalPolicy {
     /// Whether only signed agreements count, that of whoever asks included.
     #[n(4)]
     pub signed: bool,
+    /// Log index at which the scope first got a policy: later approvers need [`super::acceptance`]. Set by `apply`;
+    /// `None` for policies from before that feature level.
+    #[n(5)]
+    pub set_at: Option<u64>,
 }
 
 impl Stored for ApprovalPolicy {}
@@ -142,7 +146,7 @@ impl ApprovalPolicy {
     /// Two principals, the second one a Manager, within seven days.
     pub fn dual(covered: Covered) -> ApprovalPolicy {
         let (quorum, role, life_ms) = (Quorum::TWO, Role::Manager, ApprovalPolicy::LIFE_MS);
-        ApprovalPolicy { covered, quorum, role, life_ms, signed: false }
+        ApprovalPolicy { covered, quorum, role, life_ms, signed: false, set_at: None }
     }
 
     /// Whether it asks for approvals of an action. Whoever has the material decrypts without asking, so a policy for
@@ -155,6 +159,11 @@ impl ApprovalPolicy {
                 exports || actions.contains(&action)
             }
         }
+    }
+
+    /// Whether it covers every action that another policy covers.
+    pub fn covers_all_of(&self, other: &ApprovalPolicy) -> bool {
+        Action::ALL.into_iter().all(|action| self.covers(action) || !other.covers(action))
     }
 
     /// Whether it asks for at least as much as another one, in a cluster at this feature level.

@@ -73,6 +73,9 @@ pub struct ApprovalRecord {
     /// When custodians have stood in for the missing approvals, in milliseconds since the Unix epoch.
     #[n(18)]
     pub recovered_at_ms: Option<u64>,
+    /// Until when custodians' recovery keeps it from expiring, in milliseconds since the Unix epoch.
+    #[n(19)]
+    pub held_until_ms: Option<u64>,
 }
 
 impl Stored for ApprovalRecord {}
@@ -96,10 +99,15 @@ impl ApprovalRecord {
         codec::decode(&self.command).expect("only apply writes it, and it has read it before")
     }
 
+    /// When it expires, a recovery considered.
+    pub(crate) fn ends_at_ms(&self) -> u64 {
+        self.expires_at_ms.max(self.held_until_ms.unwrap_or_default())
+    }
+
     /// When time changes something about it: it lapses, and some time later nothing is left of it.
     pub fn next_ms(&self) -> u64 {
         match self.over_ms {
-            None => self.expires_at_ms,
+            None => self.ends_at_ms(),
             Some(over_ms) => over_ms.saturating_add(limits::APPROVAL_KEPT_MS),
         }
     }

@@ -31,4 +31,7 @@ pub enum Stake {
     /// It gives a key material that somebody outside knows, who decrypts without asking from then on.
     #[n(7)]
     Material,
+    /// It frees an alias, so that applications could be led to a key without the policy.
+    #[n(8)]
+    Alias,
 }

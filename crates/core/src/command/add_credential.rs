@@ -1,7 +1,7 @@
 //! Giving a principal one more credential.
 
 use crate::access::Authenticated;
-use crate::approvals::Stake;
+use crate::approvals::{Stake, acceptance};
 use crate::credentials::{Credential, CredentialRecord};
 use crate::facts::Facts;
 use crate::grant::{Scope, Subject};
@@ -31,8 +31,9 @@ impl Rules for AddCredential {
     }
 
     fn stake(&self, step: &Step<'_, '_>) -> Stake {
-        // One's own credentials give nothing that one does not have.
-        match self.principal == step.principal {
+        // A login of one's own gives nothing new. A signing key does: it is what a thief of a token lacks.
+        let signs = self.is_signing_key() && acceptance::is_required(&step.read());
+        match self.principal == step.principal && !signs {
             true => Stake::Nothing,
             false => Stake::As(Subject::Principal(self.principal)),
         }
@@ -46,7 +47,7 @@ impl Rules for AddCredential {
         true
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut Step<'_, '_>, who: &Authenticated) -> Result<Effect, Refusal> {
         let mut owner = principals::find(step.state, self.principal)?;
         let id = self.credential.id();
         if let Credential::Subject { issuer, .. } = &self.credential
@@ -58,11 +59,18 @@ impl Rules for AddCredential {
             return Err(Refusal::AlreadyExists { what: ObjectKind::Credential });
         }
         Bounded::CertificateBytes.check(id.len(), limits::CERTIFICATE_URI_BYTES)?;
+        let inherited = acceptance::inherited(step, who, &owner).filter(|_| !self.is_signing_key());
         let credentials = owner.credentials.get_or_insert_default();
         Bounded::Credentials.check(credentials.len() + 1, limits::CREDENTIALS_PER_PRINCIPAL)?;
         let credential = self.credential.clone();
-        credentials.push(CredentialRecord { credential, since: step.index });
+        credentials.push(CredentialRecord { credential, since: step.index, inherited });
         step.state.put_principal(&owner);
         Ok(Effect::Principal(self.principal))
+    }
+}
+
+impl AddCredential {
+    fn is_signing_key(&self) -> bool {
+        matches!(self.credential, Credential::SigningKey(_))
     }
 }

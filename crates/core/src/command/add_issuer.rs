@@ -1,7 +1,7 @@
 //! Saying whose JWTs are believed.
 
 use crate::access::Authenticated;
-use crate::approvals::Stake;
+use crate::approvals::{Stake, acceptance};
 use crate::facts::Facts;
 use crate::grant::Scope;
 use crate::issuers::IssuerRecord;
@@ -44,7 +44,7 @@ impl Rules for AddIssuer {
         let issuer = &self.issuer;
         // It stands before a colon in the ids of credentials, and these outlive it.
         let had_it = step.read().issuer_ever(&issuer.name);
-        let is_anothers = had_it.is_some_and(|former| former.url != issuer.url);
+        let is_anothers = had_it.as_ref().is_some_and(|former| former.url != issuer.url);
         if issuer.name.contains(':') || is_anothers {
             return Err(Refusal::IssuerName);
         }
@@ -60,7 +60,11 @@ impl Rules for AddIssuer {
         if others.iter().any(|other| other.url == issuer.url) {
             return Err(Refusal::AlreadyExists { what: ObjectKind::Issuer });
         }
-        step.state.put_issuer(issuer);
+        let with = |changed_at| IssuerRecord { changed_at, ..issuer.clone() };
+        // Repeating the same settings must not cost approvers their acceptance.
+        let unchanged = had_it.filter(|former| *former == with(former.changed_at));
+        let now = acceptance::is_required(&step.read()).then_some(step.index);
+        step.state.put_issuer(&unchanged.unwrap_or_else(|| with(now)));
         Ok(Effect::Issuer)
     }
 }

@@ -44,6 +44,10 @@ impl Rules for Approve {
         if record.state == ApprovalState::Granted {
             return Err(Refusal::ApprovalOver { state: record.state.name().to_owned() });
         }
+        if step.time.approvals_ms() >= record.expires_at_ms {
+            // Only a recovery keeps it open.
+            return Err(Refusal::ApprovalOver { state: ApprovalState::Expired.name().to_owned() });
+        }
         can_carry_out(step, &record)?;
         let principal = step.principal;
         let is_requester = record.requested_by == principal;
@@ -55,7 +59,9 @@ impl Rules for Approve {
             return Err(Refusal::AgreedBefore);
         }
         if !is_requester || Mutant::SamePrincipal.active() {
-            approvals::check_approver(step, who, &record)?;
+            approvals::check_approver(step, who, &record, self.signature.as_ref())?;
+        } else {
+            approvals::check_requester(step, who, &record, self.signature.as_ref())?;
         }
         approvals::check_signature(step, &record, self.signature.as_ref())?;
         let credential = who.credential().ok_or(Refusal::WrongCaller)?.clone();

@@ -1,7 +1,7 @@
 //! Binding a role.
 
 use crate::access::{Authenticated, Held, Resource};
-use crate::approvals::Stake;
+use crate::approvals::{Stake, acceptance};
 use crate::caller::Caller;
 use crate::credentials::Credential;
 use crate::facts::Facts;
@@ -58,7 +58,13 @@ impl Rules for BindRole {
             Bounded::Bindings.check(bound + 1, limits::BINDINGS_PER_SUBJECT)?;
         }
         let (id, grant, until_ms) = (self.id, self.grant.clone(), self.until_ms);
-        step.state.put_binding(&BindingRecord { id, grant, until_ms, since: step.since() });
+        // Binding a role again, for no longer than before, must not cost an approver the acceptance.
+        let is_kept = |former: &BindingRecord| {
+            let end = |until_ms: Option<u64>| until_ms.unwrap_or(u64::MAX);
+            end(until_ms) <= end(former.until_ms) && acceptance::is_required(&step.read())
+        };
+        let since = step.read().binding(&grant).filter(is_kept).map_or(step.since(), |it| it.since);
+        step.state.put_binding(&BindingRecord { id, grant, until_ms, since });
         Ok(Effect::Binding(id))
     }
 }

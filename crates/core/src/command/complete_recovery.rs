@@ -85,6 +85,7 @@ fn add_admin(
         credentials: None,
         mail: None,
         until_ms,
+        joined: None,
     });
     step.state.put_token(&TokenRecord {
         id: token,
@@ -98,6 +99,7 @@ fn add_admin(
         session: None,
         since,
         former: None,
+        inherited: None,
     });
     // The role has no end: what the principal has asked for in its hour can be approved later.
     let (role, subject) = (Role::Administrator, Subject::Principal(principal));
@@ -120,5 +122,7 @@ fn stand_in(step: &mut Step<'_, '_>, approval: ApprovalId) -> Result<Option<Effe
     can_carry_out(step, &request).map_err(|_| Refusal::NotDue)?;
     request.recovered_at_ms = Some(step.now_ms);
     step.state.put_approval(&request);
+    // A granted use of a key must still be made.
+    recovery::hold(step, request, limits::DAY_MS);
     Ok(Some(Effect::Approval { approval, complete: true }))
 }

@@ -73,6 +73,7 @@ impl Rules for CreatePrincipal {
             credentials: None,
             mail: None,
             until_ms: None,
+            joined: None,
         };
         set_mail(step, &mut record, self.mail.clone())?;
         step.state.put_principal(&record);

@@ -1,7 +1,7 @@
 //! Creating a token.
 
 use crate::access::Authenticated;
-use crate::approvals::Stake;
+use crate::approvals::{Stake, acceptance};
 use crate::facts::Facts;
 use crate::grant::Scope;
 use crate::grant::Subject;
@@ -57,8 +57,8 @@ impl Rules for CreateToken {
         true
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
-        self.create(step, None)
+    fn apply(&self, step: &mut Step<'_, '_>, who: &Authenticated) -> Result<Effect, Refusal> {
+        self.create(step, who, None)
     }
 }
 
@@ -67,6 +67,7 @@ impl CreateToken {
     pub(super) fn create(
         &self,
         step: &mut Step<'_, '_>,
+        who: &Authenticated,
         session: Option<Session>,
     ) -> Result<Effect, Refusal> {
         seal::confirmed(step.state)?;
@@ -89,6 +90,7 @@ impl CreateToken {
             bound_certificate: self.bound_certificate,
             since: step.since(),
             former: None,
+            inherited: acceptance::inherited(step, who, &owner).filter(|_| session.is_none()),
             session: session.map(Box::new),
         };
         step.state.put_token(&token);

@@ -137,6 +137,7 @@ fn add_first_admin(step: &mut Step<'_, '_>, admin: &FirstAdmin) -> Option<u64> {
         credentials: None,
         mail: None,
         until_ms: None,
+        joined: None,
     });
     step.state.put_token(&TokenRecord {
         id: admin.token,
@@ -150,6 +151,7 @@ fn add_first_admin(step: &mut Step<'_, '_>, admin: &FirstAdmin) -> Option<u64> {
         session: None,
         since: None,
         former: None,
+        inherited: None,
     });
     for (role, mark) in FIRST_ROLES {
         let grant = first_grant(admin.principal, role);

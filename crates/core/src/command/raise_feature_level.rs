@@ -1,6 +1,8 @@
 //! The feature level of the cluster.
 
 use crate::access::Authenticated;
+use crate::approvals::key_policies;
+use crate::features;
 use crate::outcome::{Effect, Refusal};
 use crate::rules::{About, Rules};
 use crate::step::Step;
@@ -22,6 +24,10 @@ impl Rules for RaiseFeatureLevel {
     fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
         let level = step.machine.feature_level().max(self.level);
         step.machine.feature_level = Some(level);
+        if level >= features::ACCEPTED_APPROVERS && step.machine.acceptances_since.is_none() {
+            step.machine.acceptances_since = Some(step.index);
+            key_policies::start_index(step);
+        }
         Ok(Effect::FeatureLevel { level })
     }
 }

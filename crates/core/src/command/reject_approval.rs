@@ -29,7 +29,7 @@ impl Rules for RejectApproval {
 
     fn apply(&self, step: &mut Step<'_, '_>, who: &Authenticated) -> Result<Effect, Refusal> {
         let record = approvals::open(step, who, self.approval)?;
-        approvals::check_approver(step, who, &record)?;
+        approvals::check_approver(step, who, &record, None)?;
         let by = step.principal;
         approvals::end(step, record, ApprovalState::Rejected { by });
         Ok(Effect::Approval { approval: self.approval, complete: false })

@@ -1,6 +1,7 @@
 //! Aliases of a key.
 
 use crate::access::Authenticated;
+use crate::approvals::{Stake, acceptance};
 use crate::ids::{InstanceId, KeyId};
 use crate::keys::{decide, on_key};
 use crate::lifecycle::KeyAction;
@@ -32,6 +33,11 @@ impl Rules for SetAlias {
             Action::ManageAliases,
             self.key,
         )
+    }
+
+    fn stake(&self, step: &Step<'_, '_>) -> Stake {
+        let frees = !self.present && acceptance::is_required(&step.read());
+        if frees { Stake::Alias } else { Stake::Nothing }
     }
 
     fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {

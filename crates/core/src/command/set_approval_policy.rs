@@ -2,8 +2,10 @@
 
 use crate::access::Authenticated;
 use crate::approvals::policy::{ApprovalPolicy, Covered};
-use crate::approvals::{Stake, check_satisfiable};
+use crate::approvals::roster::check_satisfiable;
+use crate::approvals::{Need, Stake, acceptance, key_policies};
 use crate::facts::Facts;
+use crate::features;
 use crate::grant::Scope;
 use crate::instances;
 use crate::keys::{decide, on_key};
@@ -25,6 +27,9 @@ pub struct SetApprovalPolicy {
     /// `None`: nobody is asked any more.
     #[n(1)]
     pub policy: Option<ApprovalPolicy>,
+    /// Whether the policy of an instance also covers its existing keys.
+    #[n(2)]
+    pub existing_keys: Option<bool>,
 }
 
 impl Rules for SetApprovalPolicy {
@@ -37,6 +42,7 @@ impl Rules for SetApprovalPolicy {
 
     fn since(&self) -> u32 {
         match self.policy.as_ref().map(|policy| &policy.covered) {
+            _ if self.existing_keys.is_some() => features::ACCEPTED_APPROVERS,
             Some(Covered::Actions(actions)) => {
                 actions.iter().map(|action| action.since()).max().unwrap_or(1)
             }
@@ -49,22 +55,24 @@ impl Rules for SetApprovalPolicy {
     }
 
     fn facts(&self) -> Facts {
-        Facts::one("scope", self.scope)
+        let facts = Facts::one("scope", self.scope);
+        self.existing_keys.into_iter().fold(facts, |facts, it| facts.and("existing_keys", it))
     }
 
     fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
         seal::confirmed(step.state)?;
         match self.scope {
             Scope::Cluster => {
-                self.check(step)?;
-                step.machine.approvals.clone_from(&self.policy);
+                step.machine.approvals = self.replacing(step, step.machine.approvals.as_ref())?;
                 Ok(Effect::ApprovalPolicy { scope: self.scope })
             }
             Scope::Instance(id) => {
                 let mut instance = instances::find_open(step, id)?;
-                self.check(step)?;
-                instance.approvals.clone_from(&self.policy);
+                instance.approvals = self.replacing(step, instance.approvals.as_ref())?;
                 step.state.put_instance(&instance);
+                if self.existing_keys == Some(true) {
+                    key_policies::cover_existing(step, instance);
+                }
                 Ok(Effect::ApprovalPolicy { scope: self.scope })
             }
             Scope::Ring(..) => Err(Refusal::NoPolicyHere),
@@ -75,8 +83,7 @@ impl Rules for SetApprovalPolicy {
                     key.approvals.iter().all(|old| new.includes(old, level))
                 };
                 let policy = self.policy.as_ref().filter(keeps).ok_or(Refusal::PolicyStays)?;
-                self.check(step)?;
-                key.approvals = Some(policy.clone());
+                key.approvals = self.replacing(step, key.approvals.as_ref())?;
                 instances::note_approvals(step, key.instance, policy);
                 Ok(next)
             }),
@@ -85,11 +92,21 @@ impl Rules for SetApprovalPolicy {
 }
 
 impl SetApprovalPolicy {
-    fn check(&self, step: &Step<'_, '_>) -> Result<(), Refusal> {
-        let Some(policy) = &self.policy else { return Ok(()) };
+    /// The policy to store in place of `former`, if it is valid.
+    fn replacing(
+        &self,
+        step: &Step<'_, '_>,
+        former: Option<&ApprovalPolicy>,
+    ) -> Result<Option<ApprovalPolicy>, Refusal> {
+        let Some(policy) = &self.policy else { return Ok(None) };
         if !limits::APPROVAL_LIFE_MS.contains(&policy.life_ms) {
             return Err(Refusal::ApprovalLife);
         }
-        check_satisfiable(step, self.scope, policy)
+        // Changing a policy accepts nobody.
+        let now = acceptance::is_required(&step.read()).then_some(step.index);
+        let set_at = former.map_or(now, |former| former.set_at);
+        let need = Need::of(self.scope, ApprovalPolicy { set_at, ..policy.clone() });
+        check_satisfiable(step, &need)?;
+        Ok(Some(need.policy))
     }
 }

@@ -1,7 +1,7 @@
 //! Members of groups.
 
 use crate::access::Authenticated;
-use crate::approvals::Stake;
+use crate::approvals::{Stake, acceptance};
 use crate::facts::Facts;
 use crate::grant::Scope;
 use crate::grant::Subject;
@@ -57,12 +57,18 @@ impl Rules for SetGroupMember {
             Bounded::NameBytes.check(self.group.len(), limits::NAME_BYTES)?;
             let has_roles =
                 !step.read().bindings_of(&Subject::Group(self.group.clone())).is_empty();
-            if record.groups.insert(self.group.clone()) && has_roles {
+            let is_new = record.groups.insert(self.group.clone());
+            if is_new && acceptance::is_required(&step.read()) {
+                record.joined.get_or_insert_default().insert(self.group.clone(), step.index);
+            } else if is_new && has_roles {
                 record.since = step.since();
             }
             Bounded::Groups.check(record.groups.len(), limits::GROUPS_PER_PRINCIPAL)?;
         } else {
             record.groups.remove(&self.group);
+            if let Some(joined) = &mut record.joined {
+                joined.remove(&self.group);
+            }
         }
         step.state.put_principal(&record);
         Ok(Effect::Principal(self.principal))

@@ -62,6 +62,6 @@ impl Rules for SignIn {
         let SignIn { token, hash, ttl_ms, bound_certificate, ref network, .. } = *self;
         let token =
             CreateToken { token, principal: step.principal, hash, ttl_ms, bound_certificate };
-        token.create(step, Some(Session { begun_with, generation, network: network.clone() }))
+        token.create(step, who, Some(Session { begun_with, generation, network: network.clone() }))
     }
 }

@@ -27,6 +27,7 @@ impl Rules for Tick {
             + request_memory::forget_old(step)
             + approvals::lapse(step)
             + keys::due::warn(step);
+        approvals::key_policies::sweep_next(step);
         note_held(step);
         Ok(Effect::Ticked { keys, lapsed })
     }

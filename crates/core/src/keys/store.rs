@@ -72,6 +72,11 @@ fn index(
     if was != is && state.read().machine().feature_level() >= features::NOTICES {
         state.move_instant(Table::Warnings, id.0, was, is);
     }
+    let (was, is) =
+        (before.and_then(|it| it.approvals.as_ref()), after.and_then(|it| it.approvals.as_ref()));
+    if was != is && approvals::acceptance::is_required(&state.read()) {
+        state.index_key_policy(before, after);
+    }
     let ring = |key: &KeyRecord| (key.instance, key.ring);
     if before.map(ring) != after.map(ring) {
         for (key, member) in [(before, false), (after, true)] {
@@ -152,6 +157,7 @@ pub(crate) fn remove(step: &mut Step<'_, '_>, key: &KeyRecord, at_ms: u64) {
     state.set_member(Table::InstanceKeys, key.instance.bytes(), key.id, false);
     state.0.delete(Table::Keys, key.id.bytes());
     state.0.delete(Table::LastUses, key.id.bytes());
+    state.delete_accepted(key.id.0);
     forget(state, key.id, None, at_ms, limits::HISTORY_PER_PURGE);
     let tombstone = Tombstone { instance: key.instance, index: step.index, purged_at_ms: at_ms };
     state.put_tombstone(key.id.0, &tombstone);

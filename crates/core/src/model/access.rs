@@ -7,7 +7,7 @@ use crate::grant::Grant;
 use crate::ids::{PrincipalId, TokenId};
 use crate::limits;
 use minicbor::{Decode, Encode};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
 
 /// A principal.
@@ -31,7 +31,7 @@ pub struct PrincipalRecord {
     /// How many tokens it has that were not revoked and have not expired.
     #[n(5)]
     pub tokens: u32,
-    /// Log index at which it was made, or has last joined a group; `None`: before there were approvals.
+    /// Log index at which it was made, or last joined a group without `joined`; `None`: before there were approvals.
     #[n(6)]
     pub since: Option<u64>,
     /// What else stands for it, the oldest first.
@@ -43,9 +43,18 @@ pub struct PrincipalRecord {
     /// From when on none of its credentials works, in milliseconds since the Unix epoch. Only a recovery sets it.
     #[n(9)]
     pub until_ms: Option<u64>,
+    /// Log index at which it joined each group; older releases did not record it.
+    #[n(10)]
+    pub joined: Option<BTreeMap<String, u64>>,
 }
 
 impl Stored for PrincipalRecord {}
+
+impl PrincipalRecord {
+    pub(crate) fn joined_at(&self, group: &str) -> Option<u64> {
+        self.joined.as_ref()?.get(group).copied()
+    }
+}
 
 /// A token.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -83,6 +92,9 @@ pub struct TokenRecord {
     /// If it is a session: what that hangs on.
     #[n(10)]
     pub session: Option<Box<Session>>,
+    /// If its holder created it: see [`crate::approvals::acceptance::Entitlement::index`].
+    #[n(11)]
+    pub inherited: Option<BTreeSet<u64>>,
 }
 
 impl Stored for TokenRecord {}
@@ -149,3 +161,10 @@ pub struct BindingRecord {
 }
 
 impl Stored for BindingRecord {}
+
+impl BindingRecord {
+    /// Whether it has not expired at a time in milliseconds since the Unix epoch.
+    pub fn is_current(&self, now_ms: u64) -> bool {
+        self.until_ms.is_none_or(|end| now_ms < end)
+    }
+}

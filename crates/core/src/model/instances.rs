@@ -2,7 +2,7 @@
 
 use crate::approvals::policy::ApprovalPolicy;
 use crate::codec::Stored;
-use crate::ids::{ImportId, InstanceId, PrincipalId, RingId};
+use crate::ids::{ImportId, InstanceId, KeyId, PrincipalId, RingId};
 use crate::lifecycle::DeletionPolicy;
 use crate::wrapped::WrappedMaterial;
 use minicbor::{Decode, Encode};
@@ -31,8 +31,7 @@ pub struct InstanceRecord {
     /// Who must agree to what is done to it; new keys copy it.
     #[n(6)]
     pub approvals: Option<ApprovalPolicy>,
-    /// What those ask for that a key in it has ever had, together for each role: whoever may approve for these keys is
-    /// decided here.
+    /// The policies that its keys have ever had, merged for each role. The index of key policies replaces this.
     #[n(7)]
     pub key_approvals: Option<Vec<ApprovalPolicy>>,
     /// Whether it closes: then no key in it can be used, and in the end all are purged.
@@ -44,6 +43,20 @@ pub struct InstanceRecord {
     /// What it may take of the cluster; `None`: as much as there is.
     #[n(10)]
     pub quota: Option<Quota>,
+    /// The sweep over its keys' policies that is under way.
+    #[n(11)]
+    pub sweep: Option<PolicySweep>,
+}
+
+/// The progress of a sweep over the keys of an instance.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct PolicySweep {
+    /// The last key that is done.
+    #[n(0)]
+    pub after: Option<KeyId>,
+    /// Whether keys get the instance's policy. Otherwise their own policies are only indexed.
+    #[n(1)]
+    pub covers: bool,
 }
 
 impl Stored for InstanceRecord {}

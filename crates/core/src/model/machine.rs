@@ -87,6 +87,12 @@ pub struct MachineRecord {
     /// Keys up to this one have their warnings planned: members of older releases did not.
     #[n(16)]
     pub warnings_planned: Option<KeyId>,
+    /// Log index at which the cluster reached [`features::ACCEPTED_APPROVERS`].
+    #[n(17)]
+    pub acceptances_since: Option<u64>,
+    /// Present while an instance may have a [`super::PolicySweep`].
+    #[n(18)]
+    pub sweeps_policies: Option<bool>,
 }
 
 /// Which audit records are in the state.

@@ -2,6 +2,7 @@
 
 use super::ceremony::CeremonyProblem;
 use super::words::{Bounded, KindProblem, NotReadmitted, ObjectKind, VersionProblem};
+use crate::approvals::acceptance::EntitlementKind;
 use crate::ids::{CeremonyId, MemberId};
 use crate::lifecycle::{Allowed, KeyAction, KeyState, PolicyProblem};
 use crate::limits;
@@ -101,6 +102,14 @@ pub enum Refusal {
         /// The role.
         #[n(0)]
         role: Role,
+    },
+    /// Something that the caller's vote depends on is newer than the policy.
+    #[error("the policy's approvers have not accepted {what}, which is newer than the policy")]
+    #[n(54)]
+    NotAccepted {
+        /// What lacks acceptance.
+        #[n(0)]
+        what: EntitlementKind,
     },
     /// The policy asks for signatures.
     #[error("an approval policy in force here asks for signed approvals")]
@@ -345,6 +354,10 @@ pub enum Refusal {
     )]
     #[n(40)]
     PolicyStays,
+    /// The command names no entitlement, or one that its principal no longer has.
+    #[error("there is nothing to accept, or a named role or credential has changed")]
+    #[n(55)]
+    NothingToAccept,
     /// Key rings have none.
     #[error("a key ring has no approval policy of its own")]
     #[n(41)]
@@ -429,6 +442,7 @@ impl Refusal {
             | Refusal::ApprovalLife => Reason::PolicyInvalid,
             Refusal::AgreedBefore => Reason::SamePrincipal,
             Refusal::NoApprover { .. }
+            | Refusal::NotAccepted { .. }
             | Refusal::ApprovalOver { .. }
             | Refusal::Unsigned
             | Refusal::SignatureInvalid => Reason::ApprovalDenied,
@@ -436,6 +450,7 @@ impl Refusal {
             | Refusal::Permanent { .. }
             | Refusal::RotationPeriod
             | Refusal::NoPolicyHere
+            | Refusal::NothingToAccept
             | Refusal::IssuerName
             | Refusal::ExpiryInThePast => Reason::InvalidArgument,
             Refusal::SelfGrant => Reason::SamePrincipal,

@@ -229,6 +229,9 @@ pub enum Bounded {
     /// Subscriptions of a principal.
     #[n(27)]
     OwnSubscriptions,
+    /// Roles and credentials that one command accepts.
+    #[n(28)]
+    Entitlements,
 }
 
 impl std::fmt::Display for Bounded {
@@ -264,6 +267,9 @@ impl std::fmt::Display for Bounded {
             Bounded::MailBytes => "bytes of a mail address",
             Bounded::Subscriptions => "subscriptions of a cluster",
             Bounded::OwnSubscriptions => "subscriptions of a principal",
+            Bounded::Entitlements => {
+                "roles and credentials accepted at once; name fewer principals"
+            }
         })
     }
 }

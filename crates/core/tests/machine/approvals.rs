@@ -1,6 +1,5 @@
 //! What several principals must agree to.
 
-use crate::dice::Dice;
 use crate::examples::issuer_record;
 use crate::script::*;
 use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
@@ -9,8 +8,9 @@ use conclave_core::approvals::statement::Signature;
 use conclave_core::approvals::{ApprovalRecord, ApprovalState};
 use conclave_core::command::*;
 use conclave_core::credentials::Credential;
+use conclave_core::features;
 use conclave_core::ids::ApprovalId;
-use conclave_core::lifecycle::{KeyState, PolicyChange, Preset};
+use conclave_core::lifecycle::{KeyState, PolicyChange};
 use conclave_core::outcome::{Effect, ObjectKind, Refusal};
 use conclave_core::roles::{Action, Role};
 
@@ -26,24 +26,35 @@ pub fn company() -> Script {
     script
 }
 
-/// The same with key `orders`, for which approvals are asked.
-fn guarded(preset: ApprovalPreset) -> Script {
+/// The same at the newest feature level.
+pub fn current_company() -> Script {
     let mut script = company();
+    raise(&mut script, features::SUPPORTED);
+    script
+}
+
+pub fn raise(script: &mut Script, level: u32) {
+    script.cluster().send(Command::RaiseFeatureLevel(RaiseFeatureLevel { level })).unwrap();
+}
+
+/// The same with key `orders`, for which approvals are asked.
+pub fn guarded(preset: ApprovalPreset) -> Script {
+    let mut script = current_company();
     script.admin().send(ask_for(home_scope(), preset)).unwrap();
     script.admin().create_key("orders").unwrap();
     script
 }
 
-fn home_scope() -> Scope {
+pub fn home_scope() -> Scope {
     Scope::Instance(home())
 }
 
-fn ask_for(scope: Scope, preset: ApprovalPreset) -> Command {
+pub fn ask_for(scope: Scope, preset: ApprovalPreset) -> Command {
     set_policy(scope, Some(ApprovalPolicy::dual(Covered::Preset(preset))))
 }
 
 pub fn set_policy(scope: Scope, policy: Option<ApprovalPolicy>) -> Command {
-    Command::SetApprovalPolicy(SetApprovalPolicy { scope, policy })
+    Command::SetApprovalPolicy(SetApprovalPolicy { scope, policy, existing_keys: None })
 }
 
 pub fn approve(approval: ApprovalId) -> Command {
@@ -88,7 +99,7 @@ pub fn over(state: &str) -> Answer {
 
 /// One person, whatever they show, is one principal.
 pub fn check_one_principal_agrees_once() -> Result<(), String> {
-    let mut script = company();
+    let mut script = current_company();
     script.admin().send(create_token("mary", "second", DAY)).map_err(|why| format!("{why:?}"))?;
     script.admin().create_key("orders").map_err(|why| format!("{why:?}"))?;
     let key = Scope::Key(key_id("orders"));
@@ -109,7 +120,7 @@ pub fn check_one_principal_agrees_once() -> Result<(), String> {
 
 /// Whoever agrees too late changes nothing.
 pub fn check_it_is_done_once() -> Result<(), String> {
-    let mut script = company();
+    let mut script = current_company();
     let policy = ApprovalPolicy::dual(Covered::Actions([Action::UpdateKey].into()));
     script
         .admin()
@@ -169,10 +180,10 @@ fn a_manager_who_asks_does_not_agree_with_themselves() {
 /// Nobody who could not have agreed when it was asked can agree to it.
 #[test]
 fn role_and_credential_are_older_than_what_they_approve() {
-    let mut script = company();
+    let mut script = current_company();
     script.add("late", &[]);
     script.admin().send(join("managers", "late")).unwrap();
-    script.admin().send(ask_for(home_scope(), ApprovalPreset::DualDelete)).unwrap();
+    script.admin().send(ask_for(Scope::Cluster, ApprovalPreset::DualDelete)).unwrap();
     script.admin().create_key("orders").unwrap();
     let id = waits(script.by("wendy").delete("orders"));
     // Two others agree to the binding, so it is a good one: but younger than what was asked.
@@ -187,7 +198,7 @@ fn role_and_credential_are_older_than_what_they_approve() {
 
 #[test]
 fn who_has_lost_the_role_counts_no_more() {
-    let mut script = company();
+    let mut script = current_company();
     let three = Quorum::new(3).unwrap();
     let policy = ApprovalPolicy {
         quorum: three,
@@ -301,7 +312,7 @@ fn what_is_over_is_forgotten_after_a_month() {
 /// As in IBM Key Protect: what an instance asks for holds for keys that are made afterwards.
 #[test]
 fn a_policy_is_not_retroactive_either_way() {
-    let mut script = company();
+    let mut script = current_company();
     script.admin().create_key("before").unwrap();
     script.admin().send(ask_for(home_scope(), ApprovalPreset::DualDelete)).unwrap();
     script.admin().create_key("during").unwrap();
@@ -315,7 +326,7 @@ fn a_policy_is_not_retroactive_either_way() {
 
 #[test]
 fn a_key_keeps_its_policy() {
-    let mut script = company();
+    let mut script = current_company();
     script.admin().create_key("orders").unwrap();
     let key = Scope::Key(key_id("orders"));
     script.by("mary").send(ask_for(key, ApprovalPreset::DualDelete)).unwrap();
@@ -332,7 +343,7 @@ fn a_key_keeps_its_policy() {
 /// What was promised to somebody is broken by two, whatever policies say.
 #[test]
 fn promises_are_broken_by_two() {
-    let mut script = company();
+    let mut script = current_company();
     script.admin().create_key("orders").unwrap();
     script.by("mary").register("orders", "urn:bucket", true).unwrap();
     let lift = waits(script.by("max").unregister("orders", "urn:bucket"));
@@ -350,7 +361,7 @@ fn promises_are_broken_by_two() {
 
 #[test]
 fn a_policy_that_nobody_could_satisfy_is_refused() {
-    let mut script = company();
+    let mut script = current_company();
     let mut policy = ApprovalPolicy::dual(Covered::Preset(ApprovalPreset::DualDelete));
     policy.quorum = Quorum::new(4).unwrap();
     match script.admin().send(set_policy(home_scope(), Some(policy))) {
@@ -363,10 +374,12 @@ fn a_policy_that_nobody_could_satisfy_is_refused() {
     assert_eq!([0, 1, 9].map(Quorum::new), [None; 3]);
 }
 
-/// One alone cannot make somebody who could agree.
+/// Under the cluster's policy, the commands that could make an approver wait.
 #[test]
 fn who_may_agree_is_guarded_too() {
-    let mut script = guarded(ApprovalPreset::DualDelete);
+    let mut script = current_company();
+    script.admin().send(ask_for(Scope::Cluster, ApprovalPreset::DualDelete)).unwrap();
+    script.admin().create_key("orders").unwrap();
     script.add("puppet", &[]);
     script.admin().send(create_ring("default", "mine")).unwrap();
     let attempts = [
@@ -374,7 +387,8 @@ fn who_may_agree_is_guarded_too() {
         // Who requests counts, too.
         bind(grant(Role::Writer, "puppet"), None),
         bind(grant(Role::Administrator, "puppet"), None),
-        // Those of the cluster could keep others from taking anything back.
+        bind(grant_in(home_scope(), Role::Manager, "puppet"), None),
+        add_credential("admin", Credential::SigningKey([7; 32])),
         ask_for(Scope::Cluster, ApprovalPreset::DualDestructive),
         create_token("max", "stolen", DAY),
         set_policy(home_scope(), None),
@@ -390,30 +404,30 @@ fn who_may_agree_is_guarded_too() {
 }
 
 /// The key with which somebody signs.
-fn signing_key(name: &str) -> Ed25519KeyPair {
+pub fn signing_key(name: &str) -> Ed25519KeyPair {
     let seed = [principal_id(name).bytes().as_slice(), token_id(name).bytes()].concat();
     Ed25519KeyPair::from_seed_unchecked(&seed).unwrap()
 }
 
-fn public(key: &Ed25519KeyPair) -> [u8; 32] {
+pub fn public(key: &Ed25519KeyPair) -> [u8; 32] {
     key.public_key().as_ref().try_into().unwrap()
 }
 
-fn sign(script: &Script, name: &str, id: ApprovalId) -> Signature {
+pub fn sign(script: &Script, name: &str, id: ApprovalId) -> Signature {
     let key = signing_key(name);
     let message = record(script, id).statement(script.seal().keyspace).message();
     let signature = key.sign(&message).as_ref().try_into().unwrap();
     Signature { key: public(&key), signature }
 }
 
-fn signed(approval: ApprovalId, signature: Signature) -> Command {
+pub fn signed(approval: ApprovalId, signature: Signature) -> Command {
     Command::Approve(Approve { approval, signature: Some(signature) })
 }
 
 /// Where a policy asks for signatures, nothing else counts: not even that of whoever asks.
 #[test]
 fn signatures_count_where_they_are_asked_for() {
-    let mut script = company();
+    let mut script = current_company();
     let policy = ApprovalPolicy {
         signed: true,
         ..ApprovalPolicy::dual(Covered::Preset(ApprovalPreset::DualDelete))
@@ -468,7 +482,9 @@ fn everything_about_a_request_is_signed() {
 
 #[test]
 fn a_signing_key_is_older_than_what_it_signs() {
-    let mut script = guarded(ApprovalPreset::DualDelete);
+    let mut script = current_company();
+    script.admin().send(ask_for(Scope::Cluster, ApprovalPreset::DualDelete)).unwrap();
+    script.admin().create_key("orders").unwrap();
     let id = waits(script.by("wendy").delete("orders"));
     let key = Credential::SigningKey(public(&signing_key("mary")));
     let added = waits(script.admin().send(add_credential("mary", key)));
@@ -483,7 +499,7 @@ fn a_signing_key_is_older_than_what_it_signs() {
 /// Rights from a token let its holder ask, and never agree.
 #[test]
 fn groups_of_a_token_do_not_approve() {
-    let mut script = company();
+    let mut script = current_company();
     script.admin().send(Command::AddIssuer(AddIssuer { issuer: issuer_record() })).unwrap();
     for name in ["tina", "tom"] {
         script.add(name, &[]);
@@ -503,7 +519,7 @@ fn groups_of_a_token_do_not_approve() {
 /// What somebody did with a credential that was revoked since, nobody has done.
 #[test]
 fn a_revoked_credential_takes_its_approvals_along() {
-    let mut script = company();
+    let mut script = current_company();
     script.add("moe", &[Role::Manager]);
     let dual = ApprovalPolicy::dual(Covered::Preset(ApprovalPreset::DualDelete));
     let policy = ApprovalPolicy { quorum: Quorum::new(3).unwrap(), ..dual };
@@ -528,7 +544,7 @@ fn a_revoked_credential_takes_its_approvals_along() {
 /// Closing is the only thing that destroys many keys, and takes two in any case.
 #[test]
 fn an_instance_is_closed_by_two_and_purged_later() {
-    let mut script = company();
+    let mut script = current_company();
     script.admin().send(create_instance("shop", PolicyChange::default())).unwrap();
     for n in 0..100 {
         script.admin().send(Command::CreateKey(create_in("shop", &format!("k{n}")))).unwrap();
@@ -571,72 +587,4 @@ fn who_sees_nothing_of_it_learns_nothing_of_it() {
     let unknown = Err(Refusal::NotFound { what: ObjectKind::Approval });
     assert_eq!(script.by("stranger").send(approve(id)), unknown);
     assert_eq!(script.by("stranger").send(reject(id)), unknown);
-}
-
-/// Mallory is Manager and Administrator, and has as many puppets as she likes; alice never agrees to anything.
-#[test]
-fn nobody_destroys_alone_by_any_path() {
-    let (runs, steps) = if cfg!(debug_assertions) { (150, 80) } else { (30, 80) };
-    for seed in 0..runs {
-        let mut dice = Dice::new(seed);
-        let mut script = company();
-        script.unchecked = true;
-        script.add("alice", &[Role::Manager]);
-        for name in ["wendy", "mary", "max"] {
-            script.admin().send(disable_principal(name)).unwrap();
-        }
-        script.admin().send(ask_for(home_scope(), ApprovalPreset::DualDestructive)).unwrap();
-        script.admin().create_key("orders").unwrap();
-        let mut puppets = vec!["admin".to_owned()];
-        for step in 0..steps {
-            let who = dice.pick(&puppets).clone();
-            let command = attack(&mut dice, &script, &puppets, step);
-            if let Command::CreatePrincipal(new) = &command {
-                puppets.push(new.name.clone());
-            }
-            let _ = script.by(&who).send(command);
-            let key = script.as_of_now("orders").map(|key| (key.state, key.approvals.is_some()));
-            assert!(
-                matches!(key, Some((KeyState::Enabled | KeyState::Disabled, true))),
-                "seed {seed}, step {step}: {key:?}"
-            );
-        }
-    }
-}
-
-/// Something that might help to destroy `orders`.
-fn attack(dice: &mut Dice, script: &Script, puppets: &[String], step: usize) -> Command {
-    let key = key_id("orders");
-    let puppet = dice.pick(puppets).clone();
-    let role = *dice.pick(&Role::ALL);
-    let scope = *dice.pick(&[
-        Scope::Cluster,
-        home_scope(),
-        Scope::Key(key),
-        Scope::Ring(home(), ring_id("r")),
-    ]);
-    let open = script.machine.state().approvals(None, 100);
-    match dice.below(21) {
-        0 => create_principal(&format!("puppet {step}")),
-        1 => create_token(&puppet, &puppet, DAY),
-        2 => create_token("alice", "alice's", DAY),
-        3 => bind(Grant { scope, ..grant(role, &puppet) }, None),
-        4 => bind(Grant { scope, ..group_grant(role, "gang") }, None),
-        5 => join("gang", &puppet),
-        6 => Command::DeleteKey(DeleteKey { key, force: true }),
-        7 => Command::DeleteNow(DeleteNow { key }),
-        8 => Command::PurgeKey(PurgeKey { key }),
-        9 => set_policy(scope, None),
-        10 => ask_for(scope, ApprovalPreset::DualDelete),
-        11 => move_to("orders", ring_id("r")),
-        12 => create_ring("default", "r"),
-        13 => delete_ring("default", "r", true),
-        14 => set_instance_policy("default", preset(Preset::Scheduled)),
-        15 => disable_principal("alice"),
-        16 => add_credential("alice", subject("okta", &puppet)),
-        17 => Command::AddIssuer(AddIssuer { issuer: issuer_record() }),
-        18 => Command::CloseInstance(CloseInstance { instance: home() }),
-        _ if !open.is_empty() => approve(dice.pick(&open).id),
-        _ => Command::DisableKey(DisableKey { key }),
-    }
 }

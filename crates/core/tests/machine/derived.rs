@@ -43,7 +43,29 @@ pub fn assert_follow_from_the_keys(records: &dyn RecordsRead) {
     assert_eq!(all(Table::Registrations).len() as u64, registrations);
     keys.iter().for_each(|key| assert_whole(&state, key));
     assert_tokens_and_memories(&state, &all);
+    assert_key_policies(&state, &keys, &all);
     assert_instances_and_rings(&state, &keys);
+}
+
+/// Once an instance's sweep is done, the index has exactly the policies of its keys. Acceptances end with their scope.
+fn assert_key_policies(
+    state: &State<'_>,
+    keys: &[KeyRecord],
+    all: &dyn Fn(Table) -> BTreeSet<Vec<u8>>,
+) {
+    let has_index = state.machine().acceptances_since.is_some();
+    for instance in state.instances().iter().filter(|it| it.sweep.is_none()) {
+        let indexed = state.key_policies(instance.id, &[], usize::MAX).into_iter();
+        let mut indexed: Vec<_> = indexed.map(|entry| (entry.key, entry.policy)).collect();
+        indexed.sort();
+        let own = keys.iter().filter(|key| has_index && key.instance == instance.id);
+        let expected: Vec<_> =
+            own.filter_map(|key| Some((key.id, key.approvals.clone()?))).collect();
+        assert_eq!(indexed, expected);
+    }
+    for place in all(Table::Accepted) {
+        assert_eq!(state.tombstone(Uuid::from_slice(&place[..16]).unwrap()), None);
+    }
 }
 
 /// Tables of which the places say everything.

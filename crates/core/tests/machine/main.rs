@@ -3,6 +3,7 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, missing_docs)]
 
+mod acceptance;
 mod anew;
 mod approvals;
 mod audit;
@@ -18,9 +19,12 @@ mod grants;
 mod identity;
 mod imports;
 mod instances;
+mod isolation;
+mod key_policies;
 mod keys;
 mod layered;
 mod lifecycle;
+mod lone_attacker;
 mod machine;
 mod members;
 mod model_based;

@@ -5,6 +5,7 @@ use crate::dice::Dice;
 use crate::machine::Machine;
 use crate::proofs::{proof_by, public};
 use crate::script::*;
+use conclave_core::approvals::acceptance::{Entitlement, EntitlementKind};
 use conclave_core::approvals::policy::Quorum;
 use conclave_core::approvals::statement::Signature;
 use conclave_core::canonical::Canonical;
@@ -467,7 +468,21 @@ impl Author {
                     _ => Scope::Key(key_id(&self.key())),
                 };
                 let policy = self.dice.chance(80).then_some(policy);
-                Command::SetApprovalPolicy(SetApprovalPolicy { scope, policy })
+                let is_current = self.machine.counters().acceptances_since.is_some();
+                let existing_keys = (is_current && self.dice.chance(50)).then_some(true);
+                Command::SetApprovalPolicy(SetApprovalPolicy { scope, policy, existing_keys })
+            }
+            3 if self.machine.index > 5_000 => {
+                let scope = Scope::Instance(instance_id(&self.named(&INSTANCES)));
+                let tokens = self.machine.state().tokens(None, usize::MAX).into_iter();
+                let entitlements = tokens.filter(|_| self.dice.chance(20)).filter_map(|token| {
+                    let (principal, kind) = (token.principal, EntitlementKind::Token(token.id));
+                    Some(Entitlement { principal, index: token.since?, kind })
+                });
+                Command::AcceptApprovers(AcceptApprovers {
+                    scope,
+                    entitlements: entitlements.take(1).collect(),
+                })
             }
             4 => Command::RejectApproval(RejectApproval { approval }),
             5 => Command::WithdrawApproval(WithdrawApproval { approval }),

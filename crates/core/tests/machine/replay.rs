@@ -229,9 +229,14 @@ fn the_random_log_reaches_what_can_be_reached() {
         .filter(|refusal| !seen.refusals.contains(&crate::examples::place_of_refusal(refusal)))
         .map(|refusal| format!("{refusal:?}"))
         .collect();
-    // Applying never uses a version, and chance does not rotate one key a hundred times.
-    let expected =
-        ["FeatureLevel { needed: 2, level: 1 }", "VersionDisabled { version: 2 }", "VersionLimit"];
+    // Applying never uses a version, and chance does not rotate one key a hundred times. `lone_attacker` has the random
+    // votes of invented approvers.
+    let expected = [
+        "FeatureLevel { needed: 2, level: 1 }",
+        "NotAccepted { what: Role(Manager) }",
+        "VersionDisabled { version: 2 }",
+        "VersionLimit",
+    ];
     assert_eq!(missing, expected);
 }
 

@@ -71,12 +71,41 @@ async fn custodians_stand_in_for_one_request_once() {
     for plaintext in [&b"x"[..], b"other"] {
         assert_eq!(refused(admin.seal_up("orders", plaintext).await), "APPROVAL_REQUIRED");
     }
-    cluster.clock.advance_ms(5 * DAY);
-    assert_eq!(
-        refused(cluster.sign(&shares[4..], start).await),
-        "INVALID_ARGUMENT",
-        "it expires first"
-    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_that_lives_for_an_hour_is_recovered_but_no_longer_approved() {
+    let (cluster, admin, shares) = FakeCluster::current(1).await;
+    let mary = admin.colleague("mary", "Manager").await;
+    admin.key("orders").await;
+    let policy = v1::SetApprovalPolicyRequest {
+        request_id: request_id(),
+        scope: "key:orders".into(),
+        actions: vec!["Encrypt".into()],
+        approvers: 2,
+        life_s: 3_600,
+        ..Default::default()
+    };
+    admin.set_approval_policy(policy).await.unwrap();
+    let state = async |waits: &Status| {
+        let request = v1::GetApprovalRequest { id: fact(waits, "approval") };
+        admin.get_approval(request).await.unwrap().approval.unwrap().state
+    };
+    let stopped = admin.seal_up("orders", b"other").await.unwrap_err();
+    cluster.recover(&shares, for_request(&stopped)).await;
+    cluster.work_for_ms(2 * HOUR).await;
+    assert_eq!(refused(mary.agree(&stopped).await), "APPROVAL_DENIED");
+    stop(&mary, for_request(&stopped)).await.unwrap();
+    assert_eq!(state(&stopped).await, "expired");
+
+    let waits = admin.seal_up("orders", b"x").await.unwrap_err();
+    let goal = for_request(&waits);
+    cluster.sign(&shares[..1], Intent::StartRecovery(goal)).await.unwrap();
+    cluster.work_for_ms(20 * HOUR).await;
+    cluster.sign(&shares[1..3], Intent::Recover(goal.id())).await.unwrap();
+    cluster.work_for_ms(DELAY_MS).await;
+    assert_eq!(state(&waits).await, "granted");
+    admin.seal_up("orders", b"x").await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]

@@ -6,6 +6,7 @@ use super::records::{
 };
 use crate::random_ceremonies::{next_epoch, next_key, plan};
 use crate::script::*;
+use conclave_core::approvals::acceptance::{Entitlement, EntitlementKind};
 use conclave_core::command::*;
 use conclave_core::entry::*;
 use conclave_core::ids::{MemberId, RequestId};
@@ -90,6 +91,7 @@ pub fn commands() -> Vec<Command> {
         Command::SetApprovalPolicy(SetApprovalPolicy {
             scope: Scope::Key(key),
             policy: Some(approval_policy()),
+            existing_keys: None,
         }),
         Command::Approve(Approve { approval: approval_id("a"), signature: Some(signature()) }),
         Command::RejectApproval(RejectApproval { approval: approval_id("a") }),
@@ -201,6 +203,18 @@ pub fn commands() -> Vec<Command> {
             left: 10_000,
         }),
         Command::RotateAtLimit(RotateAtLimit(rotation("orders", 3, 1))),
+        Command::AcceptApprovers(AcceptApprovers {
+            scope: Scope::Key(key),
+            entitlements: [
+                EntitlementKind::Role(Role::Manager),
+                EntitlementKind::Group("shop".into()),
+                EntitlementKind::Token(token_id("bob")),
+                EntitlementKind::Credential("jwt:okta:bob".into()),
+                EntitlementKind::Issuer("okta".into()),
+            ]
+            .map(|kind| Entitlement { principal: principal_id("bob"), index: 300, kind })
+            .to_vec(),
+        }),
     ]
 }
 
@@ -317,6 +331,7 @@ pub fn place_of_command(command: &Command) -> usize {
         Command::CompleteRecovery(CompleteRecovery { .. }) => 75,
         Command::ReserveUses(ReserveUses { .. }) => 76,
         Command::RotateAtLimit(RotateAtLimit { .. }) => 77,
+        Command::AcceptApprovers(AcceptApprovers { .. }) => 78,
     }
 }
 

@@ -106,6 +106,7 @@ pub fn instance_record() -> InstanceRecord {
         }),
         turned_at: Some(400),
         quota: Some(Quota { keys: 100, calls_per_second: 50 }),
+        sweep: Some(PolicySweep { after: Some(key_id("orders")), covers: true }),
     }
 }
 
@@ -245,11 +246,20 @@ pub fn principal_record() -> PrincipalRecord {
         tokens: 1,
         since: Some(300),
         credentials: Some(vec![
-            CredentialRecord { credential: subject("okta", "bob@shop"), since: 300 },
-            CredentialRecord { credential: Credential::SigningKey([0x22; 32]), since: 301 },
+            CredentialRecord {
+                credential: subject("okta", "bob@shop"),
+                since: 300,
+                inherited: Some([200].into()),
+            },
+            CredentialRecord {
+                credential: Credential::SigningKey([0x22; 32]),
+                since: 301,
+                inherited: None,
+            },
         ]),
         mail: Some("bob@shop.example".into()),
         until_ms: Some(START_MS),
+        joined: Some([("shop".into(), 302)].into()),
     }
 }
 
@@ -274,6 +284,7 @@ pub fn token_record() -> TokenRecord {
             generation: 2,
             network: Some("192.0.2.7".into()),
         })),
+        inherited: Some([200].into()),
     }
 }
 
@@ -285,6 +296,7 @@ pub fn issuer_record() -> IssuerRecord {
         algorithms: BTreeSet::from([JwtAlgorithm::ES256]),
         keys: Some("{}".into()),
         removed: false,
+        changed_at: None,
     }
 }
 
@@ -325,6 +337,7 @@ pub fn approval_record() -> ApprovalRecord {
         request: RequestId(Uuid::from_u128(0x1234)),
         credential: jwt(),
         recovered_at_ms: Some(START_MS),
+        held_until_ms: Some(START_MS + 2 * DAY),
         rewrapped: Some(material(2)),
     }
 }
@@ -417,6 +430,8 @@ pub fn machine_record() -> MachineRecord {
         backups: Some(backup_schedule()),
         kept_audit: Some(KeptAudit { first: 10, floor: 350 }),
         warnings_planned: Some(key_id("orders")),
+        acceptances_since: Some(250),
+        sweeps_policies: Some(true),
     }
 }
 

@@ -212,6 +212,7 @@ pub fn instance(from: &mut Reader<'_>) -> Decoded<InstanceRecord> {
         closing: None,
         turned_at: None,
         quota: None,
+        sweep: None,
     })
 }
 
@@ -246,6 +247,7 @@ pub fn principal(from: &mut Reader<'_>) -> Decoded<PrincipalRecord> {
         credentials: None,
         mail: None,
         until_ms: None,
+        joined: None,
     })
 }
 
@@ -262,6 +264,7 @@ pub fn token(from: &mut Reader<'_>) -> Decoded<TokenRecord> {
         since: None,
         former: None,
         session: None,
+        inherited: None,
     })
 }
 

@@ -1,0 +1,207 @@
+//! Listing, setting and removing approval policies.
+
+use super::ApprovalsService;
+use crate::call::Call;
+use crate::error::ApiError;
+use crate::mutate::{Mutation, unexpected_effect};
+use crate::read_point::{ReadPoint, Target};
+use crate::render;
+use crate::validate::{self, ScopeSelector};
+use crate::visibility::Visibility;
+use conclave_core::access::Resource;
+use conclave_core::approvals::Need;
+use conclave_core::approvals::policy::ApprovalPolicy;
+use conclave_core::approvals::roster::Roster;
+use conclave_core::command::{Command, Scope, SetApprovalPolicy};
+use conclave_core::features;
+use conclave_core::model::InstanceRecord;
+use conclave_core::replica::StateRead;
+use conclave_core::roles::Action;
+use conclave_core::state::{KeyPolicyEntry, State};
+use conclave_proto::rpc::{Change, Rpc};
+use conclave_proto::{rpc, v1};
+
+impl ApprovalsService {
+    pub(super) async fn list_approval_policies(
+        &self,
+        call: &Call,
+        _: &v1::ListApprovalPoliciesRequest,
+    ) -> Result<v1::ListApprovalPoliciesAnswer, ApiError> {
+        let point = self.gate.fresh(call).await?;
+        let snapshot = self.gate.replica().state();
+        let state = State(&*snapshot);
+        let held = point.held(&point.judge(call, Action::Status)?);
+        let sight = Visibility::of(&held, Action::GetInstance, &state);
+        let of_instances = state.instances().into_iter().filter_map(|instance| {
+            let policy = instance.approvals.filter(|_| sight.has_whole(instance.id))?;
+            Some(Need::of(Scope::Instance(instance.id), policy))
+        });
+        let of_cluster = state.approval_policy().map(|policy| Need::of(Scope::Cluster, policy));
+        Ok(v1::ListApprovalPoliciesAnswer {
+            policies: listed(&point, &state, of_cluster.into_iter().chain(of_instances)),
+            log_index: StateRead::applied_index(&*snapshot),
+        })
+    }
+
+    pub(super) async fn list_key_approval_policies(
+        &self,
+        call: &Call,
+        request: &v1::ListKeyApprovalPoliciesRequest,
+    ) -> Result<v1::ListKeyApprovalPoliciesAnswer, ApiError> {
+        let limit = validate::limit(request.limit)?;
+        let after = validate::position(&request.cursor)?;
+        let point = self.gate.fresh(call).await?;
+        let snapshot = self.gate.replica().state();
+        let state = State(&*snapshot);
+        let held = point.held(&point.judge(call, Action::Status)?);
+        let sight = Visibility::of(&held, Action::GetInstance, &state);
+        let is_visible = |entry: &KeyPolicyEntry| {
+            let key = Resource::of_scope(&state, Scope::Key(entry.key));
+            held.permit(Action::GetInstance, key).is_ok()
+        };
+        let instances = state.instances().into_iter().filter(|it| sight.has_instance(it.id));
+        let entries = instances.flat_map(|instance| own_policies(&state, instance, &after));
+        let page: Vec<_> = entries.filter(is_visible).take(limit).collect();
+        let last = page.last().filter(|_| page.len() == limit);
+        let next_cursor = last.map_or_else(String::new, |it| render::access::hex(&it.position));
+        let needs = page.into_iter().map(|entry| Need::of(Scope::Key(entry.key), entry.policy));
+        Ok(v1::ListKeyApprovalPoliciesAnswer {
+            policies: listed(&point, &state, needs),
+            next_cursor,
+        })
+    }
+
+    pub(super) async fn get_approval_policy(
+        &self,
+        call: &Call,
+        request: &v1::GetApprovalPolicyRequest,
+    ) -> Result<v1::ApprovalPolicyAnswer, ApiError> {
+        let selector = validate::scope(&request.scope)?;
+        let point = self.gate.fresh(call).await?;
+        let snapshot = self.gate.replica().state();
+        let state = State(&*snapshot);
+        let (action, on) = match &selector {
+            ScopeSelector::Cluster => (Action::Status, Target::Cluster),
+            ScopeSelector::Key(key) => (Action::GetKey, Target::Key(key)),
+            ScopeSelector::Instance(_) | ScopeSelector::Ring(_) => {
+                (Action::GetInstance, Target::Scope(&selector))
+            }
+        };
+        point.judge_on(call, action, &state, on)?;
+        let scope = point.scope(call, &state, &selector).ok_or_else(|| on.missing(call))?;
+        let found = stored(&state, scope);
+        Ok(v1::ApprovalPolicyAnswer {
+            policy: found.map(|it| render::approvals::policy(&state, &point.view, scope, &it)),
+            log_index: StateRead::applied_index(&*snapshot),
+            ..Default::default()
+        })
+    }
+
+    pub(super) async fn set_approval_policy(
+        &self,
+        call: &Call,
+        request: &v1::SetApprovalPolicyRequest,
+    ) -> Result<v1::ApprovalPolicyAnswer, ApiError> {
+        let policy = Some(validate::approval_policy(request)?);
+        let existing_keys = request.existing_keys.then_some(true);
+        let command = |_: &State<'_>, scope| {
+            if request.existing_keys && !matches!(scope, Scope::Instance(_)) {
+                return Err(ApiError::field("existing_keys", "it applies only to an instance"));
+            }
+            let policy = policy.clone();
+            Ok(Command::SetApprovalPolicy(SetApprovalPolicy { scope, policy, existing_keys }))
+        };
+        self.change_policy::<rpc::SetApprovalPolicy>(call, request, &request.scope, &command).await
+    }
+
+    pub(super) async fn remove_approval_policy(
+        &self,
+        call: &Call,
+        request: &v1::RemoveApprovalPolicyRequest,
+    ) -> Result<v1::ApprovalPolicyAnswer, ApiError> {
+        let command = |_: &State<'_>, scope| {
+            let remove = SetApprovalPolicy { scope, policy: None, existing_keys: None };
+            Ok(Command::SetApprovalPolicy(remove))
+        };
+        self.change_policy::<rpc::RemoveApprovalPolicy>(call, request, &request.scope, &command)
+            .await
+    }
+
+    /// Runs a command on the policy of a scope, and returns the policy afterwards.
+    pub(super) async fn change_policy<R: Rpc<Request: Change>>(
+        &self,
+        call: &Call,
+        request: &R::Request,
+        scope: &str,
+        command: &(dyn Fn(&State<'_>, Scope) -> Result<Command, ApiError> + Sync),
+    ) -> Result<v1::ApprovalPolicyAnswer, ApiError> {
+        let asked = call.asked::<R>(request)?;
+        let scope = validate::scope(scope)?;
+        let (action, on) = (Action::SetApprovalPolicy, Target::Scope(&scope));
+        let mut changed = None;
+        let done = self
+            .mutations
+            .run(Mutation { call, asked, action, on }, &mut |basis| {
+                command(&basis.state, *changed.insert(basis.scope(&scope)?))
+            })
+            .await?;
+        let snapshot = self.gate.state_at(done.index, &call.deadline).await?;
+        let scope = changed.ok_or_else(unexpected_effect)?;
+        let (state, point) = (State(&*snapshot), self.gate.local());
+        let found = stored(&state, scope);
+        let has_index = state.machine().feature_level() >= features::ACCEPTED_APPROVERS;
+        let uncovered_keys = match (scope, &found) {
+            (Scope::Instance(id), Some(policy)) if has_index => {
+                Some(state.keys_not_covered(id, policy))
+            }
+            _ => None,
+        };
+        Ok(v1::ApprovalPolicyAnswer {
+            policy: found.map(|it| render::approvals::policy(&state, &point.view, scope, &it)),
+            log_index: done.index,
+            replayed: done.replayed,
+            uncovered_keys,
+        })
+    }
+}
+
+fn stored(state: &State<'_>, scope: Scope) -> Option<ApprovalPolicy> {
+    match scope {
+        Scope::Cluster => state.approval_policy(),
+        Scope::Instance(id) | Scope::Ring(id, _) => state.instance(id).and_then(|it| it.approvals),
+        Scope::Key(id) => state.key(id).and_then(|key| key.approvals),
+    }
+}
+
+/// The keys of an instance, after a position, whose policy is not the instance's.
+fn own_policies<'a>(
+    state: &'a State<'a>,
+    instance: InstanceRecord,
+    after: &[u8],
+) -> impl Iterator<Item = KeyPolicyEntry> + use<'a> {
+    let mut after = after.to_vec();
+    std::iter::from_fn(move || {
+        loop {
+            let entry = state.key_policies(instance.id, &after, 1).pop()?;
+            if instance.approvals.as_ref() != Some(&entry.policy) {
+                after.clone_from(&entry.position);
+                return Some(entry);
+            }
+            after = entry.after_copies();
+        }
+    })
+}
+
+/// Policies with the number of approvers that each lacks.
+fn listed(
+    point: &ReadPoint,
+    state: &State<'_>,
+    needs: impl Iterator<Item = Need>,
+) -> Vec<v1::ApprovalPolicy> {
+    let roster = std::cell::LazyCell::new(|| Roster::read(state, point.now.rights_ms()));
+    let shown = |need: Need| v1::ApprovalPolicy {
+        missing_approvers: roster.shortfall(&need) as u32,
+        ..render::approvals::policy(state, &point.view, need.place, &need.policy)
+    };
+    needs.map(shown).collect()
+}

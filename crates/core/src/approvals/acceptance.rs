@@ -1,0 +1,264 @@
+//! Which approvers a policy has accepted.
+//!
+//! An Administrator can create principals, give them roles, and create credentials for anybody, without asking a
+//! tenant. So a vote counts only if every [`Entitlement`] behind it is older than the policy, or was accepted by the
+//! policy's approvers. Two kinds need no acceptance, because the command that makes them waits for the policy: a role
+//! bound inside the instance, and, under the cluster's policy, everything about a holder of a cluster-wide role.
+
+use super::needs::{Need, Source, bindings_with_groups, in_force_within};
+use super::statement::Signature;
+use super::{ApprovalRecord, Stake};
+use crate::access::{Authenticated, Resource};
+use crate::caller::CredentialRef;
+use crate::codec::Stored;
+use crate::command::Command;
+use crate::credentials::Credential;
+use crate::features;
+use crate::grant::{Grant, Scope, Subject};
+use crate::ids::{PrincipalId, TokenId};
+use crate::model::{BindingRecord, PrincipalRecord, TokenRecord};
+use crate::roles::Role;
+use crate::state::State;
+use crate::step::Step;
+use minicbor::{Decode, Encode};
+use std::collections::BTreeSet;
+use std::fmt;
+use uuid::Uuid;
+
+/// Something that a principal's vote depends on, and that an Administrator can give without a tenant's approval.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub struct Entitlement {
+    /// Who has it.
+    #[n(0)]
+    pub principal: PrincipalId,
+    /// Log index of the entry that gave it. A credential that its holder created has the index of the credential that
+    /// was used for that, so that it is accepted exactly when that one is.
+    #[n(1)]
+    pub index: u64,
+    /// What it is.
+    #[n(2)]
+    pub kind: EntitlementKind,
+}
+
+/// What an [`Entitlement`] is.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub enum EntitlementKind {
+    /// A cluster-wide role, held directly or through a group.
+    #[n(0)]
+    Role(#[n(0)] Role),
+    /// The membership in a group.
+    #[n(1)]
+    Group(#[n(0)] String),
+    /// A token.
+    #[n(2)]
+    Token(#[n(0)] TokenId),
+    /// A certificate, a JWT subject or a signing key, by [`Credential::id`].
+    #[n(3)]
+    Credential(#[n(0)] String),
+    /// The current settings of the issuer of the principal's JWTs.
+    #[n(4)]
+    Issuer(#[n(0)] String),
+}
+
+impl fmt::Display for EntitlementKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            EntitlementKind::Role(role) => write!(f, "the cluster-wide role {role}"),
+            EntitlementKind::Group(group) => write!(f, "the membership in the group {group}"),
+            EntitlementKind::Token(id) => write!(f, "the token {id}"),
+            EntitlementKind::Credential(id) => write!(f, "the credential {id}"),
+            EntitlementKind::Issuer(name) => write!(f, "the settings of the issuer {name}"),
+        }
+    }
+}
+
+/// The log indexes of a principal's entitlements that were accepted in an instance or for a key.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+#[cbor(transparent)]
+pub struct AcceptedRecord(#[n(0)] pub BTreeSet<u64>);
+
+impl Stored for AcceptedRecord {}
+
+/// Whether the cluster's feature level has acceptances.
+pub(crate) fn is_required(state: &State<'_>) -> bool {
+    state.machine().feature_level() >= features::ACCEPTED_APPROVERS
+}
+
+/// What one policy has accepted of one principal.
+pub(super) struct Accepted {
+    source: Source,
+    /// Entitlements before this log index count anyway.
+    from: u64,
+    indexes: BTreeSet<u64>,
+}
+
+impl Accepted {
+    pub(super) fn by(state: &State<'_>, need: &Need, who: PrincipalId) -> Accepted {
+        let upgraded_at = state.machine().acceptances_since;
+        let from = match (need.source, upgraded_at) {
+            (Source::BuiltIn, _) | (_, None) => u64::MAX,
+            // Until the upgrade, the commands themselves waited for the policy.
+            (_, Some(upgraded_at)) => need.policy.set_at.unwrap_or(upgraded_at),
+        };
+        let instance = Resource::of_scope(state, need.place).instance().map(|id| id.0);
+        let key = if let Scope::Key(id) = need.place { Some(id.0) } else { None };
+        let indexes = instance.into_iter().chain(key).flat_map(|id| state.accepted(id, who).0);
+        Accepted { source: need.source, from, indexes: indexes.collect() }
+    }
+
+    /// What lacks acceptance for a vote through a binding, with credentials that have these entitlements.
+    pub(super) fn lacks(
+        &self,
+        who: &PrincipalRecord,
+        binding: &BindingRecord,
+        credentials: &[Entitlement],
+    ) -> Vec<Entitlement> {
+        if self.source == Source::Cluster && binding.grant.scope == Scope::Cluster {
+            return Vec::new();
+        }
+        let all = of_binding(who, binding).into_iter().chain(credentials.iter().cloned());
+        all.filter(|it| it.index >= self.from && !self.indexes.contains(&it.index)).collect()
+    }
+}
+
+fn of_binding(who: &PrincipalRecord, binding: &BindingRecord) -> Vec<Entitlement> {
+    let Grant { role, subject, scope } = &binding.grant;
+    let bound_at = binding.since.filter(|_| *scope == Scope::Cluster);
+    let mut found = each(who.id, bound_at, &EntitlementKind::Role(*role));
+    if let Subject::Group(group) = subject {
+        found.extend(each(who.id, who.joined_at(group), &EntitlementKind::Group(group.clone())));
+    }
+    found
+}
+
+pub(super) fn of_token(token: &TokenRecord) -> Vec<Entitlement> {
+    let indexes = token.inherited.clone().unwrap_or_else(|| token.since.into_iter().collect());
+    each(token.principal, indexes, &EntitlementKind::Token(token.id))
+}
+
+pub(super) fn of_credential(
+    state: &State<'_>,
+    who: &PrincipalRecord,
+    credential: &Credential,
+) -> Vec<Entitlement> {
+    let indexes = match who.credentials.iter().flatten().find(|it| it.credential == *credential) {
+        Some(added) => added.inherited.clone().unwrap_or_else(|| [added.since].into()),
+        // The certificate that the principal was created with.
+        None => who.since.into_iter().collect(),
+    };
+    let mut found = each(who.id, indexes, &EntitlementKind::Credential(credential.id()));
+    if let Credential::Subject { issuer, .. } = credential {
+        let changed_at = state.issuer(issuer).and_then(|issuer| issuer.changed_at);
+        found.extend(each(who.id, changed_at, &EntitlementKind::Issuer(issuer.clone())));
+    }
+    found
+}
+
+/// The entitlements behind the credential of a call, and behind a signature.
+pub(super) fn of_call(
+    state: &State<'_>,
+    who: &PrincipalRecord,
+    shown: &CredentialRef,
+    signature: Option<&Signature>,
+) -> Vec<Entitlement> {
+    let mut found = match shown {
+        CredentialRef::Token(id) => state.token(*id).as_ref().map(of_token).unwrap_or_default(),
+        CredentialRef::Certificate(uri, _) => {
+            of_credential(state, who, &Credential::Certificate(uri.clone()))
+        }
+        CredentialRef::Subject { issuer, subject, .. } => {
+            let (issuer, subject) = (issuer.clone(), subject.clone());
+            of_credential(state, who, &Credential::Subject { issuer, subject })
+        }
+        CredentialRef::Approval(id) => match state.approval(*id) {
+            Some(request) => of_call(state, who, &request.credential, None),
+            None => Vec::new(),
+        },
+    };
+    if let Some(signature) = signature {
+        found.extend(of_credential(state, who, &Credential::SigningKey(signature.key)));
+    }
+    found
+}
+
+fn each(
+    principal: PrincipalId,
+    indexes: impl IntoIterator<Item = u64>,
+    kind: &EntitlementKind,
+) -> Vec<Entitlement> {
+    indexes.into_iter().map(|index| Entitlement { principal, index, kind: kind.clone() }).collect()
+}
+
+/// The log indexes that a new login credential of `owner` inherits; `None` unless the owner creates it.
+pub(crate) fn inherited(
+    step: &Step<'_, '_>,
+    who: &Authenticated,
+    owner: &PrincipalRecord,
+) -> Option<BTreeSet<u64>> {
+    let state = step.read();
+    let shown = who.credential().filter(|_| owner.id == step.principal && is_required(&state))?;
+    Some(of_call(&state, owner, shown, None).iter().map(|it| it.index).collect())
+}
+
+/// Whether a principal has this entitlement now. Approvers are shown its kind, but only its index is stored.
+pub(crate) fn is_held(state: &State<'_>, entitlement: &Entitlement) -> bool {
+    let Some(who) = state.principal(entitlement.principal) else { return false };
+    let held: Vec<Entitlement> = match &entitlement.kind {
+        EntitlementKind::Role(_) | EntitlementKind::Group(_) => {
+            let bindings = bindings_with_groups(state, &Subject::Principal(who.id));
+            bindings.iter().flat_map(|binding| of_binding(&who, binding)).collect()
+        }
+        EntitlementKind::Token(id) => {
+            state.token(*id).filter(|it| !it.revoked).as_ref().map(of_token).unwrap_or_default()
+        }
+        EntitlementKind::Credential(_) | EntitlementKind::Issuer(_) => {
+            who.credentials().flat_map(|it| of_credential(state, &who, &it)).collect()
+        }
+    };
+    held.contains(entitlement)
+}
+
+/// Records entitlements as accepted in the instance, or for the key, with this id.
+pub(crate) fn accept(step: &mut Step<'_, '_>, id: Uuid, entitlements: &[Entitlement]) {
+    for entitlement in entitlements {
+        let mut accepted = step.read().accepted(id, entitlement.principal);
+        accepted.0.insert(entitlement.index);
+        step.state.put_accepted(id, entitlement.principal, &accepted);
+    }
+}
+
+/// Approvers who give a principal its first role in their instance accept the principal, with the logins that it had
+/// when they were asked. Call this after the request was carried out.
+pub(crate) fn accept_newcomer(step: &mut Step<'_, '_>, request: &ApprovalRecord) {
+    let state = step.read();
+    let (Stake::Role(role, scope), true) = (&request.stake, is_required(&state)) else { return };
+    let Command::BindRole(bind) = request.command() else { return };
+    let Subject::Principal(principal) = &bind.grant.subject else { return };
+    let (id, place) = match *scope {
+        Scope::Cluster => return,
+        Scope::Instance(id) | Scope::Ring(id, _) => (id.0, Scope::Instance(id)),
+        Scope::Key(id) => (id.0, *scope),
+    };
+    let Some(who) = state.principal(*principal) else { return };
+    let needs = in_force_within(&state, place);
+    let all_have_agreed = needs.iter().all(|need| need.policy.counts(*role));
+    let had_a_vote = bindings_with_groups(&state, &bind.grant.subject).iter().any(|binding| {
+        binding.since != Some(step.index)
+            && overlaps(&state, binding.grant.scope, place)
+            && needs.iter().any(|need| need.policy.counts(binding.grant.role))
+    });
+    if !all_have_agreed || had_a_vote {
+        return;
+    }
+    let logins = who.credentials().filter(|it| !matches!(it, Credential::SigningKey(_)));
+    let mut found: Vec<_> = logins.flat_map(|it| of_credential(&state, &who, &it)).collect();
+    let tokens = super::roster::live_tokens(&state, step.time.rights_ms());
+    found.extend(tokens.get(&who.id).into_iter().flatten().flat_map(of_token));
+    found.retain(|it| it.index < request.requested_index);
+    accept(step, id, &found);
+}
+
+/// Whether one scope contains the other.
+pub(super) fn overlaps(state: &State<'_>, one: Scope, other: Scope) -> bool {
+    Resource::of_scope(state, one).is_in(other) || Resource::of_scope(state, other).is_in(one)
+}

@@ -1,0 +1,81 @@
+//! Sweeps over the keys of an instance, a bounded number in each log entry. A sweep indexes policies that are older than
+//! the index of key policies, and can extend the instance's policy to existing keys.
+
+use super::policy::ApprovalPolicy;
+use crate::ids::InstanceId;
+use crate::keys;
+use crate::limits;
+use crate::model::{InstanceRecord, KeyRecord, PolicySweep};
+use crate::step::Step;
+
+/// Starts the index, in the entry that raises the feature level.
+pub(crate) fn start_index(step: &mut Step<'_, '_>) {
+    for instance in step.read().instances() {
+        if instance.key_approvals.is_some() {
+            start(step, instance, false);
+        }
+    }
+    sweep_next(step);
+}
+
+/// Extends the policy of an instance to its existing keys.
+pub(crate) fn cover_existing(step: &mut Step<'_, '_>, instance: InstanceRecord) {
+    let id = instance.id;
+    start(step, instance, true);
+    sweep(step, id);
+}
+
+fn start(step: &mut Step<'_, '_>, instance: InstanceRecord, covers: bool) {
+    let sweep = Some(PolicySweep { after: None, covers });
+    step.state.put_instance(&InstanceRecord { sweep, ..instance });
+    step.machine.sweeps_policies = Some(true);
+}
+
+/// Continues one sweep, if any is under way.
+pub(crate) fn sweep_next(step: &mut Step<'_, '_>) {
+    if step.machine.sweeps_policies.is_none() {
+        return;
+    }
+    let mut waiting = step.read().instances();
+    waiting.retain(|instance| instance.sweep.is_some());
+    // In turns, so that a large instance does not hold up the others.
+    let turn = step.index.checked_rem(waiting.len() as u64).unwrap_or_default() as usize;
+    let is_done = waiting.get(turn).is_none_or(|instance| sweep(step, instance.id));
+    if is_done && waiting.len() <= 1 {
+        step.machine.sweeps_policies = None;
+    }
+}
+
+/// Returns whether the instance's sweep is finished.
+fn sweep(step: &mut Step<'_, '_>, id: InstanceId) -> bool {
+    let Some(mut instance) = step.read().instance(id) else { return true };
+    let Some(PolicySweep { after, covers }) = instance.sweep else { return true };
+    let ids = step.read().keys_of(id, after, limits::KEYS_PER_BULK);
+    let wanted = instance.approvals.clone().filter(|_| covers);
+    for id in &ids {
+        let Some(key) = step.read().key(*id) else { continue };
+        step.state.index_key_policy(None, Some(&key));
+        if let Some(policy) = wanted.as_ref().and_then(|wanted| extended(step, &key, wanted)) {
+            keys::set_approval_policy(step, &key, policy);
+        }
+    }
+    let is_done = ids.len() < limits::KEYS_PER_BULK;
+    instance.sweep = (!is_done).then(|| PolicySweep { after: ids.last().copied(), covers });
+    if is_done {
+        instance.key_approvals = None;
+    }
+    step.state.put_instance(&instance);
+    is_done
+}
+
+/// The policy that a key needs to cover the actions of `wanted`; `None` if it covers them. A key's own policy keeps its
+/// approvers, since a mixture of two policies might have too few.
+fn extended(
+    step: &Step<'_, '_>,
+    key: &KeyRecord,
+    wanted: &ApprovalPolicy,
+) -> Option<ApprovalPolicy> {
+    let Some(own) = &key.approvals else { return Some(wanted.clone()) };
+    let covered = own.with(wanted, step.machine.feature_level()).covered;
+    (!own.covers_all_of(wanted)).then(|| ApprovalPolicy { covered, ..own.clone() })
+}

@@ -1,0 +1,140 @@
+//! Which policies a command must satisfy.
+
+use super::policy::{ApprovalPolicy, Covered};
+use super::{Guarded, Stake, acceptance};
+use crate::grant::{Scope, Subject};
+use crate::model::{BindingRecord, InstanceRecord, KeyRecord};
+use crate::mutants::Mutant;
+use crate::roles::{Action, Role};
+use crate::state::State;
+
+/// A policy that a command must satisfy.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Need {
+    /// The policy.
+    pub policy: ApprovalPolicy,
+    /// Where approvers need their role.
+    pub place: Scope,
+    /// Whose policy it is.
+    pub source: Source,
+}
+
+/// Whose policy a [`Need`] has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Source {
+    /// The cluster's.
+    Cluster,
+    /// An instance's or a key's.
+    Tenant,
+    /// Nobody's: the command always requires two principals.
+    BuiltIn,
+}
+
+impl Need {
+    /// The need that the policy stored in a scope has there.
+    pub fn of(place: Scope, policy: ApprovalPolicy) -> Need {
+        let source = if place == Scope::Cluster { Source::Cluster } else { Source::Tenant };
+        Need { policy, place, source }
+    }
+}
+
+/// How many principals must agree to an action in a scope, the requester included; 0 if no approval is required. The
+/// [`Stake`] of a command can require more.
+pub fn approvers(state: &State<'_>, action: Action, scope: Scope) -> u8 {
+    let needs = needs(state, Guarded { action, scope, stake: &Stake::Nothing });
+    needs.iter().map(|need| need.policy.quorum.get()).max().unwrap_or_default()
+}
+
+/// The policies that a command must satisfy.
+pub(super) fn needs(state: &State<'_>, command: Guarded<'_>) -> Vec<Need> {
+    if Mutant::NobodyIsAsked.active() {
+        return Vec::new();
+    }
+    let Guarded { action, scope, stake } = command;
+    let mut needs = in_force(state, scope, key_of(state, scope).as_ref());
+    needs.retain(|need| need.policy.covers(action) || evades(stake, need));
+    let counting = |role: Role, scope: Scope| {
+        in_force_within(state, scope).into_iter().filter(move |need| need.policy.counts(role))
+    };
+    match stake {
+        Stake::Nothing | Stake::Material | Stake::Alias | Stake::Promise => {}
+        Stake::Role(role, scope) => needs.extend(counting(*role, *scope)),
+        Stake::As(subject) => {
+            let mut bindings = bindings_with_groups(state, subject);
+            if acceptance::is_required(state) {
+                // Tenants choose the other bindings, and must not decide whether a cluster-wide command waits.
+                bindings.retain(|binding| binding.grant.scope == Scope::Cluster);
+            }
+            needs.extend(bindings.iter().flat_map(|it| counting(it.grant.role, it.grant.scope)));
+        }
+        Stake::Policy(scope) | Stake::Keys(scope) | Stake::AllKeys(scope) => {
+            needs.extend(in_force_within(state, *scope));
+        }
+    }
+    if matches!(stake, Stake::Promise | Stake::AllKeys(_)) {
+        let policy = ApprovalPolicy::dual(Covered::Actions([action].into()));
+        needs.push(Need { policy, place: scope, source: Source::BuiltIn });
+    }
+    needs.sort();
+    needs.dedup();
+    needs
+}
+
+/// Whether a command on a key would get around a policy that does not name its action.
+fn evades(stake: &Stake, need: &Need) -> bool {
+    match stake {
+        Stake::Material => need.policy.covers(Action::Decrypt),
+        // The cluster's policy also covers the key that gets the alias next, but that key's material may be known.
+        Stake::Alias => need.source == Source::Tenant || need.policy.covers(Action::Decrypt),
+        _ => false,
+    }
+}
+
+pub(super) fn key_of(state: &State<'_>, scope: Scope) -> Option<KeyRecord> {
+    if let Scope::Key(id) = scope { state.key(id) } else { None }
+}
+
+/// The policies that apply to the object that a scope names.
+pub(super) fn in_force(state: &State<'_>, scope: Scope, key: Option<&KeyRecord>) -> Vec<Need> {
+    let own = match scope {
+        Scope::Cluster => None,
+        Scope::Instance(id) | Scope::Ring(id, _) => state.instance(id).and_then(|it| it.approvals),
+        Scope::Key(_) => key.and_then(|key| key.approvals.clone()),
+    };
+    of_cluster(state, scope).into_iter().chain(own.map(|policy| Need::of(scope, policy))).collect()
+}
+
+/// The policies that a command on a whole scope must satisfy: those of an instance include its keys'.
+pub(super) fn in_force_within(state: &State<'_>, scope: Scope) -> Vec<Need> {
+    let instances = match scope {
+        Scope::Cluster if acceptance::is_required(state) => Vec::new(),
+        Scope::Cluster => state.instances(),
+        Scope::Instance(id) | Scope::Ring(id, _) => state.instance(id).into_iter().collect(),
+        Scope::Key(_) => return in_force(state, scope, key_of(state, scope).as_ref()),
+    };
+    let of_instance = |instance: InstanceRecord| {
+        let place = Scope::Instance(instance.id);
+        let unindexed = instance.key_approvals.unwrap_or_default();
+        let of_keys = state.key_policy_classes(instance.id).into_iter().map(|entry| entry.policy);
+        let policies = instance.approvals.into_iter().chain(unindexed).chain(of_keys);
+        policies.map(move |policy| Need::of(place, policy))
+    };
+    of_cluster(state, scope)
+        .into_iter()
+        .chain(instances.into_iter().flat_map(of_instance))
+        .collect()
+}
+
+fn of_cluster(state: &State<'_>, place: Scope) -> Option<Need> {
+    state.approval_policy().map(|policy| Need { policy, place, source: Source::Cluster })
+}
+
+/// The bindings of a subject, and of the cluster's groups that it is in.
+pub(super) fn bindings_with_groups(state: &State<'_>, subject: &Subject) -> Vec<BindingRecord> {
+    let groups = match subject {
+        Subject::Principal(id) => state.principal(*id).map(|found| found.groups),
+        Subject::Group(_) => None,
+    };
+    let groups = groups.unwrap_or_default().into_iter().map(Subject::Group);
+    [subject.clone()].into_iter().chain(groups).flat_map(|it| state.bindings_of(&it)).collect()
+}

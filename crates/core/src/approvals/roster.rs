@@ -1,0 +1,180 @@
+//! Who could approve under a policy, and who lacks acceptance.
+
+use super::acceptance::{self, Accepted, Entitlement};
+use super::needs::{Need, bindings_with_groups, in_force_within};
+use crate::access::Resource;
+use crate::credentials::Credential;
+use crate::grant::{Scope, Subject};
+use crate::ids::{InstanceId, PrincipalId};
+use crate::limits;
+use crate::model::{BindingRecord, PrincipalRecord, TokenRecord};
+use crate::outcome::Refusal;
+use crate::state::State;
+use crate::step::Step;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The enabled principals with their bindings and tokens, read once for many policies.
+pub struct Roster<'a> {
+    state: &'a State<'a>,
+    principals: BTreeMap<PrincipalId, PrincipalRecord>,
+    bindings: BTreeMap<Scope, Vec<(PrincipalId, BindingRecord)>>,
+    tokens: BTreeMap<PrincipalId, Vec<TokenRecord>>,
+}
+
+impl<'a> Roster<'a> {
+    /// Reads the roster as of `now_ms` on the clock for rights.
+    pub fn read(state: &'a State<'a>, now_ms: u64) -> Roster<'a> {
+        let (mut principals, mut bindings) = (BTreeMap::new(), BTreeMap::<_, Vec<_>>::new());
+        for who in state.principals(None, usize::MAX) {
+            if who.disabled || who.until_ms.is_some() {
+                continue;
+            }
+            let held = bindings_with_groups(state, &Subject::Principal(who.id));
+            for binding in held.into_iter().filter(|binding| binding.is_current(now_ms)) {
+                bindings.entry(binding.grant.scope).or_default().push((who.id, binding));
+            }
+            principals.insert(who.id, who);
+        }
+        Roster { state, principals, bindings, tokens: live_tokens(state, now_ms) }
+    }
+
+    /// How many approvers a policy lacks. An approver needs the role and a valid login, both accepted.
+    pub fn shortfall(&self, need: &Need) -> usize {
+        let quorum = usize::from(need.policy.quorum.get());
+        let mut able = BTreeSet::new();
+        for (who, binding) in self.holders(need) {
+            let accepted = Accepted::by(self.state, need, who.id);
+            let counts = |it: &Vec<Entitlement>| accepted.lacks(who, binding, it).is_empty();
+            if self.logins(who).iter().any(counts)
+                && (!need.policy.signed || signing_keys(self.state, who).iter().any(counts))
+            {
+                able.insert(who.id);
+            }
+            if able.len() == quorum {
+                break;
+            }
+        }
+        quorum - able.len()
+    }
+
+    /// What the policies in an instance, or of a key, have not accepted of principals who could vote there.
+    pub fn unaccepted(&self, scope: Scope) -> Vec<Entitlement> {
+        let needs = in_force_within(self.state, scope);
+        let near =
+            self.bindings.iter().filter(|(at, _)| acceptance::overlaps(self.state, **at, scope));
+        let mut found = BTreeSet::new();
+        for (id, binding) in near.flat_map(|(_, bindings)| bindings) {
+            let Some(who) = self.principals.get(id) else { continue };
+            let credentials = [self.logins(who), signing_keys(self.state, who)].concat().concat();
+            for need in needs.iter().filter(|need| need.policy.counts(binding.grant.role)) {
+                found.extend(Accepted::by(self.state, need, *id).lacks(who, binding, &credentials));
+            }
+        }
+        found.into_iter().collect()
+    }
+
+    /// The bindings that make their holders approvers.
+    fn holders(&self, need: &Need) -> Vec<(&PrincipalRecord, &BindingRecord)> {
+        let mut scopes = BTreeSet::from([Scope::Cluster, need.place]);
+        if let Resource::Key(instance, ring, _) = Resource::of_scope(self.state, need.place) {
+            scopes.extend([Scope::Instance(instance), Scope::Ring(instance, ring)]);
+        }
+        let bound = scopes.iter().filter_map(|scope| self.bindings.get(scope)).flatten();
+        let approving = bound.filter(|(_, binding)| need.policy.is_approver(binding.grant.role));
+        approving.filter_map(|(id, binding)| Some((self.principals.get(id)?, binding))).collect()
+    }
+
+    /// The entitlements of each way in which a principal can log in.
+    fn logins(&self, who: &PrincipalRecord) -> Vec<Vec<Entitlement>> {
+        let works = |credential: &Credential| match credential {
+            Credential::Certificate(_) => true,
+            Credential::Subject { issuer, .. } => self.state.issuer(issuer).is_some(),
+            Credential::SigningKey(_) => false,
+        };
+        let credentials = who.credentials().filter(works);
+        let credentials = credentials.map(|it| acceptance::of_credential(self.state, who, &it));
+        let tokens = self.tokens.get(&who.id).into_iter().flatten().map(acceptance::of_token);
+        credentials.chain(tokens).collect()
+    }
+
+    /// Whether a key of an instance has a policy with too few approvers.
+    fn has_short_key(&self, instance: InstanceId) -> bool {
+        let classes = self.state.key_policy_classes(instance);
+        // The oldest policy of a class accepts the fewest approvers, and a key has at least those of its instance.
+        let place = Scope::Instance(instance);
+        if classes.into_iter().all(|it| self.shortfall(&Need::of(place, it.policy)) == 0) {
+            return false;
+        }
+        let keys = self.state.key_policies(instance, &[], limits::KEY_POLICIES_CHECKED);
+        keys.into_iter().any(|it| self.shortfall(&Need::of(Scope::Key(it.key), it.policy)) > 0)
+    }
+}
+
+/// Whether any policy has too few approvers at `now_ms` on the clock for rights.
+pub fn has_unsatisfiable_policy(state: &State<'_>, now_ms: u64) -> bool {
+    if !acceptance::is_required(state) {
+        return false;
+    }
+    let roster = std::cell::LazyCell::new(|| Roster::read(state, now_ms));
+    let is_short = |place, policy| roster.shortfall(&Need::of(place, policy)) > 0;
+    state.approval_policy().is_some_and(|policy| is_short(Scope::Cluster, policy))
+        || state.instances().into_iter().filter(|it| it.closing.is_none()).any(|instance| {
+            let id = instance.id;
+            instance.approvals.is_some_and(|policy| is_short(Scope::Instance(id), policy))
+                || !state.key_policies(id, &[], 1).is_empty() && roster.has_short_key(id)
+        })
+}
+
+fn signing_keys(state: &State<'_>, who: &PrincipalRecord) -> Vec<Vec<Entitlement>> {
+    let keys = who.credentials().filter(|it| matches!(it, Credential::SigningKey(_)));
+    keys.map(|key| acceptance::of_credential(state, who, &key)).collect()
+}
+
+/// The valid tokens of each principal, without sessions: a session votes with the credential that began it.
+pub(super) fn live_tokens(
+    state: &State<'_>,
+    now_ms: u64,
+) -> BTreeMap<PrincipalId, Vec<TokenRecord>> {
+    let mut tokens = BTreeMap::<_, Vec<_>>::new();
+    for token in state.tokens(None, usize::MAX) {
+        let is_valid = !token.revoked && token.expires_at_ms.is_none_or(|end| now_ms < end);
+        if is_valid && token.session.is_none() {
+            tokens.entry(token.principal).or_default().push(token);
+        }
+    }
+    tokens
+}
+
+/// Refuses a policy that has too few approvers from the start. Logins are not required yet.
+pub(crate) fn check_satisfiable(step: &Step<'_, '_>, need: &Need) -> Result<(), Refusal> {
+    let (state, policy) = (step.read(), &need.policy);
+    let on = Resource::of_scope(&state, need.place);
+    let needed = policy.quorum.get();
+    let is_able = |who: &PrincipalRecord| {
+        let accepted = Accepted::by(&state, need, who.id);
+        let keys = if policy.signed { signing_keys(&state, who) } else { vec![Vec::new()] };
+        bindings_with_groups(&state, &Subject::Principal(who.id)).iter().any(|binding| {
+            binding.is_current(step.time.rights_ms())
+                && on.is_in(binding.grant.scope)
+                && policy.is_approver(binding.grant.role)
+                && keys.iter().any(|key| accepted.lacks(who, binding, key).is_empty())
+        })
+    };
+    let mut approvers = Vec::new();
+    let (mut after, mut looked_at) = (None, 0);
+    while approvers.len() < needed.into() {
+        let page = state.principals(after, limits::PRINCIPALS_PER_LOOK);
+        let Some(last) = page.last() else {
+            return Err(Refusal::TooFewApprovers { needed, role: policy.role, approvers });
+        };
+        (after, looked_at) = (Some(last.id), looked_at + page.len());
+        if looked_at > limits::PRINCIPALS_LOOKED_AT {
+            // The check only guards against mistakes, and every member pays for it.
+            return Ok(());
+        }
+        let able =
+            page.into_iter().filter(|it| !it.disabled && it.until_ms.is_none() && is_able(it));
+        approvers.extend(able.map(|who| who.name));
+    }
+    Ok(())
+}

@@ -1,0 +1,252 @@
+//! Whose votes count for a request, and whether they are enough.
+
+use super::acceptance::{self, Accepted, Entitlement};
+use super::needs::{Need, Source, bindings_with_groups};
+use super::statement::Signature;
+use super::{Approval, ApprovalRecord, may_ask};
+use crate::access::{self, Authenticated, Resource};
+use crate::caller::CredentialRef;
+use crate::credentials::Credential;
+use crate::grant::Subject;
+use crate::ids::PrincipalId;
+use crate::model::{BindingRecord, PrincipalRecord};
+use crate::mutants::Mutant;
+use crate::outcome::Refusal;
+use crate::roles::{Action, Role};
+use crate::stamp::Stamp;
+use crate::state::State;
+use crate::step::Step;
+use std::collections::BTreeSet;
+
+/// A principal's vote on a request.
+#[derive(Clone, Copy)]
+struct Vote<'a> {
+    state: &'a State<'a>,
+    now: Stamp,
+    request: &'a ApprovalRecord,
+    who: &'a PrincipalRecord,
+    /// `None`: a vote that the principal might still give.
+    credential: Option<&'a CredentialRef>,
+    signature: Option<&'a Signature>,
+}
+
+/// Whether a vote counts for one policy. The best verdict sorts first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Verdict {
+    Counts,
+    NotAccepted(Entitlement),
+    NoRole,
+}
+
+impl Vote<'_> {
+    /// An approver needs the policy's role, and must have had it before the request.
+    fn as_approver(self, need: &Need) -> Verdict {
+        let before = |since: Option<u64>| since.is_none_or(|at| at < self.request.requested_index);
+        if self.who.disabled || !before(self.who.since) {
+            return Verdict::NoRole;
+        }
+        let on = Resource::of_scope(self.state, need.place);
+        self.through(need, |binding| {
+            let joined_at = match &binding.grant.subject {
+                Subject::Group(group) => self.who.joined_at(group),
+                Subject::Principal(_) => None,
+            };
+            on.is_in(binding.grant.scope)
+                && need.policy.is_approver(binding.grant.role)
+                && before(binding.since)
+                && before(joined_at)
+        })
+    }
+
+    /// The request itself is a vote, so an invented requester would stand in for one approver.
+    fn as_requester(self, need: &Need) -> Verdict {
+        if need.source == Source::BuiltIn || !acceptance::is_required(self.state) {
+            return Verdict::Counts;
+        }
+        let on = Resource::of_scope(self.state, self.request.scope);
+        // See `may_ask`.
+        let action = match self.request.action {
+            Action::DeleteKey => Action::CreateKey,
+            other => other,
+        };
+        self.through(need, |it| on.is_in(it.grant.scope) && it.grant.role.permits(action))
+    }
+
+    /// The best verdict of the principal's current bindings that qualify.
+    fn through(self, need: &Need, qualifies: impl Fn(&BindingRecord) -> bool) -> Verdict {
+        let Vote { state, who, .. } = self;
+        let signature = self.signature.filter(|_| need.policy.signed);
+        let shown = self.credential.map(|it| acceptance::of_call(state, who, it, signature));
+        let (shown, accepted) = (shown.unwrap_or_default(), Accepted::by(state, need, who.id));
+        let verdict = |binding: &BindingRecord| {
+            let lacking = accepted.lacks(who, binding, &shown).into_iter().next();
+            lacking.map_or(Verdict::Counts, Verdict::NotAccepted)
+        };
+        let bindings = bindings_with_groups(state, &Subject::Principal(who.id));
+        let current = bindings.iter().filter(|it| it.is_current(self.now.rights_ms()));
+        current.filter(|it| qualifies(it)).map(verdict).min().unwrap_or(Verdict::NoRole)
+    }
+}
+
+/// Whether a request waits for this principal: it could approve, and has not.
+pub fn awaits(
+    state: &State<'_>,
+    who: &PrincipalRecord,
+    request: &ApprovalRecord,
+    now: Stamp,
+) -> bool {
+    let has_agreed = || request.approvals.iter().any(|approval| approval.principal == who.id);
+    let vote = Vote { state, now, request, who, credential: None, signature: None };
+    request.takes_votes(state, now.approvals_ms())
+        && request.requested_by != who.id
+        && !has_agreed()
+        && request.needs(state).iter().any(|need| vote.as_approver(need) == Verdict::Counts)
+}
+
+/// Whether the caller may decide on a request.
+///
+/// # Errors
+/// [`Refusal::NoApprover`] or [`Refusal::NotAccepted`].
+pub(crate) fn check_approver(
+    step: &Step<'_, '_>,
+    caller: &Authenticated,
+    request: &ApprovalRecord,
+    signature: Option<&Signature>,
+) -> Result<(), Refusal> {
+    let state = &step.read();
+    let needs = request.needs(state);
+    let role = needs.first().map_or(Role::Manager, |need| need.policy.role);
+    let refused = || Refusal::NoApprover { role };
+    let credential = caller.credential().ok_or_else(refused)?;
+    let who = &state.principal(step.principal).ok_or_else(refused)?;
+    let since = match credential {
+        CredentialRef::Token(id) => state.token(*id).and_then(|token| token.since),
+        CredentialRef::Certificate(uri, _) => who.added_at(uri),
+        CredentialRef::Subject { issuer, subject, .. } => {
+            let (issuer, subject) = (issuer.clone(), subject.clone());
+            who.added_at(&Credential::Subject { issuer, subject }.id())
+        }
+        CredentialRef::Approval(_) => None,
+    };
+    // Otherwise a credential could be made for the purpose of approving a known request.
+    if since.is_some_and(|since| since >= request.requested_index) {
+        return Err(refused());
+    }
+    let vote =
+        Vote { state, now: step.time, request, who, credential: Some(credential), signature };
+    match needs.iter().map(|need| vote.as_approver(need)).min() {
+        Some(Verdict::Counts) => Ok(()),
+        Some(Verdict::NotAccepted(it)) => Err(Refusal::NotAccepted { what: it.kind }),
+        Some(Verdict::NoRole) | None => Err(refused()),
+    }
+}
+
+/// Refuses a requester's signature that no policy would count: each principal can vote only once.
+///
+/// # Errors
+/// [`Refusal::NotAccepted`].
+pub(crate) fn check_requester(
+    step: &Step<'_, '_>,
+    caller: &Authenticated,
+    request: &ApprovalRecord,
+    signature: Option<&Signature>,
+) -> Result<(), Refusal> {
+    let state = &step.read();
+    let Some(who) = &state.principal(step.principal) else { return Ok(()) };
+    let vote =
+        Vote { state, now: step.time, request, who, credential: caller.credential(), signature };
+    let needs = request.needs(state);
+    match needs.iter().filter(|need| need.policy.signed).map(|need| vote.as_requester(need)).min() {
+        Some(Verdict::NotAccepted(it)) => Err(Refusal::NotAccepted { what: it.kind }),
+        _ => Ok(()),
+    }
+}
+
+/// Checks that a vote is signed where a policy requires it, and that any signature is valid.
+///
+/// # Errors
+/// [`Refusal::Unsigned`] or [`Refusal::SignatureInvalid`].
+pub(crate) fn check_signature(
+    step: &Step<'_, '_>,
+    request: &ApprovalRecord,
+    signature: Option<&Signature>,
+) -> Result<(), Refusal> {
+    let state = step.read();
+    let Some(signature) = signature else {
+        return if awaits_requester(step, request) { Err(Refusal::Unsigned) } else { Ok(()) };
+    };
+    let signer = state.principal(step.principal);
+    let is_known = signer.is_some_and(|signer| signs_with(&signer, request, signature));
+    let keyspace = state.seal().map(|seal| seal.keyspace);
+    let is_of = |keyspace| signature.is_of(&request.statement(keyspace));
+    let is_good = is_known && keyspace.is_some_and(is_of);
+    if is_good { Ok(()) } else { Err(Refusal::SignatureInvalid) }
+}
+
+/// Whether a signature is by a key that a principal had before the request was made, and still has.
+fn signs_with(who: &PrincipalRecord, request: &ApprovalRecord, signature: &Signature) -> bool {
+    let since = who.added_at(&Credential::SigningKey(signature.key).id());
+    since.is_some_and(|since| since < request.requested_index)
+}
+
+/// Whether a policy requires signatures, so that the requester must sign too.
+pub(crate) fn awaits_requester(step: &Step<'_, '_>, request: &ApprovalRecord) -> bool {
+    request.needs(&step.read()).iter().any(|need| need.policy.signed)
+}
+
+/// Whether the requester could make the request without the groups that a JWT asserts. An issuer could invent those.
+fn asks_by_itself(state: &State<'_>, now: Stamp, request: &ApprovalRecord) -> bool {
+    if request.credential.asserted().is_empty() {
+        return true;
+    }
+    let on = Resource::of_scope(state, request.scope);
+    access::on_behalf(state, request.requested_by, request.id, &BTreeSet::new())
+        .and_then(|who| may_ask(state, &who, request.action, on, now.rights_ms()))
+        .is_ok()
+}
+
+/// Whether every policy has enough votes, or custodians stand in for them.
+pub(crate) fn is_agreed(step: &Step<'_, '_>, request: &ApprovalRecord) -> bool {
+    let is_recovered = request.recovered_at_ms.is_some();
+    let missing = request.missing_votes(&step.read(), step.time);
+    missing.is_some_and(|missing| missing == 0 || is_recovered)
+}
+
+impl ApprovalRecord {
+    /// How many more votes the policy that lacks most requires; `None` if no policy applies any more.
+    pub fn missing_votes(&self, state: &State<'_>, now: Stamp) -> Option<usize> {
+        let missing = |need: &Need| {
+            usize::from(need.policy.quorum.get()).saturating_sub(count(state, now, self, need))
+        };
+        self.needs(state).iter().map(missing).max()
+    }
+}
+
+/// How many distinct principals agree now: the requester, and approvers who still qualify. Where the policy requires
+/// signatures, only those who have signed count.
+fn count(state: &State<'_>, now: Stamp, request: &ApprovalRecord, need: &Need) -> usize {
+    let (asks, signed) = (asks_by_itself(state, now, request), need.policy.signed);
+    let mut agree: Vec<PrincipalId> = Vec::new();
+    if let Some(who) = &state.principal(request.requested_by).filter(|_| asks && !signed) {
+        let credential = Some(&request.credential);
+        let vote = Vote { state, now, request, who, credential, signature: None };
+        agree.extend((vote.as_requester(need) == Verdict::Counts).then_some(who.id));
+    }
+    for Approval { principal, signature, credential, .. } in &request.approvals {
+        let found = state.principal(*principal);
+        let Some(who) = &found.filter(|_| access::still_has(state, *principal, credential)) else {
+            continue;
+        };
+        let signature = signature.as_ref();
+        let vote = Vote { state, now, request, who, credential: Some(credential), signature };
+        let is_requester = asks && who.id == request.requested_by;
+        let counts = is_requester && vote.as_requester(need) == Verdict::Counts
+            || vote.as_approver(need) == Verdict::Counts;
+        let has_signed = signature.is_some_and(|signature| signs_with(who, request, signature));
+        let is_new = !agree.contains(principal) || Mutant::SamePrincipal.active();
+        if is_new && counts && (has_signed || !signed) {
+            agree.push(*principal);
+        }
+    }
+    agree.len()
+}

@@ -1,0 +1,67 @@
+//! Accepting approvers who are newer than a policy.
+
+use crate::access::Authenticated;
+use crate::approvals::Stake;
+use crate::approvals::acceptance::{self, Entitlement};
+use crate::facts::Facts;
+use crate::grant::Scope;
+use crate::instances;
+use crate::keys;
+use crate::limits;
+use crate::outcome::{Bounded, Effect, ObjectKind, Refusal};
+use crate::roles::Action;
+use crate::rules::{About, Rules};
+use crate::step::Step;
+use minicbor::{Decode, Encode};
+
+const NAME: &str = "AcceptApprovers";
+
+/// Lets roles and credentials count for the policies in an instance, or for the policy of one key. It waits for the
+/// approvals of those policies.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct AcceptApprovers {
+    /// An instance or a key.
+    #[n(0)]
+    pub scope: Scope,
+    /// Exactly what is accepted: anything that a principal gets meanwhile is not.
+    #[n(1)]
+    pub entitlements: Vec<Entitlement>,
+}
+
+impl Rules for AcceptApprovers {
+    fn about(&self) -> About {
+        match self.scope {
+            Scope::Key(key) => About::of_key(NAME, Action::SetApprovalPolicy, key),
+            place => About::of_place(NAME, Action::SetApprovalPolicy, place),
+        }
+    }
+
+    fn stake(&self, _: &Step<'_, '_>) -> Stake {
+        Stake::Policy(self.scope)
+    }
+
+    fn facts(&self) -> Facts {
+        let each = self.entitlements.iter().take(limits::ENTITLEMENTS_PER_COMMAND);
+        let each = each.map(|it| format!("{}@{}", it.principal, it.index));
+        Facts::one("scope", self.scope).and("accepted", each.collect::<Vec<_>>().join(" "))
+    }
+
+    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+        let id = match self.scope {
+            Scope::Instance(id) => instances::find(step, id)?.id.0,
+            Scope::Key(id) if step.key.is_some() => id.0,
+            Scope::Key(_) => return Err(Refusal::NotFound { what: ObjectKind::Key }),
+            Scope::Cluster | Scope::Ring(..) => return Err(Refusal::NothingToAccept),
+        };
+        Bounded::Entitlements.check(self.entitlements.len(), limits::ENTITLEMENTS_PER_COMMAND)?;
+        let is_held = |it: &Entitlement| acceptance::is_held(&step.read(), it);
+        if self.entitlements.is_empty() || !self.entitlements.iter().all(is_held) {
+            return Err(Refusal::NothingToAccept);
+        }
+        acceptance::accept(step, id, &self.entitlements);
+        if let Some(key) = step.key.take() {
+            keys::note_unchanged(step, key, NAME, None);
+        }
+        Ok(Effect::ApprovalPolicy { scope: self.scope })
+    }
+}

@@ -1,0 +1,133 @@
+//! The index of key policies, and accepted approvers.
+
+use super::places::{pair_key, prefix_end};
+use super::{State, StateMut, decode_record, key_id_of};
+use crate::approvals::acceptance::AcceptedRecord;
+use crate::approvals::policy::ApprovalPolicy;
+use crate::ids::{InstanceId, KeyId, PrincipalId};
+use crate::model::KeyRecord;
+use crate::records::Table;
+use crate::roles::Action;
+use std::ops::Bound;
+use uuid::Uuid;
+
+/// A position in the index has the instance id, then the class of the policy …
+const CLASS_END: usize = 16 + 4;
+/// … then the log index at which the policy was set, then the key id.
+const SET_AT_END: usize = CLASS_END + 8;
+
+/// A key with an approval policy.
+pub struct KeyPolicyEntry {
+    /// Its position in the index.
+    pub position: Vec<u8>,
+    /// The key.
+    pub key: KeyId,
+    /// The key's policy.
+    pub policy: ApprovalPolicy,
+}
+
+impl KeyPolicyEntry {
+    /// A position after the other keys that have this policy from the same command, as far as the index can tell.
+    pub fn after_copies(&self) -> Vec<u8> {
+        if self.policy.set_at.is_some() { self.after(SET_AT_END) } else { self.position.clone() }
+    }
+
+    fn after(&self, shared_bytes: usize) -> Vec<u8> {
+        let mut position = self.position.clone();
+        position[shared_bytes..].fill(0xff);
+        position
+    }
+}
+
+impl State<'_> {
+    /// At most `limit` keys of an instance that have a policy, after a position; empty is the start.
+    pub fn key_policies(
+        &self,
+        instance: InstanceId,
+        after: &[u8],
+        limit: usize,
+    ) -> Vec<KeyPolicyEntry> {
+        let (first, last) = (&instance.bytes()[..], pair_key(instance.bytes(), &[0xff; 16]));
+        if after >= &last[..] {
+            return Vec::new();
+        }
+        let (from, to) = (Bound::Excluded(after.max(first)), Bound::Excluded(&last[..]));
+        let found = self.0.range(Table::KeyPolicies, from, to, limit).into_iter();
+        let entries = found.filter_map(|(position, value)| {
+            let key = key_id_of(position.get(SET_AT_END..)?)?;
+            Some(KeyPolicyEntry { position, key, policy: decode_record(&value) })
+        });
+        entries.collect()
+    }
+
+    /// The oldest key policy of each class in an instance. Policies of one class ask the same principals, and the oldest
+    /// accepts the fewest of them, so votes that satisfy these policies satisfy those of all keys.
+    pub(crate) fn key_policy_classes(&self, instance: InstanceId) -> Vec<KeyPolicyEntry> {
+        let next = |after: &[u8]| self.key_policies(instance, after, 1).pop();
+        std::iter::successors(next(&[]), |entry| next(&entry.after(CLASS_END))).collect()
+    }
+
+    /// How many keys of an instance have no policy for some action that `policy` covers.
+    pub fn keys_not_covered(&self, instance: InstanceId, policy: &ApprovalPolicy) -> u64 {
+        const PAGE: usize = 1_000;
+        let (mut left, mut after) = (self.counts(instance).keys.iter().sum::<u64>(), Vec::new());
+        loop {
+            let mut page = self.key_policies(instance, &after, PAGE);
+            let covered = page.iter().filter(|entry| entry.policy.covers_all_of(policy)).count();
+            left = left.saturating_sub(covered as u64);
+            let Some(last) = page.pop() else { return left };
+            after = last.position;
+        }
+    }
+
+    /// What was accepted of a principal in the instance, or for the key, with this id.
+    pub(crate) fn accepted(&self, id: Uuid, principal: PrincipalId) -> AcceptedRecord {
+        self.read(Table::Accepted, &pair_key(id.as_bytes(), principal.bytes())).unwrap_or_default()
+    }
+}
+
+impl StateMut<'_> {
+    /// Moves a key in the index of key policies.
+    pub(crate) fn index_key_policy(
+        &mut self,
+        before: Option<&KeyRecord>,
+        after: Option<&KeyRecord>,
+    ) {
+        if let Some((position, _)) = before.and_then(indexed) {
+            self.0.delete(Table::KeyPolicies, &position);
+        }
+        if let Some((position, policy)) = after.and_then(indexed) {
+            self.put(Table::KeyPolicies, &position, policy);
+        }
+    }
+
+    pub(crate) fn put_accepted(
+        &mut self,
+        id: Uuid,
+        principal: PrincipalId,
+        record: &AcceptedRecord,
+    ) {
+        self.put(Table::Accepted, &pair_key(id.as_bytes(), principal.bytes()), record);
+    }
+
+    /// Removes the acceptances of an instance or a key.
+    pub(crate) fn delete_accepted(&mut self, id: Uuid) {
+        let end = prefix_end(id.as_bytes());
+        let to = end.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
+        for (place, _) in
+            self.0.range(Table::Accepted, Bound::Included(id.as_bytes()), to, usize::MAX)
+        {
+            self.0.delete(Table::Accepted, &place);
+        }
+    }
+}
+
+fn indexed(key: &KeyRecord) -> Option<(Vec<u8>, &ApprovalPolicy)> {
+    let policy = key.approvals.as_ref()?;
+    // These decide whether Reader and ReaderPlus count, see `ApprovalPolicy::counts`.
+    let uses = [Action::Encrypt, Action::Decrypt, Action::Rewrap, Action::ExportKey];
+    let uses = uses.into_iter().fold(0, |bits, it| bits << 1 | u8::from(policy.covers(it)));
+    let class = [policy.role as u8, policy.quorum.get(), policy.signed.into(), uses];
+    let set_at = policy.set_at.unwrap_or_default().to_be_bytes();
+    Some(([&key.instance.bytes()[..], &class, &set_at, key.id.bytes()].concat(), policy))
+}
