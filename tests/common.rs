@@ -1,7 +1,7 @@
 //! What all end-to-end tests share: the built program, found by its path and never linked.
 
 use conclave_harness::binary::BINARY_VARIABLE;
-use conclave_harness::{Binary, Output, Result, ensure};
+use conclave_harness::{Binary, Cli, Cluster, Output, Result, ensure};
 use serde_json::Value;
 
 /// The program that cargo built for these tests, unless the environment names another: a release
@@ -20,4 +20,24 @@ pub fn waits(out: &Output) -> Result<Value> {
     let is_open = out.code == 4 && request["state"] == "open" && answer["next"].is_string();
     ensure(is_open, || out.describe())?;
     Ok(request)
+}
+
+/// An unsealed cluster of one node, with these environment variables.
+pub fn single_node(variables: &[(&str, &str)]) -> Result<Cluster> {
+    let builder = Cluster::builder(&binary()?).members(1);
+    let builder = variables.iter().fold(builder, |it, (name, value)| it.node_env(1, name, value));
+    let cluster = builder.start()?;
+    cluster.init()?;
+    cluster.unseal_all()?;
+    Ok(cluster)
+}
+
+/// Creates a principal with a role in an instance; its token is in `NAME.token`.
+pub fn tenant(cluster: &Cluster, name: &str, role: &str, instance: &str) -> Result<Cli> {
+    let (admin, scope) = (cluster.cli(), format!("instance:{instance}"));
+    admin.ok(&["principal", "create", name])?;
+    admin.ok(&["role", "bind", role, "--principal", name, "--scope", &scope])?;
+    let token = cluster.dir().join(format!("{name}.token"));
+    cluster.lasting_token(name, &token)?;
+    Ok(admin.token(&token).var("CONCLAVE_INSTANCE", instance))
 }

@@ -18,12 +18,13 @@ use http_body_util::StreamBody;
 use hyper::body::{Bytes, Frame};
 use hyper::client::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use rustls::pki_types::{CertificateDer, ServerName, pem::PemObject};
+use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
 use crate::common::binary;
+use crate::https::connector;
 
 /// The longest that an honest call may take meanwhile.
 const PROMPT: Duration = Duration::from_secs(1);
@@ -298,22 +299,6 @@ async fn encrypt(client: &Client) -> Result<()> {
 
 fn resident_kib(cluster: &mut Cluster, node: u32) -> Result<u64> {
     process::resident_kib(cluster.node(node).pid()?)
-}
-
-/// TLS that trusts the cluster and shows nothing.
-fn connector(cluster: &Cluster) -> Result<TlsConnector> {
-    let text = |error: &dyn std::fmt::Display| Failure::harness(error.to_string());
-    let mut roots = rustls::RootCertStore::empty();
-    let ca = CertificateDer::from_pem_file(cluster.pki().cert("ca")).map_err(|e| text(&e))?;
-    roots.add(ca).map_err(|e| text(&e))?;
-    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-    let mut config = rustls::ClientConfig::builder_with_provider(provider)
-        .with_protocol_versions(&[&rustls::version::TLS13])
-        .map_err(|e| text(&e))?
-        .with_root_certificates(roots)
-        .with_no_client_auth();
-    config.alpn_protocols = vec![b"h2".to_vec()];
-    Ok(TlsConnector::from(Arc::new(config)))
 }
 
 async fn connect(

@@ -2,8 +2,10 @@
 
 mod approvals;
 mod audit;
+mod audit_contents;
 mod audit_files;
 mod backup;
+mod bounds;
 mod certificates;
 mod counts;
 mod dev;

@@ -12,7 +12,7 @@ use crate::render;
 use crate::validate;
 use conclave_core::approvals::{ApprovalRecord, is_seen};
 use conclave_core::command::{Approve, Command, RejectApproval, WithdrawApproval};
-use conclave_core::ids::ApprovalId;
+use conclave_core::ids::{ApprovalId, PrincipalId};
 use conclave_core::outcome::{Effect, ObjectKind};
 use conclave_core::replica::StateRead;
 use conclave_core::state::State;
@@ -134,7 +134,7 @@ impl ApprovalsService {
                 &state,
                 &self.gate.local(),
                 &record,
-                call.who_and_what().0,
+                call.principal().unwrap_or(PrincipalId::NOBODY),
             )),
             log_index: index,
             replayed,

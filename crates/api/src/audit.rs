@@ -1,24 +1,25 @@
 //! The service `conclave.v1.Audit`: what all nodes have recorded, put together by time.
 
 mod reading;
+pub(crate) mod refusals;
 
 use crate::call::Call;
 use crate::error::ApiError;
 use crate::gate::Gate;
 use crate::handlers::handlers;
 use crate::read_point::ReadPoint;
-use crate::render::{self, timestamp};
+use crate::render::audit::records;
+use crate::render::timestamp;
 use crate::seal::message::{Ask, Reply, unexpected};
 use crate::validate::{self, KeySelector};
-use conclave_core::audit::{AuditRecord, JournalEnd};
-use conclave_core::ids::{MemberId, PrincipalId};
+use conclave_core::audit::AuditRecord;
+use conclave_core::ids::MemberId;
+use conclave_core::journal::UseJournal;
 use conclave_core::journal::files::AuditStore;
-use conclave_core::journal::search::{Found, Newest, Portion, Reading, Record, Search, merged};
-use conclave_core::journal::{UseJournal, Verdict};
+use conclave_core::journal::search::{Found, Newest, Portion, Reading, Search, merged};
 use conclave_core::replica::{Member, Unavailable};
 use conclave_core::roles::Action;
 use conclave_core::state::State;
-use conclave_core::view::View;
 use conclave_proto::v1;
 use conclave_proto::v1::audit_server::Audit;
 use futures::future::join_all;
@@ -37,8 +38,10 @@ const ANSWER_BEFORE: Duration = Duration::from_secs(1);
 pub struct AuditRecords {
     /// How its files are read.
     pub files: Option<Arc<dyn AuditStore>>,
-    /// Where calls are recorded that were refused because of who made them.
+    /// Where refused calls are recorded.
     pub refusals: Option<Arc<dyn UseJournal>>,
+    /// Where copies of the state are recorded.
+    pub copies: Option<Arc<dyn UseJournal>>,
 }
 
 impl std::fmt::Debug for AuditRecords {
@@ -94,7 +97,7 @@ impl AuditService {
         }
         let found = merged(&search, all);
         Ok(v1::ListAuditAnswer {
-            records: found.records.iter().map(|record| shown(&point.view, record)).collect(),
+            records: records(&State(&*self.gate.replica().state()), &point.view, &found.records),
             looked_back_to: Some(timestamp(found.looked_back_to_ms)),
             kept_since: Some(found.kept_since_ms).filter(|since| *since > 0).map(timestamp),
             missing_nodes,
@@ -114,7 +117,7 @@ impl AuditService {
         let read = reading::read(&self.gate, call, search, &request.after, request.only_new);
         let (portion, next, missing_nodes, damaged_nodes) = read.await?;
         Ok(v1::ReadAuditAnswer {
-            records: portion.records.iter().map(|record| shown(&point.view, record)).collect(),
+            records: records(&State(&*self.gate.replica().state()), &point.view, &portion.records),
             next,
             missing_nodes,
             damaged_nodes,
@@ -272,61 +275,6 @@ async fn blocking<T: Send + 'static>(
         tracing::error!(%error, "audit records cannot be read");
         ApiError::alarm("the node cannot read its audit records")
     })
-}
-
-/// A record as it is given out.
-pub(crate) fn shown(view: &View, record: &Record) -> v1::AuditRecord {
-    let facts = record.about.as_ref().map(|about| about.0.clone()).unwrap_or_default();
-    let (node, thread) = record.chain.map_or((0, 0), |chain| (chain.node, chain.worker));
-    v1::AuditRecord {
-        seq: record.seq,
-        prev: record.prev.to_vec(),
-        hash: record.hash.to_vec(),
-        at: Some(timestamp(record.at_ms)),
-        node,
-        thread,
-        log_index: record.index,
-        principal: match record.principal {
-            PrincipalId::NOBODY => String::new(),
-            principal => render::keys::name_of(view, principal),
-        },
-        action: record.action.clone(),
-        key_id: record.key.map(|key| key.to_string()).unwrap_or_default(),
-        version: record.version.unwrap_or_default(),
-        verdict: match record.verdict {
-            Verdict::Ok => v1::AuditVerdict::Ok,
-            Verdict::Refused => v1::AuditVerdict::Refused,
-            Verdict::Failed => v1::AuditVerdict::Failed,
-        }
-        .into(),
-        reason: record.reason.clone().unwrap_or_default(),
-        request_id: record.request.map(|request| request.0.to_string()).unwrap_or_default(),
-        bytes: record.bytes,
-        principal_id: match record.principal {
-            PrincipalId::NOBODY => String::new(),
-            principal => principal.to_string(),
-        },
-        about: facts.clone().into_iter().collect(),
-        about_text: facts.iter().map(|fact| said(view, fact)).collect::<Vec<_>>().join(" "),
-        chains: record.journals.iter().flatten().map(chain_end).collect(),
-    }
-}
-
-/// A fact with names in place of ids, as far as this node knows them.
-fn said(view: &View, (name, value): (&String, &String)) -> String {
-    let principal = value.parse().ok().filter(|_| name == "principal").map(PrincipalId);
-    let value = principal.map_or_else(|| value.clone(), |id| render::keys::name_of(view, id));
-    format!("{name}={value}")
-}
-
-fn chain_end(end: &JournalEnd) -> v1::AuditChainEnd {
-    v1::AuditChainEnd {
-        member: end.member,
-        node: end.node,
-        thread: end.worker,
-        records: end.records,
-        hash: end.link.to_vec(),
-    }
 }
 
 #[cfg(test)]

@@ -12,6 +12,8 @@ use crate::render::timestamp;
 use arc_swap::ArcSwapOption;
 use conclave_core::alarms::{Alarm, AlarmKind};
 use conclave_core::backup::{Header, Signature};
+use conclave_core::ids::PrincipalId;
+use conclave_core::journal::{Operation, Use};
 use conclave_core::model::SealRecord;
 use conclave_core::replica::StateCopy;
 use conclave_core::roles::Action;
@@ -19,6 +21,8 @@ use conclave_core::seams::{Entropy, random_uuid};
 use conclave_core::state::State;
 use conclave_formats::Reason;
 use conclave_proto::v1;
+use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -58,6 +62,8 @@ struct Complete {
     header: Header,
     signature: Signature,
     state: Arc<dyn StateCopy>,
+    /// The callers whose download is on record.
+    readers: Mutex<BTreeSet<(PrincipalId, Option<IpAddr>)>>,
 }
 
 impl Backups {
@@ -72,7 +78,7 @@ impl Backups {
         call: &Call,
         request: &v1::ReadBackupRequest,
     ) -> Result<v1::ReadBackupAnswer, ApiError> {
-        self.gate.fresh(call).await?.judge(call, Action::ManageMembers)?;
+        let who = self.gate.fresh(call).await?.judge(call, Action::ManageMembers)?;
         let backup = match &request.id[..] {
             "" => self.begin(),
             id => self.find(id)?,
@@ -88,6 +94,7 @@ impl Backups {
         let Some(complete) = complete.transpose()? else {
             return Ok(v1::ReadBackupAnswer { id, ..Default::default() });
         };
+        self.record_download(&complete, who.caller().principal(), call.peer.address())?;
         let (length, offset) = (complete.length(), request.offset);
         let data = tokio::task::spawn_blocking({
             let complete = complete.clone();
@@ -102,6 +109,32 @@ impl Backups {
             made_at: Some(timestamp(complete.header.at_ms)),
             data,
         })
+    }
+
+    /// Records a download before its first byte leaves, once for each principal and address.
+    fn record_download(
+        &self,
+        backup: &Complete,
+        principal: PrincipalId,
+        source: Option<IpAddr>,
+    ) -> Result<(), ApiError> {
+        let mut readers = lock(&backup.readers);
+        if !readers.contains(&(principal, source)) {
+            let mut copy = Use { principal, ..self.copy_record(Operation::ReadBackup, backup) };
+            copy.details.source = source;
+            self.record(copy)?;
+            readers.insert((principal, source));
+        }
+        Ok(())
+    }
+
+    fn copy_record(&self, operation: Operation, backup: &Complete) -> Use {
+        Use::of_copy(operation, self.gate.clock.wall_ms(), backup.header.index, backup.length())
+    }
+
+    fn record(&self, copy: Use) -> Result<(), ApiError> {
+        let Some(journal) = &self.gate.config.audit.copies else { return Ok(()) };
+        journal.append(&[copy]).map_err(|_| ApiError::audit_blocked())
     }
 
     fn find(&self, id: &str) -> Result<Backup, ApiError> {
@@ -179,7 +212,7 @@ impl Backups {
         let signature = self.key_use.seal.sign(&seal, &header.message());
         let signature = signature.ok_or_else(ApiError::sealed)?;
         let head = header.sealed(&signature);
-        Ok(Complete { head, header, signature, state })
+        Ok(Complete { head, header, signature, state, readers: Mutex::default() })
     }
 
     /// The seal in the newest state, which the view may not show yet.

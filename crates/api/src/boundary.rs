@@ -100,8 +100,8 @@ impl<S> Boundary<S> {
 
 async fn admit(gate: &Gate, shown: Option<Result<Call, ApiError>>) -> Result<(), ApiError> {
     let Some(call) = shown.transpose()? else { return Ok(()) };
-    gate.fresh(&call).await?.authenticate(&call)?;
-    Ok(())
+    let admitted = gate.fresh(&call).await.and_then(|point| point.authenticate(&call));
+    admitted.map(drop).inspect_err(|error| gate.note_refusal(&call, "ServerReflectionInfo", error))
 }
 
 /// What the transport library refused by itself before a service saw it, in our form. Our own
@@ -113,6 +113,7 @@ fn own_form(response: &Response<Body>) -> Option<ApiError> {
     }
     match status.code() {
         Code::OutOfRange | Code::ResourceExhausted => Some(too_large(status.message())),
+        Code::InvalidArgument => Some(ApiError::field("items", status.message())),
         Code::Internal => Some(ApiError::field(
             "message",
             "the bytes are not a protobuf message of this call; see the .proto files",

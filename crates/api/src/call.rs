@@ -15,6 +15,7 @@ use conclave_core::seams::Clock;
 use conclave_proto::rpc::{Change, Rpc};
 use http::{Extensions, HeaderMap};
 use std::num::NonZeroU32;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 /// Applied index that the caller has seen and wants to be covered.
@@ -34,6 +35,13 @@ pub(crate) struct Asked {
     pub(crate) digest: [u8; 32],
 }
 
+/// What a call names, for the audit record of a refusal.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Object {
+    Key(KeyId),
+    Instance(InstanceId),
+}
+
 /// A call before anything about it has been decided.
 pub(crate) struct Call {
     claim: Result<Claim, ApiError>,
@@ -51,7 +59,12 @@ pub(crate) struct Call {
     pub(crate) issuers: Arc<Issuers>,
     quota: Arc<Quota>,
     principal: OnceLock<PrincipalId>,
-    key: OnceLock<KeyId>,
+    /// The key or instance that it names.
+    object: OnceLock<Object>,
+    /// Whether the audit chain has its outcome.
+    is_in_chain: AtomicBool,
+    /// Whether it only takes a right away, which no quota of an instance may prevent.
+    revokes: AtomicBool,
     /// Whether its principal may make it. It is counted once, however often it is judged.
     counted: OnceLock<Result<(), ApiError>>,
     /// The same for the first instance that it is about.
@@ -98,22 +111,43 @@ impl Call {
             issuers,
             quota,
             principal: OnceLock::new(),
-            key: OnceLock::new(),
+            object: OnceLock::new(),
+            is_in_chain: AtomicBool::new(false),
+            revokes: AtomicBool::new(false),
             counted: OnceLock::new(),
             counted_in: OnceLock::new(),
             leaves: OnceLock::new(),
         })
     }
 
-    /// Whose credential was shown, and the key that it is about, as far as they are known.
-    pub(crate) fn who_and_what(&self) -> (PrincipalId, Option<KeyId>) {
-        let principal = self.principal.get().copied().unwrap_or(PrincipalId::NOBODY);
-        (principal, self.key.get().copied())
+    /// Whose credential was shown, if that was found out.
+    pub(crate) fn principal(&self) -> Option<PrincipalId> {
+        self.principal.get().copied()
     }
 
-    /// It names this key.
-    pub(crate) fn is_about(&self, key: KeyId) {
-        self.key.get_or_init(|| key);
+    /// What it names, if that was found out.
+    pub(crate) fn object(&self) -> Option<Object> {
+        self.object.get().copied()
+    }
+
+    /// It names this object.
+    pub(crate) fn is_about(&self, object: Object) {
+        self.object.get_or_init(|| object);
+    }
+
+    /// Whether the state machine has recorded the outcome, so that the node need not record a refusal.
+    pub(crate) fn is_in_chain(&self) -> bool {
+        self.is_in_chain.load(Ordering::Relaxed)
+    }
+
+    /// See [`Call::is_in_chain`].
+    pub(crate) fn set_in_chain(&self, is_in_chain: bool) {
+        self.is_in_chain.store(is_in_chain, Ordering::Relaxed);
+    }
+
+    /// Exempts it from the quota of its instance: whoever uses up the quota must not be able to keep their roles or keys.
+    pub(crate) fn revokes(&self) {
+        self.revokes.store(true, Ordering::Relaxed);
     }
 
     /// It shows a credential of this principal, whether that is still good or not.
@@ -143,6 +177,9 @@ impl Call {
         instance: InstanceId,
         per_second: NonZeroU32,
     ) -> Result<(), ApiError> {
+        if self.revokes.load(Ordering::Relaxed) {
+            return Ok(());
+        }
         let now_ms = || self.deadline.elapsed_ms();
         let count = || self.quota.count_instance(instance, per_second, now_ms());
         self.counted_in.get_or_init(count).clone()

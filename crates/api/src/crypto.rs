@@ -64,7 +64,9 @@ macro_rules! answered {
         let call = draft.requested(&$request).and_then(|()| $holder.gate.call(&$request));
         let outcome = match call {
             Ok(call) => {
-                CryptoService::$method($holder, &call, $request.into_inner(), &mut draft).await
+                let request = $request.into_inner();
+                let outcome = CryptoService::$method($holder, &call, request, &mut draft).await;
+                outcome.inspect_err(|error| draft.failed(&$holder.gate, &call, error))
             }
             Err(error) => Err(error),
         };

@@ -7,6 +7,7 @@ use crate::handlers::handlers;
 use crate::key_use::KeyUse;
 use crate::mutate::{Done, Mutation, Mutations, unexpected_effect};
 use crate::notices::{Desk, webhook_at};
+use crate::page::Page;
 use crate::rate_limit::RateLimiter;
 use crate::read_point::{ReadPoint, Target};
 use crate::render::{self, timestamp};
@@ -172,16 +173,13 @@ impl EventsService {
         let asked = call.asked::<rpc::RemoveSubscription>(&request)?;
         let name = request.name;
         let mutation = Mutation { call, asked, action: Action::Status, on: Target::Cluster };
-        let missing = || ApiError::not_found(ObjectKind::Subscription, &name);
         let done = self
             .mutations
             .run(mutation, &mut |basis| {
                 let who = basis.point.authenticate(call)?;
-                let found = basis.state.subscription(&name);
-                let found =
-                    found.filter(|it| is_seen(basis.point, &who, it)).ok_or_else(missing)?;
-                let name = name.clone();
-                Ok(Command::RemoveSubscription(RemoveSubscription { name, id: found.id }))
+                let SubscriptionRecord { name, id, .. } =
+                    find(&basis.state, basis.point, &who, &name)?;
+                Ok(Command::RemoveSubscription(RemoveSubscription { name, id }))
             })
             .await?;
         self.answer(call, &done, &name).await
@@ -196,7 +194,7 @@ impl EventsService {
         let Effect::Subscription(id) = done.effect else { return Err(unexpected_effect()) };
         let snapshot = self.gate.state_at(done.index, &call.deadline).await?;
         let (state, point) = (State(&*snapshot), self.gate.local());
-        let found = state.subscription(name).filter(|found| found.id == id);
+        let found = state.subscriptions_named(name).into_iter().find(|found| found.id == id);
         Ok(v1::SubscriptionAnswer {
             subscription: found.map(|found| shown(&state, &point, found)),
             log_index: done.index,
@@ -207,15 +205,18 @@ impl EventsService {
     async fn list_subscriptions(
         &self,
         call: &Call,
-        _: v1::ListSubscriptionsRequest,
+        request: v1::ListSubscriptionsRequest,
     ) -> Result<v1::ListSubscriptionsAnswer, ApiError> {
+        let page = Page::new(request.limit, request.cursor)?;
         let point = self.gate.fresh(call).await?;
         let who = point.judge(call, Action::Status)?;
         let snapshot = self.gate.replica().state();
         let state = State(&*snapshot);
         let seen = state.subscriptions().into_iter().filter(|it| is_seen(&point, &who, it));
+        let (seen, next_cursor) = page.select(seen, |subscription| subscription.id.0);
         Ok(v1::ListSubscriptionsAnswer {
-            subscriptions: seen.map(|found| shown(&state, &point, found)).collect(),
+            next_cursor,
+            subscriptions: seen.into_iter().map(|found| shown(&state, &point, found)).collect(),
             log_index: StateRead::applied_index(&*snapshot),
         })
     }
@@ -227,10 +228,7 @@ impl EventsService {
     ) -> Result<v1::TestSubscriptionAnswer, ApiError> {
         let point = self.gate.fresh(call).await?;
         let who = point.judge(call, Action::Status)?;
-        let found = State(&*self.gate.replica().state()).subscription(&request.name);
-        let found = found.filter(|it| is_seen(&point, &who, it));
-        let found =
-            found.ok_or_else(|| ApiError::not_found(ObjectKind::Subscription, &request.name))?;
+        let found = find(&State(&*self.gate.replica().state()), &point, &who, &request.name)?;
         let now_ms = self.gate.clock.elapsed_ms();
         self.tests.0.count(who.caller().principal(), now_ms).map_err(|pause| {
             let message = "too many tests one after the other";
@@ -248,6 +246,30 @@ impl EventsService {
         };
         Ok(v1::TestSubscriptionAnswer { why_not })
     }
+}
+
+/// The subscription that a caller means by `NAME` or `OWNER/NAME`. The caller's own one comes first.
+fn find(
+    state: &State<'_>,
+    point: &ReadPoint,
+    who: &Authenticated,
+    given: &str,
+) -> Result<SubscriptionRecord, ApiError> {
+    let (owner, name) =
+        given.split_once('/').map_or((None, given), |(owner, name)| (Some(owner), name));
+    let mut found = state.subscriptions_named(name);
+    found.retain(|it| is_seen(point, who, it));
+    let own = who.caller().principal();
+    match owner {
+        Some(owner) => found.retain(|it| point.view.principal_named(owner) == Some(it.owner)),
+        None if found.iter().any(|it| it.owner == own) => found.retain(|it| it.owner == own),
+        None => {}
+    }
+    if found.len() > 1 {
+        let several = format!("several principals have a subscription {name}; give OWNER/{name}");
+        return Err(ApiError::field("name", several));
+    }
+    found.pop().ok_or_else(|| ApiError::not_found(ObjectKind::Subscription, given))
 }
 
 /// Whether a caller may look at a subscription, test and remove it.

@@ -14,12 +14,10 @@ use crate::read_point::ReadPoint;
 use crate::tally::Tally;
 use arc_swap::ArcSwap;
 use conclave_core::entry::Stamp;
-use conclave_core::journal::{Operation, Use, Verdict};
 use conclave_core::mutants::Mutant;
 use conclave_core::replica::{Barrier, NodeRole, Replica, StateRead, Unavailable};
 use conclave_core::seams::Clock;
 use conclave_core::view::View;
-use conclave_formats::Reason;
 use http::{Extensions, HeaderMap};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -68,28 +66,6 @@ impl Gate {
     /// The replica.
     pub(crate) fn replica(&self) -> &Arc<dyn Replica> {
         self.replica.get().expect("services exist only after attach, see Services::new")
-    }
-
-    /// Records that a call was refused because of who made it, or because a share is no good. What the state machine
-    /// refuses is in the chain of changes.
-    pub(crate) fn note_refusal(&self, call: &Call, name: &str, error: &ApiError) {
-        let reason = error.reason().filter(|reason| is_of_the_caller(*reason));
-        let (Some(why), Some(journal)) = (reason, &self.config.audit.refusals) else { return };
-        let (principal, key) = call.who_and_what();
-        let refused = Use {
-            at_ms: self.clock.wall_ms(),
-            index: self.view.load().index(),
-            principal,
-            operation: Operation::Call,
-            key,
-            version: None,
-            verdict: Verdict::Refused,
-            reason: Some(Use::reason_of(name, why.as_str()).into()),
-            request: None,
-            bytes: 0,
-        };
-        // A journal that cannot be written says so by itself, and nothing was done.
-        let _ = journal.append(&[refused]);
     }
 
     /// How long this node leaves work to others that any unsealed node can do. The leader begins.
@@ -201,20 +177,6 @@ impl Gate {
             Err(error) => format!("the change was made, but could not be read back: {error}"),
         }))
     }
-}
-
-/// Whether a call is refused because of who makes it.
-pub(crate) fn is_of_the_caller(reason: Reason) -> bool {
-    matches!(
-        reason,
-        Reason::Unauthenticated
-            | Reason::TokenExpired
-            | Reason::PermissionDenied
-            | Reason::ShareDamaged
-            | Reason::ShareWrong
-            | Reason::ShareOldEpoch
-            | Reason::ShareOtherKeyspace
-    )
 }
 
 /// The time by which keys in a view are judged, if what was due by `time` is done up to log index `covered`. Entries above

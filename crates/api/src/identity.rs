@@ -19,6 +19,13 @@ pub struct PeerIdentity {
     pub standing: Arc<Standing>,
 }
 
+impl PeerIdentity {
+    /// The address that audit records show. An IPv4 client of an IPv6 socket appears with its IPv4 address.
+    pub(crate) fn address(&self) -> Option<IpAddr> {
+        self.source.map(|source| source.ip().to_canonical())
+    }
+}
+
 /// Whether somebody of the cluster is at the other end of a connection: a good credential was shown, or a
 /// good share given. Others may have to go when a node has too many connections.
 #[derive(Debug, Default)]

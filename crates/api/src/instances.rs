@@ -7,6 +7,7 @@ use crate::error::ApiError;
 use crate::gate::Gate;
 use crate::handlers::handlers;
 use crate::mutate::{Done, Mutation, Mutations, unexpected_effect};
+use crate::page::Page;
 use crate::read_point::Target;
 use crate::render;
 use crate::validate;
@@ -184,8 +185,9 @@ impl InstancesService {
     async fn list_instances(
         &self,
         call: &Call,
-        _: &v1::ListInstancesRequest,
+        request: &v1::ListInstancesRequest,
     ) -> Result<v1::ListInstancesAnswer, ApiError> {
+        let page = Page::new(request.limit, request.cursor)?;
         let point = self.gate.fresh(call).await?;
         let snapshot = self.gate.replica().state();
         let state = State(&*snapshot);
@@ -194,12 +196,14 @@ impl InstancesService {
         let sight = Visibility::of(&held, Action::GetInstance, &state);
         found.retain(|instance| sight.has_instance(instance.id));
         found.sort_by(|a, b| a.name.cmp(&b.name));
+        let (found, next_cursor) = page.select(found, |instance| instance.id.0);
         let shown = |record: &InstanceRecord| match sight.has_whole(record.id) {
             true => render::instances::instance(&state, &point.view, record),
             false => render::instances::instance_of_a_part(record),
         };
         Ok(v1::ListInstancesAnswer {
             instances: found.iter().map(shown).collect(),
+            next_cursor,
             log_index: StateRead::applied_index(&*snapshot),
         })
     }

@@ -6,8 +6,7 @@
 use crate::credential::unauthenticated;
 use crate::error::ApiError;
 use crate::limits::{
-    ASSERTED_GROUPS, ISSUER_ANSWERS, ISSUER_KEYS_FRESH, ISSUER_KEYS_LIFE, ISSUER_KEYS_PAUSE,
-    JWTS_PROVEN, KEYS_TRIED,
+    ISSUER_ANSWERS, ISSUER_KEYS_FRESH, ISSUER_KEYS_LIFE, ISSUER_KEYS_PAUSE, JWTS_PROVEN, KEYS_TRIED,
 };
 use crate::lock::lock;
 use conclave_core::access::AccessFacts;
@@ -334,7 +333,8 @@ fn candidates<'a>(keys: &'a JwkSet, jwt: &Jwt) -> impl Iterator<Item = &'a Jwk> 
     })
 }
 
-/// The groups that a JWT asserts, as far as they have roles here.
+/// The groups that a JWT asserts, as far as they have roles here. The size of a header bounds their number; a lower bound
+/// would let a tenant crowd out a caller's groups by giving roles to its other ones.
 fn asserted(view: &View, issuer: &str, groups: &[String]) -> BTreeSet<String> {
     let has_roles = |group: &String| {
         let mut any = false;
@@ -342,7 +342,7 @@ fn asserted(view: &View, issuer: &str, groups: &[String]) -> BTreeSet<String> {
         any
     };
     let named = groups.iter().map(|group| format!("{issuer}:{group}"));
-    named.filter(has_roles).take(ASSERTED_GROUPS).collect()
+    named.filter(has_roles).collect()
 }
 
 /// Milliseconds of a time in seconds.

@@ -5,20 +5,23 @@
 //! else that is ready in the runtime go first, then writes the batch with one write and wakes whoever
 //! waits for it: calls that are answered in one turn share a write.
 
+use crate::audit::refusals::{is_unprivileged, verdict};
 use crate::batch::Batch;
+use crate::call::Call;
 use crate::error::ApiError;
-use crate::gate::is_of_the_caller;
+use crate::gate::Gate;
+use crate::identity::PeerIdentity;
 use crate::lock::lock;
 use crate::metrics::Metrics;
 use crate::tally::Tally;
 use conclave_core::ids::{KeyId, PrincipalId, RequestId};
-use conclave_core::journal::{JournalBlocked, Operation, Use, UseJournal, Verdict};
+use conclave_core::journal::{Details, JournalBlocked, Operation, Use, UseJournal, Verdict};
 use conclave_core::mutants::Mutant;
 use conclave_core::seams::Clock;
 use http::HeaderMap;
 use std::sync::{Arc, Mutex};
 use tokio::time::Instant;
-use tonic::{Code, Request, Response, Status};
+use tonic::{Request, Response, Status};
 use uuid::Uuid;
 
 /// Metadata by which a caller gives an operation of the data plane an id of its own for the record.
@@ -73,12 +76,14 @@ impl Draft {
             reason: None,
             request: None,
             bytes: bytes as u64,
+            details: Details::default(),
         };
         Draft { recorded, begun: Instant::now() }
     }
 
-    /// Takes the caller's request id from the metadata, if there is one.
+    /// Takes the caller's address, and its request id if the metadata has one.
     pub(crate) fn requested<T>(&mut self, request: &Request<T>) -> Result<(), ApiError> {
+        self.recorded.details.source = request.extensions().get().and_then(PeerIdentity::address);
         self.recorded.request = request_id(request.metadata().as_ref())?;
         Ok(())
     }
@@ -103,6 +108,11 @@ impl Draft {
         (self.recorded.key, self.recorded.version) = (Some(key), version);
     }
 
+    /// Adds what `call` knows of the caller and the key, when the operation has not succeeded.
+    pub(crate) fn failed(&mut self, gate: &Gate, call: &Call, error: &ApiError) {
+        gate.attribute(call, error, &mut self.recorded);
+    }
+
     /// What it came to.
     pub(crate) fn ends<T>(
         mut self,
@@ -111,7 +121,7 @@ impl Draft {
     ) -> Ended<T> {
         self.recorded.at_ms = clock.wall_ms();
         if let Err(error) = &outcome {
-            self.recorded.verdict = verdict(error.code());
+            self.recorded.verdict = verdict(error);
             self.recorded.reason = Some(error.reason_text().into());
         }
         Ended { recorded: self.recorded, begun: self.begun, outcome }
@@ -162,9 +172,9 @@ impl Journaled {
     pub(crate) async fn outcome<T>(&self, entry: Ended<T>) -> Result<T, ApiError> {
         let Ended { recorded, begun, outcome } = entry;
         let (operation, verdict) = (recorded.operation, recorded.verdict);
-        let reason = outcome.as_ref().err().and_then(ApiError::reason);
+        let is_apart = outcome.as_ref().is_err_and(|error| is_unprivileged(&recorded, error));
         let written = match &self.refusals {
-            Some(refusals) if reason.is_some_and(is_of_the_caller) => refusals.append(&[recorded]),
+            Some(refusals) if is_apart => refusals.append(&[recorded]),
             _ => self.record(recorded).await,
         };
         if let Some(durable) = self.file.durable().filter(|_| written.is_ok()) {
@@ -220,14 +230,6 @@ struct Writes<'a>(&'a Journaled);
 impl Drop for Writes<'_> {
     fn drop(&mut self) {
         self.0.write();
-    }
-}
-
-/// Whether a caller was denied something, or could not be served.
-fn verdict(code: Code) -> Verdict {
-    match code {
-        Code::Unavailable | Code::DeadlineExceeded | Code::Internal => Verdict::Failed,
-        _ => Verdict::Refused,
     }
 }
 

@@ -6,6 +6,7 @@
 //! deadlines, approvals and audit are the same, and a new call needs no code here.
 
 mod explain;
+mod items;
 mod messages;
 mod refused;
 

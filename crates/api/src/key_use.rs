@@ -366,7 +366,7 @@ impl KeyUse {
         command: UseKey,
     ) -> Result<Consent, ApiError> {
         let command = Command::UseKey(command);
-        let answer = self.mutations.propose_own(caller, command, call.deadline.remaining()).await;
+        let answer = self.mutations.propose_for(call, caller, command).await;
         let applied = answer.map_err(|error| match error {
             ProposeError::Unknown => ApiError::no_quorum(
                 "it is not known whether the approvals for this were used up, so it was not done",

@@ -52,6 +52,7 @@ mod mutate;
 mod notices;
 mod observer;
 mod operator;
+mod page;
 mod prover;
 mod quota;
 mod rate_limit;

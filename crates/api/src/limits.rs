@@ -21,6 +21,8 @@ pub(crate) const LIST_DEFAULT: u32 = 100;
 pub(crate) const LIST_MAX: u32 = 1_000;
 /// Keys looked at for one page of a filtered list: bounds the work of one call.
 pub(crate) const LIST_SCANNED: usize = 5_000;
+/// A page of keys ends when its keys have this many registrations, which the answer includes.
+pub(crate) const LIST_REGISTRATIONS: u32 = 2_000;
 /// Aliases that one call searches: to look at a name costs a tenth of a look at its key.
 pub(crate) const ALIASES_SEARCHED: usize = 60_000;
 
@@ -97,8 +99,6 @@ pub(crate) const KEYS_TRIED: usize = 8;
 pub(crate) const JWTS_PROVEN: usize = 4_096;
 /// How long before its begin a JWT is believed: clocks of issuers differ a little.
 pub(crate) const JWT_EARLY_MS: u64 = 60_000;
-/// Groups of one JWT that count: each costs a look at its roles in every decision.
-pub(crate) const ASSERTED_GROUPS: usize = 64;
 
 /// Shards of the tables on the data path: many more than runtimes, so that they rarely meet.
 pub(crate) const SHARDS: usize = 64;
@@ -116,9 +116,6 @@ pub(crate) const READY_TIMEOUT: Duration = Duration::from_millis(750);
 /// Largest message to services that are for everybody, bytes: the shares' recipients of an init. A stranger
 /// may have many calls waiting.
 pub(crate) const MAX_OPEN_MESSAGE: usize = 64 * 1024;
-
-/// Uses of keys in one message.
-pub(crate) const BATCH_ITEMS: usize = 1_000;
 
 /// In work that any unsealed node can do: how much longer each node waits than the one before it.
 pub(crate) const TURN_MS: u64 = 3_000;

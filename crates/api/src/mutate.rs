@@ -9,6 +9,7 @@ use crate::read_point::{ReadPoint, Target};
 use crate::validate::{InstanceSelector, KeySelector, RingSelector, ScopeSelector};
 use conclave_core::command::{Command, Scope};
 use conclave_core::entry::{Caller, Proposal};
+use conclave_core::features;
 use conclave_core::ids::{InstanceId, RequestId, RingId};
 use conclave_core::journal::Verdict;
 use conclave_core::model::KeyRecord;
@@ -19,6 +20,7 @@ use conclave_core::roles::Action;
 use conclave_core::seams::{Entropy, random_uuid};
 use conclave_core::state::State;
 use conclave_formats::Reason;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -148,6 +150,7 @@ impl Mutations {
             match self.propose(mutation.call, mutation.asked, caller, command).await? {
                 // Nothing has happened, nor will: an error from here on is as good as one at first.
                 Applied { outcome: Outcome::Refused(Refusal::Superseded), .. } => {
+                    mutation.call.set_in_chain(false);
                     point = self.gate.fresh(mutation.call).await?;
                     is_fresh = true;
                 }
@@ -229,8 +232,10 @@ impl Mutations {
             seen_index: call.min_index,
             command,
             proof: None,
+            source: self.recordable(call.peer.address()),
         };
         let answer = self.give(proposal, call.deadline.remaining()).await;
+        call.set_in_chain(answer.is_ok());
         answer.map_err(|error| match error {
             ProposeError::Unknown => ApiError::from(error).with("request_id", request.to_string()),
             ProposeError::Unavailable(_) => error.into(),
@@ -244,6 +249,30 @@ impl Mutations {
         command: Command,
         timeout: Duration,
     ) -> Result<Applied, ProposeError> {
+        self.propose_from(None, caller, command, timeout).await
+    }
+
+    /// The same for a command that a call without a request id causes.
+    pub(crate) async fn propose_for(
+        &self,
+        call: &Call,
+        caller: Caller,
+        command: Command,
+    ) -> Result<Applied, ProposeError> {
+        let (source, timeout) = (call.peer.address(), call.deadline.remaining());
+        let answer = self.propose_from(source, caller, command, timeout).await;
+        call.set_in_chain(answer.is_ok());
+        answer
+    }
+
+    /// The same where only the caller's address is at hand.
+    pub(crate) async fn propose_from(
+        &self,
+        source: Option<IpAddr>,
+        caller: Caller,
+        command: Command,
+        timeout: Duration,
+    ) -> Result<Applied, ProposeError> {
         let proposal = Proposal {
             caller,
             request: RequestId(random_uuid(&*self.entropy)),
@@ -251,8 +280,14 @@ impl Mutations {
             seen_index: None,
             command,
             proof: None,
+            source: self.recordable(source),
         };
         self.give(proposal, timeout).await
+    }
+
+    /// The address, unless members of an older release would refuse an entry that has one.
+    fn recordable(&self, source: Option<IpAddr>) -> Option<IpAddr> {
+        source.filter(|_| self.gate.view.load().feature_level() >= features::AUDIT_SOURCES)
     }
 
     /// Hands a proposal to the cluster, and counts what became of it.

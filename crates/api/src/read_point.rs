@@ -1,6 +1,6 @@
 //! The one view from which a request is judged, and the time at which.
 
-use crate::call::Call;
+use crate::call::{Call, Object};
 use crate::error::ApiError;
 use crate::journaled::Draft;
 use crate::validate::{InstanceSelector, KeySelector, RingSelector, ScopeSelector};
@@ -46,6 +46,19 @@ pub(crate) enum Target<'a> {
 }
 
 impl Target<'_> {
+    /// Notes the object for the audit record of a refusal, given what was found at `place`.
+    pub(crate) fn note(self, call: &Call, place: Option<Resource>) {
+        let object = match (place, self) {
+            (Some(Resource::Key(.., key)), _) => Some(Object::Key(key)),
+            // The key was purged, or is not in the instance that the call names.
+            (None, Target::Key(KeySelector::Id(key))) => Some(Object::Key(*key)),
+            _ => place.and_then(Resource::instance).map(Object::Instance),
+        };
+        if let Some(object) = object {
+            call.is_about(object);
+        }
+    }
+
     /// There is no such thing, or the caller may not see it.
     pub(crate) fn missing(self, call: &Call) -> ApiError {
         let here = || match &call.instance {
@@ -175,15 +188,13 @@ impl ReadPoint {
         place: Option<Resource>,
         judged: Result<T, Refusal>,
     ) -> Result<T, ApiError> {
-        if let Some(Resource::Key(.., key)) = place {
-            call.is_about(key);
-        }
+        on.note(call, place);
         match (judged, place) {
             (Ok(permitted), Some(place)) => {
-                // Whoever uses up the quota must not keep a key from being disabled, or their roles.
-                let may_wait = !matches!(action, Action::DisableKey | Action::BindRole);
-                let counted = place.instance().filter(|_| may_wait);
-                let counted = counted.map(|instance| self.count(call, instance));
+                if action == Action::DisableKey {
+                    call.revokes();
+                }
+                let counted = place.instance().map(|instance| self.count(call, instance));
                 counted.transpose().map(|_| permitted)
             }
             (Ok(_), None) | (Err(Refusal::NotFound { .. }), _) => Err(on.missing(call)),

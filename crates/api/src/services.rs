@@ -2,7 +2,7 @@
 
 use crate::access::AccessService;
 use crate::approvals::ApprovalsService;
-use crate::audit::{self, AuditService};
+use crate::audit::AuditService;
 use crate::backup::Backups;
 use crate::bench::BenchService;
 use crate::boundary::{Admission, Boundary};
@@ -23,6 +23,7 @@ use crate::observer::Follower;
 use crate::operator::OperatorService;
 use crate::prover::Prover;
 use crate::readiness::NotReady;
+use crate::render;
 use crate::rotations::Rotations;
 use crate::seal::{Ceremonies, PeerSide};
 use crate::seal_state::SealState;
@@ -165,9 +166,9 @@ impl Services {
         Services(shared)
     }
 
-    /// A record with the names that this node knows.
+    /// A record for a sink, with the names of principals.
     pub fn audit_record(&self, record: &Record) -> v1::AuditRecord {
-        audit::shown(&self.0.gate.view.load(), record)
+        render::audit::for_sink(&self.0.gate.view.load(), record)
     }
 
     /// All gRPC services: Keys, Crypto, Access, Instances, Approvals, Audit, Events, Operator, health (open to everybody) and reflection

@@ -212,6 +212,10 @@ pub fn record_json(record: &v1::AuditRecord) -> Value {
         "bytes": record.bytes,
         "about": (!record.about.is_empty()).then(|| json!(record.about)),
         "principal_id": text_json(&record.principal_id),
+        "source": text_json(&record.source),
+        "approved_by": record.approved_by,
+        "key_aliases": record.key_aliases,
+        "key_instance": text_json(&record.key_instance),
         "chains": (!record.chains.is_empty()).then(|| record.chains.iter().map(end_json).collect::<Vec<_>>()),
     })
 }
@@ -235,7 +239,10 @@ fn text(
     let rows = records.iter().map(line);
     let mut text = match records {
         [] => "nothing was found\n".to_owned(),
-        _ => table::table(["TIME", "PRINCIPAL", "ACTION", "ABOUT", "OUTCOME", "NODE"], rows),
+        _ => table::table(
+            ["TIME", "PRINCIPAL", "ACTION", "ABOUT", "OUTCOME", "NODE", "SOURCE"],
+            rows,
+        ),
     };
     let back_to = time_text(Some(back_to)).unwrap_or_default();
     text.push_str(&format!("\nThis is all since {back_to}"));
@@ -249,19 +256,27 @@ fn text(
     text
 }
 
-/// Time, principal, action, what it was about, outcome and node.
-fn line(record: &v1::AuditRecord) -> [String; 6] {
-    let outcome = match record.reason.as_str() {
+/// Time, principal, action, what it was about, outcome, node and source.
+fn line(record: &v1::AuditRecord) -> [String; 7] {
+    let mut outcome = match record.reason.as_str() {
         "" => verdict(record).to_owned(),
         reason => format!("{} {reason}", verdict(record)),
+    };
+    if !record.approved_by.is_empty() {
+        outcome.push_str(&format!(", approved by {}", record.approved_by.join(", ")));
+    }
+    let key = match record.key_aliases.first() {
+        Some(alias) => format!("{}/{alias} ({})", record.key_instance, record.key_id),
+        None => record.key_id.clone(),
     };
     [
         time_text(record.at.as_ref()).unwrap_or_default(),
         record.principal.clone(),
         record.action.clone(),
-        [&record.key_id[..], &record.about_text].join(" ").trim().to_owned(),
+        [&key[..], &record.about_text].join(" ").trim().to_owned(),
         outcome,
         if record.node == 0 { String::new() } else { record.node.to_string() },
+        record.source.clone(),
     ]
 }
 
@@ -304,6 +319,10 @@ mod tests {
             verdict: v1::AuditVerdict::Refused.into(),
             reason: "KEY_STATE".to_owned(),
             request_id: "r1".to_owned(),
+            source: "192.0.2.7".to_owned(),
+            approved_by: vec!["bob".to_owned()],
+            key_aliases: vec!["till".to_owned()],
+            key_instance: "shop".to_owned(),
             ..Default::default()
         };
         assert_eq!(
@@ -313,13 +332,14 @@ mod tests {
                 "thread": null, "index": 12, "principal": "ann", "action": "DisableKey",
                 "key_id": "k1", "version": null, "verdict": "refused", "reason": "KEY_STATE",
                 "request_id": "r1", "bytes": null, "about": null, "principal_id": null,
-                "chains": null,
+                "chains": null, "source": "192.0.2.7", "approved_by": ["bob"],
+                "key_aliases": ["till"], "key_instance": "shop",
             })
         );
         assert_eq!(
             text(&[disabled], &time(0), Some(&time(1)), &[2]),
-            "TIME                  PRINCIPAL  ACTION      ABOUT  OUTCOME            NODE\n\
-             2026-11-21T10:00:00Z  ann        DisableKey  k1     refused KEY_STATE\n\
+            "TIME                  PRINCIPAL  ACTION      ABOUT           OUTCOME                             NODE  SOURCE\n\
+             2026-11-21T10:00:00Z  ann        DisableKey  shop/till (k1)  refused KEY_STATE, approved by bob        192.0.2.7\n\
              \n\
              This is all since 2026-11-21T09:58:20Z, but records from before \
              2026-11-21T09:58:21Z had to make room. Uses are missing of node 2.\n"

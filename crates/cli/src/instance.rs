@@ -72,7 +72,7 @@ pub struct PolicyArgs {
 pub struct QuotaArgs {
     /// Name or id
     name: String,
-    /// How many keys, in whatever state; a key counts until it is purged. 0: no limit
+    /// How many keys, in whatever state; a key counts until it is purged. 0: the default of 2000000
     #[arg(long, value_name = "N")]
     keys: Option<u64>,
     /// How many calls a second for each node. 0: no limit

@@ -10,6 +10,7 @@ pub mod certificate;
 mod completions;
 pub mod exit;
 pub mod globals;
+mod page;
 pub mod pki;
 
 mod approval;

@@ -51,7 +51,7 @@ pub struct AddArgs {
 /// The subscription that a verb is about.
 #[derive(Debug, Args)]
 pub struct NameArg {
-    /// Name of the subscription
+    /// Name of the subscription; OWNER/NAME if several principals use that name
     name: String,
 }
 

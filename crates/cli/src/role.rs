@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use crate::globals::Globals;
 use crate::output::{Answer, Outcome};
+use crate::page::{self, PageArgs};
 use crate::table;
 use crate::values::{parse_time, time_json, time_text};
 
@@ -28,8 +29,8 @@ pub enum RoleVerb {
     Bind(BindArgs),
     /// Remove a role binding
     Unbind(BindingArgs),
-    /// List all role bindings
-    List,
+    /// List all role bindings, or one page of them
+    List(PageArgs),
     /// Check whether a principal may perform an action, and why; exit code 0 either way
     Check(CheckArgs),
 }
@@ -88,10 +89,18 @@ pub(crate) async fn run(verb: RoleVerb, globals: &Globals) -> Outcome {
         RoleVerb::Unbind(args) => {
             Ok(binding_answer(client.unbind_role(unbind_request(args, globals)).await?))
         }
-        RoleVerb::List => {
-            let bindings = client.list_bindings().await?;
+        RoleVerb::List(args) => {
+            let (bindings, next) = match args.wanted() {
+                Some((limit, cursor)) => {
+                    let page = client
+                        .list_bindings_page(v1::ListBindingsRequest { limit, cursor })
+                        .await?;
+                    (page.bindings, page.next_cursor)
+                }
+                None => (client.list_bindings().await?, None),
+            };
             let shown: Vec<Value> = bindings.iter().map(binding_json).collect();
-            Ok(Answer::new(json!({ "bindings": shown }), bindings_text(&bindings)))
+            Ok(page::answer("bindings", &shown, bindings_text(&bindings), next))
         }
         RoleVerb::Check(args) => {
             let CheckArgs { principal, action, key } = args;

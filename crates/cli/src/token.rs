@@ -14,6 +14,7 @@ use crate::failure::Failure;
 use crate::files::{Existing, OutFile};
 use crate::globals::Globals;
 use crate::output::{self, Answer, Outcome};
+use crate::page::{self, PageArgs};
 use crate::table;
 use crate::values::{parse_duration, text_json, time_json, time_text};
 
@@ -64,6 +65,8 @@ pub struct RenewArgs {
 pub struct ListArgs {
     /// Name or id of a principal
     principal: Option<String>,
+    #[command(flatten)]
+    page: PageArgs,
 }
 
 /// Arguments of `token revoke`.
@@ -79,9 +82,17 @@ pub(crate) async fn run(verb: TokenVerb, globals: &Globals) -> Outcome {
         TokenVerb::Create(args) => create(args, globals, &client).await,
         TokenVerb::Renew(args) => renew(args, globals, &client).await,
         TokenVerb::List(args) => {
-            let tokens = client.list_tokens(args.principal.as_deref()).await?;
+            let (tokens, next) = match args.page.wanted() {
+                Some((limit, cursor)) => {
+                    let principal = args.principal.unwrap_or_default();
+                    let request = v1::ListTokensRequest { principal, limit, cursor };
+                    let page = client.list_tokens_page(request).await?;
+                    (page.tokens, page.next_cursor)
+                }
+                None => (client.list_tokens(args.principal.as_deref()).await?, None),
+            };
             let shown: Vec<Value> = tokens.iter().map(|token| token_json(token, None)).collect();
-            Ok(Answer::new(json!({ "tokens": shown }), list_text(&tokens)))
+            Ok(page::answer("tokens", &shown, list_text(&tokens), next))
         }
         TokenVerb::Revoke(args) => {
             let request = v1::RevokeTokenRequest {

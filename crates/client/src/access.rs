@@ -4,6 +4,7 @@ use conclave_proto::{rpc, v1};
 
 use crate::client::Client;
 use crate::error::Error;
+use crate::pages::PAGE;
 
 /// Calls of `conclave.v1.Access`. A principal is given by name or id everywhere.
 impl Client {
@@ -191,10 +192,28 @@ impl Client {
     /// # Errors
     /// `NOT_FOUND`; what every call may meet.
     pub async fn list_tokens(&self, principal: Option<&str>) -> Result<Vec<v1::Token>, Error> {
-        let principal = principal.unwrap_or_default().to_owned();
-        let request = v1::ListTokensRequest { principal };
-        let answer = self.call::<rpc::ListTokens>(request).await?;
-        Ok(answer.tokens)
+        let principal = principal.unwrap_or_default();
+        let request =
+            |cursor| v1::ListTokensRequest { principal: principal.to_owned(), limit: PAGE, cursor };
+        let mut tokens = Vec::new();
+        let take = |page: v1::ListTokensAnswer| {
+            tokens.extend(page.tokens);
+            page.next_cursor
+        };
+        self.each_page::<rpc::ListTokens>(request, take).await?;
+        tokens.sort_by(|a, b| a.id.cmp(&b.id));
+        Ok(tokens)
+    }
+
+    /// Lists one page of tokens.
+    ///
+    /// # Errors
+    /// `NOT_FOUND`, `INVALID_ARGUMENT`; what every call may meet.
+    pub async fn list_tokens_page(
+        &self,
+        request: v1::ListTokensRequest,
+    ) -> Result<v1::ListTokensAnswer, Error> {
+        self.call::<rpc::ListTokens>(request).await
     }
 
     /// Ends a token at once.
@@ -235,9 +254,29 @@ impl Client {
     /// # Errors
     /// What every call may meet.
     pub async fn list_bindings(&self) -> Result<Vec<v1::Binding>, Error> {
-        let request = v1::ListBindingsRequest {};
-        let answer = self.call::<rpc::ListBindings>(request).await?;
-        Ok(answer.bindings)
+        let request = |cursor| v1::ListBindingsRequest { limit: PAGE, cursor };
+        let mut bindings = Vec::new();
+        let take = |page: v1::ListBindingsAnswer| {
+            bindings.extend(page.bindings);
+            page.next_cursor
+        };
+        self.each_page::<rpc::ListBindings>(request, take).await?;
+        if bindings.len() > PAGE as usize {
+            // Keeps the bindings of a subject together, as they are within a page.
+            bindings.sort_by(|a, b| a.subject.cmp(&b.subject));
+        }
+        Ok(bindings)
+    }
+
+    /// Lists one page of role bindings.
+    ///
+    /// # Errors
+    /// `INVALID_ARGUMENT`; what every call may meet.
+    pub async fn list_bindings_page(
+        &self,
+        request: v1::ListBindingsRequest,
+    ) -> Result<v1::ListBindingsAnswer, Error> {
+        self.call::<rpc::ListBindings>(request).await
     }
 
     /// Whether a principal may perform an action (for example `Encrypt`), and why or why not.

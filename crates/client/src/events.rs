@@ -4,6 +4,7 @@ use conclave_proto::{rpc, v1};
 
 use crate::client::Client;
 use crate::error::Error;
+use crate::pages::PAGE;
 
 /// Calls of `conclave.v1.Events`.
 impl Client {
@@ -24,7 +25,16 @@ impl Client {
     /// # Errors
     /// What every call may meet.
     pub async fn list_subscriptions(&self) -> Result<v1::ListSubscriptionsAnswer, Error> {
-        self.call::<rpc::ListSubscriptions>(v1::ListSubscriptionsRequest {}).await
+        let request = |cursor| v1::ListSubscriptionsRequest { limit: PAGE, cursor };
+        let mut all = v1::ListSubscriptionsAnswer::default();
+        let take = |page: v1::ListSubscriptionsAnswer| {
+            all.subscriptions.extend(page.subscriptions);
+            all.log_index = page.log_index;
+            page.next_cursor
+        };
+        self.each_page::<rpc::ListSubscriptions>(request, take).await?;
+        all.subscriptions.sort_by(|a, b| a.name.cmp(&b.name));
+        Ok(all)
     }
 
     /// Ends a subscription.

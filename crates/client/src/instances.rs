@@ -34,7 +34,7 @@ impl Client {
     /// # Errors
     /// What every call may meet.
     pub async fn list_instances(&self) -> Result<v1::ListInstancesAnswer, Error> {
-        let request = v1::ListInstancesRequest {};
+        let request = v1::ListInstancesRequest::default();
         self.call::<rpc::ListInstances>(request).await
     }
 
@@ -111,7 +111,7 @@ impl Client {
     /// # Errors
     /// `NOT_FOUND` for the instance; what every call may meet.
     pub async fn list_key_rings(&self) -> Result<v1::ListKeyRingsAnswer, Error> {
-        let request = v1::ListKeyRingsRequest {};
+        let request = v1::ListKeyRingsRequest::default();
         self.call::<rpc::ListKeyRings>(request).await
     }
 

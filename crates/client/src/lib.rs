@@ -40,6 +40,7 @@ mod instances;
 mod keys;
 mod node;
 mod operator;
+mod pages;
 mod reason;
 mod request_id;
 mod tls;

@@ -7,6 +7,7 @@ use crate::codec;
 use crate::command::Command;
 use crate::digest::{StateDigest, Touched, Tracked};
 use crate::entry::{Caller, Entry};
+use crate::features;
 use crate::ids::{ApprovalId, PrincipalId};
 use crate::keys;
 use crate::limits;
@@ -230,7 +231,7 @@ fn carry_out(step: &mut Step<'_, '_>, id: ApprovalId) -> Result<Effect, Refusal>
     let last = (step.principal, step.request);
     (step.principal, step.request) = (record.requested_by, record.request);
     let done = carry_out_as(step, &record, command.rules());
-    step.approved_by.clear();
+    let approved_by = std::mem::take(&mut step.approved_by);
     let refused = done.as_ref().err().map(|refusal| refusal.reason().as_str());
     let draft = NewRecord {
         index: step.index,
@@ -241,7 +242,11 @@ fn carry_out(step: &mut Step<'_, '_>, id: ApprovalId) -> Result<Effect, Refusal>
         request: record.request,
     };
     (step.principal, step.request) = last;
-    audit::append_with(step.state, step.machine, draft, None, command.rules().facts());
+    let mut about = command.rules().facts();
+    if step.machine.feature_level() >= features::AUDIT_SOURCES {
+        about = about.and("approval", id).with_approvers(&approved_by);
+    }
+    audit::append_with(step.state, step.machine, draft, None, about);
     let state = match done {
         // A node does it, and uses this up first.
         Ok(Effect::MayUse { .. }) => ApprovalState::Granted,
@@ -300,7 +305,7 @@ fn permit(step: &Step<'_, '_>, who: &Authenticated, command: &dyn Rules) -> Resu
 
 fn write_down(step: &mut Step<'_, '_>, entry: &Entry, outcome: &Outcome) {
     let draft = audited(entry, step.index, outcome);
-    let about = entry.proposal.command.rules().facts();
+    let about = entry.proposal.command.rules().facts().with_source(entry.proposal.source);
     audit::append_with(step.state, step.machine, draft, None, about);
 }
 

@@ -7,6 +7,7 @@ use crate::proof::Proof;
 use crate::request_memory::Asked;
 pub use crate::stamp::{Stamp, reached_by_majority};
 use minicbor::{Decode, Encode};
+use std::net::IpAddr;
 
 /// An entry of the log: a proposal with the leader's stamp.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -42,6 +43,9 @@ pub struct Proposal {
     /// That an unsealed member stands behind it. Not known below feature level 4.
     #[n(5)]
     pub proof: Option<Proof>,
+    /// The caller's address, for the audit chain. Absent below [`crate::features::AUDIT_SOURCES`].
+    #[n(6)]
+    pub source: Option<IpAddr>,
 }
 
 impl Proposal {

@@ -1,9 +1,11 @@
 //! What a command is about beside a key, as the audit chain keeps it: ids, and names of what has none.
 
 use crate::grant::{Grant, Scope, Subject};
+use crate::ids::PrincipalId;
 use minicbor::{Decode, Encode};
 use std::collections::BTreeMap;
 use std::fmt;
+use std::net::IpAddr;
 
 /// Facts by their names.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -11,6 +13,33 @@ use std::fmt;
 pub struct Facts(#[n(0)] pub BTreeMap<String, String>);
 
 impl Facts {
+    /// The name of the fact that holds the caller's IP address.
+    pub const SOURCE: &str = "source";
+    /// The name of the fact that holds the ids of the approvers, separated by commas.
+    pub const APPROVED_BY: &str = "approved_by";
+
+    /// Who approved the command; [`PrincipalId::NOBODY`] stands for the custodians.
+    pub fn approvers(&self) -> impl Iterator<Item = PrincipalId> {
+        let ids = self.0.get(Facts::APPROVED_BY).into_iter().flat_map(|ids| ids.split(','));
+        ids.filter_map(|id| id.parse().ok().map(PrincipalId))
+    }
+
+    pub(crate) fn with_approvers(self, approvers: &[PrincipalId]) -> Facts {
+        let ids: Vec<_> = approvers.iter().map(ToString::to_string).collect();
+        self.and_some(Facts::APPROVED_BY, (!ids.is_empty()).then(|| ids.join(",")))
+    }
+
+    pub(crate) fn with_source(self, source: Option<IpAddr>) -> Facts {
+        self.and_some(Facts::SOURCE, source)
+    }
+
+    pub(crate) fn and_some(self, name: &str, value: Option<impl ToString>) -> Facts {
+        match value {
+            Some(value) => self.and(name, value),
+            None => self,
+        }
+    }
+
     pub(crate) fn one(name: &str, value: impl ToString) -> Facts {
         Facts::default().and(name, value)
     }

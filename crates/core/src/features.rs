@@ -45,6 +45,13 @@ pub const CEREMONIES: u32 = 11;
 /// approvers that it has accepted.
 pub const ACCEPTED_APPROVERS: u32 = 12;
 
+/// From this level on the audit chain records the source address of a command and who approved it.
+pub const AUDIT_SOURCES: u32 = 12;
+
+/// From this level on keys, tombstones and role bindings are bounded for each instance, and subscriptions for each
+/// principal, so that no tenant can exhaust a bound that others share.
+pub const TENANT_BOUNDS: u32 = 12;
+
 /// Whether every member of a cluster at `level` understands a command.
 ///
 /// # Errors

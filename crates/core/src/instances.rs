@@ -2,6 +2,7 @@
 
 use crate::approvals::policy::ApprovalPolicy;
 use crate::audit::{self, NewRecord};
+use crate::bindings;
 use crate::features;
 use crate::ids::{InstanceId, KeyId, PrincipalId, RequestId};
 use crate::keys;
@@ -86,12 +87,20 @@ pub(crate) fn is_open(closing: Option<Closing>) -> Result<(), Refusal> {
     }
 }
 
-/// Whether its quota leaves room for one more key.
+/// Refuses one more key if the instance has reached its bound on keys or on tombstones.
 pub(crate) fn has_room(step: &Step<'_, '_>, instance: &InstanceRecord) -> Result<(), Refusal> {
-    let most = instance.quota.map_or(0, |quota| quota.keys);
-    let keys = || step.read().counts(instance.id).keys.iter().sum::<u64>();
-    match most > 0 && keys() >= most {
-        true => Err(Refusal::Limit { what: Bounded::Keys, limit: most }),
+    let quota = instance.quota.map(|quota| quota.keys).filter(|keys| *keys > 0);
+    let is_bounded = step.machine.feature_level() >= features::TENANT_BOUNDS;
+    let Some(most) = quota.or(is_bounded.then_some(limits::KEYS_PER_INSTANCE)) else {
+        return Ok(());
+    };
+    let counts = step.read().counts(instance.id);
+    if counts.keys.iter().sum::<u64>() >= most {
+        return Err(Refusal::Limit { what: Bounded::Keys, limit: most });
+    }
+    let limit = most.max(limits::KEYS_PER_INSTANCE).saturating_mul(limits::TOMBSTONES_PER_KEY);
+    match counts.purged.unwrap_or_default() >= limit {
+        true => Err(Refusal::Limit { what: Bounded::Tombstones, limit }),
         false => Ok(()),
     }
 }
@@ -108,6 +117,8 @@ pub(crate) fn check_open(step: &Step<'_, '_>, id: InstanceId) -> Result<(), Refu
 pub(crate) fn remove(step: &mut Step<'_, '_>, instance: &InstanceRecord) {
     for ring in step.read().rings(instance.id) {
         step.state.delete_ring(&ring);
+        // The default ring has the id of the instance, so this covers the bindings on the instance.
+        bindings::orphan(step, ring.id.0);
     }
     for params in step.read().import_params_of(instance.id) {
         step.state.delete_import_params(instance.id, params.id);

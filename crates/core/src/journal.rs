@@ -5,6 +5,7 @@
 //! link covers the 32 bytes before its frame, which are the link before; so whoever reads the bytes
 //! in order needs nothing else to check them. `docs/formats.md` describes the files.
 
+mod details;
 pub mod files;
 mod frame;
 pub mod search;
@@ -15,6 +16,7 @@ use minicbor::{Decode, Encode};
 use std::borrow::Cow;
 
 pub use crate::operation::Operation;
+pub use details::Details;
 pub use frame::{
     Frame, FrameError, LEAST_FRAME_BYTES, MOST_FRAME_BYTES, append_frame, parse_frame, read_frame,
 };
@@ -64,6 +66,8 @@ pub struct Use {
     /// Size in bytes of what was given (plaintext of Encrypt, ciphertext of Decrypt) or asked for
     /// (data key, random bytes).
     pub bytes: u64,
+    /// Fields that only some records have.
+    pub details: Details,
 }
 
 /// Where a chain goes on.
@@ -111,6 +115,23 @@ pub fn link(chained: &[u8]) -> [u8; LINK_BYTES] {
 const AFTER_NAME: &str = ": ";
 
 impl Use {
+    /// The record of a copy of the state at log index `index`, with its size in bytes.
+    pub fn of_copy(operation: Operation, at_ms: u64, index: u64, bytes: u64) -> Use {
+        Use {
+            at_ms,
+            index,
+            principal: PrincipalId::NOBODY,
+            operation,
+            key: None,
+            version: None,
+            verdict: Verdict::Ok,
+            reason: None,
+            request: None,
+            bytes,
+            details: Details::default(),
+        }
+    }
+
     /// The reason of a call that was refused.
     pub fn reason_of(call: &str, why: &str) -> String {
         [call, why].join(AFTER_NAME)

@@ -17,6 +17,7 @@ pub mod apply;
 pub mod approvals;
 pub mod audit;
 pub mod backup;
+mod bindings;
 mod caller;
 pub mod canonical;
 pub mod codec;

@@ -27,6 +27,11 @@ pub const INSTANCES: u32 = 1_000;
 pub const REOPEN_MS: u64 = 72 * 3_600 * 1_000;
 /// Parameters for imports into an instance: enough for those who bring something on the same day.
 pub const IMPORT_PARAMS_PER_INSTANCE: usize = 10;
+/// Keys of an instance that has no quota: twice the number that was measured for a whole cluster.
+pub const KEYS_PER_INSTANCE: u64 = 2_000_000;
+/// An instance may purge this many times [`KEYS_PER_INSTANCE`], or its quota if that is higher: each purged key leaves
+/// a permanent tombstone.
+pub const TOMBSTONES_PER_KEY: u64 = 10;
 /// Key rings of an instance.
 pub const RINGS_PER_INSTANCE: u32 = 1_000;
 /// Keys that one entry may move or purge when a ring or an instance is deleted.
@@ -60,7 +65,7 @@ pub const WARNINGS_PER_TICK: usize = 64;
 pub const KEYS_PLANNED_PER_TICK: usize = 256;
 /// Subscriptions of a principal: one for each program that it looks after.
 pub const SUBSCRIPTIONS_PER_PRINCIPAL: usize = 10;
-/// Subscriptions of a cluster.
+/// Subscriptions of a cluster, only below [`crate::features::TENANT_BOUNDS`].
 pub const SUBSCRIPTIONS: usize = 1_000;
 /// Bytes of a mail address: what SMTP carries.
 pub const MAIL_BYTES: usize = texts::MAX_MAIL;
@@ -128,8 +133,15 @@ pub const TOKEN_LIFE_MS: u64 = 365 * 24 * 3_600 * 1_000;
 pub const FORMER_SECRET_MS: u64 = 3_600 * 1_000;
 /// How long the former secret renews a token, too: for callers who never got the answer.
 pub const RENEW_AGAIN_MS: u64 = 60 * 1_000;
-/// Role bindings of one subject: roles times scopes.
+/// Role bindings of one subject in one instance: each call of the subject looks at all of them.
 pub const BINDINGS_PER_SUBJECT: usize = 1_000;
+/// Role bindings on an instance, its key rings and its keys: every node keeps them in memory.
+pub const BINDINGS_PER_INSTANCE: usize = 10_000;
+/// How long the role bindings on a purged key, or on a deleted key ring or instance, remain: their holders are still
+/// notified of the purge, and a retry still gets the first answer.
+pub const ORPHANED_BINDING_MS: u64 = DAY_MS;
+/// Orphaned role bindings that one tick removes.
+pub const BINDINGS_PER_TICK: usize = 256;
 /// How long a dead token leaves a trace, so that its holder is told that it has expired, and not that
 /// nobody knows it: who comes back after a long weekend still learns why.
 pub const DEAD_TOKEN_MS: u64 = 7 * 24 * 3_600 * 1_000;

@@ -24,10 +24,19 @@ pub enum Operation {
     /// Material that was given out.
     #[n(6)]
     ExportKey = 6,
-    /// Any other call, that was refused because of who made it, or a share that was no good. The reason begins with the
-    /// name of the call, see [`crate::journal::Use::names`].
+    /// Any other call that a node refused. The reason begins with the name of the call, see
+    /// [`crate::journal::Use::names`].
     #[n(7)]
     Call = 7,
+    /// A caller downloaded a backup.
+    #[n(8)]
+    ReadBackup = 8,
+    /// The node wrote a scheduled backup.
+    #[n(9)]
+    WriteBackup = 9,
+    /// The node sent its state to another member.
+    #[n(10)]
+    SendSnapshot = 10,
 }
 
 impl Operation {
@@ -41,6 +50,12 @@ impl Operation {
         Operation::ExportKey,
     ];
 
+    /// All that a journal can hold.
+    pub(crate) fn recorded() -> impl Iterator<Item = Operation> {
+        use Operation::{Call, ReadBackup, SendSnapshot, WriteBackup};
+        Operation::ALL.into_iter().chain([Call, ReadBackup, WriteBackup, SendSnapshot])
+    }
+
     /// Its name in a record that is shown.
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -51,6 +66,9 @@ impl Operation {
             Operation::Rewrap => "Rewrap",
             Operation::ExportKey => "ExportKey",
             Operation::Call => "Call",
+            Operation::ReadBackup => "ReadBackup",
+            Operation::WriteBackup => "WriteBackup",
+            Operation::SendSnapshot => "SendSnapshot",
         }
     }
 }

@@ -76,14 +76,19 @@ impl Proof {
 
 /// Stands for all of a proposal but its proof.
 pub fn digest(proposal: &Proposal) -> [u8; 32] {
-    let Proposal { caller, request, request_digest, seen_index, command, proof: _ } = proposal;
-    Canonical::new("conclave proposal v1")
-        .bytes(&codec::encode(caller))
+    let Proposal { caller, request, request_digest, seen_index, command, proof: _, source } =
+        proposal;
+    let mut form = Canonical::new("conclave proposal v1");
+    form.bytes(&codec::encode(caller))
         .bytes(request.bytes())
         .bytes(request_digest)
         .optional(seen_index.map(u64::to_be_bytes).as_ref().map(|index| &index[..]))
-        .bytes(&codec::encode(command))
-        .finish()
+        .bytes(&codec::encode(command));
+    // Optional fields come last, so that a proposal without them has the digest that older releases compute.
+    if let Some(source) = source {
+        form.text("source").bytes(&codec::append(source, Vec::new()));
+    }
+    form.finish()
 }
 
 /// The root over these digests, and the way of each to it.

@@ -84,7 +84,7 @@ pub enum Table {
     LastUses = 34,
     /// Instant in ms (u64 big endian), key id (16 bytes) -> nothing: when people are told that a key expires.
     Warnings = 35,
-    /// Name of a subscription (UTF-8) -> subscription record.
+    /// Name of a subscription (UTF-8), and if that key was taken a zero byte and its id -> subscription record.
     Subscriptions = 36,
     /// Recipient id (16 bytes) -> how far it has been told of events.
     Deliveries = 37,
@@ -93,11 +93,17 @@ pub enum Table {
     KeyPolicies = 38,
     /// Instance or key id (16 bytes), principal id (16 bytes) -> what approvers have accepted of the principal.
     Accepted = 39,
+    /// Id of an instance, key ring or key (16 bytes), then the key of a role binding on it -> the binding's instance and
+    /// grant. Instance id alone -> the number of role bindings in the instance.
+    ScopeBindings = 40,
+    /// Instant in ms (u64 big endian), id of a removed instance, key ring or key (16 bytes) -> nothing: when its role
+    /// bindings are removed.
+    BindingEnds = 41,
 }
 
 impl Table {
     /// All tables, in ascending order of their number: the order of a snapshot.
-    pub const ALL: [Table; 40] = [
+    pub const ALL: [Table; 42] = [
         Table::Meta,
         Table::Keys,
         Table::Versions,
@@ -138,6 +144,8 @@ impl Table {
         Table::Deliveries,
         Table::KeyPolicies,
         Table::Accepted,
+        Table::ScopeBindings,
+        Table::BindingEnds,
     ];
 
     /// The table with this number, if there is one.
@@ -193,6 +201,8 @@ impl Table {
             Table::Deliveries => "deliveries",
             Table::KeyPolicies => "key_policies",
             Table::Accepted => "accepted",
+            Table::ScopeBindings => "scope_bindings",
+            Table::BindingEnds => "binding_ends",
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Typed access to the records.
 
 mod approvals;
+mod bindings;
 mod notices;
 mod places;
 
@@ -12,23 +13,19 @@ use crate::approvals::policy::ApprovalPolicy;
 use crate::approvals::record::ApprovalRecord;
 use crate::audit::AuditRecord;
 use crate::codec::{self, Stored};
-use crate::grant::{Grant, Subject};
 use crate::ids::{
     ApprovalId, ImportId, InstanceId, KeyId, PrincipalId, RequestId, RingId, TokenId,
 };
 use crate::issuers::IssuerRecord;
 use crate::member::MembersRecord;
 use crate::model::{
-    BindingRecord, Counts, EventRecord, HistoryRecord, ImportParams, InstanceRecord, KeyRecord,
-    MachineRecord, MemoryRecord, PrincipalRecord, RegistrationRecord, RingRecord, SealRecord,
-    TokenRecord, Tombstone, VersionRecord,
+    Counts, EventRecord, HistoryRecord, ImportParams, InstanceRecord, KeyRecord, MachineRecord,
+    MemoryRecord, PrincipalRecord, RegistrationRecord, RingRecord, SealRecord, TokenRecord,
+    Tombstone, VersionRecord,
 };
 use crate::records::{Records, RecordsRead, Table};
 use crate::stamp::Stamp;
-use places::{
-    binding_key, instant_key, instant_of, name_key, numbered_key, pair_key, prefix_end,
-    resource_key, subject_prefix,
-};
+use places::{instant_key, instant_of, name_key, numbered_key, pair_key, resource_key};
 use std::ops::Bound;
 use uuid::Uuid;
 
@@ -252,6 +249,7 @@ impl State<'_> {
             || is_due(Table::MemoryEnds, now.unscaled_ms)
             || is_due(Table::ApprovalEnds, now.at_ms)
             || is_due(Table::Warnings, now.at_ms)
+            || is_due(Table::BindingEnds, now.unscaled_ms)
             || self.machine().has_unplanned_warnings()
             || self.machine().sweeps_policies.is_some()
             || self.has_closed(now.at_ms)
@@ -369,25 +367,6 @@ impl State<'_> {
         let (key, request) = self.0.range(Table::RequestOrder, from, to, 1).pop()?;
         let index = u64::from_be_bytes(key.get(16..)?.try_into().ok()?);
         Some((index, RequestId(Uuid::from_slice(&request).ok()?)))
-    }
-
-    /// The bindings of one subject.
-    pub fn bindings_of(&self, subject: &Subject) -> Vec<BindingRecord> {
-        let from = subject_prefix(subject);
-        let to = prefix_end(&from);
-        let to = to.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
-        let limit = crate::limits::BINDINGS_PER_SUBJECT;
-        self.page(Table::Bindings, Bound::Included(&from), to, limit)
-    }
-
-    /// The binding of exactly this grant.
-    pub fn binding(&self, grant: &Grant) -> Option<BindingRecord> {
-        self.read(Table::Bindings, &binding_key(grant))
-    }
-
-    /// All bindings, in order of their subjects.
-    pub fn bindings(&self, limit: usize) -> Vec<BindingRecord> {
-        self.page(Table::Bindings, Bound::Unbounded, Bound::Unbounded, limit)
     }
 
     /// Who must agree to what, in the whole cluster.
@@ -666,16 +645,6 @@ impl StateMut<'_> {
     fn move_approval(&mut self, record: &ApprovalRecord, after: Option<u64>) {
         let before = self.read().approval(record.id).map(|before| before.next_ms());
         self.move_instant(Table::ApprovalEnds, record.id.0, before, after);
-    }
-
-    /// Writes a role binding.
-    pub fn put_binding(&mut self, binding: &BindingRecord) {
-        self.put(Table::Bindings, &binding_key(&binding.grant), binding);
-    }
-
-    /// Removes a role binding.
-    pub fn delete_binding(&mut self, grant: &Grant) {
-        self.0.delete(Table::Bindings, &binding_key(grant));
     }
 
     pub(crate) fn put<T: Stored>(&mut self, table: Table, key: &[u8], value: &T) {

@@ -25,6 +25,7 @@ type Map<K, V> = RedBlackTreeMapSync<K, V>;
 pub struct View {
     index: u64,
     time: Stamp,
+    feature_level: u32,
     seal: Option<Arc<SealRecord>>,
     approvals: Option<Arc<ApprovalPolicy>>,
     members: Arc<MembersRecord>,
@@ -56,6 +57,7 @@ impl View {
         View {
             index,
             time: machine.time(),
+            feature_level: machine.feature_level(),
             approvals: machine.approvals.map(Arc::new),
             seal: state.seal().map(Arc::new),
             members: Arc::new(state.members()),
@@ -72,6 +74,7 @@ impl View {
         next.index = index;
         let machine = state.machine();
         next.time = machine.time();
+        next.feature_level = machine.feature_level();
         next.approvals = machine.approvals.map(Arc::new);
         // Only what was touched is read, however much there is beside it.
         for Touched { table, key } in touched {
@@ -101,6 +104,21 @@ impl View {
     /// The time of the newest entry in the view.
     pub fn time(&self) -> Stamp {
         self.time
+    }
+
+    /// The feature level of the cluster.
+    pub fn feature_level(&self) -> u32 {
+        self.feature_level
+    }
+
+    /// All role bindings, in order of their subjects.
+    pub fn bindings(&self) -> impl Iterator<Item = &BindingRecord> {
+        self.access.bindings.values().flatten()
+    }
+
+    /// All tokens, ascending by id.
+    pub fn tokens(&self) -> impl Iterator<Item = &TokenRecord> {
+        self.access.tokens.values().map(Arc::as_ref)
     }
 
     /// An instance.

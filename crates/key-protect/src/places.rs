@@ -36,7 +36,8 @@ pub(crate) async fn remove_alias(asked: &Asked, key: &str, alias: &str) -> Resul
 }
 
 pub(crate) async fn rings(asked: &Asked) -> Result<Answer, Refused> {
-    let all = asked.caller.call::<rpc::ListKeyRings>(v1::ListKeyRingsRequest {}).await?.rings;
+    let all =
+        asked.caller.call::<rpc::ListKeyRings>(v1::ListKeyRingsRequest::default()).await?.rings;
     let shown = all.iter().map(|ring| match ring.name.as_str() {
         "default" => json!({ "id": ring.name }),
         name => json!({

@@ -451,6 +451,11 @@ pub struct HistoryAnswer {
     pub entries: ::prost::alloc::vec::Vec<HistoryEntry>,
     #[prost(uint64, tag = "2")]
     pub log_index: u64,
+    #[prost(string, tag = "3")]
+    pub key_id: ::prost::alloc::string::String,
+    /// The present aliases of the key.
+    #[prost(string, repeated, tag = "4")]
+    pub aliases: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct UsageAnswer {
@@ -2755,7 +2760,7 @@ pub struct Instance {
     #[prost(message, optional, tag = "8")]
     pub quota: ::core::option::Option<Quota>,
 }
-/// What an instance may take of the cluster. 0: as much as there is.
+/// What an instance may take of the cluster. 0: the default, which is 2 000 000 keys and any number of calls.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Quota {
     /// A key counts until it is purged.
@@ -2810,7 +2815,14 @@ pub struct GetInstanceRequest {
     pub instance: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListInstancesRequest {}
+pub struct ListInstancesRequest {
+    /// The size of a page, 1 to 1000; 0: the whole list at once. The order holds only within a page.
+    #[prost(uint32, tag = "1")]
+    pub limit: u32,
+    /// `next_cursor` of the previous page; absent: the first page.
+    #[prost(uint64, optional, tag = "2")]
+    pub cursor: ::core::option::Option<u64>,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListInstancesAnswer {
     /// Ascending by name.
@@ -2818,6 +2830,9 @@ pub struct ListInstancesAnswer {
     pub instances: ::prost::alloc::vec::Vec<Instance>,
     #[prost(uint64, tag = "2")]
     pub log_index: u64,
+    /// Absent: this is the last page.
+    #[prost(uint64, optional, tag = "3")]
+    pub next_cursor: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SetInstancePolicyRequest {
@@ -2903,7 +2918,14 @@ pub struct KeyRingAnswer {
     pub replayed: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListKeyRingsRequest {}
+pub struct ListKeyRingsRequest {
+    /// The size of a page, 1 to 1000; 0: the whole list at once. The order holds only within a page.
+    #[prost(uint32, tag = "1")]
+    pub limit: u32,
+    /// `next_cursor` of the previous page; absent: the first page.
+    #[prost(uint64, optional, tag = "2")]
+    pub cursor: ::core::option::Option<u64>,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListKeyRingsAnswer {
     /// Ascending by name.
@@ -2911,6 +2933,9 @@ pub struct ListKeyRingsAnswer {
     pub rings: ::prost::alloc::vec::Vec<KeyRing>,
     #[prost(uint64, tag = "2")]
     pub log_index: u64,
+    /// Absent: this is the last page.
+    #[prost(uint64, optional, tag = "3")]
+    pub next_cursor: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SetDeletionFloorRequest {
@@ -8071,11 +8096,20 @@ pub struct ListTokensRequest {
     /// Optional name or id.
     #[prost(string, tag = "1")]
     pub principal: ::prost::alloc::string::String,
+    /// The size of a page, 1 to 1000; 0: the whole list at once. The order holds only within a page.
+    #[prost(uint32, tag = "2")]
+    pub limit: u32,
+    /// `next_cursor` of the previous page; absent: the first page.
+    #[prost(uint64, optional, tag = "3")]
+    pub cursor: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListTokensAnswer {
     #[prost(message, repeated, tag = "1")]
     pub tokens: ::prost::alloc::vec::Vec<Token>,
+    /// Absent: this is the last page.
+    #[prost(uint64, optional, tag = "2")]
+    pub next_cursor: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RevokeTokenRequest {
@@ -8166,11 +8200,21 @@ pub struct BindingAnswer {
     pub replayed: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListBindingsRequest {}
+pub struct ListBindingsRequest {
+    /// The size of a page, 1 to 1000; 0: the whole list at once. The order holds only within a page.
+    #[prost(uint32, tag = "1")]
+    pub limit: u32,
+    /// `next_cursor` of the previous page; absent: the first page.
+    #[prost(uint64, optional, tag = "2")]
+    pub cursor: ::core::option::Option<u64>,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListBindingsAnswer {
     #[prost(message, repeated, tag = "1")]
     pub bindings: ::prost::alloc::vec::Vec<Binding>,
+    /// Absent: this is the last page.
+    #[prost(uint64, optional, tag = "2")]
+    pub next_cursor: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CheckRoleRequest {
@@ -11630,7 +11674,8 @@ pub struct AuditRecord {
     pub hash: ::prost::alloc::vec::Vec<u8>,
     #[prost(message, optional, tag = "4")]
     pub at: ::core::option::Option<::prost_types::Timestamp>,
-    /// The node that has recorded a use, and which of its threads; 0: a change of the cluster.
+    /// The node that has recorded a use, and which of its threads; node 0: a change of the cluster. Thread 0 holds refused
+    /// calls, and thread 99 copies of the state.
     #[prost(uint32, tag = "5")]
     pub node: u32,
     #[prost(uint32, tag = "6")]
@@ -11665,15 +11710,27 @@ pub struct AuditRecord {
     /// How far the chains of uses had come, in a record of the chain of changes. So nobody can change them unnoticed.
     #[prost(message, repeated, tag = "17")]
     pub chains: ::prost::alloc::vec::Vec<AuditChainEnd>,
-    /// What a change was about beside a key, by ids: "role", "principal", "scope", "token", "instance" and others.
+    /// Further facts that the hash covers, by ids: "role", "principal", "scope", "token", "instance", "source", "approved_by"
+    /// and others.
     #[prost(btree_map = "string, string", tag = "18")]
     pub about: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
-    /// The same for people, with names.
+    /// The same for people, with names, and without the facts that have a field below.
     #[prost(string, tag = "19")]
     pub about_text: ::prost::alloc::string::String,
+    /// The caller's IP address, a copy of `about\["source"\]`; empty: there was no caller, or an older release wrote the record.
+    #[prost(string, tag = "20")]
+    pub source: ::prost::alloc::string::String,
+    /// The names of the approvers in `about\["approved_by"\]`.
+    #[prost(string, repeated, tag = "21")]
+    pub approved_by: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The aliases that the key has now, and the name of its instance; empty if it was purged. No hash covers them.
+    #[prost(string, repeated, tag = "22")]
+    pub key_aliases: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, tag = "23")]
+    pub key_instance: ::prost::alloc::string::String,
 }
 /// How far a chain of uses had come.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -12101,7 +12158,7 @@ pub mod audit_server {
 pub struct AddSubscriptionRequest {
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
-    /// 1 to 64 characters of a-z 0-9 . _ @ -
+    /// 1 to 64 characters of a-z 0-9 . _ @ -; unique among the subscriptions of the caller.
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
     /// Only these, such as "key.state_changed"; none: all.
@@ -12169,23 +12226,35 @@ pub struct SubscriptionAnswer {
     pub replayed: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListSubscriptionsRequest {}
+pub struct ListSubscriptionsRequest {
+    /// The size of a page, 1 to 1000; 0: the whole list at once. The order holds only within a page.
+    #[prost(uint32, tag = "1")]
+    pub limit: u32,
+    /// `next_cursor` of the previous page; absent: the first page.
+    #[prost(uint64, optional, tag = "2")]
+    pub cursor: ::core::option::Option<u64>,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListSubscriptionsAnswer {
     #[prost(message, repeated, tag = "1")]
     pub subscriptions: ::prost::alloc::vec::Vec<Subscription>,
     #[prost(uint64, tag = "2")]
     pub log_index: u64,
+    /// Absent: this is the last page.
+    #[prost(uint64, optional, tag = "3")]
+    pub next_cursor: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RemoveSubscriptionRequest {
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
+    /// NAME, or OWNER/NAME if several principals use that name.
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TestSubscriptionRequest {
+    /// NAME, or OWNER/NAME if several principals use that name.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
 }

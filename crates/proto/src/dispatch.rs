@@ -7,6 +7,7 @@
 
 use crate::codec::{self, Payload, Untyped};
 use prost::Message;
+use prost::encoding::{DecodeContext, decode_key, skip_field};
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -15,6 +16,12 @@ use tonic::codec::EncodeBuf;
 use tonic::codegen::{BoxFuture, Bytes};
 use tonic::server::{Grpc, NamedService, UnaryService};
 use tonic::{Request, Response, Status};
+
+/// Items in one list or map of a request, such as the uses in a batch. A decoded item takes up to 40 times its encoded
+/// size, so items are counted before a request is decoded.
+pub const MAX_ITEMS: usize = 1_000;
+/// Fields of a request beside its lists and maps: more than any message has.
+const OTHER_FIELDS: usize = 64;
 
 /// The handlers of one service. Implemented by [`dispatch!`](crate::dispatch!).
 pub trait Handlers: Send + Sync + Sized + 'static {
@@ -102,10 +109,34 @@ fn serve(
 /// Decodes the message of a request. For [`dispatch!`](crate::dispatch!).
 ///
 /// # Errors
-/// See [`codec::decode`].
+/// `INVALID_ARGUMENT` if it has far more than [`MAX_ITEMS`] items; otherwise see [`codec::decode`].
 pub fn typed<M: Message + Default>(request: Request<Bytes>) -> Result<Request<M>, Status> {
     let (metadata, extensions, message) = request.into_parts();
+    check_items(&message)?;
     Ok(Request::from_parts(metadata, extensions, codec::decode(message)?))
+}
+
+/// Counts the top-level fields of a message, up to the limit. No request has a list inside another message.
+fn check_items(mut message: &[u8]) -> Result<(), Status> {
+    const MOST: usize = MAX_ITEMS + OTHER_FIELDS;
+    // A field takes at least two bytes.
+    if message.len() <= 2 * MOST {
+        return Ok(());
+    }
+    for _ in 0..=MOST {
+        let skipped = decode_key(&mut message)
+            .and_then(|(tag, kind)| skip_field(kind, tag, &mut message, DecodeContext::default()));
+        if skipped.is_err() {
+            // This is the end of the message, or an error that decoding reports.
+            return Ok(());
+        }
+    }
+    Err(Status::invalid_argument(too_many_items()))
+}
+
+/// Why a request with more than [`MAX_ITEMS`] items is refused.
+pub fn too_many_items() -> String {
+    format!("a list has more than {MAX_ITEMS} items; allowed are at most {MAX_ITEMS}")
 }
 
 /// Erases the type of an answer. For [`dispatch!`](crate::dispatch!).

@@ -23,8 +23,8 @@ const MOST_WAITING: u64 = 1_000_000;
 /// So many records more that could leave the state are worth an entry.
 const WORTH_AN_ENTRY: u64 = 1_000;
 
-/// Journals of one member: a node has at most 64 threads for clients, and one journal more.
-const MOST_JOURNALS: usize = 65;
+/// Journals of one member: a node has at most 64 threads for clients, and two journals more.
+const MOST_JOURNALS: usize = 66;
 
 /// What was written down the last time, by this member.
 #[derive(Default)]

@@ -41,6 +41,7 @@ pub mod promise;
 mod propose;
 mod rebuild;
 mod report;
+mod snapshot_audit;
 mod sound;
 mod start;
 mod succession;

@@ -7,6 +7,7 @@ use crate::explained::changes_members;
 use crate::far_behind::gently;
 use crate::log_store::{can_be, noted_commit, stored_vote};
 use crate::machine::{SnapshotData, Snapshots};
+use crate::snapshot_audit::SnapshotAudit;
 use crate::transport::{Target, Transport, TransportError};
 use crate::types::{AppendRequest, AppendResponse, StreamResult, TypeConfig, Vote};
 use crate::wire::{Answer, Request, SnapshotHead};
@@ -59,6 +60,7 @@ pub struct Network {
     pub(crate) log: LogFile,
     pub(crate) claim: KeptClaim,
     pub(crate) commit_news: CommitNews,
+    pub(crate) audit: SnapshotAudit,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Network {
@@ -93,6 +95,7 @@ impl Connection {
         let prepared = self.network.snapshots.prepare(snapshot.snapshot).await;
         let out = prepared.map_err(|error| TransportError::NotSent(error.to_string()))?;
         let file = out.file.clone();
+        self.network.audit.record(self.target.node_id, &head.meta, &file);
         let sending =
             self.network.transport.snapshot(self.target.clone(), head, file, SNAPSHOT_IDLE);
         let answer = sending.await?;

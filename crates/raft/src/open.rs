@@ -188,7 +188,8 @@ impl Inner {
         let snapshots = self.machine.snapshots().clone();
         let (witness, log) = (self.witness.clone(), self.log.clone());
         let (claim, commit_news) = (self.claim.clone(), self.commit_news.clone());
-        let network = Network { transport, witness, snapshots, log, claim, commit_news };
+        let audit = self.snapshot_audit();
+        let network = Network { transport, witness, snapshots, log, claim, commit_news, audit };
         let (promise, claim) = (self.promise.clone(), self.claim.clone());
         let store = LogStore::new(self.log.clone(), self.applier.clone(), promise, claim);
         let machine = self.machine.clone();

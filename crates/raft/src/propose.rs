@@ -160,6 +160,7 @@ impl Inner {
             seen_index: None,
             command,
             proof: None,
+            source: None,
         };
         // A sealed leader leaves it to an unsealed one.
         let proposal = match proposal.needs_proof() {

@@ -91,6 +91,7 @@ impl Inner {
         let out = self.machine.snapshots().prepare(snapshot.snapshot).await;
         let out = out.map_err(|error| lost(&error))?;
         let target = target_of(member.member, &member);
+        self.snapshot_audit().record(member.node_id, &head.meta, &out.file);
         // It says that it is starting, whatever came of it: its own log tells.
         let _ = transport.snapshot(target, head, out.file.clone(), SNAPSHOT_IDLE).await;
         Ok(())

@@ -45,6 +45,8 @@ struct Line {
     bytes: Option<u64>,
     chains: Option<Vec<End>>,
     about: Option<BTreeMap<String, String>>,
+    /// A copy of a fact in `about`. Clients of older releases do not write it.
+    source: Option<String>,
 }
 
 /// What an export says of itself.
@@ -215,6 +217,10 @@ fn kept(file: &Path) -> Result<Anchors, Error> {
 fn read(line: &str) -> Result<Record, String> {
     let line: Line = serde_json::from_str(line).map_err(|error| error.to_string())?;
     let at: Timestamp = line.at.parse().map_err(|_| "`at` is no time")?;
+    let source = line.about.as_ref().and_then(|about| about.get(Facts::SOURCE));
+    if line.source.is_some() && line.source.as_ref() != source {
+        return Err("`source` differs from `about.source`".to_owned());
+    }
     let ends = line.chains.map(|ends| ends.into_iter().map(end).collect::<Result<_, _>>());
     Ok(Record {
         chain: line.node.zip(line.thread).map(|(node, worker)| UseChain { node, worker }),

@@ -47,6 +47,7 @@ impl NodeJournals {
             node: identity.node_id,
             member: identity.member_id,
             workers: REFUSED..=config.workers() as u32,
+            records_copies: true,
             keep_bytes: config.audit.keep_mib * MIB,
             answers_wait: config.audit.durability == Durability::Synced,
         };
@@ -70,7 +71,8 @@ impl NodeJournals {
     pub fn records(&self) -> AuditRecords {
         let refusals =
             self.journals.all().first().map(|first| first.clone() as Arc<dyn UseJournal>);
-        AuditRecords { files: Some(Arc::new(self.files.clone())), refusals }
+        let copies = self.journals.copies().map(|copies| copies.clone() as Arc<dyn UseJournal>);
+        AuditRecords { files: Some(Arc::new(self.files.clone())), refusals, copies }
     }
 
     /// Syncs what was written last. Comes after the workers have ended.

@@ -120,10 +120,11 @@ async fn live(files: &Files, directory: DataDir, sockets: Sockets) -> Result<u8,
     let routers = journals.of_workers().map(|journal| {
         let front = Front::new(services.routes(journal));
         let front = KeyProtect::new(front, Arc::new(SystemClock), Arc::new(SystemEntropy));
-        match config.console.enabled {
+        let router = match config.console.enabled {
             true => Router::new().fallback_service(console(front, Transport::Tls)),
             false => Router::new().fallback_service(front),
-        }
+        };
+        listen::behind_proxies(router, &config.api.trusted_proxies)
     });
     // Where nobody else can listen, a browser needs no certificate.
     let is_here = config.console.enabled && config.development.enabled;

@@ -298,6 +298,7 @@ impl SimCluster {
             node,
             member: config.member.member,
             workers: 1..=1,
+            records_copies: false,
             keep_bytes: KEEP_BYTES,
             answers_wait: false,
         };

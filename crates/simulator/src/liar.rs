@@ -142,6 +142,7 @@ fn of_the_cluster(command: Command) -> Proposal {
         seen_index: None,
         command,
         proof: None,
+        source: None,
     }
 }
 

@@ -117,5 +117,6 @@ pub fn proposal(number: u128, caller: &Caller, command: &Command) -> Proposal {
         seen_index: None,
         command: command.clone(),
         proof: None,
+        source: None,
     }
 }

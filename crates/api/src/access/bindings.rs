@@ -4,6 +4,7 @@ use super::AccessService;
 use crate::call::Call;
 use crate::error::ApiError;
 use crate::mutate::{Done, Mutation, unexpected_effect};
+use crate::page::Page;
 use crate::read_point::Target;
 use crate::render;
 use crate::validate::{self, PrincipalSelector, SubjectSelector};
@@ -53,6 +54,7 @@ impl AccessService {
         call: &Call,
         request: &v1::UnbindRoleRequest,
     ) -> Result<v1::BindingAnswer, ApiError> {
+        call.revokes();
         let asked = call.asked::<rpc::UnbindRole>(request)?;
         let role = validate::role(&request.role)?;
         let scope = validate::scope(&request.scope)?;
@@ -78,16 +80,18 @@ impl AccessService {
     pub(super) async fn list_bindings(
         &self,
         call: &Call,
-        _: &v1::ListBindingsRequest,
+        request: &v1::ListBindingsRequest,
     ) -> Result<v1::ListBindingsAnswer, ApiError> {
-        self.gate.fresh(call).await?.judge(call, Action::ListAccess)?;
+        let page = Page::new(request.limit, request.cursor)?;
+        let point = self.gate.fresh(call).await?;
+        point.judge(call, Action::ListAccess)?;
+        let (bindings, next_cursor) = page.select(point.view.bindings(), |binding| binding.id);
         let snapshot = self.gate.replica().state();
-        let state = State(&*snapshot);
-        let bindings = state.bindings(usize::MAX);
-        let view = self.gate.view.load();
-        let bindings =
-            bindings.iter().map(|binding| render::access::binding(&state, &view, binding));
-        Ok(v1::ListBindingsAnswer { bindings: bindings.collect() })
+        let shown = |binding| render::access::binding(&State(&*snapshot), &point.view, binding);
+        Ok(v1::ListBindingsAnswer {
+            bindings: bindings.into_iter().map(shown).collect(),
+            next_cursor,
+        })
     }
 
     pub(super) async fn check_role(

@@ -29,6 +29,7 @@ impl AccessService {
         let state = State(&*snapshot);
         let scope = point.scope(call, &state, &selector).ok_or_else(|| on.missing(call))?;
         let place = Resource::of_scope(&state, scope);
+        on.note(call, Some(place));
         let now_ms = point.now.rights_ms();
         let may_ask =
             |action: &Action| approvals::may_ask(&*point.view, &who, *action, place, now_ms);

@@ -211,7 +211,7 @@ async fn bindings_are_listed_checked_and_taken_away() {
     assert_eq!(verdict.because, "no role of the principal permits DisableKey");
     assert!(!verdict.allowed);
     assert!(admin.check_role(check("Random")).await.unwrap().allowed);
-    let list = admin.list_bindings(v1::ListBindingsRequest {}).await.unwrap().bindings;
+    let list = admin.list_bindings(v1::ListBindingsRequest::default()).await.unwrap().bindings;
     let alices: Vec<_> = list.iter().filter(|b| b.subject == "principal:alice").collect();
     assert_eq!(alices.len(), 1);
     let unbind = v1::UnbindRoleRequest {

@@ -6,6 +6,7 @@ use crate::credential::{Claim, network};
 use crate::error::ApiError;
 use crate::limits::{SESSION_MS, TOKEN_TTL_DEFAULT_S, TOKEN_TTL_S};
 use crate::mutate::{Done, Mutation, unexpected_effect};
+use crate::page::Page;
 use crate::read_point::Target;
 use crate::render;
 use crate::validate;
@@ -164,14 +165,16 @@ impl AccessService {
             "" => None,
             name => Some(validate::principal(name)?),
         };
-        self.gate.fresh(call).await?.judge(call, Action::ListAccess)?;
+        let page = Page::new(request.limit, request.cursor)?;
+        let point = self.gate.fresh(call).await?;
+        point.judge(call, Action::ListAccess)?;
         let snapshot = self.gate.replica().state();
         let state = State(&*snapshot);
         let of: Option<PrincipalId> = of.map(|selector| selector.resolve(&state)).transpose()?;
-        let tokens = state.tokens(None, usize::MAX);
-        let shown = tokens.iter().filter(|token| of.is_none_or(|of| token.principal == of));
-        let tokens = shown.map(|token| render::access::token(&state, token)).collect();
-        Ok(v1::ListTokensAnswer { tokens })
+        let wanted = point.view.tokens().filter(|token| of.is_none_or(|of| token.principal == of));
+        let (tokens, next_cursor) = page.select(wanted, |token| token.id.0);
+        let tokens = tokens.into_iter().map(|token| render::access::token(&state, token)).collect();
+        Ok(v1::ListTokensAnswer { tokens, next_cursor })
     }
 
     async fn token_answer(

@@ -112,3 +112,38 @@ async fn records_are_read_in_order_from_where_somebody_has_stopped() {
     let refused = wendy.read_audit(reading(false, filter(""))).await.unwrap_err();
     assert_eq!(reason(&refused), "PERMISSION_DENIED");
 }
+
+/// Members of the previous release would refuse such an entry.
+#[tokio::test]
+async fn commands_carry_a_source_only_after_the_upgrade() {
+    let (cluster, admin, _) = FakeCluster::unsealed(1).await;
+    let admin = admin.from("192.0.2.7");
+    let source = || cluster.entries_after(0).pop().unwrap().1.proposal.source;
+    admin.key("before").await;
+    assert_eq!(source(), None);
+    cluster.upgrade();
+    admin.key("after").await;
+    assert_eq!(source(), Some([192, 0, 2, 7].into()));
+}
+
+#[tokio::test]
+async fn no_backup_leaves_without_its_record() {
+    static COPIES: OnceLock<Arc<FakeJournal>> = OnceLock::new();
+    let cluster = FakeCluster::of(1, |config| {
+        config.audit.copies = Some(COPIES.get_or_init(Arc::default).clone());
+    });
+    cluster.upgrade();
+    let (_cluster, admin, _) = cluster.opened().await;
+    let (olga, otto) =
+        (admin.colleague("olga", "Operator").await, admin.colleague("otto", "Operator").await);
+    let copies = COPIES.get().unwrap();
+    let id = olga.read_backup(v1::ReadBackupRequest::default()).await.unwrap().id;
+    let part = || v1::ReadBackupRequest { id: id.clone(), offset: 1 };
+    olga.read_backup(part()).await.unwrap();
+    assert_eq!(copies.take().len(), 1, "one record for all parts");
+    copies.set_blocked(true);
+    assert_eq!(reason(&otto.read_backup(part()).await.unwrap_err()), "AUDIT_BLOCKED");
+    copies.set_blocked(false);
+    otto.read_backup(part()).await.unwrap();
+    assert_eq!(copies.take().len(), 1, "another caller who knows the id");
+}

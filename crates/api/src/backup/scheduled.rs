@@ -10,6 +10,7 @@ use crate::read_point::Target;
 use crate::render::timestamp;
 use conclave_core::backup::{Point, Signature};
 use conclave_core::command::{Command, ScheduleBackups};
+use conclave_core::journal::Operation;
 use conclave_core::limits::{DAY_MS, FOLDER_BYTES};
 use conclave_core::model::{BackupSchedule, KeyRecord};
 use conclave_core::outcome::Effect;
@@ -95,7 +96,7 @@ impl Backups {
         Some(self.gate.barrier(READY_TIMEOUT).await.ok()?.point.now.at_ms)
     }
 
-    /// Copies the whole state.
+    /// Copies the whole state, and leaves an audit record.
     ///
     /// # Errors
     /// The node is sealed, or its disk has failed or is full.
@@ -103,6 +104,7 @@ impl Backups {
         // Whatever comes between this and the copy is at worst told twice.
         let audited = State(&*self.gate.replica().state()).machine().next_audit;
         let complete = self.make().await?;
+        self.record(self.copy_record(Operation::WriteBackup, &complete))?;
         let header = &complete.header;
         let end = End {
             index: header.index,

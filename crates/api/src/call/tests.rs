@@ -88,7 +88,7 @@ async fn an_unknown_instance_has_nothing_in_it_and_a_malformed_one_is_refused() 
             }
         }
         let list = there.list_keys(v1::ListKeysRequest::default()).await.unwrap_err();
-        let rings = there.list_key_rings(v1::ListKeyRingsRequest {}).await.unwrap_err();
+        let rings = there.list_key_rings(v1::ListKeyRingsRequest::default()).await.unwrap_err();
         let request = v1::KeyRingRequest { request_id: request_id(), name: "payroll".to_owned() };
         let ring = there.create_key_ring(request).await.unwrap_err();
         for refused in [list, rings, ring] {

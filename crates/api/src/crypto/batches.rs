@@ -5,8 +5,8 @@ use super::CryptoService;
 use crate::call::Call;
 use crate::error::ApiError;
 use crate::journaled::{Draft, Unrecorded};
-use crate::limits::BATCH_ITEMS;
 use conclave_core::journal::Operation;
+use conclave_proto::dispatch::MAX_ITEMS;
 use conclave_proto::v1;
 use conclave_proto::v1::decrypt_result::Result as Decrypted;
 use conclave_proto::v1::encrypt_result::Result as Encrypted;
@@ -18,7 +18,7 @@ impl CryptoService {
         &self,
         request: Request<v1::BatchEncryptRequest>,
     ) -> Result<Response<v1::BatchEncryptAnswer>, Status> {
-        let (items, request) = taken_out(request, |all| all.items)?;
+        let (items, request) = self.taken_out("BatchEncrypt", request, |all| all.items)?;
         let run = async |item: v1::EncryptRequest| {
             let draft = Draft::new(Operation::Encrypt, item.plaintext.len());
             self.one_of(&request, draft, async |call, draft| self.encrypt(call, item, draft).await)
@@ -37,7 +37,7 @@ impl CryptoService {
         &self,
         request: Request<v1::BatchDecryptRequest>,
     ) -> Result<Response<v1::BatchDecryptAnswer>, Status> {
-        let (items, request) = taken_out(request, |all| all.items)?;
+        let (items, request) = self.taken_out("BatchDecrypt", request, |all| all.items)?;
         let run = async |item: v1::DecryptRequest| {
             let draft = Draft::new(Operation::Decrypt, item.ciphertext.len());
             self.one_of(&request, draft, async |call, draft| self.decrypt(call, item, draft).await)
@@ -60,25 +60,32 @@ impl CryptoService {
         use_it: impl AsyncFnOnce(&Call, &mut Draft) -> Result<Unrecorded<T>, ApiError>,
     ) -> Result<T, ApiError> {
         let outcome = match draft.requested(request).and_then(|()| self.gate.call(request)) {
-            Ok(call) => use_it(&call, &mut draft).await,
+            Ok(call) => {
+                let outcome = use_it(&call, &mut draft).await;
+                outcome.inspect_err(|error| draft.failed(&self.gate, &call, error))
+            }
             Err(error) => Err(error),
         };
         self.journal.outcome(draft.ends(&*self.gate.clock, outcome)).await
     }
-}
 
-/// The items, and what else the request brings.
-fn taken_out<R, I>(
-    request: Request<R>,
-    items: impl FnOnce(R) -> Vec<I>,
-) -> Result<(Vec<I>, Request<()>), ApiError> {
-    let (metadata, extensions, message) = request.into_parts();
-    let items = items(message);
-    if !(1..=BATCH_ITEMS).contains(&items.len()) {
-        let allowed = format!("{} items were given, allowed are 1 to {BATCH_ITEMS}", items.len());
-        return Err(ApiError::field("items", allowed));
+    /// The items, and what else the request brings.
+    fn taken_out<R, I>(
+        &self,
+        name: &str,
+        request: Request<R>,
+        items: impl FnOnce(R) -> Vec<I>,
+    ) -> Result<(Vec<I>, Request<()>), ApiError> {
+        let (metadata, extensions, message) = request.into_parts();
+        let items = items(message);
+        if !(1..=MAX_ITEMS).contains(&items.len()) {
+            let allowed = format!("{} items were given, allowed are 1 to {MAX_ITEMS}", items.len());
+            let error = ApiError::field("items", allowed);
+            self.gate.note_early_refusal(&extensions, name, &error);
+            return Err(error);
+        }
+        Ok((items, Request::from_parts(metadata, extensions, ())))
     }
-    Ok((items, Request::from_parts(metadata, extensions, ())))
 }
 
 /// If this node could serve none of them, another one may: then the whole call says so, and clients go there.

@@ -4,6 +4,7 @@ use super::InstancesService;
 use crate::call::Call;
 use crate::error::ApiError;
 use crate::mutate::{Mutation, unexpected_effect};
+use crate::page::Page;
 use crate::read_point::Target;
 use crate::render;
 use crate::validate;
@@ -74,8 +75,9 @@ impl InstancesService {
     pub(super) async fn list_key_rings(
         &self,
         call: &Call,
-        _: &v1::ListKeyRingsRequest,
+        request: &v1::ListKeyRingsRequest,
     ) -> Result<v1::ListKeyRingsAnswer, ApiError> {
+        let page = Page::new(request.limit, request.cursor)?;
         let point = self.gate.fresh(call).await?;
         let snapshot = self.gate.replica().state();
         let state = State(&*snapshot);
@@ -87,7 +89,9 @@ impl InstancesService {
             held.permit(Action::GetInstance, Resource::Ring(instance, ring.id)).is_ok()
         });
         rings.sort_by(|a, b| a.name.cmp(&b.name));
+        let (rings, next_cursor) = page.select(rings, |ring| ring.id.0);
         Ok(v1::ListKeyRingsAnswer {
+            next_cursor,
             rings: rings.iter().map(|ring| render::instances::ring(&point.view, ring)).collect(),
             log_index: StateRead::applied_index(&*snapshot),
         })

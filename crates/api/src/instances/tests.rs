@@ -28,13 +28,13 @@ async fn get(actor: &Actor, instance: &str) -> v1::Instance {
 }
 
 async fn names(actor: &Actor) -> Vec<String> {
-    let list = actor.list_instances(v1::ListInstancesRequest {}).await.unwrap();
+    let list = actor.list_instances(v1::ListInstancesRequest::default()).await.unwrap();
     list.instances.into_iter().map(|instance| instance.name).collect()
 }
 
 /// Name and number of keys of each ring.
 async fn rings(actor: &Actor) -> Vec<(String, u64)> {
-    let list = actor.list_key_rings(v1::ListKeyRingsRequest {}).await.unwrap();
+    let list = actor.list_key_rings(v1::ListKeyRingsRequest::default()).await.unwrap();
     list.rings.into_iter().map(|ring| (ring.name, ring.keys)).collect()
 }
 
@@ -254,7 +254,10 @@ async fn instances_are_for_administrators_and_rings_for_managers() {
             ("get", told(actor.get_instance(get).await.map(drop))),
             ("policy", told(actor.set_instance_policy(set("team", soft_delete())).await.map(drop))),
             ("ring", told(actor.create_key_ring(ring).await.map(drop))),
-            ("rings", told(actor.list_key_rings(v1::ListKeyRingsRequest {}).await.map(drop))),
+            (
+                "rings",
+                told(actor.list_key_rings(v1::ListKeyRingsRequest::default()).await.map(drop)),
+            ),
             ("floor", told(actor.set_deletion_floor(floor).await.map(drop))),
             ("delete", told(actor.delete_instance(of(&name)).await.map(drop))),
         ];

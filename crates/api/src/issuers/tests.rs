@@ -135,6 +135,20 @@ async fn groups_of_a_jwt_give_roles_and_are_not_groups_of_the_cluster() {
     assert_eq!(reason(&alice.create_key(create()).await.unwrap_err()), "PERMISSION_DENIED");
     admin.bind_role(bind("okta:platform")).await.unwrap();
     alice.create_key(create()).await.unwrap();
+
+    // Roles that another tenant gives to her other groups do not crowd this one out.
+    admin.instance("other", v1::PolicyChange::default()).await;
+    let mut groups: Vec<_> = (0..100).map(|n| format!("g{n}")).collect();
+    for group in &groups {
+        let scope = "instance:other".to_owned();
+        admin
+            .bind_role(v1::BindRoleRequest { scope, ..bind(&format!("okta:{group}")) })
+            .await
+            .unwrap();
+    }
+    groups.push("platform".to_owned());
+    let alice = admin.showing(&signer.sign(&claims("groups", json!(groups))));
+    alice.create_key(create()).await.unwrap();
 }
 
 #[tokio::test]

@@ -143,7 +143,10 @@ async fn without_a_journal_nothing_is_answered_and_the_node_says_so() {
     assert_eq!(reason(&admin.open_up(&made).await.unwrap_err()), "AUDIT_BLOCKED");
     let nobody = Actor::nobody(&cluster.nodes[0]);
     let refused = nobody.encrypt(encrypt(SECRET)).await.unwrap_err();
-    assert_eq!((reason(&refused), refused.code()), ("AUDIT_BLOCKED".into(), Code::Unavailable));
+    assert_eq!(
+        (reason(&refused), refused.code()),
+        ("AUDIT_BLOCKED".into(), tonic::Code::Unavailable)
+    );
     assert_eq!(services.readiness().await, Err(NotReady::AuditBlocked));
     // Keys can be managed, and members need nothing of it.
     admin.disable_key(Actor::of_key("orders")).await.unwrap();

@@ -1,7 +1,10 @@
 //! Messages in bodies: as JSON, by their descriptors (the proto3 mapping), or as they are.
 
 use super::explain::explain;
+use super::items;
 use super::refused::Refused;
+use crate::error::ApiError;
+use conclave_proto::dispatch::too_many_items;
 use http::HeaderValue;
 use prost::Message;
 use prost_reflect::{
@@ -69,6 +72,9 @@ impl Form {
     /// No body is an empty message.
     fn read_json(&self, json: &[u8]) -> Result<DynamicMessage, Refused> {
         let json = if json.is_empty() { b"{}" } else { json };
+        if items::has_too_many(json) {
+            return Err(ApiError::field("items", too_many_items()).into());
+        }
         let mut reader = serde_json::Deserializer::from_slice(json);
         let options = DeserializeOptions::new().deny_unknown_fields(true);
         let read =

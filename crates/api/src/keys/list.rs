@@ -3,7 +3,7 @@
 use super::KeysService;
 use crate::call::Call;
 use crate::error::ApiError;
-use crate::limits::{ALIASES_SEARCHED, LIST_SCANNED};
+use crate::limits::{ALIASES_SEARCHED, LIST_REGISTRATIONS, LIST_SCANNED};
 use crate::read_point::Target;
 use crate::render;
 use crate::validate;
@@ -158,7 +158,7 @@ fn page(
     listed: &Listed,
 ) -> (Vec<KeyRecord>, Option<KeyId>) {
     let mut found = Vec::new();
-    let mut scanned = 0;
+    let (mut scanned, mut registrations) = (0, 0);
     while scanned < LIST_SCANNED {
         let ids = listed.ids(state, after);
         if ids.is_empty() {
@@ -166,12 +166,13 @@ fn page(
         }
         for id in ids {
             // Only a key that stands after a full page makes another page.
-            if found.len() == limit {
+            if found.len() == limit || registrations >= LIST_REGISTRATIONS {
                 return (found, after);
             }
             scanned += 1;
             after = Some(id);
-            found.extend(state.key(id).and_then(|key| listed.select(&key)));
+            let key = state.key(id).and_then(|key| listed.select(&key));
+            found.extend(key.inspect(|key| registrations += key.registrations));
         }
     }
     (found, after)
@@ -190,7 +191,7 @@ fn search(
         let here = state.key(KeyId(id)).filter(|key| key.instance == listed.instance);
         return (here.and_then(|key| listed.select(&key)).into_iter().collect(), None);
     }
-    let (mut found, mut read) = (Vec::new(), 0);
+    let (mut found, mut read, mut registrations) = (Vec::new(), 0, 0);
     let mut after = after.to_owned();
     for _ in 0..ALIASES_SEARCHED / ALIASES {
         let aliases = state.aliases(listed.instance, &after, ALIASES);
@@ -198,7 +199,10 @@ fn search(
         let mut last = None;
         for entry in aliases {
             if contains(entry.name(), text) {
-                if found.len() >= limit || read == LIST_SCANNED {
+                if found.len() >= limit
+                    || read == LIST_SCANNED
+                    || registrations >= LIST_REGISTRATIONS
+                {
                     return (
                         found,
                         last.map_or(Some(after), |it: AliasEntry| Some(it.name().to_owned())),
@@ -211,7 +215,8 @@ fn search(
                     first.is_some_and(|first| first == entry.name())
                 };
                 let key = state.key(entry.key()).filter(is_first);
-                found.extend(key.and_then(|key| listed.select(&key)));
+                let key = key.and_then(|key| listed.select(&key));
+                found.extend(key.inspect(|key| registrations += key.registrations));
             }
             last = Some(entry);
         }

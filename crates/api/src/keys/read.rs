@@ -70,6 +70,8 @@ impl KeysService {
         let entries = entries.into_iter().map(|entry| render::keys::history(&point.view, entry));
         Ok(v1::HistoryAnswer {
             entries: entries.collect(),
+            key_id: key.id.to_string(),
+            aliases: key.aliases,
             log_index: StateRead::applied_index(&*snapshot),
         })
     }

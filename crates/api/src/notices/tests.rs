@@ -189,7 +189,7 @@ async fn a_webhook_that_is_down_is_seen_and_holds_up_nobody_else() {
     admin.key("orders").await;
     run_for(&cluster, 60).await;
     assert_eq!(lock(&courier.mails).len(), 1);
-    let listed = admin.list_subscriptions(v1::ListSubscriptionsRequest {}).await.unwrap();
+    let listed = admin.list_subscriptions(v1::ListSubscriptionsRequest::default()).await.unwrap();
     let shown: Vec<_> =
         listed.subscriptions.iter().map(|it| (&*it.name, &*it.why, it.waiting)).collect();
     assert_eq!(shown, [("hook", "it is down", 1), ("keys", "", 0)]);
@@ -250,7 +250,8 @@ async fn nobody_is_missed_who_has_no_rights_any_more() {
     admin.key("orders").await;
     run_for(&cluster, 60).await;
     let why = async || {
-        let listed = admin.list_subscriptions(v1::ListSubscriptionsRequest {}).await.unwrap();
+        let listed =
+            admin.list_subscriptions(v1::ListSubscriptionsRequest::default()).await.unwrap();
         listed.subscriptions[0].why.clone()
     };
     assert_eq!(why().await, "it is down");
@@ -303,7 +304,7 @@ async fn a_subscription_is_checked_tested_and_told_nobody_else() {
     assert_eq!(admin.test_subscription(test()).await.unwrap().why_not, "it is down");
 
     let wendy = admin.colleague("wendy", "Writer").await;
-    let listed = wendy.list_subscriptions(v1::ListSubscriptionsRequest {}).await.unwrap();
+    let listed = wendy.list_subscriptions(v1::ListSubscriptionsRequest::default()).await.unwrap();
     assert_eq!(listed.subscriptions, []);
     assert_eq!(reason(&wendy.test_subscription(test()).await.unwrap_err()), "NOT_FOUND");
     let remove =
@@ -330,4 +331,29 @@ async fn a_webhook_outlives_its_wrapping_key_and_hears_of_a_recovery_unasked() {
     run_for(&cluster, 10).await;
     let told: Vec<_> = BOX.with(|it| it.told()).into_iter().map(|(_, topic, _)| topic).collect();
     assert_eq!(told, ["cluster.recovery"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn principals_may_give_their_subscriptions_the_same_name() {
+    let (_cluster, admin, _) = unsealed().await;
+    let (rita, wendy) =
+        (admin.colleague("rita", "Reader").await, admin.colleague("wendy", "Writer").await);
+    for owner in [&rita, &wendy, &admin] {
+        owner.add_subscription(hook("https://good.example/")).await.unwrap();
+    }
+    let remove = async |who: &Actor, name: &str| {
+        let request = v1::RemoveSubscriptionRequest { request_id: request_id(), name: name.into() };
+        who.remove_subscription(request).await.map(drop).map_err(|status| reason(&status))
+    };
+    assert_eq!(remove(&rita, "wendy/hook").await, Err("NOT_FOUND".to_owned()));
+    assert_eq!(remove(&admin, "hook").await, Ok(()), "its own");
+    assert_eq!(remove(&admin, "hook").await, Err("INVALID_ARGUMENT".to_owned()));
+    let page = |cursor| admin.list_subscriptions(v1::ListSubscriptionsRequest { limit: 1, cursor });
+    let first = page(None).await.unwrap();
+    let second = page(first.next_cursor).await.unwrap();
+    let mut owners = [&first, &second].map(|page| page.subscriptions[0].owner.as_str());
+    owners.sort_unstable();
+    assert_eq!((owners, second.next_cursor), (["rita", "wendy"], None));
+    assert_eq!(remove(&admin, "wendy/hook").await, Ok(()));
+    assert_eq!(page(None).await.unwrap().subscriptions[0].owner, "rita");
 }

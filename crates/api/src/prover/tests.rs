@@ -45,6 +45,7 @@ async fn what_nobody_has_proven_is_refused_whoever_proposes_it() {
         seen_index: None,
         command: Command::Seal(Seal),
         proof: None,
+        source: None,
     };
     assert_eq!(cluster.commit(forged).outcome, Outcome::Refused(Refusal::NotProven));
 }

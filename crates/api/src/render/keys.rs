@@ -108,7 +108,7 @@ pub(crate) fn name_of(view: &View, id: PrincipalId) -> String {
 }
 
 /// Custodians who have stood in are no principal; no name of one has brackets.
-fn approver(view: &View, id: PrincipalId) -> String {
+pub(super) fn approver(view: &View, id: PrincipalId) -> String {
     if id == PrincipalId::NOBODY { "(custodians)".to_owned() } else { name_of(view, id) }
 }
 

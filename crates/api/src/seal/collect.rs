@@ -22,12 +22,21 @@ use conclave_crypto::share::Share;
 use conclave_proto::v1;
 use prost::Message;
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::OwnedMutexGuard;
 
 /// The right to take a share in; see [`super::Ceremonies`].
 pub(super) type Turn = OwnedMutexGuard<()>;
+
+/// The call that brought a share, possibly to another node.
+#[derive(Clone, Copy)]
+pub(super) struct Submission<'a> {
+    pub(super) deadline: &'a Deadline,
+    /// The custodian's address.
+    pub(super) source: Option<IpAddr>,
+}
 
 /// What became of a share.
 pub(super) enum Collected {
@@ -50,7 +59,7 @@ impl Ceremonies {
     pub(super) async fn collect(
         self: &Arc<Self>,
         turn: Turn,
-        deadline: &Deadline,
+        submission: Submission<'_>,
         seal: Arc<SealRecord>,
         share: Share,
         replaces: Option<CeremonyId>,
@@ -61,7 +70,7 @@ impl Ceremonies {
             None => self.current_ceremony(&seal, share.index())?,
         };
         let id = ceremony.unwrap_or_else(|| CeremonyId(random_uuid(&*self.entropy)));
-        match self.record(deadline, &seal, id, &share, replaces, renewal).await? {
+        match self.record(submission, &seal, id, &share, replaces, renewal).await? {
             Recorded::Yes => {}
             Recorded::Repeated(_) if ceremony.is_some() => {}
             Recorded::Repeated(refusal) => return Err(refusal.into()),
@@ -76,7 +85,9 @@ impl Ceremonies {
         let needed = seal.threshold;
         let (have, complete) = self.hold(id, share, needed)?;
         let done = match complete {
-            Some(collection) => self.finish(turn, deadline, seal, collection, renewal).await?,
+            Some(collection) => {
+                self.finish(turn, submission.deadline, seal, collection, renewal).await?
+            }
             None => Taken::default(),
         };
         Ok(Collected::Taken(Taken { have, needed, ..done }))
@@ -102,7 +113,7 @@ impl Ceremonies {
 
     async fn record(
         &self,
-        deadline: &Deadline,
+        Submission { deadline, source }: Submission<'_>,
         seal: &SealRecord,
         ceremony: CeremonyId,
         share: &Share,
@@ -123,8 +134,10 @@ impl Ceremonies {
             command.signature = Some(sign(seal.keyspace.0, seal.epoch, share, &message));
         }
         let command = Command::RecordShare(command);
-        let applied =
-            self.mutations.propose_own(Caller::Custodian, command, deadline.remaining()).await;
+        let applied = self
+            .mutations
+            .propose_from(source, Caller::Custodian, command, deadline.remaining())
+            .await;
         let applied = applied.map_err(|error| match error {
             ProposeError::Unknown => share_unknown(error.to_string()),
             ProposeError::Unavailable(unavailable) => unavailable.into(),
@@ -199,6 +212,7 @@ impl Ceremonies {
         sealed: &[u8],
         timeout_ms: u64,
         reply_key: Option<[u8; 32]>,
+        source: Option<IpAddr>,
     ) -> Result<Reply, ApiError> {
         let timeout = Duration::from_millis(timeout_ms).min(MAX_DEADLINE);
         let deadline = Deadline::after(&self.gate.clock, timeout);
@@ -215,7 +229,8 @@ impl Ceremonies {
         let Some(running) = seal.ceremony.clone().filter(|running| running.id == ceremony) else {
             return Ok(Reply::NotCollecting);
         };
-        let collected = self.collect(turn, &deadline, seal, share, None, running.renewal).await?;
+        let submission = Submission { deadline: &deadline, source };
+        let collected = self.collect(turn, submission, seal, share, None, running.renewal).await?;
         let Collected::Taken(Taken { have, needed, left_sealed, dealt }) = collected else {
             return Ok(Reply::NotCollecting);
         };

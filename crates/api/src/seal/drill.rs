@@ -55,15 +55,13 @@ impl Ceremonies {
         call.peer.standing.vouch();
         let (epoch, index) = (proof.epoch, proof.index.into());
         let command = Command::ProveShare(proof);
-        let applied = self
-            .mutations
-            .propose_own(Caller::Custodian, command, call.deadline.remaining())
-            .await
-            .map_err(|error| match error {
+        let applied = self.mutations.propose_for(call, Caller::Custodian, command).await.map_err(
+            |error| match error {
                 ProposeError::Unknown => ApiError::outcome_unknown(error.to_string())
                     .with_next("do it again: a share is never counted twice"),
                 ProposeError::Unavailable(unavailable) => unavailable.into(),
-            })?;
+            },
+        )?;
         match applied.outcome {
             Outcome::Done(Effect::ShareProven { at_ms }) => {
                 let (proven_at, log_index) = (Some(timestamp(at_ms)), applied.index);

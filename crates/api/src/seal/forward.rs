@@ -1,6 +1,7 @@
 //! Giving a share to the collector of the running ceremony, encrypted to the key it made for it.
 
 use super::Ceremonies;
+use super::collect::Submission;
 use super::message::{Ask, Reply, not_signed, unexpected};
 use super::{Taken, handover_context, share_unknown};
 use crate::deadline::Deadline;
@@ -25,7 +26,7 @@ impl Ceremonies {
     /// Gives a checked share to the collector. The node keeps nothing of it.
     pub(super) async fn forward(
         &self,
-        deadline: &Deadline,
+        Submission { deadline, source }: Submission<'_>,
         seal: &SealRecord,
         collector: MemberId,
         ceremony: CeremonyId,
@@ -52,6 +53,7 @@ impl Ceremonies {
             sealed,
             timeout_ms: u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX),
             reply_key: reply_key.as_ref().map(|key| *key.public_key()),
+            source,
         };
         let answer = self.gate.replica().send_seal_message(collector, ask.encode(), timeout).await;
         // It may have been taken, and the collector may have fallen over it.

@@ -67,8 +67,7 @@ impl Ceremonies {
             let Prepared { command, shares, admin } = self.prepare_init(&point, &plan)?;
             let (keyspace, epoch) = (command.keyspace, command.epoch);
             let command = Command::InitializeSeal(command);
-            let timeout = call.deadline.remaining();
-            let applied = self.mutations.propose_own(caller.clone(), command, timeout).await;
+            let applied = self.mutations.propose_for(call, caller.clone(), command).await;
             let applied = applied.map_err(init_unknown)?;
             match applied.outcome {
                 Outcome::Done(Effect::SealInitialized { admin_expires_at_ms }) => {

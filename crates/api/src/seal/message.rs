@@ -35,6 +35,9 @@ pub(crate) enum Ask {
         /// In a renewal: the key to which new shares are encrypted on their way back.
         #[cbor(n(4), with = "minicbor::bytes")]
         reply_key: Option<[u8; 32]>,
+        /// The custodian's address, for the audit chain.
+        #[n(5)]
+        source: Option<std::net::IpAddr>,
     },
     /// To a sealed member: a fresh key to which wrapping keys can be encrypted.
     #[n(2)]

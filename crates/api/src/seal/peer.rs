@@ -49,9 +49,16 @@ impl PeerSide {
             Ask::CeremonyKey { ceremony, seal_generation } => {
                 Ok(ceremonies.offer_ceremony_key(ceremony, seal_generation))
             }
-            Ask::Share { ceremony, seal_generation, sealed, timeout_ms, reply_key } => {
+            Ask::Share { ceremony, seal_generation, sealed, timeout_ms, reply_key, source } => {
                 ceremonies
-                    .take_forwarded(ceremony, seal_generation, &sealed, timeout_ms, reply_key)
+                    .take_forwarded(
+                        ceremony,
+                        seal_generation,
+                        &sealed,
+                        timeout_ms,
+                        reply_key,
+                        source,
+                    )
                     .await
             }
             Ask::HandoverKey { ceremony, seal_generation } => {

@@ -1,6 +1,6 @@
 //! Taking a share from a custodian: check it, find out who collects, give it there.
 
-use super::collect::Collected;
+use super::collect::{Collected, Submission};
 use super::forward::Forwarded;
 use super::share::{check, damaged, damaged_share, is_bad_share};
 use super::{Ceremonies, Taken};
@@ -103,6 +103,7 @@ impl Ceremonies {
         drop(text);
         let mut lost: Option<(CeremonyId, String)> = None;
         let mut share = Some(share);
+        let submission = Submission { deadline: &call.deadline, source: call.peer.address() };
         for _ in 0..PREPARE_ATTEMPTS {
             let turn = self.turn(&call.deadline).await?;
             let point = self.gate.barrier(call.deadline.remaining()).await?.point;
@@ -116,8 +117,7 @@ impl Ceremonies {
             }
             match self.route(&point, &seal, lost.as_ref(), renewal) {
                 Route::Here { replaces, restarted } => {
-                    match self.collect(turn, &call.deadline, seal, given, replaces, renewal).await?
-                    {
+                    match self.collect(turn, submission, seal, given, replaces, renewal).await? {
                         Collected::Taken(taken) => {
                             return Ok(self.answer(call, &header, taken, restarted).await);
                         }
@@ -127,7 +127,7 @@ impl Ceremonies {
                 Route::There { collector, ceremony } => {
                     // The collector takes its own turn; two nodes must not wait for each other.
                     drop(turn);
-                    match self.forward(&call.deadline, &seal, collector, ceremony, &given).await? {
+                    match self.forward(submission, &seal, collector, ceremony, &given).await? {
                         Forwarded::Taken(taken) => {
                             return Ok(self.answer(call, &header, taken, String::new()).await);
                         }

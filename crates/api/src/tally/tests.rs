@@ -73,6 +73,7 @@ async fn what_does_not_fit_into_one_report_comes_with_the_next() {
         reason: None,
         request: None,
         bytes: 0,
+        details: Default::default(),
     };
     let shared = cluster.nodes[0].shared();
     let uses: Vec<_> = (0..keys).map(used).collect();

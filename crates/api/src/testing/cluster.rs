@@ -152,6 +152,7 @@ impl FakeCluster {
             seen_index: None,
             command,
             proof: None,
+            source: None,
         })
     }
 

@@ -225,7 +225,7 @@ async fn answers_on_ring(actor: &Actor, ring: &str) -> Vec<(&'static str, Told)>
 /// What every call that names an instance, or lists one, answers to an actor.
 async fn answers_on_instance(actor: &Actor, instance: &str) -> Vec<(&'static str, Told)> {
     let there = actor.in_instance(instance);
-    let rings = v1::ListKeyRingsRequest {};
+    let rings = v1::ListKeyRingsRequest::default();
     let get = v1::GetInstanceRequest { instance: instance.to_owned() };
     let delete = v1::InstanceRequest { request_id: request_id(), instance: instance.to_owned() };
     let ring = v1::KeyRingRequest { request_id: request_id(), name: "new".to_owned() };
@@ -260,7 +260,8 @@ async fn rings_and_instances_outside_are_unknown_too() {
             }
             let unknown = answers_on_instance(&actor, "nowhere").await;
             assert_eq!(answers_on_instance(&actor, "team").await, unknown, "{role} in {scope}");
-            let list = actor.list_instances(v1::ListInstancesRequest {}).await.unwrap().instances;
+            let list =
+                actor.list_instances(v1::ListInstancesRequest::default()).await.unwrap().instances;
             let names: Vec<_> = list.iter().map(|instance| instance.name.as_str()).collect();
             assert_eq!(names, ["default"], "{role} in {scope}");
             // How many keys the others have, and what their policy is, is not told by the list either.
@@ -291,10 +292,11 @@ async fn a_reader_of_an_instance_has_all_of_it_and_nothing_else() {
     let by_alias = answers(&reader, "absent").await;
     assert_eq!(answers(&reader, &orders.id).await, by_id);
     assert_eq!(answers(&reader, "orders").await, by_alias);
-    let instances = reader.list_instances(v1::ListInstancesRequest {}).await.unwrap().instances;
+    let instances =
+        reader.list_instances(v1::ListInstancesRequest::default()).await.unwrap().instances;
     let names: Vec<_> = instances.iter().map(|instance| instance.name.as_str()).collect();
     assert_eq!((names, instances[0].counts.len()), (vec!["team"], 5));
-    let rings = there.list_key_rings(v1::ListKeyRingsRequest {}).await.unwrap().rings;
+    let rings = there.list_key_rings(v1::ListKeyRingsRequest::default()).await.unwrap().rings;
     assert_eq!(rings.len(), 1);
 }
 
@@ -339,14 +341,14 @@ async fn without_any_role_everything_is_denied() {
             let refused = listed(actor, ring).await.unwrap_err();
             assert_eq!(reason(&refused), "PERMISSION_DENIED", "{ring}");
         }
-        let rings = actor.list_key_rings(v1::ListKeyRingsRequest {}).await.unwrap_err();
+        let rings = actor.list_key_rings(v1::ListKeyRingsRequest::default()).await.unwrap_err();
         assert_eq!(reason(&rings), "PERMISSION_DENIED");
         for instance in ["team", "nowhere"] {
             let request = v1::GetInstanceRequest { instance: instance.to_owned() };
             let refused = actor.get_instance(request).await.unwrap_err();
             assert_eq!(reason(&refused), "PERMISSION_DENIED", "{instance}");
         }
-        let instances = actor.list_instances(v1::ListInstancesRequest {}).await.unwrap();
+        let instances = actor.list_instances(v1::ListInstancesRequest::default()).await.unwrap();
         assert_eq!(instances.instances, []);
     }
 }

@@ -101,8 +101,10 @@ fn print(records: &[v1::AuditRecord], globals: &Globals) -> Result<(), Failure> 
         Format::Json => format!("{}\n", record_json(record)),
         // As wide as they mostly are: nobody knows what comes.
         Format::Table => {
-            let [time, who, action, about, outcome, node] = line(record);
-            let text = format!("{time:<24}  {who:<10}  {action:<15}  {about}  {outcome}  {node}");
+            let [time, who, action, about, outcome, node, source] = line(record);
+            let text = format!(
+                "{time:<24}  {who:<10}  {action:<15}  {about}  {outcome}  {node}  {source}"
+            );
             format!("{}\n", output::spelled_out(text.trim_end()))
         }
     });

@@ -11,8 +11,22 @@ use crate::values::{text_json, time_json, time_text};
 pub(super) async fn run(key: &str, client: &Client) -> Outcome {
     let history = client.get_history(key).await?;
     let entries: Vec<Value> = history.entries.iter().map(entry_json).collect();
-    let json = json!({"entries": entries, "log_index": history.log_index});
-    Ok(Answer::new(json, text(&history.entries)))
+    let json = json!({
+        "entries": entries,
+        "key_id": text_json(&history.key_id),
+        "aliases": history.aliases,
+        "log_index": history.log_index,
+    });
+    Ok(Answer::new(json, heading(&history) + &text(&history.entries)))
+}
+
+fn heading(history: &v1::HistoryAnswer) -> String {
+    match (history.key_id.as_str(), &history.aliases[..]) {
+        // Nodes of older releases do not name the key.
+        ("", _) => String::new(),
+        (id, []) => format!("key {id}\n\n"),
+        (id, aliases) => format!("key {id} ({})\n\n", aliases.join(", ")),
+    }
 }
 
 fn entry_json(entry: &v1::HistoryEntry) -> Value {
@@ -41,9 +55,10 @@ fn text(entries: &[v1::HistoryEntry]) -> String {
             verdict.to_owned(),
             change(entry),
             entry.version.to_string(),
+            entry.approvals.join(", "),
         ]
     });
-    table::table(["AT", "PRINCIPAL", "ACTION", "VERDICT", "STATE", "VERSION"], rows)
+    table::table(["AT", "PRINCIPAL", "ACTION", "VERDICT", "STATE", "VERSION", "APPROVED BY"], rows)
 }
 
 /// `Enabled -> Disabled`, or the one state if it stayed.
@@ -84,6 +99,7 @@ mod tests {
             at: time(1_795_255_202),
             action: "DeleteKey".to_owned(),
             refused: "RETENTION".to_owned(),
+            approvals: vec!["bob".to_owned(), "cy".to_owned()],
             from: v1::KeyState::Enabled.into(),
             version: 2,
             ..created.clone()
@@ -116,10 +132,10 @@ mod tests {
     fn a_history_for_people() {
         assert_eq!(
             text(&examples()),
-            "AT                    PRINCIPAL  ACTION             VERDICT    STATE    VERSION\n\
+            "AT                    PRINCIPAL  ACTION             VERDICT    STATE    VERSION  APPROVED BY\n\
              2026-11-21T10:00:00Z  admin      CreateKey          ok         Enabled  1\n\
              2026-11-21T10:00:01Z  (cluster)  ScheduledRotation  ok         Enabled  2\n\
-             2026-11-21T10:00:02Z  admin      DeleteKey          RETENTION  Enabled  2\n"
+             2026-11-21T10:00:02Z  admin      DeleteKey          RETENTION  Enabled  2        bob, cy\n"
         );
         let mut moved = examples()[2].clone();
         moved.set_to(v1::KeyState::PendingDeletion);

@@ -128,8 +128,9 @@ async fn history_is_shown() {
         json!({"entries": [{"at": "2026-11-21T10:00:00Z", "principal": "admin",
             "action": "CreateKey", "verdict": "ok", "reason": null, "from": null,
             "to": "Enabled", "version": 1, "request_id": "7b", "approvals": []}],
-            "log_index": 9})
+            "key_id": "k1", "aliases": ["orders"], "log_index": 9})
     );
     let text = world.run("key history orders").await.stdout;
+    assert!(text.starts_with("key k1 (orders)\n"), "{text}");
     assert!(text.contains("2026-11-21T10:00:00Z  admin      CreateKey"), "{text}");
 }

@@ -12,6 +12,8 @@ use futures::try_join;
 
 /// Principals on a page.
 const PAGE: u32 = 100;
+/// Role bindings and tokens on a page.
+const LONG_PAGE: u32 = 500;
 
 #[derive(Template)]
 #[template(path = "access.html")]
@@ -20,7 +22,9 @@ struct Access {
     principals: Vec<Principal>,
     next: Option<String>,
     bindings: Vec<(v1::Binding, Option<Time>)>,
+    next_bindings: Option<u64>,
     tokens: Vec<Token>,
+    next_tokens: Option<u64>,
     roles: Vec<String>,
     /// What was typed, if it could not be done.
     typed: Typed,
@@ -53,11 +57,18 @@ struct Token {
 
 pub(super) async fn show(visit: &Visit) -> Result<Answer, Trouble> {
     let cursor = visit.query("after").to_owned();
+    let after = |name: &str| visit.query(name).parse().ok();
+    let bindings = v1::ListBindingsRequest { limit: LONG_PAGE, cursor: after("roles-after") };
+    let tokens = v1::ListTokensRequest {
+        limit: LONG_PAGE,
+        cursor: after("tokens-after"),
+        ..Default::default()
+    };
     let (frame, principals, bindings, tokens) = try_join!(
         Frame::of(visit, "access"),
         visit.call::<rpc::ListPrincipals>(v1::ListPrincipalsRequest { limit: PAGE, cursor }),
-        visit.call::<rpc::ListBindings>(v1::ListBindingsRequest {}),
-        visit.call::<rpc::ListTokens>(v1::ListTokensRequest::default()),
+        visit.call::<rpc::ListBindings>(bindings),
+        visit.call::<rpc::ListTokens>(tokens),
     )?;
     let now = Time::ms(visit.clock.wall_ms());
     let principal = |it: v1::Principal| Principal {
@@ -83,6 +94,7 @@ pub(super) async fn show(visit: &Visit) -> Result<Answer, Trouble> {
         principal: it.principal,
     };
     let is_over = |it: &Token| it.ends.is_some() && it.ends <= now;
+    let (next_bindings, next_tokens) = (bindings.next_cursor, tokens.next_cursor);
     let tokens = tokens.tokens.into_iter().filter(|it| !it.revoked).map(token);
     Ok(Answer::page(&Access {
         frame,
@@ -97,6 +109,8 @@ pub(super) async fn show(visit: &Visit) -> Result<Answer, Trouble> {
             })
             .collect(),
         tokens: tokens.filter(|it| !is_over(it)).collect(),
+        next_bindings,
+        next_tokens,
         roles: Role::ALL.map(|role| role.to_string()).into(),
         typed: Typed {
             is_group: visit.form("kind") == "group",

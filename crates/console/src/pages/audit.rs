@@ -44,6 +44,10 @@ struct Row {
     who: String,
     what: String,
     key: String,
+    /// Its instance and alias, or else its id.
+    key_name: String,
+    approved_by: String,
+    source: String,
     /// Beside the key.
     about: String,
     refused: String,
@@ -144,6 +148,12 @@ fn row(record: &v1::AuditRecord) -> Row {
         who: record.principal.clone(),
         what: words(&record.action),
         key: record.key_id.clone(),
+        key_name: match record.key_aliases.first() {
+            Some(alias) => format!("{}/{alias}", record.key_instance),
+            None => record.key_id.clone(),
+        },
+        approved_by: record.approved_by.join(", "),
+        source: record.source.clone(),
         about: record.about_text.clone(),
         refused: if waits { String::new() } else { record.reason.clone() },
         waits,
@@ -196,6 +206,10 @@ fn line(record: &v1::AuditRecord) -> String {
         "log_index": record.log_index,
         "request_id": record.request_id,
         "about": record.about,
+        "source": record.source,
+        "approved_by": record.approved_by,
+        "key_aliases": record.key_aliases,
+        "key_instance": record.key_instance,
     });
     format!("{line}\n")
 }

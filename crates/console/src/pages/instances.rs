@@ -60,7 +60,7 @@ fn preset(instance: &v1::Instance) -> String {
 pub(super) async fn list(visit: &Visit) -> Result<Answer, Trouble> {
     let (frame, found) = try_join!(
         Frame::of(visit, "instances"),
-        visit.call::<rpc::ListInstances>(v1::ListInstancesRequest {}),
+        visit.call::<rpc::ListInstances>(v1::ListInstancesRequest::default()),
     )?;
     let row = |instance: &v1::Instance| Row {
         name: instance.name.clone(),
@@ -79,7 +79,7 @@ pub(super) async fn show(visit: &Visit, name: &str) -> Result<Answer, Trouble> {
         Frame::of(visit, "instances"),
         visit.call::<rpc::GetInstance>(v1::GetInstanceRequest { instance: name.to_owned() }),
         async {
-            let rings = within.call::<rpc::ListKeyRings>(v1::ListKeyRingsRequest {}).await;
+            let rings = within.call::<rpc::ListKeyRings>(v1::ListKeyRingsRequest::default()).await;
             if_permitted(rings.map_err(Trouble::from))
         },
         async { if_permitted(visit.call::<rpc::GetApprovalPolicy>(policy).await) },

@@ -63,7 +63,7 @@ struct NewKey {
 impl Place {
     /// The instance that somebody asks for; or else the default one, if they see that, or else the first that they see.
     async fn of(visit: &Visit, instance: &str, ring: &str) -> Result<Place, Trouble> {
-        let found = visit.call::<rpc::ListInstances>(v1::ListInstancesRequest {}).await;
+        let found = visit.call::<rpc::ListInstances>(v1::ListInstancesRequest::default()).await;
         let instances: Vec<_> =
             if_permitted(found)?.instances.into_iter().map(|instance| instance.name).collect();
         let first = instances.iter().find(|name| *name == DEFAULT).or(instances.first());
@@ -78,7 +78,8 @@ impl Place {
                 if instances.is_empty() {
                     return Ok(v1::ListKeyRingsAnswer::default());
                 }
-                let rings = within.call::<rpc::ListKeyRings>(v1::ListKeyRingsRequest {}).await;
+                let rings =
+                    within.call::<rpc::ListKeyRings>(v1::ListKeyRingsRequest::default()).await;
                 if_permitted(rings.map_err(Trouble::from))
             },
             async { if_permitted(permissions(visit, &scope).await) },

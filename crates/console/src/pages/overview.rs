@@ -49,7 +49,11 @@ pub(super) async fn show(visit: &Visit) -> Result<Answer, Trouble> {
         async { if_permitted(visit.call::<rpc::Status>(v1::StatusRequest::default()).await) },
         async { if_permitted(visit.call::<rpc::ListApprovals>(open).await) },
         async { if_permitted(visit.call::<rpc::ListUpcoming>(upcoming).await) },
-        async { if_permitted(visit.call::<rpc::ListInstances>(v1::ListInstancesRequest {}).await) },
+        async {
+            if_permitted(
+                visit.call::<rpc::ListInstances>(v1::ListInstancesRequest::default()).await,
+            )
+        },
     )?;
     let now_ms = visit.clock.wall_ms();
     let mut soon: Vec<Soon> = upcoming.keys.iter().flat_map(|key| of_key(key, now_ms)).collect();

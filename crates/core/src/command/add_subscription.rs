@@ -2,6 +2,7 @@
 
 use crate::access::Authenticated;
 use crate::facts::Facts;
+use crate::features;
 use crate::grant::Scope;
 use crate::ids::{PrincipalId, RecipientId};
 use crate::keys::rotation;
@@ -22,7 +23,7 @@ pub struct AddSubscription {
     /// Id, made by the node.
     #[n(0)]
     pub id: RecipientId,
-    /// Unique name.
+    /// A name that is unique among the subscriptions of the caller.
     #[n(1)]
     pub name: String,
     /// Where events go.
@@ -56,7 +57,13 @@ impl Rules for AddSubscription {
             // The holder of an operator certificate sees the status, but nobody could say what else they may know.
             return Err(Refusal::PermissionDenied { action: Action::Status });
         }
-        if step.read().subscription(&self.name).is_some() {
+        // Older releases share the names and one bound among all principals.
+        let is_shared = step.machine.feature_level() < features::TENANT_BOUNDS;
+        let named = step.read().subscriptions_named(&self.name);
+        if named
+            .iter()
+            .any(|other| is_shared || other.owner == step.principal || other.id == self.id)
+        {
             return Err(Refusal::AlreadyExists { what: ObjectKind::Subscription });
         }
         Bounded::NameBytes.check(self.name.len(), limits::NAME_BYTES)?;
@@ -70,7 +77,9 @@ impl Rules for AddSubscription {
             }
         }
         let all = step.read().subscriptions();
-        Bounded::Subscriptions.check(all.len() + 1, limits::SUBSCRIPTIONS)?;
+        if is_shared {
+            Bounded::Subscriptions.check(all.len() + 1, limits::SUBSCRIPTIONS)?;
+        }
         let own = all.iter().filter(|it| it.owner == step.principal).count();
         Bounded::OwnSubscriptions.check(own + 1, limits::SUBSCRIPTIONS_PER_PRINCIPAL)?;
         let next = DeliveryRecord::from(step.machine.next_event);

@@ -2,6 +2,7 @@
 
 use crate::access::{Authenticated, Held, Resource};
 use crate::approvals::{Stake, acceptance};
+use crate::bindings;
 use crate::caller::Caller;
 use crate::credentials::Credential;
 use crate::facts::Facts;
@@ -53,10 +54,7 @@ impl Rules for BindRole {
         if let Subject::Group(group) = &self.grant.subject {
             Bounded::NameBytes.check(group.len(), limits::NAME_BYTES)?;
         }
-        if step.read().binding(&self.grant).is_none() {
-            let bound = step.read().bindings_of(&self.grant.subject).len();
-            Bounded::Bindings.check(bound + 1, limits::BINDINGS_PER_SUBJECT)?;
-        }
+        bindings::check_room(step, &self.grant)?;
         let (id, grant, until_ms) = (self.id, self.grant.clone(), self.until_ms);
         // Binding a role again, for no longer than before, must not cost an approver the acceptance.
         let is_kept = |former: &BindingRecord| {
@@ -103,7 +101,7 @@ pub(super) fn check_grant(
     Ok(())
 }
 
-/// A role is bound to something that is there. What is gone keeps its bindings: its id never comes back.
+/// A role is bound to something that is there.
 fn scope_exists(read: &State<'_>, scope: Scope) -> Result<(), Refusal> {
     let (exists, what) = match scope {
         Scope::Cluster => (true, ObjectKind::Instance),

@@ -2,6 +2,7 @@
 
 use crate::access::Authenticated;
 use crate::approvals::Stake;
+use crate::bindings;
 use crate::facts::Facts;
 use crate::grant::Scope;
 use crate::ids::{InstanceId, RingId};
@@ -61,6 +62,7 @@ impl Rules for DeleteRing {
             keys::move_to(step, &key, instance.default_ring());
         }
         step.state.delete_ring(&ring);
+        bindings::orphan(step, id.0);
         record.rings = record.rings.saturating_sub(1);
         step.state.put_instance(&record);
         Ok(Effect::Ring { instance, ring: id })

@@ -2,6 +2,7 @@
 
 use crate::access::Authenticated;
 use crate::approvals::key_policies;
+use crate::bindings;
 use crate::features;
 use crate::outcome::{Effect, Refusal};
 use crate::rules::{About, Rules};
@@ -23,6 +24,11 @@ impl Rules for RaiseFeatureLevel {
 
     fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
         let level = step.machine.feature_level().max(self.level);
+        if step.machine.feature_level() < features::TENANT_BOUNDS
+            && level >= features::TENANT_BOUNDS
+        {
+            bindings::build_index(step);
+        }
         step.machine.feature_level = Some(level);
         if level >= features::ACCEPTED_APPROVERS && step.machine.acceptances_since.is_none() {
             step.machine.acceptances_since = Some(step.index);

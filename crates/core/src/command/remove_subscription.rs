@@ -33,8 +33,8 @@ impl Rules for RemoveSubscription {
     fn apply(&self, step: &mut Step<'_, '_>, who: &Authenticated) -> Result<Effect, Refusal> {
         let held = Held::of(&step.read(), who, step.time.rights_ms());
         let manages = held.permit(Action::ManagePrincipals, Resource::Cluster).is_ok();
-        let found = step.read().subscription(&self.name);
-        let found = found.filter(|it| it.id == self.id && (it.owner == step.principal || manages));
+        let mut named = step.read().subscriptions_named(&self.name).into_iter();
+        let found = named.find(|it| it.id == self.id && (it.owner == step.principal || manages));
         let found = found.ok_or(Refusal::NotFound { what: ObjectKind::Subscription })?;
         step.state.delete_subscription(&found);
         Ok(Effect::Subscription(self.id))

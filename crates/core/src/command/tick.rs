@@ -3,6 +3,7 @@
 use crate::access::Authenticated;
 use crate::approvals;
 use crate::audit::{self, NewRecord};
+use crate::bindings;
 use crate::instances;
 use crate::keys;
 use crate::outcome::{Effect, Refusal};
@@ -24,6 +25,7 @@ impl Rules for Tick {
     fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
         let keys = keys::due::tick(step) + instances::purge_closed(step);
         let lapsed = principals::end_tokens(step)
+            + bindings::remove_orphans(step)
             + request_memory::forget_old(step)
             + approvals::lapse(step)
             + keys::due::warn(step);

@@ -1,7 +1,7 @@
 //! Looking for records: in the journals of uses, and in the chain of changes. What several places have found is put
 //! together by time, the newest first.
 
-use super::{Frame, LINK_BYTES, Operation, Position, Use, Verdict, append_frame};
+use super::{Details, Frame, LINK_BYTES, Operation, Position, Use, Verdict, append_frame};
 use crate::audit::{ANCHOR, AuditRecord, JournalEnd};
 use crate::codec::Stored;
 use crate::facts::Facts;
@@ -194,7 +194,7 @@ impl Record {
             request: recorded.request,
             bytes: (recorded.operation != Operation::Call).then_some(recorded.bytes),
             journals: None,
-            about: None,
+            about: recorded.details.facts(),
         }
     }
 }
@@ -211,7 +211,7 @@ impl Record {
         let (operation, reason) = match self.bytes {
             Some(_) => {
                 let named = |operation: &Operation| operation.as_str() == self.action;
-                (Operation::ALL.into_iter().find(named)?, reason)
+                (Operation::recorded().find(named)?, reason)
             }
             None => (Operation::Call, Some(Use::reason_of(&self.action, &reason?))),
         };
@@ -226,6 +226,7 @@ impl Record {
             reason: reason.map(Into::into),
             request: self.request,
             bytes: self.bytes.unwrap_or_default(),
+            details: Details::of_facts(self.about.as_ref())?,
         };
         let mut position = Position { next_seq: self.seq, head: self.prev };
         append_frame(&mut self.prev.to_vec(), &mut position, &recorded);

@@ -13,6 +13,7 @@ fn encrypted() -> Use {
         reason: None,
         request: Some(RequestId(Uuid::from_u128(0x33))),
         bytes: 65_536,
+        details: Details::default(),
     }
 }
 
@@ -29,6 +30,20 @@ fn refused() -> Use {
     }
 }
 
+fn with_all_details() -> Use {
+    let details = Details {
+        source: Some("2001:db8::7".parse().unwrap()),
+        instance: Some(crate::ids::InstanceId(Uuid::from_u128(0x44))),
+        recipient: Some(5),
+    };
+    Use { details, ..refused() }
+}
+
+fn from_ipv4() -> Use {
+    let source = Some([192, 0, 2, 7].into());
+    Use { details: Details { source, ..Details::default() }, ..encrypted() }
+}
+
 /// The head, then the records of these uses.
 fn chained(uses: &[Use]) -> (Vec<u8>, Position) {
     let mut position = Position::START;
@@ -43,10 +58,10 @@ fn hex(bytes: &[u8]) -> String {
 
 #[test]
 fn records_come_back_in_order() {
-    let all = Operation::ALL.into_iter().flat_map(|operation| {
+    let all = Operation::recorded().flat_map(|operation| {
         Verdict::ALL.map(|verdict| Use { operation, verdict, ..encrypted() })
     });
-    let uses: Vec<Use> = all.chain([refused()]).collect();
+    let uses: Vec<Use> = all.chain([refused(), with_all_details(), from_ipv4()]).collect();
     let (bytes, end) = chained(&uses);
     let mut at = 0;
     for (seq, expected) in (0..).zip(&uses) {
@@ -72,7 +87,7 @@ fn a_refused_call_has_a_name_and_a_reason() {
 
 #[test]
 fn every_changed_bit_and_every_cut_is_found() {
-    let (bytes, _) = chained(&[refused()]);
+    let (bytes, _) = chained(&[with_all_details()]);
     for bit in 0..bytes.len() * 8 {
         let mut bad = bytes.clone();
         bad[bit / 8] ^= 1 << (bit % 8);
@@ -85,7 +100,7 @@ fn every_changed_bit_and_every_cut_is_found() {
 
 #[test]
 fn a_long_reason_is_cut() {
-    let long = Use { reason: Some("R".repeat(1_000).into()), ..refused() };
+    let long = Use { reason: Some("R".repeat(1_000).into()), ..with_all_details() };
     let (bytes, _) = chained(&[long]);
     assert_eq!(bytes.len(), LINK_BYTES + MOST_FRAME_BYTES);
     assert_eq!(read_frame(&bytes).unwrap().recorded.reason, Some("R".repeat(64).into()));
@@ -130,4 +145,35 @@ fn the_form_is_golden() {
             "97dcb6a45116e9cd0bb0f1c535da2f5568904e6e09f6e0abea44e951f9223838",
         )
     );
+}
+
+#[test]
+fn optional_fields_are_golden() {
+    let fields = |recorded: Use| {
+        let (bytes, _) = chained(&[recorded]);
+        let frame = &bytes[LINK_BYTES..bytes.len() - LINK_BYTES];
+        [&frame[..2], &frame[39..40], &frame[88..]].map(hex)
+    };
+    assert_eq!(fields(from_ipv4()), ["5a00", "11", "c0000207"]);
+    let all = concat!(
+        "20010db8000000000000000000000007",
+        "00000000000000000000000000000044",
+        "05000000",
+        "554e41555448454e54494341544544",
+    );
+    assert_eq!(fields(with_all_details()), ["8900", "e2", all]);
+}
+
+#[test]
+fn the_hash_of_an_exported_record_covers_its_source() {
+    let (bytes, end) = chained(&[from_ipv4()]);
+    let chain = search::UseChain { node: 1, worker: 1 };
+    let record = search::Record::of_use(chain, Position::START.head, read_frame(&bytes).unwrap());
+    assert_eq!(record.proper_hash(), Some(end.head));
+    for (name, value) in [("source", "192.0.2.8"), ("source", "unknown"), ("added", "1")] {
+        let about = record.about.clone().map(|about| about.and(name, value));
+        let changed = search::Record { about, ..record.clone() };
+        assert_ne!(changed.proper_hash(), Some(end.head), "{name}={value}");
+    }
+    assert_ne!(search::Record { about: None, ..record }.proper_hash(), Some(end.head));
 }

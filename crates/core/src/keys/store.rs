@@ -2,6 +2,7 @@
 //! key.
 
 use crate::approvals;
+use crate::bindings;
 use crate::features;
 use crate::ids::{KeyId, RingId};
 use crate::lifecycle::KeyState;
@@ -112,7 +113,10 @@ fn count(state: &mut StateMut<'_>, before: Option<&KeyRecord>, after: Option<&Ke
     }
     let Some(instance) = before.or(after).map(|key| key.instance) else { return };
     let mut counts = state.read().counts(instance);
-    let Counts { keys, versions, protected } = &mut counts;
+    let Counts { keys, versions, protected, purged } = &mut counts;
+    if after.is_none() && state.read().machine().feature_level() >= features::TENANT_BOUNDS {
+        *purged.get_or_insert_default() += 1;
+    }
     if keys == &[0; 5] && state.read().machine().feature_level() >= approvals::SINCE {
         *protected = Some(0);
     }
@@ -161,6 +165,7 @@ pub(crate) fn remove(step: &mut Step<'_, '_>, key: &KeyRecord, at_ms: u64) {
     forget(state, key.id, None, at_ms, limits::HISTORY_PER_PURGE);
     let tombstone = Tombstone { instance: key.instance, index: step.index, purged_at_ms: at_ms };
     state.put_tombstone(key.id.0, &tombstone);
+    bindings::orphan(step, key.id.0);
     let kind = EventKind::StateChanged { from: Some(key.state), to: None };
     step.raise(key, at_ms, kind);
 }

@@ -40,7 +40,7 @@ pub struct InstanceRecord {
     /// Log index at which it was last closed or reopened.
     #[n(9)]
     pub turned_at: Option<u64>,
-    /// What it may take of the cluster; `None`: as much as there is.
+    /// What it may take of the cluster; `None`: the defaults.
     #[n(10)]
     pub quota: Option<Quota>,
     /// The sweep over its keys' policies that is under way.
@@ -68,7 +68,8 @@ impl InstanceRecord {
     }
 }
 
-/// What an instance may take of the cluster. 0: as much as there is.
+/// What an instance may take of the cluster. 0: the default, which is [`crate::limits::KEYS_PER_INSTANCE`] keys and any
+/// number of calls.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Quota {
     /// How many keys may be in it, in whatever state: they count until they are purged.
@@ -105,6 +106,9 @@ pub struct Counts {
     /// How many keys are protected from deletion by a resource; `None`: older than that count.
     #[n(2)]
     pub protected: Option<u64>,
+    /// How many keys were purged since [`crate::features::TENANT_BOUNDS`]; `None`: none.
+    #[n(3)]
+    pub purged: Option<u64>,
 }
 
 impl Stored for Counts {}

@@ -232,6 +232,12 @@ pub enum Bounded {
     /// Roles and credentials that one command accepts.
     #[n(28)]
     Entitlements,
+    /// Role bindings in an instance.
+    #[n(29)]
+    InstanceBindings,
+    /// Purged keys of an instance.
+    #[n(30)]
+    Tombstones,
 }
 
 impl std::fmt::Display for Bounded {
@@ -240,7 +246,7 @@ impl std::fmt::Display for Bounded {
             Bounded::Labels => "labels of a key",
             Bounded::Groups => "groups of a principal",
             Bounded::Tokens => "tokens of a principal",
-            Bounded::Bindings => "role bindings of a subject",
+            Bounded::Bindings => "role bindings of a principal or group in an instance",
             Bounded::NameBytes => "bytes of a name",
             Bounded::CertificateBytes => "bytes of a certificate name",
             Bounded::DescriptionBytes => "bytes of a description",
@@ -261,15 +267,15 @@ impl std::fmt::Display for Bounded {
             Bounded::MembersComing => "nodes that are being added",
             Bounded::Revoked => "revoked certificates",
             Bounded::FolderBytes => "bytes of the path of a folder",
-            Bounded::Keys => {
-                "keys of this instance, which has a quota; a key counts until it is purged"
-            }
+            Bounded::Keys => "keys of this instance, by its quota; a key counts until it is purged",
             Bounded::MailBytes => "bytes of a mail address",
             Bounded::Subscriptions => "subscriptions of a cluster",
             Bounded::OwnSubscriptions => "subscriptions of a principal",
             Bounded::Entitlements => {
                 "roles and credentials accepted at once; name fewer principals"
             }
+            Bounded::InstanceBindings => "role bindings in an instance",
+            Bounded::Tombstones => "purged keys of an instance; a higher quota of keys raises it",
         })
     }
 }

@@ -43,9 +43,23 @@ impl State<'_> {
         self.read(Table::Meta, ALARMS).unwrap_or_default()
     }
 
-    /// A subscription.
-    pub fn subscription(&self, name: &str) -> Option<SubscriptionRecord> {
-        self.read(Table::Subscriptions, name.as_bytes())
+    /// The subscriptions with this name: at most one of each principal.
+    pub fn subscriptions_named(&self, name: &str) -> Vec<SubscriptionRecord> {
+        let to = [name.as_bytes(), &[1]].concat();
+        let (from, to) = (Bound::Included(name.as_bytes()), Bound::Excluded(&to[..]));
+        self.page(Table::Subscriptions, from, to, usize::MAX)
+    }
+
+    /// The key of a subscription: its name, as in older releases, unless another subscription had that key first.
+    fn subscription_key(&self, subscription: &SubscriptionRecord) -> Vec<u8> {
+        let name = subscription.name.as_bytes();
+        let qualified = [name, &[0], subscription.id.bytes()].concat();
+        let under_name: Option<SubscriptionRecord> = self.read(Table::Subscriptions, name);
+        let is_qualified = match under_name {
+            Some(other) => other.id != subscription.id,
+            None => self.0.get(Table::Subscriptions, &qualified).is_some(),
+        };
+        if is_qualified { qualified } else { name.to_vec() }
     }
 
     /// All subscriptions, in order of their names.
@@ -100,12 +114,14 @@ impl StateMut<'_> {
 
     /// Writes a subscription.
     pub(crate) fn put_subscription(&mut self, subscription: &SubscriptionRecord) {
-        self.put(Table::Subscriptions, subscription.name.as_bytes(), subscription);
+        let key = self.read().subscription_key(subscription);
+        self.put(Table::Subscriptions, &key, subscription);
     }
 
     /// Removes a subscription, and how far it has been told.
     pub(crate) fn delete_subscription(&mut self, subscription: &SubscriptionRecord) {
-        self.0.delete(Table::Subscriptions, subscription.name.as_bytes());
+        let key = self.read().subscription_key(subscription);
+        self.0.delete(Table::Subscriptions, &key);
         self.delete_delivery(subscription.id);
     }
 

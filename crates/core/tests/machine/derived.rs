@@ -159,6 +159,7 @@ fn assert_instances_and_rings(state: &State<'_>, keys: &[KeyRecord]) {
         let found = state.counts(instance.id);
         let protected = of_instance().filter(|key| key.protecting > 0).count() as u64;
         counts.protected = found.protected.map(|_| protected);
+        counts.purged = found.purged;
         assert_eq!(found, counts, "{instance:?}");
         let rings = state.rings(instance.id);
         assert_eq!(rings.len(), instance.rings as usize);

@@ -8,6 +8,7 @@ mod anew;
 mod approvals;
 mod audit;
 mod boundaries;
+mod bounds;
 mod counts;
 mod credentials;
 mod deletion;

@@ -114,7 +114,9 @@ pub fn check_commands_are_proven() -> Result<(), String> {
         credential: conclave_core::entry::CredentialRef::Token(token_id("admin")),
     };
     let for_another = Proposal { caller: eve, ..ours[0].clone() };
+    let from_elsewhere = Proposal { source: Some([192, 0, 2, 7].into()), ..ours[0].clone() };
     for (what, proposal) in [
+        ("with another source address", &from_elsewhere),
         ("without a proof", &bare),
         ("with that of another command", &of_another),
         ("with that of another key", &by_a_stranger[0]),
@@ -136,7 +138,7 @@ pub fn check_commands_are_proven() -> Result<(), String> {
     assert!(
         tried.clone().all(|record| record.principal == conclave_core::ids::PrincipalId::NOBODY)
     );
-    assert_eq!(tried.count(), 6);
+    assert_eq!(tried.count(), 7);
     Ok(())
 }
 

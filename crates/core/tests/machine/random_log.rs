@@ -120,6 +120,7 @@ impl Author {
             seen_index: seen,
             command,
             proof: None,
+            source: None,
         }
     }
 

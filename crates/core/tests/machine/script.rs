@@ -274,6 +274,7 @@ impl Act<'_> {
             seen_index: self.seen_index,
             command,
             proof: None,
+            source: None,
         }
     }
 

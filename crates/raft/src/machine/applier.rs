@@ -534,6 +534,7 @@ mod tests {
                     seen_index: None,
                     command: raise,
                     proof: None,
+                    source: None,
                 },
             };
             let payload = EntryPayload::Normal(Payload::command(entry_of));

@@ -62,6 +62,7 @@ impl Stage {
             seen_index: None,
             command,
             proof: None,
+            source: None,
         };
         self.members[self.follower].node.propose(proposal, PATIENCE).await
     }

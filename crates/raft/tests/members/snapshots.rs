@@ -2,6 +2,7 @@
 
 use crate::world::{TestMember, World, barrier, digests, propose};
 use crate::{is_leader, wait_until};
+use conclave_core::journal::search::Search;
 use conclave_core::replica::Replica;
 use conclave_storage::snapshot::SNAPSHOT_DIRECTORY;
 use conclave_storage::{Disk, LogFile};
@@ -103,6 +104,20 @@ async fn a_member_that_lags_far_catches_up_by_a_snapshot() {
     let sent = this.world.sent_snapshot().map(|sent| sent.to);
     assert_eq!(sent, Some(this.id()), "it caught up by entries");
     wait_until(|| this.files() == 0).await;
+
+    let search = Search {
+        from_ms: 0,
+        before_ms: u64::MAX,
+        principal: None,
+        key: None,
+        action: Some("SendSnapshot".to_owned()),
+        limit: 10,
+        anchors: None,
+    };
+    let found = this.members.iter().flat_map(|it| it.audit.uses.search(&search).unwrap().records);
+    let recipients: Vec<_> =
+        found.map(|record| record.about.unwrap().0["to_node"].clone()).collect();
+    assert_eq!(recipients, [this.id().to_string()], "the audit record of the copy");
 }
 
 /// The entries after it stay in the log while it is sent: the member needs no second one.

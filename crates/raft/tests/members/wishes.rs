@@ -66,7 +66,15 @@ async fn decided(node: &RaftNode, proposal: Proposal) -> Outcome {
 fn given(caller: Caller, command: Command) -> Proposal {
     let id = Canonical::new("request").bytes(&codec::encode(&command)).finish();
     let request = RequestId(Uuid::from_slice(&id[..16]).unwrap());
-    Proposal { caller, request, request_digest: [7; 32], seen_index: None, command, proof: None }
+    Proposal {
+        caller,
+        request,
+        request_digest: [7; 32],
+        seen_index: None,
+        command,
+        proof: None,
+        source: None,
+    }
 }
 
 fn principal_of(id: Uuid) -> Caller {

@@ -98,6 +98,7 @@ pub struct TestMember {
     pub node: RaftNode,
     pub disk: SimDisk,
     pub fatal: FatalLog,
+    pub audit: AllAuditFiles,
 }
 
 impl World {
@@ -196,6 +197,7 @@ impl World {
             node: id,
             member,
             workers: 1..=1,
+            records_copies: true,
             keep_bytes: 1 << 20,
             answers_wait: false,
         };
@@ -210,7 +212,7 @@ impl World {
             seal: Arc::new(Nothing),
             alarms: Arc::default(),
             certificate_over_ms: Arc::default(),
-            audit,
+            audit: audit.clone(),
             on_cluster_id: Arc::new(|_| Ok(())),
         };
         let node = RaftNode::open(config, seams).await?;
@@ -228,7 +230,7 @@ impl World {
         };
         self.net.lock().unwrap().members.insert(id, (header, side));
         node.run(Arc::new(Local { world: self.clone(), from: id, node: node.clone() }));
-        Ok(TestMember { node, disk, fatal })
+        Ok(TestMember { node, disk, fatal, audit })
     }
 
     /// Takes a member off the network, or puts it back.
@@ -402,6 +404,7 @@ pub fn proposal(number: u128) -> Proposal {
             renewal: None,
         }),
         proof: None,
+        source: None,
     }
 }
 

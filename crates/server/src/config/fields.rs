@@ -6,7 +6,7 @@ use conclave_formats::{names, nearest};
 use toml::{Table, Value};
 
 use super::error::ConfigError;
-use super::{Place, SinkAddress};
+use super::{Network, Place, SinkAddress};
 
 /// Most members with which a cluster starts: each further voter makes every write slower, and nine
 /// survive four failures.
@@ -53,6 +53,8 @@ pub enum Kind {
     NodeIds,
     /// `["10.0.0.0/8", "hooks.example.org"]`
     Places,
+    /// `["10.0.0.0/8", "192.0.2.7"]`
+    Networks,
     /// The name or address of a host.
     Host,
     /// A mail address.
@@ -73,6 +75,7 @@ pub const FIELDS: &[Field] = &[
     optional("api.listen", Kind::Listen),
     optional("api.advertise", Kind::HostPort),
     optional("api.workers", Kind::Number(1, 64)),
+    optional("api.trusted_proxies", Kind::Networks),
     optional("peer.listen", Kind::Listen),
     optional("peer.advertise", Kind::HostPort),
     optional("peer.refuse", Kind::NodeIds),
@@ -180,6 +183,9 @@ impl Kind {
                 "a list of networks and names of hosts: [\"10.0.0.0/8\", \"hooks.example.org\"]"
                     .to_owned()
             }
+            Kind::Networks => {
+                "a list of networks and addresses: [\"10.0.0.0/8\", \"192.0.2.7\"]".to_owned()
+            }
             Kind::Host => "the name or address of a host, such as \"mail.example.org\"".to_owned(),
             Kind::Mail => "a mail address, such as \"conclave@example.org\"".to_owned(),
             Kind::Text => "a text, not empty".to_owned(),
@@ -235,6 +241,7 @@ impl Kind {
             (Kind::Members, Value::Array(_)) => Some("too many members"),
             (Kind::NodeIds, Value::Array(list)) => list.iter().find_map(node_problem),
             (Kind::Places, Value::Array(list)) => list.iter().find_map(place_problem),
+            (Kind::Networks, Value::Array(list)) => list.iter().find_map(network_problem),
             (_, Value::String(text)) => self.text_problem(text),
             _ => Some("not of the right type"),
         };
@@ -266,7 +273,8 @@ impl Kind {
             | Kind::Sinks
             | Kind::OperatorNames
             | Kind::NodeIds
-            | Kind::Places => Some("not of the right type"),
+            | Kind::Places
+            | Kind::Networks => Some("not of the right type"),
         }
     }
 }
@@ -310,6 +318,11 @@ fn node_problem(id: &Value) -> Option<&'static str> {
 fn place_problem(place: &Value) -> Option<&'static str> {
     let place = place.as_str().map(|text| Place::try_from(text.to_owned()));
     place.is_none_or(|place| place.is_err()).then_some("not a list of networks and hosts")
+}
+
+fn network_problem(network: &Value) -> Option<&'static str> {
+    let network = network.as_str().map(|text| Network::try_from(text.to_owned()));
+    network.is_none_or(|network| network.is_err()).then_some("not a list of networks and addresses")
 }
 
 /// An address with a port that can be known beforehand.

@@ -130,6 +130,8 @@ pub struct Api {
     /// Threads that serve clients, each with a runtime of its own; 1 to 64. Default: one for each
     /// core, at most 4.
     pub workers: Option<usize>,
+    /// The reverse proxies whose header `X-Forwarded-For` gives the client's address. Default: none.
+    pub trusted_proxies: Vec<Network>,
 }
 
 /// `[peer]`
@@ -216,7 +218,7 @@ pub struct Limits {
 #[serde(deny_unknown_fields, default)]
 pub struct Audit {
     /// MiB that the journal of uses in `audit/` may take on the disk, 64 to 1 048 576; the oldest
-    /// records go first. Default: 4 096, about 35 million records.
+    /// records go first. Default: 4 096, about 34 million records.
     pub keep_mib: u64,
     /// For how many days this node keeps records of changes, 30 to 36 500. Default: 400.
     pub keep_days: u64,
@@ -351,6 +353,20 @@ pub enum SmtpTls {
     None,
 }
 
+/// A network in CIDR notation, or a single address.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(try_from = "String")]
+pub struct Network(pub IpNet);
+
+impl TryFrom<String> for Network {
+    type Error = &'static str;
+
+    fn try_from(text: String) -> Result<Network, &'static str> {
+        let address = || text.parse::<IpAddr>().ok().map(IpNet::from);
+        text.parse().ok().or_else(address).map(Network).ok_or("neither a network nor an address")
+    }
+}
+
 /// Somewhere a webhook may be.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
@@ -365,11 +381,8 @@ impl TryFrom<String> for Place {
     type Error = &'static str;
 
     fn try_from(text: String) -> Result<Place, &'static str> {
-        if let Ok(network) = text.parse() {
+        if let Ok(Network(network)) = Network::try_from(text.clone()) {
             return Ok(Place::Network(network));
-        }
-        if let Ok(address) = text.parse::<IpAddr>() {
-            return Ok(Place::Network(address.into()));
         }
         match fields::host_port_problem(&format!("{text}:1")) {
             Some(_) => Err("neither a network nor a host"),
@@ -416,7 +429,12 @@ pub struct Development {
 
 impl Default for Api {
     fn default() -> Api {
-        Api { listen: "0.0.0.0:7400".to_owned(), advertise: None, workers: None }
+        Api {
+            listen: "0.0.0.0:7400".to_owned(),
+            advertise: None,
+            workers: None,
+            trusted_proxies: Vec::new(),
+        }
     }
 }
 

@@ -9,6 +9,7 @@ mod connection;
 mod hang_up;
 pub mod local;
 mod places;
+mod proxies;
 mod workers;
 
 use std::io;
@@ -20,6 +21,7 @@ pub use accept::accept;
 pub use hang_up::HangUp;
 #[cfg(test)]
 pub use hang_up::Wishes;
+pub use proxies::behind_proxies;
 pub use workers::Workers;
 
 /// Binds a listener for the field that names its address.

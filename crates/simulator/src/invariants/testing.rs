@@ -351,8 +351,15 @@ impl Script {
         self.index += 1;
         let request_digest = Canonical::new("test").text(&format!("{body:?}")).finish();
         let request = RequestId(request);
-        let proposal =
-            Proposal { caller, request, request_digest, seen_index: None, command, proof: None };
+        let proposal = Proposal {
+            caller,
+            request,
+            request_digest,
+            seen_index: None,
+            command,
+            proof: None,
+            source: None,
+        };
         let entry = Entry { stamp: Stamp::at(self.wall_ms), proposal };
         apply(&mut self.records, &mut self.digest, self.index, &entry).0
     }

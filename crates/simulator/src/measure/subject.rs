@@ -205,6 +205,7 @@ pub(super) fn entry(caller: &Caller, request: u64, command: Command) -> Entry {
         seen_index: None,
         command,
         proof: None,
+        source: None,
     };
     Entry { stamp: Stamp::at(NOW_MS), proposal }
 }
@@ -227,6 +228,7 @@ fn journal(clock: Arc<ManualClock>) -> Arc<dyn UseJournal> {
         node: 1,
         member: 1,
         workers: 1..=1,
+        records_copies: false,
         keep_bytes: 1 << 30,
         answers_wait: false,
     };

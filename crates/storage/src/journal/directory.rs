@@ -10,7 +10,7 @@ use conclave_core::seams::Clock;
 use redb::StorageBackend;
 
 use super::JournalConfig;
-use super::segment::{HEADER_BYTES, Header, HeaderError};
+use super::segment::{FORMAT, HEADER_BYTES, Header, HeaderError};
 use crate::audit_files::Length;
 use crate::database::unfinished;
 use crate::error::OpenError;
@@ -21,7 +21,10 @@ use crate::seams::{Disk, OpenMode};
 /// Where the segments are.
 pub const AUDIT_DIRECTORY: &str = "audit";
 
-/// The worker that records calls that were refused because of who made them.
+/// The journal of copies of the state. It is separate so that no flood of calls can push these records out.
+pub(super) const COPIES: u32 = 99;
+
+/// The journal of refused calls.
 pub const REFUSED: u32 = 0;
 /// Its segments may take one part in so many.
 const REFUSED_PART: u64 = 4;
@@ -127,8 +130,17 @@ impl Directory {
         let begun_ms = self.clock.wall_ms();
         let JournalConfig { node, member, cluster, .. } = &self.config;
         let (node, member, cluster) = (*node, *member, cluster.clone());
-        let header =
-            Header { node, member, cluster, worker, number, begun_ms, position, own_link: None };
+        let header = Header {
+            format: FORMAT,
+            node,
+            member,
+            cluster,
+            worker,
+            number,
+            begun_ms,
+            position,
+            own_link: None,
+        };
         Ok(Open { file: self.replace(id, &header.encode())?, begun_ms })
     }
 
@@ -200,7 +212,7 @@ impl Directory {
     }
 
     fn workers(&self) -> u64 {
-        self.config.workers.clone().count().max(1) as u64
+        self.config.workers.clone().count().max(1) as u64 + u64::from(self.config.records_copies)
     }
 
     /// Removes the oldest segments until the closed ones and all open ones, full, fit the bound.

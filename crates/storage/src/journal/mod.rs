@@ -29,7 +29,7 @@ use crate::fatal::FatalHook;
 use crate::limits::AUDIT_SYNC_INTERVAL;
 use crate::seams::Disk;
 
-use directory::Directory;
+use directory::{COPIES, Directory};
 
 pub use directory::{AUDIT_DIRECTORY, REFUSED};
 pub use verify::{Anchor, Anchors, Broken, Checked, contradiction, of_journals, verify};
@@ -47,6 +47,8 @@ pub struct JournalConfig {
     pub member: u64,
     /// The journals: one for each runtime that serves clients, and [`REFUSED`].
     pub workers: RangeInclusive<u32>,
+    /// Whether there is also a journal of copies of the state.
+    pub records_copies: bool,
     /// Bytes that all segments of the node may take together.
     pub keep_bytes: u64,
     /// Whether answers wait until their records are durable.
@@ -81,9 +83,14 @@ impl Journals {
         Ok(Journals { journals, directory, spans: Mutex::default(), work, fatal })
     }
 
-    /// The journals, in the order of their workers.
+    /// The journals of the workers, in order.
     pub fn all(&self) -> &[Arc<Journal>] {
-        &self.journals
+        &self.journals[..self.directory.config.workers.clone().count()]
+    }
+
+    /// The journal of copies of the state, if the configuration has one.
+    pub fn copies(&self) -> Option<&Arc<Journal>> {
+        self.journals.iter().find(|journal| journal.worker() == COPIES)
     }
 
     /// Syncs what was written since the last time. A sync that fails ends the node.

@@ -8,7 +8,7 @@ use conclave_core::seams::Clock;
 use tokio::sync::Notify;
 
 use super::JournalConfig;
-use super::directory::{Directory, SegmentId, name, newer};
+use super::directory::{COPIES, Directory, SegmentId, name, newer};
 use super::segment::{self, Header, HeaderError, Scan};
 use super::worker::{Active, Journal};
 use crate::error::OpenError;
@@ -33,7 +33,7 @@ pub(super) fn open(
     fatal: &FatalHook,
     work: &Arc<Notify>,
 ) -> Result<(Arc<Directory>, Vec<Arc<Journal>>), OpenError> {
-    let workers = config.workers.clone();
+    let workers = config.workers.clone().chain(config.records_copies.then_some(COPIES));
     let directory = Arc::new(Directory::new(disk, clock, config, fatal.clone()));
     let found =
         directory.list().map_err(OpenError::directory(super::AUDIT_DIRECTORY, "list it"))?;
@@ -128,7 +128,7 @@ fn look(directory: &Directory, id: SegmentId) -> Result<Goes, OpenError> {
     }
     // What a killed process has written and not synced.
     file.sync_data().map_err(OpenError::file(&name(id), "sync it"))?;
-    if header.member != directory.config.member || header.own_link.is_some() {
+    if header.member != directory.config.member || header.format != segment::FORMAT {
         // Each segment says which member has written it, and in which format.
         return Ok(Goes::After(position));
     }

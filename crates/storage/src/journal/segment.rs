@@ -8,8 +8,8 @@ use conclave_core::journal::{
 /// First bytes of every segment.
 const MAGIC: &[u8; 8] = b"CNCLUSES";
 
-/// The format that this release writes, and the newest that it reads.
-pub(super) const FORMAT: u32 = 2;
+/// The format that this release writes, and the newest that it reads. Format 2 has no optional fields in its records.
+pub(super) const FORMAT: u32 = 3;
 
 /// The format of release 05cb57e. Its records are the same, but its header ends with a link of its own, which
 /// is part of the chain.
@@ -30,6 +30,7 @@ const LOOKED_AHEAD: usize = 4_096;
 /// What the first bytes of a segment say.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Header {
+    pub(super) format: u32,
     pub(super) node: u32,
     pub(super) member: u64,
     pub(super) cluster: String,
@@ -80,11 +81,11 @@ impl Header {
         Position { head: self.own_link.unwrap_or(self.position.head), ..self.position }
     }
 
-    /// The bytes in the newest format.
+    /// The bytes, in the layout that all formats but the first have.
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(HEADER_BYTES);
         bytes.extend_from_slice(MAGIC);
-        for number in [FORMAT, self.node, self.worker] {
+        for number in [self.format, self.node, self.worker] {
             bytes.extend_from_slice(&number.to_le_bytes());
         }
         for number in [self.member, self.number, self.begun_ms, self.position.next_seq] {
@@ -132,7 +133,7 @@ impl Header {
             return Err(HeaderError::Newer(format));
         }
         let position = Position { next_seq, head };
-        Ok(Header { node, member, cluster, worker, number, begun_ms, position, own_link })
+        Ok(Header { format, node, member, cluster, worker, number, begun_ms, position, own_link })
     }
 }
 
@@ -197,6 +198,7 @@ mod tests {
         let position = Position { next_seq: 0, head: [0; LINK_BYTES] };
         let cluster = "prod".to_owned();
         let header = Header {
+            format: FORMAT,
             node: 1,
             member: 2,
             cluster,

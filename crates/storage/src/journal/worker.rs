@@ -64,6 +64,10 @@ impl Journal {
         Journal { directory, worker, active, blocked, synced, work }
     }
 
+    pub(super) fn worker(&self) -> u32 {
+        self.worker
+    }
+
     /// The segment that is written: when it was begun, and its file.
     pub(super) fn segment(&self) -> (SegmentId, (u64, Arc<dyn StorageBackend>)) {
         let active = self.active();

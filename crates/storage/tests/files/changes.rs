@@ -44,6 +44,7 @@ fn open(disk: &SimDisk) -> AllAuditFiles {
         node: 3,
         member: 7,
         workers: 1..=1,
+        records_copies: false,
         keep_bytes: 1 << 30,
         answers_wait: false,
     };

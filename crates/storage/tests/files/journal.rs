@@ -52,6 +52,7 @@ impl World {
             node: 3,
             member: 7,
             workers: 1..=self.workers,
+            records_copies: false,
             answers_wait: self.answers_wait,
             keep_bytes: self.keep_bytes,
         };
@@ -125,6 +126,7 @@ fn links(bytes: &[u8]) -> ([u8; LINK_BYTES], [u8; LINK_BYTES]) {
 /// A use that is told by its size.
 pub fn sized(bytes: u64) -> Use {
     Use {
+        details: Default::default(),
         at_ms: 5,
         index: 9,
         principal: PrincipalId::NOBODY,

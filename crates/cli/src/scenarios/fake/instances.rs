@@ -69,7 +69,11 @@ impl Fake {
         _: Request<v1::ListInstancesRequest>,
     ) -> Answer<v1::ListInstancesAnswer> {
         let instances = self.called().instances.clone();
-        Ok(Response::new(v1::ListInstancesAnswer { instances, log_index: INDEX }))
+        Ok(Response::new(v1::ListInstancesAnswer {
+            instances,
+            log_index: INDEX,
+            next_cursor: None,
+        }))
     }
     async fn set_instance_policy(
         &self,
@@ -100,7 +104,7 @@ impl Fake {
         _: Request<v1::ListKeyRingsRequest>,
     ) -> Answer<v1::ListKeyRingsAnswer> {
         let rings = self.called().rings.clone();
-        Ok(Response::new(v1::ListKeyRingsAnswer { rings, log_index: INDEX }))
+        Ok(Response::new(v1::ListKeyRingsAnswer { rings, log_index: INDEX, next_cursor: None }))
     }
     /// A ring is never empty here: force is needed.
     async fn delete_key_ring(

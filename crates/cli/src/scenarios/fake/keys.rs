@@ -210,7 +210,12 @@ impl Fake {
             request_id: "7b".to_owned(),
             ..Default::default()
         };
-        Ok(Response::new(v1::HistoryAnswer { entries: vec![entry], log_index: 9 }))
+        Ok(Response::new(v1::HistoryAnswer {
+            entries: vec![entry],
+            log_index: 9,
+            key_id: "k1".to_owned(),
+            aliases: key.aliases,
+        }))
     }
     async fn get_impact(&self, r: Request<v1::GetKeyRequest>) -> Answer<v1::ImpactAnswer> {
         let key = self.change(&r.into_inner().key, |_| ())?.into_inner().key.unwrap_or_default();

@@ -374,6 +374,7 @@ pub fn entry(caller: Caller, command: Command) -> Entry {
             seen_index: Some(300),
             command,
             proof: None,
+            source: None,
         },
     }
 }

@@ -122,7 +122,12 @@ pub fn ring_record() -> RingRecord {
 }
 
 pub fn counts() -> Counts {
-    Counts { keys: [1, 2, 3, 4, 5], versions: [10, 20, 30, 40, 50], protected: Some(6) }
+    Counts {
+        keys: [1, 2, 3, 4, 5],
+        versions: [10, 20, 30, 40, 50],
+        protected: Some(6),
+        purged: None,
+    }
 }
 
 pub fn registration_record() -> RegistrationRecord {

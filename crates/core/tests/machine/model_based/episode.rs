@@ -203,6 +203,7 @@ impl Episode {
             seen_index: None,
             command,
             proof: None,
+            source: None,
         };
         self.apply(proposal)
     }

@@ -87,6 +87,7 @@ impl Core {
             seen_index: None,
             command,
             proof: None,
+            source: None,
         };
         let entry = Entry { stamp: Stamp::at(1), proposal };
         let (applied, _) = apply(&mut self.records, &mut self.digest, self.index, &entry);

@@ -63,6 +63,7 @@ fn entry(from: &mut Reader<'_>) -> Decoded<Entry> {
         seen_index: from.optional_u64()?,
         command: command(from)?,
         proof: None,
+        source: None,
     };
     Ok(Entry { stamp, proposal })
 }

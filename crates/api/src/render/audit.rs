@@ -1,0 +1,106 @@
+//! Audit records. They hold ids; names are looked up when a record is read.
+
+use super::access::scope_text;
+use super::keys::{approver, name_of};
+use super::timestamp;
+use conclave_core::audit::JournalEnd;
+use conclave_core::command::Scope;
+use conclave_core::facts::Facts;
+use conclave_core::ids::{InstanceId, KeyId, PrincipalId};
+use conclave_core::journal::Verdict;
+use conclave_core::journal::search::Record;
+use conclave_core::state::State;
+use conclave_core::view::{NoRecords, View};
+use conclave_proto::v1;
+use std::collections::BTreeMap;
+
+/// Records with the present names of their keys.
+pub(crate) fn records(state: &State<'_>, view: &View, records: &[Record]) -> Vec<v1::AuditRecord> {
+    let mut names = BTreeMap::new();
+    let named = |one: &Record| {
+        let of_key = |id| names.entry(id).or_insert_with(|| key_names(state, view, id)).clone();
+        let (key_instance, key_aliases) = one.key.map(of_key).unwrap_or_default();
+        v1::AuditRecord { key_instance, key_aliases, ..record(state, view, one) }
+    };
+    records.iter().map(named).collect()
+}
+
+/// A record without the names of keys, which costs no read of the state: a sink gets every use.
+pub(crate) fn for_sink(view: &View, one: &Record) -> v1::AuditRecord {
+    record(&State(&NoRecords), view, one)
+}
+
+fn record(state: &State<'_>, view: &View, record: &Record) -> v1::AuditRecord {
+    let facts = record.about.clone().unwrap_or_default();
+    let (node, thread) = record.chain.map_or((0, 0), |chain| (chain.node, chain.worker));
+    let principal = Some(record.principal).filter(|id| *id != PrincipalId::NOBODY);
+    v1::AuditRecord {
+        seq: record.seq,
+        prev: record.prev.to_vec(),
+        hash: record.hash.to_vec(),
+        at: Some(timestamp(record.at_ms)),
+        node,
+        thread,
+        log_index: record.index,
+        principal: principal.map(|id| name_of(view, id)).unwrap_or_default(),
+        action: record.action.clone(),
+        key_id: record.key.map(|key| key.to_string()).unwrap_or_default(),
+        version: record.version.unwrap_or_default(),
+        verdict: match record.verdict {
+            Verdict::Ok => v1::AuditVerdict::Ok,
+            Verdict::Refused => v1::AuditVerdict::Refused,
+            Verdict::Failed => v1::AuditVerdict::Failed,
+        }
+        .into(),
+        reason: record.reason.clone().unwrap_or_default(),
+        request_id: record.request.map(|request| request.0.to_string()).unwrap_or_default(),
+        bytes: record.bytes,
+        principal_id: principal.map(|id| id.to_string()).unwrap_or_default(),
+        chains: record.journals.iter().flatten().map(chain_end).collect(),
+        about_text: facts_text(state, view, &facts),
+        source: facts.0.get(Facts::SOURCE).cloned().unwrap_or_default(),
+        approved_by: facts.approvers().map(|id| approver(view, id)).collect(),
+        about: facts.0,
+        key_aliases: Vec::new(),
+        key_instance: String::new(),
+    }
+}
+
+/// The name of a key's instance, and its aliases; empty for a purged key.
+fn key_names(state: &State<'_>, view: &View, id: KeyId) -> (String, Vec<String>) {
+    let names = state
+        .key(id)
+        .and_then(|key| Some((view.instance(key.instance)?.name.clone(), key.aliases)));
+    names.unwrap_or_default()
+}
+
+/// The facts that have no field of their own, with names in place of ids where the object still exists.
+fn facts_text(state: &State<'_>, view: &View, facts: &Facts) -> String {
+    let named = |name: &str, value: &str| match (name, value.split_once(':')) {
+        ("principal", _) => Some(name_of(view, PrincipalId(value.parse().ok()?))),
+        ("instance", _) => Some(view.instance(InstanceId(value.parse().ok()?))?.name.clone()),
+        ("scope", Some(("instance", id))) => {
+            Some(scope_text(state, view, Scope::Instance(InstanceId(id.parse().ok()?))))
+        }
+        ("scope", Some(("key", id))) => {
+            let (instance, aliases) = key_names(state, view, KeyId(id.parse().ok()?));
+            Some(format!("key:{instance}/{}", aliases.first()?))
+        }
+        _ => None,
+    };
+    let shown =
+        facts.0.iter().filter(|(name, _)| *name != Facts::SOURCE && *name != Facts::APPROVED_BY);
+    let shown = shown
+        .map(|(name, value)| format!("{name}={}", named(name, value).as_ref().unwrap_or(value)));
+    shown.collect::<Vec<_>>().join(" ")
+}
+
+fn chain_end(end: &JournalEnd) -> v1::AuditChainEnd {
+    v1::AuditChainEnd {
+        member: end.member,
+        node: end.node,
+        thread: end.worker,
+        records: end.records,
+        hash: end.link.to_vec(),
+    }
+}

@@ -1,0 +1,97 @@
+//! The optional fields of a journal record. Readers get them as [`Facts`], which members and clients of older releases
+//! pass on unchanged.
+
+use super::frame::take;
+use crate::facts::Facts;
+use crate::ids::InstanceId;
+use std::net::IpAddr;
+use std::str::FromStr;
+use uuid::Uuid;
+
+/// Flags that say which fields a record has, in the order of the fields. They share a byte with the verdict.
+const IPV4: u8 = 0x10;
+const IPV6: u8 = 0x20;
+const INSTANCE: u8 = 0x40;
+const RECIPIENT: u8 = 0x80;
+/// All of these flags.
+pub(super) const FLAGS: u8 = IPV4 | IPV6 | INSTANCE | RECIPIENT;
+/// The size of all fields together.
+pub(super) const MOST_BYTES: usize = 16 + 16 + 4;
+
+const INSTANCE_FACT: &str = "instance";
+const RECIPIENT_FACT: &str = "to_node";
+
+/// The optional fields of a journal record.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Details {
+    /// The caller's address.
+    pub source: Option<IpAddr>,
+    /// The instance that a refused call named, if it named no key.
+    pub instance: Option<InstanceId>,
+    /// The node to which a snapshot was sent.
+    pub recipient: Option<u32>,
+}
+
+impl Details {
+    /// Appends the fields that are present, and returns their flags.
+    pub(super) fn append(&self, to: &mut Vec<u8>) -> u8 {
+        let mut flags = 0;
+        let mut add = |flag: u8, bytes: &[u8]| {
+            flags |= flag;
+            to.extend_from_slice(bytes);
+        };
+        match self.source {
+            Some(IpAddr::V4(address)) => add(IPV4, &address.octets()),
+            Some(IpAddr::V6(address)) => add(IPV6, &address.octets()),
+            None => {}
+        }
+        if let Some(instance) = &self.instance {
+            add(INSTANCE, instance.bytes());
+        }
+        if let Some(node) = self.recipient {
+            add(RECIPIENT, &node.to_le_bytes());
+        }
+        flags
+    }
+
+    /// Reads the fields that `flags` announce.
+    pub(super) fn read(flags: u8, rest: &mut &[u8]) -> Option<Details> {
+        let source = match flags & (IPV4 | IPV6) {
+            0 => None,
+            IPV4 => Some(IpAddr::from(take::<4>(rest)?)),
+            IPV6 => Some(IpAddr::from(take::<16>(rest)?)),
+            _ => return None,
+        };
+        let mut details = Details { source, ..Details::default() };
+        if flags & INSTANCE != 0 {
+            details.instance = Some(InstanceId(Uuid::from_bytes(take(rest)?)));
+        }
+        if flags & RECIPIENT != 0 {
+            details.recipient = Some(u32::from_le_bytes(take(rest)?));
+        }
+        Some(details)
+    }
+
+    /// The fields that are present; `None` if there are none.
+    pub(super) fn facts(&self) -> Option<Facts> {
+        let facts = Facts::default()
+            .with_source(self.source)
+            .and_some(INSTANCE_FACT, self.instance)
+            .and_some(RECIPIENT_FACT, self.recipient);
+        (!facts.0.is_empty()).then_some(facts)
+    }
+
+    /// The inverse of [`Details::facts`]; `None` if no record has exactly these facts.
+    pub(super) fn of_facts(facts: Option<&Facts>) -> Option<Details> {
+        let details = Details {
+            source: parsed(facts, Facts::SOURCE),
+            instance: parsed(facts, INSTANCE_FACT).map(InstanceId),
+            recipient: parsed(facts, RECIPIENT_FACT),
+        };
+        (details.facts().as_ref() == facts).then_some(details)
+    }
+}
+
+fn parsed<T: FromStr>(facts: Option<&Facts>, name: &str) -> Option<T> {
+    facts?.0.get(name)?.parse().ok()
+}

@@ -1,0 +1,121 @@
+//! Role bindings, and their index by scope.
+//!
+//! The index exists from [`features::TENANT_BOUNDS`] on. It leaves out bindings on the whole cluster.
+
+use super::places::{binding_key, prefix_end, subject_prefix};
+use super::{State, StateMut};
+use crate::codec::Stored;
+use crate::features;
+use crate::grant::{Grant, Scope, Subject};
+use crate::ids::InstanceId;
+use crate::model::BindingRecord;
+use crate::records::Table;
+use minicbor::{Decode, Encode};
+use std::ops::Bound;
+use uuid::Uuid;
+
+/// A record of [`Table::ScopeBindings`].
+#[derive(Encode, Decode)]
+struct IndexEntry {
+    /// The instance whose bound the binding counts against. It outlives the key that the grant may name.
+    #[n(0)]
+    instance: InstanceId,
+    #[n(1)]
+    grant: Grant,
+}
+
+impl Stored for IndexEntry {}
+
+impl State<'_> {
+    /// The bindings of one subject.
+    pub fn bindings_of(&self, subject: &Subject) -> Vec<BindingRecord> {
+        let from = subject_prefix(subject);
+        let to = prefix_end(&from);
+        let to = to.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
+        self.page(Table::Bindings, Bound::Included(&from), to, usize::MAX)
+    }
+
+    /// The binding of exactly this grant.
+    pub fn binding(&self, grant: &Grant) -> Option<BindingRecord> {
+        self.read(Table::Bindings, &binding_key(grant))
+    }
+
+    /// All bindings, in order of their subjects.
+    pub fn bindings(&self, limit: usize) -> Vec<BindingRecord> {
+        self.page(Table::Bindings, Bound::Unbounded, Bound::Unbounded, limit)
+    }
+
+    /// The number of bindings on an instance, its key rings and its keys.
+    pub fn bindings_in(&self, instance: InstanceId) -> u64 {
+        self.read(Table::ScopeBindings, instance.bytes()).unwrap_or_default()
+    }
+
+    /// The instance that contains a scope; `None` for the cluster and for an object that was removed.
+    pub(crate) fn instance_containing(&self, scope: Scope) -> Option<InstanceId> {
+        match scope {
+            Scope::Cluster => None,
+            Scope::Instance(instance) => self.instance(instance).map(|_| instance),
+            Scope::Ring(instance, ring) => self.ring(instance, ring).map(|_| instance),
+            Scope::Key(key) => self.key(key).map(|key| key.instance),
+        }
+    }
+
+    /// The instance whose bound an existing binding counts against.
+    pub(crate) fn binding_counts_in(&self, grant: &Grant) -> Option<InstanceId> {
+        let entry: IndexEntry = self.read(Table::ScopeBindings, &index_key(grant)?)?;
+        Some(entry.instance)
+    }
+
+    /// At most `limit` grants on the instance, key ring or key with this id.
+    pub(crate) fn grants_on(&self, object: Uuid, limit: usize) -> Vec<Grant> {
+        let to = prefix_end(object.as_bytes());
+        let to = to.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
+        let from = Bound::Excluded(&object.as_bytes()[..]);
+        let entries: Vec<IndexEntry> = self.page(Table::ScopeBindings, from, to, limit);
+        entries.into_iter().map(|entry| entry.grant).collect()
+    }
+}
+
+impl StateMut<'_> {
+    /// Writes a role binding.
+    pub fn put_binding(&mut self, binding: &BindingRecord) {
+        self.put(Table::Bindings, &binding_key(&binding.grant), binding);
+        if self.read().machine().feature_level() >= features::TENANT_BOUNDS
+            && let Some(instance) = self.read().instance_containing(binding.grant.scope)
+        {
+            self.index_binding(instance, &binding.grant);
+        }
+    }
+
+    /// Removes a role binding.
+    pub fn delete_binding(&mut self, grant: &Grant) {
+        self.0.delete(Table::Bindings, &binding_key(grant));
+        if let Some((instance, key)) = self.read().binding_counts_in(grant).zip(index_key(grant)) {
+            self.0.delete(Table::ScopeBindings, &key);
+            match self.read().bindings_in(instance).saturating_sub(1) {
+                0 => self.0.delete(Table::ScopeBindings, instance.bytes()),
+                count => self.put(Table::ScopeBindings, instance.bytes(), &count),
+            }
+        }
+    }
+
+    /// Adds a binding to the index, unless it is there already.
+    pub(crate) fn index_binding(&mut self, instance: InstanceId, grant: &Grant) {
+        let Some(key) = index_key(grant) else { return };
+        if self.0.get(Table::ScopeBindings, &key).is_none() {
+            self.insert(Table::ScopeBindings, &key, &IndexEntry { instance, grant: grant.clone() });
+            let count = self.read().bindings_in(instance) + 1;
+            self.put(Table::ScopeBindings, instance.bytes(), &count);
+        }
+    }
+}
+
+fn index_key(grant: &Grant) -> Option<Vec<u8>> {
+    let object = match &grant.scope {
+        Scope::Cluster => return None,
+        Scope::Instance(instance) => instance.bytes(),
+        Scope::Ring(_, ring) => ring.bytes(),
+        Scope::Key(key) => key.bytes(),
+    };
+    Some([&object[..], &binding_key(grant)].concat())
+}

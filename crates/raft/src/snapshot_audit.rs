@@ -1,0 +1,41 @@
+//! Audit records of the snapshots that this member sends.
+
+use crate::node::Inner;
+use crate::types::SnapshotMeta;
+use conclave_core::journal::{Operation, Use, UseJournal};
+use conclave_core::seams::Clock;
+use conclave_storage::SnapshotFile;
+use std::sync::Arc;
+
+/// Writes into the node's journal of copies.
+#[derive(Clone)]
+pub(crate) struct SnapshotAudit {
+    journal: Option<Arc<dyn UseJournal>>,
+    clock: Arc<dyn Clock>,
+}
+
+impl Inner {
+    pub(crate) fn snapshot_audit(&self) -> SnapshotAudit {
+        let journal = self.seams.audit.uses.copies().map(|it| it.clone() as Arc<dyn UseJournal>);
+        SnapshotAudit { journal, clock: self.seams.clock.clone() }
+    }
+}
+
+impl SnapshotAudit {
+    /// Records a snapshot before its first byte is sent. If the journal cannot be written, the snapshot is logged and
+    /// sent anyway: the quorum may depend on it.
+    pub(crate) fn record(&self, node: u32, meta: &SnapshotMeta, file: &SnapshotFile) {
+        let Some(journal) = &self.journal else { return };
+        let index = meta.last_log_id.map_or(0, |id| id.index);
+        let mut copy =
+            Use::of_copy(Operation::SendSnapshot, self.clock.wall_ms(), index, file.len());
+        copy.details.recipient = Some(node);
+        if journal.append(&[copy]).is_err() {
+            tracing::error!(
+                node,
+                index,
+                "a snapshot is sent, but its audit record cannot be written"
+            );
+        }
+    }
+}

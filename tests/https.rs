@@ -1,0 +1,59 @@
+//! Plain HTTPS requests to a node, for what the SDK would not send.
+
+use std::net::Ipv4Addr;
+use std::sync::Arc;
+
+use conclave_harness::network::API_PORT;
+use conclave_harness::workload::block_on;
+use conclave_harness::{Cluster, Failure, Result};
+use http_body_util::{BodyExt, Full};
+use hyper::body::Bytes;
+use hyper::client::conn::http2;
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use rustls::pki_types::{CertificateDer, ServerName, pem::PemObject};
+use tokio::net::TcpSocket;
+use tokio_rustls::TlsConnector;
+
+/// Posts `body` to node 1 from the loopback address `from`, and returns the body of the response.
+pub fn post(
+    cluster: &Cluster,
+    from: Ipv4Addr,
+    path: &str,
+    headers: &[(&str, &str)],
+    body: Vec<u8>,
+) -> Result<String> {
+    let failed = |error: &dyn std::fmt::Display| Failure::harness(error.to_string());
+    let (tls, ip) = (connector(cluster)?, cluster.network().ip(1));
+    let request = http::Request::post(format!("https://{ip}:{API_PORT}{path}"));
+    let request =
+        headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
+    let request = request.body(Full::new(Bytes::from(body))).map_err(|e| failed(&e))?;
+    block_on(async {
+        let socket = TcpSocket::new_v4()?;
+        socket.bind((from, 0).into())?;
+        let socket = socket.connect((ip, API_PORT).into()).await?;
+        let stream = TokioIo::new(tls.connect(ServerName::IpAddress(ip.into()), socket).await?);
+        let shaken = http2::handshake(TokioExecutor::new(), stream).await;
+        let (mut sender, connection) = shaken.map_err(|e| failed(&e))?;
+        tokio::spawn(connection);
+        let response = sender.send_request(request).await.map_err(|e| failed(&e))?;
+        let body = response.into_body().collect().await.map_err(|e| failed(&e))?;
+        Ok(String::from_utf8_lossy(&body.to_bytes()).into_owned())
+    })
+}
+
+/// TLS that trusts the cluster and shows nothing.
+pub fn connector(cluster: &Cluster) -> Result<TlsConnector> {
+    let text = |error: &dyn std::fmt::Display| Failure::harness(error.to_string());
+    let mut roots = rustls::RootCertStore::empty();
+    let ca = CertificateDer::from_pem_file(cluster.pki().cert("ca")).map_err(|e| text(&e))?;
+    roots.add(ca).map_err(|e| text(&e))?;
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+    let mut config = rustls::ClientConfig::builder_with_provider(provider)
+        .with_protocol_versions(&[&rustls::version::TLS13])
+        .map_err(|e| text(&e))?
+        .with_root_certificates(roots)
+        .with_no_client_auth();
+    config.alpn_protocols = vec![b"h2".to_vec()];
+    Ok(TlsConnector::from(Arc::new(config)))
+}
