@@ -21,6 +21,7 @@ mod permissions;
 mod quorum;
 mod repair;
 mod restarts;
+mod restore;
 mod secrets;
 mod sinks;
 mod startup;

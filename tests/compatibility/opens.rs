@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use conclave_harness::cluster::directory;
 use conclave_harness::{Cli, Cluster, Result, ensure};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::fixture::{Fixture, Stop, decrypt_shares};
 use super::probe::check_all;
@@ -53,10 +53,37 @@ fn backups_restore_with_their_ledger() -> Result<()> {
         let restore = "operator snapshot restore backup --data-dir node-1/data --ledger ledger";
         cluster.cli_bare(&[1]).ok(&restore.split(' ').collect::<Vec<_>>())?;
         start(cluster, &[1])?;
-        check_all(&fixture.backup_probes, &cluster.cli_bare(&[1]), &root)?;
+        let mut probes = fixture.backup_probes.clone();
+        probes.iter_mut().for_each(|probe| probe.revise(by_the_restore_rule));
+        check_all(&probes, &cluster.cli_bare(&[1]), &root)?;
         takes_writes(&cluster.cli_at(1))
     })?;
     ensure(restored > 0, || "no fixture has a backup".to_owned())
+}
+
+/// Unlike release 54ea8e5, a restore holds deletions, voids requests, and tells a lost version from tampering.
+fn by_the_restore_rule(command: &str, expected: &mut Value) {
+    for key in items(expected, "keys").filter(|key| key["state"] == "Destroyed") {
+        for time in ["restore_until", "material_erases_at", "purge_at"] {
+            key["deletion"][time] = Value::Null;
+        }
+        key["deletion"]["held"] = true.into();
+    }
+    for request in items(expected, "requests") {
+        if request["state"] == "open" || request["state"] == "granted" {
+            *request = json!({"id": request["id"], "state": "void"});
+        }
+    }
+    if let Some(alarms) = expected.pointer_mut("/cluster/alarms") {
+        *alarms = json!([{"kind": "restore_unconfirmed"}]);
+    }
+    if command.contains("cipher/orders-v4") && expected["error"].is_object() {
+        *expected = json!({"error": {"reason": "NOT_FOUND"}});
+    }
+}
+
+fn items<'a>(object: &'a mut Value, field: &str) -> impl Iterator<Item = &'a mut Value> {
+    object.get_mut(field).and_then(Value::as_array_mut).into_iter().flatten()
 }
 
 /// Checks every fixture, even after a failure, to show which releases are affected.

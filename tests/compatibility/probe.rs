@@ -41,6 +41,11 @@ impl Probe {
         }
     }
 
+    /// Changes the expected output where this release deliberately differs.
+    pub fn revise(&mut self, revise: impl FnOnce(&str, &mut Value)) {
+        revise(&self.args.join(" "), &mut self.json);
+    }
+
     fn differences(&self, cli: &Cli, root: &Path) -> Result<Vec<String>> {
         let args: Vec<&str> = self.args.iter().map(String::as_str).chain(["-o", "json"]).collect();
         let output = cli.run(&args)?;

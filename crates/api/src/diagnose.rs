@@ -103,6 +103,7 @@ fn level_of(kind: AlarmKind) -> v1::FindingLevel {
         | AlarmKind::PolicyUnsatisfiable
         | AlarmKind::Recovery
         | AlarmKind::RenewalStuck
+        | AlarmKind::RestoreUnconfirmed
         | AlarmKind::ShareUnproven
         | AlarmKind::SinkStuck => v1::FindingLevel::Warning,
     }

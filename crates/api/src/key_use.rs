@@ -311,6 +311,7 @@ impl KeyUse {
         };
         draft.with(key.id, Some(version));
         let version = self.version(key.id, version, view.index(), || match target {
+            _ if key.has_skipped(version) => lost_version(key.id, version),
             Wanted::Version(..) => ApiError::not_found(ObjectKind::Version, version),
             // A number that the key never had can only come from a damaged ciphertext.
             Wanted::Primary(_) | Wanted::Named { .. } => not_authentic(),
@@ -551,6 +552,18 @@ fn is_only(named: KeyId, wanted: KeyId) -> Result<(), Undecided> {
     Err(ApiError::new(Reason::CiphertextWrongKey, message, next)
         .with("key", wanted.to_string())
         .into())
+}
+
+/// A version whose number a restore has skipped.
+fn lost_version(key: KeyId, version: u32) -> ApiError {
+    ApiError::new(
+        Reason::NotFound,
+        format!(
+            "this cluster was restored from a backup, and version {version} of key {key} was made after this backup"
+        ),
+        "restore a newer backup on another host and decrypt there; without one, the version is lost",
+    )
+    .with("version", version.to_string())
 }
 
 /// One answer for tampered ciphertexts, wrong associated data and wrong keys: who tries learns

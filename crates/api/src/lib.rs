@@ -12,6 +12,7 @@
 
 mod accept_time;
 mod config;
+mod confirm_restore;
 mod courier;
 mod diagnose;
 mod error;

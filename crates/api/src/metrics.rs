@@ -265,7 +265,7 @@ impl Watch {
         let near_limit = lock(&metrics.near_limit).go_on(|after| {
             let keys = state.keys(after, PAGE).into_iter();
             let is_near = |key: &KeyRecord| {
-                key.primary_version >= VERSIONS_WARNED && key.state != KeyState::Destroyed
+                key.version_count() >= VERSIONS_WARNED && key.state != KeyState::Destroyed
             };
             keys.map(|key| (key.id, is_near(&key))).collect()
         });

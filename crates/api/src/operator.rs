@@ -174,6 +174,14 @@ impl OperatorService {
         self.believe(call, &request).await
     }
 
+    async fn confirm_restore(
+        &self,
+        call: &Call,
+        request: v1::ConfirmRestoreRequest,
+    ) -> Result<v1::ConfirmRestoreAnswer, ApiError> {
+        self.release_holds(call, &request).await
+    }
+
     async fn diagnose(
         &self,
         call: &Call,

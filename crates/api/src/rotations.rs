@@ -79,7 +79,7 @@ impl Rotations {
     async fn rotate_by_schedule(&self, point: &ReadPoint, key: KeyId) -> Result<bool, ApiError> {
         let record = State(&*self.gate.replica().state()).key(key);
         let Some(record) = record else { return Ok(false) };
-        let version = record.primary_version.saturating_add(1);
+        let version = record.next_version();
         let material = self.key_use.fresh_material(point, key, version, record.algorithm)?;
         let rotation = RotateKey { key, version, material, imported: None };
         let command = Command::ScheduledRotation(ScheduledRotation(rotation));

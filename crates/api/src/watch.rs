@@ -12,6 +12,7 @@ use conclave_core::alarms::{Alarm, AlarmKind};
 use conclave_core::approvals::roster::has_unsatisfiable_policy;
 use conclave_core::journal::UseJournal;
 use conclave_core::limits::{HOUR_MS, PROVEN_WITHIN_MS};
+use conclave_core::restore::hold::Waiting;
 use conclave_core::state::State;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -24,6 +25,8 @@ const STUCK_MS: u64 = 60_000;
 const POLICIES_CHECKED_MS: u64 = 2_000;
 /// So many of them are counted.
 const UNTOLD_SHOWN: usize = 100;
+/// Held keys are counted up to this number.
+const HELD_COUNTED: usize = 1_000;
 
 /// One a node.
 pub(crate) struct Watch {
@@ -88,6 +91,7 @@ impl Watch {
             found.push((AlarmKind::NoticesStuck, text, next.to_owned()));
         }
         found.extend([self.unproven(), self.recovery(), self.stuck()].into_iter().flatten());
+        found.extend(self.unconfirmed_restore());
         found.extend(self.unsatisfiable_policy());
         found
     }
@@ -103,6 +107,17 @@ impl Watch {
         let text = "an approval policy has too few approvers with a role and a valid credential";
         let next = "see which: `ListApprovalPolicies`; add approvers and accept them: `AcceptApprovers`; if too few remain for that, custodians recover the request";
         is_found.then(|| (AlarmKind::PolicyUnsatisfiable, text.to_owned(), next.to_owned()))
+    }
+
+    fn unconfirmed_restore(&self) -> Option<(AlarmKind, String, String)> {
+        let Waiting { keys, instances } =
+            Waiting::of(&State(&*self.gate.replica().state()), HELD_COUNTED)?;
+        let more = if keys == HELD_COUNTED { " or more" } else { "" };
+        let text = format!(
+            "a restore waits for confirmation, with deletions on hold (destroyed keys: {keys}{more}, closed instances: {instances})"
+        );
+        let next = "restore the keys and reopen the instances that are still needed; then an Administrator confirms: `ConfirmRestore`";
+        Some((AlarmKind::RestoreUnconfirmed, text, next.to_owned()))
     }
 
     /// Shares that nobody has shown for long.

@@ -4,7 +4,7 @@
 //! Here the command or the option stands in its place.
 
 /// Names of the API, each with the command or the option that does the same.
-const WORDS: [(&str, &str); 42] = [
+const WORDS: [(&str, &str); 43] = [
     ("AcceptApprovers", "conclave policy accept SCOPE NAME"),
     ("AcceptTime", "conclave operator accept-time"),
     ("AddCredential", "conclave principal credential add"),
@@ -12,6 +12,7 @@ const WORDS: [(&str, &str); 42] = [
     ("BindRole", "conclave role bind ROLE --principal NAME --scope SCOPE"),
     ("CancelDeletion", "conclave key cancel-deletion KEY"),
     ("ChangeMember", "conclave operator members promote NODE"),
+    ("ConfirmRestore", "conclave operator confirm-restore"),
     ("CreateImportParams", "conclave key import-params --out FILE"),
     ("DeleteKey", "conclave key delete KEY"),
     ("DeleteNow", "conclave key delete-now KEY"),

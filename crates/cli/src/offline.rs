@@ -39,6 +39,8 @@ pub enum Work {
     Survey {
         /// The directory.
         data_dir: PathBuf,
+        /// Ledgers of the lost nodes.
+        ledgers: Vec<PathBuf>,
     },
     /// Check a copy of the journal of uses of a node.
     VerifyAudit {
@@ -60,6 +62,8 @@ pub enum Work {
     RecoverQuorum {
         /// The directory.
         data_dir: PathBuf,
+        /// Ledgers of the lost nodes.
+        ledgers: Vec<PathBuf>,
     },
     /// Convert a data directory of format 1.
     MigrateData {

@@ -1,6 +1,7 @@
 //! `conclave operator …`.
 
 mod certificates;
+mod confirm_restore;
 mod custodian;
 mod diagnose;
 mod drill;
@@ -59,6 +60,8 @@ pub enum OperatorVerb {
     RevokeCertificate(certificates::RevokeArgs),
     /// Put cluster time forward to the clocks of the nodes: keys that are due by then are destroyed
     AcceptTime(time::AcceptArgs),
+    /// After a restore or recover-quorum, restart the timers that erase destroyed keys and purge closed instances
+    ConfirmRestore(confirm_restore::ConfirmArgs),
 }
 
 pub(crate) async fn run(verb: OperatorVerb, globals: &Globals, offline: Offline) -> Outcome {
@@ -77,6 +80,7 @@ pub(crate) async fn run(verb: OperatorVerb, globals: &Globals, offline: Offline)
         OperatorVerb::Reload => certificates::reload(globals).await,
         OperatorVerb::RevokeCertificate(args) => certificates::revoke(&args, globals).await,
         OperatorVerb::AcceptTime(args) => time::accept(&args, globals).await,
+        OperatorVerb::ConfirmRestore(args) => confirm_restore::run(&args, globals).await,
     }
 }
 
@@ -110,6 +114,7 @@ pub(crate) fn interruption(verb: &OperatorVerb) -> Option<Error> {
         | OperatorVerb::Diagnose
         | OperatorVerb::Reload
         | OperatorVerb::RevokeCertificate(_)
+        | OperatorVerb::ConfirmRestore(_)
         | OperatorVerb::AcceptTime(_) => return None,
     };
     Some(Error::new(Reason::Interrupted, message, next))

@@ -182,6 +182,17 @@ impl Client {
         self.change::<rpc::AcceptTime>(request).await
     }
 
+    /// Restarts the deletion timers that a restore holds, each with its full window.
+    ///
+    /// # Errors
+    /// `PERMISSION_DENIED`; `APPROVAL_REQUIRED` under a cluster policy that covers `SetDeletionFloor`.
+    pub async fn confirm_restore(
+        &self,
+        request: v1::ConfirmRestoreRequest,
+    ) -> Result<v1::ConfirmRestoreAnswer, Error> {
+        self.change::<rpc::ConfirmRestore>(request).await
+    }
+
     /// A part of a backup. All parts have to come from one node: use a client that knows only that.
     ///
     /// # Errors

@@ -85,6 +85,9 @@ pub enum AlarmKind {
     /// An approval policy has too few approvers. No node reports it: it is in the state.
     #[n(21)]
     PolicyUnsatisfiable,
+    /// A restore holds deletions until it is confirmed. No node reports it: it is in the state.
+    #[n(22)]
+    RestoreUnconfirmed,
 }
 
 impl AlarmKind {
@@ -113,6 +116,7 @@ impl AlarmKind {
             AlarmKind::Recovery => "recovery",
             AlarmKind::RenewalStuck => "renewal_stuck",
             AlarmKind::PolicyUnsatisfiable => "policy_unsatisfiable",
+            AlarmKind::RestoreUnconfirmed => "restore_unconfirmed",
         }
     }
 }

@@ -4,13 +4,9 @@
 
 use crate::audit::{self, NewRecord};
 use crate::digest::{StateDigest, Tracked};
-use crate::ids::{KeyId, PrincipalId, RequestId};
-use crate::keys;
-use crate::ledger::Fate;
-use crate::lifecycle::KeyState;
+use crate::ids::{PrincipalId, RequestId};
 use crate::member::MembersRecord;
 use crate::model::MachineRecord;
-use crate::mutants::Mutant;
 use crate::records::Records;
 use crate::state::StateMut;
 use crate::step::Step;
@@ -26,47 +22,7 @@ pub struct Anew {
     pub lineage: [u8; 16],
 }
 
-/// What became of keys.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Turned {
-    /// So many were purged.
-    pub purged: u64,
-    /// So many could be used or were to be deleted, and are disabled now.
-    pub disabled: u64,
-}
-
 impl Anew {
-    /// Does to keys what has happened to them later, or may have. Nothing is enabled, and no deletion goes on: it may have
-    /// been cancelled.
-    pub fn turn(
-        self,
-        records: &mut dyn Records,
-        digest: &mut StateDigest,
-        fates: &[(KeyId, Fate)],
-    ) -> Turned {
-        self.step(records, digest, |step| {
-            let mut turned = Turned::default();
-            for (id, fate) in fates {
-                let Some(key) = step.read().key(*id) else { continue };
-                match fate {
-                    Fate::Gone if Mutant::PurgedComesBack.active() => {}
-                    Fate::Gone => {
-                        keys::purge_later(step, &key);
-                        turned.purged += 1;
-                    }
-                    Fate::Off
-                        if key.state.is_usable() || key.state == KeyState::PendingDeletion =>
-                    {
-                        keys::disable_later(step, key, self.action);
-                        turned.disabled += 1;
-                    }
-                    Fate::Off => {}
-                }
-            }
-            turned
-        })
-    }
-
     /// Nobody takes part any more, no ceremony runs, and the audit chain says what was done.
     pub fn finish(self, records: &mut dyn Records, digest: &mut StateDigest) {
         self.step(records, digest, |step| {
@@ -95,7 +51,7 @@ impl Anew {
         });
     }
 
-    fn step<T>(
+    pub(crate) fn step<T>(
         self,
         records: &mut dyn Records,
         digest: &mut StateDigest,

@@ -189,6 +189,49 @@ impl Point {
     }
 }
 
+/// More than any point has, and so more than an interrupted write can leave.
+pub const LONGEST_TAIL: u64 = 64 << 20;
+/// A disk writes this many bytes completely or not at all.
+const SECTOR: usize = 512;
+/// A signature does not end in this many zeros by chance.
+const UNWRITTEN: [u8; 4] = [0; 4];
+
+/// Whether `tail`, the unreadable rest of a file from `offset` on, is what an interrupted write left after the point
+/// signed with `before`. Otherwise a point that was completely written has been damaged.
+pub fn is_torn_tail(key: &[u8; 32], before: &Signature, offset: u64, tail: &[u8]) -> bool {
+    let frame = |at: usize, length: u32| {
+        let end = (at + POINT_HEAD + SIGNATURE).checked_add(length as usize)?;
+        tail.get(at..end).filter(|_| length > 0)
+    };
+    let lengths = |at: usize| {
+        let (length, rest) = tail.get(at..)?.split_first_chunk()?;
+        Some([u32::from_le_bytes(*length), !u32::from_le_bytes(*rest.first_chunk()?)])
+    };
+    let intact = |at: usize| {
+        let [length, again] = lengths(at)?;
+        frame(at, length).filter(|_| length == again)
+    };
+    // A point is synced before the next one is written, so only the last one can be torn.
+    if (1..tail.len()).any(|at| intact(at).is_some()) {
+        return false;
+    }
+    let is_signed = |point: &&[u8]| {
+        let (bytes, signature) = point[POINT_HEAD..].split_at(point.len() - POINT_HEAD - SIGNATURE);
+        signed(key, before, bytes, signature).is_some()
+    };
+    let with_damaged_head =
+        || lengths(0)?.into_iter().filter_map(|length| frame(0, length)).find(is_signed);
+    let Some(point) = intact(0).or_else(with_damaged_head) else { return true };
+    // The file has grown, but sectors of the point never reached the disk and read as zeros.
+    let (first, rest) =
+        point.split_at((SECTOR - (offset % SECTOR as u64) as usize).min(point.len()));
+    let is_zero = |bytes: &[u8]| bytes.iter().all(|byte| *byte == 0);
+    point.ends_with(&UNWRITTEN)
+        || (tail.len() > point.len() && is_zero(&tail[point.len() - 1..]))
+        || is_zero(first)
+        || rest.chunks(SECTOR).any(is_zero)
+}
+
 /// The signature, if it is good.
 fn signed(key: &[u8; 32], before: &[u8], bytes: &[u8], signature: &[u8]) -> Option<Signature> {
     let key = UnparsedPublicKey::new(&ED25519, key);
@@ -247,5 +290,31 @@ mod tests {
             assert!(read(&key, &changed).is_err(), "byte {at}");
         }
         assert!(read(&key, &all[ends[0]..]).is_err(), "one is left out");
+    }
+
+    #[test]
+    fn a_torn_tail_is_told_from_damage() {
+        let key = Ed25519KeyPair::from_seed_unchecked(&[1; 32]).unwrap();
+        let sign = |message: &[u8]| key.sign(message).as_ref().try_into().ok();
+        let point = Point { at_ms: 0, first: 5, entries: vec![ByteVec::from(vec![9; 2_000])] };
+        let (whole, signature) = point.sealed(&[7; SIGNATURE], sign).unwrap();
+        let (next, _) = point.sealed(&signature, sign).unwrap();
+        let public = key.public_key().as_ref().try_into().unwrap();
+        let is_torn = |tail: &[u8]| is_torn_tail(&public, &[7; SIGNATURE], 1_024, tail);
+        let zeroed = |range: std::ops::Range<usize>| {
+            let mut bytes = whole.clone();
+            bytes[range].fill(0);
+            bytes
+        };
+        assert!(is_torn(&[0; 600]) && is_torn(&[0x5a; 600]));
+        for range in [0..512, 512..1_024, 1_536..whole.len(), whole.len() - 9..whole.len()] {
+            assert!(is_torn(&zeroed(range.clone())), "{range:?}");
+            assert!(!is_torn(&[zeroed(range.clone()), next.clone()].concat()), "{range:?}");
+        }
+        for at in (0..POINT_HEAD + 2).chain([700, whole.len() - 2]) {
+            let mut flipped = whole.clone();
+            flipped[at] ^= 2;
+            assert!(!is_torn(&flipped), "byte {at}");
+        }
     }
 }

@@ -17,6 +17,7 @@ mod change_member;
 mod close_instance;
 mod complete_recovery;
 mod complete_unseal;
+mod confirm_restore;
 mod count_uses;
 mod create_import_params;
 mod create_instance;
@@ -202,6 +203,7 @@ commands! {
     76 = reserve_uses::ReserveUses since 11,
     77 = rotate_at_limit::RotateAtLimit since 11,
     78 = accept_approvers::AcceptApprovers since 12,
+    79 = confirm_restore::ConfirmRestore since 12,
 }
 
 impl Stored for Command {}

@@ -52,6 +52,9 @@ pub const AUDIT_SOURCES: u32 = 12;
 /// principal, so that no tenant can exhaust a bound that others share.
 pub const TENANT_BOUNDS: u32 = 12;
 
+/// From this level on a restore holds deletion timers until it is confirmed, and skips lost version numbers.
+pub const RESTORE_HOLDS: u32 = 12;
+
 /// Whether every member of a cluster at `level` understands a command.
 ///
 /// # Errors

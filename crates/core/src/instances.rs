@@ -166,6 +166,11 @@ pub(crate) fn purge_closed(step: &mut Step<'_, '_>) -> u32 {
     purged
 }
 
+/// Until when an instance can be reopened if its window starts now.
+pub(crate) fn reopen_until_ms(step: &Step<'_, '_>) -> u64 {
+    step.now_ms.saturating_add(limits::REOPEN_MS.max(step.machine.deletion_floor_ms))
+}
+
 /// Writes an instance that closes, or does so no more.
 pub(crate) fn set_closing(
     step: &mut Step<'_, '_>,

@@ -6,11 +6,11 @@ pub(crate) mod rotation;
 mod store;
 
 pub(crate) use due::records_of;
-pub(crate) use store::{move_to, remove};
+pub(crate) use store::{move_to, put, remove};
 
 use crate::approvals::policy::ApprovalPolicy;
 use crate::instances;
-use crate::lifecycle::{self, Denied, KeyAction, KeyState, Next};
+use crate::lifecycle::{self, Denied, KeyAction, Next};
 use crate::limits;
 use crate::model::{EventKind, KeyRecord};
 use crate::mutants::Mutant;
@@ -51,18 +51,6 @@ pub(crate) fn on_key(
     Ok(changed(step, &before, after, command.about().name))
 }
 
-/// A key was purged in a time that this state does not know.
-pub(crate) fn purge_later(step: &mut Step<'_, '_>, key: &KeyRecord) {
-    store::remove(step, key, step.now_ms);
-}
-
-/// A key was disabled in a time that this state does not know, or may have been.
-pub(crate) fn disable_later(step: &mut Step<'_, '_>, before: KeyRecord, name: &str) {
-    let mut after = before.clone();
-    timers::enter(&mut after, Next::State(KeyState::Disabled), step.now_ms);
-    changed(step, &before, after, name);
-}
-
 /// Gives a key a policy on behalf of a command on its instance.
 pub(crate) fn set_approval_policy(
     step: &mut Step<'_, '_>,
@@ -73,7 +61,7 @@ pub(crate) fn set_approval_policy(
 }
 
 /// Writes a key that a command has changed, with an entry in its history.
-fn changed(
+pub(crate) fn changed(
     step: &mut Step<'_, '_>,
     before: &KeyRecord,
     mut after: KeyRecord,

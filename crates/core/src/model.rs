@@ -16,7 +16,7 @@ pub use instances::{
     Closing, Counts, ImportParams, InstanceRecord, PolicySweep, Quota, Retrievals, RingRecord,
 };
 pub use keys::{
-    Deletion, KeyRecord, Origin, RegistrationRecord, Rotation, UsageLimit, VersionRecord,
+    Deletion, Hold, KeyRecord, Origin, RegistrationRecord, Rotation, UsageLimit, VersionRecord,
 };
 pub use machine::{BackupSchedule, HeldTime, KeptAudit, MachineRecord, MemoryRecord};
 pub use notices::{

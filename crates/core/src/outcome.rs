@@ -252,6 +252,9 @@ pub enum Effect {
         #[n(0)]
         uses: u64,
     },
+    /// The timers that a restore held run again.
+    #[n(30)]
+    RestoreConfirmed,
     /// The feature level of the cluster was raised.
     #[n(13)]
     FeatureLevel {

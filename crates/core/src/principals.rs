@@ -42,3 +42,12 @@ pub(crate) fn end(state: &mut StateMut<'_>, mut token: TokenRecord, at_ms: u64) 
     }
     state.put_token(&token);
 }
+
+/// Takes the credential with this id from its owner, whom the caller then writes.
+pub(crate) fn remove_credential(state: &mut StateMut<'_>, owner: &mut PrincipalRecord, id: &str) {
+    owner.certificate.take_if(|uri| uri == id);
+    if let Some(added) = &mut owner.credentials {
+        added.retain(|added| added.credential.id() != id);
+    }
+    state.delete_credential(id);
+}

@@ -25,6 +25,7 @@ use crate::model::{
 };
 use crate::records::{Records, RecordsRead, Table};
 use crate::stamp::Stamp;
+use crate::timers::HELD;
 use places::{instant_key, instant_of, name_key, numbered_key, pair_key, resource_key};
 use std::ops::Bound;
 use uuid::Uuid;
@@ -238,7 +239,7 @@ impl State<'_> {
 
     /// When the first timer of any key runs, in milliseconds since the Unix epoch.
     pub fn next_deadline_ms(&self) -> Option<u64> {
-        self.due(Table::Deadlines, u64::MAX, 1).first().map(|(at_ms, _)| *at_ms)
+        self.due(Table::Deadlines, HELD - 1, 1).first().map(|(at_ms, _)| *at_ms)
     }
 
     /// Whether a tick at this time finds something to do.
@@ -252,6 +253,7 @@ impl State<'_> {
             || is_due(Table::BindingEnds, now.unscaled_ms)
             || self.machine().has_unplanned_warnings()
             || self.machine().sweeps_policies.is_some()
+            || self.machine().releases_holds.is_some()
             || self.has_closed(now.at_ms)
             || self.machine().held.is_some_and(|held| held.noted) != now.is_held()
     }
@@ -264,6 +266,13 @@ impl State<'_> {
     /// At most `limit` keys whose timers run by `now_ms`, the earliest first, with the instants.
     pub fn due_timers(&self, now_ms: u64, limit: usize) -> Vec<(u64, KeyId)> {
         keys(self.due(Table::Deadlines, now_ms, limit))
+    }
+
+    /// At most `limit` keys whose timers a restore holds.
+    pub(crate) fn held_keys(&self, limit: usize) -> Vec<KeyId> {
+        let from = instant_key(HELD, Uuid::nil());
+        let found = self.0.range(Table::Deadlines, Bound::Included(&from), Bound::Unbounded, limit);
+        found.iter().filter_map(|(key, _)| Some(KeyId(instant_of(key)?.1))).collect()
     }
 
     /// At most `limit` keys whose scheduled rotation is due by `now_ms`, the earliest first, with the

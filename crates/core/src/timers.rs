@@ -10,6 +10,9 @@ use crate::limits;
 use crate::model::{Deletion, KeyRecord};
 use crate::mutants::Mutant;
 
+/// The instant of a timer that a restore holds. It never comes.
+pub const HELD: u64 = u64::MAX;
+
 /// A timer that has run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fired {
@@ -34,6 +37,9 @@ pub fn next(key: &KeyRecord) -> Option<(u64, Timer)> {
 
 fn instant(key: &KeyRecord, timer: Timer) -> Option<u64> {
     lifecycle::on_timer(&key.policy, key.situation(0), timer)?;
+    if key.is_held() {
+        return Some(HELD);
+    }
     let boundary = boundary(key, timer)?;
     let strictly_after = u64::from(timer != Timer::ExpiryReached);
     // An instant beyond the end of time never comes.
@@ -43,7 +49,7 @@ fn instant(key: &KeyRecord, timer: Timer) -> Option<u64> {
 fn boundary(key: &KeyRecord, timer: Timer) -> Option<u64> {
     let policy = &key.policy;
     let deletion = key.deletion.as_ref();
-    let destroyed = deletion.and_then(|deletion| deletion.destroyed_at_ms);
+    let destroyed = deletion.and_then(Deletion::windows_from_ms);
     match timer {
         Timer::ExpiryReached => key.expires_at_ms,
         Timer::GraceOver => deletion?.requested_at_ms.checked_add(policy.grace_ms),
@@ -158,12 +164,14 @@ impl DeletionTimes {
     pub fn of(key: &KeyRecord, deletion: &Deletion) -> DeletionTimes {
         let policy = &key.policy;
         let pending = key.state == KeyState::PendingDeletion;
-        let after = |ms: u64| deletion.destroyed_at_ms.map(|at| at.saturating_add(ms));
+        let after = |ms: u64| deletion.windows_from_ms().map(|at| at.saturating_add(ms));
         DeletionTimes {
             destroys_at_ms: pending
                 .then(|| deletion.requested_at_ms.saturating_add(policy.grace_ms)),
             restore_until_ms: after(policy.restore_window_ms),
-            purge_from_ms: after(policy.purge_floor_ms),
+            purge_from_ms: deletion
+                .destroyed_at_ms
+                .map(|at| at.saturating_add(policy.purge_floor_ms)),
             purge_at_ms: after(policy.auto_purge_ms),
         }
     }

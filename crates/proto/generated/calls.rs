@@ -624,6 +624,15 @@ type Answer = crate::v1::AcceptTimeAnswer;
 const PATH: &'static str = "/conclave.v1.Operator/AcceptTime";
 const EFFECT: Effect = Effect::Change;
 }
+/// `conclave.v1.Operator/ConfirmRestore`.
+#[derive(Clone, Copy, Debug)]
+pub struct ConfirmRestore;
+impl Rpc for ConfirmRestore {
+type Request = crate::v1::ConfirmRestoreRequest;
+type Answer = crate::v1::ConfirmRestoreAnswer;
+const PATH: &'static str = "/conclave.v1.Operator/ConfirmRestore";
+const EFFECT: Effect = Effect::Change;
+}
 /// `conclave.v1.Operator/ReadBackup`.
 #[derive(Clone, Copy, Debug)]
 pub struct ReadBackup;
@@ -689,6 +698,7 @@ change_member(ChangeMemberRequest) -> ChangeMemberAnswer: ChangeMember;
 find_members(FindMembersRequest) -> FindMembersAnswer: FindMembers;
 revoke_certificate(RevokeCertificateRequest) -> RevokeCertificateAnswer: RevokeCertificate;
 accept_time(AcceptTimeRequest) -> AcceptTimeAnswer: AcceptTime;
+confirm_restore(ConfirmRestoreRequest) -> ConfirmRestoreAnswer: ConfirmRestore;
 read_backup(ReadBackupRequest) -> ReadBackupAnswer: ReadBackup;
 schedule_backups(ScheduleBackupsRequest) -> BackupScheduleAnswer: ScheduleBackups;
 get_backup_schedule(GetBackupScheduleRequest) -> BackupScheduleAnswer: GetBackupSchedule;
@@ -1175,6 +1185,9 @@ fn request_id(&mut self) -> &mut String { &mut self.request_id }
 impl Change for crate::v1::ChangeMemberRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
+impl Change for crate::v1::ConfirmRestoreRequest {
+fn request_id(&mut self) -> &mut String { &mut self.request_id }
+}
 impl Change for crate::v1::CreateImportParamsRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
@@ -1367,6 +1380,7 @@ change_member(ChangeMemberRequest) -> ChangeMemberAnswer: ChangeMember;
 find_members(FindMembersRequest) -> FindMembersAnswer: FindMembers;
 revoke_certificate(RevokeCertificateRequest) -> RevokeCertificateAnswer: RevokeCertificate;
 accept_time(AcceptTimeRequest) -> AcceptTimeAnswer: AcceptTime;
+confirm_restore(ConfirmRestoreRequest) -> ConfirmRestoreAnswer: ConfirmRestore;
 read_backup(ReadBackupRequest) -> ReadBackupAnswer: ReadBackup;
 schedule_backups(ScheduleBackupsRequest) -> BackupScheduleAnswer: ScheduleBackups;
 get_backup_schedule(GetBackupScheduleRequest) -> BackupScheduleAnswer: GetBackupSchedule;

@@ -120,6 +120,9 @@ pub struct Deletion {
     pub purge_at: ::core::option::Option<::prost_types::Timestamp>,
     #[prost(message, optional, tag = "8")]
     pub material_erases_at: ::core::option::Option<::prost_types::Timestamp>,
+    /// After a restore: the key is neither erased nor purged until `ConfirmRestore`, so those times are unset.
+    #[prost(bool, tag = "9")]
+    pub held: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Registration {
@@ -2781,6 +2784,9 @@ pub struct Closing {
     /// Until when it can be reopened.
     #[prost(message, optional, tag = "3")]
     pub ends_at: ::core::option::Option<::prost_types::Timestamp>,
+    /// After a restore: it can be reopened past `ends_at`, and is not purged until `ConfirmRestore` has set a new end.
+    #[prost(bool, tag = "4")]
+    pub held: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StateCount {
@@ -5498,6 +5504,18 @@ pub struct AcceptTimeAnswer {
     #[prost(bool, tag = "3")]
     pub replayed: bool,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ConfirmRestoreRequest {
+    #[prost(string, tag = "1")]
+    pub request_id: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ConfirmRestoreAnswer {
+    #[prost(uint64, tag = "1")]
+    pub log_index: u64,
+    #[prost(bool, tag = "2")]
+    pub replayed: bool,
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReloadRequest {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6418,6 +6436,31 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("conclave.v1.Operator", "AcceptTime"));
             self.inner.unary(req, path, codec).await
         }
+        /// After a restore, restarts the timers of destroyed keys and closed instances, each with its full window.
+        pub async fn confirm_restore(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ConfirmRestoreRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ConfirmRestoreAnswer>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Operator/ConfirmRestore",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Operator", "ConfirmRestore"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Makes a backup of the whole state on the node that answers, and gives it in parts: ask the same node until
         /// `offset` has reached `length`. Key material in it is wrapped. Needs an unsealed node.
         pub async fn read_backup(
@@ -6662,6 +6705,14 @@ pub mod operator_server {
             request: tonic::Request<super::AcceptTimeRequest>,
         ) -> std::result::Result<
             tonic::Response<super::AcceptTimeAnswer>,
+            tonic::Status,
+        >;
+        /// After a restore, restarts the timers of destroyed keys and closed instances, each with its full window.
+        async fn confirm_restore(
+            &self,
+            request: tonic::Request<super::ConfirmRestoreRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ConfirmRestoreAnswer>,
             tonic::Status,
         >;
         /// Makes a backup of the whole state on the node that answers, and gives it in parts: ask the same node until
@@ -7517,6 +7568,51 @@ pub mod operator_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = AcceptTimeSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Operator/ConfirmRestore" => {
+                    #[allow(non_camel_case_types)]
+                    struct ConfirmRestoreSvc<T: Operator>(pub Arc<T>);
+                    impl<
+                        T: Operator,
+                    > tonic::server::UnaryService<super::ConfirmRestoreRequest>
+                    for ConfirmRestoreSvc<T> {
+                        type Response = super::ConfirmRestoreAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ConfirmRestoreRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Operator>::confirm_restore(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ConfirmRestoreSvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -8,14 +8,12 @@ use crate::machine::{APPLIED, AppliedMeta, Applier, ApplierParts, membership_has
 use crate::open::StartError;
 use crate::time::newest_time;
 use crate::types::{LogId, Membership, io_error};
-use conclave_core::anew::{Anew, Turned};
+use conclave_core::anew::Anew;
 use conclave_core::digest::{StateDigest, Touched};
-use conclave_core::ids::KeyId;
-use conclave_core::ledger::Fate;
-use conclave_core::lifecycle::KeyState;
-use conclave_core::model::KeyRecord;
 use conclave_core::records::RecordsRead;
 use conclave_core::replica::{LogBytes, Observer};
+use conclave_core::restore::ledger::Ledgers;
+use conclave_core::restore::{Report, Restore, Unknown};
 use conclave_core::state::State;
 use conclave_core::{apply, codec, features};
 use conclave_storage::{
@@ -27,7 +25,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 
-/// Keys of one transaction.
+/// Entries that are replayed at once.
 const TOGETHER: usize = 1_000;
 /// So many changed records may wait in memory.
 const UNSYNCED: usize = 50_000;
@@ -41,12 +39,12 @@ pub struct Files {
 }
 
 /// Where the new cluster begins.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct Begun {
     /// Index of its first entry that is not from before.
     pub index: u64,
-    /// What became of keys.
-    pub turned: Turned,
+    /// What the restore has done.
+    pub report: Report,
 }
 
 /// Nobody reads the state while it is made ready.
@@ -155,8 +153,7 @@ impl Files {
         handle.close().await
     }
 
-    /// Makes the state that of a cluster without members, and ends the log there. `fates` says what became of keys later. If
-    /// that is not all, `disables` those that are left. No deletion goes on.
+    /// Restores the state by the rule of [`conclave_core::restore`], removes all members, and ends the log there.
     ///
     /// # Errors
     /// Whatever the disk answers.
@@ -164,8 +161,8 @@ impl Files {
         self,
         action: &'static str,
         lineage: [u8; 16],
-        fates: &[(KeyId, Fate)],
-        disables: bool,
+        ledgers: &Ledgers,
+        unknown: Unknown,
     ) -> io::Result<Begun> {
         let mut meta = read_applied(&self.state.read())?;
         let last = meta.last.max(log_store::last_log_id(&self.log)?);
@@ -174,29 +171,18 @@ impl Files {
             vote.map_or(0, |vote| vote.leader_id.term).max(last.map_or(0, |id| id.leader_id.term));
         let index = last.map_or(0, |id| id.index) + 1;
         let anew = Anew { action, index, lineage };
-        let mut turned = Turned::default();
-        let mut turn = |fates: &[(KeyId, Fate)]| {
+        let mut restore = Restore::new(anew, &State(&self.state.read()), ledgers, unknown);
+        let mut has_more = true;
+        while has_more {
             let mut records = self.state.begin();
-            let now = anew.turn(&mut records, &mut meta.digest, fates);
+            has_more = restore.advance(&mut records, &mut meta.digest);
             records.commit(&[(APPLIED, codec::encode(&meta))]);
             if self.state.unsynced_records() > UNSYNCED {
                 self.state.sync();
             }
-            turned.purged += now.purged;
-            turned.disabled += now.disabled;
-        };
-        fates.chunks(TOGETHER).for_each(&mut turn);
-        let mut after = None;
-        loop {
-            let keys = State(&self.state.read()).keys(after, TOGETHER);
-            let Some(last) = keys.last() else { break };
-            after = Some(last.id);
-            let is_off = |key: &&KeyRecord| disables || key.state == KeyState::PendingDeletion;
-            let off: Vec<_> = keys.iter().filter(is_off).map(|key| (key.id, Fate::Off)).collect();
-            turn(&off);
         }
         self.finish(anew, term, meta).await?;
-        Ok(Begun { index, turned })
+        Ok(Begun { index, report: restore.report() })
     }
 
     /// For filling an empty state. Finish the records before any other call.

@@ -3,6 +3,8 @@
 //! A data directory from which a cluster begins anew has a mark. While it is made ready the mark says so, and the node does
 //! not start; then the first start makes the node the only member, and removes it.
 
+mod summary;
+
 use std::fs::{self, File};
 use std::future::Future;
 use std::io::{self, Read, Seek, Write};
@@ -13,15 +15,15 @@ use std::sync::Arc;
 
 use conclave_cli::offline::{Done, Work};
 use conclave_client::{Error, Reason};
-use conclave_core::backup::{Header, HeaderError, Point, Signature};
-use conclave_core::ids::KeyId;
-use conclave_core::ledger::{Fate, Later};
+use conclave_core::backup::{self, Header, HeaderError, Point, Signature};
 use conclave_core::records::{RecordsRead, Table};
-use conclave_core::seams::Entropy;
+use conclave_core::restore::Unknown;
+use conclave_core::restore::ledger::Ledgers;
+use conclave_core::seams::{Clock, Entropy};
 use conclave_core::state::State;
 use conclave_crypto::commitment::sign;
 use conclave_crypto::share::Share;
-use conclave_raft::anew::{Begun, Files};
+use conclave_raft::anew::Files;
 use conclave_storage::{
     DirectoryLock, Disk, FatalHook, FsDisk, LOCK_FILE, SnapshotItem, SnapshotReader, ThreadSpawner,
     read_small_file, write_small_file_atomically,
@@ -29,7 +31,9 @@ use conclave_storage::{
 use data_encoding::BASE64;
 use jiff::Timestamp;
 use serde_json::{Value, json};
+use uuid::Uuid;
 
+use self::summary::Summary;
 use crate::audit;
 use crate::data_dir::{self, IDENTITY_FILE, KEY_FILE};
 use crate::exit;
@@ -71,7 +75,9 @@ pub fn offline(work: Work) -> Pin<Box<dyn Future<Output = Done>>> {
             Work::Restore { file, data_dir, ledgers, accepted_s } => {
                 restore(&file, &data_dir, &ledgers, accepted_s).await
             }
-            Work::Survey { data_dir } => survey(&data_dir).await,
+            Work::Survey { data_dir, ledgers } => {
+                survey(&data_dir, &ledgers).await.map(|(done, _)| done)
+            }
             Work::VerifyAudit { folder, anchors } => audit::check(&folder, anchors.as_deref()),
             Work::Sign { share, keyspace, message } => {
                 let epoch = share.header().epoch;
@@ -85,7 +91,7 @@ pub fn offline(work: Work) -> Pin<Box<dyn Future<Output = Done>>> {
                 let signature = sign(keyspace, epoch, &share, &message);
                 Ok((BASE64.encode(&signature).into(), String::new()))
             }
-            Work::RecoverQuorum { data_dir } => recover(&data_dir).await,
+            Work::RecoverQuorum { data_dir, ledgers } => recover(&data_dir, &ledgers).await,
             Work::MigrateData { from, data_dir, discard_incomplete_write } => {
                 crate::migrate::data::run(from, data_dir, discard_incomplete_write).await
             }
@@ -101,6 +107,8 @@ struct Backup {
     points: Points,
     /// How many log entries are in them.
     entries: u64,
+    /// Bytes after the last signed change that an interrupted write has left.
+    dropped_bytes: u64,
 }
 
 /// What a node has added to a backup since it was begun.
@@ -113,19 +121,37 @@ struct Points {
 }
 
 impl Points {
+    /// `None` after the last complete point; `at` is then where that ends.
     fn next(&mut self) -> Result<Option<Point>, Unread> {
-        let left = self.file.metadata()?.len().saturating_sub(self.at);
+        let (left, mut at) = (self.left()?, self.at);
         let take = |count: usize| {
             let mut bytes = vec![0; count];
-            self.file.read_exact_at(&mut bytes, self.at)?;
-            self.at += count as u64;
+            self.file.read_exact_at(&mut bytes, at)?;
+            at += count as u64;
             Ok::<_, Unread>(bytes)
         };
-        let Some((point, signature)) = Point::read(&self.key, &self.before, left, take)? else {
-            return Ok(None);
-        };
-        self.before = signature;
-        Ok(Some(point))
+        match Point::read(&self.key, &self.before, left, take) {
+            Ok(Some((point, signature))) => {
+                (self.at, self.before) = (at, signature);
+                Ok(Some(point))
+            }
+            Ok(None) => Ok(None),
+            Err(Unread::Header(HeaderError::PointDamaged)) if self.is_torn(left)? => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    fn left(&self) -> io::Result<u64> {
+        Ok(self.file.metadata()?.len().saturating_sub(self.at))
+    }
+
+    fn is_torn(&self, left: u64) -> io::Result<bool> {
+        if left > backup::LONGEST_TAIL {
+            return Ok(false);
+        }
+        let mut tail = vec![0; usize::try_from(left).unwrap_or_default()];
+        self.file.read_exact_at(&mut tail, self.at)?;
+        Ok(backup::is_torn_tail(&self.key, &self.before, self.at, &tail))
     }
 }
 
@@ -182,7 +208,21 @@ impl Backup {
             (header.at_ms, header.index) = (point.at_ms, point.last());
             entries += point.entries.len() as u64;
         }
-        Ok(Backup { header, snapshot, points, entries })
+        let dropped_bytes = all.left().map_err(|error| unusable(&name, &error))?;
+        Ok(Backup { header, snapshot, points, entries, dropped_bytes })
+    }
+
+    /// Says what was dropped from the end of the file, if anything.
+    fn dropped(&self) -> Option<String> {
+        (self.dropped_bytes > 0).then(|| {
+            format!(
+                "the last {} bytes of the backup are an incomplete write and were dropped; its last signed change is \
+                 log index {}, of {}",
+                self.dropped_bytes,
+                self.header.index,
+                time(self.header.at_ms)
+            )
+        })
     }
 
     /// Whether the state that was read to its end is the one that was signed.
@@ -211,6 +251,7 @@ impl Backup {
             "epoch": self.header.epoch,
             "shares": self.header.shares,
             "threshold": self.header.threshold,
+            "dropped_bytes": self.dropped_bytes,
         })
     }
 
@@ -219,8 +260,9 @@ impl Backup {
             &self.header;
         format!(
             "cluster {cluster_name} ({cluster}) as of {}, log index {index}, made by node {node}\n\
-             opens with {threshold} of {shares} shares of epoch {epoch}\n",
-            time(*at_ms)
+             opens with {threshold} of {shares} shares of epoch {epoch}\n{}",
+            time(*at_ms),
+            self.dropped().map(|note| note + "\n").unwrap_or_default()
         )
     }
 }
@@ -253,7 +295,8 @@ fn verify(path: &Path) -> Done {
         0 => String::new(),
         entries => format!(" when it was begun, and {entries} log entries since"),
     };
-    let text = format!("{}every byte is good: {keys} keys{since}\n", backup.text());
+    let good = if backup.dropped_bytes > 0 { "every other byte" } else { "every byte" };
+    let text = format!("{}{good} is good: {keys} keys{since}\n", backup.text());
     Ok((json!({"ok": true, "backup": json}), text))
 }
 
@@ -320,26 +363,27 @@ async fn build(
     go_on(&files, &mut backup.points, name).await?;
     // Not before: whoever makes up a state can put the real seal into it with what they add.
     backup.check(name, &files.read())?;
-    let Known { fates, until_ms, is_all } = known(&backup.header, &files, ledgers, accepted_s)?;
-    let begun = files.begin("RestoreBackup", lineage(), &fates, !is_all).await;
+    let (read, notes) = read_ledgers(ledgers, backup.header.cluster)?;
+    let unknown = unknown(&backup.header, &read, ledgers.is_empty(), accepted_s)?;
+    let begun = files.begin("RestoreBackup", lineage(), &read, unknown).await;
     let begun = begun.map_err(|error| unusable(&disk.root().display(), &error))?;
     mark_ready(disk)?;
-    let json = json!({
-        "backup": backup.json(),
-        "data_dir": disk.root(),
-        "log_index": begun.index,
-        "known_until": time(until_ms),
-        "purged": begun.turned.purged,
-        "disabled": begun.turned.disabled,
-    });
+    let summary = Summary {
+        report: &begun.report,
+        state_ms: backup.header.at_ms,
+        now_ms: SystemClock.wall_ms(),
+        disables_keys: unknown == Unknown::DisableKeys,
+        notes: backup.dropped().into_iter().chain(notes).collect(),
+    };
+    let mut json =
+        json!({"backup": backup.json(), "data_dir": disk.root(), "log_index": begun.index});
+    summary.add_to(&mut json);
     let text = format!(
         "{} holds the cluster as of {}.\n{}\
-         Which keys were disabled or purged is known until {}.\n\
          Next: start the node, unseal it with {} shares, and let other nodes join it.\n",
         disk.root().display(),
         time(backup.header.at_ms),
-        turned(&begun),
-        time(until_ms),
+        summary.text(),
         backup.header.threshold,
     );
     Ok((json, text))
@@ -360,60 +404,61 @@ async fn go_on(files: &Files, points: &mut Points, name: &str) -> Result<(), Err
     }
 }
 
-/// What happened to keys after a backup.
-struct Known {
-    fates: Vec<(KeyId, Fate)>,
-    /// Until when, in milliseconds since the Unix epoch.
-    until_ms: u64,
-    /// Whether nothing else has happened.
-    is_all: bool,
+/// Reads ledger files. Also returns a note for each that ends with an incomplete write.
+fn read_ledgers(paths: &[PathBuf], cluster: Uuid) -> Result<(Ledgers, Vec<String>), Error> {
+    let (mut ledgers, mut notes) = (Ledgers::default(), Vec::new());
+    for path in paths {
+        let name = path.display();
+        let file = fs::read(path).map_err(|error| unusable(&name, &error))?;
+        let dropped = ledgers.read(&file, cluster).map_err(|error| {
+            let next = "give the file `ledger` of another old node";
+            Error::new(Reason::LocalFile, format!("{name}: {error}"), next)
+        })?;
+        if dropped > 0 {
+            notes.push(format!(
+                "the last {dropped} bytes of {name} are incomplete and were dropped"
+            ));
+        }
+    }
+    Ok((ledgers, notes))
 }
 
-/// What ledgers know, if that is enough, or accepted.
-fn known(
+/// What to assume about the time that no ledger covers. Without any ledger the operator has to choose.
+fn unknown(
     header: &Header,
-    files: &Files,
-    ledgers: &[PathBuf],
+    ledgers: &Ledgers,
+    has_no_ledger: bool,
     accepted_s: Option<i64>,
-) -> Result<Known, Error> {
-    let from = State(&files.read()).machine().next_event;
-    let mut later = Later::since(header.at_ms);
-    for path in ledgers {
-        let text = fs::read_to_string(path).map_err(|error| unusable(&path.display(), &error))?;
-        let read = later.read(&text, header.cluster, from);
-        read.map_err(|error| {
-            let message = format!("{}: {error}", path.display());
-            Error::new(Reason::LocalFile, message, "give the file `ledger` of another old node")
-        })?;
-    }
-    let until = time(later.until_ms);
+) -> Result<Unknown, Error> {
+    let until_ms = header.at_ms.max(ledgers.until_ms());
+    let until = time(until_ms);
     let accept = format!("--accept-ledger-as-of {until} brings all keys back Disabled");
     match accepted_s {
-        None if later.until_ms <= header.at_ms => {
+        None if has_no_ledger => {
             let message =
-                format!("nothing is known of keys that were disabled or purged after {until}");
-            let next = match ledgers {
-                [] => format!("give the file `ledger` of an old node: --ledger FILE; or {accept}"),
-                _ => {
-                    format!("these ledgers are older than the backup: give newer ones; or {accept}")
-                }
-            };
+                format!("without a ledger, nothing is known of revocations after {until}");
+            let next = format!("give the file `ledger` of an old node: --ledger FILE; or {accept}");
             Err(Error::new(Reason::InvalidArgument, message, next))
         }
-        Some(accepted_s)
-            if accepted_s > i64::try_from(later.until_ms / 1_000).unwrap_or(i64::MAX) =>
-        {
+        None => Ok(Unknown::Unchanged),
+        Some(accepted_s) if accepted_s > i64::try_from(until_ms / 1_000).unwrap_or(i64::MAX) => {
             let message = format!("it is known only until {until} what happened to keys");
             Err(Error::new(Reason::InvalidArgument, message, accept))
         }
-        accepted => {
-            let (fates, until_ms) = (later.fates(), later.until_ms);
-            Ok(Known { fates, until_ms, is_all: accepted.is_none() })
-        }
+        Some(_) => Ok(Unknown::DisableKeys),
     }
 }
 
-async fn survey(data_dir: &Path) -> Done {
+/// The inputs of `recover-quorum`.
+struct Survey {
+    /// The time of the newest entry, in milliseconds since the Unix epoch.
+    newest_ms: u64,
+    ledgers: Ledgers,
+    notes: Vec<String>,
+}
+
+/// Checks the directory and the ledgers without changing anything, and says what `recover-quorum` would do.
+async fn survey(data_dir: &Path, ledgers: &[PathBuf]) -> Result<((Value, String), Survey), Error> {
     if !data_dir.exists() {
         return Err(unusable(&data_dir.display(), &"there is no such directory"));
     }
@@ -424,41 +469,54 @@ async fn survey(data_dir: &Path) -> Done {
     let identity =
         data_dir::read_identity(&*disk).map_err(|error| unusable(&data_dir.display(), &error))?;
     let files = open_existing(&disk)?;
-    let (term, index, at_ms) =
+    let (term, index, newest_ms) =
         files.newest().await.map_err(|error| unusable(&data_dir.display(), &error))?;
+    let keys = match ledgers {
+        [] => {
+            "All keys come back Disabled, since the last change of any of them may be among what is lost. If you have \
+             the ledger of another node, answer no and add --ledger FILE."
+        }
+        _ => {
+            "Revocations and protections that the ledgers know still hold. Other keys stay Enabled."
+        }
+    };
     let text = format!(
         "Node {} has the log up to index {index} of term {term}, written {}. What the other nodes had after that is lost, and their data \
-         directories are useless from now on. All keys come back Disabled, since the last change of any of them may be \
-         among what is lost.",
+         directories are useless from now on. {keys}",
         identity.node_id,
-        time(at_ms)
+        time(newest_ms)
     );
     let json = json!({
         "node": identity.node_id,
         "term": term,
         "log_index": index,
-        "newest_at": time(at_ms),
+        "newest_at": time(newest_ms),
     });
-    Ok((json, text))
+    let (ledgers, notes) = read_ledgers(ledgers, identity.cluster_id.unwrap_or_default())?;
+    Ok(((json, text), Survey { newest_ms, ledgers, notes }))
 }
 
-async fn recover(data_dir: &Path) -> Done {
-    let (mut json, _) = survey(data_dir).await?;
+async fn recover(data_dir: &Path, paths: &[PathBuf]) -> Done {
+    let ((mut json, _), Survey { newest_ms, ledgers, notes }) = survey(data_dir, paths).await?;
     let (disk, _lock) = take_over(data_dir)?;
     let failed = |error: io::Error| unusable(&data_dir.display(), &error);
     let files = open(&disk)?;
     files.replay().await.map_err(failed)?;
-    let begun = files.begin("RecoverQuorum", lineage(), &[], true).await.map_err(failed)?;
+    let disables_keys = paths.is_empty();
+    let unknown = if disables_keys { Unknown::DisableKeys } else { Unknown::Unchanged };
+    let begun = files.begin("RecoverQuorum", lineage(), &ledgers, unknown).await.map_err(failed)?;
     data_dir::leave_the_cluster(&*disk, &SystemEntropy).map_err(failed)?;
     mark_ready(&disk)?;
+    let (report, now_ms) = (&begun.report, SystemClock.wall_ms());
+    let summary = Summary { report, state_ms: newest_ms, now_ms, disables_keys, notes };
+    summary.add_to(&mut json);
     let text = format!(
-        "The log ended at index {}, of {}; whatever came later is lost.\n{}\
-         Next: start the node, unseal it, enable the keys that are to be used, and let other nodes join it.\n",
+        "The log ended at index {}, of {}.\n{}\
+         Next: start the node, unseal it, and let other nodes join it.\n",
         json["log_index"],
-        json["newest_at"].as_str().unwrap_or_default(),
-        turned(&begun)
+        time(newest_ms),
+        summary.text()
     );
-    json["disabled"] = begun.turned.disabled.into();
     Ok((json, text))
 }
 
@@ -467,11 +525,6 @@ pub fn lineage() -> [u8; 16] {
     let mut random = [0; 16];
     SystemEntropy.fill(&mut random);
     random
-}
-
-fn turned(begun: &Begun) -> String {
-    let (purged, disabled) = (begun.turned.purged, begun.turned.disabled);
-    format!("Keys that did not come back: {purged}; keys that came back Disabled: {disabled}.\n")
 }
 
 /// The directory, and nobody else in it.

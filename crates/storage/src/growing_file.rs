@@ -7,7 +7,7 @@ use redb::StorageBackend;
 
 use crate::seams::{Disk, OpenMode};
 
-/// More than any line has.
+/// How far the start or the end of a file is searched for the end of a line.
 const LONGEST_LINE: u64 = 4_096;
 
 /// A file to which something is added. Clones share the file, not its length: only one of them writes.
@@ -31,9 +31,9 @@ impl GrowingFile {
         };
         let length = file.len()?;
         let mut file = GrowingFile { name: name.to_owned(), file, length };
-        let end = file.tail()?;
-        let cut_off = end.len() - end.rfind('\n').map_or(0, |at| at + 1);
-        file.length -= cut_off as u64;
+        let mut end = vec![0; usize::try_from(length.min(LONGEST_LINE)).unwrap_or_default()];
+        file.file.read(length - end.len() as u64, &mut end)?;
+        file.length -= end.iter().rev().take_while(|byte| **byte != b'\n').count() as u64;
         file.file.set_len(file.length)?;
         Ok(Some(file))
     }
@@ -94,18 +94,17 @@ impl GrowingFile {
         self.length
     }
 
-    /// The first line of a text and the last one.
+    /// The first line of a text, and its last `tail_bytes`.
     ///
     /// # Errors
     /// Whatever the disk answers.
-    pub fn ends(&self) -> io::Result<(String, String)> {
-        let (start, end) = (self.read(0, self.length.min(LONGEST_LINE))?, self.tail()?);
-        let first = start.lines().next().unwrap_or_default().to_owned();
-        Ok((first, end.lines().next_back().unwrap_or_default().to_owned()))
+    pub fn ends(&self, tail_bytes: u64) -> io::Result<(String, String)> {
+        let start = self.read(0, self.length.min(LONGEST_LINE))?;
+        Ok((start.lines().next().unwrap_or_default().to_owned(), self.tail(tail_bytes)?))
     }
 
-    fn tail(&self) -> io::Result<String> {
-        let bytes = self.length.min(LONGEST_LINE);
+    fn tail(&self, bytes: u64) -> io::Result<String> {
+        let bytes = self.length.min(bytes);
         self.read(self.length - bytes, bytes)
     }
 
@@ -136,7 +135,7 @@ mod tests {
         file.append("thi").unwrap();
         drop(file);
         let mut file = GrowingFile::open(&disk, "lines").unwrap().unwrap();
-        assert_eq!(file.ends().unwrap(), ("first".to_owned(), "second".to_owned()));
+        assert_eq!(file.ends(7).unwrap(), ("first".to_owned(), "second\n".to_owned()));
         file.append("third\n").unwrap();
         let text = std::fs::read_to_string(directory.path().join("data/lines")).unwrap();
         assert_eq!(text, "first\nsecond\nthird\n");

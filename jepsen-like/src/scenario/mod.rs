@@ -17,6 +17,7 @@ pub mod kill_all;
 pub mod members;
 pub mod mutants;
 pub mod partition;
+pub mod restores;
 pub mod revocation;
 pub mod rewrap;
 pub mod seal_rounds;
@@ -81,6 +82,11 @@ pub const ALL: &[Scenario] = &[
         name: "kill-all",
         about: "kill -9 of all nodes with commands in flight: nothing acknowledged is lost or doubled",
         run: kill_all::run,
+    },
+    Scenario {
+        name: "restores",
+        about: "after kill -9 of all nodes or a power cut, the newest scheduled backup restores with its keys Enabled",
+        run: restores::run,
     },
     Scenario {
         name: "revocation",

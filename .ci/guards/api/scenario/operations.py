@@ -155,6 +155,7 @@ def membership(s: Session, nodes: list[Node]) -> Node:
     s.ok(f"operator members add 4 --token-out join.token {OPERATOR}")
     s.ok(f"operator members promote 3 {OPERATOR}")
     s.ok("operator accept-time --yes")
+    s.ok("operator confirm-restore --yes")
     leader = pick(s.ok("status"), "cluster.leader")
     survivor, first, second = sorted(nodes, key=lambda node: node.id != leader)
     s.variables["CONCLAVE_ADDR"] = survivor.api

@@ -84,7 +84,7 @@ impl KeyUse {
             _ if self.blocks.has(&key) => return Ok(()),
             1.. => Command::ReserveUses(ReserveUses { key: id, version, set_at, left }),
             0 if key.rotates_at_limit() => {
-                let version = version + 1;
+                let version = key.next_version();
                 let material =
                     self.fresh_material(&self.gate.local(), id, version, key.algorithm)?;
                 Command::RotateAtLimit(RotateAtLimit(RotateKey {

@@ -109,8 +109,7 @@ impl KeysService {
             .mutations
             .run(Mutation { call, asked, action, on }, &mut |basis| {
                 let key = basis.key(selector)?;
-                let (key, version, algorithm) =
-                    (key.id, key.primary_version.saturating_add(1), key.algorithm);
+                let (key, version, algorithm) = (key.id, key.next_version(), key.algorithm);
                 let material = match &given {
                     Some(given) => {
                         let given = import::material(algorithm, given)?;

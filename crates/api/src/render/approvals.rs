@@ -186,6 +186,9 @@ fn description(state: &State<'_>, view: &View, record: &ApprovalRecord) -> Strin
             let sha256 = hex(&command.certificate.sha256);
             format!("refuse the certificate with SHA-256 {sha256} from now on")
         }
+        Command::ConfirmRestore(_) => {
+            "confirm the restore: destroyed keys and closed instances will be purged after their windows".to_owned()
+        }
         Command::AcceptTime(command) => {
             let hours = command.ahead_ms / 3_600_000;
             format!(
@@ -289,7 +292,7 @@ fn key(state: &State<'_>, id: KeyId) -> String {
         1 => format!("1 {one}"),
         count => format!("{count} {one}s"),
     };
-    let versions = counted(key.primary_version, "version");
+    let versions = counted(key.version_count(), "version");
     format!("key {name} ({versions}, protects {})", counted(key.registrations, "resource"))
 }
 

@@ -29,6 +29,7 @@ pub(crate) fn instance(state: &State<'_>, view: &View, record: &InstanceRecord) 
             closed_at: Some(timestamp(closing.closed_at_ms)),
             closed_by: name_of(view, closing.closed_by),
             ends_at: Some(timestamp(closing.ends_at_ms)),
+            held: closing.is_held(),
         }),
         quota: record
             .quota

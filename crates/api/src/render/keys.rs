@@ -143,6 +143,7 @@ fn deletion(view: &View, key: &KeyRecord, deletion: &Deletion) -> v1::Deletion {
         purge_from: times.purge_from_ms.map(timestamp),
         purge_at: times.purge_at_ms.map(timestamp),
         material_erases_at: times.restore_until_ms.map(timestamp),
+        held: key.is_held(),
     }
 }
 

@@ -111,5 +111,6 @@ fn record(id: KeyId, primary_version: u32, changed_at: u64) -> KeyRecord {
         updated_at_ms: None,
         told_end_ms: None,
         usage_limit: None,
+        skipped_versions: None,
     }
 }

@@ -23,6 +23,7 @@ pub(super) fn json(instance: &v1::Instance) -> Value {
             "closed_at": time_json(closing.closed_at.as_ref()),
             "closed_by": closing.closed_by,
             "ends_at": time_json(closing.ends_at.as_ref()),
+            "held": closing.held,
         })),
         "quota": instance.quota.map(|quota| json!({
             "keys": limit_json(quota.keys),
@@ -52,7 +53,10 @@ pub(super) fn text(instance: &v1::Instance) -> String {
         fields.push(("quota", limits.join(", ")));
     }
     if let Some(closing) = &instance.closing {
-        let ends = time_text(closing.ends_at.as_ref()).unwrap_or_default();
+        let ends = match closing.held {
+            true => "the restore is confirmed, and for the full window after that".to_owned(),
+            false => time_text(closing.ends_at.as_ref()).unwrap_or_default(),
+        };
         fields.push(("closed", format!("by {}; can be reopened until {ends}", closing.closed_by)));
     }
     table::fields(&fields)

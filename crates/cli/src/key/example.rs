@@ -56,6 +56,7 @@ pub(super) fn full() -> v1::Key {
             purge_from: time(3 * DAY + 14_400, 0),
             purge_at: time(93 * DAY, 0),
             material_erases_at: time(33 * DAY, 0),
+            held: false,
         }),
         registrations: registrations(),
         ..key

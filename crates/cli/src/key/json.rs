@@ -95,6 +95,7 @@ fn deletion(deletion: &v1::Deletion) -> Value {
         "purge_from": time_json(deletion.purge_from.as_ref()),
         "purge_at": time_json(deletion.purge_at.as_ref()),
         "material_erases_at": time_json(deletion.material_erases_at.as_ref()),
+        "held": deletion.held,
     })
 }
 
@@ -158,7 +159,7 @@ mod tests {
                 "destroys_at": "2026-11-24T10:00:00Z", "destroyed_at": null,
                 "restore_until": "2026-12-24T10:00:00Z", "purge_from": "2026-11-24T14:00:00Z",
                 "purge_at": "2027-02-22T10:00:00Z",
-                "material_erases_at": "2026-12-24T10:00:00Z",
+                "material_erases_at": "2026-12-24T10:00:00Z", "held": false,
             })
         );
         assert_eq!(shown["registrations"], json!(registrations_json(&registrations())));

@@ -101,7 +101,7 @@ fn key(key: &v1::Key) -> String {
 }
 
 /// What a deletion has led to and leads to next.
-fn deletion(deletion: &v1::Deletion) -> [(&'static str, String); 7] {
+fn deletion(deletion: &v1::Deletion) -> [(&'static str, String); 8] {
     let requested = match deletion.requested_by.as_str() {
         "" => time(deletion.requested_at.as_ref()),
         by => format!("{} by {by}", time(deletion.requested_at.as_ref())),
@@ -118,6 +118,7 @@ fn deletion(deletion: &v1::Deletion) -> [(&'static str, String); 7] {
         ("erase material at", time(deletion.material_erases_at.as_ref())),
         ("purge allowed from", time(deletion.purge_from.as_ref())),
         ("automatic purge at", time(deletion.purge_at.as_ref())),
+        ("on hold", if deletion.held { "until the restore is confirmed" } else { "" }.to_owned()),
     ]
 }
 

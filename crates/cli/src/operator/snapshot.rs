@@ -74,8 +74,8 @@ pub struct RestoreArgs {
     /// Data directory of the node, as in its configuration: there must be none, or an empty one
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
-    /// File `ledger` from the data directory of an old node: what happened to keys after the backup. May be given
-    /// several times
+    /// File `ledger` from the data directory of an old node: the revocations and protections after the backup. May be
+    /// given several times
     #[arg(long = "ledger", value_name = "FILE")]
     ledgers: Vec<PathBuf>,
     /// Accept that nothing is known of what happened to keys after this time: all of them come back Disabled
@@ -89,6 +89,10 @@ pub struct RecoverArgs {
     /// Data directory of the node that is left; the node must not run
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
+    /// File `ledger` of a lost node: the revocations and protections that this node has missed. May be given several
+    /// times. Without one, all keys come back Disabled
+    #[arg(long = "ledger", value_name = "FILE")]
+    ledgers: Vec<PathBuf>,
     /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
@@ -193,11 +197,12 @@ async fn fetch(
 }
 
 pub(super) async fn recover_quorum(args: RecoverArgs, offline: Offline) -> Outcome {
-    let RecoverArgs { data_dir, yes } = args;
+    let RecoverArgs { data_dir, ledgers, yes } = args;
     let question = Question { yes, command: "operator recover-quorum" };
     question.must_be_answerable()?;
-    let (_, impact) = offline(Work::Survey { data_dir: data_dir.clone() }).await?;
+    let (_, impact) =
+        offline(Work::Survey { data_dir: data_dir.clone(), ledgers: ledgers.clone() }).await?;
     question.ask(&impact).await?;
-    let (json, text) = offline(Work::RecoverQuorum { data_dir }).await?;
+    let (json, text) = offline(Work::RecoverQuorum { data_dir, ledgers }).await?;
     Ok(Answer::new(json, text))
 }

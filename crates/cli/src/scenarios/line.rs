@@ -60,7 +60,8 @@ fn help_names_what_exists_and_nothing_else() {
             "diagnose",
             "reload",
             "revoke-certificate",
-            "accept-time"
+            "accept-time",
+            "confirm-restore"
         ]
     );
     let operator = command.find_subcommand("operator").unwrap();

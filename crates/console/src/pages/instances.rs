@@ -96,7 +96,8 @@ pub(super) async fn show(visit: &Visit, name: &str) -> Result<Answer, Trouble> {
         };
         (actions, policy.approvers, policy.role)
     });
-    let closes = instance.closing.as_ref().and_then(|closing| closing.ends_at.as_ref());
+    let running = instance.closing.as_ref().filter(|closing| !closing.held);
+    let closes = running.and_then(|closing| closing.ends_at.as_ref());
     let policy =
         instance.deletion_policy.as_ref().map(|policy| (preset(&instance), policy.clone()));
     Ok(Answer::page(&InstancePage {

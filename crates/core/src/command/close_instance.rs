@@ -6,7 +6,6 @@ use crate::facts::Facts;
 use crate::grant::Scope;
 use crate::ids::InstanceId;
 use crate::instances;
-use crate::limits;
 use crate::model::Closing;
 use crate::outcome::{Effect, ObjectKind, Refusal};
 use crate::roles::Action;
@@ -46,11 +45,11 @@ impl Rules for CloseInstance {
             return Err(Refusal::Retention { registrations });
         }
         step.can_count()?;
-        let window_ms = limits::REOPEN_MS.max(step.machine.deletion_floor_ms);
         let closing = Closing {
             closed_at_ms: step.now_ms,
             closed_by: step.principal,
-            ends_at_ms: step.now_ms.saturating_add(window_ms),
+            ends_at_ms: instances::reopen_until_ms(step),
+            held: None,
         };
         instances::set_closing(step, &instance, Some(closing));
         Ok(Effect::Instance(self.instance))

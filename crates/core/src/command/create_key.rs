@@ -125,6 +125,7 @@ impl Rules for CreateKey {
             updated_at_ms: None,
             told_end_ms: None,
             usage_limit: None,
+            skipped_versions: None,
         };
         if let Some(policy) = &key.approvals {
             instances::note_approvals(step, key.instance, policy);

@@ -41,6 +41,7 @@ impl Rules for DeleteKey {
                 force: self.force,
                 destroyed_at_ms: None,
                 erased: false,
+                hold: None,
             });
             Ok(next)
         })

@@ -23,17 +23,21 @@ impl Rules for RaiseFeatureLevel {
     }
 
     fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
-        let level = step.machine.feature_level().max(self.level);
-        if step.machine.feature_level() < features::TENANT_BOUNDS
-            && level >= features::TENANT_BOUNDS
-        {
-            bindings::build_index(step);
-        }
-        step.machine.feature_level = Some(level);
-        if level >= features::ACCEPTED_APPROVERS && step.machine.acceptances_since.is_none() {
-            step.machine.acceptances_since = Some(step.index);
-            key_policies::start_index(step);
-        }
+        let level = raise_level(step, self.level);
         Ok(Effect::FeatureLevel { level })
     }
+}
+
+/// Raises the feature level to at least `level`, starts what the new level needs, and returns it.
+pub(crate) fn raise_level(step: &mut Step<'_, '_>, level: u32) -> u32 {
+    let level = step.machine.feature_level().max(level);
+    if step.machine.feature_level() < features::TENANT_BOUNDS && level >= features::TENANT_BOUNDS {
+        bindings::build_index(step);
+    }
+    step.machine.feature_level = Some(level);
+    if level >= features::ACCEPTED_APPROVERS && step.machine.acceptances_since.is_none() {
+        step.machine.acceptances_since = Some(step.index);
+        key_policies::start_index(step);
+    }
+    level
 }

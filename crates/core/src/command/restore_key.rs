@@ -3,7 +3,8 @@
 use crate::access::Authenticated;
 use crate::ids::KeyId;
 use crate::keys::{decide, not_before, on_key};
-use crate::lifecycle::KeyAction;
+use crate::lifecycle::{KeyAction, KeyState, Next};
+use crate::model::Deletion;
 use crate::outcome::{Effect, Refusal};
 use crate::roles::Action;
 use crate::rules::{About, Rules};
@@ -26,12 +27,17 @@ impl Rules for RestoreKey {
     fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
         on_key(step, self, |step, key| {
             let now_ms = step.now_ms;
-            let next = decide(key, KeyAction::Restore, now_ms)?;
+            let next = match decide(key, KeyAction::Restore, now_ms) {
+                // The lost cluster may have restored the key before it expired, and then it still decrypted.
+                Err(Refusal::Expired) if key.is_held() => Next::State(KeyState::Deactivated),
+                next => next?,
+            };
             let deletion = key.deletion.as_ref();
             let destroyed_at_ms = deletion.and_then(|deletion| deletion.destroyed_at_ms);
             if deletion.is_some_and(|deletion| deletion.erased) {
+                let from_ms = deletion.and_then(Deletion::windows_from_ms).or(destroyed_at_ms);
                 let over_ms =
-                    destroyed_at_ms.map_or(0, |at| at.saturating_add(key.policy.restore_window_ms));
+                    from_ms.map_or(0, |at| at.saturating_add(key.policy.restore_window_ms));
                 return Err(Refusal::WindowOver { over_ms });
             }
             let cooldown_ms = key.policy.restore_cooldown_ms;

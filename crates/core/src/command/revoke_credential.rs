@@ -31,12 +31,8 @@ impl Rules for RevokeCredential {
         let owner = step.read().owner_of(&self.credential);
         let owner = owner.ok_or(Refusal::NotFound { what: ObjectKind::Credential })?;
         let mut owner = principals::find(step.state, owner)?;
-        owner.certificate = owner.certificate.filter(|uri| *uri != self.credential);
-        if let Some(added) = &mut owner.credentials {
-            added.retain(|added| added.credential.id() != self.credential);
-        }
+        principals::remove_credential(step.state, &mut owner, &self.credential);
         step.state.put_principal(&owner);
-        step.state.delete_credential(&self.credential);
         Ok(Effect::Principal(owner.id))
     }
 }

@@ -58,7 +58,7 @@ impl Rules for RotateKey {
                 (false, true) => return Err(Refusal::KeyKind { problem: KindProblem::Generated }),
                 _ => {}
             }
-            if key.primary_version >= limits::VERSIONS_PER_KEY {
+            if key.version_count() >= limits::VERSIONS_PER_KEY {
                 return Err(Refusal::VersionLimit);
             }
             let cooldown_ms = key.policy.rotate_cooldown_ms;
@@ -81,7 +81,7 @@ impl RotateKey {
     /// Refuses a new version that was prepared for a state that has moved on: its material is bound to a
     /// version number, and another rotation in between makes it useless.
     pub(super) fn accept(&self, seal: &SealRecord, key: &KeyRecord) -> Result<(), Refusal> {
-        if self.version != key.primary_version + 1 {
+        if self.version != key.next_version() {
             return Err(Refusal::Superseded);
         }
         rotation::accept_generation(seal, &self.material)
@@ -91,8 +91,8 @@ impl RotateKey {
         key.primary_version = self.version;
         key.rotated_at_ms = Some(step.now_ms);
         rotation::put_version(step, key.id, self.version, &self.material);
-        if key.primary_version >= limits::VERSIONS_WARNED {
-            let kind = EventKind::VersionsNearLimit { versions: key.primary_version };
+        if key.version_count() >= limits::VERSIONS_WARNED {
+            let kind = EventKind::VersionsNearLimit { versions: key.version_count() };
             step.raise(key, step.now_ms, kind);
         }
     }

@@ -35,7 +35,7 @@ impl Rules for ScheduledRotation {
                 return Err(Refusal::NotDue);
             }
             let next = decide(key, KeyAction::ScheduledRotation, now_ms)?;
-            let full = key.primary_version >= limits::VERSIONS_PER_KEY;
+            let full = key.version_count() >= limits::VERSIONS_PER_KEY;
             if !full {
                 self.0.accept(&seal, key)?;
             }

@@ -9,6 +9,7 @@ use crate::keys;
 use crate::outcome::{Effect, Refusal};
 use crate::principals;
 use crate::request_memory;
+use crate::restore::hold;
 use crate::rules::{About, Rules};
 use crate::step::Step;
 use minicbor::{Decode, Encode};
@@ -23,7 +24,7 @@ impl Rules for Tick {
     }
 
     fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
-        let keys = keys::due::tick(step) + instances::purge_closed(step);
+        let keys = keys::due::tick(step) + instances::purge_closed(step) + hold::release_keys(step);
         let lapsed = principals::end_tokens(step)
             + bindings::remove_orphans(step)
             + request_memory::forget_old(step)

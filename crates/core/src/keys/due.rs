@@ -106,7 +106,7 @@ pub(crate) fn tick(step: &mut Step<'_, '_>) -> u32 {
 pub(crate) fn records_of(key: &KeyRecord) -> usize {
     let history = usize::try_from(key.history).unwrap_or(usize::MAX);
     history.min(limits::HISTORY_PER_PURGE)
-        + key.primary_version as usize
+        + key.version_count() as usize
         + key.registrations as usize
 }
 

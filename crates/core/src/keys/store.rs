@@ -18,11 +18,10 @@ use crate::timers;
 /// destroyed, material when it is erased, and subscribers are told.
 pub(super) fn change(step: &mut Step<'_, '_>, before: &KeyRecord, after: &KeyRecord, at_ms: u64) {
     let destroyed = |key: &KeyRecord| key.state == KeyState::Destroyed;
-    let erased = |key: &KeyRecord| key.deletion.as_ref().is_some_and(|deletion| deletion.erased);
     if destroyed(after) && !destroyed(before) && before.registrations > 0 {
         remove_registrations(step.state, after);
     }
-    if erased(after) && !erased(before) {
+    if after.is_erased() && !before.is_erased() {
         erase(step, after, at_ms);
     }
     put(step.state, Some(before), after);
@@ -51,7 +50,7 @@ fn erase(step: &mut Step<'_, '_>, key: &KeyRecord, at_ms: u64) {
 }
 
 /// Writes a key with what is looked up by its fields: next timer, next rotation, ring and counts.
-pub(super) fn put(state: &mut StateMut<'_>, before: Option<&KeyRecord>, after: &KeyRecord) {
+pub(crate) fn put(state: &mut StateMut<'_>, before: Option<&KeyRecord>, after: &KeyRecord) {
     state.put(Table::Keys, after.id.bytes(), after);
     index(state, after.id, before, Some(after));
 }
@@ -107,7 +106,7 @@ fn join_ring(state: &mut StateMut<'_>, key: &KeyRecord, member: bool) {
 fn count(state: &mut StateMut<'_>, before: Option<&KeyRecord>, after: Option<&KeyRecord>) {
     let is_protected = |key: &KeyRecord| key.protecting > 0;
     let counted =
-        |key: &KeyRecord| (key.instance, key.state, key.primary_version, is_protected(key));
+        |key: &KeyRecord| (key.instance, key.state, key.version_count(), is_protected(key));
     if before.map(counted) == after.map(counted) {
         return;
     }
@@ -125,12 +124,12 @@ fn count(state: &mut StateMut<'_>, before: Option<&KeyRecord>, after: Option<&Ke
     if let Some(key) = before {
         let place = key.state as usize;
         keys[place] = keys[place].saturating_sub(1);
-        versions[place] = versions[place].saturating_sub(u64::from(key.primary_version));
+        versions[place] = versions[place].saturating_sub(u64::from(key.version_count()));
     }
     if let Some(key) = after {
         let place = key.state as usize;
         keys[place] += 1;
-        versions[place] += u64::from(key.primary_version);
+        versions[place] += u64::from(key.version_count());
     }
     state.put_counts(instance, &counts);
 }

@@ -64,7 +64,7 @@ impl Stored for InstanceRecord {}
 impl InstanceRecord {
     /// Whether it was closed and cannot be reopened any more.
     pub(crate) fn is_over(&self, now_ms: u64) -> bool {
-        self.closing.is_some_and(|closing| now_ms > closing.ends_at_ms)
+        self.closing.is_some_and(|closing| !closing.is_held() && now_ms > closing.ends_at_ms)
     }
 }
 
@@ -92,6 +92,16 @@ pub struct Closing {
     /// Until when it can be reopened.
     #[n(2)]
     pub ends_at_ms: u64,
+    /// Set by a restore: the instance can be reopened past that time, until the restore is confirmed.
+    #[n(3)]
+    pub held: Option<bool>,
+}
+
+impl Closing {
+    /// Whether the purge waits for the confirmation of a restore.
+    pub fn is_held(self) -> bool {
+        self.held == Some(true)
+    }
 }
 
 /// How many keys and versions an instance has in each state, in the order of [`crate::lifecycle::KeyState::ALL`].

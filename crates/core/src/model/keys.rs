@@ -98,6 +98,9 @@ pub struct KeyRecord {
     /// How often each of its versions may encrypt; `None`: as often as the algorithm allows.
     #[n(27)]
     pub usage_limit: Option<UsageLimit>,
+    /// Ascending inclusive ranges of version numbers that were lost in a restore. They are never used again.
+    #[n(28)]
+    pub skipped_versions: Option<Vec<(u32, u32)>>,
 }
 
 /// How often each version of a key may encrypt.
@@ -133,19 +136,50 @@ impl KeyRecord {
         self.origin.unwrap_or_default()
     }
 
+    /// The number of the next version.
+    pub fn next_version(&self) -> u32 {
+        let skipped = self.skipped().map(|(_, last)| last);
+        skipped.fold(self.primary_version, u32::max).saturating_add(1)
+    }
+
+    /// How many versions it has. Skipped numbers do not count.
+    pub fn version_count(&self) -> u32 {
+        let below = self.skipped().filter(|(_, last)| *last < self.primary_version);
+        self.primary_version - below.map(|(first, last)| last - first + 1).sum::<u32>()
+    }
+
+    /// Whether a restore has skipped this version number.
+    pub fn has_skipped(&self, version: u32) -> bool {
+        self.skipped().any(|(first, last)| (first..=last).contains(&version))
+    }
+
+    fn skipped(&self) -> impl Iterator<Item = (u32, u32)> {
+        self.skipped_versions.iter().flatten().copied()
+    }
+
+    /// Whether the material of all versions is gone.
+    pub fn is_erased(&self) -> bool {
+        self.deletion.as_ref().is_some_and(|deletion| deletion.erased)
+    }
+
+    /// Whether its deletion waits for the confirmation of a restore.
+    pub fn is_held(&self) -> bool {
+        self.deletion.as_ref().is_some_and(|deletion| deletion.hold == Some(Hold::Waiting))
+    }
+
     /// Whether it gets a new version when the primary one is used up. The last versions are kept for people: whoever may
     /// only encrypt must not use them up.
     pub fn rotates_at_limit(&self) -> bool {
         let can = !self.origin().imported
             && self.state != KeyState::Deactivated
-            && self.primary_version < limits::VERSIONS_WARNED;
+            && self.version_count() < limits::VERSIONS_WARNED;
         can && self.usage_limit.is_some_and(|limit| limit.rotates)
     }
 
     /// The actions that it allows at a time in milliseconds since the Unix epoch. What is erased is not
     /// restored, whatever its state would allow.
     pub fn allowed(&self, now_ms: u64) -> Allowed {
-        let erased = self.deletion.as_ref().is_some_and(|deletion| deletion.erased);
+        let erased = self.is_erased();
         let by_state = lifecycle::allowed(&self.policy, self.situation(now_ms));
         by_state.actions().filter(|action| !erased || *action != KeyAction::Restore).collect()
     }
@@ -195,6 +229,31 @@ pub struct Deletion {
     /// Whether the material of all versions is gone.
     #[n(5)]
     pub erased: bool,
+    /// Set if a restore has found the key destroyed.
+    #[n(6)]
+    pub hold: Option<Hold>,
+}
+
+impl Deletion {
+    /// When the restore window and the time to the automatic purge started; `None` if they are not running.
+    pub fn windows_from_ms(&self) -> Option<u64> {
+        match self.hold {
+            None => self.destroyed_at_ms,
+            Some(Hold::Waiting) => None,
+            Some(Hold::ReleasedAt(at_ms)) => Some(at_ms),
+        }
+    }
+}
+
+/// The hold that a restore puts on the timers of a destroyed key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum Hold {
+    /// Nobody has confirmed the restore yet.
+    #[n(0)]
+    Waiting,
+    /// The timers started again at this time, in milliseconds since the Unix epoch.
+    #[n(1)]
+    ReleasedAt(#[n(0)] u64),
 }
 
 /// A version of a key.

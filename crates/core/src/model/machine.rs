@@ -93,6 +93,9 @@ pub struct MachineRecord {
     /// Present while an instance may have a [`super::PolicySweep`].
     #[n(18)]
     pub sweeps_policies: Option<bool>,
+    /// Set while ticks release the keys that a confirmed restore still holds.
+    #[n(19)]
+    pub releases_holds: Option<bool>,
 }
 
 /// Which audit records are in the state.

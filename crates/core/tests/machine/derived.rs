@@ -37,7 +37,7 @@ pub fn assert_follow_from_the_keys(records: &dyn RecordsRead) {
     };
     let past = &purged(Table::History, 0..16) | &purged(Table::Usage, 0..16);
     assert_eq!(purged(Table::Deadlines, 8..24), past);
-    let versions: u64 = keys.iter().map(|key| u64::from(key.primary_version)).sum();
+    let versions: u64 = keys.iter().map(|key| u64::from(key.version_count())).sum();
     assert_eq!(all(Table::Versions).len() as u64, versions);
     let registrations: u64 = keys.iter().map(|key| u64::from(key.registrations)).sum();
     assert_eq!(all(Table::Registrations).len() as u64, registrations);
@@ -106,7 +106,8 @@ fn expected(keys: &[KeyRecord]) -> BTreeMap<Table, BTreeSet<Vec<u8>>> {
 
 fn assert_whole(state: &State<'_>, key: &KeyRecord) {
     let erased = key.deletion.as_ref().is_some_and(|deletion| deletion.erased);
-    for (number, version) in (1..=key.primary_version).zip(state.versions(key.id)) {
+    let numbers = (1..=key.primary_version).filter(|number| !key.has_skipped(*number));
+    for (number, version) in numbers.zip(state.versions(key.id)) {
         assert_eq!(version.version, number, "versions are contiguous: {key:?}");
         assert_eq!(version.material.is_none(), erased, "{key:?} {version:?}");
     }
@@ -154,7 +155,7 @@ fn assert_instances_and_rings(state: &State<'_>, keys: &[KeyRecord]) {
         let mut counts = Counts::default();
         for key in of_instance() {
             counts.keys[key.state as usize] += 1;
-            counts.versions[key.state as usize] += u64::from(key.primary_version);
+            counts.versions[key.state as usize] += u64::from(key.version_count());
         }
         let found = state.counts(instance.id);
         let protected = of_instance().filter(|key| key.protecting > 0).count() as u64;

@@ -4,7 +4,6 @@
 #![allow(clippy::unwrap_used, clippy::panic, missing_docs)]
 
 mod acceptance;
-mod anew;
 mod approvals;
 mod audit;
 mod boundaries;
@@ -39,6 +38,7 @@ mod random_ceremonies;
 mod random_log;
 mod replay;
 mod requests;
+mod restore;
 mod script;
 mod seal;
 mod sessions;

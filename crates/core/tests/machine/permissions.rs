@@ -3,8 +3,9 @@
 use crate::script::*;
 use conclave_core::access::{Resource, authenticate, authorize};
 use conclave_core::command::{
-    CancelDeletion, Command, CreateKey, DeleteKey, DeleteNow, DisableKey, EnableKey, PurgeKey,
-    RestoreKey, RotationChange, ScheduleBackups, Scope, Seal, SetDeletionFloor, Tick,
+    CancelDeletion, Command, ConfirmRestore, CreateKey, DeleteKey, DeleteNow, DisableKey,
+    EnableKey, PurgeKey, RestoreKey, RotationChange, ScheduleBackups, Scope, Seal,
+    SetDeletionFloor, Tick,
 };
 use conclave_core::entry::{Caller, CredentialRef};
 use conclave_core::lifecycle::{PolicyChange, Preset};
@@ -251,6 +252,7 @@ fn commands() -> Vec<(&'static str, Command, Prepare)> {
         }),
         ("", Command::SetDeletionFloor(SetDeletionFloor { floor_ms: DAY }), nothing),
         ("", Command::ScheduleBackups(ScheduleBackups { schedule: None }), nothing),
+        ("", Command::ConfirmRestore(ConfirmRestore), nothing),
         ("", set_quota("shop", 5), nothing),
         ("", create_ring("shop", "new"), nothing),
         ("", delete_ring("shop", "unused", false), |script| {

@@ -1,6 +1,7 @@
 //! Steps of renewals, recoveries and usage limits in random order, some of them late, with what must hold after each.
 
 use crate::dice::Dice;
+use crate::machine::Machine;
 use crate::proofs::{proof_by, prove, public, sign, signed_share};
 use crate::script::*;
 use conclave_core::command::*;
@@ -9,6 +10,7 @@ use conclave_core::features;
 use conclave_core::model::*;
 use conclave_core::outcome::{Applied, Effect, Outcome};
 use conclave_core::proof::CommandKey;
+use conclave_core::records::MemoryRecords;
 use conclave_core::rewrap;
 use std::collections::BTreeMap;
 
@@ -61,6 +63,11 @@ pub fn next_key(generation: u32) -> NextWrappingKey {
 /// The number of the key with which a share signs.
 fn share(epoch: u32, index: u8) -> u8 {
     (epoch * 3 + u32::from(index)) as u8
+}
+
+/// The state to which the entries of [`log`] are applied.
+pub fn start(seed: u64) -> Machine<MemoryRecords> {
+    Run::new(seed).script.machine
 }
 
 /// Runs a seed, and gives each entry with its answer.

@@ -42,6 +42,7 @@ pub struct Author {
     sent: Vec<Proposal>,
     requests: u128,
     fast: bool,
+    is_upgraded: bool,
 }
 
 impl Author {
@@ -53,7 +54,13 @@ impl Author {
             sent: Vec::new(),
             requests: 0,
             fast: seed % 4 == 3,
+            is_upgraded: false,
         }
+    }
+
+    /// An author whose cluster has the newest feature level from the first entry on.
+    pub fn upgraded(seed: u64) -> Self {
+        Self { is_upgraded: true, ..Self::new(seed) }
     }
 
     /// The next entry of the log.
@@ -98,6 +105,10 @@ impl Author {
             return self.dice.pick(&self.sent[from..]).clone();
         }
         let (command, caller) = match self.hire() {
+            _ if self.is_upgraded && self.machine.index == 0 => {
+                let level = features::SUPPORTED;
+                (Command::RaiseFeatureLevel(RaiseFeatureLevel { level }), Caller::Cluster)
+            }
             Some(command) => (command, self.first_admin()),
             None => {
                 let command = self.command();

@@ -299,14 +299,14 @@ impl Act<'_> {
     /// Makes the version after the present one.
     pub fn rotate(self, alias: &str) -> Answer {
         let present = self.script.machine.state().key(key_id(alias));
-        let next = present.map_or(1, |key| key.primary_version) + 1;
+        let next = present.map_or(2, |key| key.next_version());
         self.send(rotate(alias, next, 1))
     }
 
     /// The rotation that the schedule asks for: makes the version after the present one.
     pub fn rotate_by_schedule(self, alias: &str) -> Answer {
         let present = self.script.machine.state().key(key_id(alias));
-        let next = present.map_or(1, |key| key.primary_version) + 1;
+        let next = present.map_or(2, |key| key.next_version());
         self.send(scheduled_rotation(alias, next))
     }
 

@@ -215,6 +215,7 @@ pub fn commands() -> Vec<Command> {
             .map(|kind| Entitlement { principal: principal_id("bob"), index: 300, kind })
             .to_vec(),
         }),
+        Command::ConfirmRestore(ConfirmRestore),
     ]
 }
 
@@ -332,6 +333,7 @@ pub fn place_of_command(command: &Command) -> usize {
         Command::ReserveUses(ReserveUses { .. }) => 76,
         Command::RotateAtLimit(RotateAtLimit { .. }) => 77,
         Command::AcceptApprovers(AcceptApprovers { .. }) => 78,
+        Command::ConfirmRestore(ConfirmRestore) => 79,
     }
 }
 

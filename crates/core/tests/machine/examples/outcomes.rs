@@ -54,6 +54,7 @@ pub fn effects() -> Vec<Effect> {
         Effect::ShareProven { at_ms: START_MS },
         Effect::Ceremony(ceremony_id("a")),
         Effect::UsesReserved { uses: 625 },
+        Effect::RestoreConfirmed,
     ]
 }
 
@@ -85,6 +86,7 @@ pub fn place_of_effect(effect: &Effect) -> usize {
         Effect::Time { .. } => 23,
         Effect::ImportParams { .. } => 24,
         Effect::BackupsScheduled => 25,
+        Effect::RestoreConfirmed => 30,
         Effect::Subscription(_) => 26,
         Effect::ShareProven { .. } => 27,
         Effect::Ceremony(_) => 28,

@@ -50,6 +50,7 @@ pub fn key_record() -> KeyRecord {
             force: true,
             destroyed_at_ms: Some(START_MS + 4),
             erased: true,
+            hold: Some(Hold::ReleasedAt(START_MS + 6)),
         }),
         registrations: 2,
         protecting: 1,
@@ -62,6 +63,7 @@ pub fn key_record() -> KeyRecord {
         updated_at_ms: Some(START_MS + 5),
         told_end_ms: Some(START_MS + 365 * DAY),
         usage_limit: Some(UsageLimit { uses: 10_000, rotates: true, set_at: 300 }),
+        skipped_versions: Some(vec![(3, 4)]),
     }
 }
 
@@ -103,6 +105,7 @@ pub fn instance_record() -> InstanceRecord {
             closed_at_ms: START_MS,
             closed_by: principal_id("ann"),
             ends_at_ms: START_MS + DAY,
+            held: Some(true),
         }),
         turned_at: Some(400),
         quota: Some(Quota { keys: 100, calls_per_second: 50 }),
@@ -437,6 +440,7 @@ pub fn machine_record() -> MachineRecord {
         warnings_planned: Some(key_id("orders")),
         acceptances_since: Some(250),
         sweeps_policies: Some(true),
+        releases_holds: Some(true),
     }
 }
 

@@ -93,6 +93,7 @@ pub fn key(from: &mut Reader<'_>) -> Decoded<KeyRecord> {
         updated_at_ms: None,
         told_end_ms: None,
         usage_limit: None,
+        skipped_versions: None,
     })
 }
 
@@ -131,6 +132,7 @@ fn deletion(from: &mut Reader<'_>) -> Decoded<Deletion> {
         force: from.bool()?,
         destroyed_at_ms: from.optional_u64()?,
         erased: from.bool()?,
+        hold: None,
     })
 }
 

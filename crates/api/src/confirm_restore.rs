@@ -1,0 +1,46 @@
+//! Confirming a restore, which restarts the deletion timers that it holds.
+
+use crate::call::Call;
+use crate::error::ApiError;
+use crate::mutate::{Basis, Mutation, unexpected_effect};
+use crate::operator::OperatorService;
+use crate::read_point::Target;
+use conclave_core::command::{Command, ConfirmRestore};
+use conclave_core::outcome::Effect;
+use conclave_core::roles::Action;
+use conclave_proto::{rpc, v1};
+
+impl OperatorService {
+    pub(crate) async fn release_holds(
+        &self,
+        call: &Call,
+        request: &v1::ConfirmRestoreRequest,
+    ) -> Result<v1::ConfirmRestoreAnswer, ApiError> {
+        let asked = call.asked::<rpc::ConfirmRestore>(request)?;
+        let (action, on) = (Action::SetDeletionFloor, Target::Cluster);
+        let mutation = Mutation { call, asked, action, on };
+        let confirm = &mut |_: &Basis<'_>| Ok(Command::ConfirmRestore(ConfirmRestore));
+        let done = self.members.mutations.run(mutation, confirm).await?;
+        let Effect::RestoreConfirmed = done.effect else { return Err(unexpected_effect()) };
+        Ok(v1::ConfirmRestoreAnswer { log_index: done.index, replayed: done.replayed })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::testing::{FakeCluster, reason, request_id};
+    use conclave_proto::v1;
+
+    #[tokio::test]
+    async fn only_an_administrator_confirms_and_a_retry_is_replayed() {
+        let (cluster, admin, _) = FakeCluster::unsealed(1).await;
+        cluster.upgrade();
+        let request = v1::ConfirmRestoreRequest { request_id: request_id() };
+        let manager = admin.colleague("max", "Manager").await;
+        let refused = manager.confirm_restore(request.clone()).await.unwrap_err();
+        assert_eq!(reason(&refused), "PERMISSION_DENIED");
+        for replayed in [false, true] {
+            assert_eq!(admin.confirm_restore(request.clone()).await.unwrap().replayed, replayed);
+        }
+    }
+}

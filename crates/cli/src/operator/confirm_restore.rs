@@ -1,0 +1,36 @@
+//! `conclave operator confirm-restore`.
+
+use clap::Args;
+use conclave_client::v1;
+use conclave_core::alarms::AlarmKind;
+use serde_json::json;
+
+use crate::confirm::Question;
+use crate::globals::Globals;
+use crate::output::{Answer, Outcome};
+
+/// Arguments of `operator confirm-restore`.
+#[derive(Debug, Args)]
+pub struct ConfirmArgs {
+    /// Do not ask for confirmation
+    #[arg(long)]
+    yes: bool,
+}
+
+pub(super) async fn run(args: &ConfirmArgs, globals: &Globals) -> Outcome {
+    let question = Question { yes: args.yes, command: "operator confirm-restore" };
+    question.must_be_answerable()?;
+    let client = globals.client()?;
+    let alarms = client.status(None).await?.cluster.unwrap_or_default().alarms;
+    let waiting = alarms.iter().find(|alarm| alarm.kind == AlarmKind::RestoreUnconfirmed.as_str());
+    let held = waiting.map_or("the status shows no deletion on hold", |alarm| &alarm.text);
+    let impact = format!(
+        "Now {held}. After the confirmation, destroyed keys and closed instances get their full windows again, and \
+         will then be erased and purged. Restore or reopen those that are still needed."
+    );
+    question.ask(&impact).await?;
+    let request = v1::ConfirmRestoreRequest { request_id: globals.request_id() };
+    let answer = client.confirm_restore(request).await?;
+    let json = json!({"log_index": answer.log_index, "replayed": answer.replayed});
+    Ok(Answer::new(json, "the restore is confirmed: all deletion timers run"))
+}

@@ -1,0 +1,27 @@
+//! Confirming a restore.
+
+use crate::access::Authenticated;
+use crate::grant::Scope;
+use crate::outcome::{Effect, Refusal};
+use crate::restore::hold;
+use crate::roles::Action;
+use crate::rules::{About, Rules};
+use crate::step::Step;
+use minicbor::{Decode, Encode};
+
+/// Restarts the timers that a restore holds, each with its full window. Succeeds if there are none.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ConfirmRestore;
+
+impl Rules for ConfirmRestore {
+    fn about(&self) -> About {
+        About::of_place("ConfirmRestore", Action::SetDeletionFloor, Scope::Cluster)
+    }
+
+    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+        // Windows that start now would end as soon as cluster time catches up with the clocks.
+        step.can_count()?;
+        hold::confirm(step);
+        Ok(Effect::RestoreConfirmed)
+    }
+}

@@ -1,0 +1,122 @@
+//! Restoring a state that may not be the newest: a backup, or the last copy after the quorum was lost.
+//!
+//! Both follow one rule; [`rule`] says what it means for each command:
+//!
+//! * A right that a ledger knows as revoked stays revoked, and a protection that it knows is added. Ledgers are not
+//!   signed, so nothing that they grant is taken over, except that a cancelled deletion stays cancelled.
+//! * No timer destroys anything until an Administrator has confirmed the restore ([`hold`]).
+
+mod access;
+mod fact;
+pub mod hold;
+mod instances;
+mod keys;
+pub mod ledger;
+mod merge;
+mod report;
+pub mod rule;
+
+pub use report::Report;
+
+use crate::anew::Anew;
+use crate::approvals::{self, ApprovalRecord, ApprovalState};
+use crate::command::raise_level;
+use crate::digest::StateDigest;
+use crate::features;
+use crate::records::{Records, Table};
+use crate::state::{State, decode_record};
+use crate::step::Step;
+use ledger::Ledgers;
+use merge::Merge;
+use std::ops::Bound;
+
+/// Records per transaction.
+const PAGE: usize = 1_000;
+
+/// Restores one record, given its key and value.
+type Pass = fn(&mut Step<'_, '_>, &mut Merge<'_>, &[u8], &[u8]);
+
+/// The order matters: roles decide who is an Administrator and which rings grant access, and a ring or an instance can
+/// be removed only after its keys.
+const PASSES: [(Table, Pass); 10] = [
+    (Table::Bindings, access::binding),
+    (Table::Issuers, access::issuer),
+    (Table::Principals, access::principal),
+    (Table::Tokens, access::token),
+    (Table::Subscriptions, access::subscription),
+    (Table::Approvals, void_request),
+    (Table::Keys, keys::key),
+    (Table::ImportParams, instances::import_params),
+    (Table::Rings, instances::ring),
+    (Table::Instances, instances::instance),
+];
+
+/// What to assume about keys for the time that no ledger covers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Unknown {
+    /// Nothing happened.
+    Unchanged,
+    /// Any key may have been disabled or rotated.
+    DisableKeys,
+}
+
+/// A restore in progress. Call [`Restore::advance`] until it returns `false`, then [`Anew::finish`].
+pub struct Restore<'a> {
+    anew: Anew,
+    merge: Merge<'a>,
+    /// Position in [`PASSES`]; `None` before the first step.
+    pass: Option<usize>,
+    after: Option<Vec<u8>>,
+}
+
+impl<'a> Restore<'a> {
+    /// Prepares the restore of `state` with what `ledgers` know about the time after it.
+    pub fn new(anew: Anew, state: &State<'_>, ledgers: &'a Ledgers, unknown: Unknown) -> Self {
+        let merge = Merge::new(anew.action, state, ledgers, unknown == Unknown::DisableKeys);
+        Restore { anew, merge, pass: None, after: None }
+    }
+
+    /// Restores a bounded number of records, and returns whether more remain.
+    pub fn advance(&mut self, records: &mut dyn Records, digest: &mut StateDigest) -> bool {
+        self.anew.step(records, digest, |step| match self.pass {
+            None => self.begin(step),
+            Some(pass) => self.page(step, pass),
+        });
+        self.pass < Some(PASSES.len())
+    }
+
+    /// What the restore has done.
+    pub fn report(self) -> Report {
+        self.merge.report
+    }
+
+    fn begin(&mut self, step: &mut Step<'_, '_>) {
+        // A release that does not know holds must not open the result. The old members are gone, so none is left behind.
+        raise_level(step, features::RESTORE_HOLDS);
+        step.machine.releases_holds = None;
+        access::cluster(step, &mut self.merge);
+        self.pass = Some(0);
+    }
+
+    fn page(&mut self, step: &mut Step<'_, '_>, pass: usize) {
+        let Some((table, restore)) = PASSES.get(pass) else { return };
+        let from = self.after.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
+        let mut page = step.state.0.range(*table, from, Bound::Unbounded, PAGE);
+        for (key, value) in &page {
+            restore(step, &mut self.merge, key, value);
+        }
+        self.after = page.pop().map(|(key, _)| key);
+        if self.after.is_none() {
+            self.pass = Some(pass + 1);
+        }
+    }
+}
+
+/// An open or granted request may have been rejected, withdrawn or used since.
+fn void_request(step: &mut Step<'_, '_>, merge: &mut Merge<'_>, _: &[u8], value: &[u8]) {
+    let request: ApprovalRecord = decode_record(value);
+    if !request.state.is_over() {
+        approvals::end(step, request, ApprovalState::Void);
+        merge.report.void_requests += 1;
+    }
+}

@@ -1,0 +1,154 @@
+//! Reapplies what a ledger knows about access: roles, principals, credentials and the cluster's own settings.
+
+use super::fact::{self, Fact};
+use super::merge::{Merge, earlier};
+use super::rule::Reapplied;
+use crate::access::{Held, Resource};
+use crate::credentials::Credential;
+use crate::grant::Scope;
+use crate::ids::RecipientId;
+use crate::issuers::IssuerRecord;
+use crate::model::{BindingRecord, PrincipalRecord, SubscriptionRecord, TokenRecord};
+use crate::principals;
+use crate::records::Table;
+use crate::roles::Action;
+use crate::state::{MACHINE, MEMBERS, SEAL, decode_record};
+use crate::step::Step;
+
+pub(super) fn cluster(step: &mut Step<'_, '_>, merge: &mut Merge<'_>) {
+    if let Some(Fact::Cluster { deletion_floor_ms, approvals }) = merge.fact(Table::Meta, MACHINE) {
+        let floor_ms = step.machine.deletion_floor_ms.max(deletion_floor_ms);
+        merge.set(Reapplied::DeletionFloor, &mut step.machine.deletion_floor_ms, floor_ms);
+        let mut policy = step.machine.approvals.clone();
+        merge.tighten(step, &mut policy, approvals);
+        step.machine.approvals = policy;
+    }
+    if let Some(Fact::Members { removed, revoked }) = merge.fact(Table::Meta, MEMBERS) {
+        let mut members = step.read().members();
+        for node in removed {
+            if members.removed.insert(node) {
+                merge.count(Reapplied::RemovedNodes);
+            }
+        }
+        for certificate in revoked {
+            match members.revoked.iter_mut().find(|it| it.sha256 == certificate.sha256) {
+                Some(known) => known.over_ms = known.over_ms.max(certificate.over_ms),
+                None => {
+                    members.revoked.push(certificate);
+                    merge.count(Reapplied::RevokedCertificates);
+                }
+            }
+        }
+        step.state.put_members(&members);
+    }
+    if let Some(Fact::Seal { epoch, dealt_epoch, wrapping_generation }) =
+        merge.fact(Table::Meta, SEAL)
+        && let Some(mut seal) = step.read().seal()
+    {
+        merge.report.was_rekeyed =
+            epoch > seal.epoch || wrapping_generation > seal.wrapping_generation();
+        // Shares of the lost epochs still exist, and new ones must not look like them.
+        let dealt_epoch = seal.dealt_epoch.max(dealt_epoch);
+        merge.set(Reapplied::SkippedEpochs, &mut seal.dealt_epoch, dealt_epoch);
+        step.state.put_seal(&seal);
+    }
+}
+
+pub(super) fn binding(step: &mut Step<'_, '_>, merge: &mut Merge<'_>, key: &[u8], value: &[u8]) {
+    let mut binding: BindingRecord = decode_record(value);
+    if merge.is_removed(Table::Bindings, key) {
+        step.state.delete_binding(&binding.grant);
+        return merge.count(Reapplied::Roles);
+    }
+    if let Some(Fact::Binding { until_ms }) = merge.fact(Table::Bindings, key) {
+        let until_ms = earlier(binding.until_ms, until_ms);
+        merge.set(Reapplied::Roles, &mut binding.until_ms, until_ms);
+        step.state.put_binding(&binding);
+    }
+    if let Scope::Ring(_, ring) = binding.grant.scope {
+        merge.bound_rings.insert(ring);
+    }
+}
+
+/// An issuer that was replaced is removed too: its old keys may be the reason, and a ledger cannot vouch for new ones.
+pub(super) fn issuer(step: &mut Step<'_, '_>, merge: &mut Merge<'_>, key: &[u8], value: &[u8]) {
+    let issuer: IssuerRecord = decode_record(value);
+    let is_same = merge.fact(Table::Issuers, key) == Some(fact::issuer(&issuer));
+    if merge.ledger.is_some() && !is_same && !issuer.removed {
+        step.state.put_issuer(&IssuerRecord { keys: None, removed: true, ..issuer });
+        merge.count(Reapplied::Issuers);
+    }
+}
+
+pub(super) fn principal(step: &mut Step<'_, '_>, merge: &mut Merge<'_>, key: &[u8], value: &[u8]) {
+    let mut principal: PrincipalRecord = decode_record(value);
+    if let Some(Fact::Principal { disabled, groups, credentials, mail }) =
+        merge.fact(Table::Principals, key)
+    {
+        let (disabled, groups) = (principal.disabled || disabled, &principal.groups & &groups);
+        merge.set(Reapplied::DisabledPrincipals, &mut principal.disabled, disabled);
+        merge.set(Reapplied::Groups, &mut principal.groups, groups);
+        if let Some(joined) = &mut principal.joined {
+            joined.retain(|group, _| principal.groups.contains(group));
+        }
+        let ids = principal.credentials().map(|credential| credential.id());
+        for id in ids.filter(|id| !credentials.contains(id)).collect::<Vec<_>>() {
+            principals::remove_credential(step.state, &mut principal, &id);
+            merge.count(Reapplied::Credentials);
+        }
+        if principal.mail.take_if(|address| Some(&*address) != mail.as_ref()).is_some() {
+            step.state.delete_delivery(RecipientId(principal.id.0));
+            merge.count(Reapplied::Recipients);
+        }
+        step.state.put_principal(&principal);
+    }
+    note_administrator(step, merge, &principal);
+}
+
+/// Finds out whether anybody can still administer the cluster.
+fn note_administrator(step: &Step<'_, '_>, merge: &mut Merge<'_>, principal: &PrincipalRecord) {
+    let state = step.read();
+    let roles = Held::by(&state, principal.id, &principal.groups, step.time.rights_ms());
+    if principal.disabled || roles.permit(Action::ManagePrincipals, Resource::Cluster).is_err() {
+        return;
+    }
+    merge.administrators.insert(principal.id);
+    let signs_in = |credential: Credential| match credential {
+        Credential::Certificate(_) => true,
+        Credential::Subject { issuer, .. } => state.issuer(&issuer).is_some(),
+        Credential::SigningKey(_) => false,
+    };
+    if principal.until_ms.is_none() && principal.credentials().any(signs_in) {
+        merge.report.administrator_until_ms = u64::MAX;
+    }
+}
+
+/// A token that was renewed is revoked too: the restored state has the secret that the renewal replaced.
+pub(super) fn token(step: &mut Step<'_, '_>, merge: &mut Merge<'_>, key: &[u8], value: &[u8]) {
+    let token: TokenRecord = decode_record(value);
+    if token.revoked {
+        return;
+    }
+    if merge.ledger.is_some() && merge.fact(Table::Tokens, key) != Some(fact::token(&token)) {
+        principals::end(step.state, TokenRecord { revoked: true, ..token }, step.time.unscaled_ms);
+        merge.count(Reapplied::Tokens);
+    } else if token.session.is_none() && merge.administrators.contains(&token.principal) {
+        let until_ms = &mut merge.report.administrator_until_ms;
+        *until_ms = token.expires_at_ms.unwrap_or(u64::MAX).max(*until_ms);
+    }
+}
+
+pub(super) fn subscription(
+    step: &mut Step<'_, '_>,
+    merge: &mut Merge<'_>,
+    key: &[u8],
+    value: &[u8],
+) {
+    let subscription: SubscriptionRecord = decode_record(value);
+    let is_same =
+        merge.fact(Table::Subscriptions, key) == Some(Fact::Subscription(subscription.id));
+    if merge.ledger.is_some() && !is_same {
+        step.state.delete_subscription(&subscription);
+        merge.count(Reapplied::Recipients);
+    }
+}

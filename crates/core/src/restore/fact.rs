@@ -1,0 +1,309 @@
+//! Facts: the part of a record that revokes a right or adds a protection. A ledger holds the facts of one state.
+//!
+//! A fact never contains key material, a secret or the hash of one.
+
+use crate::approvals::policy::ApprovalPolicy;
+use crate::canonical::Canonical;
+use crate::codec::{self, Stored};
+use crate::ids::{RecipientId, RingId};
+use crate::issuers::IssuerRecord;
+use crate::lifecycle::{DeletionPolicy, KeyState};
+use crate::member::{MembersRecord, RevokedCertificate};
+use crate::model::{
+    BindingRecord, Closing, Counts, ImportParams, InstanceRecord, KeyRecord, MachineRecord,
+    PrincipalRecord, Quota, RegistrationRecord, SealRecord, SubscriptionRecord, TokenRecord,
+    VersionRecord,
+};
+use crate::records::Table;
+use crate::state::{MACHINE, MEMBERS, SEAL, decode_record};
+use minicbor::{Decode, Encode};
+use std::collections::BTreeSet;
+
+/// What a ledger keeps of one record.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub(super) enum Fact {
+    /// A tombstone or a key ring, which matter by existing.
+    #[n(0)]
+    Exists,
+    #[n(1)]
+    Cluster {
+        #[n(0)]
+        deletion_floor_ms: u64,
+        #[n(1)]
+        approvals: Option<ApprovalPolicy>,
+    },
+    #[n(2)]
+    Members {
+        #[n(0)]
+        removed: BTreeSet<u32>,
+        #[n(1)]
+        revoked: Vec<RevokedCertificate>,
+    },
+    #[n(3)]
+    Seal {
+        #[n(0)]
+        epoch: u32,
+        #[n(1)]
+        dealt_epoch: Option<u32>,
+        #[n(2)]
+        wrapping_generation: u32,
+    },
+    #[n(4)]
+    Key(#[n(0)] KeyFact),
+    #[n(5)]
+    Version {
+        #[n(0)]
+        enabled: bool,
+        #[n(1)]
+        reserved: Option<u64>,
+    },
+    #[n(6)]
+    Registration(#[n(0)] RegistrationRecord),
+    #[n(7)]
+    Instance {
+        #[n(0)]
+        closing: Option<Closing>,
+        #[n(1)]
+        windows: Windows,
+        #[n(2)]
+        approvals: Option<ApprovalPolicy>,
+        #[n(3)]
+        quota: Option<Quota>,
+        /// Whether its approval policy is still being extended to its existing keys.
+        #[n(4)]
+        covers_keys: bool,
+    },
+    /// How many keys an instance has, to tell how many a backup lacks.
+    #[n(8)]
+    KeyCount(#[n(0)] u64),
+    #[n(9)]
+    ImportParams {
+        #[n(0)]
+        retrievals_left: Option<u32>,
+    },
+    #[n(10)]
+    Principal {
+        #[n(0)]
+        disabled: bool,
+        #[n(1)]
+        groups: BTreeSet<String>,
+        /// Ids of its certificates, subjects and signing keys.
+        #[n(2)]
+        credentials: BTreeSet<String>,
+        #[n(3)]
+        mail: Option<String>,
+    },
+    /// A renewal replaces the secret, and shows in the two times.
+    #[n(11)]
+    Token {
+        #[n(0)]
+        revoked: bool,
+        #[n(1)]
+        expires_at_ms: Option<u64>,
+        #[n(2)]
+        renewed_at_ms: Option<u64>,
+    },
+    #[n(12)]
+    Binding {
+        #[n(0)]
+        until_ms: Option<u64>,
+    },
+    /// A digest of the issuer's public settings.
+    #[n(13)]
+    Issuer(#[cbor(n(0), with = "minicbor::bytes")] [u8; 32]),
+    #[n(14)]
+    Subscription(#[n(0)] RecipientId),
+}
+
+impl Stored for Fact {}
+
+/// What a ledger keeps of a key that has changed since its creation.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub(super) struct KeyFact {
+    #[n(0)]
+    pub(super) state: KeyState,
+    #[n(1)]
+    pub(super) erased: bool,
+    /// The highest version number that is taken.
+    #[n(2)]
+    pub(super) last_version: u32,
+    #[n(3)]
+    pub(super) ring: RingId,
+    #[n(4)]
+    pub(super) windows: Windows,
+    #[n(5)]
+    pub(super) approvals: Option<ApprovalPolicy>,
+    /// Uses per version, and whether the key rotates at the limit.
+    #[n(6)]
+    pub(super) usage_limit: Option<(u64, bool)>,
+    #[n(7)]
+    pub(super) rotate_every_ms: Option<u64>,
+}
+
+/// The part of a [`DeletionPolicy`] that delays destruction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub(super) struct Windows {
+    #[n(0)]
+    grace_ms: u64,
+    #[n(1)]
+    restore_window_ms: u64,
+    #[n(2)]
+    purge_floor_ms: u64,
+    #[n(3)]
+    auto_purge_ms: u64,
+    #[n(4)]
+    delete_now: bool,
+}
+
+impl Windows {
+    fn of(policy: &DeletionPolicy) -> Windows {
+        let DeletionPolicy {
+            grace_ms,
+            restore_window_ms,
+            purge_floor_ms,
+            auto_purge_ms,
+            delete_now,
+            ..
+        } = *policy;
+        Windows { grace_ms, restore_window_ms, purge_floor_ms, auto_purge_ms, delete_now }
+    }
+
+    /// `policy` with each window at least as long as here.
+    pub(super) fn lengthen(self, policy: &DeletionPolicy) -> DeletionPolicy {
+        DeletionPolicy {
+            grace_ms: policy.grace_ms.max(self.grace_ms),
+            restore_window_ms: policy.restore_window_ms.max(self.restore_window_ms),
+            purge_floor_ms: policy.purge_floor_ms.max(self.purge_floor_ms),
+            auto_purge_ms: policy.auto_purge_ms.max(self.auto_purge_ms),
+            delete_now: policy.delete_now && self.delete_now,
+            ..policy.clone()
+        }
+    }
+}
+
+/// Derives the fact of a record from its key and value. `None`: there is nothing to keep.
+pub(super) type Derive = fn(&[u8], &[u8]) -> Option<Fact>;
+
+/// How the facts of a table are derived; `None` if it has none.
+pub(super) fn of_table(table: Table) -> Option<Derive> {
+    let derive: Derive = match table {
+        Table::Meta => meta,
+        Table::Keys => |_, value| key(&decode_record(value)),
+        Table::Versions => |_, value| {
+            let VersionRecord { enabled, reserved, .. } = decode_record(value);
+            (!enabled || reserved.is_some()).then_some(Fact::Version { enabled, reserved })
+        },
+        Table::Registrations => |_, value| Some(Fact::Registration(decode_record(value))),
+        Table::Tombstones | Table::Rings => |_, _| Some(Fact::Exists),
+        Table::Instances => |_, value| {
+            let InstanceRecord { closing, policy, approvals, quota, sweep, .. } =
+                decode_record(value);
+            let covers_keys = sweep.is_some_and(|sweep| sweep.covers);
+            Some(Fact::Instance {
+                closing,
+                windows: Windows::of(&policy),
+                approvals,
+                quota,
+                covers_keys,
+            })
+        },
+        Table::InstanceCounts => {
+            |_, value| Some(Fact::KeyCount(decode_record::<Counts>(value).keys.iter().sum()))
+        }
+        Table::ImportParams => |_, value| {
+            let ImportParams { retrievals, .. } = decode_record(value);
+            Some(Fact::ImportParams { retrievals_left: retrievals.map(|it| it.left) })
+        },
+        Table::Principals => |_, value| {
+            let principal: PrincipalRecord = decode_record(value);
+            let credentials = principal.credentials().map(|it| it.id()).collect();
+            let PrincipalRecord { disabled, groups, mail, .. } = principal;
+            Some(Fact::Principal { disabled, groups, credentials, mail })
+        },
+        Table::Tokens => |_, value| Some(token(&decode_record(value))),
+        Table::Bindings => |_, value| {
+            Some(Fact::Binding { until_ms: decode_record::<BindingRecord>(value).until_ms })
+        },
+        Table::Issuers => |_, value| Some(issuer(&decode_record(value))),
+        Table::Subscriptions => {
+            |_, value| Some(Fact::Subscription(decode_record::<SubscriptionRecord>(value).id))
+        }
+        // A restore voids all requests, whatever became of them.
+        Table::Approvals | Table::ApprovalsOf | Table::ApprovalEnds => return None,
+        // Indexes of the tables above.
+        Table::Aliases
+        | Table::PrincipalNames
+        | Table::CertificateNames
+        | Table::InstanceNames
+        | Table::RingNames
+        | Table::InstanceKeys
+        | Table::RingKeys
+        | Table::Deadlines
+        | Table::Rotations
+        | Table::TokenEnds
+        | Table::KeyPolicies
+        | Table::ScopeBindings
+        | Table::BindingEnds
+        | Table::Warnings => return None,
+        // Acceptances only grant.
+        Table::Accepted => return None,
+        // Records of the past, which neither grant nor protect.
+        Table::Requests
+        | Table::RequestOrder
+        | Table::Memories
+        | Table::MemoryEnds
+        | Table::Audit
+        | Table::History
+        | Table::Events
+        | Table::Usage
+        | Table::LastUses
+        | Table::Deliveries => return None,
+    };
+    Some(derive)
+}
+
+fn meta(name: &[u8], value: &[u8]) -> Option<Fact> {
+    match name {
+        MACHINE => {
+            let MachineRecord { deletion_floor_ms, approvals, .. } = decode_record(value);
+            Some(Fact::Cluster { deletion_floor_ms, approvals })
+        }
+        MEMBERS => {
+            let MembersRecord { removed, revoked, .. } = decode_record(value);
+            Some(Fact::Members { removed, revoked })
+        }
+        SEAL => {
+            let seal: SealRecord = decode_record(value);
+            let (epoch, dealt_epoch) = (seal.epoch, seal.dealt_epoch);
+            Some(Fact::Seal { epoch, dealt_epoch, wrapping_generation: seal.wrapping_generation() })
+        }
+        _ => None,
+    }
+}
+
+/// Most keys never change, and any backup that has such a key has it as it is. A key that has a fact keeps one.
+fn key(key: &KeyRecord) -> Option<Fact> {
+    if key.revision <= 1 && key.approvals.is_none() && key.skipped_versions.is_none() {
+        return None;
+    }
+    Some(Fact::Key(KeyFact {
+        state: key.state,
+        erased: key.is_erased(),
+        last_version: key.next_version() - 1,
+        ring: key.ring,
+        windows: Windows::of(&key.policy),
+        approvals: key.approvals.clone(),
+        usage_limit: key.usage_limit.map(|limit| (limit.uses, limit.rotates)),
+        rotate_every_ms: key.rotation.map(|rotation| rotation.every_ms),
+    }))
+}
+
+pub(super) fn token(token: &TokenRecord) -> Fact {
+    let renewed_at_ms = token.former.map(|former| former.replaced_ms);
+    Fact::Token { revoked: token.revoked, expires_at_ms: token.expires_at_ms, renewed_at_ms }
+}
+
+pub(super) fn issuer(issuer: &IssuerRecord) -> Fact {
+    let issuer = &IssuerRecord { changed_at: None, ..issuer.clone() };
+    Fact::Issuer(Canonical::new("conclave ledger issuer v1").bytes(&codec::encode(issuer)).finish())
+}

@@ -1,0 +1,72 @@
+//! Holds: after a restore, destroyed keys and closed instances wait until an Administrator confirms the restore.
+//!
+//! A held key stays in the table of deadlines at [`crate::timers::HELD`], which is how ticks find it. Its windows start
+//! again when it is released, so a confirmation destroys nothing at once, however old the backup is.
+
+use crate::ids::KeyId;
+use crate::instances;
+use crate::keys;
+use crate::limits;
+use crate::model::{Closing, Hold, InstanceRecord};
+use crate::state::State;
+use crate::step::Step;
+
+/// What waits for the confirmation of a restore.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Waiting {
+    /// Destroyed keys, counted up to the limit given to [`Waiting::of`].
+    pub keys: usize,
+    /// Closed instances.
+    pub instances: usize,
+}
+
+impl Waiting {
+    /// `None` if nothing waits.
+    pub fn of(state: &State<'_>, key_limit: usize) -> Option<Waiting> {
+        let machine = state.machine();
+        if machine.releases_holds.is_some() {
+            return None;
+        }
+        let keys = state.held_keys(key_limit).len();
+        let instances = if machine.closing > Some(0) { held_instances(state).len() } else { 0 };
+        (keys + instances > 0).then_some(Waiting { keys, instances })
+    }
+}
+
+fn held_instances(state: &State<'_>) -> Vec<InstanceRecord> {
+    let is_held = |instance: &InstanceRecord| instance.closing.is_some_and(Closing::is_held);
+    state.instances().into_iter().filter(is_held).collect()
+}
+
+/// Releases all instances and the first keys. Ticks release the remaining keys.
+pub(crate) fn confirm(step: &mut Step<'_, '_>) {
+    let ends_at_ms = instances::reopen_until_ms(step);
+    for instance in held_instances(&step.read()) {
+        let closing = instance.closing.map(|it| Closing { ends_at_ms, held: None, ..it });
+        instances::set_closing(step, &instance, closing);
+    }
+    step.machine.releases_holds = Some(true);
+    release_keys(step);
+}
+
+/// Releases a bounded number of keys if the restore is confirmed, and returns how many.
+pub(crate) fn release_keys(step: &mut Step<'_, '_>) -> u32 {
+    if step.machine.releases_holds.is_none() {
+        return 0;
+    }
+    let held: Vec<KeyId> = step.read().held_keys(limits::KEYS_PER_BULK);
+    if held.len() < limits::KEYS_PER_BULK {
+        step.machine.releases_holds = None;
+    }
+    let mut released = 0;
+    for id in held {
+        let Some(before) = step.read().key(id) else { continue };
+        let mut key = before.clone();
+        if let Some(deletion) = &mut key.deletion {
+            deletion.hold = Some(Hold::ReleasedAt(step.now_ms));
+        }
+        keys::changed(step, &before, key, "ConfirmRestore");
+        released += 1;
+    }
+    released
+}

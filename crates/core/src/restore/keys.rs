@@ -1,0 +1,187 @@
+//! Reapplies what a ledger knows about a key, and stops its deletion.
+
+use super::fact::{Fact, KeyFact};
+use super::ledger::v1::Fate;
+use super::merge::Merge;
+use super::rule::Reapplied;
+use crate::keys::{self, rotation};
+use crate::lifecycle::{KeyState, Next};
+use crate::limits;
+use crate::model::{Hold, KeyRecord, RegistrationRecord, UsageLimit};
+use crate::mutants::Mutant;
+use crate::records::Table;
+use crate::state::{decode_record, version_key};
+use crate::step::Step;
+use crate::timers;
+
+pub(super) fn key(step: &mut Step<'_, '_>, merge: &mut Merge<'_>, place: &[u8], value: &[u8]) {
+    let before: KeyRecord = decode_record(value);
+    let later = match merge.fact(Table::Keys, place) {
+        Some(Fact::Key(later)) => Some(later),
+        _ => None,
+    };
+    if is_purged(merge, &before, later.as_ref()) {
+        keys::remove(step, &before, step.now_ms);
+        merge.report.purged += 1;
+        return;
+    }
+    let mut key = before.clone();
+    let state = state(merge, &key, later.as_ref());
+    if state != key.state {
+        timers::enter(&mut key, Next::State(state), step.now_ms);
+        merge.report.disabled += u64::from(state == KeyState::Disabled);
+    }
+    let mut parts_changed = false;
+    if let Some(later) = &later {
+        policies(step, merge, &mut key, later);
+        parts_changed |= versions(step, merge, &key);
+        parts_changed |= state != KeyState::Destroyed && registrations(step, merge, &mut key);
+    }
+    let is_changed = parts_changed || key != before;
+    skip_versions(merge, &mut key, later.as_ref());
+    if let Some(deletion) = &mut key.deletion {
+        deletion.hold = Some(Hold::Waiting);
+        merge.report.held_keys += 1;
+    }
+    if is_changed {
+        keys::changed(step, &before, key, merge.action);
+    } else if key != before {
+        keys::put(step.state, Some(&before), &key);
+    }
+}
+
+/// Whether the key must not come back. Also counts it off the ledger's keys, which leaves those that are missing.
+fn is_purged(merge: &mut Merge<'_>, key: &KeyRecord, later: Option<&KeyFact>) -> bool {
+    let has_tombstone = merge.fact(Table::Tombstones, key.id.bytes()).is_some();
+    if let Some(missing) = merge.report.missing_keys.as_mut().filter(|_| !has_tombstone) {
+        *missing = missing.saturating_sub(1);
+    }
+    let was_erased = later.is_some_and(|later| later.erased) && !key.is_erased();
+    let is_purged = has_tombstone || was_erased || merge.fates.get(&key.id) == Some(&Fate::Purged);
+    if is_purged {
+        merge.count(Reapplied::PurgedKeys);
+    }
+    is_purged && !Mutant::PurgedComesBack.active()
+}
+
+/// The state in which a key comes back. No pending deletion continues, because it may have been cancelled.
+fn state(merge: &mut Merge<'_>, key: &KeyRecord, later: Option<&KeyFact>) -> KeyState {
+    use KeyState::{Deactivated, Destroyed, Disabled, Enabled, PendingDeletion};
+    // The roles on its old ring no longer reached the key, and a ledger cannot vouch for the new ring.
+    let has_left_roles =
+        later.is_some_and(|it| it.ring != key.ring && merge.bound_rings.contains(&key.ring));
+    let is_off = has_left_roles || merge.fates.contains_key(&key.id);
+    let later = later.map_or(key.state, |later| later.state);
+    let (state, reapplied) = match (key.state, later) {
+        (Destroyed, Destroyed) => (Destroyed, None),
+        (Destroyed, _) if key.is_erased() => (Destroyed, None),
+        (Destroyed, _) => (Disabled, Some(Reapplied::CancelledDeletions)),
+        (PendingDeletion | Disabled, _) => (Disabled, None),
+        _ if is_off || !later.is_usable() => (Disabled, Some(Reapplied::DisabledKeys)),
+        _ if merge.disables_keys => (Disabled, None),
+        (Enabled, Deactivated) => (Deactivated, Some(Reapplied::ExpiredKeys)),
+        (usable, _) => (usable, None),
+    };
+    if let Some(what) = reapplied {
+        merge.count(what);
+    }
+    if !key.state.is_usable() && later.is_usable() {
+        merge.report.left_disabled.push(key.id);
+    }
+    state
+}
+
+fn policies(step: &Step<'_, '_>, merge: &mut Merge<'_>, key: &mut KeyRecord, later: &KeyFact) {
+    let policy = later.windows.lengthen(&key.policy);
+    merge.set(Reapplied::KeyPolicies, &mut key.policy, policy);
+    if let Some((uses, rotates)) = later.usage_limit
+        && key.usage_limit.is_none_or(|limit| uses < limit.uses)
+    {
+        key.usage_limit = Some(UsageLimit { uses, rotates, set_at: step.index });
+        merge.count(Reapplied::KeyPolicies);
+    }
+    if let Some(every_ms) = later.rotate_every_ms.and_then(|ms| rotation::check_period(ms).ok())
+        && key.rotation.is_none_or(|rotation| every_ms < rotation.every_ms)
+    {
+        key.rotation = Some(rotation::schedule(every_ms, step.now_ms));
+        merge.count(Reapplied::KeyPolicies);
+    }
+    merge.tighten(step, &mut key.approvals, later.approvals.clone());
+}
+
+/// Adds the registrations and retentions that the key got later. Returns whether there were any.
+fn registrations(step: &mut Step<'_, '_>, merge: &mut Merge<'_>, key: &mut KeyRecord) -> bool {
+    let facts = merge.ledger.map(|ledger| ledger.facts(Table::Registrations, key.id.bytes()));
+    let later = facts.into_iter().flatten().filter_map(|fact| match fact {
+        Fact::Registration(registration) => Some(registration),
+        _ => None,
+    });
+    let later: Vec<_> = later.take(limits::REGISTRATIONS_PER_KEY).collect();
+    let mut is_changed = false;
+    for registration in &later {
+        match step.read().registration(key.id, &registration.resource) {
+            Some(present) if present.prevent_deletion >= registration.prevent_deletion => continue,
+            Some(_) => {}
+            None => {
+                make_room(step, key, &later);
+                key.registrations += 1;
+            }
+        }
+        key.protecting += u32::from(registration.prevent_deletion);
+        let version = registration.version.min(key.primary_version);
+        step.state
+            .put_registration(key.id, &RegistrationRecord { version, ..registration.clone() });
+        merge.count(Reapplied::Registrations);
+        is_changed = true;
+    }
+    is_changed
+}
+
+/// If the key has no room for another registration, removes one that was removed later anyway.
+fn make_room(step: &mut Step<'_, '_>, key: &mut KeyRecord, later: &[RegistrationRecord]) {
+    if (key.registrations as usize) < limits::REGISTRATIONS_PER_KEY {
+        return;
+    }
+    let is_kept = |it: &RegistrationRecord| later.iter().any(|kept| kept.resource == it.resource);
+    if let Some(removed) = step.read().registrations(key.id).into_iter().find(|it| !is_kept(it)) {
+        step.state.delete_registration(key.id, &removed.resource);
+        key.registrations -= 1;
+        key.protecting -= u32::from(removed.prevent_deletion);
+    }
+}
+
+/// Disables versions and raises their use counts. Returns whether any changed.
+fn versions(step: &mut Step<'_, '_>, merge: &mut Merge<'_>, key: &KeyRecord) -> bool {
+    let mut is_changed = false;
+    for before in step.read().versions(key.id) {
+        let fact = merge.fact(Table::Versions, &version_key(key.id, before.version));
+        let Some(Fact::Version { enabled, reserved }) = fact else { continue };
+        let mut version = before.clone();
+        merge.set(Reapplied::DisabledVersions, &mut version.enabled, before.enabled && enabled);
+        merge.set(Reapplied::UseCounts, &mut version.reserved, before.reserved.max(reserved));
+        if version != before {
+            version.changed_at = step.index;
+            step.state.put_version(key.id, &version);
+            is_changed = true;
+        }
+    }
+    is_changed
+}
+
+/// Reserves the version numbers that lost rotations have used or, if no ledger knows, may have used.
+fn skip_versions(merge: &mut Merge<'_>, key: &mut KeyRecord, later: Option<&KeyFact>) {
+    let first = key.next_version();
+    let possible = (first - 1) + limits::VERSIONS_PER_KEY.saturating_sub(key.version_count());
+    let known = later.map_or(0, |later| later.last_version.min(possible));
+    if known >= first {
+        merge.count(Reapplied::SkippedVersions);
+    }
+    let last = if merge.knows_rotations { known } else { possible };
+    if last >= first && !key.is_erased() {
+        let skipped = key.skipped_versions.get_or_insert_default();
+        match skipped.last_mut().filter(|(_, end)| *end + 1 == first) {
+            Some((_, end)) => *end = last,
+            None => skipped.push((first, last)),
+        }
+    }
+}

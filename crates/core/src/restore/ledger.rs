@@ -1,0 +1,140 @@
+//! The ledger: a text file in which each node keeps the facts of its state that a restore of an older backup needs.
+//!
+//! The file starts with all facts of one state and continues with the facts that changed. Each batch ends with a
+//! [`Position`]. Reading a file up to a position gives the facts of the state at that log index, so all nodes' ledgers
+//! say the same, whether a node followed the log or installed a snapshot.
+
+mod line;
+pub(super) mod v1;
+mod writer;
+
+pub use line::Position;
+pub use writer::{Batch, LedgerEnd, LedgerWriter};
+
+use super::fact::Fact;
+use crate::codec;
+use crate::records::Table;
+use line::Line;
+use std::collections::BTreeMap;
+use uuid::Uuid;
+
+/// Why a ledger cannot be used.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum LedgerError {
+    /// Its first line does not name this cluster.
+    #[error("it is not a ledger of the cluster that the state is from")]
+    OtherCluster,
+    /// The line with this number has changed.
+    #[error("line {0} is damaged")]
+    Damaged(usize),
+    /// It ends before its first position.
+    #[error("it is incomplete: the copy was cut off")]
+    Incomplete,
+}
+
+/// What the ledgers given to a restore know.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Ledgers {
+    newest: Option<Ledger>,
+    v1: v1::Events,
+}
+
+impl Ledgers {
+    /// Reads one more ledger of `cluster`, and returns how many bytes at its end a crash has left incomplete.
+    ///
+    /// # Errors
+    /// See [`LedgerError`].
+    pub fn read(&mut self, file: &[u8], cluster: Uuid) -> Result<usize, LedgerError> {
+        // A crash cuts the last line off, and a power cut can leave zeros in place of any unsynced data.
+        let written = file.split(|byte| *byte == 0).next().unwrap_or_default();
+        let lines = written.split_inclusive(|byte| *byte == b'\n');
+        let lines = lines.filter_map(|line| line.strip_suffix(b"\n"));
+        let mut lines = (1..).zip(lines.map(|line| str::from_utf8(line).unwrap_or_default()));
+        let heading = lines.next().map_or("", |(_, line)| line);
+        let used = if heading == line::heading(cluster) {
+            let (ledger, used) = Ledger::read(lines)?;
+            let order = |ledger: &Ledger| (ledger.position.index, ledger.position.at_ms);
+            if self.newest.as_ref().is_none_or(|newest| order(newest) < order(&ledger)) {
+                self.newest = Some(ledger);
+            }
+            used
+        } else if heading == v1::heading(cluster) {
+            self.v1.read(lines)?
+        } else {
+            return Err(LedgerError::OtherCluster);
+        };
+        Ok(file.len() - heading.len() - 1 - used)
+    }
+
+    /// The latest time that any ledger reaches, in milliseconds since the Unix epoch; 0 if there is none.
+    pub fn until_ms(&self) -> u64 {
+        self.newest
+            .as_ref()
+            .map(|ledger| ledger.position.at_ms)
+            .max(self.v1.until_ms())
+            .unwrap_or(0)
+    }
+
+    /// A ledger describes a whole state, so the newest one supersedes the others.
+    pub(super) fn newest(&self) -> Option<&Ledger> {
+        self.newest.as_ref()
+    }
+
+    pub(super) fn v1(&self) -> &v1::Events {
+        &self.v1
+    }
+}
+
+/// The facts of one state.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Ledger {
+    pub(super) position: Position,
+    /// Encoded, which takes a fraction of the memory.
+    facts: BTreeMap<(Table, Vec<u8>), Vec<u8>>,
+}
+
+impl Ledger {
+    /// Reads numbered lines up to the last position, and also returns how many bytes those are.
+    fn read<'a>(
+        lines: impl Iterator<Item = (usize, &'a str)>,
+    ) -> Result<(Ledger, usize), LedgerError> {
+        let (mut facts, mut batch) = (BTreeMap::new(), Vec::new());
+        let (mut end, mut bytes) = (None, 0);
+        for (number, text) in lines {
+            bytes += text.len() + 1;
+            match Line::parse(text).ok_or(LedgerError::Damaged(number))? {
+                Line::Fact { table, key, fact } => batch.push(((table, key), fact)),
+                Line::Position(position) => {
+                    for (place, fact) in batch.drain(..) {
+                        match fact {
+                            Some(fact) => facts.insert(place, fact),
+                            None => facts.remove(&place),
+                        };
+                    }
+                    end = Some((position, bytes));
+                }
+            }
+        }
+        let (position, used) = end.ok_or(LedgerError::Incomplete)?;
+        Ok((Ledger { position, facts }, used))
+    }
+
+    pub(super) fn fact(&self, table: Table, key: &[u8]) -> Option<Fact> {
+        codec::decode(self.facts.get(&(table, key.to_vec()))?).ok()
+    }
+
+    /// The facts of a table whose keys start with `prefix`.
+    pub(super) fn facts(&self, table: Table, prefix: &[u8]) -> Vec<Fact> {
+        let from = self.facts.range((table, prefix.to_vec())..);
+        let found = from.take_while(|((of, key), _)| *of == table && key.starts_with(prefix));
+        found.filter_map(|(_, fact)| codec::decode(fact).ok()).collect()
+    }
+
+    /// How many keys the cluster had.
+    pub(super) fn key_count(&self) -> u64 {
+        self.facts(Table::InstanceCounts, &[]).iter().fold(0, |sum, fact| match fact {
+            Fact::KeyCount(keys) => sum.saturating_add(*keys),
+            _ => sum,
+        })
+    }
+}

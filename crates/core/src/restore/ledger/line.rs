@@ -1,0 +1,115 @@
+//! The lines of a ledger. Each ends with a checksum of its text.
+
+use crate::canonical::Canonical;
+use crate::codec;
+use crate::records::Table;
+use crate::restore::fact::Fact;
+use crate::state::State;
+use uuid::Uuid;
+
+/// The state that a ledger describes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Position {
+    /// Its log index.
+    pub index: u64,
+    /// No fact changed until this time, in milliseconds since the Unix epoch.
+    pub at_ms: u64,
+    /// The length of its audit log.
+    audit_records: u64,
+    /// The first bytes of the hash of its last audit record.
+    audit_head: u64,
+}
+
+impl Position {
+    pub(super) fn of(state: &State<'_>, index: u64) -> Position {
+        let machine = state.machine();
+        let (audit_records, audit_head) = (machine.next_audit, prefix(machine.audit_head));
+        Position { index, at_ms: machine.unscaled_ms, audit_records, audit_head }
+    }
+
+    /// Whether `state` contains this position and more. A higher log index does not prove that: the last node of a
+    /// cluster may hold entries that were never committed, while the others committed different ones.
+    pub(in crate::restore) fn is_behind(&self, state: &State<'_>) -> bool {
+        let next = state.audit(self.audit_records, 1).pop();
+        // If the state has already dropped that record, it is far ahead.
+        next.is_some_and(|next| {
+            next.seq > self.audit_records || prefix(next.prev) == self.audit_head
+        })
+    }
+}
+
+fn prefix(hash: [u8; 32]) -> u64 {
+    let [a, b, c, d, e, f, g, h, ..] = hash;
+    u64::from_be_bytes([a, b, c, d, e, f, g, h])
+}
+
+/// A line after the heading.
+pub(super) enum Line {
+    /// The encoded fact of a record; `None` if the record has none any more.
+    Fact { table: Table, key: Vec<u8>, fact: Option<Vec<u8>> },
+    /// The end of a batch.
+    Position(Position),
+}
+
+impl Line {
+    pub(super) fn append_to(&self, text: &mut String) {
+        let words = match self {
+            Line::Fact { table, key, fact } => {
+                let fact = fact.as_deref().map_or_else(|| "-".to_owned(), hex);
+                format!("{} {} {fact}", table.name(), hex(key))
+            }
+            Line::Position(Position { index, at_ms, audit_records, audit_head }) => {
+                format!("at {index} {at_ms} {audit_records} {audit_head:016x}")
+            }
+        };
+        text.push_str(&with_checksum(&words));
+        text.push('\n');
+    }
+
+    pub(super) fn parse(text: &str) -> Option<Line> {
+        match checked(text)?.split(' ').collect::<Vec<_>>()[..] {
+            ["at", index, at_ms, audit_records, audit_head] => Some(Line::Position(Position {
+                index: index.parse().ok()?,
+                at_ms: at_ms.parse().ok()?,
+                audit_records: audit_records.parse().ok()?,
+                audit_head: u64::from_str_radix(audit_head, 16).ok()?,
+            })),
+            [table, key, fact] => {
+                let table = Table::ALL.into_iter().find(|it| it.name() == table)?;
+                let is_fact = |bytes: &Vec<u8>| codec::decode::<Fact>(bytes).is_ok();
+                let fact = if fact == "-" { None } else { Some(unhex(fact).filter(is_fact)?) };
+                Some(Line::Fact { table, key: unhex(key)?, fact })
+            }
+            _ => None,
+        }
+    }
+}
+
+/// The first line, without its newline.
+pub(super) fn heading(cluster: Uuid) -> String {
+    with_checksum(&format!("conclave-ledger-v2 {cluster}"))
+}
+
+pub(super) fn with_checksum(words: &str) -> String {
+    format!("{words} {}", checksum(words))
+}
+
+/// A line without its checksum, if that matches.
+pub(super) fn checked(line: &str) -> Option<&str> {
+    let (words, sum) = line.rsplit_once(' ')?;
+    (checksum(words) == sum).then_some(words)
+}
+
+fn checksum(words: &str) -> String {
+    hex(&Canonical::new("conclave ledger v1").text(words).finish()[..4])
+}
+
+fn hex(bytes: &[u8]) -> String {
+    let digit = |nibble: u8| char::from(b"0123456789abcdef"[usize::from(nibble)]);
+    bytes.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]).collect()
+}
+
+fn unhex(text: &str) -> Option<Vec<u8>> {
+    let byte = |at: usize| u8::from_str_radix(text.get(at..at + 2)?, 16).ok();
+    (0..text.len()).step_by(2).map(byte).collect()
+}

@@ -1,0 +1,162 @@
+//! Produces the text of a ledger as a node applies entries.
+
+use super::line::{self, Line, Position};
+use super::v1;
+use crate::codec;
+use crate::digest::Touched;
+use crate::model::VersionRecord;
+use crate::records::{RecordsRead, Table};
+use crate::restore::fact::{self, Fact};
+use crate::state::{State, decode_record, key_id_of};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
+use uuid::Uuid;
+
+/// Records that are read at once.
+const PAGE: usize = 1_000;
+
+/// Follows a state and says what to append to its ledger.
+#[derive(Clone, Debug)]
+pub struct LedgerWriter {
+    position: Position,
+    /// The facts last written for [`Table::Meta`], whose records change with every entry while their facts rarely do.
+    meta: BTreeMap<Vec<u8>, Option<Fact>>,
+}
+
+/// Lines to append.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Batch {
+    /// Empty if no fact has changed.
+    pub text: String,
+    /// Whether losing the lines could revive a right or drop a protection.
+    pub needs_sync: bool,
+}
+
+impl LedgerWriter {
+    /// Passes the text of a new ledger for the state at `index` to `write`, in parts.
+    ///
+    /// # Errors
+    /// Those of `write`.
+    pub fn start<E>(
+        records: &dyn RecordsRead,
+        index: u64,
+        cluster: Uuid,
+        mut write: impl FnMut(&str) -> Result<(), E>,
+    ) -> Result<LedgerWriter, E> {
+        write(&(line::heading(cluster) + "\n"))?;
+        for table in Table::ALL {
+            let Some(derive) = fact::of_table(table) else { continue };
+            let mut page = records.range(table, Bound::Unbounded, Bound::Unbounded, PAGE);
+            while let Some((last, _)) = page.last() {
+                let mut text = String::new();
+                for (key, value) in &page {
+                    if let Some(fact) = derive(key, value) {
+                        fact_line(table, key, Some(&fact)).append_to(&mut text);
+                    }
+                }
+                write(&text)?;
+                page = records.range(table, Bound::Excluded(last), Bound::Unbounded, PAGE);
+            }
+        }
+        let mut writer = LedgerWriter::resume(Position::of(&State(records), index));
+        write(&writer.mark(0))?;
+        Ok(writer)
+    }
+
+    /// Continues a ledger that ends at `position`.
+    pub fn resume(position: Position) -> LedgerWriter {
+        LedgerWriter { position, meta: BTreeMap::new() }
+    }
+
+    /// Index of the last entry that the ledger reflects.
+    pub fn index(&self) -> u64 {
+        self.position.index
+    }
+
+    /// The lines for the entries up to `index`, which changed `touched` and resulted in `records`. A node that replays
+    /// its log after a restart gets no lines for entries that the ledger already reflects.
+    pub fn applied(&mut self, records: &dyn RecordsRead, index: u64, touched: &[Touched]) -> Batch {
+        let mut batch = Batch::default();
+        if index <= self.position.index {
+            return batch;
+        }
+        let relevant = touched.iter().filter(|it| fact::of_table(it.table).is_some());
+        let places: BTreeSet<_> = relevant.map(|it| (it.table, &it.key[..])).collect();
+        for (table, key) in places {
+            let value = records.get(table, key);
+            let derive = fact::of_table(table).zip(value.as_ref());
+            let fact = derive.and_then(|(derive, value)| derive(key, value));
+            let is_unchanged = match (table, &value) {
+                (Table::Meta, _) => {
+                    self.meta.insert(key.to_vec(), fact.clone()).as_ref() == Some(&fact)
+                }
+                (Table::Keys, Some(_)) => fact.is_none(),
+                (Table::Versions, Some(value)) => {
+                    fact.is_none() && was_always_enabled(records, key, value)
+                }
+                _ => false,
+            };
+            if !is_unchanged {
+                fact_line(table, key, fact.as_ref()).append_to(&mut batch.text);
+                batch.needs_sync |= table != Table::InstanceCounts;
+            }
+        }
+        self.position = Position::of(&State(records), index);
+        if !batch.text.is_empty() {
+            Line::Position(self.position).append_to(&mut batch.text);
+        }
+        batch
+    }
+
+    /// The line which states that no fact has changed until `until_ms`, or until the last entry if that is later.
+    pub fn mark(&mut self, until_ms: u64) -> String {
+        self.position.at_ms = self.position.at_ms.max(until_ms);
+        let mut text = String::new();
+        Line::Position(self.position).append_to(&mut text);
+        text
+    }
+}
+
+fn fact_line(table: Table, key: &[u8], fact: Option<&Fact>) -> Line {
+    Line::Fact { table, key: key.to_vec(), fact: fact.map(codec::encode) }
+}
+
+/// Saves a line for each new version. Only a restore, which also skips version numbers, disables a primary version.
+fn was_always_enabled(records: &dyn RecordsRead, place: &[u8], value: &[u8]) -> bool {
+    let VersionRecord { version, .. } = decode_record(value);
+    let key = key_id_of(place).and_then(|id| State(records).key(id));
+    key.is_some_and(|key| key.primary_version == version && key.skipped_versions.is_none())
+}
+
+/// What a node does with the ledger that it finds on its disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LedgerEnd {
+    /// Append to it: it ends cleanly, at or after the state.
+    Resume(Position),
+    /// Leave it until the state has caught up: it knows more, but cannot be continued.
+    Keep,
+    /// Replace it: the state knows at least as much.
+    Replace,
+}
+
+impl LedgerEnd {
+    /// Judges a file by its first line and its last lines, given the state at `index`.
+    pub fn of(first: &str, tail: &str, cluster: Uuid, state: &State<'_>, index: u64) -> LedgerEnd {
+        let mut lines = tail.lines().rev();
+        if first == v1::heading(cluster) {
+            let last = lines.find_map(v1::Event::parse);
+            let is_ahead = last.is_some_and(|it| it.seq >= state.machine().next_event.max(1));
+            return if is_ahead { LedgerEnd::Keep } else { LedgerEnd::Replace };
+        }
+        let is_clean = tail.ends_with('\n') && !tail.contains('\0');
+        let last = lines.enumerate().find_map(|(after, text)| match Line::parse(text)? {
+            Line::Position(position) => Some((position, after == 0 && is_clean)),
+            Line::Fact { .. } => None,
+        });
+        match last.filter(|_| first == line::heading(cluster)) {
+            Some((position, true)) if position.index >= index => LedgerEnd::Resume(position),
+            Some((position, false)) if position.index > index => LedgerEnd::Keep,
+            _ => LedgerEnd::Replace,
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! What the passes of a restore share.
+
+use super::fact::Fact;
+use super::ledger::v1::Fate;
+use super::ledger::{Ledger, Ledgers};
+use super::report::Report;
+use super::rule::Reapplied;
+use crate::approvals::policy::ApprovalPolicy;
+use crate::ids::{KeyId, PrincipalId, RingId};
+use crate::records::Table;
+use crate::state::State;
+use crate::step::Step;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The inputs and the running result of a restore.
+pub(super) struct Merge<'a> {
+    /// Name of the restore in key histories.
+    pub(super) action: &'static str,
+    /// The newest ledger, unless the restored state is newer.
+    pub(super) ledger: Option<&'a Ledger>,
+    /// What ledgers of format 1 know about keys.
+    pub(super) fates: BTreeMap<KeyId, Fate>,
+    pub(super) disables_keys: bool,
+    /// Whether rotations after the restored state are on record.
+    pub(super) knows_rotations: bool,
+    /// Rings that a role is bound to.
+    pub(super) bound_rings: BTreeSet<RingId>,
+    pub(super) administrators: BTreeSet<PrincipalId>,
+    pub(super) report: Report,
+}
+
+impl<'a> Merge<'a> {
+    pub(super) fn new(
+        action: &'static str,
+        state: &State<'_>,
+        ledgers: &'a Ledgers,
+        disables_keys: bool,
+    ) -> Merge<'a> {
+        let ledger = ledgers.newest().filter(|ledger| !ledger.position.is_behind(state));
+        let report = Report {
+            missing_keys: ledger.map(Ledger::key_count),
+            ledger_index: ledger.map(|ledger| ledger.position.index),
+            ledger_until_ms: ledger.map(|ledger| ledger.position.at_ms),
+            keys_until_ms: ledgers.v1().until_ms(),
+            ..Report::default()
+        };
+        Merge {
+            action,
+            ledger,
+            fates: ledgers.v1().fates(state.machine().next_event),
+            disables_keys,
+            knows_rotations: ledgers.newest().is_some() && !disables_keys,
+            bound_rings: BTreeSet::new(),
+            administrators: BTreeSet::new(),
+            report,
+        }
+    }
+
+    /// What the ledger says about a record.
+    pub(super) fn fact(&self, table: Table, key: &[u8]) -> Option<Fact> {
+        self.ledger?.fact(table, key)
+    }
+
+    /// Whether the ledger knows that a record was removed. Only for tables in which every record has a fact.
+    pub(super) fn is_removed(&self, table: Table, key: &[u8]) -> bool {
+        self.ledger.is_some() && self.fact(table, key).is_none()
+    }
+
+    pub(super) fn count(&mut self, what: Reapplied) {
+        *self.report.reapplied.entry(what).or_default() += 1;
+    }
+
+    /// Sets a field, and counts it if that changes the field.
+    pub(super) fn set<T: PartialEq>(&mut self, what: Reapplied, field: &mut T, value: T) {
+        if *field != value {
+            *field = value;
+            self.count(what);
+        }
+    }
+
+    /// Makes `policy` require everything that the ledger's `later` requires.
+    pub(super) fn tighten(
+        &mut self,
+        step: &Step<'_, '_>,
+        policy: &mut Option<ApprovalPolicy>,
+        later: Option<ApprovalPolicy>,
+    ) {
+        let level = step.machine.feature_level();
+        let Some(later) = later else { return };
+        let merged = match policy {
+            Some(earlier) if earlier.includes(&later, level) => return,
+            Some(earlier) if !later.includes(earlier, level) => {
+                let role =
+                    if earlier.role.includes(later.role) { earlier.role } else { later.role };
+                ApprovalPolicy { role, ..later.with(earlier, level) }
+            }
+            _ => later,
+        };
+        // Changing a policy accepts nobody. The restored cluster uses the lost log indexes again.
+        let set_at = match policy {
+            Some(earlier) => earlier.set_at,
+            None => merged.set_at.map(|index| index.min(step.index)),
+        };
+        *policy = Some(ApprovalPolicy { set_at, ..merged });
+        self.count(Reapplied::ApprovalPolicies);
+    }
+}
+
+/// The earlier of two ends, where `None` means never.
+pub(super) fn earlier(one: Option<u64>, other: Option<u64>) -> Option<u64> {
+    one.into_iter().chain(other).min()
+}

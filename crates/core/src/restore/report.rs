@@ -1,0 +1,36 @@
+//! The result of a restore.
+
+use super::rule::Reapplied;
+use crate::ids::KeyId;
+use std::collections::BTreeMap;
+
+/// What a restore has done, and how much it knew. Times are in milliseconds since the Unix epoch.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Report {
+    /// Keys of the restored state that were purged or erased later.
+    pub purged: u64,
+    /// Keys that the restore has disabled, for any reason.
+    pub disabled: u64,
+    /// How many objects of each kind a ledger has changed.
+    pub reapplied: BTreeMap<Reapplied, u64>,
+    /// Keys that are disabled in the restored state and were enabled later. They stay disabled.
+    pub left_disabled: Vec<KeyId>,
+    /// Keys that were created after the restored state; `None` if no ledger knows.
+    pub missing_keys: Option<u64>,
+    /// Destroyed keys whose timers wait for a confirmation.
+    pub held_keys: u64,
+    /// Closed instances whose purge waits for a confirmation.
+    pub held_instances: u64,
+    /// Open or granted approval requests that are void now.
+    pub void_requests: u64,
+    /// Log index up to which a ledger was applied; `None` if no ledger of format 2 is as new as the restored state.
+    pub ledger_index: Option<u64>,
+    /// Until when that ledger knows.
+    pub ledger_until_ms: Option<u64>,
+    /// Until when a ledger of format 1 knows, which covers only disabled and purged keys.
+    pub keys_until_ms: Option<u64>,
+    /// Whether the shares or the wrapping key were replaced later. A restore cannot repeat that.
+    pub was_rekeyed: bool,
+    /// When the last credential of an Administrator expires; 0 if there is none.
+    pub administrator_until_ms: u64,
+}

@@ -1,0 +1,161 @@
+//! Random logs, a backup at a random point, a crash, and a restore with random ledgers.
+
+use super::{Node, ledger_of, lifecycles, oracle, read, restore};
+use crate::dice::Dice;
+use crate::random_ceremonies;
+use crate::random_log::Author;
+use conclave_core::command::Command;
+use conclave_core::entry::Entry;
+use conclave_core::outcome::Outcome;
+use conclave_core::restore::Unknown;
+use conclave_core::restore::ledger::LedgerWriter;
+use conclave_core::restore::rule::{OnRestore, Reapplied};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Commands of all kinds but ceremonies, at the newest feature level or, as in old backups, at the first.
+fn log(seed: u64, entries: usize) -> Vec<Entry> {
+    let mut author = if seed % 4 == 2 { Author::new(seed) } else { Author::upgraded(seed) };
+    (0..entries).map(|_| author.entry()).collect()
+}
+
+/// Rekeys, recoveries and usage limits, after the entries that set them up.
+fn ceremonies(seed: u64) -> (Node, Vec<Entry>) {
+    let entries = random_ceremonies::log(seed).into_iter().map(|(entry, _)| entry);
+    (random_ceremonies::start(seed), entries.take(900).collect())
+}
+
+fn logs() -> Vec<(u64, Node, Vec<Entry>)> {
+    #[allow(clippy::disallowed_methods, reason = "the scale of a test run")]
+    let is_full = std::env::var("CONCLAVE_TEST_SCALE").is_ok_and(|scale| scale == "full");
+    let seeds = 1..=if is_full { 100 } else { 3 };
+    let mut logs: Vec<_> =
+        seeds.clone().map(|seed| (seed, Node::default(), log(seed, 1_200))).collect();
+    for seed in seeds {
+        let (start, entries) = lifecycles::log(seed, 900);
+        logs.push((seed, start, entries));
+    }
+    let (start, entries) = ceremonies(11);
+    logs.push((11, start, entries));
+    logs
+}
+
+/// A node that writes its ledger as it follows the log.
+struct Follower {
+    node: Node,
+    writer: LedgerWriter,
+    ledger: String,
+}
+
+impl Follower {
+    fn new(node: Node) -> Follower {
+        let (writer, ledger) = ledger_of(&node);
+        Follower { node, writer, ledger }
+    }
+
+    /// Applies `count` entries, in batches of random size.
+    fn follow<'a>(
+        &mut self,
+        log: &mut impl Iterator<Item = &'a Entry>,
+        count: u64,
+        dice: &mut Dice,
+    ) {
+        let mut touched = Vec::new();
+        for (number, entry) in (1..=count).zip(log) {
+            touched.extend(self.node.step(entry).1.touched);
+            if number == count || dice.chance(50) {
+                let batch = self.writer.applied(&self.node.records, self.node.index, &touched);
+                self.ledger += &batch.text;
+                touched.clear();
+            }
+        }
+    }
+
+    /// A copy of the ledger, which says the same as that of a node that has just installed a snapshot.
+    fn copy(&mut self, dice: &mut Dice) -> String {
+        self.ledger += &self.writer.mark(0);
+        let (_, installed) = ledger_of(&self.node);
+        assert!(read(&[&self.ledger]) == read(&[&installed]), "at {}", self.node.index);
+        if dice.chance(70) { self.ledger.clone() } else { installed }
+    }
+}
+
+#[test]
+fn a_restore_loses_no_usable_key_and_revives_nothing_that_a_ledger_knows() {
+    let (mut rescued, mut reapplied) = (0, BTreeSet::new());
+    for (seed, start, log) in logs() {
+        println!("seed {seed}");
+        let (mut dice, mut log) = (Dice::new(seed), log.iter());
+        let mut follower = Follower::new(start);
+        follower.follow(&mut log, 60, &mut dice);
+        while log.len() >= 200 {
+            let mut copies = Vec::new();
+            let mut advance = |most: u64, copies: &mut Vec<(String, Node)>| {
+                follower.follow(&mut log, dice.below(most), &mut dice);
+                if dice.chance(60) {
+                    copies.push((follower.copy(&mut dice), follower.node.clone()));
+                }
+                follower.node.clone()
+            };
+            advance(20, &mut copies);
+            let backup = advance(40, &mut copies);
+            advance(100, &mut copies);
+            let crashed = advance(40, &mut copies);
+            if !backup.state().seal().is_some_and(|seal| seal.confirmed) {
+                continue;
+            }
+            let known = copies.last().map(|(_, node)| node).filter(|it| it.index > backup.index);
+            let mut files: Vec<&String> = copies.iter().map(|(file, _)| file).collect();
+            let turn = dice.below(files.len() as u64 + 1) as usize;
+            files.rotate_left(turn);
+            let accepts = files.is_empty() || dice.chance(10);
+            let unknown = if accepts { Unknown::DisableKeys } else { Unknown::Unchanged };
+
+            let mut restored = backup.clone();
+            let report = restore(&mut restored, &read(&files), unknown);
+            restored.assert_recomputable();
+            oracle::assert_nothing_revived(&restored, known.unwrap_or(&backup));
+            reapplied.extend(report.reapplied.into_keys());
+            rescued += oracle::assert_nothing_lost(restored, &backup, &crashed);
+        }
+    }
+    let lifecycles =
+        [Reapplied::PurgedKeys, Reapplied::CancelledDeletions, Reapplied::ApprovalPolicies];
+    let is_enough = reapplied.len() >= 18 && lifecycles.iter().all(|it| reapplied.contains(it));
+    assert!(rescued > 100 && is_enough, "too little happened: {rescued} {reapplied:?}");
+}
+
+/// Loses one command at a time, and compares what the restore reapplies with what the command declares.
+#[test]
+fn a_restore_does_with_each_command_what_its_rule_declares() {
+    const TRIES: u32 = 4;
+    let mut tried = BTreeMap::<&str, u32>::new();
+    for (seed, mut node, log) in logs() {
+        for entry in &log {
+            let (command, state) = (&entry.proposal.command, node.state());
+            let now = entry.stamp.max(state.machine().time());
+            // Timers that are due run with any command on their key.
+            let is_alone =
+                matches!(command, Command::Tick(_)) || state.due_timers(now.at_ms, 1).is_empty();
+            let tries = tried.entry(command.name()).or_default();
+            let is_open = state.seal().is_some_and(|seal| seal.confirmed);
+            let before = (is_open && is_alone && *tries < TRIES).then(|| node.clone());
+            let (applied, _) = node.step(entry);
+            let is_done = matches!(applied.outcome, Outcome::Done(_)) && !applied.replayed;
+            let Some(mut before) = before.filter(|_| is_done) else { continue };
+            *tries += 1;
+            let report = restore(&mut before, &read(&[ledger_of(&node).1]), Unknown::Unchanged);
+            oracle::assert_nothing_revived(&before, &node);
+            let declared = match command.on_restore() {
+                OnRestore::Lost | OnRestore::Voided => &[],
+                OnRestore::Holds(kinds) => kinds,
+                OnRestore::Reported => &[Reapplied::SkippedEpochs],
+                OnRestore::AsRequested => Reapplied::ALL,
+            };
+            let is_declared = report.reapplied.keys().all(|what| declared.contains(what))
+                && (!report.was_rekeyed || command.on_restore() == OnRestore::Reported);
+            assert!(is_declared, "seed {seed}, {command}: {report:?}");
+        }
+    }
+    tried.retain(|_, tries| *tries > 0);
+    assert!(tried.len() >= 55, "too few kinds of command succeeded: {tried:?}");
+}

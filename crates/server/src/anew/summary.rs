@@ -1,0 +1,141 @@
+//! What `snapshot restore` and `recover-quorum` tell the operator: what was done, until when that is known, and what
+//! cannot be known.
+
+use conclave_core::restore::Report;
+use conclave_core::restore::rule::Reapplied;
+use serde_json::{Map, Value, json};
+
+use super::time;
+
+/// More key ids than this are only in the JSON output.
+const IDS_SHOWN: usize = 10;
+
+/// The result of a restore. Times are in milliseconds since the Unix epoch.
+pub(super) struct Summary<'a> {
+    pub(super) report: &'a Report,
+    /// The time of the restored state.
+    pub(super) state_ms: u64,
+    /// The time on this host.
+    pub(super) now_ms: u64,
+    pub(super) disables_keys: bool,
+    /// Notes about the files that were read.
+    pub(super) notes: Vec<String>,
+}
+
+impl Summary<'_> {
+    /// Adds its fields to a JSON object.
+    pub(super) fn add_to(&self, output: &mut Value) {
+        let report = self.report;
+        let count = |what: &Reapplied| {
+            (what.name().to_owned(), report.reapplied.get(what).copied().unwrap_or(0).into())
+        };
+        let left_disabled: Vec<_> = report.left_disabled.iter().map(ToString::to_string).collect();
+        let fields = [
+            ("known_until", json!(time(self.keys_until_ms()))),
+            ("access_known_until", json!(time(self.all_until_ms()))),
+            ("ledger_log_index", json!(report.ledger_index)),
+            ("purged", json!(report.purged)),
+            ("disabled", json!(report.disabled)),
+            ("missing_keys", json!(report.missing_keys)),
+            ("left_disabled", json!(left_disabled)),
+            ("reapplied", Reapplied::ALL.iter().map(count).collect::<Map<_, _>>().into()),
+            ("held", json!({"keys": report.held_keys, "instances": report.held_instances})),
+            ("void_requests", json!(report.void_requests)),
+            ("warnings", json!(self.warnings())),
+        ];
+        for (name, value) in fields {
+            output[name] = value;
+        }
+    }
+
+    /// Lines for people.
+    pub(super) fn text(&self) -> String {
+        let Report { purged, disabled, held_keys, held_instances, void_requests, .. } = self.report;
+        let mut lines = vec![self.missing()];
+        if !self.report.reapplied.is_empty() {
+            lines.push("Later changes that still hold, according to the ledger:".to_owned());
+            let reapplied = self.report.reapplied.iter();
+            lines.extend(reapplied.map(|(what, count)| format!("  {}: {count}", what.text())));
+        }
+        lines.push(format!(
+            "Keys that stay purged: {purged}; keys that came back Disabled: {disabled}; approval requests that are \
+             void: {void_requests}."
+        ));
+        if held_keys + held_instances > 0 {
+            lines.push(format!(
+                "Destroyed keys: {held_keys}; closed instances: {held_instances}. No timer erases or purges them until \
+                 an Administrator runs `conclave operator confirm-restore`."
+            ));
+        }
+        lines.extend(self.knowledge());
+        lines.extend(self.warnings().iter().map(|warning| format!("Warning: {warning}.")));
+        lines.iter().fold(String::new(), |text, line| text + line + "\n")
+    }
+
+    fn all_until_ms(&self) -> u64 {
+        self.state_ms.max(self.report.ledger_until_ms.unwrap_or(0))
+    }
+
+    fn keys_until_ms(&self) -> u64 {
+        self.all_until_ms().max(self.report.keys_until_ms.unwrap_or(0))
+    }
+
+    fn missing(&self) -> String {
+        let count = match self.report.missing_keys {
+            Some(count) => format!(" The ledger knows of {count} such keys."),
+            None => String::new(),
+        };
+        format!(
+            "Keys made after {} are not in it, nor are later key versions, principals, tokens and roles.{count}",
+            time(self.state_ms)
+        )
+    }
+
+    fn knowledge(&self) -> Vec<String> {
+        let (all, keys) = (time(self.all_until_ms()), time(self.keys_until_ms()));
+        let mut lines = vec![format!(
+            "Revocations and protections are known until {all}. Any later ones cannot be known: if the old cluster ran \
+             longer, repeat them."
+        )];
+        if keys != all {
+            lines.push(format!(
+                "A ledger of an earlier release adds only which keys were disabled or purged, known until {keys}."
+            ));
+        }
+        if self.disables_keys {
+            let line = "All keys are Disabled, because any of them may have been disabled later. Enable those in use.";
+            lines.push(line.to_owned());
+        }
+        lines
+    }
+
+    fn warnings(&self) -> Vec<String> {
+        let (report, mut warnings) = (self.report, self.notes.clone());
+        if !report.left_disabled.is_empty() {
+            let ids = report.left_disabled.iter().take(IDS_SHOWN).map(ToString::to_string);
+            let more = if report.left_disabled.len() > IDS_SHOWN { ", …" } else { "" };
+            warnings.push(format!(
+                "{} keys were enabled only after {}, and a ledger cannot enable a key; run `conclave key enable` for \
+                 {}{more}",
+                report.left_disabled.len(),
+                time(self.state_ms),
+                ids.collect::<Vec<_>>().join(", "),
+            ));
+        }
+        if report.was_rekeyed {
+            let warning = "the shares or the wrapping key were replaced later, and the old ones are valid again; repeat \
+                           `conclave operator rekey` or `conclave operator rotate-wrapping-key`";
+            warnings.push(warning.to_owned());
+        }
+        let recover = "after the unseal, custodians appoint one with `conclave operator recover start --admin`";
+        if report.administrator_until_ms <= self.now_ms {
+            warnings.push(format!("no Administrator has a valid credential; {recover}"));
+        } else if report.reapplied.contains_key(&Reapplied::Tokens) {
+            warnings.push(format!(
+                "a token that was created or renewed after {} does not work; if no Administrator can sign in, {recover}",
+                time(self.state_ms)
+            ));
+        }
+        warnings
+    }
+}
