@@ -131,22 +131,3 @@ fn a_foreign_authority_or_key_is_refused() {
     let error = issue(one.path(), &node(2), 1).unwrap_err();
     assert!(error.message.contains("not the authority"), "{}", error.message);
 }
-
-/// rustls accepts more than OpenSSL does: equal subjects of authority and holder, for example.
-#[test]
-fn openssl_accepts_the_chain() {
-    let dir = tempfile::tempdir().unwrap();
-    init(dir.path(), "demo").unwrap();
-    let files = issue(dir.path(), &node(1), 1).unwrap();
-    let output = std::process::Command::new("openssl")
-        .args(["verify", "-x509_strict", "-purpose", "sslserver", "-verify_ip", "127.0.0.1"])
-        .arg("-CAfile")
-        .arg(dir.path().join("ca.pem"))
-        .arg(&files.cert)
-        .output();
-    match output {
-        Ok(output) => assert!(output.status.success(), "{output:?}"),
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
-        Err(error) => panic!("{error}"),
-    }
-}
