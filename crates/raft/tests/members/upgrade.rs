@@ -2,7 +2,7 @@
 
 use crate::wishes::initialize;
 use crate::world::{TestMember, World, barrier};
-use conclave_core::replica::Replica;
+use conclave_core::replica::{NodeRole, Replica};
 use conclave_core::state::State;
 use conclave_raft::StartError;
 use conclave_testkit::SimDisk;
@@ -68,4 +68,26 @@ async fn level_with_a_silent_member(is_initialized: bool) -> u32 {
 async fn a_silent_member_holds_the_level_back_only_after_the_init() {
     assert_eq!(level_with_a_silent_member(false).await, 3);
     assert_eq!(level_with_a_silent_member(true).await, 1);
+}
+
+/// The members that do not answer may run an older release, which a raised level would lock out.
+#[tokio::test(start_paused = true)]
+async fn a_new_cluster_raises_its_level_only_when_a_majority_answers() {
+    let mut world = World::new(3);
+    let mut members = Vec::new();
+    for (id, supported) in [(1, 3), (2, 3), (3, 1)] {
+        world.feature_level = supported;
+        members.push(world.start(id, SimDisk::default(), None).await);
+    }
+    barrier(&members[0].node).await;
+    let oldest = members[2].node.report(None, Duration::ZERO).await;
+    assert_ne!(oldest.role, NodeRole::Leader, "only a newer leader raises the level");
+
+    world.withhold_reports(&[1, 2, 3]);
+    tokio::time::sleep(Duration::from_secs(20)).await;
+    assert_eq!(members.iter().map(level).max(), Some(1), "the leader has heard only itself");
+
+    world.withhold_reports(&[3]);
+    tokio::time::sleep(Duration::from_secs(20)).await;
+    assert_eq!(level(&members[0]), 3);
 }

@@ -42,6 +42,8 @@ struct Net {
     lose_transfer: bool,
     /// Whoever asks these members waits for ever.
     silent: BTreeSet<u32>,
+    /// These members take part in consensus, but do not answer requests for a report.
+    without_reports: BTreeSet<u32>,
     /// Questions for a confirmation, by the member that was asked.
     confirm_asked: BTreeMap<u32, u64>,
     /// Messages of consensus (votes, appends) to these members get lost; introductions do not.
@@ -68,7 +70,8 @@ impl Net {
         }
         let lost = matches!(request, Request::TransferLeader(_)) && self.lose_transfer;
         self.lose_transfer &= !lost;
-        lost || self.silent.contains(&to)
+        let withheld = matches!(request, Request::Report(..)) && self.without_reports.contains(&to);
+        lost || withheld || self.silent.contains(&to)
     }
 }
 
@@ -338,6 +341,11 @@ impl World {
         } else {
             net.silent.remove(&id)
         };
+    }
+
+    /// Makes exactly these members ignore requests for a report.
+    pub fn withhold_reports(&self, ids: &[u32]) {
+        self.net.lock().unwrap().without_reports = ids.iter().copied().collect();
     }
 
     /// How often each member was asked to confirm a leadership.
