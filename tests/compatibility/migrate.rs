@@ -138,6 +138,18 @@ fn a_damaged_or_incomplete_directory_is_refused() -> Result<()> {
 }
 
 #[test]
+fn the_folder_above_the_data_directory_is_refused() -> Result<()> {
+    let workspace = Workspace::new(Stop::Clean)?;
+    let before = contents(workspace.dir.path())?;
+    let args = ["migrate", "data", "--from", "node-1", "--data-dir", NEW];
+    let error = workspace.cli.refused(&args, 1, "LOCAL_FILE")?.to_string();
+    let is_helpful = error.contains("node-1 is not the data directory of a node")
+        && error.contains("node.data_dir");
+    ensure(is_helpful, || error.clone())?;
+    ensure(contents(workspace.dir.path())? == before, || "files were written".into())
+}
+
+#[test]
 fn an_incomplete_last_write_is_discarded_only_on_request() -> Result<()> {
     let workspace = Workspace::new(Stop::Killed)?;
     let mut log = fs::read(workspace.old_file("raft.redb"))?;
@@ -204,6 +216,28 @@ fn a_node_on_format_1_names_the_command_and_changes_nothing() -> Result<()> {
         ensure(output.code == 1 && names_it, || output.describe())?;
     }
     ensure(contents(&data)? == before, || "the old directory has changed".into())
+}
+
+#[test]
+fn dev_refuses_a_folder_of_format_1_and_changes_nothing() -> Result<()> {
+    let workspace = Workspace::new(Stop::Clean)?;
+    let folder = workspace.path("dev");
+    fs::DirBuilder::new().mode(0o700).recursive(true).create(folder.join("node-1"))?;
+    // `dev` recognises its own folders by the lock file, into which it writes its process id.
+    let lock = folder.join("LOCK");
+    File::options().write(true).create_new(true).mode(0o600).open(&lock)?;
+    fs::rename(workspace.path(OLD), folder.join(OLD))?;
+    let files = || -> Result<_> {
+        let mut files = contents(&folder)?;
+        files.remove(&lock);
+        Ok(files)
+    };
+    let before = files()?;
+    let output = workspace.cli.run(&["dev", "--dir", "dev", "--base-port", "0", "--exit"])?;
+    let parts = ["written in format 1", "another --dir", "conclave migrate data --from"];
+    let is_helpful = parts.iter().all(|part| output.stderr.contains(part));
+    ensure(output.code == 1 && is_helpful, || output.describe())?;
+    ensure(files()? == before, || "the folder has changed".into())
 }
 
 /// The steps of `docs/operations/migrate.md`, then what a cluster must be able to do afterwards.
