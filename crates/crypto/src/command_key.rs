@@ -36,7 +36,8 @@ impl CommandSigner {
 
     /// Signs.
     pub fn sign(&self, message: &[u8]) -> [u8; SIGNATURE_LEN] {
-        self.0.sign(message).as_ref().try_into().expect("an Ed25519 signature has 64 bytes")
+        let signature = wiping_stack(|| self.0.sign(message));
+        signature.as_ref().try_into().expect("an Ed25519 signature has 64 bytes")
     }
 }
 

@@ -93,9 +93,11 @@ impl HandoverKey {
     /// A fresh key pair.
     pub fn generate(entropy: &dyn Entropy) -> HandoverKey {
         let secret = SecretBytes::generate(entropy, 32);
-        let public = PrivateKey::from_private_key(&X25519, secret.expose())
-            .and_then(|key| key.compute_public_key().map_err(Into::into))
-            .expect("any 32 bytes are an X25519 private key");
+        let public = wiping_stack(|| {
+            PrivateKey::from_private_key(&X25519, secret.expose())
+                .and_then(|key| key.compute_public_key().map_err(Into::into))
+        })
+        .expect("any 32 bytes are an X25519 private key");
         HandoverKey {
             private: HpkePrivateKey::from(secret.expose().to_vec()),
             public: public.as_ref().try_into().expect("an X25519 public key has 32 bytes"),

@@ -9,6 +9,7 @@ use aws_lc_rs::rsa::{
     KeySize, OAEP_SHA256_MGF1SHA256, OaepPrivateDecryptingKey, PrivateDecryptingKey,
 };
 use conclave_formats::limits::{MAX_SECRET, NONCE_LEN};
+use conclave_formats::wiping_stack;
 use subtle::ConstantTimeEq;
 use uuid::Uuid;
 
@@ -60,23 +61,25 @@ pub struct Pair {
 impl Pair {
     /// A fresh one. Takes about a second.
     pub fn generate() -> Result<Pair, Unspecified> {
-        let pair = PrivateDecryptingKey::generate(KeySize::Rsa4096)?;
-        let public = pair.public_key().as_der()?.as_ref().to_vec();
-        Ok(Pair { public, private: SecretBytes::copy_from(pair.as_der()?.as_ref()) })
+        wiping_stack(|| {
+            let pair = PrivateDecryptingKey::generate(KeySize::Rsa4096)?;
+            let public = pair.public_key().as_der()?.as_ref().to_vec();
+            Ok(Pair { public, private: SecretBytes::copy_from(pair.as_der()?.as_ref()) })
+        })
     }
 }
 
 impl Unwrapper {
     /// From the private half.
     pub fn new(private: &SecretBytes) -> Result<Unwrapper, WrapError> {
-        let key = PrivateDecryptingKey::from_pkcs8(private.expose());
+        let key = wiping_stack(|| PrivateDecryptingKey::from_pkcs8(private.expose()));
         let key = key.map_err(|_| WrapError::NotAuthentic)?;
         OaepPrivateDecryptingKey::new(key).map(Unwrapper).map_err(|_| WrapError::NotAuthentic)
     }
 
     /// Opens what somebody has wrapped.
     pub fn unwrap(&self, scheme: Scheme, wrapped: &[u8]) -> Result<SecretBytes, NotWrapped> {
-        match scheme {
+        wiping_stack(|| match scheme {
             Scheme::RsaOaep => self.decrypt(wrapped),
             Scheme::AesKwp => {
                 let (key, rest) = wrapped.split_at_checked(RSA_BYTES).ok_or(NotWrapped)?;
@@ -89,7 +92,7 @@ impl Unwrapper {
                 let opened = key.unwrap_with_padding(rest, opened.expose_mut());
                 opened.map(|bytes| SecretBytes::copy_from(bytes)).map_err(|_| NotWrapped)
             }
-        }
+        })
     }
 
     fn decrypt(&self, wrapped: &[u8]) -> Result<SecretBytes, NotWrapped> {
@@ -117,15 +120,17 @@ pub fn is_confirmed(key: &SecretBytes, iv: &[u8], encrypted: &[u8], nonce: &[u8]
         24 => &AES_192_GCM,
         _ => &AES_256_GCM,
     };
-    let (Ok(key), Ok(iv)) =
-        (UnboundKey::new(cipher, key.expose()), <[u8; NONCE_LEN]>::try_from(iv))
-    else {
-        return false;
-    };
-    let mut opened = encrypted.to_vec();
-    let iv = Nonce::assume_unique_for_key(iv);
-    let opened = LessSafeKey::new(key).open_in_place(iv, Aad::empty(), &mut opened);
-    opened.is_ok_and(|opened| opened.ct_eq(nonce).into())
+    wiping_stack(|| {
+        let (Ok(key), Ok(iv)) =
+            (UnboundKey::new(cipher, key.expose()), <[u8; NONCE_LEN]>::try_from(iv))
+        else {
+            return false;
+        };
+        let mut opened = encrypted.to_vec();
+        let iv = Nonce::assume_unique_for_key(iv);
+        let opened = LessSafeKey::new(key).open_in_place(iv, Aad::empty(), &mut opened);
+        opened.is_ok_and(|opened| opened.ct_eq(nonce).into())
+    })
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 
 use aws_lc_rs::signature::{ED25519, Ed25519KeyPair, KeyPair, UnparsedPublicKey};
 use conclave_core::seams::Entropy;
+use conclave_formats::wiping_stack;
 
 use crate::canonical::Canonical;
 use crate::secret::SecretBytes;
@@ -68,13 +69,13 @@ impl NodeKey {
 
     /// Signs a message for one domain.
     pub fn sign(&self, domain: &str, message: &[u8]) -> [u8; SIGNATURE_LEN] {
-        let signature = self.pair.sign(&to_be_signed(domain, message));
+        let signature = wiping_stack(|| self.pair.sign(&to_be_signed(domain, message)));
         signature.as_ref().try_into().expect("an Ed25519 signature has 64 bytes")
     }
 
     /// The seed has its length.
     fn from_secret(seed: SecretBytes) -> NodeKey {
-        let pair = Ed25519KeyPair::from_seed_unchecked(seed.expose());
+        let pair = wiping_stack(|| Ed25519KeyPair::from_seed_unchecked(seed.expose()));
         NodeKey { seed, pair: pair.expect("any 32 bytes are a seed") }
     }
 }

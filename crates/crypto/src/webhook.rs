@@ -1,6 +1,7 @@
 //! Webhooks: where messages go, and how they are signed, as Standard Webhooks has it.
 
 use aws_lc_rs::hmac::{self, HMAC_SHA256};
+use conclave_formats::wiping_stack;
 use uuid::Uuid;
 
 use crate::canonical::Canonical;
@@ -68,13 +69,15 @@ impl Webhook {
 
     /// Signs a message with this id, sent at this time in seconds since the Unix epoch.
     pub fn sign(&self, id: &str, sent_s: u64, body: &[u8]) -> [u8; 32] {
-        let mut signed =
-            hmac::Context::with_key(&hmac::Key::new(HMAC_SHA256, self.secret.expose()));
-        signed.update(format!("{id}.{sent_s}.").as_bytes());
-        signed.update(body);
-        let mut tag = [0; 32];
-        tag.copy_from_slice(signed.sign().as_ref());
-        tag
+        wiping_stack(|| {
+            let mut signed =
+                hmac::Context::with_key(&hmac::Key::new(HMAC_SHA256, self.secret.expose()));
+            signed.update(format!("{id}.{sent_s}.").as_bytes());
+            signed.update(body);
+            let mut tag = [0; 32];
+            tag.copy_from_slice(signed.sign().as_ref());
+            tag
+        })
     }
 }
 
