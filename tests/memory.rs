@@ -3,6 +3,8 @@
 //!     CONCLAVE_BIN=$PWD/target/release/conclave cargo test --workspace --test memory
 #![allow(clippy::unwrap_used, clippy::print_stdout, clippy::print_stderr)]
 
+#[path = "memory/age_file.rs"]
+mod age_file;
 #[path = "cluster/hierarchy.rs"]
 mod hierarchy;
 
@@ -11,10 +13,11 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::time::Duration;
 
+use age::x25519::Identity;
 use conclave_harness::scan::Needles;
 use conclave_harness::sdk::Access;
 use conclave_harness::wait::let_pass;
-use conclave_harness::{Binary, Cluster, Result, ensure, require};
+use conclave_harness::{Binary, Cluster, Result, ensure, require, wait_until};
 
 /// Shares and root keys are gone after five seconds; the last one is for reading the memory.
 const GONE_AFTER: Duration = Duration::from_secs(4);
@@ -72,6 +75,42 @@ fn secrets_leave_the_memory_of_every_node() -> Result<()> {
     ] {
         found.extend(gone.iter().flat_map(|it| image.find(it)).map(|hit| format!("{when}: {hit}")));
     }
+    ensure(found.is_empty(), || found.join("\n"))
+}
+
+#[test]
+fn shares_for_age_recipients_leave_the_memory_of_every_node() -> Result<()> {
+    let mut cluster = Cluster::builder(&Binary::from_env()?).start()?;
+    let custodians = [(); 5].map(|()| Identity::generate());
+    let recipients = custodians.each_ref().map(|custodian| custodian.to_public().to_string());
+    let args = cluster.init_args();
+    let mut args: Vec<&str> = args.iter().map(String::as_str).collect();
+    args.extend(recipients.iter().flat_map(|recipient| ["--recipient", recipient]));
+    // Exit 3 means that the nodes are still looking for each other.
+    let init = || match cluster.cli_operator(1).run(&args) {
+        Ok(output) if output.code == 3 => Err(output.describe()),
+        other => Ok(other),
+    };
+    wait_until(Duration::from_secs(30), "the init", init)??.done()?;
+    let_pass(GONE_AFTER);
+    let image = Image::of(&mut cluster)?;
+
+    // Each key of an age file opens the share in it.
+    let mut file_keys = Needles::default();
+    for (index, custodian) in (1..).zip(&custodians) {
+        let file = fs::read_to_string(cluster.share_file(index).with_extension("age"))?;
+        let (share, keys) = age_file::open(&file, custodian);
+        fs::write(cluster.share_file(index), share)?;
+        for (name, key) in keys {
+            file_keys.add(&format!("{name} of share {index}"), &key)?;
+        }
+    }
+    let secrets = Secrets::of(&mut cluster, "shares")?;
+    let mut public = Needles::default();
+    public.add("the folder", cluster.dir().to_string_lossy().as_bytes())?;
+    image.has(&public, "the folder (raw)", 3)?;
+    let gone = [&secrets.brief, &secrets.keys, &file_keys];
+    let found: Vec<_> = gone.iter().flat_map(|needles| image.find(needles)).collect();
     ensure(found.is_empty(), || found.join("\n"))
 }
 
