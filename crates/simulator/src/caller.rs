@@ -61,7 +61,7 @@ calls! {
         set_version_enabled(SetVersionEnabledRequest) -> KeyAnswer,
         delete_key(DeleteKeyRequest) -> KeyAnswer, cancel_deletion(KeyRequest) -> KeyAnswer,
         delete_now(KeyRequest) -> KeyAnswer, restore_key(KeyRequest) -> KeyAnswer,
-        purge_key(KeyRequest) -> KeyAnswer,
+        purge_key(KeyRequest) -> KeyAnswer, set_key_policy(SetKeyPolicyRequest) -> KeyAnswer,
         register_resource(RegisterResourceRequest) -> KeyAnswer,
         unregister_resource(UnregisterResourceRequest) -> KeyAnswer;
     InstancesClient: create_instance(CreateInstanceRequest) -> InstanceAnswer;
@@ -69,6 +69,10 @@ calls! {
         random(RandomRequest) -> RandomAnswer;
     OperatorClient: init(InitRequest) -> InitAnswer,
         submit_share(SubmitShareRequest) -> SubmitShareAnswer, seal(SealRequest) -> SealAnswer,
+        rekey(RekeyRequest) -> CeremonyAnswer,
+        rotate_wrapping_key(RotateWrappingKeyRequest) -> CeremonyAnswer,
+        get_challenge(GetChallengeRequest) -> GetChallengeAnswer,
+        submit_proof(SubmitProofRequest) -> DrillAnswer,
         add_member(AddMemberRequest) -> AddMemberAnswer,
         invite_member(InviteMemberRequest) -> InviteMemberAnswer,
         change_member(ChangeMemberRequest) -> ChangeMemberAnswer,
@@ -114,6 +118,12 @@ impl Caller {
     /// The same caller in another instance than the default one.
     pub fn within(mut self, instance: &'static str) -> Caller {
         self.instance = Some(instance);
+        self
+    }
+
+    /// The same caller for another cluster.
+    pub fn calling(mut self, cluster: &SimCluster) -> Caller {
+        self.cluster = cluster.clone();
         self
     }
 

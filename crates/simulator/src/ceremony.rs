@@ -1,19 +1,24 @@
 //! Custodians: they hold the shares, and unseal whatever is sealed.
 
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use conclave_formats::share_text::ShareText;
 use conclave_proto::v1;
 use tokio::time::sleep;
 
 use super::caller::Caller;
 use super::cluster::{Reply, SimCluster};
+use super::evidence::ShareSet;
 use super::history::{Action, Answer, Operation, Outcome};
 use super::net::Alive;
 use super::recorder::Recorder;
 use conclave_testkit::Dice;
 
-/// Shares that are dealt, and how many are needed.
-const SHARES: u32 = 5;
+/// Shares that the init and each rekey deal.
+pub(crate) const SHARES: u32 = 5;
+/// Shares that are needed.
 const THRESHOLD: u32 = 3;
 
 /// How long a custodian waits for an answer.
@@ -47,12 +52,19 @@ pub async fn initialize(cluster: &SimCluster, node: u32) -> Secrets {
     }
 }
 
-/// The custodians of a run.
+/// The custodians of a run. Clones hold the same shares.
+#[derive(Clone)]
 pub struct Custodians {
     cluster: SimCluster,
     recorder: Recorder,
-    shares: Vec<String>,
+    /// By epoch. They keep every set, also after it has become invalid.
+    held: Arc<Mutex<BTreeMap<u32, Held>>>,
     dice: Dice,
+}
+
+struct Held {
+    texts: Vec<String>,
+    set: ShareSet,
 }
 
 impl Custodians {
@@ -63,7 +75,60 @@ impl Custodians {
         shares: Vec<String>,
         dice: Dice,
     ) -> Custodians {
-        Custodians { cluster: cluster.clone(), recorder: recorder.clone(), shares, dice }
+        let (cluster, recorder) = (cluster.clone(), recorder.clone());
+        let custodians = Custodians { cluster, recorder, held: Arc::default(), dice };
+        custodians.receive(shares);
+        custodians
+    }
+
+    /// Takes a newly dealt set of shares, and returns its epoch.
+    pub(crate) fn receive(&self, texts: Vec<String>) -> u32 {
+        let epoch = ShareText::parse(&texts[0]).expect("the cluster has dealt it").header().epoch;
+        let set = ShareSet { epoch, ..ShareSet::default() };
+        self.held.lock().unwrap().insert(epoch, Held { texts, set });
+        epoch
+    }
+
+    /// Whether they have received the shares of this epoch.
+    pub(crate) fn hold(&self, epoch: u32) -> bool {
+        self.held.lock().unwrap().contains_key(&epoch)
+    }
+
+    /// The text of a share. Indexes start at 1.
+    pub(crate) fn share(&self, epoch: u32, index: u8) -> Option<String> {
+        Some(self.held.lock().unwrap().get(&epoch)?.texts[usize::from(index) - 1].clone())
+    }
+
+    /// Updates the record of a set that they hold.
+    pub(crate) fn note<T>(&self, epoch: u32, change: impl FnOnce(&mut ShareSet) -> T) {
+        change(&mut self.held.lock().unwrap().get_mut(&epoch).expect("they hold it").set);
+    }
+
+    /// The records of all sets, oldest first.
+    pub(crate) fn sets(&self) -> Vec<ShareSet> {
+        self.held.lock().unwrap().values().map(|held| held.set.clone()).collect()
+    }
+
+    /// Submits the shares of an epoch to a sealed node of a healthy cluster. Returns whether they unseal it.
+    pub(crate) async fn try_set(&self, cluster: &SimCluster, node: u32, epoch: u32) -> bool {
+        for index in 1..=SHARES as u8 {
+            let Some(share) = self.share(epoch, index) else { return false };
+            let custodian = Caller::nobody(cluster, FIRST_CALLER + u32::from(index), PATIENCE);
+            let request = v1::SubmitShareRequest { share, renewal: String::new() };
+            let reply = custodian.submit_share(node, request).await.map(|answer| answer.have);
+            cluster.trace().tell(|| format!("share {index} of epoch {epoch}: {reply:?}"));
+            if cluster.life(node).is_some_and(|life| !life.services.is_sealed()) {
+                return true;
+            }
+        }
+        false
+    }
+
+    /// Submits a threshold of shares to a node, whether or not it is sealed.
+    pub(crate) async fn submit_threshold(&self, node: u32) {
+        for share in 0..THRESHOLD as usize {
+            self.submit(node, share).await;
+        }
     }
 
     /// Looks after the cluster while on duty: some time after a node is seen sealed, enough shares are
@@ -96,9 +161,9 @@ impl Custodians {
 
     /// Submits different shares to a node until it is unsealed, at most all of them.
     async fn unseal(&mut self, node: u32) {
-        let first = self.dice.below(self.shares.len() as u64) as usize;
-        for turn in 0..self.shares.len() {
-            let share = (first + turn) % self.shares.len();
+        let first = self.dice.below(SHARES.into()) as usize;
+        for turn in 0..SHARES as usize {
+            let share = (first + turn) % SHARES as usize;
             self.submit(node, share).await;
             if self.cluster.life(node).is_none_or(|life| !life.services.is_sealed()) {
                 return;
@@ -107,13 +172,14 @@ impl Custodians {
     }
 
     async fn submit(&self, node: u32, share: usize) {
-        let number = u32::try_from(share + 1).expect("few shares");
+        let index = u8::try_from(share + 1).expect("few shares");
+        let epoch = self.cluster.newest_seal().map_or(1, |(_, seal)| seal.epoch);
+        // If the cluster has switched to shares that nobody holds, it stays sealed and the invariants report that.
+        let Some(share) = self.share(epoch, index) else { return };
+        let number = u32::from(index);
         let custodian = Caller::nobody(&self.cluster, FIRST_CALLER + number, PATIENCE);
         let invoked = self.cluster.trace().stamp();
-        let request = v1::SubmitShareRequest {
-            share: self.shares[share].clone(),
-            renewal: Default::default(),
-        };
+        let request = v1::SubmitShareRequest { share, renewal: String::new() };
         let outcome = match custodian.submit_share(node, request).await {
             Reply::Answer(_) => Outcome::Done(Answer::default()),
             Reply::Refused(reason) => Outcome::Refused(reason),

@@ -10,8 +10,10 @@ use std::time::Duration;
 
 use conclave_api::{ApiConfig, Services, Shared};
 use conclave_core::entry::reached_by_majority;
+use conclave_core::model::SealRecord;
 use conclave_core::replica::Replica;
 use conclave_core::seams::Clock as _;
+use conclave_core::state::State;
 use conclave_raft::wire::JoinSecret;
 use conclave_raft::{ClockRate, PeerSide, RaftConfig, RaftNode, Seams};
 use conclave_storage::{
@@ -164,6 +166,13 @@ impl SimCluster {
     /// All nodes that are up.
     pub fn up(&self) -> Vec<Arc<Life>> {
         self.nodes().into_iter().filter_map(|node| self.life(node)).collect()
+    }
+
+    /// The seal on the running node that has applied the most, with the index of that state.
+    pub fn newest_seal(&self) -> Option<(u64, SealRecord)> {
+        let states = self.up().into_iter().map(|life| life.raft.state());
+        let newest = states.max_by_key(|state| state.applied_index())?;
+        Some((newest.applied_index(), State(&*newest).seal()?))
     }
 
     /// Nodes that have ended themselves and lie there.
@@ -583,6 +592,7 @@ fn keep_rotating(life: &Life) {
             () = services.keep_rotating() => {}
             () = services.keep_asking_back_in() => {}
             () = services.keep_reporting_uses() => {}
+            () = services.keep_advancing_ceremonies() => {}
         }
     });
 }

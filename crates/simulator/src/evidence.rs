@@ -50,6 +50,45 @@ pub struct Evidence {
     pub reached_ms: u64,
     /// Panics of tasks, each with its place.
     pub panics: Vec<String>,
+    /// Answered encryptions with keys that have a usage limit, by key and version.
+    pub encryptions: BTreeMap<(KeyId, u32), u64>,
+    /// The final check of a plan with renewals.
+    pub after_renewals: Option<AfterRenewals>,
+}
+
+/// What worked after the run and one more loss of power.
+#[derive(Debug, Default)]
+pub struct AfterRenewals {
+    /// Every set of shares that the custodians have received.
+    pub sets: Vec<ShareSet>,
+    /// The epochs of the sets that unsealed the cluster.
+    pub unsealing: Vec<u32>,
+    /// The attempts to decrypt afterwards.
+    pub decryptions: Vec<Decryption>,
+}
+
+/// What the custodians have done with one set of shares.
+#[derive(Clone, Debug, Default)]
+pub struct ShareSet {
+    /// Its epoch.
+    pub epoch: u32,
+    /// Indexes of the shares for which a proof may have reached the cluster.
+    pub proofs_sent: BTreeSet<u8>,
+    /// Indexes of the shares whose proof the cluster has acknowledged.
+    pub proofs_acknowledged: BTreeSet<u8>,
+}
+
+/// The attempts to decrypt one ciphertext. An error is the reason of the refusal.
+#[derive(Clone, Debug)]
+pub struct Decryption {
+    /// The key that encrypted it.
+    pub key: KeyId,
+    /// The version of that key.
+    pub version: u32,
+    /// The result before anybody changed a key.
+    pub at_once: Result<(), String>,
+    /// The result after a Manager tried to make the key and the version usable.
+    pub after_enabling: Result<(), String>,
 }
 
 /// One life of a node: from a start to an end.

@@ -19,6 +19,7 @@ pub mod evidence;
 pub mod history;
 pub mod invariants;
 mod liar;
+mod maintenance;
 pub mod measure;
 pub mod nemesis;
 pub mod net;

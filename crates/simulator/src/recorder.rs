@@ -37,6 +37,8 @@ pub struct Recorded {
     pub short: BTreeMap<KeyNo, KeyId>,
     /// Keys whose deletion takes two.
     pub guarded: BTreeMap<KeyId, Guarded>,
+    /// Answered encryptions with keys that have a usage limit, by key and version.
+    pub encryptions: BTreeMap<(KeyId, u32), u64>,
     /// What can never be.
     pub absurd: Vec<String>,
 }
@@ -78,6 +80,12 @@ impl Recorder {
     pub fn guard(&self, key: KeyId, guarded: Guarded) {
         self.trace.tell(|| format!("key {key} is deleted {guarded:?}"));
         self.inner().guarded.insert(key, guarded);
+    }
+
+    /// A version of a key with a usage limit has encrypted once more.
+    pub fn count_encryption(&self, key: KeyId, version: u32) {
+        self.trace.tell(|| format!("version {version} of the limited key {key} encrypts"));
+        *self.inner().encryptions.entry((key, version)).or_default() += 1;
     }
 
     /// Something that can never be was seen.

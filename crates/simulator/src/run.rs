@@ -15,6 +15,7 @@ use super::ceremony::{self, Custodians};
 use super::cluster::{ELECTION, HEARTBEAT, PATIENCE, SimCluster};
 use super::evidence::{Evidence, MemberEnd, Probe};
 use super::history::Action;
+use super::maintenance::Maintainers;
 use super::nemesis::Nemesis;
 use super::net::Alive;
 use super::panics;
@@ -44,7 +45,7 @@ const SHORT_CLIENTS: u32 = 3;
 
 /// Simulated time in which every run has come to its end: several times what the longest takes. Who waits for a
 /// broken cluster without a limit would fill the memory.
-const LONGEST: Duration = Duration::from_mins(5);
+const LONGEST: Duration = Duration::from_mins(8);
 
 /// How long nothing is asked once life is proven: what is due is done by the cluster itself.
 const REST: Duration = Duration::from_secs(5);
@@ -108,6 +109,9 @@ impl Run {
             Workload::prepare(&self.cluster, &self.recorder, &secrets.admin, next(&mut dice)).await;
         workload.client(LETS_NODES_IN, next(&mut dice)).let_learners_in().await;
         custodians.unseal_all().await;
+        let going = Alive::new();
+        let mut maintainers =
+            Maintainers::start(&self.cluster, &workload, &custodians, &secrets.admin, &going).await;
         let ready = self.trace.stamp();
         self.trace.tell(|| "the cluster is ready; faults begin".to_owned());
 
@@ -115,7 +119,6 @@ impl Run {
         let duty = Alive::new();
         let custodians = tokio::spawn(custodians.run(duty.clone()));
         background.spawn(compare_for_ever(self.cluster.clone()));
-        let going = Alive::new();
         let mut clients = self.clients(&workload, &going, &mut dice);
         let operator = workload.client(LETS_NODES_IN, next(&mut dice));
         background.spawn(operator.let_nodes_in(duty.clone()));
@@ -126,13 +129,17 @@ impl Run {
         going.end();
         let mut probes = vec![self.somebody_serves().await];
         probes.extend(self.prove_life(&workload, &mut clients, &mut dice).await);
+        probes.push(maintainers.finish().await);
         self.rest(workload.client(PROVES_LIFE, next(&mut dice))).await;
         duty.end();
         // A task that has panicked is over, too; the panic is kept elsewhere.
         let _ = custodians.await;
         background.shutdown().await;
         let ends = self.ends().await;
-        self.evidence(ready, healed, probes, ends)
+        let mut evidence = self.evidence(ready, healed, probes, ends);
+        maintainers.check(&mut evidence).await;
+        (evidence.lives, evidence.ended) = (self.cluster.lives(), self.trace.stamp());
+        evidence
     }
 
     fn clients(&self, workload: &Workload, going: &Alive, dice: &mut Dice) -> JoinSet<()> {
@@ -255,7 +262,7 @@ impl Run {
             plan: self.plan.clone(),
             ready,
             healed,
-            ended: self.trace.stamp(),
+            ended: self.trace.now(),
             history: recorded.history,
             keys: recorded.keys,
             short: recorded.short,
@@ -270,6 +277,8 @@ impl Run {
             uses_of_keys: self.cluster.uses_of_keys(),
             reached_ms: self.cluster.reached_ms(),
             panics: Vec::new(),
+            encryptions: recorded.encryptions,
+            after_renewals: None,
         }
     }
 }
@@ -313,7 +322,7 @@ mod tests {
     /// Thousands of runs go on in one process. Every disk holds the trace, every node a disk.
     #[test]
     fn a_run_leaves_nothing_in_memory() {
-        let mut plan = Plan::from_seed(2);
+        let mut plan = Plan::from_seed(5);
         plan.safety_ms = 5_000;
         plan.faults.retain(|timed| timed.at_ms < plan.safety_ms);
         let (report, trace) = traced(&plan, false);

@@ -1,6 +1,6 @@
 //! A smaller plan that still fails: fewer faults, then a simpler cluster.
 
-use super::plan::{Fault, Plan, Timed};
+use super::plan::{Fault, Maintenance, Plan, Timed};
 
 /// How long a shortened run goes on after its violation: without some of the faults the same thing may
 /// happen a little later.
@@ -102,6 +102,13 @@ impl<F: FnMut(&Plan) -> Option<u64>> Search<F> {
     }
 
     fn simplify(&mut self) {
+        let removals: [fn(&mut Maintenance); 3] =
+            [|it| it.usage_limit = None, |it| it.renewals.clear(), |it| it.backups = None];
+        for remove in removals {
+            let mut candidate = self.best.clone();
+            remove(&mut candidate.maintenance);
+            self.run(candidate);
+        }
         self.run(Plan { stay_down: Vec::new(), ..self.best.clone() });
         self.run(without_learners(&self.best));
         self.run(with_three_voters(&self.best));
@@ -255,7 +262,8 @@ mod tests {
             holds.then_some(small.safety_ms + 1)
         };
         let small = shrink(&plan, needed, PLENTY);
-        let expected = Plan { clients: 5, keys: 2, faults: Vec::new(), ..plan };
+        let maintenance = Maintenance::default();
+        let expected = Plan { clients: 5, keys: 2, faults: Vec::new(), maintenance, ..plan };
         assert_eq!(small, expected);
     }
 

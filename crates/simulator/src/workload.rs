@@ -1,6 +1,8 @@
 //! What clients do: a few keys that many of them use and change at once, tokens that are shown while
 //! they are revoked, and now and then something that must never be allowed.
 
+mod archive;
+mod limits;
 mod operate;
 mod send;
 mod setup;
@@ -17,6 +19,7 @@ use futures::future::join_all;
 use tokio::time::sleep;
 use uuid::Uuid;
 
+use self::archive::Archive;
 use self::send::{Told, alias, told, without_answer};
 use self::setup::{Setup, expect};
 use self::short::ShortKey;
@@ -106,6 +109,7 @@ pub struct Workload {
     people: People,
     ciphertexts: Arc<Mutex<Vec<Vec<Ciphertext>>>>,
     short: Arc<Mutex<BTreeMap<KeyNo, ShortKey>>>,
+    archive: Archive,
 }
 
 /// A token that will be revoked.
@@ -181,6 +185,7 @@ impl Workload {
             people,
             ciphertexts: Arc::new(Mutex::new(vec![Vec::new(); keys])),
             short: Arc::default(),
+            archive: Archive::default(),
         };
         let mut first = workload.client(0, dice);
         for key in 0..cluster.plan().keys - 1 {
@@ -201,7 +206,7 @@ impl Workload {
     }
 }
 
-fn uuid(dice: &mut Dice) -> Uuid {
+pub(crate) fn uuid(dice: &mut Dice) -> Uuid {
     let (high, low) = (dice.roll(), dice.roll());
     uuid::Builder::from_random_bytes(Uuid::from_u64_pair(high, low).into_bytes()).into_uuid()
 }

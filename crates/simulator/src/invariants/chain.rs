@@ -79,6 +79,8 @@ pub(super) fn is_remembered(record: &AuditRecord) -> bool {
         _ if is_timer(record) => false,
         // A repeat permits the same hand-over, to the same key, and counts for nothing.
         _ if record.action == "ReadmitMember" => false,
+        // The last proof of a rekey writes this record in addition to its own.
+        _ if record.action == "SwitchShares" => false,
         // Whoever gave it has not proven it.
         Some(reason) if reason == Reason::Sealed.as_str() => false,
         None => true,
@@ -143,7 +145,8 @@ pub(super) fn is_timer(record: &AuditRecord) -> bool {
 /// Whether a record stands for a change of its key. A timer that was held up is one, too: it calls the
 /// deletion off.
 pub(super) fn is_effect(record: &AuditRecord) -> bool {
-    record.refused.is_none() || is_timer(record)
+    // A reservation changes only the counter of a version.
+    record.action != "ReserveUses" && (record.refused.is_none() || is_timer(record))
 }
 
 /// A key of a member.

@@ -15,12 +15,14 @@ pub mod one_effect;
 pub mod one_leader;
 pub mod order;
 pub mod overlap;
+pub mod renewal;
 pub mod sealed_nodes;
 pub mod self_grant;
 #[cfg(test)]
 mod testing;
 pub mod time;
 pub mod together;
+pub mod usage_limit;
 pub mod uses_counted;
 pub mod uses_recorded;
 pub mod versions_contiguous;
@@ -36,7 +38,7 @@ use super::violation::Violation;
 pub type Check = fn(&Evidence) -> Vec<Violation>;
 
 /// All invariants but those of the checker, under their names.
-pub const ALL: [(&str, Check); 16] = [
+pub const ALL: [(&str, Check); 18] = [
     (nobody_dies::NAME, nobody_dies::check),
     (acknowledged::NAME, acknowledged::check),
     (one_effect::NAME, one_effect::check),
@@ -53,6 +55,8 @@ pub const ALL: [(&str, Check); 16] = [
     (overlap::NAME, overlap::check),
     (uses_recorded::NAME, uses_recorded::check),
     (uses_counted::NAME, uses_counted::check),
+    (usage_limit::NAME, usage_limit::check),
+    (renewal::NAME, renewal::check),
 ];
 
 /// Violations of one invariant that are reported; the others are counted.

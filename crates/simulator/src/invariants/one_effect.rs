@@ -10,7 +10,7 @@
 //!   one of a done command, or of a refusal that is remembered. Two are allowed only if the memory may
 //!   have dropped the first one in between (`REQUEST_MEMORY_MS` of cluster time).
 //! * Log indexes rise strictly along the chain, but for timers of a key, which run in the entry of the
-//!   next command on it, before that, and for what is done by the last approval, before that.
+//!   next command on it, before that, and for what the last approval or the last proof of a rekey does, before that.
 //! * A key exists if and only if it was created, once, and not purged; its revision is the number of
 //!   its changes, done commands and timers, its primary version one more than its rotations, and its
 //!   last change that of the last of them.
@@ -78,9 +78,12 @@ fn shown(record: &AuditRecord) -> String {
 
 fn out_of_order(chain: &Chain) -> Vec<String> {
     // Before a command works on a key, the entry runs the timers of that key; and the last approval does what was
-    // agreed to.
+    // agreed to. The last proof of a rekey switches the shares.
     let is_one_entry = |pair: &[AuditRecord]| {
-        pair[0].index == pair[1].index && (chain::is_timer(&pair[0]) || pair[1].action == "Approve")
+        pair[0].index == pair[1].index
+            && (chain::is_timer(&pair[0])
+                || pair[1].action == "Approve"
+                || pair[0].action == "SwitchShares")
     };
     let neighbours = chain.records().windows(2);
     let neighbours =
@@ -119,7 +122,7 @@ fn is_purge(record: &AuditRecord) -> bool {
 /// What does not fit between a key and its changes.
 fn miscounted(key: &KeyRecord, changes: &[&AuditRecord]) -> Option<String> {
     let count = |action| changes.iter().filter(|record| record.action == action).count() as u64;
-    let rotations = count("RotateKey") + count("ScheduledRotation");
+    let rotations = count("RotateKey") + count("ScheduledRotation") + count("RotateAtLimit");
     let expected = [
         ("creations", 1, count("CreateKey")),
         ("primary version", u64::from(key.primary_version), 1 + rotations),

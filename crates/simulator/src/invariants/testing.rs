@@ -309,6 +309,8 @@ impl Script {
             uses_of_keys: 0,
             reached_ms: State(&self.records).machine().cluster_time_ms,
             panics: Vec::new(),
+            encryptions: BTreeMap::new(),
+            after_renewals: None,
         }
     }
 
@@ -587,6 +589,7 @@ fn plan() -> Plan {
         safety_ms: 1_000,
         liveness_ms: 1_000,
         readmission: false,
+        maintenance: Default::default(),
         stay_down: Vec::new(),
         faults: Vec::new(),
     }

@@ -59,7 +59,7 @@ fn every_invariant_has_a_name_of_its_own() {
 #[test]
 fn every_invariant_is_asked() {
     type Break = fn(&mut Evidence);
-    let breaks: [(&str, Break); 16] = [
+    let breaks: [(&str, Break); 18] = [
         (nobody_dies::NAME, |evidence| evidence.panics.push("a panic".to_owned())),
         (acknowledged::NAME, |evidence| evidence.ends.clear()),
         (one_effect::NAME, |evidence| {
@@ -114,6 +114,11 @@ fn every_invariant_is_asked() {
             let place = [&key.bytes()[..], &[0; 8]].concat();
             records.put(Table::Usage, &place, codec::encode(&usage));
         }),
+        (usage_limit::NAME, |evidence| {
+            evidence.plan.maintenance.usage_limit = Some(1);
+            evidence.encryptions.insert((key_id(0), 1), 2);
+        }),
+        (renewal::NAME, |evidence| evidence.after_renewals = Some(Default::default())),
     ];
     assert_eq!(breaks.map(|(name, _)| name), ALL.map(|(name, _)| name));
     for (name, break_it) in breaks {

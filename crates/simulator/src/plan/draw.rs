@@ -1,6 +1,6 @@
 //! A plan from a seed.
 
-use super::{Fault, Plan, Timed};
+use super::{Fault, Maintenance, Plan, Timed};
 use conclave_testkit::Dice;
 
 /// Keeps the numbers that draw a plan apart from those that the run draws from the same seed.
@@ -87,9 +87,11 @@ impl Plan {
             safety_ms: draw.between((30_000, 36_000)),
             liveness_ms: 15_000,
             readmission: draw.dice.chance(50),
+            maintenance: Maintenance::default(),
             stay_down: draw.stay_down(),
             faults: Vec::new(),
         };
+        plan.maintenance = Maintenance::from_seed(seed, plan.safety_ms);
         let once = draw.once_a_run(&plan);
         plan.faults.clone_from(&once);
         draw.one_after_the_other(&mut plan);
@@ -409,7 +411,8 @@ mod tests {
     #[test]
     fn the_shapes_come_as_often_as_wanted() {
         type Case = (&'static str, fn(&Plan) -> bool, RangeInclusive<usize>);
-        let cases: [Case; 8] = [
+        let cases: [Case; 9] = [
+            ("maintenance", |plan| plan.maintenance != Maintenance::default(), 200..=200),
             ("5 voters", |plan| plan.voters == 5, 90..=160),
             ("a learner", |plan| plan.learners == 1, 310..=400),
             ("a learner beside 5 voters", |plan| plan.nodes() > 5, 0..=0),

@@ -1,11 +1,13 @@
 //! What a run consists of: drawn from a seed, or read from a file.
 
 mod draw;
+mod maintenance;
 mod outage;
 mod validate;
 
 use serde::{Deserialize, Serialize};
 
+pub use maintenance::{Maintenance, PlannedBackups, PlannedRenewal, RenewalKind};
 pub use validate::{FaultError, MAX_NODES, PlanError};
 
 /// A run: everything that decides it beside the code.
@@ -30,6 +32,9 @@ pub struct Plan {
     /// Whether a node that has restarted gets the wrapping keys from an unsealed one.
     #[serde(default)]
     pub readmission: bool,
+    /// Usage limits, renewals and backups.
+    #[serde(default)]
+    pub maintenance: Maintenance,
     /// Nodes that stay down in the liveness phase: fewer voters than a majority, any learner.
     pub stay_down: Vec<u32>,
     /// What strikes, in order of time.

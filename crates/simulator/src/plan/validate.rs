@@ -87,6 +87,7 @@ impl Plan {
             ("log_kept", self.log_kept),
             ("safety_ms", self.safety_ms),
             ("liveness_ms", self.liveness_ms),
+            ("usage_limit", self.maintenance.usage_limit.unwrap_or(1)),
         ];
         match positive.iter().find(|(_, number)| *number == 0) {
             Some((name, _)) => Err(PlanError::Zero(name)),
@@ -209,6 +210,7 @@ mod tests {
             safety_ms: 30_000,
             liveness_ms: 15_000,
             readmission: false,
+            maintenance: Default::default(),
             stay_down: vec![4, 2],
             faults: vec![
                 Timed { at_ms: 1_000, fault: Fault::Crash { nodes: vec![1, 4], down_ms: 500 } },

@@ -22,6 +22,7 @@ impl Client {
         };
         match self.workload.worker.encrypt(node, request).await {
             Reply::Answer(answer) => {
+                self.workload.archive.add(&answer, &plaintext);
                 let version = answer.version;
                 let mut ciphertexts = self.workload.ciphertexts.lock().unwrap();
                 let kept = &mut ciphertexts[key as usize];

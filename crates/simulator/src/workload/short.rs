@@ -165,6 +165,7 @@ impl Client {
             v1::EncryptRequest { key: id, plaintext: plaintext.clone(), ..Default::default() };
         match self.workload.worker.encrypt(node, request).await {
             Reply::Answer(answer) => {
+                self.workload.archive.add(&answer, &plaintext);
                 let version = answer.version;
                 if let Some(known) = self.workload.short.lock().unwrap().get_mut(&key) {
                     let bytes = answer.ciphertext;

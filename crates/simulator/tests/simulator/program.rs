@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use conclave_simulator::plan::{Fault, Plan, Timed};
+use conclave_simulator::plan::{Fault, Maintenance, Plan, Timed};
 use conclave_simulator::report::Report;
 use conclave_simulator::run::run;
 
@@ -35,6 +35,7 @@ fn directory(test: &str) -> PathBuf {
 fn short() -> Plan {
     let mut plan = Plan::from_seed(5);
     plan.safety_ms = 5_000;
+    plan.maintenance = Maintenance::default();
     plan.faults.retain(|timed| timed.at_ms < plan.safety_ms);
     plan
 }

@@ -21,7 +21,7 @@ const PANICKED: &str = "the run panicked";
 
 /// Mutants that no run can meet, and why; a test of the crate that they are in does. They are hunted when
 /// they are named.
-const OUT_OF_REACH: [(Mutant, &str); 17] = [
+const OUT_OF_REACH: [(Mutant, &str); 13] = [
     (
         Mutant::StaleFront,
         "queues grow at their end only: nothing is due before the time that a tick has reached",
@@ -35,18 +35,14 @@ const OUT_OF_REACH: [(Mutant, &str); 17] = [
     (Mutant::SharesUnsigned, "the member that lies opens no ceremony"),
     (Mutant::AnyStateCounts, "the member that lies sends no states"),
     (Mutant::AnyMembershipCounts, "the member that lies makes up no membership"),
-    (Mutant::PurgedComesBack, "no run restores a backup"),
     (Mutant::NotedBeforeTold, "nobody is told of events in a run"),
-    (Mutant::SwitchesEarly, "no run has a rekey"),
-    (Mutant::RewrapsOnePage, "no run replaces the wrapping key"),
-    (Mutant::IntentUnsigned, "no run has a drill"),
+    (Mutant::IntentUnsigned, "nobody in a run reuses the signature of a share for another intent"),
     (Mutant::RecoversAtOnce, "no run has a recovery"),
-    (Mutant::BlocksCountOnce, "no key of a run has a usage limit"),
 ];
 
 /// Seeds that have caught mutants which few runs meet: they are tried first. What a seed does changes with the code; then
 /// the hunt goes on as for the others.
-const CAUGHT_BY: [(Mutant, u64); 10] = [
+const CAUGHT_BY: [(Mutant, u64); 11] = [
     (Mutant::ConfirmBlindly, 28),
     (Mutant::KeepCacheOnInstall, 7),
     (Mutant::StateOfAnyAge, 117),
@@ -57,6 +53,7 @@ const CAUGHT_BY: [(Mutant, u64); 10] = [
     (Mutant::DigestsBelieved, 4),
     (Mutant::AnyKeysOpen, 213),
     (Mutant::ReportsCountTwice, 109),
+    (Mutant::RewrapsOnePage, 35),
 ];
 
 /// How mutants are hunted.
@@ -143,6 +140,9 @@ fn is_met(mutant: Mutant, plan: &Plan) -> bool {
         // What went wrong shows when the cluster was sealed.
         Mutant::ReadmitsInSecret => plan.readmission && has(|fault| *fault == Fault::Seal),
         Mutant::AnyKeysOpen => plan.readmission && restarts_beside_a_liar(plan),
+        Mutant::BlocksCountOnce => plan.maintenance.usage_limit.is_some(),
+        Mutant::SwitchesEarly | Mutant::RewrapsOnePage => !plan.maintenance.renewals.is_empty(),
+        Mutant::PurgedComesBack => plan.maintenance.backups.is_some(),
         _ => true,
     }
 }

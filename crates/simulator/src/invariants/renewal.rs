@@ -1,0 +1,90 @@
+//! After finished, cancelled and abandoned renewals and a loss of power, exactly one set of shares unseals the cluster,
+//! and every ciphertext still decrypts.
+//!
+//! From docs/ARCHITECTURE.md, invariant 16, and docs/ceremonies/rekey.md: new shares become valid when the last of them
+//! is proven, and the old ones are invalid from then on.
+//!
+//! Cannot see: two valid sets at an earlier moment of the run, and sets whose dealing no custodian has received.
+//! Short-lived keys are left out, since their timers keep running.
+
+use std::collections::BTreeSet;
+
+use crate::ceremony::SHARES;
+use crate::evidence::{AfterRenewals, Evidence, ShareSet};
+use crate::violation::Violation;
+
+/// Name of the invariant.
+pub const NAME: &str = "one set of shares opens everything";
+
+/// Checks the invariant.
+pub fn check(evidence: &Evidence) -> Vec<Violation> {
+    let Some(after) = &evidence.after_renewals else { return Vec::new() };
+    let short: BTreeSet<_> = evidence.short.values().collect();
+    let lasting = after.decryptions.iter().filter(|tried| !short.contains(&tried.key));
+    let lost = lasting.filter_map(|tried| {
+        let reason = tried.after_enabling.as_ref().err()?;
+        Some(format!("version {} of key {} does not decrypt: {reason}", tried.version, tried.key))
+    });
+    wrong_set(after).into_iter().chain(lost).map(|text| Violation::new(NAME, text)).collect()
+}
+
+fn wrong_set(after: &AfterRenewals) -> Option<String> {
+    let [epoch] = after.unsealing[..] else {
+        return Some(format!("the shares of the epochs {:?} unseal", after.unsealing));
+    };
+    let is_complete = |proofs: &BTreeSet<u8>| proofs.len() == SHARES as usize;
+    let explain = |set: &ShareSet| {
+        // The set from the init needs no proofs.
+        if set.epoch == epoch && epoch > 1 && !is_complete(&set.proofs_sent) {
+            Some(format!("epoch {epoch} unseals after proofs of only {:?}", set.proofs_sent))
+        } else if set.epoch > epoch && is_complete(&set.proofs_acknowledged) {
+            Some(format!("epoch {epoch} unseals although all of epoch {} are proven", set.epoch))
+        } else {
+            None
+        }
+    };
+    after.sets.iter().find_map(explain)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::evidence::Decryption;
+    use crate::invariants::testing::{Script, key_id};
+
+    /// The violations after a rekey with this many proofs sent and acknowledged.
+    fn violations(proofs: (u8, u8), unsealing: &[u32], decrypts: bool) -> Vec<String> {
+        let first = ShareSet { epoch: 1, ..ShareSet::default() };
+        let second = ShareSet {
+            epoch: 2,
+            proofs_sent: (1..=proofs.0).collect(),
+            proofs_acknowledged: (1..=proofs.1).collect(),
+        };
+        let after_enabling = if decrypts { Ok(()) } else { Err("INTERNAL".to_owned()) };
+        let at_once = Err("KEY_STATE".to_owned());
+        let mut evidence = Script::unsealed().evidence();
+        evidence.after_renewals = Some(AfterRenewals {
+            sets: vec![first, second],
+            unsealing: unsealing.to_vec(),
+            decryptions: vec![Decryption { key: key_id(0), version: 1, at_once, after_enabling }],
+        });
+        check(&evidence).into_iter().map(|violation| violation.text).collect()
+    }
+
+    #[test]
+    fn the_last_proof_decides_which_set_is_valid() {
+        // When the answer to the last proof is lost, either set may be the valid one.
+        for (proofs, epoch) in [((4, 4), 1), ((5, 4), 1), ((5, 4), 2), ((5, 5), 2)] {
+            assert_eq!(violations(proofs, &[epoch], true), [""; 0], "{proofs:?}");
+        }
+        assert!(violations((4, 4), &[2], true)[0].contains("after proofs of only"));
+        assert!(violations((5, 5), &[1], true)[0].contains("although all of epoch 2"));
+    }
+
+    #[test]
+    fn no_valid_set_two_valid_sets_and_a_lost_version_are_reported() {
+        assert_eq!(violations((5, 5), &[], true), ["the shares of the epochs [] unseal"]);
+        assert_eq!(violations((5, 5), &[1, 2], true), ["the shares of the epochs [1, 2] unseal"]);
+        assert!(violations((5, 5), &[2], false)[0].ends_with("does not decrypt: INTERNAL"));
+    }
+}

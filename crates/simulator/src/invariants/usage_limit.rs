@@ -1,0 +1,59 @@
+//! A key version never encrypts more often than its usage limit, nor more often than the log has counted.
+//!
+//! From docs/ARCHITECTURE.md, invariant 17, and docs/adr/0069: a crash can make the count too high, never too low.
+//!
+//! Cannot see: encryptions whose answer was lost.
+
+use conclave_core::state::State;
+
+use super::chain;
+use crate::evidence::Evidence;
+use crate::violation::Violation;
+
+/// Name of the invariant.
+pub const NAME: &str = "usage limits hold";
+
+/// Checks the invariant.
+pub fn check(evidence: &Evidence) -> Vec<Violation> {
+    let limit = evidence.plan.maintenance.usage_limit;
+    let (Some(limit), Some(end)) = (limit, chain::longest(evidence)) else { return Vec::new() };
+    let excess = evidence.encryptions.iter().filter_map(|(&(key, version), &count)| {
+        let record = State(&end.records).version(key, version);
+        let reserved = record.and_then(|record| record.reserved).unwrap_or(0);
+        let bound = match count {
+            _ if count > limit => format!("its limit is {limit}"),
+            _ if count > reserved => format!("the log has counted {reserved}"),
+            _ => return None,
+        };
+        Some(format!("version {version} of key {key} has encrypted {count} times; {bound}"))
+    });
+    excess.map(|text| Violation::new(NAME, text)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::history::Action;
+    use crate::invariants::testing::{Script, change_version, key_id};
+
+    /// The violations for a version with a limit of 10.
+    fn violations(reserved: u64, count: u64) -> Vec<String> {
+        let mut script = Script::unsealed();
+        script.mutate(Action::Create(0));
+        let mut evidence = script.evidence();
+        evidence.plan.maintenance.usage_limit = Some(10);
+        evidence.encryptions.insert((key_id(0), 1), count);
+        for end in &mut evidence.ends {
+            change_version(&mut end.records, key_id(0), 1, |it| it.reserved = Some(reserved));
+        }
+        check(&evidence).into_iter().map(|violation| violation.text).collect()
+    }
+
+    #[test]
+    fn a_version_may_use_what_was_reserved_up_to_its_limit() {
+        assert_eq!(violations(10, 10), [""; 0]);
+        assert_eq!(violations(10, 3), [""; 0]);
+        assert!(violations(11, 11)[0].ends_with("11 times; its limit is 10"));
+        assert!(violations(4, 5)[0].ends_with("5 times; the log has counted 4"));
+    }
+}

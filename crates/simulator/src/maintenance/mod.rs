@@ -1,0 +1,127 @@
+//! Runs the maintenance of a plan beside the ordinary workload, and afterwards collects the evidence for it.
+
+mod renewal;
+
+use std::time::Duration;
+
+use conclave_core::replica::Replica;
+use conclave_testkit::Dice;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+use self::renewal::Renewals;
+use crate::ceremony::Custodians;
+use crate::cluster::{HEARTBEAT, PATIENCE, SimCluster};
+use crate::evidence::{AfterRenewals, Evidence, Probe};
+use crate::net::Alive;
+use crate::workload::{Client, Workload};
+
+/// The number of the client that prepares and checks. Those of the limited keys follow it.
+const CLIENT: u32 = 700;
+/// Separates these draws from those of the run, so that a plan without maintenance draws nothing more.
+const STREAM: u64 = 0x6D61_696E_745F_3200;
+
+/// The maintenance of a run in progress.
+pub(crate) struct Maintainers {
+    cluster: SimCluster,
+    custodians: Custodians,
+    client: Client,
+    dice: Dice,
+    tasks: JoinSet<()>,
+}
+
+impl Maintainers {
+    /// Prepares and starts what the plan asks for, on a healthy cluster. The work winds down when `going` ends.
+    pub(crate) async fn start(
+        cluster: &SimCluster,
+        workload: &Workload,
+        custodians: &Custodians,
+        admin_token: &str,
+        going: &Alive,
+    ) -> Maintainers {
+        let planned = &cluster.plan().maintenance;
+        let mut dice = Dice::new(cluster.plan().seed ^ STREAM);
+        let mut client = workload.client(CLIENT, Dice::new(dice.roll()));
+        let mut tasks = JoinSet::new();
+        if let Some(limit) = planned.usage_limit {
+            let keys = client.create_limited_keys(limit).await;
+            for node in cluster.nodes() {
+                let client = workload.client(CLIENT + node, Dice::new(dice.roll()));
+                tasks.spawn(client.use_limited_keys(node, keys.clone(), going.clone()));
+            }
+        }
+        if !planned.renewals.is_empty() {
+            let own = Dice::new(dice.roll());
+            let renewals = Renewals::new(cluster, custodians.clone(), admin_token, own);
+            tasks.spawn(renewals.run(going.clone()));
+        }
+        let (cluster, custodians) = (cluster.clone(), custodians.clone());
+        Maintainers { cluster, custodians, client, dice, tasks }
+    }
+
+    /// Waits after the heal until the work that was interrupted is complete.
+    pub(crate) async fn finish(&mut self) -> Probe {
+        let ended = timeout(PATIENCE, async { while self.tasks.join_next().await.is_some() {} });
+        let failure = ended.await.err().map(|_| {
+            let renewal = self.cluster.newest_seal().and_then(|(_, seal)| seal.renewal);
+            format!("it is still running; the renewal is {:?}", renewal.map(|it| it.id))
+        });
+        self.tasks.shutdown().await;
+        Probe { what: "the maintenance comes to an end".to_owned(), failure }
+    }
+
+    /// Adds the results of the final checks. They restart the nodes and change keys, so the rest of the evidence must
+    /// be complete.
+    pub(crate) async fn check(mut self, evidence: &mut Evidence) {
+        if !evidence.plan.maintenance.renewals.is_empty() {
+            evidence.after_renewals = Some(self.try_all_shares().await);
+        }
+    }
+
+    /// Tries each set of shares on a cluster that has just lost power, and decrypts with the set that unseals it.
+    async fn try_all_shares(&mut self) -> AfterRenewals {
+        let mut after = AfterRenewals { sets: self.custodians.sets(), ..Default::default() };
+        let mut epochs: Vec<u32> = after.sets.iter().map(|set| set.epoch).collect();
+        // With the current set last, one restart is enough.
+        let current = self.cluster.newest_seal().map(|(_, seal)| seal.epoch);
+        epochs.sort_by_key(|epoch| Some(*epoch) == current);
+        let mut is_sealed = false;
+        for epoch in epochs {
+            if !is_sealed {
+                self.restart_all().await;
+            }
+            let Some(node) = serving_node(&self.cluster).await else { break };
+            is_sealed = !self.custodians.try_set(&self.cluster, node, epoch).await;
+            if !is_sealed {
+                after.unsealing.push(epoch);
+                after.decryptions = self.client.decrypt_archive(&self.cluster, node).await;
+            }
+        }
+        after
+    }
+
+    async fn restart_all(&mut self) {
+        let nodes: Vec<u32> = self.cluster.up().iter().map(|life| life.node).collect();
+        for node in &nodes {
+            self.cluster.crash(*node, self.dice.roll());
+        }
+        for node in nodes {
+            self.cluster.start(node).await;
+        }
+    }
+}
+
+/// Waits for a node that has a quorum.
+async fn serving_node(cluster: &SimCluster) -> Option<u32> {
+    let found = async {
+        loop {
+            for life in cluster.up() {
+                if life.raft.read_barrier(Duration::from_secs(1)).await.is_ok() {
+                    return life.node;
+                }
+            }
+            sleep(HEARTBEAT).await;
+        }
+    };
+    timeout(PATIENCE, found).await.ok()
+}
