@@ -11,7 +11,7 @@ use std::time::Duration;
 use conclave_api::{ApiConfig, Services, Shared};
 use conclave_core::entry::reached_by_majority;
 use conclave_core::model::SealRecord;
-use conclave_core::replica::Replica;
+use conclave_core::replica::{Observer, Replica};
 use conclave_core::seams::Clock as _;
 use conclave_core::state::State;
 use conclave_raft::wire::JoinSecret;
@@ -28,6 +28,7 @@ use uuid::Uuid;
 use super::above::Above;
 use super::entropy::SeededEntropy;
 use super::evidence::{LifeEnd, LifeRecord};
+use super::ledger::{LEDGER_FILE, SimLedger};
 use super::liar::{Front, hand_over_foreign_keys};
 use super::net::{Alive, SimNet};
 use super::plan::Plan;
@@ -281,7 +282,7 @@ impl SimCluster {
             member: seat.as_member(is_voter),
             initial_members: initial,
             joins: seat.joins,
-            begins_anew: false,
+            begins_anew: std::mem::take(&mut seat.is_restored),
             lost_state: seat.lost_state,
             join_secret: seat.join_secret.clone(),
             heartbeat: HEARTBEAT,
@@ -299,7 +300,7 @@ impl SimCluster {
         let entropy = Arc::new(SeededEntropy::new(dice.roll()));
         let shared =
             Shared::new(api_config(seat, &inner.plan), clock.clone(), entropy, seat.node_key());
-        let above = Above::new(shared.observer(), shared.peer_seal());
+        let above = Above::new(self.with_ledger(seat, shared.observer()), shared.peer_seal());
         inner.aboves.lock().unwrap().push(above.clone());
         let (disk, fatal) = (Arc::new(seat.disk.clone()), self.fatal_hook(node, alive.clone()));
         let journals = JournalConfig {
@@ -325,6 +326,26 @@ impl SimCluster {
             on_cluster_id: self.node_file(node),
         });
         (config, seams, alive, shared)
+    }
+
+    /// Nodes keep a ledger only in runs that restore a backup.
+    fn with_ledger(&self, seat: &Seat, observer: Arc<dyn Observer>) -> Arc<dyn Observer> {
+        if self.0.plan.maintenance.backups.is_none() {
+            return observer;
+        }
+        let (cluster, node) = (self.clone(), seat.node);
+        let cluster_id = move || cluster.seats().get(&node)?.cluster_id;
+        Arc::new(SimLedger::new(observer, seat.disk.clone(), cluster_id))
+    }
+
+    /// The ledger on the disk of a node, with the lines that are not synced yet.
+    pub fn ledger(&self, node: u32) -> Option<Vec<u8>> {
+        self.seat(node, |seat| seat.disk.content(LEDGER_FILE))
+    }
+
+    /// Gives a node that has never run the disk onto which a backup was restored.
+    pub fn use_restored_disk(&self, node: u32, disk: SimDisk) {
+        self.seat(node, |seat| (seat.disk, seat.is_restored) = (disk, true));
     }
 
     fn fatal_hook(&self, node: u32, alive: Alive) -> FatalHook {

@@ -6,7 +6,7 @@ use conclave_core::audit::AuditRecord;
 use conclave_core::ids::KeyId;
 use conclave_core::records::MemoryRecords;
 
-use super::history::{History, KeyNo};
+use super::history::{History, KeyNo, TokenNo};
 use super::plan::Plan;
 use super::recorder::Guarded;
 use conclave_testkit::trace::Micros;
@@ -54,6 +54,21 @@ pub struct Evidence {
     pub encryptions: BTreeMap<(KeyId, u32), u64>,
     /// The final check of a plan with renewals.
     pub after_renewals: Option<AfterRenewals>,
+    /// The restore at the end of a plan with backups, or why it failed.
+    pub restored: Option<Result<Restored, String>>,
+}
+
+/// What worked in a cluster that was restored from the newest backup.
+#[derive(Debug)]
+pub struct Restored {
+    /// The index of the last log entry in the backup.
+    pub backup_index: u64,
+    /// The node from which the newest ledger came.
+    pub ledger_of: u32,
+    /// The attempts to decrypt.
+    pub decryptions: Vec<Decryption>,
+    /// The guest tokens that were accepted.
+    pub working_tokens: BTreeSet<TokenNo>,
 }
 
 /// What worked after the run and one more loss of power.

@@ -18,6 +18,7 @@ pub mod entropy;
 pub mod evidence;
 pub mod history;
 pub mod invariants;
+mod ledger;
 mod liar;
 mod maintenance;
 pub mod measure;

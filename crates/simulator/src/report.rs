@@ -2,10 +2,13 @@
 
 use std::fmt;
 
+use conclave_core::state::State;
+
 use super::checker::overlap::Overlap;
-use super::evidence::{Evidence, LifeEnd};
+use super::evidence::{Decryption, Evidence, LifeEnd};
 use super::invariants;
 use super::net::NetStats;
+use super::plan::Maintenance;
 use super::violation::Violation;
 use conclave_testkit::trace::{Micros, Trace};
 
@@ -29,6 +32,8 @@ pub struct Report {
     pub net: NetStats,
     /// Lives of nodes.
     pub lives: usize,
+    /// What the maintenance achieved; `None` if the plan has none.
+    pub maintenance: Option<MaintenanceCounts>,
     /// What must not have happened.
     pub violations: Vec<Violation>,
     /// By when a violation can be told, in milliseconds since the start of the faults.
@@ -50,6 +55,8 @@ impl Report {
             overlap: Overlap::of(&evidence.history),
             net,
             lives: evidence.lives.len(),
+            maintenance: (evidence.plan.maintenance != Maintenance::default())
+                .then(|| MaintenanceCounts::of(evidence)),
             violated_by_ms: (!violations.is_empty()).then(|| violated_by_ms(evidence)),
             violations,
             lines: trace.lines(),
@@ -82,9 +89,69 @@ impl fmt::Display for Report {
             self.net.messages,
             self.net.snapshots,
         )?;
+        if let Some(counts) = &self.maintenance {
+            write!(f, ", {counts}")?;
+        }
         for violation in &self.violations {
             write!(f, "\n  VIOLATION {violation}")?;
         }
         Ok(())
+    }
+}
+
+/// Shows that the maintenance of a run really happened: its invariants also hold if nothing does.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct MaintenanceCounts {
+    /// Key versions that have reached their usage limit.
+    pub versions_at_limit: usize,
+    /// Rekeys that have switched to new shares.
+    pub rekeys: usize,
+    /// Wrapping keys that were replaced and retired.
+    pub wrapping_keys_retired: usize,
+    /// Versions that decrypted after the renewals and a loss of power.
+    pub decrypted_after_renewals: usize,
+    /// Versions that decrypted after the restore.
+    pub decrypted_after_restore: usize,
+}
+
+impl MaintenanceCounts {
+    fn of(evidence: &Evidence) -> MaintenanceCounts {
+        let Some(end) = evidence.ends.first() else { return MaintenanceCounts::default() };
+        let state = State(&end.records);
+        let audit = state.audit(0, usize::MAX);
+        let done = |action: &str| {
+            audit
+                .iter()
+                .filter(|record| record.action == action && record.refused.is_none())
+                .count()
+        };
+        let limit = evidence.plan.maintenance.usage_limit;
+        let limited = evidence.encryptions.keys();
+        let limited = limited.filter_map(|&(key, version)| state.version(key, version));
+        let decrypted =
+            |tried: &[Decryption]| tried.iter().filter(|it| it.after_enabling.is_ok()).count();
+        let (renewed, restored) = (&evidence.after_renewals, evidence.restored.iter().flatten());
+        MaintenanceCounts {
+            versions_at_limit: limited.filter(|version| version.reserved == limit).count(),
+            rekeys: done("SwitchShares"),
+            wrapping_keys_retired: done("RetireWrappingKey"),
+            decrypted_after_renewals: renewed.iter().map(|it| decrypted(&it.decryptions)).sum(),
+            decrypted_after_restore: restored.map(|it| decrypted(&it.decryptions)).sum(),
+        }
+    }
+}
+
+impl fmt::Display for MaintenanceCounts {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "{} versions at their limit, {} rekeys, {} wrapping keys retired, {} versions decrypted afterwards, \
+             {} after the restore",
+            self.versions_at_limit,
+            self.rekeys,
+            self.wrapping_keys_retired,
+            self.decrypted_after_renewals,
+            self.decrypted_after_restore,
+        )
     }
 }

@@ -279,6 +279,7 @@ impl Run {
             panics: Vec::new(),
             encryptions: recorded.encryptions,
             after_renewals: None,
+            restored: None,
         }
     }
 }

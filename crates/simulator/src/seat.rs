@@ -30,6 +30,8 @@ pub(super) struct Seat {
     pub(super) cluster_id: Option<Uuid>,
     /// Whether the cluster existed before the data directory, as `node.json` keeps it.
     pub(super) joins: bool,
+    /// Whether the next start is the first one after a restore.
+    pub(super) is_restored: bool,
     /// With which it comes, if it was not there from the beginning.
     pub(super) join_secret: Option<JoinSecret>,
     /// Whether it has lost its state since it took part.
@@ -82,6 +84,7 @@ impl Seat {
             key,
             cluster_id: None,
             joins: false,
+            is_restored: false,
             join_secret: None,
             lost_state: false,
             disk: SimDisk::default(),

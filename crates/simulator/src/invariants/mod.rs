@@ -16,6 +16,7 @@ pub mod one_leader;
 pub mod order;
 pub mod overlap;
 pub mod renewal;
+pub mod restore;
 pub mod sealed_nodes;
 pub mod self_grant;
 #[cfg(test)]
@@ -38,7 +39,7 @@ use super::violation::Violation;
 pub type Check = fn(&Evidence) -> Vec<Violation>;
 
 /// All invariants but those of the checker, under their names.
-pub const ALL: [(&str, Check); 18] = [
+pub const ALL: [(&str, Check); 19] = [
     (nobody_dies::NAME, nobody_dies::check),
     (acknowledged::NAME, acknowledged::check),
     (one_effect::NAME, one_effect::check),
@@ -57,6 +58,7 @@ pub const ALL: [(&str, Check); 18] = [
     (uses_counted::NAME, uses_counted::check),
     (usage_limit::NAME, usage_limit::check),
     (renewal::NAME, renewal::check),
+    (restore::NAME, restore::check),
 ];
 
 /// Violations of one invariant that are reported; the others are counted.

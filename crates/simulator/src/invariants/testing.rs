@@ -311,6 +311,7 @@ impl Script {
             panics: Vec::new(),
             encryptions: BTreeMap::new(),
             after_renewals: None,
+            restored: None,
         }
     }
 

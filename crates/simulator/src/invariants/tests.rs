@@ -59,7 +59,7 @@ fn every_invariant_has_a_name_of_its_own() {
 #[test]
 fn every_invariant_is_asked() {
     type Break = fn(&mut Evidence);
-    let breaks: [(&str, Break); 18] = [
+    let breaks: [(&str, Break); 19] = [
         (nobody_dies::NAME, |evidence| evidence.panics.push("a panic".to_owned())),
         (acknowledged::NAME, |evidence| evidence.ends.clear()),
         (one_effect::NAME, |evidence| {
@@ -119,6 +119,7 @@ fn every_invariant_is_asked() {
             evidence.encryptions.insert((key_id(0), 1), 2);
         }),
         (renewal::NAME, |evidence| evidence.after_renewals = Some(Default::default())),
+        (restore::NAME, |evidence| evidence.restored = Some(Err("damaged".to_owned()))),
     ];
     assert_eq!(breaks.map(|(name, _)| name), ALL.map(|(name, _)| name));
     for (name, break_it) in breaks {

@@ -1,20 +1,25 @@
 //! Runs the maintenance of a plan beside the ordinary workload, and afterwards collects the evidence for it.
 
+mod backup;
 mod renewal;
+mod restore;
 
 use std::time::Duration;
 
 use conclave_core::replica::Replica;
-use conclave_testkit::Dice;
+use conclave_core::seams::Clock;
+use conclave_testkit::{Dice, SimDisk};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
+use self::backup::BackupFile;
 use self::renewal::Renewals;
 use crate::ceremony::Custodians;
 use crate::cluster::{HEARTBEAT, PATIENCE, SimCluster};
-use crate::evidence::{AfterRenewals, Evidence, Probe};
+use crate::evidence::{AfterRenewals, Evidence, Probe, Restored};
 use crate::net::Alive;
-use crate::workload::{Client, Workload};
+use crate::plan::{Maintenance, Plan};
+use crate::workload::{Client, Workload, uuid};
 
 /// The number of the client that prepares and checks. Those of the limited keys follow it.
 const CLIENT: u32 = 700;
@@ -26,6 +31,7 @@ pub(crate) struct Maintainers {
     cluster: SimCluster,
     custodians: Custodians,
     client: Client,
+    backup: BackupFile,
     dice: Dice,
     tasks: JoinSet<()>,
 }
@@ -55,8 +61,12 @@ impl Maintainers {
             let renewals = Renewals::new(cluster, custodians.clone(), admin_token, own);
             tasks.spawn(renewals.run(going.clone()));
         }
+        let backup = BackupFile::default();
+        if let Some(planned) = planned.backups {
+            tasks.spawn(backup.clone().write(cluster.clone(), planned, Dice::new(dice.roll())));
+        }
         let (cluster, custodians) = (cluster.clone(), custodians.clone());
-        Maintainers { cluster, custodians, client, dice, tasks }
+        Maintainers { cluster, custodians, client, backup, dice, tasks }
     }
 
     /// Waits after the heal until the work that was interrupted is complete.
@@ -73,9 +83,49 @@ impl Maintainers {
     /// Adds the results of the final checks. They restart the nodes and change keys, so the rest of the evidence must
     /// be complete.
     pub(crate) async fn check(mut self, evidence: &mut Evidence) {
+        if evidence.plan.maintenance.backups.is_some() {
+            evidence.restored = Some(self.restore_backup().await);
+        }
         if !evidence.plan.maintenance.renewals.is_empty() {
             evidence.after_renewals = Some(self.try_all_shares().await);
         }
+    }
+
+    /// Restores the backup on a new machine, with the ledger of one running node and those of the nodes that are down.
+    async fn restore_backup(&mut self) -> Result<Restored, String> {
+        let (old, up) = (&self.cluster, self.cluster.up());
+        let chosen = up.get(self.dice.below(up.len().max(1) as u64) as usize);
+        let ledger_of = chosen.ok_or("no node is running")?.node;
+        let nodes = old.plan().stay_down.iter().chain([&ledger_of]);
+        let ledgers: Vec<_> = nodes.filter_map(|node| old.ledger(*node)).collect();
+        let (disk, lineage) = (SimDisk::default(), uuid(&mut self.dice).into_bytes());
+        disk.watch(old.trace().clone(), 1);
+        let end = restore::restore(&self.backup.bytes(), &ledgers, &disk, lineage).await;
+        let end = end.map_err(|error| error.to_string())?;
+        old.trace().tell(|| {
+            format!("the backup up to index {} is restored with ledger {ledger_of}", end.index)
+        });
+
+        let (seed, maintenance) = (self.dice.roll(), Maintenance::default());
+        let plan = Plan { seed, voters: 1, learners: 0, maintenance, ..old.plan().clone() };
+        let new = SimCluster::new(&plan, old.trace().clone());
+        let now_ms = old.reached_ms().cast_signed();
+        new.turn_clock(1, |clock| clock.jump_ms(now_ms - clock.wall_ms().cast_signed()));
+        new.use_restored_disk(1, disk.hand_over());
+        new.start(1).await;
+        let restored = match serving_node(&new).await {
+            Some(node) if self.custodians.try_set(&new, node, end.epoch).await => Ok(Restored {
+                backup_index: end.index,
+                ledger_of,
+                working_tokens: self.client.working_tokens(&new, node).await,
+                decryptions: self.client.decrypt_archive(&new, node).await,
+            }),
+            Some(_) => Err(format!("the shares of epoch {} do not unseal it", end.epoch)),
+            None => Err(format!("the node does not serve: {:?}", new.lives())),
+        };
+        new.crash(1, self.dice.roll());
+        new.dismantle();
+        restored
     }
 
     /// Tries each set of shares on a cluster that has just lost power, and decrypts with the set that unseals it.

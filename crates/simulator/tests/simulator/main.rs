@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::panic)]
 
+mod maintenance;
 mod measure;
 mod program;
 mod races;

@@ -1,0 +1,122 @@
+//! A restore loses no key that was usable, and revives nothing that was revoked.
+//!
+//! From docs/operations/backup.md. The restore gets the ledger of a node that has applied the whole log, so the final
+//! state of that node says what must hold, independently of the ledger's content:
+//!
+//! * A usable version that is in the backup can be made to decrypt. It decrypts at once if nothing happened to its key
+//!   after the backup.
+//! * A version that was not usable does not decrypt until somebody enables it.
+//! * A purged or erased key never decrypts, and a revoked token is refused.
+//!
+//! Cannot see: versions that never encrypted, revocations that no client makes (roles, principals, certificates,
+//! policies), and what timers do after the restore.
+
+use conclave_core::lifecycle::KeyState;
+use conclave_core::state::State;
+
+use super::chain::Chain;
+use crate::evidence::{Decryption, Evidence, MemberEnd, Restored};
+use crate::history::Action;
+use crate::violation::Violation;
+
+/// Name of the invariant.
+pub const NAME: &str = "a restore loses and revives nothing";
+
+/// The commands that create a version.
+const NEW_VERSION: [&str; 4] = ["CreateKey", "RotateKey", "RotateAtLimit", "ScheduledRotation"];
+
+/// Checks the invariant.
+pub fn check(evidence: &Evidence) -> Vec<Violation> {
+    let restored = match &evidence.restored {
+        None => return Vec::new(),
+        Some(Err(error)) => return vec![Violation::new(NAME, format!("it failed: {error}"))],
+        Some(Ok(restored)) => restored,
+    };
+    let end = evidence.ends.iter().find(|end| end.node == restored.ledger_of);
+    let keys = end.into_iter().flat_map(|end| keys(end, restored));
+    let tokens = evidence.history.operations.iter().filter_map(|operation| {
+        let Action::Revoke(token) = operation.action else { return None };
+        let is_revived = operation.done().is_some() && restored.working_tokens.contains(&token);
+        is_revived.then(|| format!("the revoked token {token} works again"))
+    });
+    keys.chain(tokens).map(|text| Violation::new(NAME, text)).collect()
+}
+
+fn keys(end: &MemberEnd, restored: &Restored) -> Vec<String> {
+    let (state, chain) = (State(&end.records), Chain::of(end));
+    let changes = chain.changes_by_key();
+    let judge = |tried: &Decryption| {
+        let Decryption { key, version, at_once, after_enabling } = tried;
+        let changes = changes.get(key).map_or(&[][..], Vec::as_slice);
+        let (saved, later) =
+            changes.split_at(changes.partition_point(|it| it.index <= restored.backup_index));
+        let saved_versions = saved.iter().filter(|it| NEW_VERSION.contains(&&*it.action)).count();
+        let record = state.version(*key, *version).filter(|record| record.material.is_some());
+        let is_enabled = state.key(*key).is_some_and(|key| key.state == KeyState::Enabled);
+        let problem = match record {
+            None => after_enabling.is_ok().then(|| "was purged or erased, and decrypts".to_owned()),
+            Some(record) if !is_enabled || !record.enabled => {
+                at_once.is_ok().then(|| "was not usable, and decrypts".to_owned())
+            }
+            Some(_) if *version as usize > saved_versions => None,
+            Some(_) => {
+                let result = if later.is_empty() { at_once } else { after_enabling };
+                result.as_ref().err().map(|reason| format!("was usable, and gives {reason}"))
+            }
+        };
+        problem.map(|problem| format!("version {version} of key {key} {problem}"))
+    };
+    restored.decryptions.iter().filter_map(judge).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::invariants::testing::{Script, key_id};
+
+    /// Whether the invariant holds if key 0 is backed up, `later` happens, and a version decrypts at once or after
+    /// enabling.
+    fn holds(later: &[Action], version: u32, [at_once, after_enabling]: [bool; 2]) -> bool {
+        let mut script = Script::unsealed();
+        script.mutate(Action::Create(0));
+        let backup_index = script.index();
+        for action in later {
+            script.mutate(*action);
+        }
+        let result = |works: bool| if works { Ok(()) } else { Err("KEY_STATE".to_owned()) };
+        let (at_once, after_enabling) = (result(at_once), result(after_enabling));
+        let mut evidence = script.evidence();
+        evidence.restored = Some(Ok(Restored {
+            backup_index,
+            ledger_of: 1,
+            decryptions: vec![Decryption { key: key_id(0), version, at_once, after_enabling }],
+            working_tokens: [0].into(),
+        }));
+        check(&evidence).is_empty()
+    }
+
+    #[test]
+    fn each_version_is_judged_by_the_final_state_and_the_backup() {
+        let (never, after_enabling, at_once) = ([false, false], [false, true], [true, true]);
+        let cases: [(&[Action], u32, [bool; 3]); 6] = [
+            (&[], 1, [false, false, true]),
+            (&[Action::Disable(0), Action::Enable(0)], 1, [false, true, true]),
+            (&[Action::Disable(0)], 1, [true, true, false]),
+            (&[Action::Rotate(0), Action::Switch(0, 1, false)], 1, [true, true, false]),
+            // Not in the backup.
+            (&[Action::Rotate(0)], 2, [true, true, true]),
+            // Not in the final state, like a version of a purged key.
+            (&[], 2, [true, false, false]),
+        ];
+        for (later, version, expected) in cases {
+            let seen = [never, after_enabling, at_once].map(|it| holds(later, version, it));
+            assert_eq!(seen, expected, "version {version} after {later:?}");
+        }
+    }
+
+    #[test]
+    fn a_revoked_token_must_not_work() {
+        assert!(holds(&[Action::Revoke(1)], 1, [true, true]));
+        assert!(!holds(&[Action::Revoke(0)], 1, [true, true]));
+    }
+}

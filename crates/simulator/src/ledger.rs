@@ -1,0 +1,116 @@
+//! The ledger of a simulated node. `core` decides what is written. This module replaces the server's thread and file
+//! handling with a task and the simulated disk.
+
+use std::io;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use conclave_core::digest::Touched;
+use conclave_core::records::RecordsRead;
+use conclave_core::replica::Observer;
+use conclave_core::restore::ledger::{LedgerEnd, LedgerWriter};
+use conclave_core::state::State;
+use conclave_storage::GrowingFile;
+use conclave_testkit::SimDisk;
+use tokio::time::sleep;
+use uuid::Uuid;
+
+/// Name of the file on the node's disk.
+pub(super) const LEDGER_FILE: &str = "ledger";
+/// How long lines stay unsynced, so that a crash can tear them.
+const SYNCS_AFTER: Duration = Duration::from_millis(200);
+
+/// An observer that passes everything on to another one, and then updates the ledger.
+pub(super) struct SimLedger {
+    inner: Arc<dyn Observer>,
+    disk: SimDisk,
+    cluster_id: Box<dyn Fn() -> Option<Uuid> + Send + Sync>,
+    open: Mutex<Option<Open>>,
+}
+
+struct Open {
+    file: GrowingFile,
+    writer: LedgerWriter,
+}
+
+impl SimLedger {
+    pub(super) fn new(
+        inner: Arc<dyn Observer>,
+        disk: SimDisk,
+        cluster_id: impl Fn() -> Option<Uuid> + Send + Sync + 'static,
+    ) -> SimLedger {
+        SimLedger { inner, disk, cluster_id: Box::new(cluster_id), open: Mutex::default() }
+    }
+
+    /// `touched` is `None` after a snapshot. After an error of the disk, the next update opens the file again.
+    fn update(&self, records: &dyn RecordsRead, index: u64, touched: Option<&[Touched]>) {
+        let Some(cluster) = (self.cluster_id)() else { return };
+        let mut open = self.open.lock().unwrap();
+        let updated = match (open.take(), touched) {
+            (Some(open), _) if index <= open.writer.index() => Ok(Some(open)),
+            (Some(open), Some(touched)) => open.append(records, index, touched).map(Some),
+            (Some(_), None) => self.rewrite(cluster, records, index).map(Some),
+            (None, _) => self.reopen(cluster, records, index),
+        };
+        *open = updated.unwrap_or(None);
+    }
+
+    fn reopen(
+        &self,
+        cluster: Uuid,
+        records: &dyn RecordsRead,
+        index: u64,
+    ) -> io::Result<Option<Open>> {
+        if let Some(file) = GrowingFile::open(&self.disk, LEDGER_FILE)? {
+            let (first, tail) = file.ends(file.length())?;
+            match LedgerEnd::of(&first, &tail, cluster, &State(records), index) {
+                LedgerEnd::Resume(end) => {
+                    return Ok(Some(Open { file, writer: LedgerWriter::resume(end) }));
+                }
+                LedgerEnd::Keep => return Ok(None),
+                LedgerEnd::Replace => {}
+            }
+        }
+        self.rewrite(cluster, records, index).map(Some)
+    }
+
+    fn rewrite(&self, cluster: Uuid, records: &dyn RecordsRead, index: u64) -> io::Result<Open> {
+        let mut file = GrowingFile::replace(&self.disk, LEDGER_FILE, "")?;
+        let writer = LedgerWriter::start(records, index, cluster, |text| file.append(text))?;
+        file.put_in_place(&self.disk)?;
+        Ok(Open { file, writer })
+    }
+}
+
+impl Open {
+    fn append(
+        mut self,
+        records: &dyn RecordsRead,
+        index: u64,
+        touched: &[Touched],
+    ) -> io::Result<Open> {
+        let batch = self.writer.applied(records, index, touched);
+        self.file.append(&batch.text)?;
+        if batch.needs_sync {
+            let file = self.file.clone();
+            tokio::spawn(async move {
+                sleep(SYNCS_AFTER).await;
+                // A node keeps running if its ledger cannot be synced.
+                drop(file.sync());
+            });
+        }
+        Ok(self)
+    }
+}
+
+impl Observer for SimLedger {
+    fn applied(&self, records: &dyn RecordsRead, index: u64, touched: &[Touched]) {
+        self.inner.applied(records, index, touched);
+        self.update(records, index, Some(touched));
+    }
+
+    fn installed(&self, records: &dyn RecordsRead, index: u64) {
+        self.inner.installed(records, index);
+        self.update(records, index, None);
+    }
+}

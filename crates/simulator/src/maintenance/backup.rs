@@ -1,0 +1,70 @@
+//! Writes backups as a node with a schedule does: the whole state first, and then points with the changes.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use conclave_api::{End, Next};
+use conclave_testkit::Dice;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::cluster::SimCluster;
+use crate::plan::PlannedBackups;
+use crate::seat::Life;
+
+/// The pause between two points.
+const PAUSE: Duration = Duration::from_millis(100);
+/// A node that takes longer than this is cut off or has crashed, and another one takes over.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+/// The newest backup file, on storage that no fault reaches; clones share it.
+#[derive(Clone, Default)]
+pub(super) struct BackupFile(Arc<Mutex<Vec<u8>>>);
+
+impl BackupFile {
+    /// Its content; empty if no node has made a backup.
+    pub(super) fn bytes(&self) -> Vec<u8> {
+        self.0.lock().unwrap().clone()
+    }
+
+    /// Keeps the file up to date during the planned time, and at least until there is one backup.
+    pub(super) async fn write(self, cluster: SimCluster, planned: PlannedBackups, mut dice: Dice) {
+        let until = Instant::now() + Duration::from_millis(planned.until_ms);
+        sleep(Duration::from_millis(planned.from_ms)).await;
+        let mut open: Option<(Arc<Life>, End)> = None;
+        while Instant::now() < until || self.0.lock().unwrap().is_empty() {
+            sleep(PAUSE).await;
+            let (life, end) = match open.take().filter(|(life, _)| life.alive.is()) {
+                Some((life, end)) => (life, Some(end)),
+                None => match cluster.life(1 + dice.below(cluster.plan().nodes().into()) as u32) {
+                    Some(life) => (life, None),
+                    None => continue,
+                },
+            };
+            let written = timeout(PATIENCE, self.continue_at(&life, end)).await;
+            open = written.ok().flatten().map(|end| (life, end));
+        }
+    }
+
+    /// Appends a point after `end`, or replaces the file. Returns the new end; `None` if the node cannot do either.
+    async fn continue_at(&self, life: &Life, end: Option<End>) -> Option<End> {
+        let backups = life.services.backups();
+        backups.ready_at_ms().await?;
+        if let Some(end) = end {
+            match backups.next(&end).await.ok().filter(|_| life.alive.is())? {
+                Next::Nothing => return Some(end),
+                Next::Point(bytes, end) => {
+                    self.0.lock().unwrap().extend(bytes);
+                    return Some(end);
+                }
+                Next::Whole => {}
+            }
+        }
+        let whole = backups.whole().await.ok().filter(|_| life.alive.is())?;
+        let mut bytes = Vec::new();
+        while (bytes.len() as u64) < whole.length() {
+            bytes.extend(whole.read(bytes.len() as u64).ok()?);
+        }
+        *self.0.lock().unwrap() = bytes;
+        Some(whole.end)
+    }
+}
