@@ -89,7 +89,7 @@ async fn refused_and_failed_calls_are_recorded_with_who_asked() {
     let expected: [Told; 8] = [
         ("Encrypt", "refused", "UNAUTHENTICATED".into(), false, None, long),
         ("Decrypt", "refused", "UNAUTHENTICATED".into(), false, None, cipher),
-        ("Encrypt", "refused", "PERMISSION_DENIED".into(), false, None, long),
+        ("Encrypt", "refused", "PERMISSION_DENIED".into(), true, None, long),
         ("Random", "refused", "INVALID_ARGUMENT".into(), false, None, 1),
         ("Decrypt", "refused", "CIPHERTEXT_INVALID".into(), true, Some(version), cipher),
         ("Encrypt", "refused", "NOT_FOUND".into(), false, None, 0),
@@ -98,7 +98,7 @@ async fn refused_and_failed_calls_are_recorded_with_who_asked() {
     ];
     assert_eq!(records.iter().map(told).collect::<Vec<_>>(), expected);
     let known: Vec<_> = records.iter().map(|it| it.principal != PrincipalId::NOBODY).collect();
-    assert_eq!(known, [false, false, true, false, true, true, true, false]);
+    assert_eq!(known, [false, false, true, false, true, true, true, true]);
     assert_ne!(records[2].principal, records[4].principal);
 }
 
@@ -204,12 +204,16 @@ async fn whoever_is_refused_has_a_record_elsewhere() {
     let journaled =
         Journaled::new(uses.clone(), Some(refusals.clone()), Arc::default(), Arc::default());
     let clock = crate::testing::ManualClock::new();
-    for (reason, counts) in [
-        (conclave_formats::Reason::Unauthenticated, [0, 1]),
-        (conclave_formats::Reason::KeyState, [1, 0]),
+    for (reason, is_judged, counts) in [
+        (conclave_formats::Reason::Unauthenticated, true, [0, 1]),
+        (conclave_formats::Reason::InvalidArgument, false, [0, 1]),
+        (conclave_formats::Reason::KeyState, true, [1, 0]),
     ] {
         let outcome: Result<Unrecorded<()>, _> = Err(ApiError::new(reason, "no", "go away"));
-        let ended = Draft::new(Operation::Encrypt, 1).ends(&clock, outcome);
+        let mut draft = Draft::new(Operation::Encrypt, 1);
+        draft.by(PrincipalId(Uuid::from_u128(1)));
+        draft.judged_at(is_judged.into());
+        let ended = draft.ends(&clock, outcome);
         journaled.outcome(ended).await.unwrap_err();
         assert_eq!([uses.take().len(), refusals.take().len()], counts, "{reason:?}");
     }

@@ -233,3 +233,45 @@ fn contains(name: &str, text: &str) -> bool {
     let mut parts = name.as_bytes().windows(text.len().max(1));
     parts.any(|part| part.eq_ignore_ascii_case(text.as_bytes()))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::FakeCluster;
+    use conclave_core::codec;
+    use conclave_core::records::{MemoryRecords, Records, Table};
+    use std::ops::Bound::Unbounded;
+
+    #[tokio::test]
+    async fn a_page_ends_early_when_its_keys_have_many_registrations() {
+        let (cluster, admin, _) = FakeCluster::unsealed(1).await;
+        for alias in ["key-1", "key-2", "key-3"] {
+            admin.key(alias).await;
+        }
+        let snapshot = cluster.nodes[0].shared().gate.replica().state();
+        let mut records = MemoryRecords::default();
+        for table in Table::ALL {
+            for (key, value) in snapshot.range(table, Unbounded, Unbounded, usize::MAX) {
+                records.put(table, &key, value);
+            }
+        }
+        let keys = State(&records).keys(None, 3);
+        for key in &keys {
+            let crowded = KeyRecord { registrations: LIST_REGISTRATIONS / 2, ..key.clone() };
+            records.put(Table::Keys, key.id.bytes(), codec::encode(&crowded));
+        }
+        let (state, now_ms) = (State(&records), keys[2].created_at_ms);
+        let listed = Listed {
+            instance: keys[0].instance,
+            ring: None,
+            states: vec![KeyState::Enabled],
+            wanted: String::new(),
+            held: Held::by(&state, keys[0].created_by, &BTreeSet::new(), now_ms),
+            now_ms,
+        };
+        let (found, next) = page(&state, None, 100, &listed);
+        assert_eq!((found.len(), next), (2, Some(keys[1].id)));
+        let (found, next) = search(&state, "key", "", 100, &listed);
+        assert_eq!((found.len(), next.as_deref()), (2, Some("key-2")));
+    }
+}

@@ -174,7 +174,7 @@ fn the_form_of_a_header_is_golden() {
     drop(world.open());
     let fields = concat!(
         "434e434c55534553",
-        "02000000",
+        "03000000",
         "03000000",
         "01000000",
         "0700000000000000",
@@ -183,7 +183,7 @@ fn the_form_of_a_header_is_golden() {
         "0000000000000000",
         "74657374",
     );
-    let check = "5fd8d35dc1ddfc43cbb4496b18640e39d586514373411afca6073f83a85d8aa9";
+    let check = "da0f9b7ae62d2feebb78e60debd03c395fe510cb2fe9849d11dd07d6fbc87dce";
     let expected = format!("{fields}{}{check}{}", "00".repeat(60), "00".repeat(LINK_BYTES));
     let hex: String =
         world.bytes("uses-01-0000000001").iter().map(|byte| format!("{byte:02x}")).collect();

@@ -175,19 +175,3 @@ async fn what_time_changes_next_comes_first() {
     let nobody = admin.colleague("nobody", "").await;
     assert!(upcoming(&nobody).await.is_empty());
 }
-
-#[tokio::test]
-async fn a_page_ends_early_when_its_keys_have_many_registrations() {
-    let (_cluster, admin, _) = FakeCluster::unsealed(1).await;
-    for key in ["key-1", "key-2", "key-3"] {
-        admin.key(key).await;
-        for resource in 0..crate::limits::LIST_REGISTRATIONS / 2 {
-            admin.register(key, &format!("disk-{resource}"), false).await.unwrap();
-        }
-    }
-    for search in ["", "key"] {
-        let (aliases, pages) =
-            pages(&admin, v1::ListKeysRequest { search: search.to_owned(), ..list() }).await;
-        assert_eq!((aliases.len(), pages), (3, 2), "{search}");
-    }
-}
