@@ -41,3 +41,16 @@ pub fn tenant(cluster: &Cluster, name: &str, role: &str, instance: &str) -> Resu
     cluster.lasting_token(name, &token)?;
     Ok(admin.token(&token).var("CONCLAVE_INSTANCE", instance))
 }
+
+/// Fails unless `text` contains all of `parts`, and names those that are missing.
+pub fn contains_all(what: &str, text: &str, parts: &[&str]) -> Result<()> {
+    let missing: Vec<_> = parts.iter().filter(|part| !text.contains(**part)).collect();
+    ensure(missing.is_empty(), || format!("{what} lacks {missing:?}:\n{text}"))
+}
+
+/// Fails with all failures among independent checks, so that one does not hide the others.
+pub fn all_of(checks: impl IntoIterator<Item = Result<()>>) -> Result<()> {
+    let failures = checks.into_iter().filter_map(Result::err);
+    let failures: Vec<_> = failures.map(|failure| failure.to_string()).collect();
+    ensure(failures.is_empty(), || failures.join("\n\n"))
+}

@@ -80,11 +80,19 @@ groups:
           summary: "Keys of cluster {{ $labels.cluster }} are not rotated as their schedules say"
           runbook: docs/operations/monitoring.md#alerts
 
+      - alert: ConclaveBackupMissing
+        expr: max by (cluster) (conclave_alarm{kind="backup_missing"}) == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Cluster {{ $labels.cluster }} has keys but no recent backup"
+          runbook: docs/operations/backup.md#the-alarm-for-a-missing-backup
+
       # Whatever has no alert above.
       - alert: ConclaveAlarm
         expr: |
           max by (cluster, node, kind) (
-            conclave_alarm{kind!~"node_unreachable|node_sealed|disk_.+|certificate_.+|clock_differs|audit_blocked"}
+            conclave_alarm{kind!~"node_unreachable|node_sealed|disk_.+|certificate_.+|clock_differs|audit_blocked|backup_missing"}
           ) == 1
         for: 5m
         labels: {severity: warning}

@@ -10,6 +10,7 @@ use conclave_harness::cli::Cli;
 use conclave_harness::dev::{Dev, DevFile};
 use conclave_harness::{Result, ensure};
 
+use super::backup_schedule::{alarm_is, backup_with};
 use crate::common::binary;
 
 #[test]
@@ -26,6 +27,15 @@ fn a_cluster_that_is_there_again_at_the_second_start() -> Result<()> {
     fs::write(work.path().join("plain"), b"over two starts")?;
     cli.ok(&["encrypt", "kept", "plain", "--out", "cipher"])?;
 
+    let backup = backup_with(&cli, "kept")?;
+    ensure(backup.starts_with(dir.canonicalize()?.join("backups")), || {
+        backup.display().to_string()
+    })?;
+    alarm_is(&cli, false)?;
+    cli.clone()
+        .token(&dir.join("operator.token"))
+        .ok(&["operator", "snapshot", "schedule", "off"])?;
+
     second_dev_is_refused(work.path(), &dir)?;
     dev.kill_node(2)?;
     cli.ok(&["key", "rotate", "kept"])?;
@@ -41,6 +51,8 @@ fn a_cluster_that_is_there_again_at_the_second_start() -> Result<()> {
         format!("the second start made another cluster: {first:?}, {second:?}")
     })?;
     let cli = dev.cli(work.path())?;
+    // The schedule was turned off, and stays off.
+    alarm_is(&cli, true)?;
     cli.ok(&["decrypt", "cipher", "--out", "again"])?;
     ensure(fs::read(work.path().join("again"))? == b"over two starts", || "changed".to_owned())?;
     let key = cli.json(&["key", "show", "kept"])?;

@@ -5,12 +5,13 @@ use std::path::PathBuf;
 
 use conclave_harness::cli::Cli;
 use conclave_harness::issuer::Issuer;
+use conclave_harness::terminal::Terminal;
 use conclave_harness::{Cluster, Result, ensure};
 use data_encoding::BASE64;
 use rcgen::{KeyPair, PKCS_ED25519, PublicKeyData};
 use serde_json::{Value, json};
 
-use crate::common::{binary, waits};
+use crate::common::{binary, contains_all, waits};
 
 /// The command line of whoever shows this token, at a node.
 fn shows(cluster: &Cluster, node: u32, token: &str) -> Result<Cli> {
@@ -161,6 +162,14 @@ fn signed_approvals_are_verified_without_a_cluster() -> Result<()> {
     let request = waits(&mary.cli.run(&["key", "delete", "orders", "--yes", "-o", "json"])?)?;
     let id = request["id"].as_str().unwrap_or_default();
     max.cli.refused(&["approval", "approve", id], 1, "APPROVAL_DENIED")?;
+    let in_words =
+        format!("delete {}", request["target"].as_str().unwrap_or_default().replace(':', " "));
+    let mut terminal =
+        Terminal::start(&max.cli, &["approval", "approve", id, "--sign-key", "max.key"])?;
+    terminal.wait_for("Type yes")?;
+    terminal.press("no\n")?;
+    let (_, question) = terminal.end()?;
+    contains_all("the question", &question, &[&format!("You sign: {in_words}")])?;
     let by_max = max.signs(id)?;
     ensure(by_max["approval_request"]["state"] == "open", || by_max.to_string())?;
     let by_mary = mary.signs(id)?;
@@ -175,6 +184,7 @@ fn signed_approvals_are_verified_without_a_cluster() -> Result<()> {
     let verified = nowhere.json(&verify)?;
     let says = verified["valid"] == true && verified["signed_by"] == json!(["mary", "max"]);
     ensure(says && verified["approval"] == id, || verified.to_string())?;
+    ensure(verified["command"] == in_words.as_str(), || verified.to_string())?;
     fs::write(&trust, mary.line)?;
     nowhere.refused(&verify, 1, "APPROVAL_DENIED").map(drop)
 }

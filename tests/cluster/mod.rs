@@ -1,14 +1,17 @@
 //! What a cluster of real processes must do, whole and broken.
 
+mod approval_review;
 mod approvals;
 mod audit;
 mod audit_contents;
 mod audit_files;
 mod backup;
+mod backup_schedule;
 mod bounds;
 mod certificates;
 mod counts;
 mod dev;
+mod enable_all;
 mod example;
 mod files;
 mod health;

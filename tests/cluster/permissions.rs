@@ -394,6 +394,11 @@ rules! { |client, world|
     };
     ScheduleBackups => client.schedule_backups(v1::ScheduleBackupsRequest::default());
     GetBackupSchedule => client.get_backup_schedule();
+    PreviewBackupSchedule => client.preview_backup_schedule(v1::BackupSchedule {
+        every_s: 60,
+        keep: 1,
+        folder: "/nonexistent".to_owned(),
+    });
     Diagnose => client.diagnose();
     Reload => client.reload();
 }

@@ -69,7 +69,8 @@ impl Probe {
         Ok(found)
     }
 
-    /// Removes from an output what the release wrongly left out: 54ea8e5 did not list the policies of keys.
+    /// Removes from an output what the release wrongly left out: 54ea8e5 did not list the policies of keys, and had no
+    /// alarm `backup_missing`.
     fn without_corrections(&self, mut output: Value) -> Value {
         let is_of_key =
             |policy: &Value| policy["scope"].as_str().is_some_and(|it| it.starts_with("key:"));
@@ -77,6 +78,9 @@ impl Probe {
             self.json["policies"].as_array().is_some_and(|old| old.iter().any(is_of_key));
         if let Some(Value::Array(policies)) = output.get_mut("policies").filter(|_| !had_keys) {
             policies.retain(|policy| !is_of_key(policy));
+        }
+        if let Some(Value::Array(alarms)) = output.pointer_mut("/cluster/alarms") {
+            alarms.retain(|alarm| alarm["kind"] != "backup_missing");
         }
         output
     }
@@ -98,9 +102,19 @@ fn compare(path: &str, old: &Value, new: &Value, found: &mut Vec<String>) {
                 compare(&format!("{path}[{index}]"), old, new, found);
             }
         }
+        (Value::String(_), Value::String(_)) if is_prose(path) => {}
         _ if old == new || (old == VARIES && !new.is_null()) => {}
         _ => found.push(format!("{path} was {old} and is {new}")),
     }
+}
+
+/// Whether a field describes the command of a request for approvals in words, which a release may improve. The digest
+/// beside it shows that the command is the same.
+fn is_prose(path: &str) -> bool {
+    let of_request = path.starts_with(".approval_request.") || path.starts_with(".requests[");
+    let is_description = path.ends_with(".description") && !path.contains(".outcome.");
+    // `approval verify` has the words in `command`.
+    (of_request && is_description) || path == ".command"
 }
 
 #[test]

@@ -82,11 +82,14 @@ for (const javaScriptEnabled of [true, false]) {
         await wants.getByText("2 people must agree").first().waitFor();
         await press(wants, "Request deletion…");
         await wants.getByLabel(`Type ${name} to confirm`).fill(name);
+        await wants.getByLabel("Reason").fill("<i>moved</i> to CHG-7");
         await press(wants, "Ask for it: Request deletion");
         await said(wants, "Others must agree to this first.");
         assert.equal(await wants.getByRole("button", { name: "Approve" }).count(), 0, "nobody agrees with themselves");
         await agrees.goto(`${here}/console`);
         await press(agrees, new RegExp(`^Delete .*${name}`));
+        await agrees.getByText("<i>moved</i> to CHG-7").waitFor();
+        await agrees.getByRole("heading", { name: "Who has used it in the last 30 days" }).waitFor();
         await press(agrees, "Approve");
         await said(agrees, "You have approved it.");
         await open(wants, name, "vault&state=destroyed");

@@ -221,11 +221,20 @@ def seal_and_unseal(prometheus):
     prometheus.fires("an unsealed cluster")
 
 
+def stop_backups(prometheus):
+    schedule = ("--token-file", CLUSTER["operator_token_file"], "operator", "snapshot", "schedule")
+    conclave(*schedule, "off")
+    prometheus.fires("no backups are made", "ConclaveBackupMissing")
+    conclave(*schedule, "--to", f"{DEV}/backups")
+    prometheus.fires("backups are scheduled again")
+
+
 def cause_troubles(prometheus, cleanup):
     answers = FOR_S // SCRAPED_EVERY_S + 2
     calm = f'count(sum_over_time(up{{job="conclave"}}[1m]) >= {answers})'
     wait("all nodes have answered for longer than an alert waits", lambda: prometheus.value(calm), len(NODES))
     prometheus.fires("a healthy cluster")
+    stop_backups(prometheus)
 
     node = NODES[3]
     lose_nodes(prometheus, dies=node, hangs=NODES[2])

@@ -45,3 +45,22 @@ tests:
             exp_annotations:
               summary: "Node 0 of cluster c: time_held"
               runbook: docs/operations.md#alarms
+
+  - name: a missing backup has an alert of its own
+    interval: 1m
+    input_series:
+      - series: conclave_alarm{cluster="c", instance="one", kind="backup_missing", node="0"}
+        values: 1x20
+      - series: conclave_alarm{cluster="c", instance="two", kind="backup_missing", node="0"}
+        values: 1x20
+    alert_rule_test:
+      - alertname: ConclaveBackupMissing
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c}
+            exp_annotations:
+              summary: "Cluster c has keys but no recent backup"
+              runbook: docs/operations/backup.md#the-alarm-for-a-missing-backup
+      - alertname: ConclaveAlarm
+        eval_time: 16m
+        exp_alerts: []

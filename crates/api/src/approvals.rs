@@ -72,7 +72,6 @@ impl ApprovalsService {
         let id = validate::approval_id(&request.id)?;
         let point = self.gate.fresh(call).await?;
         let who = point.authenticate(call)?;
-        let caller = who.caller().principal();
         let snapshot = self.gate.replica().state();
         let state = State(&*snapshot);
         let is_seen =
@@ -80,7 +79,7 @@ impl ApprovalsService {
         let record = state.approval(id).filter(is_seen);
         let record = record.ok_or_else(|| ApiError::not_found(ObjectKind::Approval, id))?;
         Ok(v1::ApprovalAnswer {
-            approval: Some(render::approvals::approval(&state, &point, &record, caller)),
+            approval: Some(render::approvals::detailed(&state, &point, &record, &who)),
             log_index: StateRead::applied_index(&*snapshot),
             replayed: false,
         })

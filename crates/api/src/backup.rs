@@ -1,6 +1,7 @@
 //! Backups: a copy of the state with the signature of the cluster. A caller fetches it in parts; see `scheduled` for those
 //! that the node makes by itself.
 
+pub(crate) mod alarm;
 mod scheduled;
 
 use crate::call::Call;
@@ -8,10 +9,13 @@ use crate::error::ApiError;
 use crate::gate::Gate;
 use crate::key_use::KeyUse;
 use crate::lock::lock;
+use crate::mutate::Mutations;
 use crate::render::timestamp;
 use arc_swap::ArcSwapOption;
 use conclave_core::alarms::{Alarm, AlarmKind};
 use conclave_core::backup::{Header, Signature};
+use conclave_core::command::{Command, NoteBackup};
+use conclave_core::entry::Caller;
 use conclave_core::ids::PrincipalId;
 use conclave_core::journal::{Operation, Use};
 use conclave_core::model::SealRecord;
@@ -23,12 +27,12 @@ use conclave_formats::Reason;
 use conclave_proto::v1;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 use tokio::sync::watch;
 use uuid::Uuid;
 
-pub use scheduled::{End, Next, Whole, Written};
+pub use scheduled::{End, Next, Preview, Whole, Written};
 
 /// Bytes of one answer.
 const PART: usize = 1 << 20;
@@ -46,6 +50,8 @@ pub struct Backups {
     newest: Mutex<Option<Backup>>,
     /// The last one that the node has made by itself.
     written: ArcSwapOption<Written>,
+    /// Set by the writer of scheduled backups.
+    preview: OnceLock<Preview>,
 }
 
 /// A backup that is being made, or is there.
@@ -69,7 +75,7 @@ struct Complete {
 impl Backups {
     pub(crate) fn new(gate: Arc<Gate>, entropy: Arc<dyn Entropy>, key_use: Arc<KeyUse>) -> Backups {
         let (newest, written) = (Mutex::default(), ArcSwapOption::empty());
-        Backups { gate, entropy, key_use, newest, written }
+        Backups { gate, entropy, key_use, newest, written, preview: OnceLock::new() }
     }
 
     /// Gives a part of a backup; without an id makes a new one, which takes the place of the one before.
@@ -77,6 +83,7 @@ impl Backups {
         self: &Arc<Self>,
         call: &Call,
         request: &v1::ReadBackupRequest,
+        mutations: &Mutations,
     ) -> Result<v1::ReadBackupAnswer, ApiError> {
         let who = self.gate.fresh(call).await?.judge(call, Action::ManageMembers)?;
         let backup = match &request.id[..] {
@@ -102,6 +109,9 @@ impl Backups {
         });
         let data =
             data.await.map_err(std::io::Error::other).flatten().map_err(|error| failed(&error))?;
+        if !data.is_empty() && offset + data.len() as u64 == length {
+            note_saved(call, mutations).await;
+        }
         Ok(v1::ReadBackupAnswer {
             id,
             length,
@@ -242,6 +252,15 @@ impl Complete {
             Some(rest) if !rest.is_empty() => Ok(rest.to_vec()),
             _ => self.state.read(offset - self.head.len() as u64, PART),
         }
+    }
+}
+
+/// Records that a client has fetched a backup to its end. The client gets its backup even if this fails: the only
+/// consequence is that the alarm for a missing backup stays.
+async fn note_saved(call: &Call, mutations: &Mutations) {
+    let (command, timeout) = (Command::NoteBackup(NoteBackup), call.deadline.remaining() / 2);
+    if let Err(error) = mutations.propose_own(Caller::Cluster, command, timeout).await {
+        tracing::warn!(%error, "the time of a saved backup cannot be recorded");
     }
 }
 

@@ -12,6 +12,7 @@ use crate::validate::{self, InstanceSelector};
 use conclave_core::canonical::Canonical;
 use conclave_core::ids::{InstanceId, KeyId, PrincipalId, RequestId};
 use conclave_core::seams::Clock;
+use conclave_formats::approval_reason;
 use conclave_proto::rpc::{Change, Rpc};
 use http::{Extensions, HeaderMap};
 use std::num::NonZeroU32;
@@ -53,6 +54,8 @@ pub(crate) struct Call {
     pub(crate) min_index: Option<u64>,
     /// See [`INSTANCE`].
     pub(crate) instance: Option<InstanceSelector>,
+    /// The caller's reason, for approvers.
+    pub(crate) reason: Option<String>,
     /// Those of the runtime that serves it.
     pub(crate) rounds: Arc<Rounds>,
     /// Whose JWTs are believed.
@@ -107,6 +110,7 @@ impl Call {
             deadline: Deadline::of(headers, clock)?,
             min_index: min_index(headers)?,
             instance: instance(headers)?,
+            reason: reason(headers)?,
             rounds: extensions.get().cloned().unwrap_or_default(),
             issuers,
             quota,
@@ -203,6 +207,12 @@ impl Call {
 fn instance(headers: &HeaderMap) -> Result<Option<InstanceSelector>, ApiError> {
     let Some(value) = headers.get(INSTANCE) else { return Ok(None) };
     validate::instance(INSTANCE, value.to_str().unwrap_or_default()).map(Some)
+}
+
+fn reason(headers: &HeaderMap) -> Result<Option<String>, ApiError> {
+    let Some(value) = headers.get(approval_reason::HEADER) else { return Ok(None) };
+    approval_reason::decode(value.as_bytes())
+        .map_err(|error| ApiError::field(approval_reason::HEADER, error))
 }
 
 fn min_index(headers: &HeaderMap) -> Result<Option<u64>, ApiError> {

@@ -93,6 +93,7 @@ fn level_of(kind: AlarmKind) -> v1::FindingLevel {
         | AlarmKind::OldData
         | AlarmKind::TimeHeld => v1::FindingLevel::Error,
         AlarmKind::BackupFails
+        | AlarmKind::BackupMissing
         | AlarmKind::CertificateExpires
         | AlarmKind::ClockDiffers
         | AlarmKind::DiskNearlyFull

@@ -75,7 +75,7 @@ mod watch;
 mod testing;
 
 pub use audit::AuditRecords;
-pub use backup::{Backups, End, Next, Whole, Written};
+pub use backup::{Backups, End, Next, Preview, Whole, Written};
 pub use config::{ApiConfig, Refused, Reload};
 pub use courier::{Courier, Mail, Notices, Post};
 pub use diagnose::{Diagnose, Finding, Level};

@@ -233,6 +233,7 @@ impl Mutations {
             command,
             proof: None,
             source: self.recordable(call.peer.address()),
+            reason: self.reason(call),
         };
         let answer = self.give(proposal, call.deadline.remaining()).await;
         call.set_in_chain(answer.is_ok());
@@ -259,8 +260,9 @@ impl Mutations {
         caller: Caller,
         command: Command,
     ) -> Result<Applied, ProposeError> {
-        let (source, timeout) = (call.peer.address(), call.deadline.remaining());
-        let answer = self.propose_from(source, caller, command, timeout).await;
+        let proposal = self.unrepeated(call.peer.address(), caller, command);
+        let proposal = Proposal { reason: self.reason(call), ..proposal };
+        let answer = self.give(proposal, call.deadline.remaining()).await;
         call.set_in_chain(answer.is_ok());
         answer
     }
@@ -273,7 +275,12 @@ impl Mutations {
         command: Command,
         timeout: Duration,
     ) -> Result<Applied, ProposeError> {
-        let proposal = Proposal {
+        self.give(self.unrepeated(source, caller, command), timeout).await
+    }
+
+    /// A proposal with a fresh request id.
+    fn unrepeated(&self, source: Option<IpAddr>, caller: Caller, command: Command) -> Proposal {
+        Proposal {
             caller,
             request: RequestId(random_uuid(&*self.entropy)),
             request_digest: [0; 32],
@@ -281,8 +288,14 @@ impl Mutations {
             command,
             proof: None,
             source: self.recordable(source),
-        };
-        self.give(proposal, timeout).await
+            reason: None,
+        }
+    }
+
+    /// The reason of a call, unless members of an older release would refuse an entry that has one.
+    fn reason(&self, call: &Call) -> Option<String> {
+        let level = || self.gate.view.load().feature_level();
+        call.reason.clone().filter(|_| level() >= features::APPROVAL_REASONS)
     }
 
     /// The address, unless members of an older release would refuse an entry that has one.

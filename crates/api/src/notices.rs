@@ -4,6 +4,7 @@
 //! after it was told. So whoever takes over may repeat something, and leaves nothing out. Recipients do not wait for each
 //! other, and nothing else waits for them.
 
+mod approval;
 mod outgoing;
 mod words;
 

@@ -195,7 +195,7 @@ impl OperatorService {
         call: &Call,
         request: v1::ReadBackupRequest,
     ) -> Result<v1::ReadBackupAnswer, ApiError> {
-        self.backups.read(call, &request).await
+        self.backups.read(call, &request, &self.members.mutations).await
     }
 
     async fn schedule_backups(
@@ -212,6 +212,14 @@ impl OperatorService {
         _: v1::GetBackupScheduleRequest,
     ) -> Result<v1::BackupScheduleAnswer, ApiError> {
         self.backups.get_schedule(call).await
+    }
+
+    async fn preview_backup_schedule(
+        &self,
+        call: &Call,
+        request: v1::PreviewBackupScheduleRequest,
+    ) -> Result<v1::PreviewBackupScheduleAnswer, ApiError> {
+        self.backups.preview_schedule(call, &request).await
     }
 
     async fn reload(

@@ -3,6 +3,8 @@
 pub(crate) mod access;
 pub(crate) mod approvals;
 pub(crate) mod audit;
+mod description;
+pub(crate) mod impact;
 pub(crate) mod instances;
 pub(crate) mod keys;
 

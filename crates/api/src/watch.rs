@@ -1,5 +1,6 @@
 //! How the cluster is, as far as this node can see it.
 
+use crate::backup;
 use crate::gate::Gate;
 use crate::journaled::Journaled;
 use crate::key_use::KeyUse;
@@ -68,11 +69,11 @@ impl Watch {
 
     /// All alarms by these reports, with the ids of their nodes.
     pub(crate) fn look(&self, reports: &Reports) -> Vec<(u32, Alarm)> {
-        self.lookout.look(reports, self.gate.clock.wall_ms(), self.of_cluster())
+        self.lookout.look(reports, self.gate.clock.wall_ms(), self.of_cluster(reports))
     }
 
     /// What the state says that a person should look after.
-    fn of_cluster(&self) -> Findings {
+    fn of_cluster(&self, reports: &Reports) -> Findings {
         let mut found = Findings::new();
         if let Some((_, ahead_ms)) = self.time_jump() {
             let hours = ahead_ms / HOUR_MS;
@@ -90,6 +91,12 @@ impl Watch {
             let next = "see which: `ListSubscriptions`; for mail, check notice.smtp in the configuration of the nodes";
             found.push((AlarmKind::NoticesStuck, text, next.to_owned()));
         }
+        let now_ms = self.gate.local().now.at_ms;
+        found.extend(backup::alarm::missing(
+            &State(&*self.gate.replica().state()),
+            reports,
+            now_ms,
+        ));
         found.extend([self.unproven(), self.recovery(), self.stuck()].into_iter().flatten());
         found.extend(self.unconfirmed_restore());
         found.extend(self.unsatisfiable_policy());

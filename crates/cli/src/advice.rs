@@ -4,7 +4,7 @@
 //! Here the command or the option stands in its place.
 
 /// Names of the API, each with the command or the option that does the same.
-const WORDS: [(&str, &str); 43] = [
+const WORDS: [(&str, &str); 45] = [
     ("AcceptApprovers", "conclave policy accept SCOPE NAME"),
     ("AcceptTime", "conclave operator accept-time"),
     ("AddCredential", "conclave principal credential add"),
@@ -31,11 +31,13 @@ const WORDS: [(&str, &str); 43] = [
     ("ReopenInstance", "conclave instance reopen NAME"),
     ("RestoreKey", "conclave key restore KEY"),
     ("RotateKey", "conclave key rotate KEY"),
+    ("ScheduleBackups", "conclave operator snapshot schedule --to DIR"),
     ("SetVersionEnabled", "conclave key version-enable KEY VERSION"),
     ("Status", "conclave status"),
     ("StopRecovery", "conclave operator recover stop"),
     ("SubmitShare", "conclave operator unseal"),
     ("addrs", "--addr or CONCLAVE_ADDR"),
+    ("approval_reason", "--reason"),
     ("ca_cert", "--ca-cert or CONCLAVE_CA_CERT; after `conclave dev` run: . conclave-dev/env"),
     ("client_cert", "--client-cert"),
     ("client_key", "--client-key"),

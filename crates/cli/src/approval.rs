@@ -31,7 +31,7 @@ pub enum ApprovalVerb {
     List(ListArgs),
     /// Show a command that waits for approvals
     Show(ShowArgs),
-    /// Approve a command; it is carried out when enough principals have agreed
+    /// Show a command and approve it after confirmation; it is carried out when enough principals have agreed
     Approve(ApproveArgs),
     /// Reject a command: nobody can approve this request any more
     Reject(IdArg),
@@ -62,6 +62,9 @@ pub struct ApproveArgs {
     /// Sign the approval with this Ed25519 private key, as OpenSSH or PEM; its public half is one of your credentials
     #[arg(long, value_name = "FILE")]
     sign_key: Option<PathBuf>,
+    /// Do not ask for confirmation; without a terminal there is no question anyway
+    #[arg(long)]
+    yes: bool,
 }
 
 /// Arguments of `approval verify`.
@@ -126,14 +129,7 @@ pub(crate) async fn run(verb: ApprovalVerb, globals: &Globals) -> Outcome {
             }
             answer
         }
-        ApprovalVerb::Approve(ApproveArgs { id, sign_key }) => {
-            let signature = match &sign_key {
-                Some(path) => Some(sign(&client()?, &id, path).await?),
-                None => None,
-            };
-            let request_id = globals.request_id();
-            client()?.approve(v1::ApproveRequest { request_id, id, signature }).await?
-        }
+        ApprovalVerb::Approve(args) => approve(args, globals).await?,
         ApprovalVerb::Reject(arg) => client()?.reject_approval(decide(arg)).await?,
         ApprovalVerb::Withdraw(arg) => client()?.withdraw_approval(decide(arg)).await?,
     };
@@ -148,7 +144,7 @@ pub(crate) async fn run(verb: ApprovalVerb, globals: &Globals) -> Outcome {
         "log_index": answer.log_index,
         "replayed": answer.replayed,
     });
-    Ok(Answer::new(json, text(&approval)).with_code(code))
+    Ok(Answer::new(json, detailed_text(&approval)).with_code(code))
 }
 
 /// Whether a request is to decrypt this file.
@@ -177,8 +173,33 @@ async fn outcome(target: &str, client: &Client) -> Value {
     shown.unwrap_or(Value::Null)
 }
 
+/// Approves a request. On a terminal it first shows the request and asks.
+async fn approve(args: ApproveArgs, globals: &Globals) -> Result<v1::ApprovalAnswer, Failure> {
+    let ApproveArgs { id, sign_key, yes } = args;
+    let client = globals.client()?;
+    let question = Question { yes: yes || !output::can_ask(), command: "approval approve" };
+    let signature = match sign_key {
+        Some(path) => Some(sign(&client, &id, &path, &question).await?),
+        None if question.yes => None,
+        None => {
+            let approval = client.get_approval(&id).await?.approval.unwrap_or_default();
+            question
+                .ask(&format!("{}\nYou approve this request.", detailed_text(&approval)))
+                .await?;
+            None
+        }
+    };
+    let request_id = globals.request_id();
+    Ok(client.approve(v1::ApproveRequest { request_id, id, signature }).await?)
+}
+
 /// Signs what a request asks for, as it is now.
-async fn sign(client: &Client, id: &str, key: &Path) -> Result<v1::Signature, Failure> {
+async fn sign(
+    client: &Client,
+    id: &str,
+    key: &Path,
+    question: &Question<'_>,
+) -> Result<v1::Signature, Failure> {
     let pair = signing::private_key(key).await?;
     let approval = client.get_approval(id).await?.approval.unwrap_or_default();
     let statement = bundle::statement(&approval).ok_or_else(bundle::unsaid)?;
@@ -186,9 +207,13 @@ async fn sign(client: &Client, id: &str, key: &Path) -> Result<v1::Signature, Fa
         let text = format!("the node answers with another request than {id}");
         return Err(Error::new(Reason::ApprovalDenied, text, "do not trust this node").into());
     }
-    let command = bundle::command(&statement).unwrap_or_default();
-    let asks = Question { yes: !output::can_ask(), command: "approval approve" };
-    asks.ask(&format!("You sign, for {}: {command}", approval.requested_by)).await?;
+    let command = bundle::command(&statement).ok_or_else(|| {
+        let text =
+            format!("this program cannot read the command of request {id}, so it does not sign it");
+        Error::new(Reason::ApprovalDenied, text, "use the release of conclave that the nodes run")
+    })?;
+    let command = output::spelled_out(&command);
+    question.ask(&format!("{}\nYou sign: {command}", detailed_text(&approval))).await?;
     let signature = pair.sign(&statement.message()).as_ref().to_vec();
     Ok(v1::Signature { key: signing::public_half(&pair), signature })
 }
@@ -198,12 +223,18 @@ pub(crate) async fn waiting(error: &Error, globals: &Globals) -> Option<Answer> 
     if error.reason != Reason::ApprovalRequired {
         return None;
     }
-    show_waiting(error.metadata.get("approval")?, &globals.client().ok()?).await.ok()
+    show_waiting(error.metadata.get("approval")?, globals).await.ok()
 }
 
 /// A command that now waits, and what the next person does.
-pub(crate) async fn show_waiting(id: &str, client: &Client) -> Result<Answer, Error> {
-    let approval = client.get_approval(id).await?.approval.unwrap_or_default();
+pub(crate) async fn show_waiting(id: &str, globals: &Globals) -> Outcome {
+    let approval = globals.client()?.get_approval(id).await?.approval.unwrap_or_default();
+    if globals.reason.as_deref().is_some_and(|given| given.trim() != approval.reason) {
+        output::warn(
+            "the request does not have your --reason: it already had a reason or an approval, or not all nodes \
+             are upgraded. To change the reason, withdraw the request and run the command again",
+        );
+    }
     let next = next(&approval);
     let json = json!({ "approval_request": request_json(&approval), "next": next });
     let text = format!("{}next: {next}\n", text(&approval));
@@ -235,6 +266,11 @@ fn request_json(approval: &v1::Approval) -> Value {
         "command": approval.command,
         "target": approval.target,
         "description": approval.description,
+        "reason": text_json(&approval.reason),
+        "instance": text_json(&approval.instance),
+        "key_id": text_json(&approval.key_id),
+        "key_aliases": approval.key_aliases,
+        "impact": approval.key_details.as_ref().and_then(|it| it.impact.as_ref()).map(key::impact_json),
         "digest": approval.digest,
         "requested_by": approval.requested_by,
         "requested_at": time_json(approval.requested_at.as_ref()),
@@ -250,6 +286,14 @@ fn request_json(approval: &v1::Approval) -> Value {
     })
 }
 
+/// The request, followed by the state, recent uses and registrations of its key if the node has sent them.
+fn detailed_text(approval: &v1::Approval) -> String {
+    match key::question_for_approver(approval) {
+        Some(details) => format!("{}\n{}\n", text(approval), details.trim_end()),
+        None => text(approval),
+    }
+}
+
 fn text(approval: &v1::Approval) -> String {
     let agreed = approval.agreements.iter().map(|agreement| agreement.principal.as_str());
     // Where signatures are asked for, whoever has requested it must sign like everybody else.
@@ -262,7 +306,14 @@ fn text(approval: &v1::Approval) -> String {
         ("request", approval.id.clone()),
         ("command", approval.description.clone()),
         ("exactly", exactly.as_ref().and_then(bundle::command).unwrap_or_default()),
+        ("requester", approval.requested_by.clone()),
+        (
+            "reason",
+            if approval.reason.is_empty() { "(none given)" } else { &approval.reason }.to_owned(),
+        ),
         ("target", approval.target.clone()),
+        ("instance", approval.instance.clone()),
+        ("aliases", approval.key_aliases.join(", ")),
         ("state", approval.state.clone()),
         ("because", approval.failure.clone()),
         ("next", granted.unwrap_or_default()),
@@ -319,7 +370,11 @@ mod tests {
             statement: None,
             signed: false,
             waits_for_caller: false,
-            recovered_at: Default::default(),
+            reason: "CHG-7".to_owned(),
+            instance: "shop".to_owned(),
+            key_id: "k1".to_owned(),
+            key_aliases: vec!["orders".to_owned(), "sales".to_owned()],
+            ..Default::default()
         }
     }
 
@@ -329,6 +384,8 @@ mod tests {
             request_json(&example()),
             json!({"id": "a1", "command": "DeleteKey", "target": "key:k1",
                 "description": "delete key orders", "digest": "5f", "requested_by": "wendy",
+                "reason": "CHG-7", "instance": "shop", "key_id": "k1", "key_aliases": ["orders", "sales"],
+                "impact": null,
                 "requested_at": "2026-11-21T10:00:00Z",
                 "approvals": [{"principal": "mary", "at": null, "signed": false}],
                 "needed": 3, "role": "Manager", "signed": false, "state": "open",
@@ -341,8 +398,9 @@ mod tests {
     fn a_request_for_people() {
         assert_eq!(
             text(&example()),
-            "request  a1\ncommand  delete key orders\ntarget   key:k1\nstate    open\n\
-             agreed   2 of 3: wendy, mary\nrole     Manager\nexpires  2026-11-28T10:00:00Z\n"
+            "request    a1\ncommand    delete key orders\nrequester  wendy\nreason     CHG-7\n\
+             target     key:k1\ninstance   shop\naliases    orders, sales\nstate      open\n\
+             agreed     2 of 3: wendy, mary\nrole       Manager\nexpires    2026-11-28T10:00:00Z\n"
         );
     }
 }

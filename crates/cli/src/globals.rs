@@ -105,6 +105,10 @@ pub struct Globals {
     #[arg(long, global = true, value_name = "UUID[@INDEX]", value_parser = parse_request_id)]
     pub request_id: Option<RequestId>,
 
+    /// Reason that approvers see if the command needs approvals: one line, at most 500 bytes
+    #[arg(long, global = true, value_name = "TEXT")]
+    pub reason: Option<String>,
+
     /// Time limit for each call, such as 30s or 15m
     #[arg(
         long,
@@ -152,6 +156,11 @@ impl Globals {
         Ok(self.made.get_or_init(|| client).clone())
     }
 
+    /// A client that lists keys and looks up names in this instance.
+    pub(crate) fn client_in(&self, instance: &str) -> Result<Client, Failure> {
+        Globals { instance: Some(instance.to_owned()), ..self.clone() }.client_to(self.addrs())
+    }
+
     /// A client for each address.
     pub(crate) fn client_of_each(&self) -> Result<Vec<Client>, Failure> {
         self.addrs().into_iter().map(|addr| self.client_to(vec![addr])).collect()
@@ -187,7 +196,11 @@ impl Globals {
             warn_if_others_may_read(path);
             builder = builder.token_file(path);
         }
-        builder.build().map_err(|error| match error.reason {
+        let client = builder.build().and_then(|client| match &self.reason {
+            Some(reason) => client.with_approval_reason(reason),
+            None => Ok(client),
+        });
+        client.map_err(|error| match error.reason {
             Reason::Unauthenticated => Failure::Call(Box::new(error)),
             _ => Failure::Usage(Box::new(error)),
         })

@@ -48,6 +48,7 @@ pub const EXAMPLES: &[&str] = &[
     "conclave key unregister orders s3:backups",
     "conclave key disable orders",
     "conclave key enable orders",
+    "conclave key enable --all",
     "conclave key impact orders",
     "conclave key delete orders",
     "conclave key cancel-deletion orders",

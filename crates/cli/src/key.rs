@@ -3,6 +3,7 @@
 mod change;
 mod create;
 mod deletion;
+mod enable;
 #[cfg(test)]
 mod example;
 mod history;
@@ -24,6 +25,8 @@ use serde_json::{Value, json};
 use crate::globals::Globals;
 use crate::output::{Answer, Outcome};
 
+pub(crate) use impact::impact_json;
+pub(crate) use question::for_approver as question_for_approver;
 pub(crate) use state::{STATES, state_name};
 
 /// Verbs of `key`. KEY is a key id (UUID) or an alias everywhere.
@@ -51,8 +54,8 @@ pub enum KeyVerb {
     Impact(KeyArg),
     /// Create a new primary version of a key; older versions still decrypt
     Rotate(KeyArg),
-    /// Enable a disabled key
-    Enable(KeyArg),
+    /// Enable a disabled key, or all of them
+    Enable(enable::EnableArgs),
     /// Disable a key on every node: it neither encrypts nor decrypts
     Disable(deletion::SureArgs),
     /// Enable a disabled version of a key
@@ -105,7 +108,10 @@ pub(crate) async fn run(verb: KeyVerb, globals: &Globals) -> Outcome {
         KeyVerb::Create(args) => client.create_key(args.request(globals)).await?,
         KeyVerb::Show(arg) => client.get_key(&arg.key).await?,
         KeyVerb::Rotate(arg) => client.rotate_key(request(arg)).await?,
-        KeyVerb::Enable(arg) => client.enable_key(request(arg)).await?,
+        KeyVerb::Enable(args) => match args.key {
+            Some(key) => client.enable_key(request(KeyArg { key })).await?,
+            None => return enable::all(args.yes, globals, &client).await,
+        },
         KeyVerb::Disable(args) => deletion::disable(args, globals, &client).await?,
         KeyVerb::VersionEnable(args) => {
             client.set_version_enabled(args.request(true, globals)).await?

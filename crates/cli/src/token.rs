@@ -122,7 +122,7 @@ async fn create(args: CreateArgs, globals: &Globals, client: &Client) -> Outcome
     let secret = Zeroizing::new(answer.secret);
     let token = answer.token.unwrap_or_default();
     if secret.is_empty() && !answer.approval.is_empty() {
-        return Ok(approval::show_waiting(&answer.approval, client).await?);
+        return approval::show_waiting(&answer.approval, globals).await;
     }
     if secret.is_empty() {
         return Err(shown_before(&token.id));
@@ -136,7 +136,7 @@ async fn create(args: CreateArgs, globals: &Globals, client: &Client) -> Outcome
             "{} holds the token; it works once others have approved",
             path.display()
         ));
-        return Ok(approval::show_waiting(&answer.approval, client).await?);
+        return approval::show_waiting(&answer.approval, globals).await;
     }
     Ok(answer_of(&token, Some(&path), answer.log_index, answer.replayed))
 }

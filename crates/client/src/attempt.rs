@@ -126,7 +126,7 @@ impl Caller {
             };
             let Wire { connection, origin, reused } = wire;
             let left = end.saturating_duration_since(Instant::now());
-            let message = self.message(call.request.clone(), min_index, left);
+            let message = self.message(call, min_index, left);
             let sent = rpc::unary_encoded(connection, origin, call.path, message);
             let outcome = match timeout_at(end, sent).await {
                 Ok(outcome) => outcome,
@@ -158,9 +158,13 @@ impl Caller {
         }
     }
 
-    fn message(&self, request: Bytes, min_index: u64, left: Duration) -> Request<Bytes> {
-        let mut message = Request::new(request);
-        *message.metadata_mut() = MetadataMap::from_headers(self.headers(min_index));
+    fn message(&self, call: &EncodedCall, min_index: u64, left: Duration) -> Request<Bytes> {
+        let mut headers = self.headers(min_index);
+        if let Some(reason) = &call.reason {
+            headers.insert(conclave_formats::approval_reason::HEADER, reason.clone());
+        }
+        let mut message = Request::new(call.request.clone());
+        *message.metadata_mut() = MetadataMap::from_headers(headers);
         message.set_timeout(left.saturating_sub(ANSWER_SLACK.min(left / 10)));
         message
     }

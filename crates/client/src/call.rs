@@ -101,7 +101,8 @@ impl Client {
         request: R::Request,
         is_good: fn(&R::Answer) -> bool,
     ) -> Result<R::Answer, Error> {
-        let call = EncodedCall::new::<_, R::Answer>(R::PATH, &request);
+        let mut call = EncodedCall::new::<_, R::Answer>(R::PATH, &request);
+        call.reason = self.approval_reason();
         let is_good = move |answer: &AnyAnswer| answer.downcast_ref().is_some_and(is_good);
         let answer = self.run(kind, &call, &is_good).await?;
         Ok(*answer.downcast().expect("the call decodes its answer as this type"))

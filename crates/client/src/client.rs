@@ -4,15 +4,21 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use conclave_formats::approval_reason;
+use http::HeaderValue;
+
 use crate::attempt::Caller;
 use crate::builder::ClientBuilder;
+use crate::error::Error;
 use crate::node::Node;
+use crate::reason::Reason;
 
 /// A client of one cluster. Clones share connections. The connections are driven by tasks of the
 /// tokio runtime in which they were first used.
 #[derive(Clone)]
 pub struct Client {
     inner: Arc<Inner>,
+    approval_reason: Option<HeaderValue>,
 }
 
 struct Inner {
@@ -32,7 +38,27 @@ impl Client {
     /// `nodes` has at least one element.
     pub(crate) fn new(nodes: Vec<Node>, caller: Caller, timeout: Duration) -> Self {
         let preferred = AtomicUsize::new(0);
-        Client { inner: Arc::new(Inner { nodes, caller, timeout, preferred }) }
+        Client {
+            inner: Arc::new(Inner { nodes, caller, timeout, preferred }),
+            approval_reason: None,
+        }
+    }
+
+    /// Returns a client that gives approvers this reason for each of its calls that needs approvals. It shares the
+    /// connections of this client.
+    ///
+    /// # Errors
+    /// `INVALID_ARGUMENT` unless the reason is one line of visible text with at most 500 bytes.
+    pub fn with_approval_reason(&self, reason: &str) -> Result<Client, Error> {
+        let value = approval_reason::encode(reason).map_err(|error| {
+            Error::new(Reason::InvalidArgument, error.to_string(), "correct `approval_reason`")
+        })?;
+        let value = HeaderValue::try_from(value).expect("an encoded reason is printable ASCII");
+        Ok(Client { inner: self.inner.clone(), approval_reason: Some(value) })
+    }
+
+    pub(crate) fn approval_reason(&self) -> Option<HeaderValue> {
+        self.approval_reason.clone()
     }
 
     /// The highest log index that an answer carried. Later calls of this client ask for a state

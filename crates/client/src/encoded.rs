@@ -3,6 +3,7 @@
 use std::any::Any;
 
 use conclave_proto::codec;
+use http::HeaderValue;
 use prost::Message;
 use tonic::Status;
 use tonic::codegen::Bytes;
@@ -14,6 +15,8 @@ pub(crate) type AnyAnswer = Box<dyn Any + Send>;
 pub(crate) struct EncodedCall {
     pub(crate) path: &'static str,
     pub(crate) request: Bytes,
+    /// See [`crate::Client::with_approval_reason`].
+    pub(crate) reason: Option<HeaderValue>,
     pub(crate) decode: fn(Bytes) -> Result<AnyAnswer, Status>,
 }
 
@@ -25,6 +28,6 @@ impl EncodedCall {
         A: Message + Default + 'static,
     {
         let decode = |bytes| Ok(Box::new(codec::decode::<A>(bytes)?) as AnyAnswer);
-        EncodedCall { path, request: request.encode_to_vec().into(), decode }
+        EncodedCall { path, request: request.encode_to_vec().into(), reason: None, decode }
     }
 }

@@ -223,6 +223,18 @@ impl Client {
         self.call::<rpc::GetBackupSchedule>(v1::GetBackupScheduleRequest {}).await
     }
 
+    /// Which of its backup files the node that answers would delete if this schedule were set now.
+    ///
+    /// # Errors
+    /// `INVALID_ARGUMENT` for a wrong schedule or a folder that the node cannot list; what every call may meet.
+    pub async fn preview_backup_schedule(
+        &self,
+        schedule: v1::BackupSchedule,
+    ) -> Result<v1::PreviewBackupScheduleAnswer, Error> {
+        let request = v1::PreviewBackupScheduleRequest { schedule: Some(schedule) };
+        self.call::<rpc::PreviewBackupSchedule>(request).await
+    }
+
     /// What the node that answers finds on its machine and about the other nodes.
     ///
     /// # Errors

@@ -9,6 +9,7 @@ mod instances;
 mod key;
 mod keys;
 mod overview;
+mod recent_uses;
 mod upcoming;
 pub(crate) mod waiting;
 

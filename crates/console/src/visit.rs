@@ -4,6 +4,7 @@ use crate::session;
 use crate::trouble::{Refused, Trouble};
 use crate::{Console, Transport};
 use conclave_core::seams::{Clock, random_uuid};
+use conclave_formats::approval_reason;
 use conclave_proto::rpc::{Change, Rpc};
 use conclave_proto::{Caller, Services};
 use http::header::{HOST, ORIGIN};
@@ -120,13 +121,23 @@ impl Visit {
         Ok(self.caller.call::<R>(request).await?)
     }
 
-    /// A change. Its id was made with the form, so a form that is sent twice has one effect.
+    /// A change. Its id was made with the form, so a form that is sent twice has one effect. The field `reason` of the
+    /// form goes to the approvers, if the change needs any.
     pub(crate) async fn change<R: Rpc<Request: Change>>(
         &self,
         mut request: R::Request,
     ) -> Result<R::Answer, Trouble> {
         *request.request_id() = self.form("request_id").to_owned();
-        self.call::<R>(request).await
+        Ok(self.with_reason(&self.caller)?.call::<R>(request).await?)
+    }
+
+    /// A caller that sends the field `reason` of the form with its calls.
+    pub(crate) fn with_reason(&self, caller: &Caller) -> Result<Caller, Trouble> {
+        let value = approval_reason::encode(self.form("reason"));
+        let value =
+            value.map_err(|error| Refused::field(&format!("Nothing was changed: {error}.")))?;
+        let value = HeaderValue::try_from(value).expect("an encoded reason is printable ASCII");
+        Ok(caller.with(approval_reason::HEADER, value))
     }
 
     /// The same caller in an instance.

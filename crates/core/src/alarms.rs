@@ -88,6 +88,9 @@ pub enum AlarmKind {
     /// A restore holds deletions until it is confirmed. No node reports it: it is in the state.
     #[n(22)]
     RestoreUnconfirmed,
+    /// The cluster has keys and no recent backup. No node reports it: it follows from the state and all reports.
+    #[n(23)]
+    BackupMissing,
 }
 
 impl AlarmKind {
@@ -117,6 +120,7 @@ impl AlarmKind {
             AlarmKind::RenewalStuck => "renewal_stuck",
             AlarmKind::PolicyUnsatisfiable => "policy_unsatisfiable",
             AlarmKind::RestoreUnconfirmed => "restore_unconfirmed",
+            AlarmKind::BackupMissing => "backup_missing",
         }
     }
 }

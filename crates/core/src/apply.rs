@@ -7,6 +7,7 @@ use crate::codec;
 use crate::command::Command;
 use crate::digest::{StateDigest, Touched, Tracked};
 use crate::entry::{Caller, Entry};
+use crate::facts::Facts;
 use crate::features;
 use crate::ids::{ApprovalId, PrincipalId};
 use crate::keys;
@@ -142,6 +143,10 @@ fn answer(step: &mut Step<'_, '_>, entry: &Entry) -> Applied {
     }
     let outcome =
         execute(step, &who, &entry.proposal.command).map_or_else(Outcome::Refused, Outcome::Done);
+    if let (Outcome::Done(Effect::Waits { approval }), Some(reason)) = (&outcome, &proposal.reason)
+    {
+        approvals::reason::record(step, *approval, reason);
+    }
     if let Outcome::Refused(refusal) = &outcome
         && !refusal.is_remembered()
     {
@@ -242,7 +247,7 @@ fn carry_out(step: &mut Step<'_, '_>, id: ApprovalId) -> Result<Effect, Refusal>
         request: record.request,
     };
     (step.principal, step.request) = last;
-    let mut about = command.rules().facts();
+    let mut about = facts(step, &command);
     if step.machine.feature_level() >= features::AUDIT_SOURCES {
         about = about.and("approval", id).with_approvers(&approved_by);
     }
@@ -305,8 +310,18 @@ fn permit(step: &Step<'_, '_>, who: &Authenticated, command: &dyn Rules) -> Resu
 
 fn write_down(step: &mut Step<'_, '_>, entry: &Entry, outcome: &Outcome) {
     let draft = audited(entry, step.index, outcome);
-    let about = entry.proposal.command.rules().facts().with_source(entry.proposal.source);
+    let about = facts(step, &entry.proposal.command).with_source(entry.proposal.source);
     audit::append_with(step.state, step.machine, draft, None, about);
+}
+
+/// The facts of a command that every member at the current feature level records.
+fn facts(step: &Step<'_, '_>, command: &Command) -> Facts {
+    let rules = command.rules();
+    if step.machine.feature_level() >= rules.facts_since() {
+        rules.facts()
+    } else {
+        Facts::default()
+    }
 }
 
 /// What the audit chain says of a command and what it came to.

@@ -13,9 +13,11 @@
 //! instead: see [`acceptance`].
 
 pub mod acceptance;
+pub mod description;
 pub(crate) mod key_policies;
 mod needs;
 pub mod policy;
+pub(crate) mod reason;
 pub(crate) mod record;
 mod rehearsal;
 pub mod roster;
@@ -170,6 +172,7 @@ pub(crate) fn ask(
         rewrapped: None,
         recovered_at_ms: None,
         held_until_ms: None,
+        reason: None,
     };
     step.state.put_approval(&record);
     let about = step.key.clone();

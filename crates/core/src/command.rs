@@ -35,6 +35,7 @@ mod enable_key;
 mod end_renewal;
 mod initialize_seal;
 mod invite_member;
+mod note_backup;
 mod note_deliveries;
 mod prove_share;
 mod purge_key;
@@ -204,6 +205,7 @@ commands! {
     77 = rotate_at_limit::RotateAtLimit since 11,
     78 = accept_approvers::AcceptApprovers since 12,
     79 = confirm_restore::ConfirmRestore since 12,
+    80 = note_backup::NoteBackup since 12,
 }
 
 impl Stored for Command {}

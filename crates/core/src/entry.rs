@@ -46,6 +46,9 @@ pub struct Proposal {
     /// The caller's address, for the audit chain. Absent below [`crate::features::AUDIT_SOURCES`].
     #[n(6)]
     pub source: Option<IpAddr>,
+    /// The caller's reason, for approvers. Always `None` below [`crate::features::APPROVAL_REASONS`].
+    #[n(7)]
+    pub reason: Option<String>,
 }
 
 impl Proposal {

@@ -55,6 +55,13 @@ pub const TENANT_BOUNDS: u32 = 12;
 /// From this level on a restore holds deletion timers until it is confirmed, and skips lost version numbers.
 pub const RESTORE_HOLDS: u32 = 12;
 
+/// From this level on a proposal can carry the requester's reason, which a request for approvals keeps.
+pub const APPROVAL_REASONS: u32 = 12;
+
+/// From this level on the state has the time of the last backup saved by hand, and the audit record of a backup
+/// schedule has its settings.
+pub const TRACKED_BACKUPS: u32 = 12;
+
 /// Whether every member of a cluster at `level` understands a command.
 ///
 /// # Errors

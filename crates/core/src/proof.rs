@@ -76,7 +76,7 @@ impl Proof {
 
 /// Stands for all of a proposal but its proof.
 pub fn digest(proposal: &Proposal) -> [u8; 32] {
-    let Proposal { caller, request, request_digest, seen_index, command, proof: _, source } =
+    let Proposal { caller, request, request_digest, seen_index, command, proof: _, source, reason } =
         proposal;
     let mut form = Canonical::new("conclave proposal v1");
     form.bytes(&codec::encode(caller))
@@ -87,6 +87,9 @@ pub fn digest(proposal: &Proposal) -> [u8; 32] {
     // Optional fields come last, so that a proposal without them has the digest that older releases compute.
     if let Some(source) = source {
         form.text("source").bytes(&codec::append(source, Vec::new()));
+    }
+    if let Some(reason) = reason {
+        form.text("reason").text(reason);
     }
     form.finish()
 }

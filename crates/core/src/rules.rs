@@ -34,6 +34,11 @@ pub(crate) trait Rules {
         Facts::default()
     }
 
+    /// The feature level from which audit records have these facts. All members must write the same record.
+    fn facts_since(&self) -> u32 {
+        1
+    }
+
     /// What it does for a caller who may give it. It checks everything, in the order of [`Refusal`], before
     /// it changes anything.
     ///

@@ -14,6 +14,7 @@ mod reason;
 mod share_header;
 mod stack;
 
+pub mod approval_reason;
 pub mod ciphertext;
 pub mod form;
 pub mod limits;

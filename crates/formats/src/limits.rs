@@ -77,6 +77,10 @@ pub const MAX_CLUSTER_NAME: usize = 63;
 /// Longest description, characters (as Key Protect has it).
 pub const MAX_DESCRIPTION: usize = 240;
 
+/// Longest reason of a request for approvals, bytes of UTF-8: a few sentences and a ticket URL. Percent-encoding
+/// can triple it, and it must fit beside a JWT into the 4 KiB that a node accepts as request headers.
+pub const MAX_APPROVAL_REASON: usize = 500;
+
 /// Most labels of one key.
 pub const MAX_LABELS: usize = 20;
 

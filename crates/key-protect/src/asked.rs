@@ -74,8 +74,12 @@ impl Asked {
         // An empty one is one that was not given.
         let query = query.into_owned().filter(|(_, value)| !value.is_empty()).collect();
         let mut as_caller = HeaderMap::new();
-        for (name, here) in [("authorization", "authorization"), ("x-conclave-instance", INSTANCE)]
-        {
+        let reason = conclave_formats::approval_reason::HEADER;
+        for (name, here) in [
+            ("authorization", "authorization"),
+            ("x-conclave-instance", INSTANCE),
+            (reason, reason),
+        ] {
             if let Some(value) = headers.get(here) {
                 as_caller.insert(name, value.clone());
             }

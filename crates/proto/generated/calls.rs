@@ -660,6 +660,15 @@ type Answer = crate::v1::BackupScheduleAnswer;
 const PATH: &'static str = "/conclave.v1.Operator/GetBackupSchedule";
 const EFFECT: Effect = Effect::None;
 }
+/// `conclave.v1.Operator/PreviewBackupSchedule`.
+#[derive(Clone, Copy, Debug)]
+pub struct PreviewBackupSchedule;
+impl Rpc for PreviewBackupSchedule {
+type Request = crate::v1::PreviewBackupScheduleRequest;
+type Answer = crate::v1::PreviewBackupScheduleAnswer;
+const PATH: &'static str = "/conclave.v1.Operator/PreviewBackupSchedule";
+const EFFECT: Effect = Effect::None;
+}
 /// `conclave.v1.Operator/Diagnose`.
 #[derive(Clone, Copy, Debug)]
 pub struct Diagnose;
@@ -702,6 +711,7 @@ confirm_restore(ConfirmRestoreRequest) -> ConfirmRestoreAnswer: ConfirmRestore;
 read_backup(ReadBackupRequest) -> ReadBackupAnswer: ReadBackup;
 schedule_backups(ScheduleBackupsRequest) -> BackupScheduleAnswer: ScheduleBackups;
 get_backup_schedule(GetBackupScheduleRequest) -> BackupScheduleAnswer: GetBackupSchedule;
+preview_backup_schedule(PreviewBackupScheduleRequest) -> PreviewBackupScheduleAnswer: PreviewBackupSchedule;
 diagnose(DiagnoseRequest) -> DiagnoseAnswer: Diagnose;
 reload(ReloadRequest) -> ReloadAnswer: Reload;
 } }; }
@@ -1384,6 +1394,7 @@ confirm_restore(ConfirmRestoreRequest) -> ConfirmRestoreAnswer: ConfirmRestore;
 read_backup(ReadBackupRequest) -> ReadBackupAnswer: ReadBackup;
 schedule_backups(ScheduleBackupsRequest) -> BackupScheduleAnswer: ScheduleBackups;
 get_backup_schedule(GetBackupScheduleRequest) -> BackupScheduleAnswer: GetBackupSchedule;
+preview_backup_schedule(PreviewBackupScheduleRequest) -> PreviewBackupScheduleAnswer: PreviewBackupSchedule;
 diagnose(DiagnoseRequest) -> DiagnoseAnswer: Diagnose;
 reload(ReloadRequest) -> ReloadAnswer: Reload;
 create_principal(CreatePrincipalRequest) -> PrincipalAnswer: CreatePrincipal;

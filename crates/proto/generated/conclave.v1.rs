@@ -5586,6 +5586,25 @@ pub struct BackupScheduleAnswer {
     #[prost(bool, tag = "4")]
     pub replayed: bool,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PreviewBackupScheduleRequest {
+    #[prost(message, optional, tag = "1")]
+    pub schedule: ::core::option::Option<BackupSchedule>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PreviewBackupScheduleAnswer {
+    /// The node that answers.
+    #[prost(uint32, tag = "1")]
+    pub node: u32,
+    /// How many files it would delete.
+    #[prost(uint64, tag = "2")]
+    pub deleted: u64,
+    /// Names of the oldest and the newest of these files. Empty if there are none.
+    #[prost(string, tag = "3")]
+    pub oldest: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub newest: ::prost::alloc::string::String,
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DiagnoseRequest {}
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -6537,6 +6556,33 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("conclave.v1.Operator", "GetBackupSchedule"));
             self.inner.unary(req, path, codec).await
         }
+        /// Which of its backup files the node that answers would delete if this schedule were set now.
+        pub async fn preview_backup_schedule(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PreviewBackupScheduleRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PreviewBackupScheduleAnswer>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Operator/PreviewBackupSchedule",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("conclave.v1.Operator", "PreviewBackupSchedule"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
         /// The node that answers looks at its machine and at the other nodes, and says what to do about what it finds.
         pub async fn diagnose(
             &mut self,
@@ -6738,6 +6784,14 @@ pub mod operator_server {
             request: tonic::Request<super::GetBackupScheduleRequest>,
         ) -> std::result::Result<
             tonic::Response<super::BackupScheduleAnswer>,
+            tonic::Status,
+        >;
+        /// Which of its backup files the node that answers would delete if this schedule were set now.
+        async fn preview_backup_schedule(
+            &self,
+            request: tonic::Request<super::PreviewBackupScheduleRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PreviewBackupScheduleAnswer>,
             tonic::Status,
         >;
         /// The node that answers looks at its machine and at the other nodes, and says what to do about what it finds.
@@ -7748,6 +7802,52 @@ pub mod operator_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = GetBackupScheduleSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Operator/PreviewBackupSchedule" => {
+                    #[allow(non_camel_case_types)]
+                    struct PreviewBackupScheduleSvc<T: Operator>(pub Arc<T>);
+                    impl<
+                        T: Operator,
+                    > tonic::server::UnaryService<super::PreviewBackupScheduleRequest>
+                    for PreviewBackupScheduleSvc<T> {
+                        type Response = super::PreviewBackupScheduleAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PreviewBackupScheduleRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Operator>::preview_backup_schedule(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PreviewBackupScheduleSvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -10446,6 +10546,32 @@ pub struct Approval {
     /// While it is open: how many more approvals it needs. A requester whom a policy has not accepted does not count.
     #[prost(uint32, optional, tag = "30")]
     pub missing: ::core::option::Option<u32>,
+    /// The requester's reason, from the metadata `x-conclave-reason`. Untrusted text, which signatures do not cover.
+    #[prost(string, tag = "19")]
+    pub reason: ::prost::alloc::string::String,
+    /// Name of the instance in which the call acts. Empty for a call on the cluster.
+    #[prost(string, tag = "20")]
+    pub instance: ::prost::alloc::string::String,
+    /// Id of the key on which the call acts, if there is one.
+    #[prost(string, tag = "21")]
+    pub key_id: ::prost::alloc::string::String,
+    /// The current aliases of that key.
+    #[prost(string, repeated, tag = "22")]
+    pub key_aliases: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// That key as it is now. Only `GetApproval` returns it: while the request is open, and to a caller who can approve
+    /// it or may read the key.
+    #[prost(message, optional, tag = "23")]
+    pub key_details: ::core::option::Option<KeyDetails>,
+}
+/// What an approver needs to know about the key of a request.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct KeyDetails {
+    /// Without `registrations`, which are in `impact`.
+    #[prost(message, optional, tag = "1")]
+    pub key: ::core::option::Option<Key>,
+    /// Recent uses, registrations and the dates of a deletion, as `Keys.GetImpact` returns them.
+    #[prost(message, optional, tag = "2")]
+    pub impact: ::core::option::Option<ImpactAnswer>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Agreement {
@@ -10550,7 +10676,8 @@ pub mod approvals_client {
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
     /// A call that others must agree to is answered with `APPROVAL_REQUIRED` and the id of an approval, which waits for them.
-    /// The agreement that completes the count carries the call out.
+    /// The agreement that completes the count carries the call out. The metadata `x-conclave-reason` of that call tells the
+    /// approvers why it is wanted: one line of at most 500 bytes, as percent-encoded UTF-8.
     ///
     /// `scope` is `cluster`, `instance:I` or `key:K`, by id or name.
     #[derive(Debug, Clone)]
@@ -11022,7 +11149,8 @@ pub mod approvals_server {
         ) -> std::result::Result<tonic::Response<super::ApprovalAnswer>, tonic::Status>;
     }
     /// A call that others must agree to is answered with `APPROVAL_REQUIRED` and the id of an approval, which waits for them.
-    /// The agreement that completes the count carries the call out.
+    /// The agreement that completes the count carries the call out. The metadata `x-conclave-reason` of that call tells the
+    /// approvers why it is wanted: one line of at most 500 bytes, as percent-encoded UTF-8.
     ///
     /// `scope` is `cluster`, `instance:I` or `key:K`, by id or name.
     #[derive(Debug)]

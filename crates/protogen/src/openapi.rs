@@ -75,7 +75,7 @@ fn call(service: &str, method: &MethodDescriptorProto, comment: Option<&str>) ->
     let mut call = json!({
         "operationId": format!("{service}_{}", method.name()),
         "tags": [service],
-        "parameters": [parameter("Instance"), parameter("MinIndex"), parameter("Timeout")],
+        "parameters": [parameter("Instance"), parameter("MinIndex"), parameter("Timeout"), parameter("Reason")],
         "requestBody": { "required": true, "content": body(method.input_type()) },
         "responses": {
             "200": { "description": "Done.", "content": body(method.output_type()) },
@@ -97,6 +97,8 @@ fn parameters() -> Value {
         "MinIndex": header("x-conclave-min-index", number(),
             "A log index, as an earlier answer had it in `x-conclave-index`: the answer covers at least this one. \
              With a change: the index from before it was first sent. Then a repeat that comes too late is refused."),
+        "Reason": header("x-conclave-reason", json!({ "type": "string" }),
+            "Shown to approvers if the call needs approvals: one line of at most 500 bytes, as percent-encoded UTF-8."),
         "Timeout": header("connect-timeout-ms", number(), "How long you wait, in milliseconds."),
     })
 }

@@ -161,6 +161,7 @@ impl Inner {
             command,
             proof: None,
             source: None,
+            reason: None,
         };
         // A sealed leader leaves it to an unsealed one.
         let proposal = match proposal.needs_proof() {

@@ -58,6 +58,13 @@ impl BackupWriter<'_> {
     /// Keeps the newest backup of this node up to date while there is a schedule. Runs until it is dropped.
     pub async fn keep_writing(&self, services: &Services) {
         let backups = services.backups();
+        let identity = self.identity.clone();
+        backups.preview_with(Box::new(move |schedule, now_ms| {
+            let prefix = prefix(&identity);
+            Box::pin(
+                async move { outcome(spawn(move || preview(&prefix, &schedule, now_ms))?.await) },
+            )
+        }));
         let mut open = None;
         let mut failed: Option<(BackupSchedule, Instant)> = None;
         loop {
@@ -120,7 +127,7 @@ impl BackupWriter<'_> {
     ) -> Result<Open, String> {
         let (folder, data_dir) = (schedule.folder.clone(), self.data_dir.to_owned());
         let disk = self.in_thread(move || open_folder(&folder, &data_dir)).await?;
-        let (prefix, disk) = (self.prefix(), Arc::new(disk));
+        let (prefix, disk) = (prefix(&self.identity), Arc::new(disk));
         let (names, old) = (disk.clone(), prefix.clone());
         let names = self.in_thread(move || {
             remove_unfinished(&*names, &old).map_err(text)?;
@@ -129,12 +136,11 @@ impl BackupWriter<'_> {
         let (name, begun_ms) = name_of(&prefix, &names.await?, now_ms, schedule.every_ms);
         let whole = backups.whole().await.map_err(text)?;
         let end = whole.end.clone();
-        let (to, new, keep) = (disk.clone(), name.clone(), schedule.keep as usize);
+        let (to, new, keep) = (disk.clone(), name.clone(), schedule.keep);
         let file = self.in_thread(move || {
             let written = copy(&whole, &to, &new).and_then(|file| {
                 let names = own_files(&*to, &prefix)?;
-                let too_many = names.len().saturating_sub(keep);
-                names.iter().take(too_many).try_for_each(|name| to.remove(name)).map_err(text)?;
+                surplus(&names, keep).iter().try_for_each(|name| to.remove(name)).map_err(text)?;
                 Ok(file)
             });
             // Half a file must not take the room of those that are good.
@@ -171,12 +177,7 @@ impl BackupWriter<'_> {
         &self,
         work: impl FnOnce() -> Result<T, String> + Send + 'static,
     ) -> Result<T, String> {
-        let (done, mut result) = oneshot::channel();
-        let work = move || {
-            // If the node ends, nobody is waiting any more.
-            let _ = done.send(work());
-        };
-        std::thread::Builder::new().name("backup".to_owned()).spawn(work).map_err(text)?;
+        let mut result = spawn(work)?;
         let ended = match timeout(HANGS_AFTER, &mut result).await {
             Ok(ended) => ended,
             Err(_) => {
@@ -184,21 +185,13 @@ impl BackupWriter<'_> {
                 result.await
             }
         };
-        ended.unwrap_or_else(|_| Err("the write has ended unexpectedly".to_owned()))
+        outcome(ended)
     }
 
     fn raise(&self, why: &str) {
         let text = format!("the node cannot write its backup: {why}");
         let next = "make room, or put the folder right; the node tries again each minute";
         self.alarms.raise(AlarmKind::BackupFails, text, next, SystemClock.wall_ms());
-    }
-
-    /// How the names of this node's files begin: several nodes and clusters may share a folder, and a cluster that was
-    /// restored must not replace the files from before.
-    fn prefix(&self) -> String {
-        let identity = self.identity.current();
-        let cluster = identity.cluster_id.unwrap_or_default().simple().to_string();
-        format!("{}-{}-node-{}-", identity.cluster_name, &cluster[..8], identity.node_id)
     }
 }
 
@@ -208,6 +201,49 @@ impl Open {
         let changes = self.file.length() - self.state_bytes;
         self.schedule == *schedule && is_in_time && changes <= self.state_bytes.max(CHANGES)
     }
+}
+
+/// How the names of this node's files begin: several nodes and clusters may share a folder, and a cluster that was
+/// restored must not replace the files from before.
+fn prefix(identity: &IdentityFile) -> String {
+    let identity = identity.current();
+    let cluster = identity.cluster_id.unwrap_or_default().simple().to_string();
+    format!("{}-{}-node-{}-", identity.cluster_name, &cluster[..8], identity.node_id)
+}
+
+/// Runs file operations in a thread of their own, which does not keep the node from exiting if they hang.
+fn spawn<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, String> + Send + 'static,
+) -> Result<oneshot::Receiver<Result<T, String>>, String> {
+    let (done, result) = oneshot::channel();
+    let work = move || {
+        // If the node ends, nobody is waiting any more.
+        let _ = done.send(work());
+    };
+    std::thread::Builder::new().name("backup".to_owned()).spawn(work).map_err(text)?;
+    Ok(result)
+}
+
+fn outcome<T>(received: Result<Result<T, String>, oneshot::error::RecvError>) -> Result<T, String> {
+    received.unwrap_or_else(|_| Err("the thread has ended unexpectedly".to_owned()))
+}
+
+/// The files that the first backup under a schedule would delete. Creates nothing, not even the folder.
+fn preview(prefix: &str, schedule: &BackupSchedule, now_ms: u64) -> Result<Vec<String>, String> {
+    if !Path::new(&schedule.folder).try_exists().map_err(text)? {
+        return Ok(Vec::new());
+    }
+    let mut names = own_files(&FsDisk::open(&schedule.folder).map_err(text)?, prefix)?;
+    let (next, _) = name_of(prefix, &names, now_ms, schedule.every_ms);
+    if names.last() != Some(&next) {
+        names.push(next);
+    }
+    Ok(surplus(&names, schedule.keep).to_vec())
+}
+
+/// The files beyond the newest `keep`. `names` has the oldest first.
+fn surplus(names: &[String], keep: u32) -> &[String] {
+    &names[..names.len().saturating_sub(keep as usize)]
 }
 
 /// A folder for backups and nothing else. What a node finds in its data directory and does not know, it takes for damage.
@@ -300,6 +336,29 @@ mod tests {
             let (name, begun_ms) = name_of(prefix, &[at(24), at(30)], now * HOUR, every);
             assert_eq!((name, begun_ms), (at(expected), expected * HOUR), "{now}");
         }
+    }
+
+    #[test]
+    fn a_preview_counts_the_file_that_the_schedule_would_write() {
+        const HOUR: u64 = 3_600_000;
+        let parent = tempfile::tempdir().unwrap();
+        let (prefix, folder) = ("c-00000000-node-1-", parent.path().join("backups"));
+        let deleted = |keep, now_hour: u64| {
+            let folder = folder.display().to_string();
+            preview(prefix, &BackupSchedule { every_ms: HOUR, keep, folder }, now_hour * HOUR)
+                .unwrap()
+        };
+        assert!(deleted(1, 4).is_empty() && !folder.exists());
+        FsDisk::open(&folder).unwrap();
+        let names = [1, 2, 3, 4].map(|hour| name_of(prefix, &[], hour * HOUR, HOUR).0);
+        for name in names.iter().map(String::as_str).chain(["notes"]) {
+            std::fs::write(folder.join(name), "").unwrap();
+            let private = std::os::unix::fs::PermissionsExt::from_mode(0o600);
+            std::fs::set_permissions(folder.join(name), private).unwrap();
+        }
+        assert_eq!(deleted(1, 4), names[..3]);
+        assert_eq!(deleted(4, 4), names[..0]);
+        assert_eq!(deleted(4, 5), names[..1], "a new period begins");
     }
 
     #[test]

@@ -143,6 +143,7 @@ fn of_the_cluster(command: Command) -> Proposal {
         command,
         proof: None,
         source: None,
+        reason: None,
     }
 }
 

@@ -443,7 +443,7 @@ fn farewell(loot: &Loot) -> [Command; 5] {
 }
 
 /// These need a cluster with a command key, so they cannot be tried on one without.
-fn renewal(loot: &Loot) -> [Command; 9] {
+fn renewal(loot: &Loot) -> [Command; 10] {
     let (ceremony, key) = (CeremonyId(id(70)), KeyId(id(71)));
     let command_key = conclave_core::proof::CommandKey { public: [7; 32], wrapped: Vec::new() };
     let next = NextWrappingKey { wrapped: init(loot).wrapping_key, command_key };
@@ -463,6 +463,7 @@ fn renewal(loot: &Loot) -> [Command; 9] {
         Command::CompleteRecovery(CompleteRecovery { recovery }),
         Command::StopRecovery(StopRecovery { recovery }),
         Command::ConfirmRestore(ConfirmRestore),
+        Command::NoteBackup(NoteBackup),
         Command::ReserveUses(ReserveUses { key, version: 1, set_at: 1, left: 1 }),
         Command::RotateAtLimit(RotateAtLimit(RotateKey {
             key,

@@ -118,5 +118,6 @@ pub fn proposal(number: u128, caller: &Caller, command: &Command) -> Proposal {
         command: command.clone(),
         proof: None,
         source: None,
+        reason: None,
     }
 }

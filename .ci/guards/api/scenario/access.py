@@ -119,4 +119,9 @@ def approvals(s: Session) -> None:
     s.ok("approval approve {id} --sign-key mary.key --token-file mary.token", id=signed)
     s.ok("approval show {id} --bundle bundle.json", id=signed)
     s.ok("approval verify bundle.json --trust trusted")
+    if "conclave --reason" in s.commands.items:
+        s.ok("key create receipts")
+        s.ok("key policy receipts --dual-auth --yes")
+        explained = request("key delete receipts --yes --reason CHG-7")
+        s.ok("approval approve {id} --yes --token-file max.token", id=explained)
     s.ok("approval list")

@@ -64,6 +64,9 @@ def lifecycle(s: Session) -> None:
     s.fails("TOO_EARLY", "key purge {key} --yes --token-file purger.token", key=key)
     s.ok("key restore {key}", key=key)
     s.ok("key enable orders")
+    if "conclave key enable --all" in s.commands.items:
+        s.ok("key disable orders --yes")
+        s.ok("key enable --all --yes")
     s.ok("key history orders")
     s.ok("key list --state Enabled --ring billing")
     s.ok("key list --search ord")

@@ -31,7 +31,11 @@ async fn clocks_that_are_ahead_are_shown_and_believed_by_two() {
     let agree = v1::ApproveRequest { request_id: request_id(), id, signature: None };
     let done = max.approve(agree).await.unwrap().approval.unwrap();
     assert_eq!(done.state, "executed");
-    assert!(done.description.starts_with("put cluster time 96 h forward"), "{}", done.description);
+    assert!(
+        done.description.starts_with("move cluster time forward by 96 h"),
+        "{}",
+        done.description
+    );
     cluster.ahead_ms.store(0, Ordering::SeqCst);
     assert_eq!(jump().await, (None, vec![]));
     assert!(admin.token("max", 60).await.is_ok());

@@ -1,3 +1,5 @@
+mod review;
+
 use crate::testing::{Actor, FakeCluster, reason, request_id};
 use conclave_proto::v1;
 use std::sync::Arc;

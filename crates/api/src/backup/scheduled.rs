@@ -14,7 +14,7 @@ use conclave_core::journal::Operation;
 use conclave_core::limits::{DAY_MS, FOLDER_BYTES};
 use conclave_core::model::{BackupSchedule, KeyRecord};
 use conclave_core::outcome::Effect;
-use conclave_core::replica::StateRead;
+use conclave_core::replica::{BoxFuture, StateRead};
 use conclave_core::roles::Action;
 use conclave_core::state::State;
 use conclave_proto::{rpc, v1};
@@ -29,6 +29,11 @@ const EVERY_S: RangeInclusive<u64> = 60..=365 * DAY_MS / 1_000;
 const KEEP: RangeInclusive<u32> = 1..=10_000;
 /// Bytes of log entries in one point, but for a single entry that is longer.
 const POINT_BYTES: usize = 16 << 20;
+
+/// Lists the files that this node would delete if a schedule were set at a cluster time, or says why it cannot.
+pub type Preview = Box<
+    dyn Fn(BackupSchedule, u64) -> BoxFuture<'static, Result<Vec<String>, String>> + Send + Sync,
+>;
 
 /// A backup that the node has written by itself.
 #[derive(Clone, Debug)]
@@ -151,6 +156,11 @@ impl Backups {
         self.written.store(written.map(Arc::new));
     }
 
+    /// Tells the API how to look into backup folders. Only the first call has an effect.
+    pub fn preview_with(&self, preview: Preview) {
+        self.preview.get_or_init(|| preview);
+    }
+
     /// The newest one, if it has the key as it is now.
     pub(crate) fn with_key(&self, key: &KeyRecord) -> Option<v1::Backup> {
         let written = self.written.load_full()?;
@@ -179,6 +189,39 @@ impl Backups {
         let (log_index, replayed) = (done.index, done.replayed);
         let schedule = request.schedule.clone();
         Ok(v1::BackupScheduleAnswer { schedule, newest: None, log_index, replayed })
+    }
+
+    pub(crate) async fn preview_schedule(
+        &self,
+        call: &Call,
+        request: &v1::PreviewBackupScheduleRequest,
+    ) -> Result<v1::PreviewBackupScheduleAnswer, ApiError> {
+        let point = self.gate.fresh(call).await?;
+        point.judge(call, Action::ManageMembers)?;
+        let schedule = checked(&request.schedule.clone().unwrap_or_default())?;
+        let unreadable = |why: &str| {
+            ApiError::field(
+                "folder",
+                format!("node {} cannot list it: {why}", self.gate.config.node_id),
+            )
+        };
+        let deleted_files = match self.preview.get() {
+            Some(preview) => {
+                let listed = preview(schedule, point.now.at_ms);
+                let listed = tokio::time::timeout(call.deadline.remaining() / 2, listed).await;
+                listed
+                    .map_err(|_| unreadable("it does not respond"))?
+                    .map_err(|why| unreadable(&why))?
+            }
+            // A node without a writer deletes nothing.
+            None => Vec::new(),
+        };
+        Ok(v1::PreviewBackupScheduleAnswer {
+            node: self.gate.config.node_id,
+            deleted: deleted_files.len() as u64,
+            oldest: deleted_files.first().cloned().unwrap_or_default(),
+            newest: deleted_files.last().cloned().unwrap_or_default(),
+        })
     }
 
     pub(crate) async fn get_schedule(

@@ -1,6 +1,7 @@
 use crate::testing::{Actor, FakeCluster, reason, request_id};
 use conclave_core::alarms::AlarmKind;
 use conclave_core::backup::{Header, HeaderError};
+use conclave_core::limits::HOUR_MS;
 use conclave_proto::v1;
 use std::sync::Arc;
 
@@ -70,6 +71,9 @@ async fn a_schedule_says_how_often_how_many_and_where() {
         v1::BackupSchedule { folder: "backups".to_owned(), ..good.clone() },
         v1::BackupSchedule { folder: format!("/{}", "b".repeat(4_096)), ..good.clone() },
     ] {
+        let preview = v1::PreviewBackupScheduleRequest { schedule: Some(bad.clone()) };
+        let refused = olga.preview_backup_schedule(preview).await.unwrap_err();
+        assert_eq!(reason(&refused), "INVALID_ARGUMENT");
         assert_eq!(reason(&set(Some(bad)).await.unwrap_err()), "INVALID_ARGUMENT");
     }
     for schedule in [Some(good), None] {
@@ -92,4 +96,52 @@ async fn a_state_that_was_made_up_is_never_unsealed() {
     }
     assert!(cluster.submit(1, &shares[2]).await.is_err());
     assert!(node.is_sealed());
+}
+
+/// The text of the alarm `backup_missing`, if it stands.
+async fn missing(actor: &Actor) -> Option<String> {
+    let status = actor.status(v1::StatusRequest::default()).await.unwrap();
+    let mut alarms = status.cluster.unwrap().alarms.into_iter();
+    alarms.find(|alarm| alarm.kind == "backup_missing").map(|alarm| alarm.text)
+}
+
+#[tokio::test]
+async fn a_backup_saved_by_hand_counts_on_every_node_for_26_hours() {
+    let (cluster, admin, _) = FakeCluster::current(2).await;
+    let olga = admin.colleague("olga", "Operator").await;
+    let elsewhere = olga.at(&cluster.nodes[1]);
+    assert_eq!(missing(&olga).await, None, "there is no key");
+    admin.key("orders").await;
+    let mut part = olga.read_backup(new()).await.unwrap();
+    let mut offset = part.data.len() as u64;
+    let text = missing(&olga).await.expect("only a part was fetched");
+    assert!(text.ends_with("none is scheduled, and none was saved by hand"), "{text}");
+    while offset < part.length {
+        part = olga.read_backup(v1::ReadBackupRequest { id: part.id, offset }).await.unwrap();
+        offset += part.data.len() as u64;
+    }
+    cluster.nodes[1].restart();
+    cluster.clock.advance_ms(26 * HOUR_MS - 1);
+    assert_eq!(missing(&elsewhere).await, None);
+    cluster.clock.advance_ms(1);
+    let text = missing(&elsewhere).await.unwrap();
+    assert!(text.ends_with("saved by hand 26 h ago"), "{text}");
+}
+
+#[tokio::test]
+async fn a_schedule_counts_while_one_node_can_write() {
+    let (cluster, admin, _) = FakeCluster::current(2).await;
+    let olga = admin.colleague("olga", "Operator").await;
+    admin.key("orders").await;
+    let schedule = Some(v1::BackupSchedule { every_s: 60, keep: 1, folder: "/b".to_owned() });
+    let request = v1::ScheduleBackupsRequest { request_id: request_id(), schedule };
+    olga.schedule_backups(request).await.unwrap();
+    assert_eq!(missing(&olga).await, None);
+    cluster.nodes[0].alarms.raise(AlarmKind::BackupFails, "full", "free some", 0);
+    assert_eq!(missing(&olga).await, None, "node 2 still writes");
+    cluster.nodes[1].restart();
+    let text = missing(&olga).await.expect("node 2 is sealed");
+    assert!(text.contains("no node can write the scheduled ones"), "{text}");
+    cluster.nodes[0].restart();
+    assert_eq!(missing(&olga).await, None, "no key changes in a sealed cluster");
 }

@@ -68,8 +68,11 @@ impl Desk<'_> {
         has_missed: bool,
     ) -> Result<Outgoing, ApiError> {
         let said = match recipient.is_told_by_mail() {
-            true => words::say_briefly(state, events),
-            false => events.iter().map(|event| (event.seq, words::say(state, event))).collect(),
+            true => words::say_briefly(state, self.point, events),
+            false => events
+                .iter()
+                .map(|event| (event.seq, words::say(state, self.point, event)))
+                .collect(),
         };
         let reader = match recipient.is_principal() {
             true => Reader::Principal(&recipient.name),

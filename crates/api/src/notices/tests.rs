@@ -71,7 +71,12 @@ async fn unsealed() -> (Arc<FakeCluster>, Actor, Vec<String>) {
         config.notices = Notices(Some(BOX.with(Arc::clone)));
     });
     cluster.upgrade();
-    cluster.opened().await
+    let (cluster, admin, shares) = cluster.opened().await;
+    // Otherwise the first key raises the alarm `backup_missing`, which is an event too.
+    let schedule = Some(v1::BackupSchedule { every_s: 60, keep: 1, folder: "/b".to_owned() });
+    let request = v1::ScheduleBackupsRequest { request_id: request_id(), schedule };
+    admin.colleague("backups", "Operator").await.schedule_backups(request).await.unwrap();
+    (cluster, admin, shares)
 }
 
 /// All nodes look for alarms, and for what is to be told, for so long.
@@ -356,4 +361,52 @@ async fn principals_may_give_their_subscriptions_the_same_name() {
     assert_eq!((owners, second.next_cursor), (["rita", "wendy"], None));
     assert_eq!(remove(&admin, "wendy/hook").await, Ok(()));
     assert_eq!(page(None).await.unwrap().subscriptions[0].owner, "rita");
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_approver_is_told_what_a_request_is_about() {
+    let (cluster, admin, _) = unsealed().await;
+    let courier = BOX.with(Arc::clone);
+    let mary = admin.colleague("mary", "Manager").await;
+    let key = admin.key("orders").await;
+    admin.register("orders", "s3:archive", false).await.unwrap();
+    admin.seal_up("orders", b"plain").await.unwrap();
+    cluster.nodes[0].shared().reporter.report_all().await;
+    let events = vec!["approval.waits".to_owned()];
+    let webhook = v1::AddSubscriptionRequest { events, ..hook("https://good.example/") };
+    let (name, to) = ("mail".to_owned(), Some(To::Email("mary@shop.example".to_owned())));
+    let mail = v1::AddSubscriptionRequest { request_id: request_id(), name, to, ..webhook.clone() };
+    mary.add_subscription(webhook).await.unwrap();
+    mary.add_subscription(mail).await.unwrap();
+    let policy = v1::SetApprovalPolicyRequest {
+        request_id: request_id(),
+        scope: "key:orders".to_owned(),
+        preset: "dual-delete".to_owned(),
+        ..Default::default()
+    };
+    admin.set_approval_policy(policy).await.unwrap();
+    let why = format!("{} Registered resources: none.", "moved ".repeat(12).trim());
+    let requester = admin.clone().with_metadata("x-conclave-reason", &why);
+    requester.delete("orders", true).await.unwrap_err();
+    run_for(&cluster, 5).await;
+
+    let mail = lock(&courier.mails).pop().unwrap();
+    for line in [
+        "\nCommand:  delete key orders (1 version, protects 1 resource) of instance\n",
+        "\nInstance: default\n",
+        &format!("\nKey:      {key}\n"),
+        "\nAliases:  orders\n",
+        "\nThe requester's reason:\n> moved moved ",
+        "\n> Registered resources: none.\n",
+        "\nUses in the last 30 days:\n- admin: 1 x Encrypt, last on ",
+        "\nRegistered resources:\n- s3:archive\n",
+    ] {
+        assert!(mail.text.contains(line), "{line:?} is missing:\n{}", mail.text);
+    }
+    assert!(!mail.subject.contains("moved"), "{}", mail.subject);
+    let message: Value = serde_json::from_str(&lock(&courier.posts).pop().unwrap().body).unwrap();
+    let (data, impact) = (&message["data"], &message["data"]["impact"]);
+    assert_eq!([&data["reason"], &data["instance"], &data["key_id"]], [&why, "default", &key]);
+    assert_eq!(impact["recent"][0]["principal"], "admin");
+    assert_eq!(impact["registrations"][0]["resource"], "s3:archive");
 }

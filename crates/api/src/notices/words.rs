@@ -1,5 +1,7 @@
 //! Events in words, for people, and as JSON, for programs.
 
+use super::approval::Summary;
+use crate::read_point::ReadPoint;
 use conclave_core::approvals::ApprovalRecord;
 use conclave_core::ids::{KeyId, PrincipalId};
 use conclave_core::instances::DEFAULT;
@@ -31,6 +33,8 @@ pub(super) struct Said {
     headline: String,
     /// What that means: whole sentences, or nothing.
     meaning: String,
+    /// Lines that a mail shows below the sentences, already wrapped.
+    details: String,
     /// What the reader may want to do.
     commands: Vec<String>,
     /// The facts, for programs.
@@ -40,7 +44,15 @@ pub(super) struct Said {
 impl Said {
     fn new(topic: &'static str, at_ms: u64, headline: impl Into<String>) -> Said {
         let (meaning, commands, facts) = (String::new(), Vec::new(), Map::new());
-        Said { topic, at_ms, headline: headline.into(), meaning, commands, facts }
+        Said {
+            topic,
+            at_ms,
+            headline: headline.into(),
+            meaning,
+            details: String::new(),
+            commands,
+            facts,
+        }
     }
 
     fn meaning(mut self, meaning: impl Into<String>) -> Said {
@@ -80,7 +92,7 @@ impl Said {
 }
 
 /// Tells of an event.
-pub(super) fn say(state: &State<'_>, event: &EventRecord) -> Said {
+pub(super) fn say(state: &State<'_>, point: &ReadPoint, event: &EventRecord) -> Said {
     let by = event.by.map(|id| name_of(state, id));
     let said = match event.key.filter(|_| event.kind.topic().is_about_a_key()) {
         Some(id) => {
@@ -91,13 +103,26 @@ pub(super) fn say(state: &State<'_>, event: &EventRecord) -> Said {
         }
         None => of_cluster(state, event, &by_whom(by.as_deref())),
     };
-    said.fact("by", by)
+    let mut said = said.fact("by", by);
+    // Only principals who can approve a request are told of it, and they may see the details of its key.
+    if let EventKind::ApprovalWaits { approval } = event.kind
+        && let Some(record) = state.approval(approval)
+    {
+        let summary = Summary::of(state, point, &record);
+        said.details = summary.text();
+        said.facts.extend(summary.facts());
+    }
+    said
 }
 
 /// Tells of many events in one mail.
-pub(super) fn say_briefly(state: &State<'_>, events: &[EventRecord]) -> Vec<(u64, Said)> {
+pub(super) fn say_briefly(
+    state: &State<'_>,
+    point: &ReadPoint,
+    events: &[EventRecord],
+) -> Vec<(u64, Said)> {
     let said = selected(events).into_iter().map(|(event, left_out)| {
-        let mut said = say(state, event);
+        let mut said = say(state, point, event);
         if left_out > 0 {
             let more = format!("{left_out} events before this are left out.");
             said.meaning = format!("{} {more}", said.meaning).trim_start().to_owned();
@@ -399,6 +424,9 @@ pub(super) fn mail(cluster: &str, to: &Reader<'_>, said: &[Said], has_missed: bo
     for said in said {
         text.push_str(&format!("{}\n", minute(said.at_ms)));
         text.push_str(&wrapped(&said.sentences()));
+        if !said.details.is_empty() {
+            text.push_str(&format!("\n{}", said.details));
+        }
         if !said.commands.is_empty() {
             text.push('\n');
         }
@@ -426,10 +454,21 @@ pub(super) fn mail(cluster: &str, to: &Reader<'_>, said: &[Said], has_missed: bo
 
 /// Lines that are not too long. Words are never broken.
 fn wrapped(text: &str) -> String {
+    wrapped_at(text, LINE)
+}
+
+/// The same with a prefix before each line: `first` before the first, and `rest`, of the same width, before the others.
+pub(super) fn prefixed(first: &str, rest: &str, text: &str) -> String {
+    let lines = wrapped_at(text, LINE - first.len());
+    let prefixes = std::iter::once(first).chain(std::iter::repeat(rest));
+    prefixes.zip(lines.lines()).flat_map(|(prefix, line)| [prefix, line, "\n"]).collect()
+}
+
+fn wrapped_at(text: &str, width: usize) -> String {
     let (mut lines, mut length) = (String::new(), 0);
     for word in text.split_whitespace() {
         let with_word = length + usize::from(length > 0) + word.chars().count();
-        if length > 0 && with_word > LINE {
+        if length > 0 && with_word > width {
             lines.push('\n');
             length = 0;
         }
@@ -453,7 +492,7 @@ fn time(at_ms: u64) -> Option<String> {
     crate::render::rfc3339(at_ms)
 }
 
-fn minute(at_ms: u64) -> String {
+pub(super) fn minute(at_ms: u64) -> String {
     shown("%Y-%m-%d %H:%M UTC", at_ms)
 }
 

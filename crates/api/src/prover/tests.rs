@@ -46,6 +46,7 @@ async fn what_nobody_has_proven_is_refused_whoever_proposes_it() {
         command: Command::Seal(Seal),
         proof: None,
         source: None,
+        reason: None,
     };
     assert_eq!(cluster.commit(forged).outcome, Outcome::Refused(Refusal::NotProven));
 }

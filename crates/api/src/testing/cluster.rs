@@ -144,7 +144,7 @@ impl FakeCluster {
         self.commit_own(Command::RaiseFeatureLevel(RaiseFeatureLevel { level }));
     }
 
-    fn commit_own(&self, command: Command) -> Applied {
+    pub(crate) fn commit_own(&self, command: Command) -> Applied {
         self.commit(Proposal {
             caller: Caller::Cluster,
             request: RequestId::NONE,
@@ -153,6 +153,7 @@ impl FakeCluster {
             command,
             proof: None,
             source: None,
+            reason: None,
         })
     }
 

@@ -4,12 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use conclave_client::{Error, Reason, v1};
+use conclave_core::approvals::description::{Names, describe};
 use conclave_core::approvals::policy::Quorum;
 use conclave_core::approvals::statement::{Signature, Statement};
 use conclave_core::codec;
 use conclave_core::command::Command;
 use conclave_core::ids::{ApprovalId, KeyspaceId, PrincipalId};
 use data_encoding::{BASE64, HEXLOWER};
+use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use uuid::Uuid;
@@ -62,9 +64,18 @@ pub(super) fn statement(approval: &v1::Approval) -> Option<Statement> {
     })
 }
 
-/// The command with all of its parameters, read from what is signed.
+/// The command in words, with all of its parameters. It comes from the signed bytes alone, so objects appear as ids.
 pub(super) fn command(statement: &Statement) -> Option<String> {
-    codec::decode::<Command>(&statement.command).ok().map(|command| format!("{command:?}"))
+    codec::decode::<Command>(&statement.command).ok().map(|command| describe(&command, &Ids))
+}
+
+struct Ids;
+
+impl Names for Ids {
+    fn time(&self, at_ms: u64) -> String {
+        let time = i64::try_from(at_ms).ok().and_then(|ms| Timestamp::from_millisecond(ms).ok());
+        time.map_or_else(|| "after the year 9999".to_owned(), |time| time.to_string())
+    }
 }
 
 /// A node that is older than this command line.
@@ -133,6 +144,7 @@ pub(super) fn verify(bundle: &Path, trust: &Path) -> Outcome {
         return Err(refused(text, "wait for the others, then write the bundle again"));
     }
     let command = command(&statement).ok_or_else(damaged)?;
+    let name = codec::decode::<Command>(&statement.command).map_err(|_| damaged())?.name();
     let names: Vec<_> = approvers.into_iter().collect();
     let text = table::fields(&[
         ("command", command.clone()),
@@ -143,7 +155,7 @@ pub(super) fn verify(bundle: &Path, trust: &Path) -> Outcome {
     let (approval, keyspace) = (bundle.approval, bundle.keyspace);
     let json = json!({
         "valid": true, "approval": approval, "keyspace": keyspace, "command": command,
-        "digest": digest, "signed_by": names, "needed": needed,
+        "command_name": name, "digest": digest, "signed_by": names, "needed": needed,
     });
     Ok(Answer::new(json, text))
 }

@@ -14,7 +14,7 @@ pub(super) async fn run(key: &str, client: &Client) -> Outcome {
     Ok(Answer::new(impact_json(&impact), impact_text(&impact)))
 }
 
-fn impact_json(impact: &v1::ImpactAnswer) -> Value {
+pub(crate) fn impact_json(impact: &v1::ImpactAnswer) -> Value {
     json!({
         "key_id": impact.key_id,
         "registrations": registrations_json(&impact.registrations),

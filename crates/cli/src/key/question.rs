@@ -1,6 +1,8 @@
 //! What is shown before a verb disables or destroys a key.
 
 use conclave_client::{Error, v1};
+use conclave_core::codec;
+use conclave_core::command::Command;
 
 use super::registration::{registrations_count, registrations_text};
 use super::text::state;
@@ -34,7 +36,7 @@ pub(super) fn delete(key: &v1::Key, impact: &v1::ImpactAnswer, force: bool) -> S
         other => other,
     });
     format!(
-        "{}.\n{}{}{}No node encrypts or decrypts with it from now on; {destroyed}. {}",
+        "{}.\n{}{}{}After this command no node encrypts or decrypts with it; {destroyed}. {}",
         present(key),
         recent_text(impact),
         registrations(impact),
@@ -69,11 +71,28 @@ pub(super) fn purge(key: &v1::Key, impact: &v1::ImpactAnswer) -> String {
         None => String::new(),
     };
     format!(
-        "{}.\n{}The key is removed permanently and only a tombstone is left: data encrypted with \
+        "{}.\n{}{}The key is removed permanently and only a tombstone is left: data encrypted with \
          it can never be decrypted again.{otherwise}",
         present(key),
+        recent_text(impact),
         registrations(impact),
     )
+}
+
+/// What an approver is shown about the key of a request: the same as the requester was. `None` if the node has sent
+/// no details.
+pub(crate) fn for_approver(approval: &v1::Approval) -> Option<String> {
+    let details = approval.key_details.as_ref()?;
+    let impact = details.impact.as_ref()?;
+    let key = v1::Key { registrations: impact.registrations.clone(), ..details.key.clone()? };
+    let command = approval.statement.as_ref().and_then(|it| codec::decode(&it.command).ok());
+    Some(match command {
+        Some(Command::DisableKey(_)) => disable(&key, impact),
+        Some(Command::DeleteKey(command)) => delete(&key, impact, command.force),
+        Some(Command::DeleteNow(_)) => delete_now(&key, impact),
+        Some(Command::PurgeKey(_)) => purge(&key, impact),
+        _ => format!("{}.\n{}{}", present(&key), recent_text(impact), registrations(impact)),
+    })
 }
 
 /// In place of the above, if the caller may not look at the key.

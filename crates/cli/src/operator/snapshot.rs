@@ -1,5 +1,7 @@
 //! `conclave operator snapshot …`, and `recover-quorum`.
 
+mod schedule;
+
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
@@ -11,9 +13,7 @@ use crate::files::{Existing, OutFile};
 use crate::globals::Globals;
 use crate::offline::{Offline, Work};
 use crate::output::{Answer, Outcome};
-use crate::values::{
-    backup_json, backup_text, parse_seconds, parse_time, seconds_text, time_json, time_text,
-};
+use crate::values::{parse_time, time_json, time_text};
 
 /// Verbs of `operator snapshot`.
 #[derive(Debug, Subcommand)]
@@ -27,7 +27,7 @@ pub enum SnapshotVerb {
     /// Show, set or end the schedule by which each unsealed node makes backups by itself
     ///
     /// To its newest backup a node adds every change within seconds.
-    Schedule(ScheduleArgs),
+    Schedule(schedule::ScheduleArgs),
     /// Make the data directory of a new cluster from a backup
     ///
     /// Start the node on it, unseal it with the shares of the backup, and let other nodes join it.
@@ -47,23 +47,6 @@ pub struct SaveArgs {
 pub struct FileArg {
     /// The backup
     file: PathBuf,
-}
-
-/// Arguments of `operator snapshot schedule`.
-#[derive(Debug, Args)]
-pub struct ScheduleArgs {
-    /// Make no more backups; files that are there stay
-    #[arg(value_parser = ["off"], conflicts_with_all = ["every", "keep", "to"])]
-    off: Option<String>,
-    /// Time from one backup to the next, 1m to 365d
-    #[arg(long, value_name = "DURATION", value_parser = parse_seconds, default_value = "6h", requires = "to")]
-    every: u64,
-    /// How many backups each node keeps
-    #[arg(long, value_name = "N", default_value_t = 28, requires = "to")]
-    keep: u32,
-    /// Absolute path of a folder on the host of each node
-    #[arg(long, value_name = "DIR")]
-    to: Option<String>,
 }
 
 /// Arguments of `operator snapshot restore`.
@@ -101,7 +84,7 @@ pub struct RecoverArgs {
 pub(super) async fn run(verb: SnapshotVerb, globals: &Globals, offline: Offline) -> Outcome {
     let work = match verb {
         SnapshotVerb::Save(SaveArgs { out }) => return save(&out, globals, offline).await,
-        SnapshotVerb::Schedule(args) => return schedule(args, globals).await,
+        SnapshotVerb::Schedule(args) => return schedule::run(args, globals).await,
         SnapshotVerb::Inspect(FileArg { file }) => Work::Inspect { file },
         SnapshotVerb::Verify(FileArg { file }) => Work::Verify { file },
         SnapshotVerb::Restore(RestoreArgs { file, data_dir, ledgers, accept_ledger_as_of }) => {
@@ -143,39 +126,6 @@ async fn save(out: &Path, globals: &Globals, offline: Offline) -> Outcome {
     let nobody =
         || Error::new(conclave_client::Reason::Unreachable, "no address was given", "set `addrs`");
     Err(refused.unwrap_or_else(nobody).into())
-}
-
-async fn schedule(args: ScheduleArgs, globals: &Globals) -> Outcome {
-    let (client, request_id) = (globals.client()?, globals.request_id());
-    let ScheduleArgs { off, every: every_s, keep, to } = args;
-    let schedule = to.map(|folder| v1::BackupSchedule { every_s, keep, folder });
-    let answer = match schedule.is_some() || off.is_some() {
-        true => {
-            client.schedule_backups(v1::ScheduleBackupsRequest { request_id, schedule }).await?
-        }
-        false => client.get_backup_schedule().await?,
-    };
-    let json = json!({
-        "schedule": answer.schedule.as_ref().map(|schedule| json!({
-            "every_s": schedule.every_s,
-            "keep": schedule.keep,
-            "folder": schedule.folder,
-        })),
-        "newest": answer.newest.as_ref().map(backup_json),
-        "log_index": answer.log_index,
-        "replayed": answer.replayed,
-    });
-    let mut text = match answer.schedule {
-        None => "nodes make no backups by themselves\n".to_owned(),
-        Some(v1::BackupSchedule { every_s, keep, folder }) => format!(
-            "each unsealed node makes a backup every {} in {folder}, and keeps {keep}\n",
-            seconds_text(every_s)
-        ),
-    };
-    if let Some(newest) = &answer.newest {
-        text += &format!("newest: {}\n", backup_text(newest));
-    }
-    Ok(Answer::new(json, text))
 }
 
 /// Gets all parts of a backup, from the first answer on; gives the last one.

@@ -127,10 +127,11 @@ pub(super) async fn show(visit: &Visit) -> Result<Answer, Trouble> {
 /// Where a role holds. A ring is shown with its instance: `ring:shop/billing`.
 fn place(visit: &Visit) -> Result<(Caller, String), Trouble> {
     let scope = visit.form("scope");
-    match scope.strip_prefix("ring:").and_then(|ring| ring.split_once('/')) {
-        Some((instance, ring)) => Ok((visit.within(instance)?, format!("ring:{ring}"))),
-        None => Ok((visit.caller.clone(), scope.to_owned())),
-    }
+    let (caller, scope) = match scope.strip_prefix("ring:").and_then(|ring| ring.split_once('/')) {
+        Some((instance, ring)) => (visit.within(instance)?, format!("ring:{ring}")),
+        None => (visit.caller.clone(), scope.to_owned()),
+    };
+    Ok((visit.with_reason(&caller)?, scope))
 }
 
 pub(super) async fn change(visit: &Visit) -> Result<Answer, Trouble> {

@@ -1,5 +1,6 @@
 //! What waits for several people, and what became of it.
 
+use super::recent_uses::RecentUses;
 use crate::answer::Answer;
 use crate::frame::{Frame, Said};
 use crate::show::{Described, Time, time};
@@ -45,6 +46,8 @@ struct ApprovalPage {
     missing: u32,
     is_own: bool,
     is_open: bool,
+    uses: RecentUses,
+    registrations: Vec<v1::Registration>,
 }
 
 fn row(asked: &v1::Approval) -> Row {
@@ -84,7 +87,8 @@ pub(super) async fn show(visit: &Visit, id: &str) -> Result<Answer, Trouble> {
     let request = v1::GetApprovalRequest { id: id.to_owned() };
     let (frame, found) =
         try_join!(Frame::of(visit, "approvals"), visit.call::<rpc::GetApproval>(request))?;
-    let asked = found.approval.unwrap_or_default();
+    let mut asked = found.approval.unwrap_or_default();
+    let impact = asked.key_details.take().and_then(|details| details.impact);
     let agreements = asked.agreements.iter().map(|agreement| {
         let is_signed = agreement.signature.is_some();
         (agreement.principal.clone(), time(agreement.at.as_ref()), is_signed)
@@ -97,6 +101,8 @@ pub(super) async fn show(visit: &Visit, id: &str) -> Result<Answer, Trouble> {
         missing: asked.needed.saturating_sub(agreed(&asked) as u32),
         is_own: asked.requested_by == frame.person,
         is_open: asked.state == "open",
+        uses: RecentUses::of(impact.as_ref()),
+        registrations: impact.map(|impact| impact.registrations).unwrap_or_default(),
         frame,
         asked,
     }))

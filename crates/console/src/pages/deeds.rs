@@ -1,17 +1,15 @@
 //! What can be done with a key: who is asked what before it is done.
 
 use super::if_permitted;
+use super::recent_uses::RecentUses;
 use crate::answer::Answer;
 use crate::frame::{Frame, Permissions, Said, permissions};
 use crate::show::{Time, name_of, span, time};
-use crate::trouble::{Refused, Trouble, words};
+use crate::trouble::{Refused, Trouble};
 use crate::visit::{ROOT, Visit};
 use askama::Template;
 use conclave_proto::{rpc, v1};
 use futures::try_join;
-
-/// Uses that are shown before somebody confirms.
-const RECENT: usize = 10;
 
 /// Something that can be done with a key.
 struct Deed {
@@ -138,10 +136,7 @@ struct Ask {
     /// What can be taken back, and until when.
     way_back: String,
     back_until: Option<Time>,
-    /// Whether the reader may know who uses it.
-    is_known: bool,
-    recent: Vec<(String, String, Option<Time>, u64)>,
-    data_keys: u64,
+    uses: RecentUses,
     registrations: Vec<v1::Registration>,
 }
 
@@ -161,11 +156,8 @@ pub(super) async fn ask(visit: &Visit, key: &str, deed: &str) -> Result<Answer, 
         permissions(visit, &scope),
         async { if_permitted(visit.call::<rpc::GetImpact>(named()).await.map(Some)) },
     )?;
-    let (is_known, impact) = (impact.is_some(), impact.unwrap_or_default());
+    let (uses, impact) = (RecentUses::of(impact.as_ref()), impact.unwrap_or_default());
     let found = found.key.unwrap_or_else(|| v1::Key { id: key.to_owned(), ..Default::default() });
-    let recent = impact.recent.into_iter().take(RECENT).map(|used| {
-        (used.principal, words(&used.operation), time(used.last_at.as_ref()), used.count)
-    });
     let destroys = time(impact.destroys_at.as_ref());
     let (way_back, back_until) = way_back(deed, &found, destroys);
     Ok(Answer::page(&Ask {
@@ -176,9 +168,7 @@ pub(super) async fn ask(visit: &Visit, key: &str, deed: &str) -> Result<Answer, 
         approvers: may.approvers(deed.action),
         way_back,
         back_until,
-        is_known,
-        recent: recent.collect(),
-        data_keys: impact.data_keys,
+        uses,
         registrations: impact.registrations,
     }))
 }

@@ -170,7 +170,7 @@ pub(super) async fn create(visit: &Visit) -> Result<Answer, Trouble> {
         rotate_every_s: days * DAY_S,
         ..Default::default()
     };
-    let caller = visit.within(visit.form("instance"))?;
+    let caller = visit.with_reason(&visit.within(visit.form("instance"))?)?;
     let answer = caller.call::<rpc::CreateKey>(request).await?;
     Ok(Answer::go(format!("{ROOT}/keys/{}?said=created", answer.key_id)))
 }

@@ -76,6 +76,10 @@ pub struct ApprovalRecord {
     /// Until when custodians' recovery keeps it from expiring, in milliseconds since the Unix epoch.
     #[n(19)]
     pub held_until_ms: Option<u64>,
+    /// Why the requester wants the command. It is not part of the [`Statement`], so that clients of earlier releases
+    /// can still sign and verify.
+    #[n(20)]
+    pub reason: Option<String>,
 }
 
 impl Stored for ApprovalRecord {}

@@ -1,6 +1,8 @@
 //! Backups that nodes make by themselves.
 
 use crate::access::Authenticated;
+use crate::facts::Facts;
+use crate::features;
 use crate::grant::Scope;
 use crate::limits;
 use crate::model::BackupSchedule;
@@ -21,6 +23,19 @@ pub struct ScheduleBackups {
 impl Rules for ScheduleBackups {
     fn about(&self) -> About {
         About::of_place("ScheduleBackups", Action::ManageMembers, Scope::Cluster)
+    }
+
+    fn facts(&self) -> Facts {
+        match &self.schedule {
+            Some(BackupSchedule { every_ms, keep, folder }) => {
+                Facts::one("every_s", every_ms / 1_000).and("keep", keep).and("folder", folder)
+            }
+            None => Facts::one("schedule", "off"),
+        }
+    }
+
+    fn facts_since(&self) -> u32 {
+        features::TRACKED_BACKUPS
     }
 
     fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {

@@ -96,6 +96,9 @@ pub struct MachineRecord {
     /// Set while ticks release the keys that a confirmed restore still holds.
     #[n(19)]
     pub releases_holds: Option<bool>,
+    /// When a backup was last saved by hand, in cluster time.
+    #[n(20)]
+    pub backup_saved_ms: Option<u64>,
 }
 
 /// Which audit records are in the state.

@@ -121,6 +121,7 @@ impl Command {
             | Command::ScheduleBackups(_)
             | Command::AnchorAudit(_)
             | Command::CountUses(_)
+            | Command::NoteBackup(_)
             | Command::NoteDeliveries(_)
             | Command::TellAlarms(_) => Lost,
         }

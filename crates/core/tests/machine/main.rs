@@ -4,14 +4,17 @@
 #![allow(clippy::unwrap_used, clippy::panic, missing_docs)]
 
 mod acceptance;
+mod approval_reasons;
 mod approvals;
 mod audit;
+mod backups;
 mod boundaries;
 mod bounds;
 mod counts;
 mod credentials;
 mod deletion;
 mod derived;
+mod descriptions;
 mod dice;
 mod encodings;
 mod examples;

@@ -132,6 +132,7 @@ impl Author {
             command,
             proof: None,
             source: None,
+            reason: None,
         }
     }
 

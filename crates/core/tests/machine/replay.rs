@@ -202,6 +202,12 @@ fn the_random_log_reaches_what_can_be_reached() {
             seen.note(&entry, &answer);
         }
     }
+    // It has no parameters to vary.
+    let mut script = crate::script::Script::unsealed();
+    let proposal =
+        script.cluster().proposal(Command::NoteBackup(conclave_core::command::NoteBackup));
+    let answer = script.apply(proposal.clone());
+    seen.note(&Entry { stamp: script.machine.state().machine().time(), proposal }, &answer);
     println!("{seen:#?}");
     let mut names: BTreeSet<_> = crate::examples::commands().iter().map(Command::name).collect();
     names.extend([

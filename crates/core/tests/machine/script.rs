@@ -275,6 +275,7 @@ impl Act<'_> {
             command,
             proof: None,
             source: None,
+            reason: None,
         }
     }
 

@@ -171,6 +171,7 @@ fn the_cluster_itself_does_only_what_is_due() {
             Command::Tick(Tick)
             | Command::AnchorAudit(_)
             | Command::CountUses(_)
+            | Command::NoteBackup(_)
             | Command::NoteDeliveries(_)
             | Command::TellAlarms(_) => {
                 assert_eq!(answer, Ok(Effect::Ticked { keys: 0, lapsed: 0 }));

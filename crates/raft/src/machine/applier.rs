@@ -535,6 +535,7 @@ mod tests {
                     command: raise,
                     proof: None,
                     source: None,
+                    reason: None,
                 },
             };
             let payload = EntryPayload::Normal(Payload::command(entry_of));

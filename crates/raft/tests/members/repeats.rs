@@ -63,6 +63,7 @@ impl Stage {
             command,
             proof: None,
             source: None,
+            reason: None,
         };
         self.members[self.follower].node.propose(proposal, PATIENCE).await
     }

@@ -74,6 +74,7 @@ fn given(caller: Caller, command: Command) -> Proposal {
         command,
         proof: None,
         source: None,
+        reason: None,
     }
 }
 

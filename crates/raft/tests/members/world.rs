@@ -413,6 +413,7 @@ pub fn proposal(number: u128) -> Proposal {
         }),
         proof: None,
         source: None,
+        reason: None,
     }
 }
 

@@ -4,7 +4,7 @@ use conclave_client::{Client, Error, Reason, v1};
 use conclave_formats::ciphertext;
 
 use super::folder::Folder;
-use super::layout::{Layout, Place};
+use super::layout::Layout;
 use crate::failure::Failure;
 
 /// Alias of the first key.
@@ -27,11 +27,7 @@ pub struct Round {
 /// # Errors
 /// A call was refused, or a file cannot be used.
 pub async fn run(folder: &Folder, layout: &Layout) -> Result<Round, Failure> {
-    let client = Client::builder()
-        .addrs(layout.nodes.iter().map(Place::api))
-        .ca_cert(folder.pki().join("ca.pem"))
-        .token_file(folder.token())
-        .build()?;
+    let client = layout.client(folder, &folder.token())?;
     let key_id = key(&client).await?;
     let file = |name: &str| folder.path("demo").join(name);
     let plain = match folder.read(&file("plain.txt"))? {

@@ -97,6 +97,21 @@ impl Folder {
         self.path("admin.token")
     }
 
+    /// The token of the principal with the role Operator.
+    pub fn operator_token(&self) -> PathBuf {
+        self.path("operator.token")
+    }
+
+    /// The scheduled backups of all nodes.
+    pub fn backups(&self) -> PathBuf {
+        self.path("backups")
+    }
+
+    /// Renames a file in the folder.
+    pub fn rename(&self, from: &Path, to: &Path) -> Result<(), Failure> {
+        fs::rename(from, to).map_err(|error| cannot_be_used(to, &error))
+    }
+
     /// Makes a directory in the folder, 0700.
     pub fn make_directory(&self, path: &Path) -> Result<(), Failure> {
         make_private(path).map_err(|error| cannot_be_used(path, &error))

@@ -3,8 +3,10 @@
 
 use std::io;
 use std::net::{Ipv4Addr, TcpListener};
+use std::path::Path;
 use std::time::Duration;
 
+use conclave_client::{Client, Error};
 use conclave_core::seams::Entropy;
 
 use super::folder::Folder;
@@ -96,6 +98,18 @@ impl Layout {
         let member =
             |place: &Place| InitialMember { id: place.id, peer: place.peer(), api: place.api() };
         self.nodes.iter().map(member).collect()
+    }
+
+    /// A client of all nodes that authenticates with a token.
+    ///
+    /// # Errors
+    /// The token or the CA certificate cannot be read.
+    pub fn client(&self, folder: &Folder, token_file: &Path) -> Result<Client, Error> {
+        Client::builder()
+            .addrs(self.nodes.iter().map(Place::api))
+            .ca_cert(folder.pki().join("ca.pem"))
+            .token_file(token_file)
+            .build()
     }
 
     fn fresh(nodes: u32, base_port: u16) -> Result<Layout, Failure> {

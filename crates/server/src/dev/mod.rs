@@ -2,10 +2,12 @@
 //!
 //! The nodes are `conclave server` processes of this very binary; everything they and the user need
 //! lies in one folder. [`folder`] and [`layout`] say where, [`prepare`] makes it, [`nodes`] runs the
-//! processes, [`ceremony`] initialises and unseals, [`demo`] proves that it works, [`report`] tells.
+//! processes, [`ceremony`] initialises and unseals, [`backups`] schedules backups, [`demo`] proves that it
+//! works, [`report`] tells.
 //!
 //! Deliberately absent: restarting nodes, and anything that a real cluster could not do.
 
+mod backups;
 mod ceremony;
 mod demo;
 mod folder;
@@ -96,6 +98,11 @@ async fn first_round(
     nodes.start(folder, layout).await?;
     let opened = async {
         let cluster = ceremony::open(folder, layout, &progress).await?;
+        progress.step("scheduling backups");
+        // In a folder of an earlier release, a policy or a disabled principal can prevent this. The cluster still works.
+        if let Err(failure) = backups::schedule(folder, layout).await {
+            say_on_stderr(&format!("warning: backups are not scheduled\n{failure}"));
+        }
         progress.step("key \"demo\": encrypting, decrypting and comparing a file");
         let round = demo::run(folder, layout).await?;
         Ok::<_, Failure>((cluster, round))

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use serde_json::json;
 
+use super::backups::OPERATOR;
 use super::ceremony::{Cluster, SHARES, THRESHOLD};
 use super::demo::ALIAS;
 use super::folder::Folder;
@@ -53,6 +54,7 @@ fn dev_json(folder: &Folder, layout: &Layout, nodes: &Nodes, made: &Made<'_>) ->
         "shares": shares,
         "threshold": THRESHOLD,
         "token_file": folder.token(),
+        "operator_token_file": folder.operator_token(),
         "ca_cert": folder.pki().join("ca.pem"),
         "key_id": made.key_id,
         "alias": ALIAS,
@@ -88,6 +90,8 @@ fn readme(folder: &Folder) -> String {
          pki/           certificate authority and certificates of nodes, operator and admin\n\
          shares/        the {SHARES} shares of the root key; any {THRESHOLD} unseal the cluster\n\
          admin.token    token of principal \"admin\"; does not expire\n\
+         operator.token token of principal \"{OPERATOR}\", which manages backups and members; expires after a year\n\
+         backups/       scheduled backups of all nodes\n\
          node-N/        configuration, log, process id and data directory of each node\n\
          demo/          a file, its ciphertext under key \"{ALIAS}\", and the decrypted file\n\
          \n\

@@ -362,6 +362,7 @@ impl Script {
             command,
             proof: None,
             source: None,
+            reason: None,
         };
         let entry = Entry { stamp: Stamp::at(self.wall_ms), proposal };
         apply(&mut self.records, &mut self.digest, self.index, &entry).0

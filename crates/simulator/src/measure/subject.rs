@@ -206,6 +206,7 @@ pub(super) fn entry(caller: &Caller, request: u64, command: Command) -> Entry {
         command,
         proof: None,
         source: None,
+        reason: None,
     };
     Entry { stamp: Stamp::at(NOW_MS), proposal }
 }

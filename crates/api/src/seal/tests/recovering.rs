@@ -35,7 +35,7 @@ async fn when_everybody_is_gone_two_recoveries_bring_authority_back() {
     admin.guard("DeleteKey").await;
     let (goal, rescuer) = for_admin(&cluster, 1);
     cluster.recover(&shares, goal).await;
-    assert_eq!(admin.alarms().await, ["recovery"]);
+    assert_eq!(admin.alarms().await, ["recovery", "backup_missing"]);
     cluster.work_for_ms(DAY - 2 * HOUR).await;
     assert_eq!(refused(rescuer.look("orders").await), "UNAUTHENTICATED");
     cluster.work_for_ms(2 * HOUR + HOUR / 4).await;

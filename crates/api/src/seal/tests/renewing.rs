@@ -86,7 +86,7 @@ async fn nodes_that_have_lost_the_new_key_serve_on_and_ask_for_it() {
     assert!(opens(&cluster, &old).await);
     cluster.sign(&new, Intent::NewShare(id)).await.unwrap();
     cluster.work_for_ms(2 * ENOUGH_MS).await;
-    assert_eq!(admin.alarms().await, ["renewal_stuck"]);
+    assert_eq!(admin.alarms().await, ["renewal_stuck", "backup_missing"]);
     all_decrypt(&cluster, &admin, &ciphertext).await;
     for share in &new[..2] {
         assert!(cluster.submit(3, share).await.unwrap().accepted);

@@ -216,6 +216,7 @@ pub fn commands() -> Vec<Command> {
             .to_vec(),
         }),
         Command::ConfirmRestore(ConfirmRestore),
+        Command::NoteBackup(NoteBackup),
     ]
 }
 
@@ -334,6 +335,7 @@ pub fn place_of_command(command: &Command) -> usize {
         Command::RotateAtLimit(RotateAtLimit { .. }) => 77,
         Command::AcceptApprovers(AcceptApprovers { .. }) => 78,
         Command::ConfirmRestore(ConfirmRestore) => 79,
+        Command::NoteBackup(NoteBackup) => 80,
     }
 }
 
@@ -377,6 +379,7 @@ pub fn entry(caller: Caller, command: Command) -> Entry {
             command,
             proof: None,
             source: None,
+            reason: None,
         },
     }
 }

@@ -322,6 +322,7 @@ pub fn approval_id(name: &str) -> ApprovalId {
 
 pub fn approval_record() -> ApprovalRecord {
     ApprovalRecord {
+        reason: Some("CHG-7".to_owned()),
         id: approval_id("a"),
         command: bytes_of(&create_key("orders")),
         name: "DeleteKey".into(),
@@ -441,6 +442,7 @@ pub fn machine_record() -> MachineRecord {
         acceptances_since: Some(250),
         sweeps_policies: Some(true),
         releases_holds: Some(true),
+        backup_saved_ms: Some(START_MS),
     }
 }
 

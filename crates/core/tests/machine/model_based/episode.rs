@@ -204,6 +204,7 @@ impl Episode {
             command,
             proof: None,
             source: None,
+            reason: None,
         };
         self.apply(proposal)
     }

@@ -88,6 +88,7 @@ impl Core {
             command,
             proof: None,
             source: None,
+            reason: None,
         };
         let entry = Entry { stamp: Stamp::at(1), proposal };
         let (applied, _) = apply(&mut self.records, &mut self.digest, self.index, &entry);

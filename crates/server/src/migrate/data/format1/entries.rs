@@ -64,6 +64,7 @@ fn entry(from: &mut Reader<'_>) -> Decoded<Entry> {
         command: command(from)?,
         proof: None,
         source: None,
+        reason: None,
     };
     Ok(Entry { stamp, proposal })
 }

@@ -1,0 +1,49 @@
+//! The alarm for a cluster that has keys and no recent backup.
+
+use crate::reports::{Reports, answers, is_sealed};
+use conclave_core::alarms::AlarmKind;
+use conclave_core::features;
+use conclave_core::limits::HOUR_MS;
+use conclave_core::replica::NodeReport;
+use conclave_core::state::State;
+
+/// How long a backup saved by hand counts as recent: a daily job may run two hours late.
+const RECENT_HOURS: u64 = 26;
+
+/// Returns the alarm with its text and next step, if it applies at cluster time `now_ms`.
+///
+/// A schedule counts while it works: an unsealed node either adds every change to its backup within seconds, or
+/// reports [`AlarmKind::BackupFails`]. A sealed cluster writes no backups, but its keys do not change either.
+pub(crate) fn missing(
+    state: &State<'_>,
+    reports: &Reports,
+    now_ms: u64,
+) -> Option<(AlarmKind, String, String)> {
+    let machine = state.machine();
+    // Until all members are upgraded, nobody knows when a backup was saved.
+    if machine.feature_level() < features::TRACKED_BACKUPS || state.keys(None, 1).is_empty() {
+        return None;
+    }
+    let age_hours = machine.backup_saved_ms.map(|at_ms| now_ms.saturating_sub(at_ms) / HOUR_MS);
+    let saved = match age_hours {
+        Some(hours) if hours < RECENT_HOURS => return None,
+        Some(hours) => format!("the last one was saved by hand {hours} h ago"),
+        None => "none was saved by hand".to_owned(),
+    };
+    let (scheduled, next) = match machine.backups {
+        None => (
+            "none is scheduled",
+            "a principal with the role Operator schedules backups: `ScheduleBackups`",
+        ),
+        Some(_) if is_sealed(reports) || answers(reports).any(|(_, it)| writes(it)) => return None,
+        Some(_) => {
+            ("no node can write the scheduled ones", "see the alarm backup_fails of each node")
+        }
+    };
+    let text = format!("the cluster has keys but no recent backup: {scheduled}, and {saved}");
+    Some((AlarmKind::BackupMissing, text, next.to_owned()))
+}
+
+fn writes(report: &NodeReport) -> bool {
+    !report.sealed && report.alarms.iter().all(|alarm| alarm.kind != AlarmKind::BackupFails)
+}

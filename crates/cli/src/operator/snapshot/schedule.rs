@@ -1,0 +1,118 @@
+//! `conclave operator snapshot schedule`.
+
+use std::collections::BTreeMap;
+
+use clap::Args;
+use conclave_client::v1;
+use serde_json::json;
+
+use crate::confirm::Question;
+use crate::failure::Failure;
+use crate::globals::Globals;
+use crate::output::{self, Answer, Outcome};
+use crate::table;
+use crate::values::{backup_json, backup_text, counted, parse_seconds, seconds_text};
+
+/// Arguments of `operator snapshot schedule`.
+#[derive(Debug, Args)]
+pub struct ScheduleArgs {
+    /// Make no more backups; files that are there stay
+    #[arg(value_parser = ["off"], conflicts_with_all = ["every", "keep", "to"])]
+    off: Option<String>,
+    /// Time from one backup to the next, 1m to 365d
+    #[arg(long, value_name = "DURATION", value_parser = parse_seconds, default_value = "6h", requires = "to")]
+    every: u64,
+    /// How many backups each node keeps; it deletes older ones
+    #[arg(long, value_name = "N", default_value_t = 28, requires = "to")]
+    keep: u32,
+    /// Absolute path of a folder on the host of each node
+    #[arg(long, value_name = "DIR")]
+    to: Option<String>,
+    /// Do not ask before backups are deleted; without a terminal there is no question anyway
+    #[arg(long)]
+    yes: bool,
+}
+
+pub(super) async fn run(args: ScheduleArgs, globals: &Globals) -> Outcome {
+    let (client, request_id) = (globals.client()?, globals.request_id());
+    let ScheduleArgs { off, every: every_s, keep, to, yes } = args;
+    let schedule = to.map(|folder| v1::BackupSchedule { every_s, keep, folder });
+    let question =
+        Question { yes: yes || !output::can_ask(), command: "operator snapshot schedule" };
+    if let Some(schedule) = schedule.as_ref().filter(|_| !question.yes)
+        && let Some(deletions) = deletions(schedule, globals).await?
+    {
+        question.ask(&deletions).await?;
+    }
+    let answer = match schedule.is_some() || off.is_some() {
+        true => {
+            client.schedule_backups(v1::ScheduleBackupsRequest { request_id, schedule }).await?
+        }
+        false => client.get_backup_schedule().await?,
+    };
+    let json = json!({
+        "schedule": answer.schedule.as_ref().map(|schedule| json!({
+            "every_s": schedule.every_s,
+            "keep": schedule.keep,
+            "folder": schedule.folder,
+        })),
+        "newest": answer.newest.as_ref().map(backup_json),
+        "log_index": answer.log_index,
+        "replayed": answer.replayed,
+    });
+    let mut text = match answer.schedule {
+        None => "nodes make no backups by themselves\n".to_owned(),
+        Some(v1::BackupSchedule { every_s, keep, folder }) => format!(
+            "each unsealed node makes a backup every {} in {folder}, and keeps {keep}\n",
+            seconds_text(every_s)
+        ),
+    };
+    if let Some(newest) = &answer.newest {
+        text += &format!("newest: {}\n", backup_text(newest));
+    }
+    Ok(Answer::new(json, text))
+}
+
+/// Describes the backups that nodes would delete under a new schedule. `None`: there are none.
+async fn deletions(new: &v1::BackupSchedule, globals: &Globals) -> Result<Option<String>, Failure> {
+    let client = globals.client()?;
+    let current = client.get_backup_schedule().await?.schedule;
+    let members = client.status(None).await?.nodes;
+    let mut previews = BTreeMap::new();
+    for node in globals.client_of_each()? {
+        // A node that is down, or runs an earlier release, counts as unknown below.
+        if let Ok(preview) = node.preview_backup_schedule(new.clone()).await {
+            previews.insert(preview.node, preview);
+        }
+    }
+    let unknown = members.iter().map(|node| node.id).filter(|id| !previews.contains_key(id));
+    let keeps_fewer = current.is_some_and(|current| new.keep < current.keep);
+    let unknown: Vec<_> = unknown.filter(|_| keeps_fewer).map(|id| id.to_string()).collect();
+    let deleting: Vec<_> = previews.into_values().filter(|preview| preview.deleted > 0).collect();
+    if deleting.is_empty() && unknown.is_empty() {
+        return Ok(None);
+    }
+    let mut text = format!(
+        "Each node will keep {} in {} and permanently delete older ones within seconds.\n",
+        counted(new.keep.into(), "backup"),
+        new.folder
+    );
+    if !deleting.is_empty() {
+        let rows = deleting.into_iter().map(|preview| {
+            [
+                preview.node.to_string(),
+                counted(preview.deleted, "file"),
+                preview.oldest,
+                preview.newest,
+            ]
+        });
+        text += &table::table(["NODE", "DELETES", "FROM", "TO"], rows);
+    }
+    if !unknown.is_empty() {
+        text += &format!(
+            "These nodes did not list their files and may delete some: {}.\n",
+            unknown.join(", ")
+        );
+    }
+    Ok(Some(text.trim_end().to_owned()))
+}

@@ -1,0 +1,36 @@
+//! The recent uses of a key, which people see before they confirm or approve a command on it.
+
+use crate::show::{Time, time};
+use crate::trouble::words;
+use conclave_proto::v1;
+
+/// Most rows: a longer table would push the form out of sight.
+const ROWS: usize = 10;
+
+/// The values of `recent-uses.html`.
+pub(super) struct RecentUses {
+    /// Whether the reader may know who uses the key.
+    pub(super) is_known: bool,
+    /// Principal, operation, last use and count.
+    pub(super) recent: Vec<(String, String, Option<Time>, u64)>,
+    pub(super) data_keys: u64,
+}
+
+impl RecentUses {
+    /// `impact` is `None` if the reader may not see it.
+    pub(super) fn of(impact: Option<&v1::ImpactAnswer>) -> RecentUses {
+        let recent = impact.iter().flat_map(|impact| &impact.recent).take(ROWS).map(|used| {
+            (
+                used.principal.clone(),
+                words(&used.operation),
+                time(used.last_at.as_ref()),
+                used.count,
+            )
+        });
+        RecentUses {
+            is_known: impact.is_some(),
+            recent: recent.collect(),
+            data_keys: impact.map_or(0, |impact| impact.data_keys),
+        }
+    }
+}

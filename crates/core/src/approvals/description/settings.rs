@@ -1,0 +1,153 @@
+//! The settings and values inside commands, in words.
+
+use crate::approvals::policy::{ApprovalPolicy, Covered};
+use crate::command::{LimitChange, RotationChange};
+use crate::issuers::IssuerRecord;
+use crate::lifecycle::{PolicyChange, RestoreTo};
+use crate::limits::{DAY_MS, HOUR_MS};
+use crate::model::{BackupSchedule, NewShares};
+use aws_lc_rs::digest::{SHA256, digest};
+
+/// One phrase for each setting that changes.
+pub(super) fn deletion_policy(change: &PolicyChange) -> Vec<String> {
+    let PolicyChange {
+        preset,
+        grace_ms,
+        restore_window_ms,
+        purge_floor_ms,
+        auto_purge_ms,
+        delete_now,
+        rotate_while_disabled,
+        rotate_while_pending,
+        restore_to,
+        disable_deactivated,
+        enable_cooldown_ms,
+        restore_cooldown_ms,
+        rotate_cooldown_ms,
+        rotation_restarts,
+    } = change;
+    let periods = [
+        ("grace period", grace_ms),
+        ("restore window", restore_window_ms),
+        ("purge floor", purge_floor_ms),
+        ("automatic purge after", auto_purge_ms),
+        ("enable cooldown", enable_cooldown_ms),
+        ("restore cooldown", restore_cooldown_ms),
+        ("rotation cooldown", rotate_cooldown_ms),
+    ];
+    let switches = [
+        ("skipping the grace period", delete_now),
+        ("scheduled rotation while disabled", rotate_while_disabled),
+        ("scheduled rotation while pending deletion", rotate_while_pending),
+        ("disabling a deactivated key", disable_deactivated),
+        ("restarting the schedule by a manual rotation", rotation_restarts),
+    ];
+    let preset = preset.map(|preset| format!("preset {preset}"));
+    let periods = periods.map(|(name, ms)| ms.map(|ms| format!("{name} {}", duration(ms))));
+    let switches = switches.map(|(name, allowed)| {
+        allowed.map(|allowed| format!("{} {name}", if allowed { "allow" } else { "forbid" }))
+    });
+    let restore_to = restore_to.map(|state| match state {
+        RestoreTo::AskedFrom => "restore keys to their prior state".to_owned(),
+        RestoreTo::Enabled => "restore keys as Enabled".to_owned(),
+    });
+    [preset].into_iter().chain(periods).chain(switches).chain([restore_to]).flatten().collect()
+}
+
+pub(super) fn rotation(change: RotationChange) -> String {
+    match change {
+        RotationChange::Every(ms) => format!("rotate every {}", duration(ms)),
+        RotationChange::Off => "no scheduled rotation".to_owned(),
+    }
+}
+
+pub(super) fn usage_limit(LimitChange { uses, rotates }: LimitChange) -> String {
+    match (uses, rotates) {
+        (0, _) => "no usage limit".to_owned(),
+        (_, true) => format!("rotate after {}", counted(uses, "encryption")),
+        (_, false) => format!("refuse to encrypt after {}", counted(uses, "encryption")),
+    }
+}
+
+pub(super) fn quota(keys: Option<u64>, calls_per_second: Option<u32>) -> String {
+    let limits = [("keys", keys), ("calls per second", calls_per_second.map(u64::from))];
+    let limits = limits.into_iter().filter_map(|(name, limit)| match limit? {
+        0 => Some(format!("no limit on {name}")),
+        limit => Some(format!("at most {limit} {name}")),
+    });
+    list(limits, "no change")
+}
+
+pub(super) fn approval_policy(policy: &ApprovalPolicy, scope: &str) -> String {
+    let ApprovalPolicy { covered, quorum, role, life_ms, signed, set_at: _ } = policy;
+    let covered = match covered {
+        Covered::Preset(preset) => preset.to_string(),
+        Covered::Actions(actions) => list(actions.iter().map(ToString::to_string), "nothing"),
+    };
+    let signed = if *signed { "signed approvals of " } else { "" };
+    let (quorum, life) = (quorum.get(), duration(*life_ms));
+    format!(
+        "require {signed}{quorum} principals, approvers with the role {role}, for {covered} in {scope}; \
+         requests expire after {life}"
+    )
+}
+
+pub(super) fn issuer(issuer: &IssuerRecord) -> String {
+    let IssuerRecord { name, url, audience, algorithms, keys, removed: _, changed_at: _ } = issuer;
+    let algorithms = list(algorithms.iter().map(ToString::to_string), "no algorithm");
+    let keys = match keys {
+        Some(set) => {
+            format!("the key set with SHA-256 {}", hex(digest(&SHA256, set.as_bytes()).as_ref()))
+        }
+        None => "the keys that it publishes".to_owned(),
+    };
+    let (url, audience) = (quoted(url), quoted(audience));
+    format!(
+        "trust the JWTs of {url} as the issuer {name}, for the audience {audience}, signed with {algorithms} by {keys}"
+    )
+}
+
+pub(super) fn rekey(plan: &NewShares) -> String {
+    let NewShares { shares, threshold, recipients, excluded } = plan;
+    let recipients = list(recipients.iter().cloned(), "the requester");
+    let excluded = list(excluded.iter().map(u8::to_string), "none");
+    format!(
+        "start a rekey: {shares} new shares, {threshold} needed, for {recipients}; excluded old shares: {excluded}"
+    )
+}
+
+pub(super) fn backups(schedule: &BackupSchedule) -> String {
+    let BackupSchedule { every_ms, keep, folder } = schedule;
+    let (every, folder) = (duration(*every_ms), quoted(folder));
+    format!(
+        "schedule a backup every {every} in {folder}; each node keeps {keep} and deletes older ones"
+    )
+}
+
+/// A duration in the largest unit that is exact, as the command line takes it.
+pub(super) fn duration(ms: u64) -> String {
+    let units = [(DAY_MS, "d"), (HOUR_MS, "h"), (60_000, "m"), (1_000, "s")];
+    match units.into_iter().find(|(unit, _)| ms.is_multiple_of(*unit)) {
+        _ if ms == 0 => "0s".to_owned(),
+        Some((unit, name)) => format!("{}{name}", ms / unit),
+        None => format!("{ms}ms"),
+    }
+}
+
+/// Free text in quotes that it cannot close, so that it cannot pose as another part of the description.
+pub(super) fn quoted(text: &str) -> String {
+    format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""))
+}
+
+pub(super) fn list(items: impl IntoIterator<Item = String>, if_empty: &str) -> String {
+    let items: Vec<_> = items.into_iter().collect();
+    if items.is_empty() { if_empty.to_owned() } else { items.join(", ") }
+}
+
+pub(super) fn counted(count: u64, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
+pub(super) fn hex(bytes: &[u8]) -> String {
+    bytes.iter().fold(String::new(), |text, byte| format!("{text}{byte:02x}"))
+}

@@ -1,0 +1,20 @@
+//! The requester's reason for a request for approvals.
+
+use super::ApprovalRecord;
+use crate::features;
+use crate::ids::ApprovalId;
+use crate::step::Step;
+
+/// Stores the reason of a command that waits.
+///
+/// A requester who forgot the reason can repeat the command with one. A reason is never replaced, and never added
+/// after the first approval, so that the record shows what every approver could read.
+pub(crate) fn record(step: &mut Step<'_, '_>, id: ApprovalId, reason: &str) {
+    if step.machine.feature_level() < features::APPROVAL_REASONS {
+        return;
+    }
+    let request = step.read().approval(id);
+    if let Some(request) = request.filter(|it| it.reason.is_none() && it.approvals.is_empty()) {
+        step.state.put_approval(&ApprovalRecord { reason: Some(reason.to_owned()), ..request });
+    }
+}

@@ -1,0 +1,23 @@
+//! Noting a backup that somebody saved by hand.
+
+use crate::access::Authenticated;
+use crate::outcome::{Effect, Refusal};
+use crate::rules::{About, Rules};
+use crate::step::Step;
+use minicbor::{Decode, Encode};
+
+/// A node has sent the last part of a backup to a client. The time is replicated, so that every node knows how old
+/// the newest backup is, also after a restart.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct NoteBackup;
+
+impl Rules for NoteBackup {
+    fn about(&self) -> About {
+        About::of_cluster("NoteBackup")
+    }
+
+    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+        step.machine.backup_saved_ms = Some(step.now_ms);
+        Ok(Effect::Ticked { keys: 0, lapsed: 0 })
+    }
+}

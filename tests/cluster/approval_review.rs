@@ -1,0 +1,173 @@
+//! What an approver sees before approving: in the command line and in the console.
+
+use std::fs;
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::time::Duration;
+
+use conclave_harness::network::LOCAL_PORT;
+use conclave_harness::terminal::Terminal;
+use conclave_harness::{Cli, Cluster, Failure, Result, ensure, wait_until};
+use serde_json::Value;
+
+use crate::common::{all_of, contains_all, single_node, tenant, waits};
+
+/// What an approver must learn about the deletion of the key `orders`.
+const FACTS: [&str; 5] = ["shop", "orders, sales", "billing-app", "Encrypt", "s3:archive"];
+const REASON: &str = "<b>CHG-7</b>: 100% moved to \"größer\"";
+
+/// The instance `shop` with the key `orders`, which is in use and guarded. `admin` requests, `mary` approves.
+struct Shop {
+    cluster: Cluster,
+    admin: Cli,
+    mary: Cli,
+    key_id: String,
+}
+
+impl Shop {
+    fn open() -> Result<Shop> {
+        let cluster = single_node(&[
+            ("CONCLAVE__DEVELOPMENT__ENABLED", "true"),
+            ("CONCLAVE__CONSOLE__ENABLED", "true"),
+        ])?;
+        let admin = cluster.cli().var("CONCLAVE_INSTANCE", "shop");
+        admin.ok(&["instance", "create", "shop"])?;
+        let mary = tenant(&cluster, "mary", "Manager", "shop")?;
+        let app = tenant(&cluster, "billing-app", "Reader", "shop")?;
+        let key_id = text(&admin.json(&["key", "create", "orders"])?["key"]["id"]);
+        admin.ok(&["key", "alias", "add", "orders", "sales"])?;
+        admin.ok(&["key", "register", "orders", "s3:archive"])?;
+        admin.ok(&["key", "policy", "orders", "--dual-auth", "--yes"])?;
+        app.stdin(b"data").ok(&["encrypt", &key_id])?;
+        wait_until(Duration::from_secs(30), "the count of a use", || {
+            let impact = admin.json(&["key", "impact", "orders"]).map_err(|it| it.to_string())?;
+            impact["recent"][0].is_object().then_some(()).ok_or_else(|| impact.to_string())
+        })?;
+        Ok(Shop { cluster, admin, mary, key_id })
+    }
+
+    fn request_deletion(&self, more: &[&str]) -> Result<String> {
+        let delete = ["key", "delete", "orders", "--force", "--yes", "-o", "json"];
+        Ok(text(&waits(&self.admin.run(&[&delete, more].concat())?)?["id"]))
+    }
+
+    fn request(&self, id: &str) -> Result<Value> {
+        Ok(self.mary.json(&["approval", "show", id])?["approval_request"].take())
+    }
+}
+
+#[test]
+fn approvers_see_what_they_approve() -> Result<()> {
+    let shop = Shop::open()?;
+    let id = shop.request_deletion(&[])?;
+    let mary = Browser::sign_in(&shop.cluster, "mary.token")?;
+    let shown = shop.mary.ok(&["approval", "show", &id])?.text();
+    all_of([
+        contains_all("approval show", &shown, &FACTS),
+        contains_all("the console", &mary.get(&format!("/console/approvals/{id}"))?, &FACTS),
+        a_terminal_asks_first(&shop, &id),
+    ])?;
+    shop.admin.ok(&["approval", "withdraw", &id])?;
+    the_console_takes_a_reason(&shop)?;
+
+    shop.admin.refused(
+        &["key", "delete", "orders", "--yes", "--reason", "a\nb"],
+        2,
+        "INVALID_ARGUMENT",
+    )?;
+    let id = shop.request_deletion(&["--reason", REASON])?;
+    let request = shop.request(&id)?;
+    let is_whole = request["reason"] == REASON && request["impact"]["recent"][0]["count"] == 1;
+    ensure(is_whole, || request.to_string())?;
+    contains_all("approval show", &shop.mary.ok(&["approval", "show", &id])?.text(), &[REASON])?;
+    let page = mary.get(&format!("/console/approvals/{id}"))?;
+    ensure(page.contains("CHG-7") && page.contains("größer") && !page.contains("<b>"), || {
+        page.clone()
+    })?;
+    let (code, screen) = answer(&shop.mary, &["approval", "approve", &id], "yes")?;
+    contains_all("the question", &screen, &[REASON])?;
+    ensure(code == 0 && shop.request(&id)?["state"] == "executed", || screen)
+}
+
+fn a_terminal_asks_first(shop: &Shop, id: &str) -> Result<()> {
+    let (code, screen) = answer(&shop.mary, &["approval", "approve", id], "no")?;
+    ensure(code == 2 && shop.request(id)?["state"] == "open", || {
+        format!("approved unasked:\n{screen}")
+    })?;
+    contains_all("the question", &screen, &FACTS)?;
+    contains_all("the question", &screen, &["it can be restored for 30d", "Type yes"])
+}
+
+fn the_console_takes_a_reason(shop: &Shop) -> Result<()> {
+    let admin = Browser::sign_in(&shop.cluster, &shop.cluster.token_file().to_string_lossy())?;
+    let path = format!("/console/keys/{}/delete", shop.key_id);
+    let form = admin.get(&path)?;
+    contains_all("the form", &form, &["name=\"reason\""])?;
+    let hidden = |name: &str| between(&form, &format!("name=\"{name}\" value=\""), "\"");
+    let (request_id, session) = (hidden("request_id")?, hidden("session")?);
+    let fields = format!(
+        "request_id={request_id}&session={session}&name=orders&force=yes&reason=gr%C3%BCn+50%25"
+    );
+    let id = between(&admin.send("POST", &path, &fields)?, "/console/approvals/", "?")?;
+    let request = shop.request(&id)?;
+    ensure(request["reason"] == "grün 50%", || request.to_string())?;
+    shop.admin.ok(&["approval", "withdraw", &id]).map(drop)
+}
+
+/// Runs a command on a terminal, with an answer typed ahead.
+fn answer(cli: &Cli, args: &[&str], answer: &str) -> Result<(i32, String)> {
+    let mut terminal = Terminal::start(cli, args)?;
+    terminal.press(&format!("{answer}\n"))?;
+    terminal.end()
+}
+
+fn text(value: &Value) -> String {
+    value.as_str().unwrap_or_default().to_owned()
+}
+
+fn between(text: &str, start: &str, end: &str) -> Result<String> {
+    let found = text.split_once(start).and_then(|(_, rest)| rest.split_once(end));
+    found
+        .map(|(found, _)| found.to_owned())
+        .ok_or_else(|| Failure::violation(format!("no {start} in {text}")))
+}
+
+/// A session of the console, on the local listener of node 1.
+struct Browser {
+    address: String,
+    cookie: String,
+}
+
+impl Browser {
+    fn sign_in(cluster: &Cluster, token_file: &str) -> Result<Browser> {
+        let address = format!("{}:{LOCAL_PORT}", cluster.network().local_ip(1));
+        let anonymous = Browser { address, cookie: String::new() };
+        let token = fs::read_to_string(cluster.dir().join(token_file))?;
+        let form = anonymous.get("/console/sign-in")?;
+        let request_id = between(&form, "name=\"request_id\" value=\"", "\"")?;
+        let fields = format!("request_id={request_id}&token={}", token.trim());
+        let response = anonymous.send("POST", "/console/sign-in", &fields)?;
+        Ok(Browser { cookie: between(&response, "set-cookie: ", ";")?, ..anonymous })
+    }
+
+    fn get(&self, path: &str) -> Result<String> {
+        self.send("GET", path, "")
+    }
+
+    /// Returns the whole response, with its headers.
+    fn send(&self, method: &str, path: &str, form: &str) -> Result<String> {
+        let Browser { address, cookie } = self;
+        let mut stream = TcpStream::connect(address)?;
+        stream.set_read_timeout(Some(Duration::from_secs(30)))?;
+        let request = format!(
+            "{method} {path} HTTP/1.1\r\nhost: {address}\r\nconnection: close\r\ncookie: {cookie}\r\n\
+             sec-fetch-site: same-origin\r\ncontent-type: application/x-www-form-urlencoded\r\n\
+             content-length: {}\r\n\r\n{form}",
+            form.len()
+        );
+        stream.write_all(request.as_bytes())?;
+        let mut response = String::new();
+        stream.read_to_string(&mut response)?;
+        Ok(response)
+    }
+}
