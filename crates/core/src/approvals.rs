@@ -137,6 +137,7 @@ pub(crate) fn ask(
     // Nobody else asks: the other callers have commands of their own.
     let credential = who.credential().ok_or(Refusal::WrongCaller)?;
     let state = step.read();
+    votes::check_session(&state, who)?;
     let before = state.approvals_of(step.principal);
     let is_open = |found: &ApprovalRecord| found.takes_votes(&state, step.time.approvals_ms());
     if let Some(found) = before.iter().find(|found| found.command == command && is_open(found)) {

@@ -155,8 +155,6 @@ pub const PRINCIPALS_LOOKED_AT: usize = 10_000;
 pub const PRINCIPALS_PER_LOOK: usize = 100;
 /// Entitlements that one command accepts: approvers must be able to read them all.
 pub const ENTITLEMENTS_PER_COMMAND: usize = 100;
-/// Key policies of an instance that the alarm checks one by one, when the instance's own approvers are too few for them.
-pub const KEY_POLICIES_CHECKED: usize = 1_000;
 /// How long a request for approvals is kept when it is over: what was agreed to is asked about later.
 pub const APPROVAL_KEPT_MS: u64 = 30 * 24 * 3_600 * 1_000;
 /// Requests for approvals that lapse or go in one tick.

@@ -199,8 +199,13 @@ fn listed(
     needs: impl Iterator<Item = Need>,
 ) -> Vec<v1::ApprovalPolicy> {
     let roster = std::cell::LazyCell::new(|| Roster::read(state, point.now.rights_ms()));
+    // As for the alarm, a key's policy needs its approvers in the whole instance.
+    let widened = |need: &Need| {
+        let instance = Resource::of_scope(state, need.place).instance();
+        Need { place: instance.map_or(Scope::Cluster, Scope::Instance), ..need.clone() }
+    };
     let shown = |need: Need| v1::ApprovalPolicy {
-        missing_approvers: roster.shortfall(&need) as u32,
+        missing_approvers: roster.shortfall(&widened(&need)) as u32,
         ..render::approvals::policy(state, &point.view, need.place, &need.policy)
     };
     needs.map(shown).collect()

@@ -227,7 +227,7 @@ pub(crate) fn accept(step: &mut Step<'_, '_>, id: Uuid, entitlements: &[Entitlem
     }
 }
 
-/// Approvers who give a principal its first role in their instance accept the principal, with the logins that it had
+/// Approvers who give a principal that is newer than their policy its first role accept it, with the logins that it had
 /// when they were asked. Call this after the request was carried out.
 pub(crate) fn accept_newcomer(step: &mut Step<'_, '_>, request: &ApprovalRecord) {
     let state = step.read();
@@ -242,12 +242,12 @@ pub(crate) fn accept_newcomer(step: &mut Step<'_, '_>, request: &ApprovalRecord)
     let Some(who) = state.principal(*principal) else { return };
     let needs = in_force_within(&state, place);
     let all_have_agreed = needs.iter().all(|need| need.policy.counts(*role));
-    let had_a_vote = bindings_with_groups(&state, &bind.grant.subject).iter().any(|binding| {
-        binding.since != Some(step.index)
-            && overlaps(&state, binding.grant.scope, place)
-            && needs.iter().any(|need| need.policy.counts(binding.grant.role))
-    });
-    if !all_have_agreed || had_a_vote {
+    // Otherwise an Administrator could unbind a known approver, make a token for it, and ask for the role again.
+    let is_unknown = |need: &Need| {
+        let accepted = Accepted::by(&state, need, who.id);
+        accepted.indexes.is_empty() && who.since.is_some_and(|since| since >= accepted.from)
+    };
+    if !all_have_agreed || !needs.iter().all(is_unknown) {
         return;
     }
     let logins = who.credentials().filter(|it| !matches!(it, Credential::SigningKey(_)));
@@ -255,10 +255,7 @@ pub(crate) fn accept_newcomer(step: &mut Step<'_, '_>, request: &ApprovalRecord)
     let tokens = super::roster::live_tokens(&state, step.time.rights_ms());
     found.extend(tokens.get(&who.id).into_iter().flatten().flat_map(of_token));
     found.retain(|it| it.index < request.requested_index);
+    // From now on the principal is known here, even if it has no login yet.
+    found.extend(each(who.id, [step.index], &EntitlementKind::Role(*role)));
     accept(step, id, &found);
-}
-
-/// Whether one scope contains the other.
-pub(super) fn overlaps(state: &State<'_>, one: Scope, other: Scope) -> bool {
-    Resource::of_scope(state, one).is_in(other) || Resource::of_scope(state, other).is_in(one)
 }

@@ -5,7 +5,7 @@ use super::needs::{Need, bindings_with_groups, in_force_within};
 use crate::access::Resource;
 use crate::credentials::Credential;
 use crate::grant::{Scope, Subject};
-use crate::ids::{InstanceId, PrincipalId};
+use crate::ids::PrincipalId;
 use crate::limits;
 use crate::model::{BindingRecord, PrincipalRecord, TokenRecord};
 use crate::outcome::Refusal;
@@ -38,7 +38,7 @@ impl<'a> Roster<'a> {
         Roster { state, principals, bindings, tokens: live_tokens(state, now_ms) }
     }
 
-    /// How many approvers a policy lacks. An approver needs the role and a valid login, both accepted.
+    /// How many approvers a policy lacks in the cluster or an instance. An approver needs the role and a valid login, both accepted.
     pub fn shortfall(&self, need: &Need) -> usize {
         let quorum = usize::from(need.policy.quorum.get());
         let mut able = BTreeSet::new();
@@ -60,8 +60,7 @@ impl<'a> Roster<'a> {
     /// What the policies in an instance, or of a key, have not accepted of principals who could vote there.
     pub fn unaccepted(&self, scope: Scope) -> Vec<Entitlement> {
         let needs = in_force_within(self.state, scope);
-        let near =
-            self.bindings.iter().filter(|(at, _)| acceptance::overlaps(self.state, **at, scope));
+        let near = self.bindings.iter().filter(|(at, _)| overlaps(self.state, **at, scope));
         let mut found = BTreeSet::new();
         for (id, binding) in near.flat_map(|(_, bindings)| bindings) {
             let Some(who) = self.principals.get(id) else { continue };
@@ -75,10 +74,7 @@ impl<'a> Roster<'a> {
 
     /// The bindings that make their holders approvers.
     fn holders(&self, need: &Need) -> Vec<(&PrincipalRecord, &BindingRecord)> {
-        let mut scopes = BTreeSet::from([Scope::Cluster, need.place]);
-        if let Resource::Key(instance, ring, _) = Resource::of_scope(self.state, need.place) {
-            scopes.extend([Scope::Instance(instance), Scope::Ring(instance, ring)]);
-        }
+        let scopes = BTreeSet::from([Scope::Cluster, need.place]);
         let bound = scopes.iter().filter_map(|scope| self.bindings.get(scope)).flatten();
         let approving = bound.filter(|(_, binding)| need.policy.is_approver(binding.grant.role));
         approving.filter_map(|(id, binding)| Some((self.principals.get(id)?, binding))).collect()
@@ -96,18 +92,6 @@ impl<'a> Roster<'a> {
         let tokens = self.tokens.get(&who.id).into_iter().flatten().map(acceptance::of_token);
         credentials.chain(tokens).collect()
     }
-
-    /// Whether a key of an instance has a policy with too few approvers.
-    fn has_short_key(&self, instance: InstanceId) -> bool {
-        let classes = self.state.key_policy_classes(instance);
-        // The oldest policy of a class accepts the fewest approvers, and a key has at least those of its instance.
-        let place = Scope::Instance(instance);
-        if classes.into_iter().all(|it| self.shortfall(&Need::of(place, it.policy)) == 0) {
-            return false;
-        }
-        let keys = self.state.key_policies(instance, &[], limits::KEY_POLICIES_CHECKED);
-        keys.into_iter().any(|it| self.shortfall(&Need::of(Scope::Key(it.key), it.policy)) > 0)
-    }
 }
 
 /// Whether any policy has too few approvers at `now_ms` on the clock for rights.
@@ -116,13 +100,15 @@ pub fn has_unsatisfiable_policy(state: &State<'_>, now_ms: u64) -> bool {
         return false;
     }
     let roster = std::cell::LazyCell::new(|| Roster::read(state, now_ms));
-    let is_short = |place, policy| roster.shortfall(&Need::of(place, policy)) > 0;
-    state.approval_policy().is_some_and(|policy| is_short(Scope::Cluster, policy))
-        || state.instances().into_iter().filter(|it| it.closing.is_none()).any(|instance| {
-            let id = instance.id;
-            instance.approvals.is_some_and(|policy| is_short(Scope::Instance(id), policy))
-                || !state.key_policies(id, &[], 1).is_empty() && roster.has_short_key(id)
-        })
+    let open = state.instances().into_iter().filter(|it| it.closing.is_none());
+    let mut scopes = [Scope::Cluster].into_iter().chain(open.map(|it| Scope::Instance(it.id)));
+    // A key's policy also guards the role bindings of its instance, so it needs its approvers there.
+    scopes.any(|it| in_force_within(state, it).iter().any(|need| roster.shortfall(need) > 0))
+}
+
+/// Whether one scope contains the other.
+fn overlaps(state: &State<'_>, one: Scope, other: Scope) -> bool {
+    Resource::of_scope(state, one).is_in(other) || Resource::of_scope(state, other).is_in(one)
 }
 
 fn signing_keys(state: &State<'_>, who: &PrincipalRecord) -> Vec<Vec<Entitlement>> {

@@ -5,7 +5,7 @@ use super::needs::{Need, Source, bindings_with_groups};
 use super::statement::Signature;
 use super::{Approval, ApprovalRecord, may_ask};
 use crate::access::{self, Authenticated, Resource};
-use crate::caller::CredentialRef;
+use crate::caller::{Caller, CredentialRef};
 use crate::credentials::Credential;
 use crate::grant::Subject;
 use crate::ids::PrincipalId;
@@ -75,6 +75,10 @@ impl Vote<'_> {
     /// The best verdict of the principal's current bindings that qualify.
     fn through(self, need: &Need, qualifies: impl Fn(&BindingRecord) -> bool) -> Verdict {
         let Vote { state, who, .. } = self;
+        if self.credential.is_some_and(|it| issuer_changed(state, it, self.request.requested_index))
+        {
+            return Verdict::NoRole;
+        }
         let signature = self.signature.filter(|_| need.policy.signed);
         let shown = self.credential.map(|it| acceptance::of_call(state, who, it, signature));
         let (shown, accepted) = (shown.unwrap_or_default(), Accepted::by(state, need, who.id));
@@ -85,6 +89,28 @@ impl Vote<'_> {
         let bindings = bindings_with_groups(state, &Subject::Principal(who.id));
         let current = bindings.iter().filter(|it| it.is_current(self.now.rights_ms()));
         current.filter(|it| qualifies(it)).map(verdict).min().unwrap_or(Verdict::NoRole)
+    }
+}
+
+/// Whether the issuer of a JWT has changed since a log index. The JWT may then be signed with a key that approvers have
+/// never accepted, so accepting the current settings must not make it count.
+fn issuer_changed(state: &State<'_>, credential: &CredentialRef, since: u64) -> bool {
+    let CredentialRef::Subject { issuer, .. } = credential else { return false };
+    state.issuer(issuer).and_then(|it| it.changed_at).is_some_and(|at| at > since)
+}
+
+/// Refuses a request or vote from a session whose JWT is older than its issuer's settings.
+///
+/// # Errors
+/// [`Refusal::CredentialExpired`].
+pub(crate) fn check_session(state: &State<'_>, who: &Authenticated) -> Result<(), Refusal> {
+    let Caller::Principal { credential: CredentialRef::Token(id), .. } = who.caller() else {
+        return Ok(());
+    };
+    let begun = state.token(*id).and_then(|token| Some((token.session?.begun_with, token.since?)));
+    match begun {
+        Some((with, at)) if issuer_changed(state, &with, at) => Err(Refusal::CredentialExpired),
+        _ => Ok(()),
     }
 }
 
@@ -114,6 +140,7 @@ pub(crate) fn check_approver(
     signature: Option<&Signature>,
 ) -> Result<(), Refusal> {
     let state = &step.read();
+    check_session(state, caller)?;
     let needs = request.needs(state);
     let role = needs.first().map_or(Role::Manager, |need| need.policy.role);
     let refused = || Refusal::NoApprover { role };
@@ -152,6 +179,7 @@ pub(crate) fn check_requester(
     signature: Option<&Signature>,
 ) -> Result<(), Refusal> {
     let state = &step.read();
+    check_session(state, caller)?;
     let Some(who) = &state.principal(step.principal) else { return Ok(()) };
     let vote =
         Vote { state, now: step.time, request, who, credential: caller.credential(), signature };

@@ -31,9 +31,12 @@ impl Rules for AddCredential {
     }
 
     fn stake(&self, step: &Step<'_, '_>) -> Stake {
-        // A login of one's own gives nothing new. A signing key does: it is what a thief of a token lacks.
-        let signs = self.is_signing_key() && acceptance::is_required(&step.read());
-        match self.principal == step.principal && !signs {
+        // A signing key is what the thief of a token lacks, so it is never added unseen. A login of one's own gives
+        // nothing new.
+        if self.is_signing_key() && acceptance::is_required(&step.read()) {
+            return Stake::Policy(Scope::Cluster);
+        }
+        match self.principal == step.principal {
             true => Stake::Nothing,
             false => Stake::As(Subject::Principal(self.principal)),
         }

@@ -188,6 +188,25 @@ fn a_changed_issuer_needs_acceptance_and_a_repeated_command_does_not() {
     let id = request(&mut script, "bills");
     let refused = lacks(EntitlementKind::Issuer("okta".into()));
     assert_eq!(script.by_jwt("mary", "okta", &[]).send(approve(id)), refused);
+
+    // What the Administrator did with JWTs of his own does not count once honest settings are accepted.
+    script.admin().create_key("letters").unwrap();
+    let forged = waits(script.by_jwt("mary", "okta", &[]).delete("letters"));
+    script.by_jwt("mary", "okta", &[]).send(sign_in("forged", HOUR)).unwrap();
+    script.admin().send(issuer("first")).unwrap();
+    accept(&mut script, home_scope());
+    let first_vote = Ok(Effect::Approval { approval: forged, complete: false });
+    assert_eq!(script.admin().send(approve(forged)), first_vote);
+    let id = request(&mut script, "cards");
+    for command in
+        [approve(id), Command::DeleteKey(DeleteKey { key: key_id("bills"), force: false })]
+    {
+        assert_eq!(
+            script.by_token("mary", "forged").send(command),
+            Err(Refusal::CredentialExpired)
+        );
+    }
+    assert_eq!(script.by_jwt("mary", "okta", &[]).send(approve(id)), agreed(id));
 }
 
 #[test]
@@ -198,12 +217,16 @@ fn an_approved_first_role_accepts_the_logins_that_the_principal_had() {
         waits(script.admin().send(bind(grant_in(home_scope(), Role::Manager, "nina"), None)));
     script.admin().send(create_token("nina", "meanwhile", DAY)).unwrap();
     assert_eq!(script.by("max").send(approve(binding)), agreed(binding));
-    // A further role for an approver is no way to have a token accepted unseen.
-    script.admin().send(create_token("mary", "minted", DAY)).unwrap();
-    together(&mut script, bind(grant_in(home_scope(), Role::Writer, "mary"), None), "max");
+    // Binding a known approver again is no way to have a token accepted unseen.
+    let nina = grant_in(home_scope(), Role::Manager, "nina");
+    for (name, old) in [("mary", grant(Role::Manager, "mary")), ("nina", nina)] {
+        script.admin().send(unbind(old)).unwrap();
+        script.admin().send(create_token(name, &format!("for {name}"), DAY)).unwrap();
+        together(&mut script, bind(grant_in(home_scope(), Role::Manager, name), None), "max");
+    }
 
     let id = waits(script.by("wendy").delete("orders"));
-    for (who, token) in [("nina", "meanwhile"), ("mary", "minted")] {
+    for (who, token) in [("nina", "meanwhile"), ("nina", "for nina"), ("mary", "for mary")] {
         let refused = lacks(EntitlementKind::Token(token_id(token)));
         assert_eq!(script.by_token(who, token).send(approve(id)), refused);
     }

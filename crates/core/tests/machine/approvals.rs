@@ -389,6 +389,7 @@ fn who_may_agree_is_guarded_too() {
         bind(grant(Role::Administrator, "puppet"), None),
         bind(grant_in(home_scope(), Role::Manager, "puppet"), None),
         add_credential("admin", Credential::SigningKey([7; 32])),
+        add_credential("puppet", Credential::SigningKey([8; 32])),
         ask_for(Scope::Cluster, ApprovalPreset::DualDestructive),
         create_token("max", "stolen", DAY),
         set_policy(home_scope(), None),
