@@ -109,6 +109,10 @@ impl<'a> Restore<'a> {
         if self.after.is_none() {
             self.pass = Some(pass + 1);
         }
+        if self.pass == Some(PASSES.len()) {
+            self.merge.report.has_unsatisfiable_policy =
+                approvals::roster::has_unsatisfiable_policy(&step.read(), step.time.rights_ms());
+        }
     }
 }
 

@@ -471,14 +471,16 @@ async fn survey(data_dir: &Path, ledgers: &[PathBuf]) -> Result<((Value, String)
     let files = open_existing(&disk)?;
     let (term, index, newest_ms) =
         files.newest().await.map_err(|error| unusable(&data_dir.display(), &error))?;
-    let keys = match ledgers {
-        [] => {
-            "All keys come back Disabled, since the last change of any of them may be among what is lost. If you have \
-             the ledger of another node, answer no and add --ledger FILE."
-        }
-        _ => {
-            "Revocations and protections that the ledgers know still hold. Other keys stay Enabled."
-        }
+    let (ledgers, notes) = read_ledgers(ledgers, identity.cluster_id.unwrap_or_default())?;
+    let keys = match ledgers.reach(newest_ms) {
+        false => "All keys come back Disabled, since the last change of any of them may be among what is lost. If you \
+                  have a current ledger of another node, answer no and add --ledger FILE."
+            .to_owned(),
+        true => format!(
+            "Revocations and protections that the ledgers know, until {}, still hold. Other keys stay Enabled, even if \
+             the other nodes disabled them later. This node's own ledger knows no more than its log.",
+            time(ledgers.until_ms())
+        ),
     };
     let text = format!(
         "Node {} has the log up to index {index} of term {term}, written {}. What the other nodes had after that is lost, and their data \
@@ -492,7 +494,6 @@ async fn survey(data_dir: &Path, ledgers: &[PathBuf]) -> Result<((Value, String)
         "log_index": index,
         "newest_at": time(newest_ms),
     });
-    let (ledgers, notes) = read_ledgers(ledgers, identity.cluster_id.unwrap_or_default())?;
     Ok(((json, text), Survey { newest_ms, ledgers, notes }))
 }
 
@@ -502,7 +503,7 @@ async fn recover(data_dir: &Path, paths: &[PathBuf]) -> Done {
     let failed = |error: io::Error| unusable(&data_dir.display(), &error);
     let files = open(&disk)?;
     files.replay().await.map_err(failed)?;
-    let disables_keys = paths.is_empty();
+    let disables_keys = !ledgers.reach(newest_ms);
     let unknown = if disables_keys { Unknown::DisableKeys } else { Unknown::Unchanged };
     let begun = files.begin("RecoverQuorum", lineage(), &ledgers, unknown).await.map_err(failed)?;
     data_dir::leave_the_cluster(&*disk, &SystemEntropy).map_err(failed)?;

@@ -75,6 +75,12 @@ impl Ledgers {
             .unwrap_or(0)
     }
 
+    /// Whether a ledger reaches to about this time. One that a crash has ended may lag by the interval of its marks.
+    pub fn reach(&self, state_ms: u64) -> bool {
+        const LAG_MS: u64 = 30_000;
+        self.until_ms() > 0 && self.until_ms().saturating_add(LAG_MS) >= state_ms
+    }
+
     /// A ledger describes a whole state, so the newest one supersedes the others.
     pub(super) fn newest(&self) -> Option<&Ledger> {
         self.newest.as_ref()

@@ -44,12 +44,20 @@ impl<'a> Merge<'a> {
             keys_until_ms: ledgers.v1().until_ms(),
             ..Report::default()
         };
+        let machine = state.machine();
+        let mut fates = ledgers.v1().fates(machine.next_event);
+        if report.ledger_until_ms > report.keys_until_ms {
+            // The newer ledger knows whether those keys were enabled again.
+            fates.retain(|_, fate| *fate == Fate::Purged);
+        }
+        let is_current =
+            ledger.is_some() || ledgers.newest().is_some() && ledgers.reach(machine.unscaled_ms);
         Merge {
             action,
             ledger,
-            fates: ledgers.v1().fates(state.machine().next_event),
+            fates,
             disables_keys,
-            knows_rotations: ledgers.newest().is_some() && !disables_keys,
+            knows_rotations: is_current && !disables_keys,
             bound_rings: BTreeSet::new(),
             administrators: BTreeSet::new(),
             report,

@@ -31,6 +31,8 @@ pub struct Report {
     pub keys_until_ms: Option<u64>,
     /// Whether the shares or the wrapping key were replaced later. A restore cannot repeat that.
     pub was_rekeyed: bool,
+    /// Whether an approval policy has too few approvers in the restored state.
+    pub has_unsatisfiable_policy: bool,
     /// When the last credential of an Administrator expires; 0 if there is none.
     pub administrator_until_ms: u64,
 }

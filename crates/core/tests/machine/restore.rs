@@ -373,3 +373,27 @@ fn the_report_says_when_no_administrator_is_left() {
     lost.admin().send(revoke("admin")).unwrap();
     assert_eq!(restored(&backup, Some(&lost)).1.administrator_until_ms, 0);
 }
+
+#[test]
+fn a_ledger_from_long_before_the_backup_knows_no_rotations() {
+    for (later_ms, next) in [(SECOND, 2), (HOUR, 101)] {
+        let mut script = with_keys(&["orders"]);
+        let ledgers = read(&[ledger_of(&script.machine).1]);
+        script.wait_ms(later_ms);
+        script.admin().create_key("bills").unwrap();
+        restore(&mut script.machine, &ledgers, Unknown::Unchanged);
+        assert_eq!(script.key("orders").next_version(), next);
+    }
+}
+
+#[test]
+fn the_report_says_when_a_later_policy_has_lost_its_approvers() {
+    let backup = Script::unsealed();
+    let mut lost = backup.clone();
+    crate::approvals::raise(&mut lost, features::SUPPORTED);
+    lost.add("mary", &[Role::Manager]);
+    assert!(!restored(&backup, Some(&lost)).1.has_unsatisfiable_policy);
+    let policy = ApprovalPolicy::dual(Covered::Preset(ApprovalPreset::DualDestructive));
+    lost.admin().send(set_policy(Scope::Cluster, Some(policy))).unwrap();
+    assert!(restored(&backup, Some(&lost)).1.has_unsatisfiable_policy);
+}

@@ -127,6 +127,11 @@ impl Summary<'_> {
                            `conclave operator rekey` or `conclave operator rotate-wrapping-key`";
             warnings.push(warning.to_owned());
         }
+        if report.has_unsatisfiable_policy {
+            let warning = "an approval policy has too few approvers in the restored cluster; after the unseal, see \
+                           `conclave policy list`; custodians can recover the requests that wait for it";
+            warnings.push(warning.to_owned());
+        }
         let recover = "after the unseal, custodians appoint one with `conclave operator recover start --admin`";
         if report.administrator_until_ms <= self.now_ms {
             warnings.push(format!("no Administrator has a valid credential; {recover}"));

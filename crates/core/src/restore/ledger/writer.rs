@@ -21,6 +21,8 @@ pub struct LedgerWriter {
     position: Position,
     /// The facts last written for [`Table::Meta`], whose records change with every entry while their facts rarely do.
     meta: BTreeMap<Vec<u8>, Option<Fact>>,
+    /// Rings that were written as existing. Each new key changes its ring's record, but not that fact.
+    rings: BTreeSet<Vec<u8>>,
 }
 
 /// Lines to append.
@@ -65,7 +67,7 @@ impl LedgerWriter {
 
     /// Continues a ledger that ends at `position`.
     pub fn resume(position: Position) -> LedgerWriter {
-        LedgerWriter { position, meta: BTreeMap::new() }
+        LedgerWriter { position, meta: BTreeMap::new(), rings: BTreeSet::new() }
     }
 
     /// Index of the last entry that the ledger reflects.
@@ -89,6 +91,11 @@ impl LedgerWriter {
             let is_unchanged = match (table, &value) {
                 (Table::Meta, _) => {
                     self.meta.insert(key.to_vec(), fact.clone()).as_ref() == Some(&fact)
+                }
+                (Table::Rings, Some(_)) => !self.rings.insert(key.to_vec()),
+                (Table::Rings, None) => {
+                    self.rings.remove(key);
+                    false
                 }
                 (Table::Keys, Some(_)) => fact.is_none(),
                 (Table::Versions, Some(value)) => {
