@@ -276,6 +276,7 @@ fn request_json(approval: &v1::Approval) -> Value {
         "requested_at": time_json(approval.requested_at.as_ref()),
         "approvals": approval.agreements.iter().map(agreement).collect::<Vec<_>>(),
         "needed": approval.needed,
+        "missing": approval.missing,
         "role": approval.role,
         "signed": approval.signed,
         "state": approval.state,
@@ -299,6 +300,7 @@ fn text(approval: &v1::Approval) -> String {
     // Where signatures are asked for, whoever has requested it must sign like everybody else.
     let requester = (!approval.signed).then_some(approval.requested_by.as_str());
     let agreed: Vec<_> = requester.into_iter().chain(agreed).collect();
+    let note = if votes(approval) < agreed.len() { " (not all of them count)" } else { "" };
     let exactly = bundle::statement(approval).filter(|_| approval.signed);
     let granted = (approval.state == "granted")
         .then(|| format!("{} runs the same command again: it works once", approval.requested_by));
@@ -317,7 +319,10 @@ fn text(approval: &v1::Approval) -> String {
         ("state", approval.state.clone()),
         ("because", approval.failure.clone()),
         ("next", granted.unwrap_or_default()),
-        ("agreed", format!("{} of {}: {}", agreed.len(), approval.needed, agreed.join(", "))),
+        (
+            "agreed",
+            format!("{} of {}: {}{note}", votes(approval), approval.needed, agreed.join(", ")),
+        ),
         (
             "recovered",
             time_text(approval.recovered_at.as_ref())
@@ -329,16 +334,18 @@ fn text(approval: &v1::Approval) -> String {
     ])
 }
 
+/// How many of those who have agreed count. A node says so only for an open request.
+fn votes(approval: &v1::Approval) -> usize {
+    let given = approval.agreements.len() + usize::from(!approval.signed);
+    approval.missing.map_or(given, |missing| approval.needed.saturating_sub(missing) as usize)
+}
+
 fn list_text(approvals: &[v1::Approval]) -> String {
     let rows = approvals.iter().map(|approval| {
         [
             approval.id.clone(),
             approval.state.clone(),
-            format!(
-                "{} of {}",
-                approval.agreements.len() + usize::from(!approval.signed),
-                approval.needed
-            ),
+            format!("{} of {}", votes(approval), approval.needed),
             approval.requested_by.clone(),
             approval.description.clone(),
         ]
@@ -388,7 +395,7 @@ mod tests {
                 "impact": null,
                 "requested_at": "2026-11-21T10:00:00Z",
                 "approvals": [{"principal": "mary", "at": null, "signed": false}],
-                "needed": 3, "role": "Manager", "signed": false, "state": "open",
+                "needed": 3, "missing": 1, "role": "Manager", "signed": false, "state": "open",
                 "expires_at": "2026-11-28T10:00:00Z",
                 "recovered_at": null, "executed_index": null, "outcome": null})
         );

@@ -64,7 +64,8 @@ fn row(asked: &v1::Approval) -> Row {
 
 /// To ask is to agree, but where approvals are signed.
 fn agreed(asked: &v1::Approval) -> usize {
-    asked.agreements.len() + usize::from(!asked.signed)
+    let given = asked.agreements.len() + usize::from(!asked.signed);
+    asked.missing.map_or(given, |missing| asked.needed.saturating_sub(missing) as usize)
 }
 
 pub(super) async fn list(visit: &Visit) -> Result<Answer, Trouble> {
