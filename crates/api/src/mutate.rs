@@ -236,7 +236,7 @@ impl Mutations {
             reason: self.reason(call),
         };
         let answer = self.give(proposal, call.deadline.remaining()).await;
-        call.set_in_chain(answer.is_ok());
+        call.set_in_chain(answer.as_ref().is_ok_and(is_logged));
         answer.map_err(|error| match error {
             ProposeError::Unknown => ApiError::from(error).with("request_id", request.to_string()),
             ProposeError::Unavailable(_) => error.into(),
@@ -263,7 +263,7 @@ impl Mutations {
         let proposal = self.unrepeated(call.peer.address(), caller, command);
         let proposal = Proposal { reason: self.reason(call), ..proposal };
         let answer = self.give(proposal, call.deadline.remaining()).await;
-        call.set_in_chain(answer.is_ok());
+        call.set_in_chain(answer.as_ref().is_ok_and(is_logged));
         answer
     }
 
@@ -344,6 +344,11 @@ impl Mutations {
 /// The state machine answered with something that does not belong to the command.
 pub(crate) fn unexpected_effect() -> ApiError {
     ApiError::alarm("the effect of a command is not one that it can have")
+}
+
+/// A command above the cluster's feature level is refused before it enters the log.
+fn is_logged(applied: &Applied) -> bool {
+    !matches!(applied.outcome, Outcome::Refused(Refusal::FeatureLevel { .. }))
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ use super::fact::Fact;
 use super::merge::Merge;
 use super::rule::Reapplied;
 use crate::approvals::key_policies;
+use crate::bindings;
 use crate::ids::InstanceId;
 use crate::instances;
 use crate::limits;
@@ -66,6 +67,7 @@ pub(super) fn ring(step: &mut Step<'_, '_>, merge: &mut Merge<'_>, key: &[u8], v
         && let Some(mut instance) = step.read().instance(ring.instance)
     {
         step.state.delete_ring(&ring);
+        bindings::orphan(step, ring.id.0);
         instance.rings = instance.rings.saturating_sub(1);
         step.state.put_instance(&instance);
         merge.count(Reapplied::DeletedRings);
