@@ -57,3 +57,15 @@ fn uses_are_counted_exactly_and_a_killed_node_loses_the_last_seconds() -> Result
         other => Err(format!("{other:?}")),
     })
 }
+
+#[test]
+fn a_follower_reserves_uses_and_rotates_at_the_limit() -> Result<()> {
+    let cluster = Cluster::unsealed(&binary()?)?;
+    let admin = cluster.cli();
+    admin.ok(&["key", "create", "orders"])?;
+    admin.ok(&["key", "policy", "orders", "--max-uses", "2", "--at-limit", "rotate"])?;
+    let leader = cluster.wait_leader(&cluster.ids())?;
+    encrypt(&cluster, cluster.others(&[leader])[0], 3)?;
+    let key = admin.json(&["key", "show", "orders"])?["key"].take();
+    ensure(key["primary_version"] == 2, || key.to_string())
+}

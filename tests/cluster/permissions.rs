@@ -294,7 +294,7 @@ rules! { |client, world|
         scope: "key:orders".into(), ..Default::default()
     });
     AcceptApprovers => client.accept_approvers(v1::AcceptApproversRequest {
-        scope: "key:orders".into(), principals: vec!["spare".into()], ..Default::default()
+        scope: "key:orders".into(), principals: vec!["asker".into()], ..Default::default()
     });
     GetApprovalPolicy => client.get_approval_policy("key:orders");
     SetApprovalPolicy => client.set_approval_policy(policy());
@@ -530,6 +530,8 @@ fn every_call_by_every_role_in_every_place() -> Result<()> {
         world.chief.register_resource(resource()).await.map_err(harness)?;
         world.chief.set_approval_policy(guard).await.map_err(harness)
     })?;
+    // Something for the policy to accept.
+    admin.ok(&["token", "create", "asker", "--token-out", "unaccepted.token"])?;
     let rows = conclave_proto::public_calls!(rows callers, &world);
     insta::assert_snapshot!("permissions", callers.head() + &rows);
     Ok(())

@@ -446,6 +446,8 @@ fn is_for_others(proposal: &Proposal) -> bool {
         Command::ScheduledRotation(_)
             | Command::ReadmitMember(_)
             | Command::CountUses(_)
+            | Command::ReserveUses(_)
+            | Command::RotateAtLimit(_)
             | Command::NoteBackup(_)
             | Command::NoteDeliveries(_)
             | Command::TellAlarms(_)

@@ -525,6 +525,9 @@ impl Author {
                 Command::ScheduleBackups(ScheduleBackups { schedule })
             }
             12 => Command::AcceptTime(AcceptTime { ahead_ms: self.dice.below(3) * HOUR }),
+            13 if self.machine.index > 5_000 && self.machine.index.is_multiple_of(2) => {
+                Command::ConfirmRestore(ConfirmRestore)
+            }
             13 => Command::SettleTime(SettleTime),
             0..=2 => Command::AddMember(AddMember { member }),
             3..=5 => {
