@@ -18,7 +18,7 @@ async fn a_key_goes_and_comes_back_and_goes() {
         deleted["key"]["deletion"],
         json!({"requested_at": "2026-11-21T10:00:00Z", "requested_by": "admin",
             "destroys_at": "2026-11-21T10:00:00Z", "destroyed_at": null, "restore_until": null,
-            "purge_from": null, "purge_at": null, "material_erases_at": null})
+            "purge_from": null, "purge_at": null, "material_erases_at": null, "held": false})
     );
     assert_eq!(state(&world, "key cancel-deletion orders").await, "Disabled");
     assert_eq!(state(&world, "key delete orders --yes").await, "PendingDeletion");
