@@ -36,7 +36,8 @@ impl Plan {
         let seal = State(&state).seal().ok_or_else(|| Failure::harness("no seal is stolen"))?;
         let feature_level = Some(features::PROOFS - 1);
         let mut without_proofs = StateMut(&mut state);
-        without_proofs.put_machine(&MachineRecord { command_key: None, feature_level, ..machine });
+        let machine = MachineRecord { feature_level, acceptances_since: None, ..machine };
+        without_proofs.put_machine(&MachineRecord { command_key: None, ..machine });
         without_proofs.put_seal(&SealRecord { command_key: None, ..seal });
         Ok(Plan { state, steps: Vec::new() })
     }
