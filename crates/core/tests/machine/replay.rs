@@ -204,10 +204,11 @@ fn the_random_log_reaches_what_can_be_reached() {
     }
     // It has no parameters to vary.
     let mut script = crate::script::Script::unsealed();
-    let proposal =
-        script.cluster().proposal(Command::NoteBackup(conclave_core::command::NoteBackup));
-    let answer = script.apply(proposal.clone());
-    seen.note(&Entry { stamp: script.machine.state().machine().time(), proposal }, &answer);
+    let note = || Command::NoteBackup(conclave_core::command::NoteBackup);
+    for proposal in [script.cluster().proposal(note()), script.admin().proposal(note())] {
+        let answer = script.apply(proposal.clone());
+        seen.note(&Entry { stamp: script.machine.state().machine().time(), proposal }, &answer);
+    }
     println!("{seen:#?}");
     let mut names: BTreeSet<_> = crate::examples::commands().iter().map(Command::name).collect();
     names.extend([
