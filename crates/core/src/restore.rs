@@ -3,7 +3,8 @@
 //! Both follow one rule; [`rule`] says what it means for each command:
 //!
 //! * A right that a ledger knows as revoked stays revoked, and a protection that it knows is added. Ledgers are not
-//!   signed, so nothing that they grant is taken over, except that a cancelled deletion stays cancelled.
+//!   signed, so nothing that they grant is taken over, except that a cancelled deletion stays cancelled and an enabled key
+//!   stays enabled.
 //! * No timer destroys anything until an Administrator has confirmed the restore ([`hold`]).
 
 mod access;

@@ -48,7 +48,7 @@ pub fn run(context: &Context) -> Result<Report> {
     report.count("power_cuts", power_cuts);
     report.count("keys_checked", lanes.iter().map(|lane| lane.keys).sum());
     report.count("changes_from_ledgers", lanes.iter().map(|lane| lane.from_ledgers).sum());
-    report.count("enabled_after_the_backup", lanes.iter().map(|lane| lane.left_disabled).sum());
+    report.count("enabled_after_the_backup", lanes.iter().map(|lane| lane.enabled_later).sum());
     Ok(report)
 }
 
@@ -56,7 +56,7 @@ pub fn run(context: &Context) -> Result<Report> {
 struct Tally {
     keys: u64,
     from_ledgers: u64,
-    left_disabled: u64,
+    enabled_later: u64,
 }
 
 /// One cluster, which continues with its own data after each restore.
@@ -223,7 +223,7 @@ impl Lane {
                 ensure(found.is_none(), wrong)?;
                 continue;
             };
-            let expected = (saved.enabled && known.enabled, &saved.versions);
+            let expected = (known.enabled, &saved.versions);
             ensure(
                 found.as_ref().map(|key| (key.enabled, &key.versions)) == Some(expected),
                 wrong,
@@ -231,8 +231,8 @@ impl Lane {
             let (_, plaintext) = session.decrypt(ciphertext).await;
             ensure(plaintext.as_deref() == expected.0.then_some(alias.as_bytes()), wrong)?;
             if known.enabled && !saved.enabled {
-                ensure(restored["left_disabled"].to_string().contains(&known.id), wrong)?;
-                self.tally.left_disabled += 1;
+                ensure(restored["enabled"].to_string().contains(&known.id), wrong)?;
+                self.tally.enabled_later += 1;
             }
             self.tally.keys += 1;
             self.tally.from_ledgers += u64::from(known.log_index > saved.log_index);

@@ -85,8 +85,10 @@ fn state(merge: &mut Merge<'_>, key: &KeyRecord, later: Option<&KeyFact>) -> Key
     if let Some(what) = reapplied {
         merge.count(what);
     }
-    if !key.state.is_usable() && later.is_usable() {
-        merge.report.left_disabled.push(key.id);
+    if state == Disabled && later == Enabled && !is_off && !merge.disables_keys {
+        merge.count(Reapplied::EnabledKeys);
+        merge.report.enabled.push(key.id);
+        return Enabled;
     }
     state
 }

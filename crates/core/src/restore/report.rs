@@ -13,8 +13,8 @@ pub struct Report {
     pub disabled: u64,
     /// How many objects of each kind a ledger has changed.
     pub reapplied: BTreeMap<Reapplied, u64>,
-    /// Keys that are disabled in the restored state and were enabled later. They stay disabled.
-    pub left_disabled: Vec<KeyId>,
+    /// Keys that were not usable in the restored state, and are enabled because a ledger says so.
+    pub enabled: Vec<KeyId>,
     /// Keys that were created after the restored state; `None` if no ledger knows.
     pub missing_keys: Option<u64>,
     /// Destroyed keys whose timers wait for a confirmation.

@@ -8,8 +8,8 @@ use crate::command::Command;
 pub enum OnRestore {
     /// The command only grants, creates or reports. It is lost.
     Lost,
-    /// The command can revoke a right or add a protection. Those effects hold as far as a ledger knows; what it grants
-    /// is lost.
+    /// The command can revoke a right, add a protection or make a key usable again. Those effects hold as far as a ledger
+    /// knows; anything else that it grants is lost.
     Holds(&'static [Reapplied]),
     /// The command decides a request or drives a ceremony, or ends sessions. Every restore voids all of those.
     Voided,
@@ -26,16 +26,13 @@ impl Command {
         use OnRestore::{AsRequested, Holds, Lost, Reported, Voided};
         use Reapplied as R;
         match self {
-            // Keys. A key whose deletion is pending in the restored state always comes back disabled.
-            Command::CreateKey(_)
-            | Command::EnableKey(_)
-            | Command::SetAlias(_)
-            | Command::CancelDeletion(_)
-            | Command::UnregisterResource(_) => Lost,
+            // Keys. A deletion that is pending in the restored state is always cancelled.
+            Command::CreateKey(_) | Command::SetAlias(_) | Command::UnregisterResource(_) => Lost,
+            Command::EnableKey(_) | Command::CancelDeletion(_) => Holds(&[R::EnabledKeys]),
             Command::DisableKey(_) | Command::UpdateKey(_) => Holds(&[R::DisabledKeys]),
             Command::DeleteKey(_) => Holds(&[R::DisabledKeys, R::PurgedKeys]),
             Command::DeleteNow(_) | Command::PurgeKey(_) => Holds(&[R::PurgedKeys]),
-            Command::RestoreKey(_) => Holds(&[R::CancelledDeletions]),
+            Command::RestoreKey(_) => Holds(&[R::CancelledDeletions, R::EnabledKeys]),
             Command::RotateKey(_) | Command::ScheduledRotation(_) | Command::RotateAtLimit(_) => {
                 Holds(&[R::SkippedVersions])
             }
@@ -159,6 +156,7 @@ macro_rules! reapplied {
 
 reapplied! {
     DisabledKeys = "disabled_keys": "keys disabled, deleted, or moved out of a ring with roles",
+    EnabledKeys = "enabled_keys": "keys enabled",
     ExpiredKeys = "expired_keys": "keys expired",
     PurgedKeys = "purged_keys": "keys purged or erased",
     CancelledDeletions = "cancelled_deletions": "destroyed keys restored and instances reopened",

@@ -191,12 +191,15 @@ fn a_cancelled_deletion_stays_cancelled() {
     lost.admin().send(reopen("shop")).unwrap();
     lost.admin().restore("destroyed").unwrap();
     let (mut s, report) = restored(&backup, Some(&lost));
-    assert_eq!(report.reapplied, [(Reapplied::CancelledDeletions, 2)].into());
-    assert_eq!(report.left_disabled, [key_id("destroyed")]);
+    assert_eq!(
+        report.reapplied,
+        [(Reapplied::CancelledDeletions, 2), (Reapplied::EnabledKeys, 1)].into()
+    );
+    assert_eq!(report.enabled, [key_id("destroyed")]);
     confirm(&mut s).unwrap();
     pass_time(&mut s, 100 * DAY);
     let states = ["stock", "destroyed"].map(|alias| s.state_of(alias));
-    assert_eq!(states, [Some(KeyState::Enabled), Some(KeyState::Disabled)]);
+    assert_eq!(states, [Some(KeyState::Enabled), Some(KeyState::Deactivated)], "it has expired");
 }
 
 fn with_keys(aliases: &[&str]) -> Script {
@@ -234,12 +237,12 @@ fn states_after_changes() -> ([Option<KeyState>; 4], Report) {
 }
 
 #[test]
-fn a_key_is_enabled_only_if_the_backup_and_the_ledger_agree() {
+fn a_key_comes_back_in_the_state_that_the_ledger_knows() {
     use KeyState::{Disabled, Enabled};
     let (states, report) = states_after_changes();
-    assert_eq!(states, [None, Some(Disabled), Some(Enabled), Some(Disabled)]);
+    assert_eq!(states, [None, Some(Disabled), Some(Enabled), Some(Enabled)]);
     assert_eq!((report.purged, report.disabled, report.missing_keys), (1, 1, Some(1)));
-    assert_eq!(report.left_disabled, [key_id("on")]);
+    assert_eq!(report.enabled, [key_id("on")]);
 }
 
 #[cfg(debug_assertions)]
@@ -345,6 +348,7 @@ fn revocations_and_protections_hold() {
     let (mut s, report) = restored(&backup, Some(&lost));
     // Other tests reach these.
     let elsewhere = [
+        Reapplied::EnabledKeys,
         Reapplied::ExpiredKeys,
         Reapplied::PurgedKeys,
         Reapplied::CancelledDeletions,

@@ -29,7 +29,7 @@ impl Summary<'_> {
         let count = |what: &Reapplied| {
             (what.name().to_owned(), report.reapplied.get(what).copied().unwrap_or(0).into())
         };
-        let left_disabled: Vec<_> = report.left_disabled.iter().map(ToString::to_string).collect();
+        let enabled: Vec<_> = report.enabled.iter().map(ToString::to_string).collect();
         let fields = [
             ("known_until", json!(time(self.keys_until_ms()))),
             ("access_known_until", json!(time(self.all_until_ms()))),
@@ -37,7 +37,7 @@ impl Summary<'_> {
             ("purged", json!(report.purged)),
             ("disabled", json!(report.disabled)),
             ("missing_keys", json!(report.missing_keys)),
-            ("left_disabled", json!(left_disabled)),
+            ("enabled", json!(enabled)),
             ("reapplied", Reapplied::ALL.iter().map(count).collect::<Map<_, _>>().into()),
             ("held", json!({"keys": report.held_keys, "instances": report.held_instances})),
             ("void_requests", json!(report.void_requests)),
@@ -111,13 +111,13 @@ impl Summary<'_> {
 
     fn warnings(&self) -> Vec<String> {
         let (report, mut warnings) = (self.report, self.notes.clone());
-        if !report.left_disabled.is_empty() {
-            let ids = report.left_disabled.iter().take(IDS_SHOWN).map(ToString::to_string);
-            let more = if report.left_disabled.len() > IDS_SHOWN { ", …" } else { "" };
+        if !report.enabled.is_empty() {
+            let ids = report.enabled.iter().take(IDS_SHOWN).map(ToString::to_string);
+            let more = if report.enabled.len() > IDS_SHOWN { ", …" } else { "" };
             warnings.push(format!(
-                "{} keys were enabled only after {}, and a ledger cannot enable a key; run `conclave key enable` for \
-                 {}{more}",
-                report.left_disabled.len(),
+                "{} keys are Enabled only because the ledger, which is not signed, says that they were enabled after \
+                 {}: {}{more}",
+                report.enabled.len(),
                 time(self.state_ms),
                 ids.collect::<Vec<_>>().join(", "),
             ));
