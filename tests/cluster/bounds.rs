@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use conclave_client::{Client, Reason, v1};
 use conclave_harness::workload::block_on;
-use conclave_harness::{Cluster, Failure, Result, Scale, ensure};
+use conclave_harness::{Cluster, Failure, Result, ensure};
 use futures::StreamExt;
 use serde_json::{Value, json};
 
@@ -63,12 +63,8 @@ fn bindings_count_against_the_quota_but_unbinding_does_not() -> Result<()> {
     })
 }
 
-/// `crates/core` tests the same bound at the default scale.
 #[test]
 fn an_instance_has_a_bounded_number_of_bindings() -> Result<()> {
-    if Scale::from_env().map_err(Failure::harness)?.pick(true, false) {
-        return Ok(());
-    }
     let (_cluster, eve) = with_tenant()?;
     let refused = block_on(async { Ok(bind_all(&eve, invented_groups(10_100)).await) })?;
     // The Manager's own binding counts, too.
