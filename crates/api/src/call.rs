@@ -149,7 +149,7 @@ impl Call {
         self.is_in_chain.store(is_in_chain, Ordering::Relaxed);
     }
 
-    /// Exempts it from the quota of its instance: whoever uses up the quota must not be able to keep their roles or keys.
+    /// Exempts the call from the quota of its instance, so that a client that exhausts the quota cannot block a revocation.
     pub(crate) fn revokes(&self) {
         self.revokes.store(true, Ordering::Relaxed);
     }
