@@ -90,6 +90,8 @@ class Prometheus:
         self.address = address
         # The names of the alerts that have fired.
         self.seen = set()
+        # Alerts with all of these labels are ignored.
+        self.ignored = None
 
     def ask(self, what, **query):
         url = f"http://{self.address}/api/v1/{what}?{urllib.parse.urlencode(query)}"
@@ -102,7 +104,8 @@ class Prometheus:
         return float(found[0]["value"][1]) if found else None
 
     def firing(self):
-        return {alert["labels"]["alertname"] for alert in self.ask("alerts")["alerts"] if alert["state"] == "firing"}
+        firing = [alert["labels"] for alert in self.ask("alerts")["alerts"] if alert["state"] == "firing"]
+        return {labels["alertname"] for labels in firing if not (self.ignored and self.ignored.items() <= labels.items())}
 
     def fires(self, trouble, *alerts):
         """Waits until these alerts fire, and no others."""
@@ -200,6 +203,9 @@ def fill_disks(prometheus, node, cleanup):
     shutil.copytree(node["data_dir"], disk.path, dirs_exist_ok=True)
     restart(node, disk.path, cleanup)
     wait("the dead one is back, on small disks", lambda: prometheus.value("sum(conclave_ready)"), len(NODES))
+    # A backup is first written to the data disk. If one is due while that is full, the node raises an alarm, which
+    # stays until its next attempt a minute later.
+    prometheus.ignored = {"kind": "backup_fails", "node": str(node["id"])}
     disk.fill()
     prometheus.fires("its disk is full", "ConclaveDisk", "ConclaveNotReady")
     disk.empty()
@@ -208,6 +214,7 @@ def fill_disks(prometheus, node, cleanup):
     prometheus.fires("only the disk of its journal is full", "ConclaveJournalBlocked")
     journal.empty()
     prometheus.fires("both have room again")
+    prometheus.ignored = None
     return disk.path
 
 
