@@ -2,7 +2,8 @@
 
 use std::io::{Read, Write};
 use std::process::{Child, ChildStdin};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
@@ -41,7 +42,7 @@ impl Terminal {
         let reader = thread::spawn(move || {
             let mut bytes = [0; 4096];
             while let Ok(count @ 1..) = output.read(&mut bytes) {
-                let mut written = written.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut written = written.lock();
                 written.extend_from_slice(&bytes[..count]);
             }
         });
@@ -85,7 +86,7 @@ impl Terminal {
 }
 
 fn screen(shown: &Mutex<Vec<u8>>) -> String {
-    let shown = shown.lock().unwrap_or_else(PoisonError::into_inner);
+    let shown = shown.lock();
     String::from_utf8_lossy(&shown).into_owned()
 }
 

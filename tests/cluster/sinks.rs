@@ -5,7 +5,8 @@ use std::fs;
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::thread;
 use std::time::Duration;
 
@@ -36,7 +37,7 @@ fn listen(answer: &'static [u8]) -> Result<(u16, Arrived)> {
 fn take(mut stream: TcpStream, answer: &[u8], all: &Arrived) {
     let mut buffer = vec![0; 65_536];
     while let Ok(count @ 1..) = stream.read(&mut buffer) {
-        let mut all = all.lock().unwrap();
+        let mut all = all.lock();
         all.extend_from_slice(&buffer[..count]);
         // The last line of a body is the last thing that comes.
         if !answer.is_empty() && all.ends_with(b"}\n") && stream.write_all(answer).is_err() {
@@ -106,7 +107,7 @@ fn records_arrive_and_a_stuck_place_holds_up_nobody() -> Result<()> {
     let arrived = || {
         let text = |path: &Path| fs::read_to_string(path).unwrap_or_default();
         let by_file = text(&aside.join("first")) + &text(&file);
-        let text = |all: &Arrived| String::from_utf8_lossy(&all.lock().unwrap()).into_owned();
+        let text = |all: &Arrived| String::from_utf8_lossy(&all.lock()).into_owned();
         for (name, text) in [("file", by_file), ("log", text(&by_syslog)), ("web", text(&by_web))] {
             let missing = expected.difference(&hashes(&text)).count();
             if missing > 0 {
@@ -116,7 +117,7 @@ fn records_arrive_and_a_stuck_place_holds_up_nobody() -> Result<()> {
         Ok(())
     };
     wait_until(PATIENCE, "all records at all places", arrived)?;
-    let web = String::from_utf8_lossy(&by_web.lock().unwrap()).to_lowercase();
+    let web = String::from_utf8_lossy(&by_web.lock()).to_lowercase();
     ensure(web.contains("authorization: bearer let-me-in"), || web.clone())
 }
 

@@ -6,7 +6,8 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
@@ -99,7 +100,7 @@ impl Load {
                         if session.encrypt("used", &plaintext).await.1.is_none() {
                             return;
                         }
-                        seen.lock().unwrap().push(size % LONGEST);
+                        seen.lock().push(size % LONGEST);
                     }
                 }
             };
@@ -116,7 +117,7 @@ impl Load {
     }
 
     fn answers(&self) -> usize {
-        self.answered.lock().unwrap().len()
+        self.answered.lock().len()
     }
 
     /// The sizes of what was answered.
@@ -124,7 +125,7 @@ impl Load {
         self.stop.store(true, Ordering::SeqCst);
         let joined = self.thread.join();
         joined.unwrap_or_else(|_| Err(Failure::harness("the load's thread panicked")))?;
-        Ok(std::mem::take(&mut *self.answered.lock().unwrap()))
+        Ok(std::mem::take(&mut *self.answered.lock()))
     }
 }
 

@@ -1,7 +1,8 @@
 //! Clients of the SDK that know all nodes, at work without a pause.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
@@ -80,7 +81,7 @@ impl Seen {
 
     /// What was refused or lost, or came back wrong.
     pub fn failed(&self) -> Vec<String> {
-        self.failed.lock().unwrap().clone()
+        self.failed.lock().clone()
     }
 }
 
@@ -140,7 +141,7 @@ impl Worker {
         let call = self.client.decrypt(ciphertext, Vec::new(), None);
         let answer = self.call("decrypt", call).await?;
         if answer.plaintext != PLAIN {
-            self.seen.failed.lock().unwrap().push(format!("decrypt: {:?}", answer.plaintext));
+            self.seen.failed.lock().push(format!("decrypt: {:?}", answer.plaintext));
         }
         Ok(())
     }
@@ -163,7 +164,7 @@ impl Worker {
             }
             Err(error) => {
                 let text = format!("{what} of {} after {took:?}: {error}", self.alias);
-                self.seen.failed.lock().unwrap().push(text);
+                self.seen.failed.lock().push(text);
                 Err(())
             }
         }

@@ -8,7 +8,6 @@ use crate::call::Call;
 use crate::error::ApiError;
 use crate::gate::Gate;
 use crate::key_use::KeyUse;
-use crate::lock::lock;
 use crate::mutate::Mutations;
 use crate::render::timestamp;
 use arc_swap::ArcSwapOption;
@@ -27,7 +26,8 @@ use conclave_formats::Reason;
 use conclave_proto::v1;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
+use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::sync::watch;
 use uuid::Uuid;
@@ -128,7 +128,7 @@ impl Backups {
         principal: PrincipalId,
         source: Option<IpAddr>,
     ) -> Result<(), ApiError> {
-        let mut readers = lock(&backup.readers);
+        let mut readers = backup.readers.lock();
         if !readers.contains(&(principal, source)) {
             let mut copy = Use { principal, ..self.copy_record(Operation::ReadBackup, backup) };
             copy.details.source = source;
@@ -148,7 +148,7 @@ impl Backups {
     }
 
     fn find(&self, id: &str) -> Result<Backup, ApiError> {
-        let found = lock(&self.newest).clone().filter(|newest| newest.id.to_string() == id);
+        let found = self.newest.lock().clone().filter(|newest| newest.id.to_string() == id);
         found.ok_or_else(|| {
             let message = "this node does not have that backup, or not any more";
             ApiError::new(Reason::NotFound, message, "take another one: leave out `id`")
@@ -157,7 +157,7 @@ impl Backups {
 
     /// Begins one, or joins the one that is being made. It goes on if the caller hangs up.
     fn begin(self: &Arc<Self>) -> Backup {
-        let mut newest = lock(&self.newest);
+        let mut newest = self.newest.lock();
         if let Some(running) = newest.as_ref().filter(|newest| newest.made.borrow().is_none()) {
             return running.clone();
         }
@@ -171,7 +171,7 @@ impl Backups {
             // The file goes when nobody wants it any more.
             drop(done);
             tokio::time::sleep(KEPT).await;
-            lock(&backups.newest).take_if(|newest| newest.id == id);
+            backups.newest.lock().take_if(|newest| newest.id == id);
         });
         backup
     }

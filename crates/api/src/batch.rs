@@ -1,9 +1,9 @@
 //! Something that several calls of one runtime wait for together.
 
-use crate::lock::lock;
 use std::future::Future;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::task::{Context, Poll, Waker};
 
 /// What will be known to all who wait at once.
@@ -24,7 +24,7 @@ impl<T> Default for Batch<T> {
 impl<T: Clone> Batch<T> {
     /// Tells everybody.
     pub(crate) fn end(&self, result: T) {
-        let before = std::mem::replace(&mut *lock(&self.0), Progress::Ended(result));
+        let before = std::mem::replace(&mut *self.0.lock(), Progress::Ended(result));
         if let Progress::Waiting(wakers) = before {
             wakers.into_iter().flatten().for_each(Waker::wake);
         }
@@ -47,7 +47,7 @@ impl<T: Clone> Future for Ended<T> {
 
     fn poll(mut self: Pin<&mut Self>, task: &mut Context<'_>) -> Poll<T> {
         let me = &mut *self;
-        match &mut *lock(&me.batch.0) {
+        match &mut *me.batch.0.lock() {
             Progress::Ended(result) => Poll::Ready(result.clone()),
             Progress::Waiting(wakers) => {
                 let place = *me.place.get_or_insert_with(|| {
@@ -67,7 +67,7 @@ impl<T: Clone> Future for Ended<T> {
 impl<T> Drop for Ended<T> {
     fn drop(&mut self) {
         if let Some(place) = self.place
-            && let Progress::Waiting(wakers) = &mut *lock(&self.batch.0)
+            && let Progress::Waiting(wakers) = &mut *self.batch.0.lock()
         {
             wakers[place] = None;
         }

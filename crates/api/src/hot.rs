@@ -1,10 +1,10 @@
 //! A sharded table of records that are in use, filled on a miss and invalidated by the applier.
 
 use crate::limits::{RECORDS_PER_SHARD, SHARDS};
-use crate::lock::{read, write};
 use conclave_core::ids::{InstanceId, KeyId};
 use std::collections::BTreeMap;
-use std::sync::{Arc, RwLock};
+use std::sync::Arc;
+use parking_lot::RwLock;
 
 /// What records are found by.
 pub(crate) trait HotKey: Ord + Clone {
@@ -66,13 +66,13 @@ impl<K: HotKey, V> Default for HotTable<K, V> {
 impl<K: HotKey, V> HotTable<K, V> {
     /// The record, if it is here.
     pub(crate) fn get(&self, key: &K) -> Option<Arc<V>> {
-        read(self.shard(key)).records.get(key).cloned()
+        self.shard(key).read().records.get(key).cloned()
     }
 
     /// Keeps a record that was read from the state after `as_of`. Refused (false) if the applier has
     /// invalidated anything in the shard since: the record may be the old one.
     pub(crate) fn insert(&self, key: &K, record: Arc<V>, as_of: u64) -> bool {
-        let mut shard = write(self.shard(key));
+        let mut shard = self.shard(key).write();
         #[cfg(debug_assertions)]
         if conclave_core::mutants::Mutant::InsertAfterEvict.active() {
             shard.late = Some((key.clone(), record));
@@ -90,7 +90,7 @@ impl<K: HotKey, V> HotTable<K, V> {
 
     /// The entry at `index` has changed the record.
     pub(crate) fn invalidate(&self, key: &K, index: u64) {
-        let mut shard = write(self.shard(key));
+        let mut shard = self.shard(key).write();
         shard.records.remove(key);
         shard.invalidated_at = shard.invalidated_at.max(index);
         #[cfg(debug_assertions)]
@@ -102,7 +102,7 @@ impl<K: HotKey, V> HotTable<K, V> {
     /// The state was replaced by one at `index`.
     pub(crate) fn clear(&self, index: u64) {
         for shard in &self.shards {
-            let mut shard = write(shard);
+            let mut shard = shard.write();
             shard.records.clear();
             shard.invalidated_at = shard.invalidated_at.max(index);
         }

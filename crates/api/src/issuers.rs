@@ -8,7 +8,6 @@ use crate::error::ApiError;
 use crate::limits::{
     ISSUER_ANSWERS, ISSUER_KEYS_FRESH, ISSUER_KEYS_LIFE, ISSUER_KEYS_PAUSE, JWTS_PROVEN, KEYS_TRIED,
 };
-use crate::lock::lock;
 use conclave_core::access::AccessFacts;
 use conclave_core::command::Subject;
 use conclave_core::entry::{Caller, CredentialRef};
@@ -21,7 +20,8 @@ use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::sync::OwnedMutexGuard;
 use zeroize::Zeroizing;
@@ -149,7 +149,7 @@ impl Issuers {
         if issuer.keys.is_some() || !self.is_due(issuer, jwt) {
             return;
         }
-        let turn = lock(&self.turns).entry(issuer.name.clone()).or_default().clone();
+        let turn = self.turns.lock().entry(issuer.name.clone()).or_default().clone();
         if self.keys_for(issuer, jwt).is_some() {
             // They are a little old, and work until there are new ones.
             if let Ok(turn) = turn.try_lock_owned() {
@@ -180,7 +180,7 @@ impl Issuers {
         match parsed {
             Ok(keys) => {
                 let known = Known { issuer: issuer.clone(), keys: Arc::new(keys), at_ms };
-                lock(&self.known).insert(issuer.name.clone(), known);
+                self.known.lock().insert(issuer.name.clone(), known);
             }
             Err(error) => tracing::warn!(
                 issuer = issuer.name,
@@ -190,7 +190,7 @@ impl Issuers {
             ),
         }
         let name = issuer.name.clone();
-        lock(&self.asked).insert(name, Asked { issuer, at_ms, has_failed });
+        self.asked.lock().insert(name, Asked { issuer, at_ms, has_failed });
     }
 
     /// Whether an issuer is to be asked for its keys: they are missing or old, and it was not asked just now.
@@ -204,7 +204,7 @@ impl Issuers {
             }
             None => false,
         };
-        let asked = lock(&self.asked)
+        let asked = self.asked.lock()
             .get(&issuer.name)
             .filter(|asked| asked.issuer == *issuer)
             .map(|asked| asked.at_ms);
@@ -213,7 +213,7 @@ impl Issuers {
 
     /// What is known of an issuer as it stands now.
     fn known_of(&self, issuer: &Arc<IssuerRecord>) -> Option<Known> {
-        let mut all = lock(&self.known);
+        let mut all = self.known.lock();
         let now_ms = self.clock.elapsed_ms();
         let is_of = |known: &&Known| Arc::ptr_eq(&known.issuer, issuer) || known.issuer == *issuer;
         if let Some(known) = all.get(&issuer.name).filter(is_of) {
@@ -282,7 +282,7 @@ impl Issuers {
             return Err(unauthenticated(text));
         }
         let id = *blake3::hash(jwt.text.as_bytes()).as_bytes();
-        if let Some(found) = lock(&self.proven).get(&id)
+        if let Some(found) = self.proven.lock().get(&id)
             && Arc::ptr_eq(&found.keys, keys)
         {
             return Ok(found.claims.clone());
@@ -301,7 +301,7 @@ impl Issuers {
                 "the JWT is not signed by a key of the issuer {name}, or lacks one of the claims sub, aud and exp"
             )));
         };
-        let mut proven = lock(&self.proven);
+        let mut proven = self.proven.lock();
         if proven.len() >= JWTS_PROVEN {
             proven.clear();
         }
@@ -311,7 +311,7 @@ impl Issuers {
 
     fn without_keys(&self, issuer: &IssuerRecord) -> ApiError {
         let name = &issuer.name;
-        if lock(&self.asked).get(name).is_some_and(|asked| asked.has_failed) {
+        if self.asked.lock().get(name).is_some_and(|asked| asked.has_failed) {
             return unauthenticated(format!("the node cannot fetch the keys of the issuer {name}"))
                 .with_next("try again; if it stays so, the log of the node says why")
                 .with_retry_after(ISSUER_KEYS_PAUSE);

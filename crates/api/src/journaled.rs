@@ -11,7 +11,6 @@ use crate::call::Call;
 use crate::error::ApiError;
 use crate::gate::Gate;
 use crate::identity::PeerIdentity;
-use crate::lock::lock;
 use crate::metrics::Metrics;
 use crate::tally::Tally;
 use conclave_core::ids::{KeyId, PrincipalId, RequestId};
@@ -19,7 +18,8 @@ use conclave_core::journal::{Details, JournalBlocked, Operation, Use, UseJournal
 use conclave_core::mutants::Mutant;
 use conclave_core::seams::Clock;
 use http::HeaderMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 use tonic::{Request, Response, Status};
 use uuid::Uuid;
@@ -203,13 +203,13 @@ impl Journaled {
     }
 
     fn join(&self, recorded: Use) -> (Arc<Batch<Result<(), JournalBlocked>>>, bool) {
-        let mut gathering = lock(&self.gathering);
+        let mut gathering = self.gathering.lock();
         gathering.uses.push(recorded);
         (gathering.batch.clone(), gathering.uses.len() == 1)
     }
 
     fn write(&self) {
-        let Gathering { mut uses, batch } = std::mem::take(&mut *lock(&self.gathering));
+        let Gathering { mut uses, batch } = std::mem::take(&mut *self.gathering.lock());
         let written = self.file.append(&uses);
         if written.is_ok() {
             self.metrics.uses_uncounted.inc_by(self.tally.add(&uses));
@@ -217,7 +217,7 @@ impl Journaled {
         batch.end(written);
         // The memory serves the next batch.
         uses.clear();
-        let mut gathering = lock(&self.gathering);
+        let mut gathering = self.gathering.lock();
         if gathering.uses.capacity() == 0 {
             gathering.uses = uses;
         }

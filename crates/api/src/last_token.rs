@@ -1,10 +1,9 @@
 //! A token is decoded once for each connection.
 
-use crate::lock::lock;
 use conclave_crypto::token::Shown;
 use conclave_formats::token::{Token, TokenError};
 use std::fmt;
-use std::sync::Mutex;
+use parking_lot::Mutex;
 
 /// The token that a connection showed last, by the hash of its text: most connections show the same one in every call.
 /// Only decoding and hashing are saved. Whether the token is good is judged anew for each call.
@@ -14,7 +13,7 @@ pub(crate) struct LastToken(Mutex<Option<(blake3::Hash, Shown)>>);
 impl LastToken {
     /// The token that this text stands for.
     pub(crate) fn read(&self, text: &str) -> Result<Shown, TokenError> {
-        let (of_text, mut last) = (blake3::hash(text.as_bytes()), lock(&self.0));
+        let (of_text, mut last) = (blake3::hash(text.as_bytes()), self.0.lock());
         if let Some((_, shown)) = last.filter(|(of_last, _)| *of_last == of_text) {
             return Ok(shown);
         }

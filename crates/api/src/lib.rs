@@ -45,7 +45,6 @@ mod key_use;
 mod keys;
 mod last_token;
 mod limits;
-mod lock;
 mod lookout;
 mod members;
 mod metrics;

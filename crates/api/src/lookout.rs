@@ -2,12 +2,11 @@
 //! Looked for at intervals and with each status; what comes and goes is logged.
 
 use crate::limits::LAG;
-use crate::lock::lock;
 use crate::reports::{Reports, answers, skew};
 use conclave_core::alarms::{Alarm, AlarmKind, CLOCK_DIFFERENCE};
 use conclave_core::replica::{Member, NodeReport};
 use std::collections::BTreeMap;
-use std::sync::Mutex;
+use parking_lot::Mutex;
 
 /// Alarms by node id and kind.
 type Found = BTreeMap<(u32, AlarmKind), Alarm>;
@@ -40,7 +39,7 @@ impl Lookout {
         now_ms: u64,
         of_cluster: Findings,
     ) -> Vec<(u32, Alarm)> {
-        let mut seen = lock(&self.0);
+        let mut seen = self.0.lock();
         // Until a cluster has begun, its status names the missing nodes itself (`waits_for`).
         let begun = answers(reports).any(|(_, report)| report.cluster_id.is_some());
         let due = seen.due(reports, now_ms);
@@ -66,7 +65,7 @@ impl Lookout {
 
     /// The alarms as of the last look.
     pub(crate) fn last(&self) -> Vec<(u32, Alarm)> {
-        lock(&self.0).alarms()
+        self.0.lock().alarms()
     }
 }
 

@@ -4,7 +4,6 @@
 //! `docs/operations/monitoring.md` says what each figure means.
 
 use crate::limits::READY_TIMEOUT;
-use crate::lock::lock;
 use crate::readiness::NotReady;
 use crate::reports::{Reports, failures_survivable, majority_clock, skew};
 use crate::status::is_quorum;
@@ -24,7 +23,7 @@ use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::{Metric, Registry};
 use std::collections::BTreeMap;
-use std::sync::Mutex;
+use parking_lot::Mutex;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
@@ -127,7 +126,7 @@ impl Metrics {
             Verdict::ALL
                 .map(|verdict| self.commands.get_or_create_owned(&labels("command", name, verdict)))
         };
-        lock(&self.given).entry(name).or_insert_with(by_verdict)[verdict as usize].inc();
+        self.given.lock().entry(name).or_insert_with(by_verdict)[verdict as usize].inc();
         self.command_times.observe(took.as_secs_f64());
     }
 }
@@ -262,7 +261,7 @@ impl Watch {
         let late_ms = oldest.first().map_or(0, |(due_ms, _)| time.at_ms.saturating_sub(*due_ms));
         let help = "For how long the oldest rotation by schedule has been due";
         now.show("rotation_overdue_seconds", help, seconds(late_ms));
-        let near_limit = lock(&metrics.near_limit).go_on(|after| {
+        let near_limit = metrics.near_limit.lock().go_on(|after| {
             let keys = state.keys(after, PAGE).into_iter();
             let is_near = |key: &KeyRecord| {
                 key.version_count() >= VERSIONS_WARNED && key.state != KeyState::Destroyed
@@ -271,7 +270,7 @@ impl Watch {
         });
         let help = "Keys with nearly as many versions as a key can have";
         now.show("keys_near_version_limit", help, near_limit);
-        let open = lock(&metrics.approvals).go_on(|after| {
+        let open = metrics.approvals.lock().go_on(|after| {
             let requests = state.approvals(after, PAGE).into_iter();
             let now_ms = time.approvals_ms();
             requests.map(|it| (it.id, !it.state_at(&state, now_ms).is_over())).collect()

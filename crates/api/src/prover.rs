@@ -2,11 +2,11 @@
 //! cannot. See [`conclave_core::proof`].
 
 use crate::gate::Gate;
-use crate::lock::lock;
 use crate::seal_state::SealState;
 use conclave_core::entry::Proposal;
 use conclave_core::proof::{self, Proof};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 /// Proposals that are signed together at most.
@@ -45,7 +45,7 @@ impl Prover {
         proposal.seen_index.get_or_insert(index);
         let (proven, proof) = oneshot::channel();
         let is_first = {
-            let mut waiting = lock(&self.waiting);
+            let mut waiting = self.waiting.lock();
             waiting.push(Waiting { digest: proof::digest(&proposal), proven });
             waiting.len() == 1
         };
@@ -59,7 +59,7 @@ impl Prover {
 
     async fn sign(self) {
         tokio::task::yield_now().await;
-        let waiting = std::mem::take(&mut *lock(&self.waiting));
+        let waiting = std::mem::take(&mut *self.waiting.lock());
         let mut waiting = waiting.into_iter().peekable();
         while waiting.peek().is_some() {
             self.sign_together(waiting.by_ref().take(TOGETHER).collect());

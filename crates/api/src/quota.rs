@@ -3,7 +3,6 @@
 use crate::config::ApiConfig;
 use crate::error::ApiError;
 use crate::identity::network_of;
-use crate::lock::lock;
 use crate::rate_limit::RateLimiter;
 use conclave_core::ids::{InstanceId, PrincipalId};
 use conclave_core::limits::INSTANCES;
@@ -11,7 +10,7 @@ use conclave_formats::Reason;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU32;
-use std::sync::Mutex;
+use parking_lot::Mutex;
 use std::time::Duration;
 
 /// `None`: as many as they like.
@@ -61,7 +60,7 @@ impl Quota {
         per_second: NonZeroU32,
         now_ms: u64,
     ) -> Result<(), ApiError> {
-        let mut limiters = lock(&self.of_instances);
+        let mut limiters = self.of_instances.lock();
         if limiters.len() > INSTANCES as usize {
             // Some are of instances that are gone.
             limiters.clear();

@@ -1,9 +1,8 @@
 //! How often somebody may do something: a token bucket for each.
 
 use crate::limits::RATE_LIMITED;
-use crate::lock::lock;
 use std::collections::BTreeMap;
-use std::sync::Mutex;
+use parking_lot::Mutex;
 use std::time::Duration;
 
 /// Thousandths of one time, so that a bucket fills by whole numbers each millisecond.
@@ -35,7 +34,7 @@ impl<K: Ord> RateLimiter<K> {
 
     /// Counts one time more at `now_ms` of the elapsed clock. If it is one too many, the error says how long to wait.
     pub(crate) fn count(&self, who: K, now_ms: u64) -> Result<(), Duration> {
-        let mut buckets = lock(&self.buckets);
+        let mut buckets = self.buckets.lock();
         if buckets.len() >= RATE_LIMITED && !buckets.contains_key(&who) {
             // A full bucket is the same as none.
             buckets.retain(|_, bucket| self.level_at(*bucket, now_ms) < self.full);
@@ -55,7 +54,7 @@ impl<K: Ord> RateLimiter<K> {
 
     /// What was counted did not happen after all.
     pub(crate) fn take_back(&self, who: &K, now_ms: u64) {
-        if let Some(bucket) = lock(&self.buckets).get_mut(who) {
+        if let Some(bucket) = self.buckets.lock().get_mut(who) {
             bucket.level = (self.level_at(*bucket, now_ms) + UNIT).min(self.full);
         }
     }
@@ -100,9 +99,9 @@ mod tests {
         for n in 0..u32::try_from(RATE_LIMITED).unwrap() + 10 {
             limiter.count(n, 0).unwrap();
         }
-        assert!(lock(&limiter.buckets).len() <= RATE_LIMITED);
+        assert!(limiter.buckets.lock().len() <= RATE_LIMITED);
         // All have filled up again and are forgotten.
         limiter.count(u32::MAX, 10_000).unwrap();
-        assert_eq!(lock(&limiter.buckets).len(), 1);
+        assert_eq!(limiter.buckets.lock().len(), 1);
     }
 }

@@ -1,10 +1,10 @@
 //! Calls that arrive in one turn of a runtime share one question for a read barrier, and are woken together.
 
 use crate::batch::Batch;
-use crate::lock::lock;
 use conclave_core::replica::{Barrier, Replica, Unavailable};
 use prometheus_client::metrics::histogram::Histogram;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -34,7 +34,7 @@ impl Rounds {
     }
 
     fn join(self: &Arc<Self>, replica: &Arc<dyn Replica>, times: &Histogram) -> Arc<Round> {
-        let mut gathering = lock(&self.gathering);
+        let mut gathering = self.gathering.lock();
         if let Some(round) = &*gathering {
             return round.clone();
         }
@@ -47,7 +47,7 @@ impl Rounds {
     async fn ask(self: Arc<Self>, round: Arc<Round>, replica: Arc<dyn Replica>, times: Histogram) {
         // All that is ready in this turn goes first, and may join.
         tokio::task::yield_now().await;
-        lock(&self.gathering).take();
+        self.gathering.lock().take();
         let begun = Instant::now();
         let barrier = replica.read_barrier(LONGEST).await;
         if barrier.is_ok() {

@@ -28,7 +28,6 @@ use crate::error::ApiError;
 use crate::gate::Gate;
 use crate::key_use::KeyUse;
 use crate::limits::{BAD_SHARES_BURST, BAD_SHARES_PER_SECOND};
-use crate::lock::lock;
 use crate::mutate::Mutations;
 use crate::rate_limit::RateLimiter;
 use conclave_core::features;
@@ -41,7 +40,8 @@ use conclave_crypto::node_key::NodeKey;
 use conclave_crypto::share::Share;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::time::Duration;
 
 /// The ceremonies in which this node plays a part.
@@ -130,8 +130,8 @@ impl Ceremonies {
         let is_current = |ceremony: CeremonyId, generation: u64| {
             running == Some(ceremony) && seal.generation == generation
         };
-        lock(&self.collection).take_if(|mine| !is_current(mine.ceremony, mine.seal_generation));
-        lock(&self.offered).take_if(|mine| {
+        self.collection.lock().take_if(|mine| !is_current(mine.ceremony, mine.seal_generation));
+        self.offered.lock().take_if(|mine| {
             !is_current(CeremonyId(mine.context.ceremony_id), mine.context.seal_generation)
         });
         if advance::has_work(seal) {
@@ -141,12 +141,12 @@ impl Ceremonies {
 
     /// Whether this node holds the shares of a ceremony.
     fn collects(&self, ceremony: CeremonyId) -> bool {
-        lock(&self.collection).as_ref().is_some_and(|mine| mine.ceremony == ceremony)
+        self.collection.lock().as_ref().is_some_and(|mine| mine.ceremony == ceremony)
     }
 
     /// Wipes the shares of a ceremony: it has expired or is over.
     fn drop_collection(&self, ceremony: CeremonyId) {
-        lock(&self.collection).take_if(|mine| mine.ceremony == ceremony);
+        self.collection.lock().take_if(|mine| mine.ceremony == ceremony);
     }
 
     /// Whether the cluster asks for signatures of the shares: all members can check them.

@@ -1,7 +1,6 @@
 //! Whether this node can use keys: the seal generation that the applier has seen, and the wrapping
 //! keys that were opened under one.
 
-use crate::lock::{read, write};
 use conclave_core::ids::KeyspaceId;
 use conclave_core::model::{NextWrappingKey, Renewal, SealRecord};
 use conclave_crypto::command_key::CommandSigner;
@@ -10,7 +9,8 @@ use conclave_crypto::{WrappingKey, wrapping_keys};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock, RwLock};
+use std::sync::{Arc, OnceLock};
+use parking_lot::RwLock;
 use zeroize::Zeroizing;
 
 /// The newest seal generation this node has applied; 0 before init.
@@ -89,7 +89,7 @@ impl SealState {
     ) -> Result<(), MovedOn> {
         let keys = keys.into_iter().map(|key| (key, OnceLock::new())).collect();
         let mut opened = Opened { seal_generation, keyspace, keys, next: BTreeMap::new() };
-        let mut held = write(&self.held);
+        let mut held = self.held.write();
         let is_whole = held.in_use.as_ref().is_none_or(|in_use| opened.narrow_to(in_use));
         // Inside the lock: a seal raises the generation before it takes the lock, so it either is
         // seen here or empties what is stored here.
@@ -103,7 +103,7 @@ impl SealState {
 
     /// Keeps a wrapping key until it comes into use, if the node is open.
     pub(crate) fn keep_next(&self, which: &NextWrappingKey, key: WrappingKey) {
-        if let Some(opened) = &mut write(&self.held).opened {
+        if let Some(opened) = &mut self.held.write().opened {
             opened.next.insert(which.command_key.public, key);
         }
     }
@@ -119,7 +119,7 @@ impl SealState {
     pub(crate) fn follow(&self, seal: &SealRecord) -> bool {
         let oldest = seal.wrapping_keys.first().map_or(0, |key| key.generation);
         let in_use = oldest..=seal.wrapping_generation();
-        let mut held = write(&self.held);
+        let mut held = self.held.write();
         let missed = held.opened.take_if(|opened| {
             let new = seal.command_key.as_ref().and_then(|key| opened.next.remove(&key.public));
             let new = new.filter(|key| opened.key(key.generation()).is_none());
@@ -137,14 +137,14 @@ impl SealState {
     /// When this returns no thread works with such a key any more.
     pub(crate) fn raise(&self, generation: u64) -> bool {
         let raised = self.generation.raise(generation);
-        write(&self.held).opened.take_if(|opened| opened.seal_generation < generation);
+        self.held.write().opened.take_if(|opened| opened.seal_generation < generation);
         raised
     }
 
     /// Whether the node can use keys.
     pub(crate) fn is_open(&self) -> bool {
         let now = self.generation.now();
-        read(&self.held).opened.as_ref().is_some_and(|opened| opened.seal_generation >= now)
+        self.held.read().opened.as_ref().is_some_and(|opened| opened.seal_generation >= now)
     }
 
     /// All wrapping keys, encoded for a hand-over, if the node is open under exactly this seal generation and keyspace.
@@ -195,7 +195,7 @@ impl SealState {
         work: impl FnOnce(&Opened) -> Option<R>,
     ) -> Option<R> {
         let is_it = |it: &&Opened| it.seal_generation == seal_generation && it.keyspace == keyspace;
-        read(&self.held).opened.as_ref().filter(is_it).and_then(work)
+        self.held.read().opened.as_ref().filter(is_it).and_then(work)
     }
 }
 

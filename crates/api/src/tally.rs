@@ -2,7 +2,6 @@
 //! whose answer is lost is given again under its number, so each use counts once.
 
 use crate::gate::Gate;
-use crate::lock::lock;
 use crate::mutate::Mutations;
 use conclave_core::command::{Command, Count, CountUses};
 use conclave_core::entry::Caller;
@@ -13,7 +12,8 @@ use conclave_core::model::{Report, hour_of};
 use conclave_core::outcome::Outcome;
 use conclave_core::seams::{Entropy, random_uuid};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::time::Duration;
 
 /// Pause between two reports …
@@ -58,13 +58,13 @@ struct Waiting {
 impl Tally {
     /// Counts the uses that were granted. Gives how many there was no room for.
     pub(crate) fn add(&self, uses: &[Use]) -> u64 {
-        let mut waiting = lock(&self.0);
+        let mut waiting = self.0.lock();
         let granted = uses.iter().filter(|used| used.verdict == Verdict::Ok);
         granted.map(|used| waiting.add(used)).sum()
     }
 
     fn take(&self) -> Counts {
-        let mut waiting = lock(&self.0);
+        let mut waiting = self.0.lock();
         waiting.put_away();
         std::mem::take(&mut waiting.others)
     }

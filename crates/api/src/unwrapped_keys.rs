@@ -3,14 +3,14 @@
 
 use crate::hot::HotKey;
 use crate::limits::{KEYS_PER_SHARD, SHARDS};
-use crate::lock::{read, write};
 use crate::seal_state::SealGeneration;
 use conclave_core::ids::KeyId;
 use conclave_core::mutants::Mutant;
 use conclave_core::usage::UsePermit;
 use conclave_crypto::data_plane::DataKey;
 use std::collections::BTreeMap;
-use std::sync::{Arc, RwLock};
+use std::sync::Arc;
+use parking_lot::RwLock;
 
 /// Key versions ready for use. Each carries the log index at which its version last changed and the
 /// seal generation under which it was unwrapped.
@@ -82,7 +82,7 @@ impl UnwrappedKeys {
 
     /// The entry at `index` has changed the key or one of its versions.
     pub(crate) fn evict(&self, key: KeyId, index: u64) {
-        let mut shard = write(self.shard(key));
+        let mut shard = self.shard(key).write();
         shard.keys.remove(&key);
         shard.evicted_at = shard.evicted_at.max(index);
     }
@@ -91,7 +91,7 @@ impl UnwrappedKeys {
     /// (after the seal generation was raised).
     pub(crate) fn clear(&self, index: u64) {
         for shard in &self.shards {
-            let mut shard = write(shard);
+            let mut shard = shard.write();
             shard.keys.clear();
             shard.evicted_at = shard.evicted_at.max(index);
         }
@@ -101,7 +101,7 @@ impl UnwrappedKeys {
     #[cfg(test)]
     pub(crate) fn len(&self) -> usize {
         let count =
-            |shard: &RwLock<Shard>| read(shard).keys.values().map(BTreeMap::len).sum::<usize>();
+            |shard: &RwLock<Shard>| shard.read().keys.values().map(BTreeMap::len).sum::<usize>();
         self.shards.iter().map(count).sum()
     }
 

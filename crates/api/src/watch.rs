@@ -5,7 +5,6 @@ use crate::gate::Gate;
 use crate::journaled::Journaled;
 use crate::key_use::KeyUse;
 use crate::limits::{LOOK_PAUSE, REPORT_TIMEOUT};
-use crate::lock::lock;
 use crate::lookout::{Findings, Lookout};
 use crate::render::rfc3339;
 use crate::reports::Reports;
@@ -15,7 +14,8 @@ use conclave_core::journal::UseJournal;
 use conclave_core::limits::{HOUR_MS, PROVEN_WITHIN_MS};
 use conclave_core::restore::hold::Waiting;
 use conclave_core::state::State;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::time::Duration;
 
 /// A recipient that could not be told of events for so long is a matter for a person.
@@ -56,7 +56,7 @@ impl Watch {
 
     /// The way into a journal for the services of one runtime.
     pub(crate) fn journaled(&self, journal: Arc<dyn UseJournal>) -> Arc<Journaled> {
-        lock(&self.journals).push(journal.clone());
+        self.journals.lock().push(journal.clone());
         let refusals = self.gate.config.audit.refusals.clone();
         let (tally, metrics) = (self.gate.tally.clone(), self.gate.metrics.clone());
         Arc::new(Journaled::new(journal, refusals, tally, metrics))
@@ -64,7 +64,7 @@ impl Watch {
 
     /// Whether a journal cannot be written.
     pub(crate) fn is_audit_blocked(&self) -> bool {
-        lock(&self.journals).iter().any(|journal| journal.is_blocked())
+        self.journals.lock().iter().any(|journal| journal.is_blocked())
     }
 
     /// All alarms by these reports, with the ids of their nodes.
@@ -105,7 +105,7 @@ impl Watch {
 
     /// Every tenant can read alarms, so this one does not name the policy.
     fn unsatisfiable_policy(&self) -> Option<(AlarmKind, String, String)> {
-        let (mut checked, now_ms) = (lock(&self.policies_checked), self.gate.clock.elapsed_ms());
+        let (mut checked, now_ms) = (self.policies_checked.lock(), self.gate.clock.elapsed_ms());
         checked.take_if(|(at_ms, _)| now_ms.saturating_sub(*at_ms) >= POLICIES_CHECKED_MS);
         let (_, is_found) = checked.get_or_insert_with(|| {
             let (snapshot, now) = (self.gate.replica().state(), self.gate.local().now);

@@ -7,7 +7,7 @@
 
 use minicbor::{Decode, Encode};
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use parking_lot::{Mutex, MutexGuard};
 use std::time::Duration;
 
 /// How far clocks may differ before it is an alarm: synchronised ones are within milliseconds, and the reports that are
@@ -171,7 +171,7 @@ impl Alarms {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<AlarmKind, Alarm>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -12,7 +12,8 @@ use crate::wire::Leadership;
 use conclave_core::mutants::Mutant;
 use openraft::{RaftState, ServerState};
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::{Mutex, MutexGuard};
 
 /// That a member leads, how far the cluster has committed, and who votes.
 #[derive(Clone)]
@@ -80,6 +81,6 @@ impl KeptClaim {
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<Claim>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

@@ -22,7 +22,7 @@ use futures::StreamExt;
 use futures::stream::BoxStream;
 use openraft::storage::Snapshot;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -223,7 +223,7 @@ impl Inner {
         match membership.get_node(&from.member) {
             Some(node) => node.node_id == from.node_id,
             None => {
-                let introduced = self.introduced.lock().unwrap_or_else(PoisonError::into_inner);
+                let introduced = self.introduced.lock();
                 membership.nodes().next().is_none()
                     && introduced.get(&from.node_id) == Some(&from.member)
             }
@@ -238,7 +238,7 @@ impl Inner {
 
     /// Before there is a membership: one member for each node, the last one it came with.
     pub(crate) fn introduce_first(&self, node_id: u32, member: u64) -> Result<(), NotAdmitted> {
-        let mut introduced = self.introduced.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut introduced = self.introduced.lock();
         if introduced.iter().any(|(node, other)| *other == member && *node != node_id) {
             return Err(NotAdmitted(format!(
                 "member {member:016x} has come as another node; a data directory was copied"

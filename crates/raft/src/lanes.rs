@@ -1,7 +1,8 @@
 //! Something for each thread that calls: what its callers wait for comes to all of them at once, and wakes it once.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::{Mutex, MutexGuard};
 
 /// Threads share a lane only if there are more of them.
 pub(crate) const LANES: usize = 16;
@@ -31,6 +32,6 @@ impl<T> Lanes<T> {
 
 impl<T> Lane<T> {
     pub(crate) fn lock(&self) -> MutexGuard<'_, T> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

@@ -13,7 +13,7 @@ use futures::future::join_all;
 use openraft::raft::Precondition;
 use openraft::{ChangeMembers, ServerState};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -301,7 +301,7 @@ impl Now {
 
 /// Those who want to take part and are no members, by node id.
 #[derive(Debug, Default)]
-pub(crate) struct Applicants(std::sync::Mutex<BTreeMap<u32, Vec<Applicant>>>);
+pub(crate) struct Applicants(parking_lot::Mutex<BTreeMap<u32, Vec<Applicant>>>);
 
 #[derive(Debug)]
 struct Applicant {
@@ -314,7 +314,7 @@ struct Applicant {
 impl Applicants {
     /// A node has introduced itself. Whoever comes with somebody else's member id is another one.
     pub(crate) fn heard(&self, member: &Member, token_hash: Option<[u8; 32]>) {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.0.lock();
         let of_node = all.entry(member.node_id).or_default();
         of_node.retain(|known| known.member != *member && known.heard.elapsed() < HEARD_WITHIN);
         of_node.truncate(KEPT - 1);
@@ -324,14 +324,14 @@ impl Applicants {
 
     /// Whoever comes as this node with the secret that has this hash.
     fn with_token(&self, node_id: u32, hash: [u8; 32]) -> Option<Member> {
-        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = self.0.lock();
         let found = all.get(&node_id)?.iter().find(|it| it.token_hash == Some(hash))?;
         Some(found.member.clone())
     }
 
     /// Whoever comes as this node at present.
     pub(crate) fn of(&self, node_id: u32) -> Vec<Member> {
-        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = self.0.lock();
         let recent = all.get(&node_id).into_iter().flatten();
         recent.filter(|it| it.heard.elapsed() < HEARD_WITHIN).map(|it| it.member.clone()).collect()
     }

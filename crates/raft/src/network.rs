@@ -25,7 +25,8 @@ use openraft::raft::{
 use openraft::type_config::alias::SnapshotOf;
 use std::collections::VecDeque;
 use std::future::{Future, Ready};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::sync::{Semaphore, oneshot};
 
@@ -297,7 +298,7 @@ impl Window {
         if let Ok(taken) = self.room.acquire_many(entries as u32).await {
             taken.forget();
         }
-        self.sent.lock().unwrap_or_else(PoisonError::into_inner).push_back(entries);
+        self.sent.lock().push_back(entries);
         if entries >= MANY_ENTRIES {
             // Whatever else waits has its turn before the next request is made.
             tokio::task::yield_now().await;
@@ -306,7 +307,7 @@ impl Window {
 
     /// The oldest request was answered.
     fn leave(&self) {
-        let answered = self.sent.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
+        let answered = self.sent.lock().pop_front();
         self.room.add_permits(answered.unwrap_or(0));
     }
 }

@@ -52,7 +52,7 @@ pub(crate) struct Inner {
     pub(crate) claim: KeptClaim,
     pub(crate) commit_news: CommitNews,
     /// Who confirmed this member's leadership the last time.
-    pub(crate) confirmers: std::sync::Mutex<std::collections::BTreeSet<u64>>,
+    pub(crate) confirmers: parking_lot::Mutex<std::collections::BTreeSet<u64>>,
     pub(crate) incarnation: u64,
     pub(crate) cluster_id: ArcSwapOption<Uuid>,
     pub(crate) transport: OnceLock<Arc<dyn Transport>>,
@@ -60,12 +60,12 @@ pub(crate) struct Inner {
     pub(crate) raft: OnceLock<Raft>,
     /// The member with which each node has introduced itself last: counts until there is a
     /// membership.
-    pub(crate) introduced: std::sync::Mutex<std::collections::BTreeMap<u32, u64>>,
+    pub(crate) introduced: parking_lot::Mutex<std::collections::BTreeMap<u32, u64>>,
     pub(crate) applicants: Applicants,
     /// Addresses of nodes of which others have told, by node id.
-    pub(crate) met: std::sync::Mutex<std::collections::BTreeMap<u32, String>>,
+    pub(crate) met: parking_lot::Mutex<std::collections::BTreeMap<u32, String>>,
     /// Why each node has not answered an introduction, as it was logged.
-    pub(crate) refusals: std::sync::Mutex<std::collections::BTreeMap<u32, String>>,
+    pub(crate) refusals: parking_lot::Mutex<std::collections::BTreeMap<u32, String>>,
     /// The node that was asked for its state; held while that is installed.
     pub(crate) asked_for_state: tokio::sync::Mutex<Option<u32>>,
     /// Held while this member sends its state to another one.

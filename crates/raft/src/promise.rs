@@ -2,7 +2,8 @@
 
 use crate::types::Vote;
 use crate::wire::Leadership;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 
 /// The newest vote that this member has given, or is about to give.
 #[derive(Clone, Debug)]
@@ -16,11 +17,11 @@ impl Promise {
 
     /// A vote is about to be made durable; only then is it given.
     pub(crate) fn raise(&self, vote: &Vote) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(Leadership::of(vote));
+        *self.0.lock() = Some(Leadership::of(vote));
     }
 
     /// The newest vote.
     pub(crate) fn newest(&self) -> Option<Leadership> {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.0.lock()
     }
 }

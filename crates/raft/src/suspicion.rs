@@ -3,7 +3,7 @@
 
 use crate::node::Inner;
 use conclave_core::alarms::AlarmKind;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use parking_lot::{Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -18,7 +18,7 @@ pub(crate) struct Suspicion(Mutex<Option<(String, Instant)>>);
 
 impl Suspicion {
     fn lock(&self) -> MutexGuard<'_, Option<(String, Instant)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -21,7 +21,8 @@ use conclave_storage::{LogFile, MetaKey};
 use minicbor::{Decode, Encode};
 use openraft::EntryPayload;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::{Mutex, MutexGuard};
 use uuid::Uuid;
 
 /// So often in a row most clocks must be far behind before that is believed.
@@ -205,7 +206,7 @@ impl ClusterTime {
     }
 
     fn known(&self) -> MutexGuard<'_, Known> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

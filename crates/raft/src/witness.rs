@@ -11,7 +11,7 @@ use conclave_storage::{LogFile, MetaKey};
 use minicbor::{Decode, Encode};
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Mutex, PoisonError};
+use parking_lot::Mutex;
 
 /// What members have shown by introducing themselves: durable before they are answered.
 const SEEN: MetaKey = MetaKey::new("seen");
@@ -107,6 +107,6 @@ impl Witness {
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, Everybody> {
-        self.seen.lock().unwrap_or_else(PoisonError::into_inner)
+        self.seen.lock()
     }
 }

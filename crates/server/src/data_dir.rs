@@ -5,7 +5,8 @@
 //! ```
 
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 
 use conclave_core::canonical::Canonical;
 use conclave_core::seams::Entropy;
@@ -110,7 +111,7 @@ impl DataDir {
 impl IdentityFile {
     /// What is known now.
     pub fn current(&self) -> Identity {
-        self.current.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.current.lock().clone()
     }
 
     /// Notes that the cluster exists already, and where its nodes are.
@@ -118,7 +119,7 @@ impl IdentityFile {
     /// # Errors
     /// Whatever the disk answers.
     pub fn joins(&self, members: Vec<InitialMember>) -> std::io::Result<()> {
-        let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.current.lock();
         let next = Identity { joined: Some(members), ..current.clone() };
         write(&*self.disk, &next)?;
         *current = next;
@@ -130,7 +131,7 @@ impl IdentityFile {
     /// # Errors
     /// Whatever the disk answers.
     pub fn learn(&self, cluster: Option<Uuid>, keyspace: Option<Uuid>) -> std::io::Result<()> {
-        let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.current.lock();
         let mut next = current.clone();
         next.cluster_id = next.cluster_id.or(cluster);
         next.keyspace_id = keyspace.or(next.keyspace_id);

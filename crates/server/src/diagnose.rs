@@ -2,7 +2,8 @@
 
 use std::io;
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::time::Duration;
 
 use conclave_api::{Diagnose, Finding, Level};
@@ -75,7 +76,7 @@ fn sync(data_dir: &Path) -> Finding {
 fn usual_sync(data_dir: &Path) -> io::Result<Duration> {
     // Two at once would measure each other.
     static ONE: Mutex<()> = Mutex::new(());
-    let _one = ONE.lock().unwrap_or_else(PoisonError::into_inner);
+    let _one = ONE.lock();
     let disk = FsDisk::open(data_dir).map_err(io::Error::other)?;
     let begun_ms = SystemClock.elapsed_ms();
     sync_repeatedly(&disk, PROBE, PROBES)?;

@@ -1,7 +1,8 @@
 //! What the process does when the seal changes: it writes the keyspace id into `node.json`, and closes
 //! client connections after a seal. And it gives memory back when the state has come to rest.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 
 use conclave_core::digest::Touched;
 use conclave_core::model::SealRecord;
@@ -46,7 +47,7 @@ impl SealWatch {
 
     /// Once init is confirmed, the generation rises only by a seal.
     fn was_sealed(&self, seal: &SealRecord) -> bool {
-        let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut seen = self.seen.lock();
         let before = std::mem::replace(&mut *seen, seal.confirmed.then_some(seal.generation));
         before.is_some_and(|generation| generation < seal.generation)
     }
@@ -92,11 +93,11 @@ mod tests {
 
     impl Observer for Counting {
         fn applied(&self, _: &dyn RecordsRead, _: u64, _: &[Touched]) {
-            *self.0.lock().unwrap() += 1;
+            *self.0.lock() += 1;
         }
 
         fn installed(&self, _: &dyn RecordsRead, _: u64) {
-            *self.0.lock().unwrap() += 1;
+            *self.0.lock() += 1;
         }
     }
 
@@ -149,6 +150,6 @@ mod tests {
         assert!(!ends(&mut open).await, "the seal was not touched");
         watch.applied(&sealed(2, 3), 4, &touched);
         assert!(ends(&mut open).await);
-        assert_eq!(*inner.0.lock().unwrap(), 5);
+        assert_eq!(*inner.0.lock(), 5);
     }
 }

@@ -6,7 +6,8 @@
 mod target;
 
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::thread;
 use std::time::Duration;
 
@@ -110,7 +111,7 @@ impl Sinks {
 
 /// What is wrong with a sink that is stuck.
 fn stuck((name, waits): &(String, Arc<Mutex<Waits>>)) -> Option<String> {
-    let waits = waits.lock().unwrap_or_else(PoisonError::into_inner);
+    let waits = waits.lock();
     let is_stuck = waits.since.is_some_and(|since| since.elapsed() >= STUCK);
     is_stuck.then(|| format!("{name}: {}", waits.why))
 }
@@ -208,7 +209,7 @@ impl Sender {
     }
 
     fn wait(&self, why: Option<&str>) {
-        let mut waits = self.waits.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut waits = self.waits.lock();
         let since = waits.since.or_else(|| Some(Instant::now())).filter(|_| why.is_some());
         *waits = Waits { since, why: why.unwrap_or_default().to_owned() };
     }

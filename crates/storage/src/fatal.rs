@@ -3,7 +3,8 @@
 use crate::error::Lost;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 
 /// Called once, with the reason, when something cannot be made durable or a stored record is
 /// damaged (invariant 12: the node stops instead of pretending).
@@ -53,7 +54,7 @@ impl FatalHook {
     }
 
     fn raise_for(&self, reason: &str, lost: Option<Lost>) {
-        let _first = self.inner.turn.lock().unwrap_or_else(PoisonError::into_inner);
+        let _first = self.inner.turn.lock();
         if !self.inner.raised.swap(true, Ordering::AcqRel) {
             tracing::error!(reason, "the node cannot go on and stops");
             (self.inner.hook)(reason, lost);
@@ -102,8 +103,8 @@ mod tests {
         let (end, ending) = mpsc::channel::<()>();
         let (at_work, ending) = (Mutex::new(at_work), Mutex::new(ending));
         let fatal = FatalHook::new(move |reason, _| {
-            at_work.lock().unwrap().send(reason.to_owned()).unwrap();
-            ending.lock().unwrap().recv().unwrap();
+            at_work.lock().send(reason.to_owned()).unwrap();
+            ending.lock().recv().unwrap();
         });
         let raise = |reason: &'static str| {
             let fatal = fatal.clone();

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
+use parking_lot::Mutex;
 use std::time::Duration;
 
 use futures::future::try_join_all;
@@ -52,7 +52,7 @@ impl Encrypting {
 
     /// How many nodes have said that the key is used up.
     pub fn nodes_at_limit(&self) -> usize {
-        self.at_limit.lock().unwrap_or_else(PoisonError::into_inner).len()
+        self.at_limit.lock().len()
     }
 
     async fn encrypt(&self, session: &Session, key: &str) -> Result<()> {
@@ -62,7 +62,6 @@ impl Encrypting {
                 Outcome::Refused(reason) if reason == "USAGE_LIMIT" => {
                     self.at_limit
                         .lock()
-                        .unwrap_or_else(PoisonError::into_inner)
                         .insert(session.node);
                 }
                 Outcome::Refused(reason) => return Err(Failure::violation(reason)),

@@ -1,7 +1,8 @@
 //! Clients that encrypt at one node and decrypt at the next, and accept no error.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, OnceLock};
+use parking_lot::Mutex;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use futures::future::join_all;

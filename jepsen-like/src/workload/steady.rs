@@ -1,7 +1,8 @@
 //! One client that knows all nodes and changes a key without a pause: what it notices of a fault.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
@@ -50,14 +51,14 @@ impl Steady {
 
     /// The longest pause between two answers, of those that ended after `since`.
     pub fn longest_pause(&self, since: Instant) -> Duration {
-        let answers = self.answers.lock().unwrap_or_else(PoisonError::into_inner);
+        let answers = self.answers.lock();
         let pauses = answers.windows(2).filter(|pair| pair[1] >= since);
         pauses.map(|pair| pair[1] - pair[0]).max().unwrap_or_default()
     }
 
     /// How many changes were answered.
     pub fn count(&self) -> usize {
-        self.answers.lock().unwrap_or_else(PoisonError::into_inner).len()
+        self.answers.lock().len()
     }
 
     /// Ends it.
@@ -87,7 +88,7 @@ async fn change(
         match answer {
             Ok(_) => {
                 enabled = !enabled;
-                answers.lock().unwrap_or_else(PoisonError::into_inner).push(Instant::now());
+                answers.lock().push(Instant::now());
             }
             // It may have been done: the state tells.
             Err(error) if error.reason == Reason::OutcomeUnknown => enabled = !enabled,

@@ -5,7 +5,6 @@ use crate::call::Call;
 use crate::error::ApiError;
 use crate::hot::HotKey;
 use crate::limits::{RECORDS_PER_SHARD, SHARDS};
-use crate::lock::lock;
 use conclave_core::command::{Command, ReserveUses, RotateAtLimit, RotateKey};
 use conclave_core::entry::Caller;
 use conclave_core::ids::KeyId;
@@ -15,7 +14,7 @@ use conclave_core::replica::ProposeError;
 use conclave_core::state::State;
 use conclave_formats::Reason;
 use std::collections::BTreeMap;
-use std::sync::Mutex;
+use parking_lot::Mutex;
 
 /// The uses that this node has reserved and not made yet. Only in memory: what is lost stays counted.
 pub(super) struct Blocks(Vec<Shard>);
@@ -52,13 +51,13 @@ impl Blocks {
         if key.usage_limit.is_none() {
             return true;
         }
-        let mut all = lock(&self.shard(key.id).left);
+        let mut all = self.shard(key.id).left.lock();
         let found = all.get_mut(&key.id).filter(|(of, left)| *of == term(key) && *left > 0);
         found.map(|(_, left)| *left -= uses).is_some()
     }
 
     fn put(&self, key: &KeyRecord, uses: u64) {
-        let mut all = lock(&self.shard(key.id).left);
+        let mut all = self.shard(key.id).left.lock();
         if all.len() >= RECORDS_PER_SHARD && !all.contains_key(&key.id) {
             all.pop_first();
         }

@@ -14,9 +14,9 @@ async fn only_a_node_that_waits_and_is_not_here_is_added() {
     assert_eq!(reason(&olga.add_member(add(4)).await.unwrap_err()), "NOT_FOUND");
 
     let comes = |member| Member { member, node_id: 4, ..Member::default() };
-    *cluster.nodes[0].applicants.lock().unwrap() = vec![comes(7), comes(8)];
+    *cluster.nodes[0].applicants.lock() = vec![comes(7), comes(8)];
     assert_eq!(reason(&olga.add_member(add(4)).await.unwrap_err()), "INVALID_ARGUMENT");
-    *cluster.nodes[0].applicants.lock().unwrap() = vec![comes(7)];
+    *cluster.nodes[0].applicants.lock() = vec![comes(7)];
     let other = v1::AddMemberRequest { member_id: "0000000000000008".into(), ..add(4) };
     assert_eq!(reason(&olga.add_member(other).await.unwrap_err()), "NOT_FOUND");
     let added = olga.add_member(add(4)).await.unwrap();

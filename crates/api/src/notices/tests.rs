@@ -1,6 +1,5 @@
 use super::*;
 use crate::courier::{Courier, Mail, Notices, Post};
-use crate::lock::lock;
 use crate::testing::{Actor, FakeCluster, reason, request_id};
 use conclave_core::alarms::AlarmKind;
 use conclave_core::seams::Clock;
@@ -8,7 +7,7 @@ use conclave_proto::v1;
 use conclave_proto::v1::add_subscription_request::To;
 use futures::future::join_all;
 use serde_json::Value;
-use std::sync::Mutex;
+use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Keeps what it is to carry.
@@ -27,14 +26,14 @@ thread_local! {
 
 impl Courier for Box {
     fn mail(&self, mail: Mail) -> BoxFuture<'_, Result<(), String>> {
-        lock(&self.mails).push(mail);
+        self.mails.lock().push(mail);
         std::boxed::Box::pin(async { Ok(()) })
     }
 
     fn post(&self, post: Post) -> BoxFuture<'_, Result<(), String>> {
         let is_down = self.is_down.load(Ordering::SeqCst);
         if !is_down {
-            lock(&self.posts).push(post);
+            self.posts.lock().push(post);
         }
         std::boxed::Box::pin(
             async move { if is_down { Err("it is down".to_owned()) } else { Ok(()) } },
@@ -56,7 +55,7 @@ impl Courier for Box {
 impl Box {
     /// What the webhook was told: the id of the message, what it is about, and the new state of the key.
     fn told(&self) -> Vec<(String, String, String)> {
-        let posts = lock(&self.posts);
+        let posts = self.posts.lock();
         let facts = posts.iter().map(|post| {
             let body: Value = serde_json::from_str(&post.body).unwrap();
             let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
@@ -166,7 +165,7 @@ async fn people_get_one_mail_about_all_that_has_happened() {
     toggle(&admin, "orders", 1).await;
     admin.delete("orders", false).await.unwrap();
     run_for(&cluster, 60).await;
-    let mails = lock(&courier.mails).clone();
+    let mails = courier.mails.lock().clone();
     assert!(mails.iter().all(|mail| mail.to == "rita@shop.example"));
     let ids: std::collections::BTreeSet<_> = mails.iter().map(|mail| mail.id.clone()).collect();
     assert_eq!((mails.len(), ids.len()), (2, 2));
@@ -193,7 +192,7 @@ async fn a_webhook_that_is_down_is_seen_and_holds_up_nobody_else() {
     courier.is_down.store(true, Ordering::SeqCst);
     admin.key("orders").await;
     run_for(&cluster, 60).await;
-    assert_eq!(lock(&courier.mails).len(), 1);
+    assert_eq!(courier.mails.lock().len(), 1);
     let listed = admin.list_subscriptions(v1::ListSubscriptionsRequest::default()).await.unwrap();
     let shown: Vec<_> =
         listed.subscriptions.iter().map(|it| (&*it.name, &*it.why, it.waiting)).collect();
@@ -239,7 +238,7 @@ async fn a_recipient_learns_that_it_missed_something_whenever_it_is_back() {
     run_for(&cluster, 60).await;
     toggle(&admin, "orders", 1).await;
     run_for(&cluster, 60).await;
-    let posts = lock(&courier.posts).clone();
+    let posts = courier.posts.lock().clone();
     let body = |post: &Post| serde_json::from_str::<Value>(&post.body).unwrap();
     let said: Vec<_> = posts.iter().map(|post| body(post)["data"]["missed_some"] == true).collect();
     assert_eq!(said, [true, true, false, false]);
@@ -304,7 +303,7 @@ async fn a_subscription_is_checked_tested_and_told_nobody_else() {
     let test = || v1::TestSubscriptionRequest { name: "hook".to_owned() };
     let tested = admin.test_subscription(test()).await.unwrap();
     assert_eq!((&*tested.why_not, &*courier.told()[0].1), ("", "test"));
-    assert_eq!(lock(&courier.posts)[0].url, "https://good.example/T0/secret");
+    assert_eq!(courier.posts.lock()[0].url, "https://good.example/T0/secret");
     courier.is_down.store(true, Ordering::SeqCst);
     assert_eq!(admin.test_subscription(test()).await.unwrap().why_not, "it is down");
 
@@ -390,7 +389,7 @@ async fn an_approver_is_told_what_a_request_is_about() {
     requester.delete("orders", true).await.unwrap_err();
     run_for(&cluster, 5).await;
 
-    let mail = lock(&courier.mails).pop().unwrap();
+    let mail = courier.mails.lock().pop().unwrap();
     for line in [
         "\nCommand:  delete key orders (1 version, protects 1 resource) of instance\n",
         "\nInstance: default\n",
@@ -404,7 +403,7 @@ async fn an_approver_is_told_what_a_request_is_about() {
         assert!(mail.text.contains(line), "{line:?} is missing:\n{}", mail.text);
     }
     assert!(!mail.subject.contains("moved"), "{}", mail.subject);
-    let message: Value = serde_json::from_str(&lock(&courier.posts).pop().unwrap().body).unwrap();
+    let message: Value = serde_json::from_str(&courier.posts.lock().pop().unwrap().body).unwrap();
     let (data, impact) = (&message["data"], &message["data"]["impact"]);
     assert_eq!([&data["reason"], &data["instance"], &data["key_id"]], [&why, "default", &key]);
     assert_eq!(impact["recent"][0]["principal"], "admin");

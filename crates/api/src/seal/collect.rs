@@ -7,7 +7,6 @@ use super::{Collection, Taken, handover_context, share_unknown};
 use crate::deadline::Deadline;
 use crate::error::ApiError;
 use crate::limits::MAX_DEADLINE;
-use crate::lock::lock;
 use conclave_core::command::{Command, RecordShare};
 use conclave_core::entry::Caller;
 use conclave_core::ids::CeremonyId;
@@ -100,7 +99,7 @@ impl Ceremonies {
         seal: &SealRecord,
         index: u8,
     ) -> Result<Option<CeremonyId>, ApiError> {
-        let collection = lock(&self.collection);
+        let collection = self.collection.lock();
         let running = seal.ceremony.as_ref().map(|ceremony| ceremony.id);
         let mine = collection.as_ref().filter(|mine| Some(mine.ceremony) == running);
         let Some(mine) = mine else { return Ok(None) };
@@ -165,7 +164,7 @@ impl Ceremonies {
     fn open_collection(self: &Arc<Self>, seal: &SealRecord, ceremony: CeremonyId) {
         let key = HandoverKey::generate(&*self.entropy);
         let (seal_generation, shares) = (seal.generation, Vec::new());
-        *lock(&self.collection) = Some(Collection { ceremony, seal_generation, key, shares });
+        *self.collection.lock() = Some(Collection { ceremony, seal_generation, key, shares });
         let context = Arc::downgrade(self);
         tokio::spawn(async move {
             tokio::time::sleep(Duration::from_millis(CEREMONY_MS)).await;
@@ -182,7 +181,7 @@ impl Ceremonies {
         share: Share,
         needed: u8,
     ) -> Result<(u8, Option<Collection>), ApiError> {
-        let mut collection = lock(&self.collection);
+        let mut collection = self.collection.lock();
         let mine = collection.as_mut().filter(|mine| mine.ceremony == ceremony);
         // A seal, or another ceremony, came between: the share is wiped with the others.
         let mine = mine.ok_or(Refusal::CeremonyOver)?;
@@ -197,7 +196,7 @@ impl Ceremonies {
         let Some(context) = self.share_context(ceremony, seal_generation) else {
             return Reply::NotCollecting;
         };
-        let collection = lock(&self.collection);
+        let collection = self.collection.lock();
         match collection.as_ref().filter(|mine| mine.ceremony == ceremony) {
             Some(mine) => Reply::key(&mine.key.offer(&self.node_key, &context)),
             None => Reply::NotCollecting,
@@ -253,7 +252,7 @@ impl Ceremonies {
         context: &HandoverContext,
         sealed: &[u8],
     ) -> Result<Option<Share>, ApiError> {
-        let collection = lock(&self.collection);
+        let collection = self.collection.lock();
         let Some(mine) = collection.as_ref().filter(|mine| mine.ceremony == ceremony) else {
             return Ok(None);
         };

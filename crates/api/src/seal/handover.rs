@@ -6,7 +6,6 @@ use super::message::{Ask, Reply, unexpected};
 use super::{OfferedKey, handover_context};
 use crate::error::ApiError;
 use crate::limits::{CATCH_UP_TIMEOUT, HANDOVER_TIMEOUT, REPORT_TIMEOUT};
-use crate::lock::lock;
 use conclave_core::command::WrappedMaterial;
 use conclave_core::ids::{CeremonyId, MemberId};
 use conclave_core::model::SealRecord;
@@ -120,7 +119,7 @@ impl Ceremonies {
             handover_context(Purpose::WrappingKeys, seal.keyspace, ceremony, me, seal_generation);
         let key = HandoverKey::generate(&*self.entropy);
         let offer = key.offer(&self.node_key, &context);
-        *lock(&self.offered) = Some(OfferedKey { context, collector: from, key });
+        *self.offered.lock() = Some(OfferedKey { context, collector: from, key });
         Ok(Reply::key(&offer))
     }
 
@@ -132,7 +131,7 @@ impl Ceremonies {
         seal_generation: u64,
         sealed: &[u8],
     ) -> Result<Reply, ApiError> {
-        let offered = lock(&self.offered).take_if(|offered| {
+        let offered = self.offered.lock().take_if(|offered| {
             offered.collector == from
                 && offered.context.ceremony_id == ceremony.0
                 && offered.context.seal_generation == seal_generation

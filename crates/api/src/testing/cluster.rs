@@ -14,7 +14,8 @@ use conclave_core::replica::BoxFuture;
 use conclave_core::seams::Clock;
 use conclave_core::state::State;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
+use parking_lot::Mutex;
 
 pub(crate) const CLUSTER: &str = "test";
 
@@ -88,18 +89,18 @@ impl FakeCluster {
 
     /// Index of the last entry.
     pub(crate) fn index(&self) -> u64 {
-        self.committed.lock().unwrap().log.len() as u64
+        self.committed.lock().log.len() as u64
     }
 
     /// The state after all entries.
     pub(super) fn newest(&self) -> (MemoryRecords, StateDigest, u64) {
-        let committed = self.committed.lock().unwrap();
+        let committed = self.committed.lock();
         (committed.records.clone(), committed.digest, committed.log.len() as u64)
     }
 
     /// The entries from an index (exclusive) on.
     pub(crate) fn entries_after(&self, index: u64) -> Vec<(u64, Entry)> {
-        let committed = self.committed.lock().unwrap();
+        let committed = self.committed.lock();
         let entries = (1..).zip(committed.log.iter().cloned());
         entries.filter(|(at, _)| *at > index).collect()
     }
@@ -107,7 +108,7 @@ impl FakeCluster {
     /// Commits a proposal: every node that is up and not lagging has applied it when this returns.
     pub(crate) fn commit(&self, proposal: Proposal) -> Applied {
         let applied = {
-            let mut committed = self.committed.lock().unwrap();
+            let mut committed = self.committed.lock();
             let Committed { log, records, digest } = &mut *committed;
             let entry = Entry { stamp: self.time_after(records), proposal };
             log.push(entry.clone());
@@ -124,7 +125,7 @@ impl FakeCluster {
 
     /// The leader's time now.
     pub(crate) fn time(&self) -> Stamp {
-        self.time_after(&self.committed.lock().unwrap().records)
+        self.time_after(&self.committed.lock().records)
     }
 
     fn time_after(&self, records: &MemoryRecords) -> Stamp {
@@ -168,7 +169,7 @@ impl FakeCluster {
     /// What went to and fro, decoded by the test.
     pub(crate) fn messages_to(&self, node: u32) -> Vec<Sent> {
         let member = self.nodes[node as usize - 1].member_id();
-        let sent = self.sent.lock().unwrap();
+        let sent = self.sent.lock();
         sent.iter().filter(|sent| sent.to == member).cloned().collect()
     }
 }

@@ -1,7 +1,7 @@
 //! A journal in memory that can refuse to be written.
 
 use conclave_core::journal::{JournalBlocked, Use, UseJournal};
-use std::sync::Mutex;
+use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 #[derive(Default)]
@@ -19,12 +19,12 @@ impl FakeJournal {
 
     /// How many records each write had, since this was asked last.
     pub(crate) fn take_writes(&self) -> Vec<usize> {
-        std::mem::take(&mut *self.writes.lock().unwrap()).iter().map(Vec::len).collect()
+        std::mem::take(&mut *self.writes.lock()).iter().map(Vec::len).collect()
     }
 
     /// The records, since they were taken last.
     pub(crate) fn take(&self) -> Vec<Use> {
-        std::mem::take(&mut *self.writes.lock().unwrap()).into_iter().flatten().collect()
+        std::mem::take(&mut *self.writes.lock()).into_iter().flatten().collect()
     }
 }
 
@@ -33,7 +33,7 @@ impl UseJournal for FakeJournal {
         if self.is_blocked() {
             return Err(JournalBlocked);
         }
-        self.writes.lock().unwrap().push(uses.to_vec());
+        self.writes.lock().push(uses.to_vec());
         Ok(())
     }
 

@@ -25,7 +25,8 @@ use conclave_core::view::NoRecords;
 use conclave_crypto::node_key::NodeKey;
 use std::ops::Bound;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, RwLock, Weak};
+use std::sync::{Arc, Weak};
+use parking_lot::{Mutex, RwLock};
 use std::time::Duration;
 use tokio::sync::watch;
 use uuid::Uuid;
@@ -108,8 +109,8 @@ impl FakeNode {
 
     /// Starts the services over this node's replica.
     pub(super) fn attach(self: &Arc<Self>) {
-        let state = self.state.lock().unwrap();
-        let mut running = self.running.write().unwrap();
+        let state = self.state.lock();
+        let mut running = self.running.write();
         let observer = running.shared.observer();
         observer.installed(&NoRecords, 0);
         observer.installed(&state.records, state.index);
@@ -126,7 +127,7 @@ impl FakeNode {
             services: None,
             journaled: None,
         };
-        *self.running.write().unwrap() = fresh;
+        *self.running.write() = fresh;
         self.attach();
         self.catch_up();
     }
@@ -134,7 +135,7 @@ impl FakeNode {
     /// Somebody has changed the seal in the files of this node; it starts on them.
     pub(crate) fn start_on_a_forged(self: &Arc<Self>, change: impl FnOnce(&mut SealRecord)) {
         {
-            let records = &mut self.state.lock().unwrap().records;
+            let records = &mut self.state.lock().records;
             let mut seal = State(records).seal().unwrap();
             change(&mut seal);
             StateMut(records).put_seal(&seal);
@@ -143,19 +144,19 @@ impl FakeNode {
     }
 
     pub(crate) fn shared(&self) -> Shared {
-        self.running.read().unwrap().shared.clone()
+        self.running.read().shared.clone()
     }
 
     pub(crate) fn journaled(&self) -> Arc<Journaled> {
-        self.running.read().unwrap().journaled.clone().unwrap()
+        self.running.read().journaled.clone().unwrap()
     }
 
     pub(crate) fn services(&self) -> Services {
-        self.running.read().unwrap().services.clone().unwrap()
+        self.running.read().services.clone().unwrap()
     }
 
     pub(crate) fn peer_seal(&self) -> Arc<dyn PeerSeal> {
-        self.running.read().unwrap().shared.peer_seal()
+        self.running.read().shared.peer_seal()
     }
 
     pub(crate) fn member_id(&self) -> MemberId {
@@ -188,8 +189,8 @@ impl FakeNode {
 
     /// Applies what is committed, telling the observer in log order.
     pub(crate) fn catch_up(&self) {
-        let mut state = self.state.lock().unwrap();
-        let observer = self.running.read().unwrap().shared.observer();
+        let mut state = self.state.lock();
+        let observer = self.running.read().shared.observer();
         for (index, entry) in self.cluster().entries_after(state.index) {
             let Applying { records, digest, .. } = &mut *state;
             let (_, changes) = apply(records, digest, index, &entry);
@@ -200,10 +201,10 @@ impl FakeNode {
 
     /// Takes the newest state as a snapshot, in place of the entries that lead to it.
     pub(crate) fn install_newest(&self) {
-        let mut state = self.state.lock().unwrap();
+        let mut state = self.state.lock();
         let (records, digest, index) = self.cluster().newest();
         *state = Applying { records, digest, index };
-        let observer = self.running.read().unwrap().shared.observer();
+        let observer = self.running.read().shared.observer();
         observer.installed(&state.records, index);
     }
 
@@ -226,7 +227,7 @@ impl FakeNode {
         // With or without a quorum: the leader that is left goes on believing that it leads, and the
         // others go on naming one that is dead.
         let role = if self.id == 1 { NodeRole::Leader } else { NodeRole::Follower };
-        let state = self.state.lock().unwrap();
+        let state = self.state.lock();
         NodeReport {
             cluster_id: Some(Uuid::from_u128(42)),
             role,
@@ -299,7 +300,7 @@ impl Replica for FakeReplica {
             if !cluster.has_quorum() {
                 return Err(Unavailable::NoQuorum.into());
             }
-            let first = cluster.overtaken.lock().unwrap().take();
+            let first = cluster.overtaken.lock().take();
             if let Some(first) = first {
                 first.await;
             }
@@ -334,7 +335,7 @@ impl Replica for FakeReplica {
     }
 
     fn state(&self) -> Box<dyn StateRead> {
-        let state = self.0.state.lock().unwrap();
+        let state = self.0.state.lock();
         Box::new(Snapshot { records: state.records.clone(), index: state.index })
     }
 
@@ -346,7 +347,6 @@ impl Replica for FakeReplica {
         self.0
             .applicants
             .lock()
-            .unwrap()
             .iter()
             .filter(|it| it.node_id == node_id)
             .cloned()
@@ -358,7 +358,7 @@ impl Replica for FakeReplica {
     }
 
     fn copy_state(&self) -> BoxFuture<'_, std::io::Result<Arc<dyn StateCopy>>> {
-        let index = self.0.state.lock().unwrap().index;
+        let index = self.0.state.lock().index;
         Box::pin(async move { Ok(Arc::new(Copied { index, bytes: self.0.copied() }) as _) })
     }
 
@@ -395,7 +395,7 @@ impl Replica for FakeReplica {
             let cluster = self.0.cluster();
             let start = self.0.restarts.load(Ordering::SeqCst) as u64 + 1;
             let from = Started { member: self.0.member_id(), start };
-            cluster.sent.lock().unwrap().push(Sent { to, message: message.clone() });
+            cluster.sent.lock().push(Sent { to, message: message.clone() });
             match cluster.node_of(to) {
                 Some(node) if node.is_up() => Ok(node.peer_seal().answer(from, message).await),
                 _ => Err(Unavailable::Unreachable("down".to_owned())),

@@ -2,7 +2,8 @@
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 
 use clap::Args;
 use conclave_client::{Client, Error, Reason};
@@ -187,7 +188,7 @@ impl Kept {
 
     /// What was written; `None` if it was too much.
     fn take(&self) -> Option<Zeroizing<Vec<u8>>> {
-        let mut content = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut content = self.0.lock();
         match std::mem::replace(&mut *content, Content::TooMuch) {
             Content::Fits(bytes) => Some(bytes),
             Content::TooMuch => None,
@@ -197,7 +198,7 @@ impl Kept {
 
 impl Write for Kept {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let mut content = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut content = self.0.lock();
         if let Content::Fits(kept) = &mut *content
             && kept.len() + bytes.len() <= MAX_PLAINTEXT
         {

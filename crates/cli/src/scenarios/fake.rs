@@ -8,7 +8,8 @@ mod operator;
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
+use parking_lot::{Mutex, MutexGuard};
 
 use conclave_client::v1;
 use tokio_stream::wrappers::TcpListenerStream;
@@ -77,7 +78,7 @@ impl Fake {
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap()
+        self.0.lock()
     }
 
     /// Notes which instance the call names.

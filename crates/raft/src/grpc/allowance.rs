@@ -6,7 +6,8 @@ use crate::lanes::LANES;
 use conclave_proto::Ledger;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
+use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tonic::Status;
 
@@ -26,7 +27,7 @@ pub(super) struct Allowances(Arc<Mutex<BTreeMap<u32, Weak<Allowance>>>>);
 impl Allowances {
     /// A node has connected; `None`: it has too many connections of this kind already.
     pub(super) fn connect(&self, node: u32, is_direct: bool) -> Option<Visit> {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.0.lock();
         all.retain(|_, of_node| of_node.strong_count() > 0);
         let known = all.get(&node).and_then(Weak::upgrade);
         let allowance = known.unwrap_or_else(|| {

@@ -20,7 +20,8 @@ use rustls::sign::CertifiedKey;
 use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
+use parking_lot::{Mutex, MutexGuard};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tonic::transport::Channel;
@@ -143,7 +144,7 @@ impl GrpcTransport {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<Target, Peer>> {
-        self.peers.lock().unwrap_or_else(PoisonError::into_inner)
+        self.peers.lock()
     }
 }
 

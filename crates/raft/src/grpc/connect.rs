@@ -8,7 +8,8 @@ use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
+use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
@@ -42,13 +43,13 @@ impl Judge {
 
     /// A certificate is shown, and judged from now on.
     fn accepts(&self, shown: Shown) -> bool {
-        *self.shown.lock().unwrap_or_else(PoisonError::into_inner) = Some(shown);
+        *self.shown.lock() = Some(shown);
         !self.refuses()
     }
 
     /// Whether what was shown last was revoked.
     pub(super) fn refuses(&self) -> bool {
-        let shown = *self.shown.lock().unwrap_or_else(PoisonError::into_inner);
+        let shown = *self.shown.lock();
         let refuses = |shown: Shown, node: Arc<Inner>| {
             node.seams.seal.refuses(shown.node_id, &shown.key_sha256)
         };

@@ -7,7 +7,8 @@ use conclave_proto::peer::{Letter, peer_client::PeerClient};
 use futures::Stream;
 use std::collections::BTreeMap;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::{Mutex, MutexGuard};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
@@ -157,7 +158,7 @@ async fn carry(
 }
 
 fn lock(asked: &Mutex<Asked>) -> MutexGuard<'_, Asked> {
-    asked.lock().unwrap_or_else(PoisonError::into_inner)
+    asked.lock()
 }
 
 #[cfg(test)]

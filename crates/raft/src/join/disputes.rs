@@ -13,7 +13,7 @@ use conclave_storage::{LogFile, Lost, MetaKey};
 use minicbor::{Decode, Encode};
 use std::collections::BTreeSet;
 use std::io;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use parking_lot::{Mutex, MutexGuard};
 
 pub(crate) const DISPUTES: MetaKey = MetaKey::new("disputes");
 
@@ -49,7 +49,7 @@ impl Disputes {
     }
 
     fn lock(&self) -> MutexGuard<'_, Record> {
-        self.record.lock().unwrap_or_else(PoisonError::into_inner)
+        self.record.lock()
     }
 }
 

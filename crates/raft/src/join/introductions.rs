@@ -7,7 +7,6 @@ use conclave_core::replica::Member;
 use futures::future::join_all;
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::PoisonError;
 use std::time::Duration;
 
 /// How long a peer has to answer an introduction.
@@ -109,7 +108,7 @@ impl Inner {
     /// Somebody of this cluster is said to be there.
     pub(crate) fn meets(&self, member: &Member) {
         if member.node_id != self.config.member.node_id && !member.peer.is_empty() {
-            let mut met = self.met.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut met = self.met.lock();
             if met.len() < MOST_MET || met.contains_key(&member.node_id) {
                 met.insert(member.node_id, member.peer.clone());
             }
@@ -120,13 +119,13 @@ impl Inner {
     /// elsewhere.
     fn tell_refusal(&self, node: u32, error: &TransportError) {
         let TransportError::Lost(why) = error else { return };
-        let mut told = self.refusals.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut told = self.refusals.lock();
         if told.insert(node, why.clone()).as_ref() != Some(why) {
             tracing::warn!(node, why, "another node does not accept this one");
         }
     }
 
     fn met(&self) -> BTreeMap<u32, String> {
-        self.met.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.met.lock().clone()
     }
 }

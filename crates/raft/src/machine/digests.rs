@@ -2,7 +2,7 @@
 
 use conclave_core::digest::StateDigest;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 /// How many of the newest digests are kept: more than are applied while the voters tell theirs.
@@ -23,7 +23,7 @@ pub struct Digests {
 impl Digests {
     /// Notes the digest of the state after `index`.
     pub fn note(&self, index: u64, digest: StateDigest) {
-        let mut kept = self.by_index.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut kept = self.by_index.lock();
         kept.insert(index, digest);
         if let Some(old) = index.checked_sub(NEWEST)
             && old % MILESTONE != 0
@@ -49,7 +49,7 @@ impl Digests {
 
     /// The digest of the state after exactly `index`, if it is still kept.
     pub fn at(&self, index: u64) -> Option<StateDigest> {
-        self.by_index.lock().unwrap_or_else(PoisonError::into_inner).get(&index).copied()
+        self.by_index.lock().get(&index).copied()
     }
 }
 

@@ -13,7 +13,8 @@ use conclave_storage::{FatalHook, Lost, Priority, ReadTxn, Spawner, StateFile};
 use std::collections::BTreeSet;
 use std::io;
 use std::ops::Bound;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::{Mutex, MutexGuard};
 
 /// Records of one portion: some milliseconds.
 const PORTION: usize = 1_000;
@@ -41,7 +42,7 @@ impl Changes {
     /// Held while a state becomes visible, so that the scrub sees the state and what was changed in it, or
     /// neither.
     pub(super) fn lock(&self) -> MutexGuard<'_, Since> {
-        self.since.lock().unwrap_or_else(PoisonError::into_inner)
+        self.since.lock()
     }
 
     /// The newest state and what has changed since this was asked the last time.

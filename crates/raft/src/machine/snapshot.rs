@@ -14,7 +14,8 @@ use conclave_storage::{
 };
 use std::io;
 use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
@@ -239,7 +240,7 @@ impl Snapshots {
 
 impl Sending {
     fn written(&self) -> std::sync::MutexGuard<'_, Option<SnapshotFile>> {
-        self.written.lock().unwrap_or_else(PoisonError::into_inner)
+        self.written.lock()
     }
 }
 

@@ -21,7 +21,8 @@ use conclave_testkit::{FatalLog, ManualClock, SMALL_LOG, SimDisk, TaskSpawner};
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use uuid::Uuid;
@@ -145,7 +146,7 @@ impl World {
 
     /// Another number for each start, the same ones in each run.
     fn next_start(&self, member: u64) -> u64 {
-        let mut net = self.net.lock().unwrap();
+        let mut net = self.net.lock();
         net.starts += 1;
         member * 1_000 + net.starts
     }
@@ -231,14 +232,14 @@ impl World {
             start: seed,
             to: None,
         };
-        self.net.lock().unwrap().members.insert(id, (header, side));
+        self.net.lock().members.insert(id, (header, side));
         node.run(Arc::new(Local { world: self.clone(), from: id, node: node.clone() }));
         Ok(TestMember { node, disk, fatal, audit })
     }
 
     /// Takes a member off the network, or puts it back.
     pub fn cut(&self, id: u32, cut: bool) {
-        let mut net = self.net.lock().unwrap();
+        let mut net = self.net.lock();
         if cut {
             net.cut.insert(id)
         } else {
@@ -248,7 +249,7 @@ impl World {
 
     /// Lets messages of consensus to a member get lost, or not.
     pub fn deafen(&self, id: u32, deaf: bool) {
-        let mut net = self.net.lock().unwrap();
+        let mut net = self.net.lock();
         if deaf {
             net.deaf.insert(id)
         } else {
@@ -258,32 +259,32 @@ impl World {
 
     /// Has a member say that it has seen more of everybody than there is; or nobody.
     pub fn slander(&self, by: Option<u32>) {
-        self.net.lock().unwrap().slanderer = by;
+        self.net.lock().slanderer = by;
     }
 
     /// Lets leaders tell readers a time that is so far ahead.
     pub fn tell_ahead(&self, ahead_ms: u64) {
-        self.net.lock().unwrap().ahead_ms = ahead_ms;
+        self.net.lock().ahead_ms = ahead_ms;
     }
 
     /// Lets all entries get lost on their way to other members, or not; votes arrive.
     pub fn lose_entries(&self, lose: bool) {
-        self.net.lock().unwrap().lose_entries = lose;
+        self.net.lock().lose_entries = lose;
     }
 
     pub fn sent_snapshot(&self) -> Option<SentSnapshot> {
-        self.net.lock().unwrap().sent_snapshot.clone()
+        self.net.lock().sent_snapshot.clone()
     }
 
     /// The side of a member that its peers reach, and its header as the others would see it.
     pub fn side(&self, id: u32) -> (Header, Arc<PeerSide>) {
-        self.net.lock().unwrap().members[&id].clone()
+        self.net.lock().members[&id].clone()
     }
 
     /// Kills a member: what it has not synced is lost as the seed says.
     pub fn kill(&self, id: u32, member: TestMember, seed: u64) -> SimDisk {
         let disk = member.disk.crash(seed);
-        self.net.lock().unwrap().members.remove(&id);
+        self.net.lock().members.remove(&id);
         tokio::spawn(async move {
             // The fenced disk makes everything fail; nothing it says counts any more.
             let _ = member.node.shutdown().await;
@@ -294,7 +295,7 @@ impl World {
     /// Holds every answer to a read index until the gate is opened.
     pub fn gate_read_index(&self) -> Arc<tokio::sync::Notify> {
         let gate = Arc::new(tokio::sync::Notify::new());
-        self.net.lock().unwrap().gate = Some(gate.clone());
+        self.net.lock().gate = Some(gate.clone());
         gate
     }
 
@@ -303,39 +304,39 @@ impl World {
     pub fn gate_snapshots(&self) -> mpsc::UnboundedSender<bool> {
         let (open, gate) = mpsc::unbounded_channel();
         let gate = Arc::new(tokio::sync::Mutex::new(gate));
-        self.net.lock().unwrap().snapshot_gate = Some(gate);
+        self.net.lock().snapshot_gate = Some(gate);
         open
     }
 
     /// How many snapshots were sent so far.
     pub fn snapshots(&self) -> u64 {
-        self.net.lock().unwrap().snapshots
+        self.net.lock().snapshots
     }
 
     pub fn open_gate(&self) {
-        if let Some(gate) = self.net.lock().unwrap().gate.take() {
+        if let Some(gate) = self.net.lock().gate.take() {
             gate.notify_waiters();
         }
     }
 
     /// Lets the next answer to a forwarded proposal get lost, after the proposal has had its effect.
     pub fn lose_next_proposed(&self) {
-        self.net.lock().unwrap().lose_proposed = true;
+        self.net.lock().lose_proposed = true;
     }
 
     /// Lets the next message that names a successor get lost.
     pub fn lose_next_transfer(&self) {
-        self.net.lock().unwrap().lose_transfer = true;
+        self.net.lock().lose_transfer = true;
     }
 
     /// Whether it has got lost.
     pub fn has_lost_transfer(&self) -> bool {
-        !self.net.lock().unwrap().lose_transfer
+        !self.net.lock().lose_transfer
     }
 
     /// Lets questions to a member go unanswered, or not.
     pub fn silence(&self, id: u32, silent: bool) {
-        let mut net = self.net.lock().unwrap();
+        let mut net = self.net.lock();
         if silent {
             net.silent.insert(id)
         } else {
@@ -345,32 +346,32 @@ impl World {
 
     /// Makes exactly these members ignore requests for a report.
     pub fn withhold_reports(&self, ids: &[u32]) {
-        self.net.lock().unwrap().without_reports = ids.iter().copied().collect();
+        self.net.lock().without_reports = ids.iter().copied().collect();
     }
 
     /// How often each member was asked to confirm a leadership.
     pub fn confirm_asked(&self) -> BTreeMap<u32, u64> {
-        self.net.lock().unwrap().confirm_asked.clone()
+        self.net.lock().confirm_asked.clone()
     }
 
     /// Whether it has got lost.
     pub fn has_lost_proposed(&self) -> bool {
-        !self.net.lock().unwrap().lose_proposed
+        !self.net.lock().lose_proposed
     }
 
     pub fn read_index_asked(&self) -> u64 {
-        self.net.lock().unwrap().read_index_asked
+        self.net.lock().read_index_asked
     }
 
     fn reach_consensus(&self, from: u32, to: &Target) -> Result<Arc<PeerSide>, TransportError> {
-        if self.net.lock().unwrap().deaf.contains(&to.node_id) {
+        if self.net.lock().deaf.contains(&to.node_id) {
             return Err(TransportError::NotSent("deaf".to_owned()));
         }
         self.reach(from, to)
     }
 
     fn reach_log(&self, from: u32, to: &Target) -> Result<Arc<PeerSide>, TransportError> {
-        if self.net.lock().unwrap().lose_entries {
+        if self.net.lock().lose_entries {
             return Err(TransportError::NotSent("lost".to_owned()));
         }
         self.reach_consensus(from, to)
@@ -385,7 +386,7 @@ impl World {
         if target.address != self.address(to) {
             return Err(TransportError::NotSent("nobody is there".to_owned()));
         }
-        let net = self.net.lock().unwrap();
+        let net = self.net.lock();
         if net.cut.contains(&from) || net.cut.contains(&to) {
             return Err(TransportError::NotSent("cut off".to_owned()));
         }
@@ -476,7 +477,7 @@ struct Local {
 impl Local {
     async fn header(&self) -> Result<Header, TransportError> {
         let own =
-            self.world.net.lock().unwrap().members.get(&self.from).map(|(own, _)| own.clone());
+            self.world.net.lock().members.get(&self.from).map(|(own, _)| own.clone());
         let mut header = own.ok_or_else(|| TransportError::NotSent("stopped".to_owned()))?;
         header.cluster_id = self.node.report(None, Duration::ZERO).await.cluster_id;
         header.incarnation = self.node.incarnation();
@@ -501,12 +502,12 @@ impl Transport for Local {
                 _ => local.world.reach(local.from, &to)?,
             };
             let header = local.header().await?;
-            if local.world.net.lock().unwrap().notes(&request, to.node_id) {
+            if local.world.net.lock().notes(&request, to.node_id) {
                 let silence = tokio::time::timeout(timeout, std::future::pending::<()>());
                 silence.await.map_err(|_| TransportError::Lost("silence".to_owned()))?;
             }
             let gate = {
-                let mut net = local.world.net.lock().unwrap();
+                let mut net = local.world.net.lock();
                 let asks = matches!(request, Request::ReadIndex(_));
                 net.read_index_asked += u64::from(asks);
                 net.gate.clone().filter(|_| asks)
@@ -517,12 +518,12 @@ impl Transport for Local {
                 .map_err(|_| TransportError::Lost("late".to_owned()))?
                 .map_err(|why| TransportError::Lost(why.to_string()))?;
             if let Answer::Hello(hello) = &mut answer
-                && local.world.net.lock().unwrap().slanderer == Some(to.node_id)
+                && local.world.net.lock().slanderer == Some(to.node_id)
             {
                 hello.seen = Some(Seen { incarnation: u64::MAX, ..Seen::default() });
             }
             if matches!(answer, Answer::Proposed(_))
-                && std::mem::take(&mut local.world.net.lock().unwrap().lose_proposed)
+                && std::mem::take(&mut local.world.net.lock().lose_proposed)
             {
                 return Err(TransportError::Lost("the answer".to_owned()));
             }
@@ -532,7 +533,7 @@ impl Transport for Local {
             // It was sent: whoever cannot be reached any more may have done what was asked.
             let is_back = local.world.reach(local.from, &to);
             is_back.map_err(|why| TransportError::Lost(why.to_string()))?;
-            let ahead_ms = local.world.net.lock().unwrap().ahead_ms;
+            let ahead_ms = local.world.net.lock().ahead_ms;
             Ok(match answer {
                 Answer::ReadIndex(barrier) => {
                     let time = Stamp::at(barrier.time.unscaled_ms + ahead_ms);
@@ -608,7 +609,7 @@ impl Transport for Local {
                 chunks: chunks.clone(),
             };
             let gate = {
-                let mut net = local.world.net.lock().unwrap();
+                let mut net = local.world.net.lock();
                 net.snapshots += 1;
                 net.sent_snapshot = Some(sent);
                 net.snapshot_gate.clone()

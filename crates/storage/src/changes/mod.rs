@@ -11,7 +11,8 @@ mod frame;
 use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::{Mutex, MutexGuard};
 
 use conclave_core::audit::AuditRecord;
 use conclave_core::journal::search::{Newest, Search};
@@ -379,7 +380,7 @@ impl ChangeFiles {
     }
 
     fn turn(&self) -> MutexGuard<'_, ()> {
-        self.writes.lock().unwrap_or_else(PoisonError::into_inner)
+        self.writes.lock()
     }
 
     /// As for the journals of uses: what a sync that failed has lost cannot be told.
@@ -391,7 +392,7 @@ impl ChangeFiles {
     }
 
     fn files(&self) -> MutexGuard<'_, Files> {
-        self.files.lock().unwrap_or_else(PoisonError::into_inner)
+        self.files.lock()
     }
 }
 

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::{Mutex, MutexGuard};
 
 use conclave_core::journal::Position;
 use conclave_core::seams::Clock;
@@ -239,7 +240,7 @@ impl Directory {
     }
 
     fn closed(&self) -> MutexGuard<'_, BTreeMap<SegmentId, Closed>> {
-        self.closed.lock().unwrap_or_else(PoisonError::into_inner)
+        self.closed.lock()
     }
 }
 

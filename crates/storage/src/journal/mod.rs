@@ -17,7 +17,8 @@ mod worker;
 use std::io;
 use std::ops::RangeInclusive;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+use parking_lot::Mutex;
 
 use conclave_core::audit::JournalEnd;
 use conclave_core::seams::Clock;

@@ -4,7 +4,6 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::io;
 use std::ops::RangeInclusive;
-use std::sync::PoisonError;
 
 use conclave_core::journal::search::{Found, Newest, Record, Search, UseChain};
 use conclave_core::journal::{LINK_BYTES, parse_frame, read_frame};
@@ -28,7 +27,7 @@ impl Journals {
     /// Whatever the disk answers.
     pub fn search(&self, search: &Search) -> io::Result<Found> {
         // A segment is opened by one at a time.
-        let mut spans = self.spans.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut spans = self.spans.lock();
         // Those that are written come first: one that is closed meanwhile is among the others.
         let open: BTreeMap<_, _> = self.journals.iter().map(|journal| journal.segment()).collect();
         let begun = self.begun();

@@ -1,7 +1,8 @@
 //! Reading the entries that are not in memory any more.
 
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+use parking_lot::Mutex;
 
 use redb::StorageBackend;
 use tokio::sync::{mpsc, oneshot};
@@ -44,7 +45,7 @@ impl Archive {
 
     /// `None`: the segment was deleted.
     fn bytes(&self, place: Place) -> io::Result<Option<Arc<[u8]>>> {
-        let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut open = self.open.lock();
         if open.as_ref().is_none_or(|(number, _)| *number != place.segment) {
             let name = segments::name(place.segment);
             *open = match self.disk.open(&name, OpenMode::Existing) {

@@ -1,7 +1,8 @@
 //! What the handles and the writer share: the retained log in memory and the queue of operations.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
+use parking_lot::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use tokio::sync::Notify;
@@ -151,7 +152,7 @@ impl Slowest {
     }
 
     fn lock(&self) -> MutexGuard<'_, Commits> {
-        self.0.lock().expect("nothing panics while it holds this lock")
+        self.0.lock()
     }
 }
 
@@ -179,7 +180,7 @@ impl Shared {
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().expect("nothing panics while it holds this lock")
+        self.state.lock()
     }
 
     /// Puts entries into memory and into the queue, in one step.

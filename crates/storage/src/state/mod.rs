@@ -17,7 +17,8 @@ mod write;
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
+use parking_lot::RwLock;
 
 use conclave_core::seams::Clock;
 use redb::Database;
@@ -155,7 +156,7 @@ impl StateFile {
         overlay.commit(changes, applied, fronts);
         let version = Version { base: base.clone(), frozen: frozen.clone(), overlay };
         let version = Arc::new(version);
-        self.shared.current.write().unwrap_or_else(PoisonError::into_inner).version = version;
+        self.shared.current.write().version = version;
     }
 
     /// The exclusive right to change the state.
@@ -168,11 +169,11 @@ impl StateFile {
     }
 
     fn current(&self) -> Current {
-        self.shared.current.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.shared.current.read().clone()
     }
 
     fn set_current(&self, current: Current) {
-        *self.shared.current.write().unwrap_or_else(PoisonError::into_inner) = current;
+        *self.shared.current.write() = current;
     }
 }
 

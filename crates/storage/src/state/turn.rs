@@ -1,6 +1,7 @@
 //! Who may change the state: one at a time.
 
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use parking_lot::{Condvar, Mutex, MutexGuard};
 
 /// Gives turns.
 #[derive(Clone, Default)]
@@ -19,7 +20,7 @@ impl Turns {
     pub(super) fn take(&self) -> Turn {
         let mut taken = self.inner.taken();
         while *taken {
-            taken = self.inner.free.wait(taken).unwrap_or_else(PoisonError::into_inner);
+            taken = self.inner.free.wait(taken);
         }
         *taken = true;
         drop(taken);
@@ -37,7 +38,7 @@ impl Turns {
 
 impl Inner {
     fn taken(&self) -> MutexGuard<'_, bool> {
-        self.taken.lock().unwrap_or_else(PoisonError::into_inner)
+        self.taken.lock()
     }
 }
 

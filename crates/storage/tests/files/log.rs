@@ -1,7 +1,8 @@
 //! The log: order, visibility, group commit, refusals, reopening.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+use parking_lot::Mutex;
 
 use crate::common::{entry, open_log, run};
 use conclave_storage::{Disk, LOG_DIRECTORY, LogFailure, LogFile, LogOptions, MetaKey, OpenError};
@@ -38,17 +39,17 @@ fn entries_are_readable_at_once_and_done_after_the_sync_in_order() {
         let order = Arc::new(Mutex::new(Vec::new()));
         for index in 0..64 {
             let order = order.clone();
-            let done = move |result: Result<(), _>| order.lock().unwrap().push((index, result));
+            let done = move |result: Result<(), _>| order.lock().push((index, result));
             log.append(numbered(index..index + 1), Box::new(done)).unwrap();
         }
         assert_eq!(log.last_index(), Some(63));
         assert_eq!(log.entry(63), Some(entry("entry 63")));
         assert_eq!(log.synced_index(), None);
-        assert!(order.lock().unwrap().is_empty());
+        assert!(order.lock().is_empty());
 
         log.write_meta(vec![(VOTE, Some(b"v1".to_vec()))]).await.unwrap();
         let expected: Vec<_> = (0..64).map(|index| (index, Ok(()))).collect();
-        assert_eq!(*order.lock().unwrap(), expected);
+        assert_eq!(*order.lock(), expected);
         assert_eq!(log.synced_index(), Some(63));
         assert_eq!(disk.syncs() - before, 1, "all that waited goes into one synced commit");
     });

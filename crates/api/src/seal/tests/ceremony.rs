@@ -42,7 +42,7 @@ async fn shares_given_at_three_nodes_meet_at_one() {
         let text = conclave_formats::share_text::ShareText::parse(share).unwrap();
         let secret = &text.bytes()[1..];
         let leaks = |message: &[u8]| message.windows(secret.len()).any(|window| window == secret);
-        assert!(!cluster.sent.lock().unwrap().iter().any(|sent| leaks(&sent.message)));
+        assert!(!cluster.sent.lock().iter().any(|sent| leaks(&sent.message)));
     }
 }
 

@@ -8,7 +8,7 @@ async fn recorded() -> (Arc<FakeCluster>, Vec<Vec<u8>>) {
     let (cluster, admin, shares) = FakeCluster::unsealed(3).await;
     admin.key("orders").await;
     cluster.nodes[2].restart();
-    cluster.sent.lock().unwrap().clear();
+    cluster.sent.lock().clear();
     for share in &shares[..3] {
         cluster.submit(1, share).await.unwrap();
     }

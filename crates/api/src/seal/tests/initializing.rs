@@ -63,7 +63,7 @@ async fn an_init_that_another_one_overtakes_deals_again() {
     second.barriers_open.send_replace(false);
     let (there, here) = (Actor::operator(second), Actor::operator(&cluster.nodes[0]));
     // Node 2 has dealt for an empty cluster when the init of node 1 is committed before its own.
-    cluster.overtaken.lock().unwrap().replace(Box::pin(async move {
+    cluster.overtaken.lock().replace(Box::pin(async move {
         here.init(v1::InitRequest::default()).await.unwrap();
     }));
     second.barriers_open.send_replace(true);
