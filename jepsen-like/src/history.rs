@@ -1,8 +1,8 @@
 //! What clients asked, when, and what they learned: one record, one monotonic clock.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::io::Write;
 use std::path::Path;
-use parking_lot::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use serde::Serialize;

@@ -1,9 +1,9 @@
 //! A command at a terminal, as a person has it: what is shown is read, what is typed is sent.
 
+use parking_lot::Mutex;
 use std::io::{Read, Write};
 use std::process::{Child, ChildStdin};
 use std::sync::Arc;
-use parking_lot::Mutex;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 

@@ -1,9 +1,9 @@
 //! Something that several calls of one runtime wait for together.
 
+use parking_lot::Mutex;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
-use parking_lot::Mutex;
 use std::task::{Context, Poll, Waker};
 
 /// What will be known to all who wait at once.

@@ -2,9 +2,9 @@
 
 use crate::limits::{RECORDS_PER_SHARD, SHARDS};
 use conclave_core::ids::{InstanceId, KeyId};
+use parking_lot::RwLock;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use parking_lot::RwLock;
 
 /// What records are found by.
 pub(crate) trait HotKey: Ord + Clone {
@@ -173,6 +173,6 @@ mod tests {
         for version in 0..=u32::try_from(RECORDS_PER_SHARD).unwrap() {
             table.insert(&(A, version), Arc::new(()), 1);
         }
-        assert_eq!(read(table.shard(&(A, 0))).records.len(), 1);
+        assert_eq!(table.shard(&(A, 0)).read().records.len(), 1);
     }
 }

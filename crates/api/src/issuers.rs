@@ -16,12 +16,12 @@ use conclave_core::seams::Clock;
 use conclave_core::view::View;
 use jsonwebtoken::jwk::{Jwk, JwkSet, PublicKeyUse};
 use jsonwebtoken::{Algorithm, DecodingKey, Validation};
+use parking_lot::Mutex;
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
-use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::sync::OwnedMutexGuard;
 use zeroize::Zeroizing;
@@ -204,7 +204,9 @@ impl Issuers {
             }
             None => false,
         };
-        let asked = self.asked.lock()
+        let asked = self
+            .asked
+            .lock()
             .get(&issuer.name)
             .filter(|asked| asked.issuer == *issuer)
             .map(|asked| asked.at_ms);

@@ -18,8 +18,8 @@ use conclave_core::journal::{Details, JournalBlocked, Operation, Use, UseJournal
 use conclave_core::mutants::Mutant;
 use conclave_core::seams::Clock;
 use http::HeaderMap;
-use std::sync::Arc;
 use parking_lot::Mutex;
+use std::sync::Arc;
 use tokio::time::Instant;
 use tonic::{Request, Response, Status};
 use uuid::Uuid;

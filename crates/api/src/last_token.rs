@@ -2,8 +2,8 @@
 
 use conclave_crypto::token::Shown;
 use conclave_formats::token::{Token, TokenError};
-use std::fmt;
 use parking_lot::Mutex;
+use std::fmt;
 
 /// The token that a connection showed last, by the hash of its text: most connections show the same one in every call.
 /// Only decoding and hashing are saved. Whether the token is good is judged anew for each call.

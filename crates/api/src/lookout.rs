@@ -5,8 +5,8 @@ use crate::limits::LAG;
 use crate::reports::{Reports, answers, skew};
 use conclave_core::alarms::{Alarm, AlarmKind, CLOCK_DIFFERENCE};
 use conclave_core::replica::{Member, NodeReport};
-use std::collections::BTreeMap;
 use parking_lot::Mutex;
+use std::collections::BTreeMap;
 
 /// Alarms by node id and kind.
 type Found = BTreeMap<(u32, AlarmKind), Alarm>;

@@ -15,6 +15,7 @@ use conclave_core::limits::VERSIONS_WARNED;
 use conclave_core::model::KeyRecord;
 use conclave_core::replica::{NodeReport, NodeRole};
 use conclave_core::state::State;
+use parking_lot::Mutex;
 use prometheus_client::encoding::text::{encode_eof, encode_registry};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -23,7 +24,6 @@ use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::{Metric, Registry};
 use std::collections::BTreeMap;
-use parking_lot::Mutex;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 

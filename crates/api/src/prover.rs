@@ -5,8 +5,8 @@ use crate::gate::Gate;
 use crate::seal_state::SealState;
 use conclave_core::entry::Proposal;
 use conclave_core::proof::{self, Proof};
-use std::sync::Arc;
 use parking_lot::Mutex;
+use std::sync::Arc;
 use tokio::sync::oneshot;
 
 /// Proposals that are signed together at most.

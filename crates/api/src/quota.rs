@@ -7,10 +7,10 @@ use crate::rate_limit::RateLimiter;
 use conclave_core::ids::{InstanceId, PrincipalId};
 use conclave_core::limits::INSTANCES;
 use conclave_formats::Reason;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU32;
-use parking_lot::Mutex;
 use std::time::Duration;
 
 /// `None`: as many as they like.

@@ -1,8 +1,8 @@
 //! How often somebody may do something: a token bucket for each.
 
 use crate::limits::RATE_LIMITED;
-use std::collections::BTreeMap;
 use parking_lot::Mutex;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Thousandths of one time, so that a bucket fills by whole numbers each millisecond.

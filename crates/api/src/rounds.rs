@@ -2,9 +2,9 @@
 
 use crate::batch::Batch;
 use conclave_core::replica::{Barrier, Replica, Unavailable};
+use parking_lot::Mutex;
 use prometheus_client::metrics::histogram::Histogram;
 use std::sync::Arc;
-use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::time::Instant;
 

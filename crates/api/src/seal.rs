@@ -38,10 +38,10 @@ use conclave_core::state::State;
 use conclave_crypto::handover::{HandoverContext, HandoverKey, Purpose};
 use conclave_crypto::node_key::NodeKey;
 use conclave_crypto::share::Share;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
-use parking_lot::Mutex;
 use std::time::Duration;
 
 /// The ceremonies in which this node plays a part.

@@ -6,11 +6,11 @@ use conclave_core::model::{NextWrappingKey, Renewal, SealRecord};
 use conclave_crypto::command_key::CommandSigner;
 use conclave_crypto::node_key::SIGNATURE_LEN;
 use conclave_crypto::{WrappingKey, wrapping_keys};
+use parking_lot::RwLock;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
-use parking_lot::RwLock;
 use zeroize::Zeroizing;
 
 /// The newest seal generation this node has applied; 0 before init.

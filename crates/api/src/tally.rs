@@ -11,9 +11,9 @@ use conclave_core::limits::COUNTS_PER_ENTRY;
 use conclave_core::model::{Report, hour_of};
 use conclave_core::outcome::Outcome;
 use conclave_core::seams::{Entropy, random_uuid};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use parking_lot::Mutex;
 use std::time::Duration;
 
 /// Pause between two reports …

@@ -8,9 +8,9 @@ use conclave_core::ids::KeyId;
 use conclave_core::mutants::Mutant;
 use conclave_core::usage::UsePermit;
 use conclave_crypto::data_plane::DataKey;
+use parking_lot::RwLock;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use parking_lot::RwLock;
 
 /// Key versions ready for use. Each carries the log index at which its version last changed and the
 /// seal generation under which it was unwrapped.
@@ -45,7 +45,7 @@ impl UnwrappedKeys {
         seal_generation: u64,
         work: W,
     ) -> Result<R, W> {
-        let shard = read(self.shard(permit.key()));
+        let shard = self.shard(permit.key()).read();
         match shard.keys.get(&permit.key()).and_then(|versions| versions.get(&permit.version())) {
             Some(found)
                 if found.changed_at == permit.changed_at()
@@ -66,7 +66,7 @@ impl UnwrappedKeys {
         seal_generation: u64,
         key: DataKey,
     ) -> bool {
-        let mut shard = write(self.shard(permit.key()));
+        let mut shard = self.shard(permit.key()).write();
         // Both inside the lock: who evicts or seals raises its number first, then takes the lock.
         let evicted = shard.evicted_at > as_of && !Mutant::InsertAfterEvict.active();
         if evicted || self.generation.now() != seal_generation {

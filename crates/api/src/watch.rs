@@ -14,8 +14,8 @@ use conclave_core::journal::UseJournal;
 use conclave_core::limits::{HOUR_MS, PROVEN_WITHIN_MS};
 use conclave_core::restore::hold::Waiting;
 use conclave_core::state::State;
-use std::sync::Arc;
 use parking_lot::Mutex;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// A recipient that could not be told of events for so long is a matter for a person.

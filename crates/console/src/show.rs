@@ -40,13 +40,13 @@ impl Time {
     }
 
     pub(crate) fn day(self) -> String {
-        self.0.to_zoned(TimeZone::UTC).strftime("%Y-%m-%d").to_string()
+        self.0.to_zoned_datetime(TimeZone::UTC).strftime("%Y-%m-%d").to_string()
     }
 }
 
 impl fmt::Display for Time {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let at = self.0.to_zoned(TimeZone::UTC);
+        let at = self.0.to_zoned_datetime(TimeZone::UTC);
         let exact = at.strftime("%Y-%m-%dT%H:%M:%SZ");
         write!(f, r#"<time datetime="{exact}">{} UTC</time>"#, at.strftime("%Y-%m-%d %H:%M"))
     }

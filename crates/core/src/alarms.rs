@@ -6,8 +6,8 @@
 //! here and a line in `docs/operations.md`.
 
 use minicbor::{Decode, Encode};
-use std::collections::BTreeMap;
 use parking_lot::{Mutex, MutexGuard};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// How far clocks may differ before it is an alarm: synchronised ones are within milliseconds, and the reports that are

@@ -11,9 +11,9 @@ use crate::types::{LogId, Membership, TypeConfig};
 use crate::wire::Leadership;
 use conclave_core::mutants::Mutant;
 use openraft::{RaftState, ServerState};
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use parking_lot::{Mutex, MutexGuard};
 
 /// That a member leads, how far the cluster has committed, and who votes.
 #[derive(Clone)]

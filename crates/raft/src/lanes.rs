@@ -1,8 +1,8 @@
 //! Something for each thread that calls: what its callers wait for comes to all of them at once, and wakes it once.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::Arc;
 use parking_lot::{Mutex, MutexGuard};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// Threads share a lane only if there are more of them.
 pub(crate) const LANES: usize = 16;

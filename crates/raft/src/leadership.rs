@@ -26,8 +26,8 @@ use conclave_core::mutants::Mutant;
 use conclave_core::replica::Barrier;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use std::collections::{BTreeSet, VecDeque};
 use parking_lot::{Mutex, MutexGuard};
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 /// A voter that has not confirmed after this is not waited for alone.

@@ -12,12 +12,12 @@ use conclave_core::codec::Stored;
 use conclave_storage::{LogFile, MetaKey};
 use openraft::EntryPayload;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::VecDeque;
 use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
-use parking_lot::{Mutex, MutexGuard};
 
 const VOTE: MetaKey = MetaKey::new("vote");
 const COMMITTED: MetaKey = MetaKey::new("committed");

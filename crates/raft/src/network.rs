@@ -23,10 +23,10 @@ use openraft::raft::{
     VoteRequest, VoteResponse,
 };
 use openraft::type_config::alias::SnapshotOf;
+use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::future::{Future, Ready};
 use std::sync::Arc;
-use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::sync::{Semaphore, oneshot};
 

@@ -2,8 +2,8 @@
 
 use crate::types::Vote;
 use crate::wire::Leadership;
-use std::sync::Arc;
 use parking_lot::Mutex;
+use std::sync::Arc;
 
 /// The newest vote that this member has given, or is about to give.
 #[derive(Clone, Debug)]

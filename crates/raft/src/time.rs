@@ -20,9 +20,9 @@ use conclave_core::seams::Clock;
 use conclave_storage::{LogFile, MetaKey};
 use minicbor::{Decode, Encode};
 use openraft::EntryPayload;
+use parking_lot::{Mutex, MutexGuard};
 use std::io;
 use std::sync::Arc;
-use parking_lot::{Mutex, MutexGuard};
 use uuid::Uuid;
 
 /// So often in a row most clocks must be far behind before that is believed.

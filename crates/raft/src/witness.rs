@@ -9,9 +9,9 @@ use crate::wire::{Knowledge, Seen};
 use conclave_core::codec::{self, Stored};
 use conclave_storage::{LogFile, MetaKey};
 use minicbor::{Decode, Encode};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;
-use parking_lot::Mutex;
 
 /// What members have shown by introducing themselves: durable before they are answered.
 const SEEN: MetaKey = MetaKey::new("seen");
@@ -106,7 +106,7 @@ impl Witness {
         }
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, Everybody> {
+    fn lock(&self) -> parking_lot::MutexGuard<'_, Everybody> {
         self.seen.lock()
     }
 }

@@ -7,13 +7,9 @@
 //! It also returns memory to the system, so that the node does not keep what a burst of calls has used.
 #![allow(unsafe_code)]
 
-mod reusing;
-
 use std::alloc::{GlobalAlloc, Layout};
 use std::arch::asm;
 use std::ffi::{c_int, c_void};
-
-pub use reusing::Reusing;
 
 /// Wipes each block before `A` frees it. A block that grows or shrinks moves (the provided
 /// `realloc`), so that the old one is wiped too.
@@ -51,9 +47,7 @@ unsafe impl<A: GlobalAlloc> GlobalAlloc for Wiping<A> {
 /// Returns to the system at once what this thread has freed. By itself the allocator does that only during
 /// later allocations.
 pub fn give_back() {
-    reusing::empty_lists();
-    // SAFETY: may be called at any time; it touches nothing that is in use.
-    unsafe { libmimalloc_sys::mi_collect(true) }
+    mimalloc::collect(true);
 }
 
 /// Takes the place of the C library's function, by which the allocator gives pages back. Linux refuses

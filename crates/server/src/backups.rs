@@ -296,7 +296,7 @@ fn own_files(disk: &dyn Disk, prefix: &str) -> Result<Vec<String>, String> {
 /// When the period of a file began; `None`: it is none of this node.
 fn begun_at_ms(prefix: &str, name: &str) -> Option<u64> {
     let time = name.strip_prefix(prefix)?.strip_suffix(SUFFIX)?;
-    let time = DateTime::strptime(TIME, time).ok()?.to_zoned(TimeZone::UTC).ok()?;
+    let time = DateTime::strptime(TIME, time).ok()?.to_zoned_datetime(TimeZone::UTC).ok()?;
     u64::try_from(time.timestamp().as_millisecond()).ok()
 }
 

@@ -4,9 +4,9 @@
 //! LOCK  log/  state.redb  snapshots/  audit/  node.key  node.json
 //! ```
 
+use parking_lot::Mutex;
 use std::path::Path;
 use std::sync::Arc;
-use parking_lot::Mutex;
 
 use conclave_core::canonical::Canonical;
 use conclave_core::seams::Entropy;

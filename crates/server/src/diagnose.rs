@@ -1,9 +1,9 @@
 //! `conclave operator diagnose`: what a node finds on its own machine.
 
+use parking_lot::Mutex;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
-use parking_lot::Mutex;
 use std::time::Duration;
 
 use conclave_api::{Diagnose, Finding, Level};

@@ -1,11 +1,11 @@
 //! Keeps the file `ledger` in the data directory; see [`conclave_core::restore::ledger`]. A node writes the lines of a
 //! change before it answers the request, and syncs them shortly afterwards.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, Sender};
-use std::sync::Arc;
-use parking_lot::{Mutex, MutexGuard};
 use std::thread::JoinHandle;
 use std::time::Duration;
 

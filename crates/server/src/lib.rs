@@ -57,7 +57,7 @@ use failure::Failure;
 use server::ServerArgs;
 
 #[global_allocator]
-static ALLOCATOR: allocator::Wiping<allocator::Reusing> = allocator::Wiping(allocator::Reusing);
+static ALLOCATOR: allocator::Wiping<mimalloc::MiMalloc> = allocator::Wiping(mimalloc::MiMalloc);
 
 /// Distributed key management: keys live in a replicated cluster, the root key only in shares.
 #[derive(Parser)]

@@ -1,8 +1,8 @@
 //! What the process does when the seal changes: it writes the keyspace id into `node.json`, and closes
 //! client connections after a seal. And it gives memory back when the state has come to rest.
 
-use std::sync::Arc;
 use parking_lot::Mutex;
+use std::sync::Arc;
 
 use conclave_core::digest::Touched;
 use conclave_core::model::SealRecord;

@@ -5,9 +5,9 @@
 
 mod target;
 
+use parking_lot::Mutex;
 use std::io;
 use std::sync::Arc;
-use parking_lot::Mutex;
 use std::thread;
 use std::time::Duration;
 

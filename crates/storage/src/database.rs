@@ -1,6 +1,8 @@
 //! Opening a redb file so that a crash at any moment leaves either no file or a complete one.
 
-use redb::{Database, Durability, ReadableDatabase, TableDefinition, WriteTransaction};
+use redb::{
+    Database, Durability, ReadableDatabase, ReadableTable, TableDefinition, WriteTransaction,
+};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -125,6 +127,7 @@ fn builder(usage: Usage) -> redb::Builder {
 }
 
 pub(crate) fn format_of(database: &Database) -> Result<u32, redb::Error> {
-    let format = database.begin_read()?.open_table(FORMAT_TABLE)?.get("version")?;
+    let table = database.begin_read()?.open_table(FORMAT_TABLE)?;
+    let format = table.get("version")?;
     Ok(format.map_or(0, |guard| guard.value()))
 }

@@ -128,8 +128,12 @@ impl OpenError {
     }
 
     /// An I/O failure on a file.
-    pub(crate) fn file(file: &str, action: &'static str) -> impl FnOnce(io::Error) -> OpenError {
-        move |source| OpenError::Io { file: file.to_owned(), action, kind: "regular file", source }
+    pub(crate) fn file<E: Into<io::Error>>(
+        file: &str,
+        action: &'static str,
+    ) -> impl FnOnce(E) -> OpenError {
+        let kind = "regular file";
+        move |error| OpenError::Io { file: file.to_owned(), action, kind, source: error.into() }
     }
 
     /// An I/O failure on a directory.

@@ -1,10 +1,10 @@
 //! The end of the node: what happens when something cannot be made durable or a record is damaged.
 
 use crate::error::Lost;
-use std::fmt;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::Arc;
 use parking_lot::Mutex;
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Called once, with the reason, when something cannot be made durable or a stored record is
 /// damaged (invariant 12: the node stops instead of pretending).

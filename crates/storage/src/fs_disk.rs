@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use redb::StorageBackend;
 use redb::backends::FileBackend;
+use redb::{BackendError, StorageBackend};
 
 use crate::error::OpenError;
 use crate::seams::{Disk, OpenMode};
@@ -67,7 +67,7 @@ impl Disk for FsDisk {
             .create_new(mode == OpenMode::New)
             .mode(FILE_MODE)
             .open(self.path(name))?;
-        let backend = FileBackend::new(file).map_err(io::Error::other)?;
+        let backend = FileBackend::new(file);
         Ok(Box::new(Counted(backend)))
     }
 
@@ -139,28 +139,28 @@ static SYNCS: AtomicU64 = AtomicU64::new(0);
 struct Counted(FileBackend);
 
 impl StorageBackend for Counted {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         self.0.len()
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         self.0.read(offset, out)
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         self.0.set_len(len)
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         SYNCS.fetch_add(1, Ordering::Relaxed);
         self.0.sync_data()
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         self.0.write(offset, data)
     }
 
-    fn close(&self) -> io::Result<()> {
+    fn close(&self) -> Result<(), BackendError> {
         self.0.close()
     }
 

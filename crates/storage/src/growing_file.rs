@@ -86,7 +86,7 @@ impl GrowingFile {
     /// # Errors
     /// Whatever the disk answers.
     pub fn sync(&self) -> io::Result<()> {
-        self.file.sync_data()
+        Ok(self.file.sync_data()?)
     }
 
     /// Its length in bytes.

@@ -44,7 +44,7 @@ impl DirectoryLock {
                     holder,
                 });
             }
-            Err(error) => return Err(OpenError::file(&name, "lock it")(error.into())),
+            Err(error) => return Err(OpenError::file(&name, "lock it")(error)),
         }
         write_pid(&mut file).map_err(OpenError::file(&name, "write it"))?;
         Ok(DirectoryLock { _file: file })

@@ -1,11 +1,10 @@
 //! A file that is written in small portions.
 
 use std::fmt;
-use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 
 use crate::seams::{Disk, patiently, rest};
 
@@ -92,24 +91,24 @@ impl fmt::Debug for Paced {
 }
 
 impl StorageBackend for Paced {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         self.file.len()
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         self.file.read(offset, out)
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         self.file.set_len(len)
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         self.unsynced.store(0, Ordering::Relaxed);
         self.file.sync_data()
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         let write = || self.file.write(offset, data);
         match &self.patient {
             Some((disk, patience)) if patience.load(Ordering::Relaxed) => {
@@ -126,7 +125,7 @@ impl StorageBackend for Paced {
         Ok(())
     }
 
-    fn close(&self) -> io::Result<()> {
+    fn close(&self) -> Result<(), BackendError> {
         self.file.close()
     }
 
@@ -148,20 +147,20 @@ mod tests {
     struct Watched(Arc<Waiting>);
 
     impl StorageBackend for Watched {
-        fn len(&self) -> io::Result<u64> {
+        fn len(&self) -> Result<u64, BackendError> {
             Ok(0)
         }
-        fn read(&self, _: u64, _: &mut [u8]) -> io::Result<()> {
+        fn read(&self, _: u64, _: &mut [u8]) -> Result<(), BackendError> {
             Ok(())
         }
-        fn set_len(&self, _: u64) -> io::Result<()> {
+        fn set_len(&self, _: u64) -> Result<(), BackendError> {
             Ok(())
         }
-        fn sync_data(&self) -> io::Result<()> {
+        fn sync_data(&self) -> Result<(), BackendError> {
             self.0.now.store(0, Ordering::SeqCst);
             Ok(())
         }
-        fn write(&self, _: u64, data: &[u8]) -> io::Result<()> {
+        fn write(&self, _: u64, data: &[u8]) -> Result<(), BackendError> {
             let bytes = data.len() as u64;
             let now = self.0.now.fetch_add(bytes, Ordering::SeqCst) + bytes;
             self.0.most.fetch_max(now, Ordering::SeqCst);

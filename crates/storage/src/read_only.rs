@@ -1,12 +1,14 @@
 //! Reading a redb file without changing it, even if it needs crash recovery.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
-use parking_lot::{Mutex, MutexGuard};
 
-use redb::{Database, ReadableDatabase, StorageBackend, TableDefinition};
+use redb::{
+    BackendError, Database, ReadableDatabase, ReadableTable, StorageBackend, TableDefinition,
+};
 
 use crate::limits::STATE_CACHE_BYTES;
 use crate::{check, database};
@@ -75,7 +77,7 @@ impl ReadOnlyDatabase {
             ($key:ty, $bytes:expr) => {{
                 let table = read.open_table(TableDefinition::<$key, &[u8]>::new(table));
                 let table = table.map_err(invalid)?;
-                for record in table.range::<$key>(..).map_err(invalid)? {
+                for record in table.range(..).map_err(invalid)? {
                     let (key, stored) = record.map_err(invalid)?;
                     visit(&$bytes(key.value())[..], stored.value())?;
                 }
@@ -143,15 +145,15 @@ impl CopyOnWrite {
 }
 
 impl StorageBackend for CopyOnWrite {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.changes().len)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let changes = self.changes();
         let end = offset.saturating_add(out.len() as u64);
         if end > changes.len {
-            return Err(io::ErrorKind::UnexpectedEof.into());
+            return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
         }
         let in_file = changes.kept_len.min(end).saturating_sub(offset);
         let (kept, zeros) = out.split_at_mut(in_file as usize);
@@ -167,7 +169,7 @@ impl StorageBackend for CopyOnWrite {
         Ok(())
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         let mut changes = self.changes();
         (changes.len, changes.kept_len) = (len, changes.kept_len.min(len));
         for (at, bytes) in &mut changes.writes {
@@ -176,11 +178,11 @@ impl StorageBackend for CopyOnWrite {
         Ok(())
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         Ok(())
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         let mut changes = self.changes();
         changes.len = changes.len.max(offset + data.len() as u64);
         changes.writes.push((offset, data.to_vec()));

@@ -71,13 +71,13 @@ pub trait Disk: Send + Sync + 'static {
 
 /// Does something that needs room on the disk. On a full disk it tries again until there is room, so that the
 /// node goes on by itself.
-pub(crate) fn patiently<T>(
+pub(crate) fn patiently<T, E: Into<io::Error>>(
     disk: &dyn Disk,
-    mut act: impl FnMut() -> io::Result<T>,
+    mut act: impl FnMut() -> Result<T, E>,
 ) -> io::Result<T> {
     let mut is_waiting = false;
     loop {
-        match act() {
+        match act().map_err(Into::into) {
             Err(error) if is_full(&error) && disk.waits_for_room() => {
                 if !std::mem::replace(&mut is_waiting, true) {
                     tracing::warn!(%error, "a write waits until there is room on the disk");

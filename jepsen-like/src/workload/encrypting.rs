@@ -1,8 +1,8 @@
 //! Clients that encrypt at every node, whatever happens to the nodes.
 
+use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use parking_lot::Mutex;
 use std::time::Duration;
 
 use futures::future::try_join_all;
@@ -60,9 +60,7 @@ impl Encrypting {
             match session.encrypt(key, b"data").await.0 {
                 Outcome::Used => drop(self.done.fetch_add(1, Ordering::Relaxed)),
                 Outcome::Refused(reason) if reason == "USAGE_LIMIT" => {
-                    self.at_limit
-                        .lock()
-                        .insert(session.node);
+                    self.at_limit.lock().insert(session.node);
                 }
                 Outcome::Refused(reason) => return Err(Failure::violation(reason)),
                 _ => {}

@@ -1,8 +1,8 @@
 //! Clients that encrypt at one node and decrypt at the next, and accept no error.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use parking_lot::Mutex;
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -62,7 +62,7 @@ impl RoundTrips {
 
     /// Decrypts the kept ciphertexts again, spread over the sessions; returns their number.
     pub async fn decrypt_samples(self, sessions: &[Session]) -> Result<u64> {
-        let samples = self.samples.into_inner().unwrap_or_else(|poisoned| poisoned.into_inner());
+        let samples = self.samples.into_inner();
         for (sample, session) in samples.iter().zip(sessions.iter().cycle()) {
             sample.decrypt(session).await?;
         }
@@ -85,7 +85,7 @@ impl RoundTrips {
         let sample = Sample { plaintext, ciphertext: ciphertext.ok_or_else(failed)? };
         sample.decrypt(decrypts).await?;
         if self.done.fetch_add(1, Ordering::Relaxed).is_multiple_of(SAMPLED_EVERY) {
-            self.samples.lock().unwrap_or_else(|poisoned| poisoned.into_inner()).push(sample);
+            self.samples.lock().push(sample);
         }
         Ok(())
     }

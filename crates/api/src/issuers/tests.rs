@@ -205,7 +205,7 @@ static SERVED: Mutex<Option<String>> = Mutex::new(None);
 /// The issuer as the test has it answer.
 fn fetch(_: String) -> Pin<Box<dyn Future<Output = Result<String, String>> + Send>> {
     ASKED.fetch_add(1, Ordering::SeqCst);
-    Box::pin(async { lock(&SERVED).clone().ok_or_else(|| "it is down".to_owned()) })
+    Box::pin(async { SERVED.lock().clone().ok_or_else(|| "it is down".to_owned()) })
 }
 
 #[tokio::test]
@@ -226,18 +226,18 @@ async fn fetched_keys_are_renewed_and_outlive_their_issuer_for_a_day() {
         (known, ASKED.load(Ordering::SeqCst))
     };
     assert_eq!(shows(&old).await, (false, 1), "it is down");
-    *lock(&SERVED) = Some(key_set(&[&old]));
+    *SERVED.lock() = Some(key_set(&[&old]));
     assert_eq!(shows(&old).await, (false, 1), "it is not asked again at once");
     cluster.clock.advance_ms(MINUTE_MS);
     assert_eq!(shows(&old).await, (true, 2));
     assert_eq!(shows(&old).await, (true, 2), "they are kept");
 
-    *lock(&SERVED) = Some(key_set(&[&new]));
+    *SERVED.lock() = Some(key_set(&[&new]));
     cluster.clock.advance_ms(MINUTE_MS);
     assert_eq!(shows(&new).await, (true, 3), "it has a new key");
     assert_eq!(shows(&old).await, (false, 3), "which replaces the old one");
 
-    *lock(&SERVED) = None;
+    *SERVED.lock() = None;
     cluster.clock.advance_ms(11 * MINUTE_MS);
     assert_eq!(shows(&new).await, (true, 4), "it is down, and its keys go on");
     cluster.clock.advance_ms(24 * 60 * MINUTE_MS);

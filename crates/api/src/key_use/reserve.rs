@@ -13,8 +13,8 @@ use conclave_core::outcome::{Effect, Outcome, Refusal};
 use conclave_core::replica::ProposeError;
 use conclave_core::state::State;
 use conclave_formats::Reason;
-use std::collections::BTreeMap;
 use parking_lot::Mutex;
+use std::collections::BTreeMap;
 
 /// The uses that this node has reserved and not made yet. Only in memory: what is lost stays counted.
 pub(super) struct Blocks(Vec<Shard>);

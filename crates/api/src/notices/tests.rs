@@ -6,8 +6,8 @@ use conclave_core::seams::Clock;
 use conclave_proto::v1;
 use conclave_proto::v1::add_subscription_request::To;
 use futures::future::join_all;
-use serde_json::Value;
 use parking_lot::Mutex;
+use serde_json::Value;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Keeps what it is to carry.

@@ -13,9 +13,9 @@ use conclave_core::records::MemoryRecords;
 use conclave_core::replica::BoxFuture;
 use conclave_core::seams::Clock;
 use conclave_core::state::State;
+use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
-use parking_lot::Mutex;
 
 pub(crate) const CLUSTER: &str = "test";
 

@@ -23,10 +23,10 @@ use conclave_core::seams::Clock;
 use conclave_core::state::{State, StateMut};
 use conclave_core::view::NoRecords;
 use conclave_crypto::node_key::NodeKey;
+use parking_lot::{Mutex, RwLock};
 use std::ops::Bound;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
-use parking_lot::{Mutex, RwLock};
 use std::time::Duration;
 use tokio::sync::watch;
 use uuid::Uuid;
@@ -344,13 +344,7 @@ impl Replica for FakeReplica {
     }
 
     fn applicants(&self, node_id: u32) -> Vec<Member> {
-        self.0
-            .applicants
-            .lock()
-            .iter()
-            .filter(|it| it.node_id == node_id)
-            .cloned()
-            .collect()
+        self.0.applicants.lock().iter().filter(|it| it.node_id == node_id).cloned().collect()
     }
 
     fn member_id(&self) -> MemberId {

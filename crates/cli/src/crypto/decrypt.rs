@@ -1,9 +1,9 @@
 //! `conclave decrypt`.
 
+use parking_lot::Mutex;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use parking_lot::Mutex;
 
 use clap::Args;
 use conclave_client::{Client, Error, Reason};

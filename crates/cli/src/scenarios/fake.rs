@@ -6,10 +6,10 @@ mod instances;
 mod keys;
 mod operator;
 
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use parking_lot::{Mutex, MutexGuard};
 
 use conclave_client::v1;
 use tokio_stream::wrappers::TcpListenerStream;

@@ -4,10 +4,10 @@
 use super::FRAME_LIMIT;
 use crate::lanes::LANES;
 use conclave_proto::Ledger;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
-use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tonic::Status;
 

@@ -11,9 +11,9 @@ use conclave_core::codec::{self, Stored};
 use conclave_core::mutants::Mutant;
 use conclave_storage::{LogFile, Lost, MetaKey};
 use minicbor::{Decode, Encode};
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeSet;
 use std::io;
-use parking_lot::{Mutex, MutexGuard};
 
 pub(crate) const DISPUTES: MetaKey = MetaKey::new("disputes");
 

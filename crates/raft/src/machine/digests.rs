@@ -1,8 +1,8 @@
 //! The state digests of the recent past, so that replicas can be compared at equal indexes.
 
 use conclave_core::digest::StateDigest;
-use std::collections::BTreeMap;
 use parking_lot::Mutex;
+use std::collections::BTreeMap;
 use tokio::sync::watch;
 
 /// How many of the newest digests are kept: more than are applied while the voters tell theirs.

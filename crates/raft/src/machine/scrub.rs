@@ -10,11 +10,11 @@ use super::backlog::Backlog;
 use conclave_core::digest::{StateDigest, Touched};
 use conclave_core::records::{RecordsRead, Table};
 use conclave_storage::{FatalHook, Lost, Priority, ReadTxn, Spawner, StateFile};
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeSet;
 use std::io;
 use std::ops::Bound;
 use std::sync::Arc;
-use parking_lot::{Mutex, MutexGuard};
 
 /// Records of one portion: some milliseconds.
 const PORTION: usize = 1_000;

@@ -12,10 +12,10 @@ use conclave_storage::{
     NewState, Priority, ReadTxn, SnapshotError, SnapshotFile, SnapshotItem, SnapshotStore,
     SnapshotStream, Spawner, StateFile,
 };
-use std::io;
-use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
-use std::sync::Arc;
 use parking_lot::Mutex;
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
@@ -239,7 +239,7 @@ impl Snapshots {
 }
 
 impl Sending {
-    fn written(&self) -> std::sync::MutexGuard<'_, Option<SnapshotFile>> {
+    fn written(&self) -> parking_lot::MutexGuard<'_, Option<SnapshotFile>> {
         self.written.lock()
     }
 }

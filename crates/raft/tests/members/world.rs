@@ -20,9 +20,9 @@ use conclave_storage::{AllAuditFiles, JournalConfig, SnapshotFile};
 use conclave_testkit::{FatalLog, ManualClock, SMALL_LOG, SimDisk, TaskSpawner};
 use futures::StreamExt;
 use futures::stream::BoxStream;
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use uuid::Uuid;
@@ -476,8 +476,7 @@ struct Local {
 
 impl Local {
     async fn header(&self) -> Result<Header, TransportError> {
-        let own =
-            self.world.net.lock().members.get(&self.from).map(|(own, _)| own.clone());
+        let own = self.world.net.lock().members.get(&self.from).map(|(own, _)| own.clone());
         let mut header = own.ok_or_else(|| TransportError::NotSent("stopped".to_owned()))?;
         header.cluster_id = self.node.report(None, Duration::ZERO).await.cluster_id;
         header.incarnation = self.node.incarnation();

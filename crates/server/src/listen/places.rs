@@ -5,11 +5,11 @@
 //! room. So many strangers together, whatever they open or send in part, neither keep others out nor use more
 //! memory than is reserved here.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::Arc;
-use parking_lot::{Mutex, MutexGuard};
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use conclave_api::{Standing, network_of, too_much_at_once};
 use conclave_proto::Ledger;

@@ -8,11 +8,11 @@
 mod check;
 mod frame;
 
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
-use parking_lot::{Mutex, MutexGuard};
 
 use conclave_core::audit::AuditRecord;
 use conclave_core::journal::search::{Newest, Search};
@@ -144,7 +144,7 @@ impl ChangeFiles {
         if let Err(error) = file.write(current.bytes, &bytes) {
             // What cannot be cut off now is written over by the next attempt.
             let _ = file.set_len(current.bytes);
-            return Err(error);
+            return Err(error.into());
         }
         self.synced(file.sync_data())?;
         let bytes = current.bytes + bytes.len() as u64;
@@ -384,7 +384,8 @@ impl ChangeFiles {
     }
 
     /// As for the journals of uses: what a sync that failed has lost cannot be told.
-    fn synced(&self, result: io::Result<()>) -> io::Result<()> {
+    fn synced(&self, result: Result<(), impl Into<io::Error>>) -> io::Result<()> {
+        let result = result.map_err(Into::into);
         if let Err(error) = &result {
             self.fatal.raise(&format!("{AUDIT_DIRECTORY}: a sync failed: {error}"));
         }

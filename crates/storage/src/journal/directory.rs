@@ -1,10 +1,10 @@
 //! The segments of all workers in `audit/`: their names, making one, and the bound over all of them.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::atomic::AtomicBool;
 use std::sync::Arc;
-use parking_lot::{Mutex, MutexGuard};
+use std::sync::atomic::AtomicBool;
 
 use conclave_core::journal::Position;
 use conclave_core::seams::Clock;
@@ -93,7 +93,7 @@ impl Directory {
         id: SegmentId,
     ) -> Result<(Box<dyn StorageBackend>, Vec<u8>), OpenError> {
         let name = name(id);
-        let read = || {
+        let read = || -> io::Result<_> {
             let file = self.open(id)?;
             let mut bytes = vec![0; usize::try_from(file.len()?).map_err(io::Error::other)?];
             file.read(0, &mut bytes)?;
@@ -105,7 +105,7 @@ impl Directory {
     /// Notes a segment that nobody writes. One whose header cannot be read counts as the oldest.
     pub(super) fn note_closed(&self, id: SegmentId) -> Result<(), OpenError> {
         let name = name(id);
-        let look = || {
+        let look = || -> io::Result<_> {
             let file = self.open(id)?;
             let bytes = file.len()?;
             let mut header =
@@ -165,7 +165,8 @@ impl Directory {
 
     /// A sync that fails ends the node: what was written before may be lost, a second sync would not say
     /// so, and nothing could be said of it any more.
-    pub(super) fn synced(&self, result: io::Result<()>) -> io::Result<()> {
+    pub(super) fn synced(&self, result: Result<(), impl Into<io::Error>>) -> io::Result<()> {
+        let result = result.map_err(Into::into);
         if let Err(error) = &result {
             self.fatal.raise(&format!("{AUDIT_DIRECTORY}: a sync failed: {error}"));
         }

@@ -14,11 +14,11 @@ mod segment;
 mod verify;
 mod worker;
 
+use parking_lot::Mutex;
 use std::io;
 use std::ops::RangeInclusive;
-use std::sync::atomic::Ordering;
 use std::sync::Arc;
-use parking_lot::Mutex;
+use std::sync::atomic::Ordering;
 
 use conclave_core::audit::JournalEnd;
 use conclave_core::seams::Clock;

@@ -1,9 +1,9 @@
 //! The journal of one worker: appending, and going on in the next segment.
 
-use std::io;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::Arc;
 use parking_lot::{Mutex, MutexGuard};
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use conclave_core::audit::JournalEnd;
 use conclave_core::journal::search::Place;
@@ -275,7 +275,7 @@ impl Active {
 
     /// Removes what a write that failed has left.
     fn cut(&self) -> io::Result<()> {
-        self.file.set_len(self.bytes)
+        Ok(self.file.set_len(self.bytes)?)
     }
 
     fn probe(&self) -> io::Result<()> {

@@ -1,8 +1,8 @@
 //! Reading the entries that are not in memory any more.
 
+use parking_lot::Mutex;
 use std::io;
 use std::sync::Arc;
-use parking_lot::Mutex;
 
 use redb::StorageBackend;
 use tokio::sync::{mpsc, oneshot};

@@ -196,7 +196,7 @@ fn read(
 ) -> Result<Option<Active>, OpenError> {
     let name = name(number);
     let failed = |action| OpenError::file(&name, action);
-    let file = disk.open(&name, OpenMode::Existing).map_err(failed("open it"))?;
+    let file = disk.open(&name, OpenMode::Existing).map_err(OpenError::file(&name, "open it"))?;
     let length = file.len().map_err(failed("read its length"))?;
     let mut bytes = vec![0; usize::try_from(length).unwrap_or(usize::MAX)];
     file.read(0, &mut bytes).map_err(failed("read it"))?;

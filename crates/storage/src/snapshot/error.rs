@@ -64,8 +64,8 @@ pub enum SnapshotError {
 
 impl SnapshotError {
     /// An I/O failure on a snapshot's file.
-    pub(crate) fn file(file: &str) -> impl FnOnce(io::Error) -> SnapshotError {
-        move |source| SnapshotError::Io { file: file.to_owned(), source }
+    pub(crate) fn file<E: Into<io::Error>>(file: &str) -> impl FnOnce(E) -> SnapshotError {
+        move |error| SnapshotError::Io { file: file.to_owned(), source: error.into() }
     }
 }
 

@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 
 use super::SnapshotError;
 use super::format::{self, Payload, SnapshotItem};
@@ -149,24 +149,24 @@ struct Inside {
 }
 
 impl StorageBackend for Inside {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.file.metadata()?.len().min(self.at.end).saturating_sub(self.at.start))
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        self.file.read_exact_at(out, self.at.start + offset)
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
+        Ok(self.file.read_exact_at(out, self.at.start + offset)?)
     }
 
-    fn set_len(&self, _: u64) -> io::Result<()> {
-        Err(io::ErrorKind::ReadOnlyFilesystem.into())
+    fn set_len(&self, _: u64) -> Result<(), BackendError> {
+        Err(io::Error::from(io::ErrorKind::ReadOnlyFilesystem).into())
     }
 
-    fn sync_data(&self) -> io::Result<()> {
-        Err(io::ErrorKind::ReadOnlyFilesystem.into())
+    fn sync_data(&self) -> Result<(), BackendError> {
+        Err(io::Error::from(io::ErrorKind::ReadOnlyFilesystem).into())
     }
 
-    fn write(&self, _: u64, _: &[u8]) -> io::Result<()> {
-        Err(io::ErrorKind::ReadOnlyFilesystem.into())
+    fn write(&self, _: u64, _: &[u8]) -> Result<(), BackendError> {
+        Err(io::Error::from(io::ErrorKind::ReadOnlyFilesystem).into())
     }
 }
 

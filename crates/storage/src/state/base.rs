@@ -6,7 +6,7 @@ use std::ops::Bound;
 use std::sync::{Arc, OnceLock};
 
 use conclave_core::records::{Record, Table};
-use redb::{Database, ReadOnlyTable, ReadTransaction, ReadableDatabase};
+use redb::{Database, ReadOnlyTable, ReadTransaction, ReadableDatabase, ReadableTable};
 
 use super::{STATE_FILE, stop, tables};
 use crate::check::{damaged, opened};
@@ -38,8 +38,8 @@ impl Base {
     /// All applied records.
     pub(super) fn applied(&self) -> BTreeMap<String, Vec<u8>> {
         let opened = self.transaction.open_table(tables::APPLIED).map_err(redb::Error::from);
-        let range = self.readable(opened.and_then(|table| Ok(table.range::<&str>(..)?)));
-        range
+        let table = self.readable(opened);
+        self.readable(table.range(..).map_err(redb::Error::from))
             .map(|record| {
                 let (name, stored) = self.readable(record.map_err(redb::Error::from));
                 let name = name.value().to_owned();
@@ -67,7 +67,7 @@ impl Base {
         let place = |key: &[u8]| tables::file_key(table, key);
         let (from, to) = (from.map(place), to.map(place));
         let bounds = (from.as_ref().map(Vec::as_slice), to.as_ref().map(Vec::as_slice));
-        let range = self.table(table).range::<&[u8]>(bounds);
+        let range = self.table(table).range(bounds);
         let range = self.readable(range.map_err(redb::Error::from));
         range.filter_map(move |record| {
             let (placed, stored) = self.readable(record.map_err(redb::Error::from));
@@ -85,7 +85,7 @@ impl Base {
     ) -> impl Iterator<Item = Placed> {
         let from = after.map_or(Bound::Unbounded, Bound::Excluded);
         let range = tables.first().map(|table| {
-            let range = self.table(*table).range::<&[u8]>((from, Bound::Unbounded));
+            let range = self.table(*table).range((from, Bound::Unbounded));
             self.readable(range.map_err(redb::Error::from))
         });
         range.into_iter().flatten().filter_map(move |record| {

@@ -15,10 +15,10 @@ pub(crate) mod tables;
 mod turn;
 mod write;
 
-use std::fmt;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::Arc;
 use parking_lot::RwLock;
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use conclave_core::seams::Clock;
 use redb::Database;

@@ -1,7 +1,7 @@
 //! Who may change the state: one at a time.
 
-use std::sync::Arc;
 use parking_lot::{Condvar, Mutex, MutexGuard};
+use std::sync::Arc;
 
 /// Gives turns.
 #[derive(Clone, Default)]
@@ -20,7 +20,7 @@ impl Turns {
     pub(super) fn take(&self) -> Turn {
         let mut taken = self.inner.taken();
         while *taken {
-            taken = self.inner.free.wait(taken);
+            self.inner.free.wait(&mut taken);
         }
         *taken = true;
         drop(taken);

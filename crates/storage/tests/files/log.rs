@@ -1,8 +1,8 @@
 //! The log: order, visibility, group commit, refusals, reopening.
 
+use parking_lot::Mutex;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use parking_lot::Mutex;
 
 use crate::common::{entry, open_log, run};
 use conclave_storage::{Disk, LOG_DIRECTORY, LogFailure, LogFile, LogOptions, MetaKey, OpenError};

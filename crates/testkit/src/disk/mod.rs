@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use conclave_storage::{Disk, LogOptions, OpenMode};
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 
 use crate::Dice;
 use crate::trace::Trace;
@@ -281,36 +281,36 @@ struct SimFile {
 }
 
 impl StorageBackend for SimFile {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         let state = self.disk.state();
         state.reading()?;
         Ok(state.files[self.file].current.len() as u64)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let state = self.disk.state();
         state.reading()?;
         let whole = state.files[self.file].current.read(offset as usize, out);
-        whole.ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
+        whole.ok_or_else(|| io::Error::from(io::ErrorKind::UnexpectedEof).into())
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
-        self.disk.state().calling(Some(self.file), Call::Length(len), |state| {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
+        Ok(self.disk.state().calling(Some(self.file), Call::Length(len), |state| {
             state.files[self.file].change(FileChange::Length(len as usize));
             Ok(())
-        })
+        })?)
     }
 
-    fn sync_data(&self) -> io::Result<()> {
-        self.disk.state().calling(Some(self.file), Call::Sync, |state| state.sync(self.file))
+    fn sync_data(&self) -> Result<(), BackendError> {
+        Ok(self.disk.state().calling(Some(self.file), Call::Sync, |state| state.sync(self.file))?)
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         let mut state = self.disk.state();
         state.reading()?;
         let result = state.write(self.file, offset as usize, data);
         state.note(Some(self.file), Call::Write { offset, data }, result.is_ok());
-        result
+        Ok(result?)
     }
 }
 

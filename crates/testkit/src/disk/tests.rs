@@ -18,8 +18,8 @@ fn disk_with_file() -> (SimDisk, Box<dyn StorageBackend>) {
     (disk, file)
 }
 
-fn kind<T>(result: io::Result<T>) -> ErrorKind {
-    result.err().unwrap().kind()
+fn kind<T>(result: Result<T, impl Into<io::Error>>) -> ErrorKind {
+    result.err().unwrap().into().kind()
 }
 
 /// The contract in its plainest form: flat bytes, every version a copy.

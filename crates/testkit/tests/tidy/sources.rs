@@ -50,7 +50,8 @@ pub const CLOCK: Rule = Rule {
     why: "time comes through core's Clock; only server's system.rs reads it, so that the simulator can replace it",
     applies: is_node_code,
     broken_lines: |path, text| {
-        let wall = ["SystemTime::now", "Timestamp::now", "Zoned::now", "UNIX_EPOCH.elapsed"];
+        let wall =
+            ["SystemTime::now", "Timestamp::now", "ZonedDateTime::now", "UNIX_EPOCH.elapsed"];
         let simulated = imports_tokio_instant(text);
         lines_with(path, text, |line| {
             let elapsed = line.contains("Instant::now") && !line.contains("tokio::time::Instant");

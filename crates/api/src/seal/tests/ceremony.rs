@@ -110,9 +110,9 @@ async fn shares_are_wiped_when_their_ceremony_lapses() {
     let (cluster, init) = FakeCluster::initialized(1).await;
     cluster.submit(1, &texts(init)[0]).await.unwrap();
     let shared = cluster.nodes[0].shared();
-    assert!(lock(&shared.ceremonies.collection).is_some());
+    assert!(shared.ceremonies.collection.lock().is_some());
     tokio::time::sleep(Duration::from_millis(conclave_core::limits::CEREMONY_MS + 1)).await;
-    assert!(lock(&shared.ceremonies.collection).is_none());
+    assert!(shared.ceremonies.collection.lock().is_none());
 }
 
 #[tokio::test]
@@ -183,7 +183,7 @@ async fn a_seal_ends_a_running_ceremony() {
     cluster.submit(1, &shares[1]).await.unwrap();
     let shared = cluster.nodes[0].shared();
     admin.seal(seal_request()).await.unwrap();
-    assert!(lock(&shared.ceremonies.collection).is_none());
+    assert!(shared.ceremonies.collection.lock().is_none());
     let after = cluster.submit(1, &shares[2]).await.unwrap();
     assert_eq!((after.have, after.node_unsealed), (1, false));
 }
