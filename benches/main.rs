@@ -1,5 +1,5 @@
-//! `cargo microbench`: how long the cases of the hot path take, by criterion. The cases themselves are in
-//! `crates/simulator/src/measure`; the program `instructions` counts the same ones.
+//! `cargo microbench`: times the hot-path benchmark cases with criterion. The cases are defined in the simulator's
+//! `measure` module; the `instructions` program counts CPU instructions for the same cases.
 
 #![allow(clippy::unwrap_used)]
 
@@ -11,10 +11,10 @@ use conclave_simulator::measure::{self, CASES, Meter, World};
 use conclave_storage::{FsDisk, ThreadSpawner};
 use criterion::{BatchSize, Criterion};
 
-/// The cases that write files: their time is that of a real disk, syncs and all.
+/// The cases that write files. They run on a real disk, so their times include syncs.
 const ON_DISK: [&str; 3] = ["state/switch", "state/queue", "log/append"];
 
-/// Short, because states and logs grow with each operation.
+/// The warm-up is short because the state and the log grow with each operation.
 const WARM_UP: Duration = Duration::from_secs(1);
 const MEASURED: Duration = Duration::from_secs(3);
 
@@ -24,7 +24,7 @@ fn main() {
     for case in CASES {
         let folder = tempfile::tempdir().unwrap();
         let world = if ON_DISK.contains(&case) {
-            // Made by the disk itself, so that it is open to nobody else.
+            // Let `FsDisk` create the data directory, so that only its owner has access.
             let disk = Arc::new(FsDisk::open(folder.path().join("data")).unwrap());
             World { disk, spawner: Arc::new(ThreadSpawner) }
         } else {
@@ -35,7 +35,7 @@ fn main() {
     criterion.final_summary();
 }
 
-/// Measures one case.
+/// Times one benchmark case with criterion.
 struct Timing<'a> {
     criterion: &'a mut Criterion,
     case: &'static str,
@@ -43,7 +43,7 @@ struct Timing<'a> {
 
 impl Meter for Timing<'_> {
     fn meter<I, O>(&mut self, mut prepare: impl FnMut() -> I, mut run: impl FnMut(I) -> O) {
-        // Results go at once, as in a node: criterion would keep those of a whole batch.
+        // Drop each result immediately, as a node does. criterion would otherwise keep the results of a whole batch.
         let mut run = |input| drop(black_box(run(input)));
         self.criterion.bench_function(self.case, |bencher| {
             bencher.iter_batched(&mut prepare, &mut run, BatchSize::SmallInput);

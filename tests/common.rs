@@ -1,11 +1,10 @@
-//! What all end-to-end tests share: the built program, found by its path and never linked.
+//! Helpers shared by all end-to-end tests, which run the built binary by path and never link it.
 
 use conclave_harness::binary::BINARY_VARIABLE;
 use conclave_harness::{Binary, Cli, Cluster, Output, Result, ensure};
 use serde_json::Value;
 
-/// The program that cargo built for these tests, unless the environment names another: a release
-/// build, for example.
+/// Returns the binary that cargo built for these tests, unless the environment names another one, such as a release build.
 pub fn binary() -> Result<Binary> {
     match std::env::var_os(BINARY_VARIABLE) {
         Some(_) => Binary::from_env(),
@@ -13,7 +12,7 @@ pub fn binary() -> Result<Binary> {
     }
 }
 
-/// The request for approvals with which a command ends.
+/// Checks that a command exited awaiting approval, and returns the approval request.
 pub fn waits(out: &Output) -> Result<Value> {
     let mut answer = out.json()?;
     let request = answer["approval_request"].take();

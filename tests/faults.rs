@@ -1,17 +1,17 @@
-//! Faults under load. The same runs, longer and on a release build, are `jepsen-like`'s.
+//! Fault injection tests under load. `jepsen-like` runs the same scenarios for longer, on a release build.
 
 use conclave_harness::scale::seed_from_env;
 use conclave_harness::scenario::{Context, Report, kill_all, revocation};
 use conclave_harness::{Failure, Result, Scale};
 
-/// `kill -9` of all three with commands in flight: what was acknowledged is there, nothing twice.
+/// Kills all three nodes with commands in flight. Every acknowledged command must be applied exactly once.
 #[test]
 fn nothing_acknowledged_is_lost_when_all_nodes_are_killed() -> Result<()> {
     run("kill-all", kill_all::run)
 }
 
-/// After a disable has returned, no use that begins then succeeds: on any node, with a node down, and on
-/// an old leader that slept through it.
+/// No key use that starts after a disable has returned may succeed: on any node, with a node down, or on a stale leader
+/// that was paused during the disable.
 #[test]
 fn a_disabled_key_is_not_used_anywhere() -> Result<()> {
     run("revocation", revocation::run)

@@ -1,4 +1,4 @@
-//! Plain HTTPS requests to a node, for what the SDK would not send.
+//! Raw HTTPS requests to a node, for inputs that the SDK would not send.
 
 use std::net::Ipv4Addr;
 use std::sync::Arc;
@@ -42,7 +42,7 @@ pub fn post(
     })
 }
 
-/// TLS that trusts the cluster and shows nothing.
+/// Returns a TLS connector that trusts the cluster's CA and presents no client certificate.
 pub fn connector(cluster: &Cluster) -> Result<TlsConnector> {
     let text = |error: &dyn std::fmt::Display| Failure::harness(error.to_string());
     let mut roots = rustls::RootCertStore::empty();

@@ -19,7 +19,7 @@ use conclave_harness::sdk::Access;
 use conclave_harness::wait::let_pass;
 use conclave_harness::{Binary, Cluster, Result, ensure, require, wait_until};
 
-/// Shares and root keys are gone after five seconds; the last one is for reading the memory.
+/// Shares and root keys must be erased within five seconds. This wait leaves one second for reading the memory.
 const GONE_AFTER: Duration = Duration::from_secs(4);
 const PAGE: usize = 4_096;
 
@@ -33,7 +33,7 @@ fn secrets_leave_the_memory_of_every_node() -> Result<()> {
     cluster.start_all()?;
     cluster.wait_leader(&cluster.ids())?;
 
-    // Each custodian has another node, and a program that stays connected.
+    // Each custodian uses a different node, through a client that stays connected.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let clients = [1, 2, 3].map(|id| Access::new(&cluster, &[id]).client(5 * GONE_AFTER).unwrap());
     let give = |cluster: &Cluster, index: u32| {
@@ -86,7 +86,7 @@ fn shares_for_age_recipients_leave_the_memory_of_every_node() -> Result<()> {
     let args = cluster.init_args();
     let mut args: Vec<&str> = args.iter().map(String::as_str).collect();
     args.extend(recipients.iter().flat_map(|recipient| ["--recipient", recipient]));
-    // Exit 3 means that the nodes are still looking for each other.
+    // Exit code 3 means that the nodes have not formed a cluster yet.
     let init = || match cluster.cli_operator(1).run(&args) {
         Ok(output) if output.code == 3 => Err(output.describe()),
         other => Ok(other),
@@ -95,7 +95,7 @@ fn shares_for_age_recipients_leave_the_memory_of_every_node() -> Result<()> {
     let_pass(GONE_AFTER);
     let image = Image::of(&mut cluster)?;
 
-    // Each key of an age file opens the share in it.
+    // Scan for every intermediate key of the age files too, because each one decrypts the share in its file.
     let mut file_keys = Needles::default();
     for (index, custodian) in (1..).zip(&custodians) {
         let file = fs::read_to_string(cluster.share_file(index).with_extension("age"))?;
@@ -123,7 +123,7 @@ struct Secrets {
 }
 
 impl Secrets {
-    /// Stops the nodes, and opens their state with the shares in a folder.
+    /// Stops the nodes, and recovers their secrets from the state with the shares in `folder`.
     fn of(cluster: &mut Cluster, folder: &str) -> Result<Secrets> {
         for id in cluster.ids() {
             cluster.node(id).terminate()?;
@@ -140,7 +140,7 @@ impl Secrets {
     }
 }
 
-/// All that the nodes can write to, at one moment: where, and what is there.
+/// A dump of the nodes' writable memory at one moment, as pairs of location and contents.
 struct Image(Vec<(String, Vec<u8>)>);
 
 impl Image {
@@ -159,12 +159,12 @@ impl Image {
                 let (first, end) = (bounds.next().unwrap(), bounds.next().unwrap());
                 let (mut entries, mut bytes) = (vec![0; (end - first) * 8], Vec::new());
                 pages.read_exact_at(&mut entries, first as u64 * 8)?;
-                // Present or swapped: the allocator has reserved a gigabyte that nobody has touched.
+                // Read only present or swapped pages: the allocator has reserved a gigabyte that was never touched.
                 for (number, _) in
                     (first..).zip(entries.chunks(8)).filter(|(_, it)| it[7] & 0xc0 != 0)
                 {
                     let mut page = [0; PAGE];
-                    // A thread may have ended since.
+                    // The read can fail if a thread has exited since the memory map was read.
                     if memory.read_exact_at(&mut page, (number * PAGE) as u64).is_ok()
                         && page != [0; PAGE]
                     {
@@ -183,7 +183,7 @@ impl Image {
         hits.map(|hit| format!("{} in {} at {}", hit.what, hit.file.display(), hit.at)).collect()
     }
 
-    /// The scan is not blind: it finds this in so many nodes.
+    /// Checks that the scan works, by requiring that it finds `what` in each of the first `nodes` nodes.
     fn has(&self, needles: &Needles, what: &str, nodes: u32) -> Result<()> {
         let found = self.find(needles);
         let is_in = |id| found.iter().any(|hit| hit.starts_with(&format!("{what} in node {id}")));

@@ -1,4 +1,4 @@
-//! What somebody without any credential can do to those who have one.
+//! Tests that unauthenticated clients cannot deny service to authenticated ones.
 
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream as Socket};
@@ -26,23 +26,23 @@ use tokio_rustls::TlsConnector;
 use crate::common::binary;
 use crate::https::connector;
 
-/// The longest that an honest call may take meanwhile.
+/// The maximum latency of a legitimate request during an attack.
 const PROMPT: Duration = Duration::from_secs(1);
-/// Time in which a node gives back the memory that strangers took.
+/// The time limit for a node to release the memory that unauthenticated clients used.
 const GIVEN_BACK: Duration = Duration::from_secs(10);
-/// The most that a node may hold for strangers.
+/// The maximum memory that a node may hold for unauthenticated clients, in KiB.
 const HELD_KIB: u64 = 128 * 1024;
-/// Announced by every message of the attack.
+/// The length in bytes that every attack message declares.
 const MESSAGE: u32 = 1 << 20;
-/// Files that the attacked node may open: 188 connections of clients and what it needs itself.
+/// The attacked node's open file limit: 188 client connections plus its reserved descriptors.
 const FILES: u32 = 828;
-/// More than that, so that whoever waits for a place would wait for ever …
+/// Idle connections to open: far more than the node has slots, so a client queuing for one would never get it.
 const CONNECTIONS: usize = 900;
-/// … and so many of them that the node has no file left for another.
+/// Idle connections that must be open before the test proceeds: enough to occupy all of the node's slots.
 const CROWD: usize = 600;
 
-/// Messages of which one byte is sent, then nearly all, then all, without an end of the request; and honest
-/// calls beside them.
+/// Sends requests that never end, with one byte, nearly all, and all of the message, while checking that legitimate
+/// requests still succeed.
 #[test]
 fn unfinished_messages_take_no_memory_for_good() -> Result<()> {
     let mut cluster = Cluster::unsealed(&binary()?)?;
@@ -75,18 +75,18 @@ fn unfinished_messages_take_no_memory_for_good() -> Result<()> {
     Ok(())
 }
 
-/// In which form a message comes.
+/// The encoding of an attack message.
 #[derive(Clone, Copy)]
 enum Form {
     Grpc,
     Json,
-    /// It ends, and means nothing.
+    /// A request that does end, with a meaningless body of deeply nested JSON arrays.
     Nested,
-    /// The same for another interface.
+    /// A request to the Key Protect API that does end, with a meaningless JSON list of many small objects.
     KeyProtect,
 }
 
-/// 2 000 messages are announced and never end. The most memory that the node has meanwhile.
+/// Starts 2 000 messages that are never finished, and returns the node's peak memory use in KiB.
 fn unfinished_messages(
     cluster: &mut Cluster,
     honest: &Client,
@@ -117,10 +117,10 @@ fn unfinished_messages(
     })
 }
 
-/// A call whose message is announced with its full length and of which `sent` bytes come.
+/// Builds a request that declares a full-length message but sends only `sent` bytes of it.
 fn unfinished(form: Form, sent: usize) -> http::Request<StreamBody<Body>> {
     let length = MESSAGE.to_be_bytes();
-    // One field, the plaintext, of nearly all of it.
+    // The message has one field, the plaintext, which takes up nearly all of its length.
     let (kind, head, begins, fill) = match form {
         Form::Grpc => {
             let head = [&[0][..], &length].concat();
@@ -155,8 +155,8 @@ type Body = std::pin::Pin<
     Box<dyn futures::Stream<Item = std::result::Result<Frame<Bytes>, std::io::Error>> + Send>,
 >;
 
-/// A restarted node joins again and is unsealed, while its places for clients and those of all nodes for
-/// their peers are taken by strangers, and bad shares come from the custodians' own address.
+/// A restarted node rejoins and is unsealed while unauthenticated clients occupy its client slots and every node's peer
+/// slots, and bad shares arrive from the custodians' own address.
 #[test]
 fn strangers_keep_no_custodian_out() -> Result<()> {
     let mut cluster = Cluster::unsealed(&binary()?)?;
@@ -197,7 +197,7 @@ fn custodians_get_through(cluster: &mut Cluster) -> Result<()> {
         let begun = Instant::now();
         cluster.submit_share(2, index)?;
         let took = begun.elapsed();
-        // The command line of a debug build takes a while by itself.
+        // Allow extra time, because a debug build of the CLI is slow by itself.
         ensure(took < 3 * PROMPT, || format!("share {index} took {took:?}"))?;
     }
     cluster.wait_unsealed(&[2])?;
@@ -209,7 +209,7 @@ fn custodians_get_through(cluster: &mut Cluster) -> Result<()> {
     Ok(())
 }
 
-/// Keeps 600 connections open on which no handshake is ever finished; opens another for each that is closed.
+/// Keeps 600 connections open without ever completing a TLS handshake, reopening each one that is closed.
 fn unfinished_handshakes(peer: (Ipv4Addr, u16), stop: &Arc<AtomicBool>) -> thread::JoinHandle<()> {
     let stop = stop.clone();
     thread::spawn(move || {
@@ -232,8 +232,7 @@ fn is_open(socket: &Socket) -> bool {
     seen.is_err_and(|error| error.kind() == std::io::ErrorKind::WouldBlock)
 }
 
-/// Keeps more idle connections open to node 2 than it has places, answers its pings, and comes again when it
-/// is sent away.
+/// Keeps more idle connections open to node 2 than it has slots, answering its pings and reconnecting when evicted.
 fn idle_connections(
     cluster: &Cluster,
     stop: &Arc<AtomicBool>,
@@ -261,7 +260,7 @@ fn idle_connections(
     }))
 }
 
-/// The program behind a shell that lets it open few files only.
+/// Wraps the binary in a shell script that lowers its open file limit to `FILES`.
 fn with_few_files(cluster: &Cluster) -> Result<Binary> {
     let script = cluster.dir().join("few-files");
     let program = cluster.binary().path().display();
@@ -310,7 +309,7 @@ async fn connect(
     let stream = TokioIo::new(tls.connect(name, socket).await?);
     let shaken = http2::handshake(TokioExecutor::new(), stream).await;
     let (send, connection) = shaken.map_err(|error| Failure::harness(error.to_string()))?;
-    // Answers pings until it is closed.
+    // Drive the connection in the background, so that it answers pings until it is closed.
     tokio::spawn(connection);
     Ok(send)
 }

@@ -1,9 +1,9 @@
-//! Notes the commit, so that figures can name it.
+//! Embeds the Git commit in the binary, so that benchmark reports can name it.
 
 use std::process::Command;
 
 fn main() {
-    // Following the commit rebuilds the program after each one, and nobody keeps the figures of a debug build.
+    // Skip in debug builds: tracking the commit forces a rebuild after each one, and their results are not kept.
     if std::env::var("PROFILE").is_ok_and(|profile| profile != "release") {
         println!("cargo:rustc-env=CONCLAVE_COMMIT=debug");
         println!("cargo:rerun-if-changed=build.rs");
@@ -17,7 +17,7 @@ fn main() {
     }
 }
 
-/// None outside of a clone.
+/// Returns the abbreviated hash of `HEAD`, or `None` outside a Git repository.
 fn commit() -> Option<String> {
     git(&["rev-parse", "--short=12", "HEAD"])
 }

@@ -1,4 +1,4 @@
-//! Notes the compiler: a count of instructions belongs to one.
+//! Records the compiler version, because instruction counts are only comparable for the same compiler.
 
 use std::process::Command;
 

@@ -1,4 +1,4 @@
-//! The program under test.
+//! The `conclave` binary under test.
 
 use std::ffi::OsString;
 use std::os::unix::fs::PermissionsExt;
@@ -10,7 +10,7 @@ use crate::failure::{Failure, Result};
 /// Environment variable with the path of the program under test.
 pub const BINARY_VARIABLE: &str = "CONCLAVE_BIN";
 
-/// A built `conclave`, and what every process of it gets in its environment.
+/// A built `conclave` binary and the environment variables to set for each of its processes.
 #[derive(Clone)]
 pub struct Binary {
     path: PathBuf,
@@ -20,7 +20,7 @@ pub struct Binary {
 }
 
 impl Binary {
-    /// The program at `path`; a file that cannot be executed is a harness failure.
+    /// Uses the binary at `path`. Returns a harness failure if the file is not executable.
     pub fn new(path: impl AsRef<Path>) -> Result<Binary> {
         let path = path.as_ref();
         let full = path.canonicalize().map_err(|error| {
@@ -49,19 +49,19 @@ impl Binary {
         self
     }
 
-    /// The same program, run by another one that ends by running what it is given (for example `unshare --time`).
+    /// Runs the binary through a wrapper command, such as `unshare --time`, that executes its trailing arguments.
     pub fn behind(mut self, prefix: &[&str]) -> Binary {
         self.behind = prefix.iter().map(|part| (*part).to_owned()).collect();
         self
     }
 
-    /// The same program, whose nodes run with a deliberate bug. Only a debug build has mutants.
+    /// Enables the named mutant (a deliberately injected bug) on every node. Only debug builds have mutants.
     pub fn with_mutant(mut self, name: &str) -> Binary {
         self.mutant = Some(name.to_owned());
         self
     }
 
-    /// The mutant that its nodes run with.
+    /// Returns the name of the mutant (injected bug) that nodes run with, if any.
     pub fn mutant(&self) -> Option<&str> {
         self.mutant.as_deref()
     }
@@ -71,8 +71,8 @@ impl Binary {
         &self.path
     }
 
-    /// A command that runs the program behind `prefix` (for example `ip netns exec NAME`), with
-    /// nothing of the caller's own `CONCLAVE_*` environment.
+    /// Builds a command that runs the binary through the wrapper `prefix` (for example `ip netns exec NAME`). The
+    /// harness's own `CONCLAVE_*` variables are not inherited.
     pub fn command(&self, prefix: &[String]) -> Command {
         let mut command = match [prefix, &self.behind].concat().split_first() {
             Some((first, rest)) => {

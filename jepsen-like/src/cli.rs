@@ -1,4 +1,4 @@
-//! The command line of the program under test, called as a script would call it.
+//! Runs the `conclave` CLI as a script would.
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
@@ -13,10 +13,10 @@ use crate::binary::Binary;
 use crate::failure::{Failure, Result, ensure};
 use crate::wait::wait_until;
 
-/// No command may run longer: one that does hangs, whatever its own `--timeout` said.
+/// A command that runs longer than this is considered hung, regardless of its own `--timeout`.
 const HANGS_AFTER: Duration = Duration::from_secs(120);
 
-/// How a caller of the command line is set up: which node, which credentials.
+/// Runs `conclave` CLI commands with a given set of node addresses and credentials.
 #[derive(Clone)]
 pub struct Cli {
     binary: Binary,
@@ -26,22 +26,22 @@ pub struct Cli {
     dir: PathBuf,
 }
 
-/// What a command left behind.
+/// The exit code and output of a finished command.
 pub struct Output {
-    /// The command, for messages.
+    /// The command line, for error messages.
     pub command: String,
-    /// Exit code; 128 + N after signal N, as a shell has it.
+    /// Exit code, or 128 + N if killed by signal N, as in a shell.
     pub code: i32,
     /// Everything on stdout.
     pub stdout: Vec<u8>,
     /// Everything on stderr.
     pub stderr: String,
-    /// From start to end.
+    /// How long the command ran.
     pub elapsed: Duration,
 }
 
 impl Cli {
-    /// A caller that runs in `dir`, without an address and without credentials.
+    /// Creates a runner with working directory `dir`, no address and no credentials.
     pub fn new(binary: Binary, dir: &Path) -> Cli {
         Cli {
             binary,
@@ -52,37 +52,37 @@ impl Cli {
         }
     }
 
-    /// Run every command behind this prefix (`ip netns exec NAME`).
+    /// Runs every command through this wrapper command (for example `ip netns exec NAME`).
     pub fn prefix(mut self, prefix: Vec<String>) -> Cli {
         self.prefix = prefix;
         self
     }
 
-    /// Talk to these nodes (`HOST:PORT[,…]`).
+    /// Sets the node addresses to connect to (`HOST:PORT[,…]`).
     pub fn addr(self, addr: &str) -> Cli {
         self.var("CONCLAVE_ADDR", addr)
     }
 
-    /// Trust this certificate authority.
+    /// Trusts the CA certificate in `file`.
     pub fn ca(self, file: &Path) -> Cli {
         self.var("CONCLAVE_CA_CERT", file.to_string_lossy())
     }
 
-    /// Show the token in this file, and no certificate.
+    /// Authenticates with the token in `file` instead of a client certificate.
     pub fn token(mut self, file: &Path) -> Cli {
         self.env.remove("CONCLAVE_CLIENT_CERT");
         self.env.remove("CONCLAVE_CLIENT_KEY");
         self.var("CONCLAVE_TOKEN_FILE", file.to_string_lossy())
     }
 
-    /// Show this certificate, and no token.
+    /// Authenticates with this client certificate instead of a token.
     pub fn certificate(mut self, cert: &Path, key: &Path) -> Cli {
         self.env.remove("CONCLAVE_TOKEN_FILE");
         self.var("CONCLAVE_CLIENT_CERT", cert.to_string_lossy())
             .var("CONCLAVE_CLIENT_KEY", key.to_string_lossy())
     }
 
-    /// Show nothing.
+    /// Removes all credentials.
     pub fn anonymous(mut self) -> Cli {
         for name in ["CONCLAVE_TOKEN_FILE", "CONCLAVE_CLIENT_CERT", "CONCLAVE_CLIENT_KEY"] {
             self.env.remove(name);
@@ -90,7 +90,7 @@ impl Cli {
         self
     }
 
-    /// Give each command this long (`3s`).
+    /// Sets the timeout of each command, for example `3s`.
     pub fn timeout(self, span: &str) -> Cli {
         self.var("CONCLAVE_TIMEOUT", span)
     }
@@ -101,18 +101,18 @@ impl Cli {
         self
     }
 
-    /// One environment variable of the commands.
+    /// Sets an environment variable for all commands.
     pub fn var(mut self, name: &'static str, value: impl Into<String>) -> Cli {
         self.env.insert(name, value.into());
         self
     }
 
-    /// The value of a variable that was set; empty if none was.
+    /// Returns the value of a variable set on this runner, or an empty string if it is unset.
     pub fn value(&self, name: &str) -> &str {
         self.env.get(name).map_or("", String::as_str)
     }
 
-    /// Runs a command to its end, whatever that is.
+    /// Runs a command to completion. A non-zero exit code is not an error.
     pub fn run(&self, args: &[&str]) -> Result<Output> {
         let shown = format!("conclave {}", args.join(" "));
         let started = Instant::now();
@@ -163,25 +163,25 @@ impl Cli {
         self.run(args)?.done()
     }
 
-    /// Runs a command with JSON output that must succeed; the value it printed.
+    /// Runs a command with `-o json` that must succeed, and returns the parsed output.
     pub fn json(&self, args: &[&str]) -> Result<Value> {
         self.run(&with_json(args))?.done()?.json()
     }
 
-    /// Runs a command with JSON output that must fail with this exit code and reason; its `error` object.
+    /// Runs a command with `-o json` that must fail with `code` and `reason`, and returns its `error` object.
     pub fn refused(&self, args: &[&str], code: i32, reason: &str) -> Result<Value> {
         self.run(&with_json(args))?.refused(code, reason)
     }
 }
 
 impl Output {
-    /// The same output, or a violation unless the command exited with 0.
+    /// Returns `self` if the command exited with 0, and a violation otherwise.
     pub fn done(self) -> Result<Output> {
         ensure(self.code == 0, || format!("expected exit 0\n{}", self.describe()))?;
         Ok(self)
     }
 
-    /// The one JSON value on stdout.
+    /// Parses stdout as a single JSON value.
     pub fn json(&self) -> Result<Value> {
         serde_json::from_slice(&self.stdout).map_err(|error| {
             Failure::violation(format!(
@@ -191,7 +191,7 @@ impl Output {
         })
     }
 
-    /// The `error` object of a refusal with this exit code and reason, with a message and a next step.
+    /// Checks that the command failed with `code` and `reason`, and returns its validated `error` object.
     pub fn refused(&self, code: i32, reason: &str) -> Result<Value> {
         let error = self.error()?;
         ensure(self.code == code && error["reason"] == reason, || {
@@ -200,7 +200,7 @@ impl Output {
         Ok(error)
     }
 
-    /// The `error` object of a failed command; its `reason`, `message` and `next` are not empty.
+    /// Returns a failed command's `error` object, checking that `reason`, `message` and `next` are not empty.
     pub fn error(&self) -> Result<Value> {
         let mut value = self.json()?;
         let error = value["error"].take();
@@ -213,12 +213,12 @@ impl Output {
         Ok(error)
     }
 
-    /// stdout as text.
+    /// Returns stdout as a string.
     pub fn text(&self) -> String {
         String::from_utf8_lossy(&self.stdout).into_owned()
     }
 
-    /// The whole output, for messages.
+    /// Formats the command, its exit code and its output for an error message.
     pub fn describe(&self) -> String {
         let shown = self.stdout.get(..2_000).unwrap_or(&self.stdout);
         format!(
@@ -243,7 +243,7 @@ pub(crate) fn exit_code(status: std::process::ExitStatus) -> i32 {
     status.code().unwrap_or_else(|| 128 + status.signal().unwrap_or(0))
 }
 
-/// Writes stdin beside the process, which may end without reading all of it.
+/// Writes to the child's stdin on a separate thread. The child may exit without reading all of it.
 fn feed(child: &mut Child, bytes: Vec<u8>) -> Option<JoinHandle<()>> {
     let mut stdin = child.stdin.take()?;
     Some(thread::spawn(move || drop(stdin.write_all(&bytes))))
@@ -253,7 +253,7 @@ fn collect(pipe: Option<impl Read + Send + 'static>) -> JoinHandle<Vec<u8>> {
     thread::spawn(move || {
         let mut bytes = Vec::new();
         if let Some(mut pipe) = pipe {
-            // What came before an error is still worth showing.
+            // Ignore read errors: partial output is still useful.
             let _ = pipe.read_to_end(&mut bytes);
         }
         bytes

@@ -22,12 +22,12 @@ mod ceremony;
 mod members;
 mod observe;
 
-/// Set: directories of runs are kept and named on stderr.
+/// If this environment variable is set, test directories are kept instead of deleted.
 pub const KEEP_VARIABLE: &str = "CONCLAVE_KEEP";
 
-/// A start that found an address in use is made again with other addresses.
+/// Maximum attempts to start a cluster. If an address is in use, the next attempt picks new addresses.
 const START_ATTEMPTS: u32 = 3;
-/// How long an ordinary command may take; a debug build on a busy machine needs it.
+/// Default timeout of CLI commands, generous enough for a debug build on a busy machine.
 const COMMAND_TIMEOUT: &str = "20s";
 
 /// A running cluster. Its processes are killed and its directory is removed when it is dropped.
@@ -38,11 +38,11 @@ pub struct Cluster {
     pki: Pki,
     nodes: Vec<Node>,
     timeout: &'static str,
-    // Dropped after the processes that write into it.
+    // Declared last, so that it is dropped after the processes that write to it.
     dir: TempDir,
 }
 
-/// What a cluster is made of.
+/// Configures and starts a test cluster.
 pub struct Builder {
     binary: Binary,
     issuer: Binary,
@@ -54,7 +54,7 @@ pub struct Builder {
 }
 
 impl Cluster {
-    /// Three nodes of `binary` on loopback, unless told otherwise.
+    /// Returns a builder that defaults to three nodes of `binary` on loopback addresses.
     pub fn builder(binary: &Binary) -> Builder {
         Builder {
             binary: binary.clone(),
@@ -67,8 +67,8 @@ impl Cluster {
         }
     }
 
-    /// Three stopped nodes whose files already lie in `dir`: `pki/`, `node-N/data`, `shares/` and
-    /// `admin.token`. Their configuration files are written anew.
+    /// Creates a cluster of three stopped nodes from existing files in `dir`: `pki/`, `node-N/data`, `shares/` and
+    /// `admin.token`. The configuration files are regenerated.
     pub fn adopt(binary: &Binary, name: &str, network: Network, dir: TempDir) -> Result<Cluster> {
         let builder = Cluster::builder(binary).name(name);
         let pki = Pki::open(Cli::new(binary.clone(), dir.path()), &dir.path().join("pki"), name);
@@ -78,7 +78,7 @@ impl Cluster {
         Ok(Cluster { name, binary, network, pki, nodes, timeout: COMMAND_TIMEOUT, dir })
     }
 
-    /// Prepares the next node, which is to join through this one with a token.
+    /// Prepares a new node that will join via node `through` with a join token, and returns its id.
     pub fn prepare_next(&mut self, through: u32, token: &Path) -> Result<u32> {
         let id = self.nodes.len() as u32 + 1;
         self.pki.issue_node(id, &self.network.ip(id).to_string())?;
@@ -94,7 +94,7 @@ impl Cluster {
         Ok(id)
     }
 
-    /// Prepares a node again that has lost its data, to join through this one with a token.
+    /// Reconfigures node `id`, which has lost its data, to rejoin via node `through` with a join token.
     pub fn prepare_again(&mut self, id: u32, through: u32, token: &Path) -> Result<()> {
         let before = self.node(id);
         let config =
@@ -105,7 +105,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Starts three nodes, runs init and opens all of them.
+    /// Starts three nodes, initializes the cluster and unseals all nodes.
     pub fn unsealed(binary: &Binary) -> Result<Cluster> {
         let cluster = Cluster::builder(binary).start()?;
         cluster.init()?;
@@ -113,7 +113,7 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Directory of everything.
+    /// Returns the directory that holds all of the cluster's files.
     pub fn dir(&self) -> &Path {
         self.dir.path()
     }
@@ -123,7 +123,7 @@ impl Cluster {
         &self.name
     }
 
-    /// The certificates.
+    /// Returns the cluster's CA and certificates.
     pub fn pki(&self) -> &Pki {
         &self.pki
     }
@@ -143,12 +143,12 @@ impl Cluster {
         self.nodes.iter().map(Node::id).collect()
     }
 
-    /// All members but these.
+    /// Returns the ids of all members except those in `not`.
     pub fn others(&self, not: &[u32]) -> Vec<u32> {
         self.ids().into_iter().filter(|id| !not.contains(id)).collect()
     }
 
-    /// One node.
+    /// Returns the node with this id.
     pub fn node(&mut self, id: u32) -> &mut Node {
         &mut self.nodes[index(id)]
     }
@@ -163,32 +163,32 @@ impl Cluster {
         ids.iter().map(|id| self.address(*id)).collect::<Vec<_>>().join(",")
     }
 
-    /// File with the administrator's token, there after [`Cluster::init`].
+    /// Returns the path of the administrator's token file, which [`Cluster::init`] creates.
     pub fn token_file(&self) -> PathBuf {
         self.dir().join("admin.token")
     }
 
-    /// The command line with the administrator's token and all addresses.
+    /// Returns a CLI runner with the administrator's token and the addresses of all nodes.
     pub fn cli(&self) -> Cli {
         self.cli_for(&self.ids())
     }
 
-    /// The command line with the administrator's token and the address of one node.
+    /// Returns a CLI runner with the administrator's token and the address of node `id`.
     pub fn cli_at(&self, id: u32) -> Cli {
         self.cli_for(&[id])
     }
 
-    /// The command line with the administrator's token and these addresses.
+    /// Returns a CLI runner with the administrator's token and the addresses of the given nodes.
     pub fn cli_for(&self, ids: &[u32]) -> Cli {
         self.cli_bare(ids).token(&self.token_file())
     }
 
-    /// The command line with the operator's certificate.
+    /// Returns a CLI runner for node `id` that authenticates with the operator's certificate.
     pub fn cli_operator(&self, id: u32) -> Cli {
         self.cli_bare(&[id]).certificate(&self.pki.cert(OPERATOR), &self.pki.key(OPERATOR))
     }
 
-    /// The command line without credentials.
+    /// Returns a CLI runner for the given nodes, without credentials.
     pub fn cli_bare(&self, ids: &[u32]) -> Cli {
         Cli::new(self.binary.clone(), self.dir())
             .addr(&self.addresses(ids))
@@ -196,12 +196,12 @@ impl Cluster {
             .timeout(self.timeout)
     }
 
-    /// From now on commands give up after this time (`2s`); `None`: as usual.
+    /// Sets the timeout (such as `2s`) of CLI runners created afterwards. `None` restores the default.
     pub fn set_timeout(&mut self, timeout: Option<&'static str>) {
         self.timeout = timeout.unwrap_or(COMMAND_TIMEOUT);
     }
 
-    /// `kill -9` for all running nodes in one moment.
+    /// Sends SIGKILL to all nodes at once, then waits for them to exit.
     pub fn kill_all(&mut self) -> Result<()> {
         for node in &mut self.nodes {
             node.shoot()?;
@@ -212,7 +212,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Starts all nodes, which must not run, and waits until they are ready.
+    /// Starts all nodes, which must be stopped, and waits until they are ready.
     pub fn start_all(&mut self) -> Result<()> {
         for node in &mut self.nodes {
             node.spawn()?;
@@ -223,7 +223,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Waits for a condition of the cluster; a failure shows the ends of all logs.
+    /// Polls `probe` until it succeeds. On timeout, the failure includes the tail of every node's log.
     pub fn wait<T>(
         &self,
         limit: Duration,
@@ -233,7 +233,7 @@ impl Cluster {
         wait_until(limit, what, probe).map_err(|failure| self.with_logs(failure))
     }
 
-    /// `failure` with the ends of all logs after it.
+    /// Appends the tail of every node's log to `failure`.
     pub fn with_logs(&self, failure: Failure) -> Failure {
         let tails: String = self.nodes.iter().map(|node| format!("\n{}", node.tail())).collect();
         match failure {
@@ -250,36 +250,36 @@ impl Builder {
         self
     }
 
-    /// How many nodes.
+    /// Sets the number of nodes.
     pub fn members(mut self, members: u32) -> Builder {
         self.members = members;
         self
     }
 
-    /// One network namespace a node.
+    /// Runs each node in its own network namespace of `lab`.
     pub fn lab(mut self, lab: Arc<Lab>) -> Builder {
         self.lab = Some(lab);
         self
     }
 
-    /// The program that issues the certificates, if that is another one.
+    /// Issues the certificates with a different binary than the one the nodes run.
     pub fn issuer(mut self, issuer: &Binary) -> Builder {
         self.issuer = issuer.clone();
         self
     }
 
-    /// Lines at the end of every configuration file.
+    /// Sets extra TOML to append to every node's configuration file.
     pub fn extra(mut self, toml: &str) -> Builder {
         self.extra = toml.to_owned();
         self
     }
 
-    /// Open nodes readmit one that restarts.
+    /// Enables readmission (peer-assisted unseal): unsealed nodes unseal a peer that restarts.
     pub fn readmits(self) -> Builder {
         self.extra("\n[seal]\nreadmission = true\nreadmissions_per_day = 10000\n")
     }
 
-    /// One environment variable of one node.
+    /// Sets an environment variable for node `id` only.
     pub fn node_env(
         mut self,
         id: u32,
@@ -290,12 +290,12 @@ impl Builder {
         self
     }
 
-    /// Makes certificates and configuration files; no process is started.
+    /// Creates the certificates and configuration files without starting any process.
     pub fn prepare(self) -> Result<Cluster> {
         self.lay_out().map(|(cluster, _)| cluster)
     }
 
-    /// Makes everything, starts all nodes and waits until they are ready.
+    /// Creates the certificates and configuration files, starts all nodes and waits until they are ready.
     pub fn start(self) -> Result<Cluster> {
         let mut attempt = 1;
         loop {
@@ -359,7 +359,7 @@ impl Builder {
     }
 }
 
-/// A directory for one run, kept if the environment says so.
+/// Creates a temporary directory for one run. It is kept afterwards if `CONCLAVE_KEEP` is set.
 pub fn directory() -> Result<TempDir> {
     let mut dir = tempfile::Builder::new().prefix("conclave-run-").tempdir()?;
     if std::env::var_os(KEEP_VARIABLE).is_some() {

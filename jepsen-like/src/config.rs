@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use crate::network::{API_PORT, LOCAL_PORT, Network, PEER_PORT};
 
-/// What differs between the nodes of a cluster, and between tests.
+/// The configuration settings that differ between nodes or between tests.
 #[derive(Clone)]
 pub struct NodeConfig {
     /// `cluster.name`.
@@ -14,20 +14,20 @@ pub struct NodeConfig {
     pub id: u32,
     /// How many members the cluster starts with.
     pub members: u32,
-    /// For a node that comes later: the node through which it joins, and its join token.
+    /// For a node that joins later: the id of the node to join through, and the join token's file.
     pub join: Option<(u32, PathBuf)>,
     /// Data directory.
     pub data_dir: PathBuf,
     /// Directory with `ca.pem`, `node-N.pem` and `node-N.key`.
     pub pki: PathBuf,
-    /// Name of the certificate, without its ending: `node-N`.
+    /// File name of the node's certificate without its extension: `node-N`.
     pub certificate: String,
     /// Extra lines at the end of the file.
     pub extra: String,
 }
 
 impl NodeConfig {
-    /// The file's text.
+    /// Renders the configuration file.
     pub fn to_toml(&self, network: &Network) -> String {
         let ip = network.ip(self.id);
         let pki = |name: &str| quoted(&self.pki.join(name));

@@ -15,31 +15,31 @@ use crate::failure::{Failure, Result, require};
 use crate::process::Process;
 use crate::wait::wait_until;
 
-/// From the command to its `ready`: certificates, three nodes, a ceremony, a file; debug build.
+/// Time allowed for a debug build of `conclave dev` to create certificates, start and unseal three nodes, and be ready.
 const READY_WITHIN: Duration = Duration::from_secs(120);
-/// From SIGTERM to the end of it and its nodes.
+/// Time allowed for `conclave dev` and its nodes to exit after SIGTERM.
 const STOPS_WITHIN: Duration = Duration::from_secs(30);
 
-/// `dev.json`, every field of the contract.
+/// The contents of `dev.json`, with every field that `conclave dev` promises to write.
 #[derive(Clone, Debug, Deserialize)]
 pub struct DevFile {
     /// Id of the running cluster.
     pub cluster_id: String,
     /// The nodes.
     pub nodes: Vec<DevNode>,
-    /// Files of the shares.
+    /// Paths of the unseal share files.
     pub shares: Vec<PathBuf>,
-    /// How many of them open the cluster.
+    /// Number of shares required to unseal the cluster.
     pub threshold: u32,
     /// File of the administrator's token.
     pub token_file: PathBuf,
-    /// The certificate authority.
+    /// Path of the CA certificate.
     pub ca_cert: PathBuf,
-    /// The first key.
+    /// Id of the key that `conclave dev` creates initially.
     pub key_id: String,
-    /// Its alias.
+    /// Alias of the initial key.
     pub alias: String,
-    /// How fast the cluster's clock runs.
+    /// Speed of the cluster's clock, as a multiple of real time.
     pub clock_rate: u32,
 }
 
@@ -50,7 +50,7 @@ pub struct DevNode {
     pub id: u32,
     /// Address of the API.
     pub api: String,
-    /// Address between nodes.
+    /// Address for peer traffic.
     pub peer: String,
     /// Address of health and metrics.
     pub local: String,
@@ -64,7 +64,7 @@ pub struct DevNode {
     pub log: PathBuf,
 }
 
-/// A running `conclave dev`. Dropping it ends it and the nodes it started.
+/// A running `conclave dev` process. Dropping this value stops the process and the nodes it started.
 pub struct Dev {
     binary: Binary,
     dir: PathBuf,
@@ -76,7 +76,7 @@ impl Dev {
     pub fn spawn(binary: &Binary, dir: &Path, more: &[&str]) -> Result<Dev> {
         let mut command = binary.command(&[]);
         command.args(["dev", "--base-port", "0", "--dir"]).arg(dir).args(more);
-        // The logs lie beside the folder, not in it: a second start must find only what the first left.
+        // Write the logs next to the directory, so that a second start finds only the files of the first.
         let (out, err) = (dir.with_extension("out"), dir.with_extension("err"));
         let process = Process::spawn("conclave dev", command, &out, &err)?;
         Ok(Dev { binary: binary.clone(), dir: dir.to_owned(), process })
@@ -89,7 +89,7 @@ impl Dev {
         Ok(dev)
     }
 
-    /// Waits until it is ready.
+    /// Waits until `conclave dev` prints `ready`.
     pub fn wait_ready(&mut self) -> Result<()> {
         self.process.wait_line("ready", READY_WITHIN)?;
         Ok(())
@@ -100,7 +100,7 @@ impl Dev {
         &mut self.process
     }
 
-    /// What it wrote about itself.
+    /// Reads and parses `dev.json`.
     pub fn file(&self) -> Result<DevFile> {
         let path = self.dir.join("dev.json");
         let text = fs::read_to_string(&path)
@@ -109,7 +109,7 @@ impl Dev {
             .map_err(|error| Failure::violation(format!("dev.json lacks a field: {error}: {text}")))
     }
 
-    /// The variables of its `env` file.
+    /// Parses the variables in the `env` file that `conclave dev` writes.
     pub fn env(&self) -> Result<BTreeMap<String, String>> {
         let text = fs::read_to_string(self.dir.join("env"))
             .map_err(|error| Failure::violation(format!("no env file: {error}")))?;
@@ -122,7 +122,7 @@ impl Dev {
         Ok(env)
     }
 
-    /// The command line as a shell has it after reading the `env` file.
+    /// Returns a CLI runner configured like a shell that has sourced the `env` file.
     pub fn cli(&self, dir: &Path) -> Result<Cli> {
         let env = self.env()?;
         let value = |name: &str| {
@@ -135,7 +135,7 @@ impl Dev {
             .token(Path::new(&value("CONCLAVE_TOKEN_FILE")?)))
     }
 
-    /// `kill -9` for one of its nodes.
+    /// Sends SIGKILL to one of the nodes and waits for it to exit.
     pub fn kill_node(&self, id: u32) -> Result<()> {
         let file = self.file()?;
         let node = file.nodes.iter().find(|node| node.id == id);
@@ -147,19 +147,19 @@ impl Dev {
         })
     }
 
-    /// SIGTERM, and how it ended.
+    /// Sends SIGTERM to `conclave dev` and returns its exit status.
     pub fn terminate(&mut self) -> Result<ExitStatus> {
         self.process.signal(Signal::TERM)?;
         self.process.wait_exit(STOPS_WITHIN)
     }
 
-    /// Nodes of this folder that still run.
+    /// Returns the ids of this development cluster's nodes that are still running.
     pub fn running_nodes(&self) -> Result<Vec<u32>> {
         let file = self.file()?;
         Ok(file.nodes.iter().filter(|node| self.is_own(node)).map(|node| node.id).collect())
     }
 
-    /// A process id of `dev.json` is signalled only if its command line names this very folder.
+    /// Guards against pid reuse: returns whether the pid is alive and runs with a config file in this directory.
     fn is_own(&self, node: &DevNode) -> bool {
         let line = fs::read(format!("/proc/{}/cmdline", node.pid)).unwrap_or_default();
         let config = node.config.to_string_lossy().into_owned();
@@ -174,7 +174,7 @@ impl Drop for Dev {
         if matches!(self.process.try_exit(), Ok(None)) {
             let _ = self.terminate();
         }
-        // What a dev that was killed has left behind.
+        // Kill any nodes orphaned by a `conclave dev` that was itself killed.
         if let Ok(file) = self.file() {
             for node in file.nodes.iter().filter(|node| self.is_own(node)) {
                 let _ = kill(node);
@@ -189,7 +189,7 @@ fn kill(node: &DevNode) -> Result<()> {
     Ok(kill_process(pid, Signal::KILL)?)
 }
 
-/// True for a process that has ended, reaped by its parent or not.
+/// Returns whether the node's process has exited, even if it is still a zombie.
 fn is_gone(node: &DevNode) -> bool {
     match fs::read_to_string(format!("/proc/{}/stat", node.pid)) {
         Ok(stat) => stat.rsplit(')').next().is_some_and(|rest| rest.trim_start().starts_with('Z')),

@@ -1,13 +1,13 @@
-//! Findings are told apart from a harness that could not do its work.
+//! Distinguishes bugs found in the product from failures of the harness itself.
 
 use std::fmt;
 
-/// Why a run did not end well.
+/// Why a test run failed.
 pub enum Failure {
-    /// The product broke a promise: this is what the runs look for.
+    /// The product violated one of its guarantees.
     Violation(String),
-    /// The run itself could not be made (a tool is missing, a fault had no effect): it says nothing
-    /// about the product, and it is never taken for a pass.
+    /// The test could not be carried out (a tool is missing, or a fault had no effect). This says nothing about the
+    /// product, and never counts as a pass.
     Harness(String),
 }
 
@@ -15,17 +15,17 @@ pub enum Failure {
 pub type Result<T> = std::result::Result<T, Failure>;
 
 impl Failure {
-    /// The product did something it must not do.
+    /// Creates a failure for a guarantee that the product violated.
     pub fn violation(text: impl Into<String>) -> Failure {
         Failure::Violation(text.into())
     }
 
-    /// The run could not be made.
+    /// Creates a failure for a test that could not be carried out.
     pub fn harness(text: impl Into<String>) -> Failure {
         Failure::Harness(text.into())
     }
 
-    /// The same failure with `context` before its text.
+    /// Prefixes the failure's message with `context`.
     pub fn context(self, context: impl fmt::Display) -> Failure {
         match self {
             Failure::Violation(text) => Failure::Violation(format!("{context}: {text}")),
@@ -33,18 +33,18 @@ impl Failure {
         }
     }
 
-    /// True for a broken promise of the product.
+    /// Returns whether the product, rather than the harness, is at fault.
     pub fn is_violation(&self) -> bool {
         matches!(self, Failure::Violation(_))
     }
 }
 
-/// A violation with the text of `what` unless `holds`.
+/// Checks a guarantee of the product: returns a violation with the message from `what` unless `holds`.
 pub fn ensure(holds: bool, what: impl FnOnce() -> String) -> Result<()> {
     if holds { Ok(()) } else { Err(Failure::Violation(what())) }
 }
 
-/// A harness failure with the text of `what` unless `holds`.
+/// Checks a precondition of the test: returns a harness failure with the message from `what` unless `holds`.
 pub fn require(holds: bool, what: impl FnOnce() -> String) -> Result<()> {
     if holds { Ok(()) } else { Err(Failure::Harness(what())) }
 }

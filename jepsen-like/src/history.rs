@@ -1,4 +1,4 @@
-//! What clients asked, when, and what they learned: one record, one monotonic clock.
+//! The history of client calls and their outcomes, timed by a single monotonic clock.
 
 use parking_lot::{Mutex, MutexGuard};
 use std::io::Write;
@@ -10,7 +10,7 @@ use uuid::Uuid;
 
 use crate::failure::Result;
 
-/// What a client asked.
+/// The operation that a client requested.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Op {
@@ -28,38 +28,38 @@ pub enum Op {
     Decrypt,
 }
 
-/// A key as an answer showed it.
+/// The state of a key as reported in a response.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct KeySeen {
     /// Key id.
     pub id: String,
-    /// Whether it can be used.
+    /// Whether the key is enabled.
     pub enabled: bool,
     /// The version that protects new data.
     pub primary_version: u32,
-    /// Rises by one with each change.
+    /// The key's revision, which increases by one with each change.
     pub revision: u64,
     /// Numbers of all versions, ascending.
     pub versions: Vec<u32>,
-    /// Where the change stands in the log.
+    /// Raft log index of the change.
     pub log_index: u64,
-    /// The answer of an earlier request with the same request id.
+    /// Whether the response was replayed from an earlier request with the same request id.
     pub replayed: bool,
 }
 
-/// What a client learned.
+/// The outcome of a call, as observed by the client.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Outcome {
-    /// A change of a key was made.
+    /// The change succeeded and left the key in this state.
     Changed(KeySeen),
     /// A cryptographic operation succeeded.
     Used,
-    /// Decided against, on every node alike.
+    /// The request was definitively rejected, as it would be by any node.
     Refused(String),
-    /// Not served, and certainly without an effect.
+    /// The request was not served and definitely had no effect.
     Unavailable(String),
-    /// It may have had an effect, or may yet have one.
+    /// The request may have taken effect, or may still do so.
     Unknown(String),
 }
 
@@ -68,23 +68,23 @@ pub enum Outcome {
 pub struct Event {
     /// Number of the client.
     pub client: u32,
-    /// The node it asked.
+    /// Id of the node that the request was sent to.
     pub node: u32,
-    /// What it asked.
+    /// The requested operation.
     pub op: Op,
     /// Alias of the key.
     pub key: String,
-    /// Request id of a change.
+    /// Request id (idempotency key), for operations that change a key.
     pub request_id: Option<Uuid>,
-    /// When the call was about to be sent, since the start of the history.
+    /// Time just before the request was sent, relative to the start of the history.
     pub invoked: Duration,
-    /// When its outcome was known.
+    /// Time at which the client learned the outcome, relative to the start of the history.
     pub returned: Duration,
-    /// What came of it.
+    /// The outcome that the client observed.
     pub outcome: Outcome,
 }
 
-/// A growing record of events.
+/// A thread-safe, append-only record of client calls.
 pub struct History {
     start: Instant,
     events: Mutex<Vec<Event>>,
@@ -97,7 +97,7 @@ impl Default for History {
 }
 
 impl History {
-    /// Now, on the clock of all events.
+    /// Returns the time since the history started, which is the time base of all events.
     pub fn now(&self) -> Duration {
         self.start.elapsed()
     }
@@ -114,7 +114,7 @@ impl History {
         events
     }
 
-    /// How many events have this kind of outcome.
+    /// Counts the events that match `which`.
     pub fn count(&self, which: impl Fn(&Event) -> bool) -> usize {
         self.lock().iter().filter(|event| which(event)).count()
     }
@@ -129,7 +129,7 @@ impl History {
         Ok(file.flush()?)
     }
 
-    // A panic elsewhere does not make the events before it wrong.
+    // Ignore lock poisoning: a panic elsewhere does not invalidate the recorded events.
     fn lock(&self) -> MutexGuard<'_, Vec<Event>> {
         self.events.lock()
     }

@@ -1,4 +1,4 @@
-//! An issuer of JWTs, as a company has one: it serves its public key, and signs what it is asked to.
+//! A mock OIDC issuer that serves its public key and signs JWTs with any claims.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
@@ -12,10 +12,10 @@ use serde_json::{Value, json};
 
 use crate::failure::{Failure, Result};
 
-/// Longer than any test.
+/// Lifetime of issued tokens, longer than any test.
 const LIFE_S: u64 = 3_600;
 
-/// An issuer that serves until the process ends.
+/// A mock JWT issuer whose HTTP server runs until the process exits.
 pub struct Issuer {
     url: String,
     key: EncodingKey,
@@ -23,7 +23,7 @@ pub struct Issuer {
 }
 
 impl Issuer {
-    /// Starts one on the loopback interface.
+    /// Starts an issuer on the loopback interface.
     pub fn start() -> Result<Issuer> {
         let harness = |error| Failure::harness(format!("no key for an issuer: {error}"));
         let pair = KeyPair::generate_for(&PKCS_ED25519).map_err(harness)?;
@@ -40,24 +40,24 @@ impl Issuer {
         let pages = [about.to_string(), issuer.jwks.clone()];
         thread::Builder::new().name("issuer".to_owned()).spawn(move || {
             for connection in listener.incoming().flatten() {
-                // Who goes away before the answer has asked in vain.
+                // Ignore errors from clients that disconnect before the response.
                 let _ = answer(&connection, &pages);
             }
         })?;
         Ok(issuer)
     }
 
-    /// Its URL, as its tokens have it.
+    /// Returns the issuer's URL, which is also the `iss` claim of its tokens.
     pub fn url(&self) -> &str {
         &self.url
     }
 
-    /// Its public keys.
+    /// Returns the issuer's public keys as a JWKS document.
     pub fn jwks(&self) -> &str {
         &self.jwks
     }
 
-    /// A token of somebody, for Conclave.
+    /// Issues a JWT for `subject` and `groups`, with the audience `conclave`.
     pub fn token(&self, subject: &str, groups: &[&str]) -> Result<String> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         self.sign(&json!({
@@ -65,7 +65,7 @@ impl Issuer {
         }))
     }
 
-    /// A token that says this.
+    /// Issues a JWT with exactly these claims.
     pub fn sign(&self, claims: &Value) -> Result<String> {
         let header = Header { kid: Some("one".to_owned()), ..Header::new(Algorithm::EdDSA) };
         jsonwebtoken::encode(&header, claims, &self.key)
@@ -73,7 +73,7 @@ impl Issuer {
     }
 }
 
-/// Answers one request: what the issuer is, or its keys.
+/// Serves one HTTP request for the OIDC discovery document or the JWKS.
 fn answer(mut connection: &TcpStream, [about, keys]: &[String; 2]) -> std::io::Result<()> {
     let mut lines = BufReader::new(connection).lines();
     let request = lines.next().transpose()?.unwrap_or_default();

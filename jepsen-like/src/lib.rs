@@ -1,8 +1,7 @@
-//! Black-box runs of `conclave`: real processes, real faults, recorded histories, verdicts.
+//! Black-box tests of `conclave` with real processes, injected faults and checked client histories.
 //!
-//! The harness knows the program only by its command line, its files and the SDK. A run ends in one of
-//! three ways: nothing found, a [`Failure::Violation`], or a [`Failure::Harness`] that says what is
-//! missing for the run to be made. It never skips.
+//! The harness uses only the CLI, the files on disk and the SDK. A run either passes, finds a [`Failure::Violation`],
+//! or reports a [`Failure::Harness`] that says why the test could not be carried out. Tests are never skipped.
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 
 pub mod binary;

@@ -120,6 +120,6 @@ fn run_all(chosen: &[&Scenario], context: &Context) -> ExitCode {
 }
 
 fn say(line: &str) {
-    // Nobody reads any more: nothing is left to be done about it.
+    // Ignore write errors: nothing can be done if stdout is closed.
     let _ = writeln!(std::io::stdout(), "{line}");
 }

@@ -1,4 +1,4 @@
-//! Where the nodes of a cluster live: addresses of the loopback network, or network namespaces.
+//! The network of a test cluster: loopback addresses or network namespaces.
 
 use std::net::{Ipv4Addr, TcpListener};
 use std::sync::Arc;
@@ -8,41 +8,40 @@ use uuid::Uuid;
 use crate::failure::{Failure, Result};
 use crate::faults::netns::Lab;
 
-/// Ports of every node; the addresses differ.
+/// API port. All nodes use the same ports on different IP addresses.
 pub const API_PORT: u16 = 7400;
-/// Port between nodes.
+/// Port for peer traffic.
 pub const PEER_PORT: u16 = 7401;
-/// Port of health and metrics, always on 127.0.0.1 or an address like it.
+/// Port for health checks and metrics, always bound to a loopback address.
 pub const LOCAL_PORT: u16 = 7402;
 
 const ATTEMPTS: u32 = 20;
 
-/// The network of one cluster.
+/// The network of one test cluster.
 ///
-/// On loopback every cluster has a network 127.X.Y.0/24 of its own, drawn at random, and the default
-/// ports. A free port found by binding port 0 would be free only until some outgoing connection takes
-/// it while its node is down; nothing connects from these addresses.
+/// On loopback, each cluster gets its own random subnet 127.X.Y.0/24 and uses the default ports. An ephemeral port
+/// could be taken by an outgoing connection while its node is down; no connection originates from these addresses.
 #[derive(Clone)]
 pub enum Network {
     /// Addresses `127.X.Y.(10 + id)`.
     Loopback {
-        /// X and Y.
+        /// The second and third octets of the addresses.
         prefix: [u8; 2],
     },
-    /// One network namespace a node, behind a bridge.
+    /// One network namespace per node, joined by a bridge.
     Namespaces(Arc<Lab>),
 }
 
-/// Listeners that keep the addresses of one node until it starts.
+/// Listeners that reserve a node's ports until the node starts.
 pub struct Reservation(#[expect(dead_code, reason = "held, not used")] Vec<TcpListener>);
 
 impl Network {
-    /// A loopback network on which the addresses of `nodes` nodes are free, and what keeps them free.
+    /// Picks a loopback subnet with free addresses for `nodes` nodes, and returns it with their reservations.
     pub fn loopback(nodes: u32) -> Result<(Network, Vec<Reservation>)> {
         let mut last = String::new();
         for _ in 0..ATTEMPTS {
             let [x, y, ..] = *Uuid::new_v4().as_bytes();
-            // 64 to 127: what other programs use of 127/8 lies at its beginning.
+            // Keep the second octet in 64 to 127, because other programs use the low end of 127/8.
             let prefix = [64 | (x & 63), y];
             let network = Network::Loopback { prefix };
             match (1..=nodes).map(|id| network.reserve(id)).collect() {
@@ -69,7 +68,7 @@ impl Network {
         }
     }
 
-    /// What runs a process on a node's own network.
+    /// Returns the command prefix that runs a process in a node's network namespace; empty on loopback.
     pub fn prefix(&self, id: u32) -> Vec<String> {
         match self {
             Network::Loopback { .. } => Vec::new(),
@@ -100,7 +99,7 @@ mod tests {
         }
         drop(reserved);
         for id in 1..=3 {
-            // Another test may be starting a process, which has all open sockets until its program runs.
+            // Retry: a child forked by another test holds copies of all open sockets until it calls `exec`.
             let free = || {
                 TcpListener::bind((network.ip(id), PEER_PORT)).map_err(|error| error.to_string())
             };

@@ -1,4 +1,4 @@
-//! One server process of a cluster, from its files to its end.
+//! One node of a test cluster: its files and the lifecycle of its server process.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -13,12 +13,12 @@ use crate::failure::{Failure, Result, require};
 use crate::network::{API_PORT, Network};
 use crate::process::{Process, tail_of};
 
-/// From start to `ready`: a debug build on a busy machine, with a log to replay.
+/// Time allowed for a node to print `ready`: enough for a debug build to replay its log on a busy machine.
 const READY_WITHIN: Duration = Duration::from_secs(60);
-/// From SIGTERM to the end.
+/// Time allowed for a node to exit after SIGTERM.
 const STOPS_WITHIN: Duration = Duration::from_secs(20);
 
-/// A node: its directory stays over restarts, its process does not.
+/// A node of a test cluster. Its directory persists across restarts of its process.
 pub struct Node {
     config: NodeConfig,
     binary: Binary,
@@ -63,7 +63,7 @@ impl Node {
         self.dir.join("conclave.toml")
     }
 
-    /// What the configuration file was written from.
+    /// Returns the settings from which the configuration file was generated.
     pub fn config(&self) -> &NodeConfig {
         &self.config
     }
@@ -73,12 +73,12 @@ impl Node {
         &self.dir
     }
 
-    /// Where stderr goes: the node's log.
+    /// Returns the path of the node's log file, which captures its stderr.
     pub fn log_file(&self) -> PathBuf {
         self.dir.join("log.jsonl")
     }
 
-    /// From now on the node is started from this program.
+    /// Sets the binary to use the next time the node starts.
     pub fn set_binary(&mut self, binary: Binary) {
         self.binary = binary;
     }
@@ -95,7 +95,7 @@ impl Node {
         Ok(())
     }
 
-    /// Waits until the process has said that it is ready.
+    /// Waits until the process prints `ready`.
     pub fn wait_ready(&mut self) -> Result<()> {
         self.process()?.wait_line("ready", READY_WITHIN)
     }
@@ -106,42 +106,42 @@ impl Node {
         self.wait_ready()
     }
 
-    /// `kill -9`, and the end of the process.
+    /// Sends SIGKILL and waits for the process to exit.
     pub fn kill9(&mut self) -> Result<()> {
         self.process()?.kill9()?;
         self.process = None;
         Ok(())
     }
 
-    /// Sends `kill -9` and returns at once: so several nodes die in one moment. [`Node::gone`] follows.
+    /// Sends SIGKILL without waiting, so that several nodes can die at once. Call [`Node::gone`] afterwards.
     pub fn shoot(&mut self) -> Result<()> {
         self.process()?.signal(Signal::KILL)
     }
 
-    /// Waits for the end of the process, however it comes.
+    /// Waits up to `limit` for the process to exit, for any reason.
     pub fn gone(&mut self, limit: Duration) -> Result<ExitStatus> {
         let status = self.process()?.wait_exit(limit)?;
         self.process = None;
         Ok(status)
     }
 
-    /// SIGTERM, and the end of the process.
+    /// Sends SIGTERM and waits for the process to exit.
     pub fn terminate(&mut self) -> Result<ExitStatus> {
         self.process()?.signal(Signal::TERM)?;
         self.gone(STOPS_WITHIN)
     }
 
-    /// SIGHUP: it reads its certificate again.
+    /// Sends SIGHUP, which makes the node reload its certificate.
     pub fn reload(&mut self) -> Result<()> {
         self.process()?.signal(Signal::HUP)
     }
 
-    /// SIGSTOP.
+    /// Suspends the process with SIGSTOP.
     pub fn pause(&mut self) -> Result<()> {
         self.process()?.signal(Signal::STOP)
     }
 
-    /// SIGCONT.
+    /// Resumes the process with SIGCONT.
     pub fn resume(&mut self) -> Result<()> {
         self.process()?.signal(Signal::CONT)
     }
@@ -156,7 +156,7 @@ impl Node {
         self.process.as_mut().is_some_and(|process| matches!(process.try_exit(), Ok(None)))
     }
 
-    /// The end of the node's log, for messages.
+    /// Returns the tail of the node's log, for failure messages.
     pub fn tail(&self) -> String {
         format!("--- node {} log\n{}", self.config.id, tail_of(&self.log_file()))
     }

@@ -1,4 +1,4 @@
-//! Certificates, made by the program under test.
+//! Test certificates, issued with `conclave pki`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -21,31 +21,31 @@ pub struct Pki {
 }
 
 impl Pki {
-    /// Makes a certificate authority for a cluster.
+    /// Creates a CA for a cluster in `dir`.
     pub fn init(cli: Cli, dir: &Path, cluster: &str) -> Result<Pki> {
         cli.ok(&["pki", "init", "--dir", &text(dir), "--cluster", cluster])?;
         Ok(Pki::open(cli, dir, cluster))
     }
 
-    /// The certificate authority that exists in `dir`.
+    /// Opens the existing CA in `dir`.
     pub fn open(cli: Cli, dir: &Path, cluster: &str) -> Pki {
         Pki { dir: dir.to_owned(), cluster: cluster.to_owned(), cli }
     }
 
-    /// Issues `node-N`.
+    /// Issues the certificate `node-N` for node `id` at `host`.
     pub fn issue_node(&self, id: u32, host: &str) -> Result<()> {
         self.issue(&["--node", &id.to_string(), "--host", host])
     }
 
-    /// Puts a certificate that is good for `life` only in the place of that of `node-N`: no command issues
-    /// one for less than a day.
+    /// Replaces the certificate of `node-N` with one that expires after `life`. It is generated here because the CLI
+    /// cannot issue certificates valid for less than a day.
     pub fn shorten_node(&self, id: u32, host: &str, life: Duration) -> Result<()> {
         let name = format!("node-{id}");
         let ca = (fs::read_to_string(self.cert("ca"))?, fs::read_to_string(self.key("ca"))?);
         let uri = format!("conclave://{}/node/{id}", self.cluster);
         let (cert, key) = short_lived((&ca.0, &ca.1), host, &uri, life)
             .map_err(|error| Failure::harness(format!("no certificate for {name}: {error}")))?;
-        // The files keep their mode.
+        // Overwrite the files in place, so that they keep their permissions.
         fs::write(self.cert(&name), cert)?;
         fs::write(self.key(&name), key)?;
         Ok(())
@@ -84,7 +84,7 @@ impl Pki {
     }
 }
 
-/// Certificate and key of a node, in PEM, by the authority with this certificate and key.
+/// Generates a node certificate that expires after `life`, signed by the given CA. Returns it and its key as PEM.
 fn short_lived(
     (ca, ca_key): (&str, &str),
     host: &str,

@@ -1,4 +1,4 @@
-//! One child process: its output in files, its signals, its end.
+//! A child process whose output is captured in files.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{Read, Seek, SeekFrom};
@@ -11,7 +11,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use crate::failure::{Failure, Result};
 use crate::wait::wait_until;
 
-/// How much of a log goes into the text of a failure.
+/// Number of bytes from the end of a log to include in a failure message.
 const TAIL_BYTES: u64 = 3_000;
 
 /// A child that is killed when this value is dropped. Only children of the harness are ever signalled.
@@ -21,7 +21,7 @@ pub struct Process {
     ended: Option<ExitStatus>,
     stdout: PathBuf,
     stderr: PathBuf,
-    /// Where this process's own part of the (appended) stdout file begins.
+    /// Offset at which this process's output starts in the stdout file, which earlier runs also appended to.
     stdout_start: u64,
 }
 
@@ -55,7 +55,7 @@ impl Process {
         self.child.id()
     }
 
-    /// What this process has written to stdout so far.
+    /// Returns everything this process has written to stdout so far.
     pub fn stdout(&self) -> Result<String> {
         let mut file = File::open(&self.stdout)?;
         file.seek(SeekFrom::Start(self.stdout_start))?;
@@ -64,7 +64,7 @@ impl Process {
         Ok(String::from_utf8_lossy(&bytes).into_owned())
     }
 
-    /// The ends of stdout and stderr, for the text of a failure.
+    /// Returns the tails of stdout and stderr, for a failure message.
     pub fn tail(&self) -> String {
         format!(
             "--- {} stdout\n{}\n--- {} stderr\n{}",
@@ -75,7 +75,7 @@ impl Process {
         )
     }
 
-    /// How the process ended, if it has.
+    /// Returns the exit status if the process has exited, without blocking.
     pub fn try_exit(&mut self) -> Result<Option<ExitStatus>> {
         if self.ended.is_none() {
             self.ended = self.child.try_wait()?;
@@ -83,7 +83,7 @@ impl Process {
         Ok(self.ended)
     }
 
-    /// Waits for the end of the process.
+    /// Waits up to `limit` for the process to exit.
     pub fn wait_exit(&mut self, limit: Duration) -> Result<ExitStatus> {
         let what = format!("the end of {} (pid {})", self.name, self.pid());
         wait_until(limit, &what, || match self.try_exit() {
@@ -94,11 +94,11 @@ impl Process {
         .map_err(|failure| self.with_tail(failure))
     }
 
-    /// Waits for a line on stdout that is exactly `line`. The end of the process ends the wait.
+    /// Waits for a line on stdout that is exactly `line`. Fails early if the process exits first.
     pub fn wait_line(&mut self, line: &str, limit: Duration) -> Result<()> {
         let what = format!("the line {line:?} from {}", self.name);
         let outcome = wait_until(limit, &what, || {
-            // The end is looked at first: a line printed just before it is still seen.
+            // Check for exit before reading stdout, so that a line printed just before exiting is not missed.
             let ended = self.try_exit().map_err(|failure| failure.to_string())?;
             let out = self.stdout().map_err(|failure| failure.to_string())?;
             match (out.lines().any(|seen| seen == line), ended) {
@@ -117,24 +117,24 @@ impl Process {
         }
     }
 
-    /// Sends a signal to the process, which must not have ended.
+    /// Sends a signal to the process. Returns a violation if the process has already exited.
     pub fn signal(&mut self, signal: Signal) -> Result<()> {
         if let Some(status) = self.try_exit()? {
             let gone = format!("{} had already ended ({status})", self.name);
             return Err(self.with_tail(Failure::violation(gone)));
         }
-        // The child is not reaped, so its id cannot belong to anybody else.
+        // The child has not been reaped, so its pid cannot have been reused.
         let pid = Pid::from_child(&self.child);
         Ok(kill_process(pid, signal)?)
     }
 
-    /// Kills the process without a warning and waits for its end.
+    /// Sends SIGKILL and waits for the process to exit.
     pub fn kill9(&mut self) -> Result<()> {
         self.signal(Signal::KILL)?;
         self.wait_exit(Duration::from_secs(10)).map(|_| ())
     }
 
-    /// `failure` with the ends of this process's output after it.
+    /// Appends the tails of this process's stdout and stderr to `failure`.
     pub fn with_tail(&self, failure: Failure) -> Failure {
         let tail = self.tail();
         match failure {
@@ -147,14 +147,14 @@ impl Process {
 impl Drop for Process {
     fn drop(&mut self) {
         if self.ended.is_none() && !matches!(self.child.try_wait(), Ok(Some(_))) {
-            // Errors mean that it is gone already.
+            // An error means that the process has already exited.
             let _ = self.child.kill();
             let _ = self.child.wait();
         }
     }
 }
 
-/// The last part of a file as text.
+/// Returns the last `TAIL_BYTES` bytes of a file as a string.
 pub fn tail_of(path: &Path) -> String {
     let read = || -> std::io::Result<Vec<u8>> {
         let mut file = File::open(path)?;
@@ -184,7 +184,7 @@ pub fn cpu_ticks(pid: u32) -> Result<u64> {
     Ok(fields.skip(11).take(2).filter_map(|ticks| ticks.parse::<u64>().ok()).sum())
 }
 
-/// The memory that a process takes, in KiB.
+/// Returns the resident set size of a process, in KiB.
 pub fn resident_kib(pid: u32) -> Result<u64> {
     let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
     let resident = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));

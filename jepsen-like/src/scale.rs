@@ -1,4 +1,4 @@
-//! How long runs are, and the seed that makes one again.
+//! The size of a test run, and the seed that reproduces it.
 
 use std::fmt;
 use std::str::FromStr;
@@ -7,22 +7,22 @@ use rand::SeedableRng;
 use rand::rngs::StdRng;
 use uuid::Uuid;
 
-/// Environment variable that scales all long counts.
+/// Environment variable that selects the test scale: `ci` or `full`.
 pub const SCALE_VARIABLE: &str = "CONCLAVE_TEST_SCALE";
-/// Environment variable with the seed of a run that is to be made again.
+/// Environment variable that sets the RNG seed, to reproduce a run.
 pub const SEED_VARIABLE: &str = "CONCLAVE_TEST_SEED";
 
-/// Short counts for every change, long ones for a release.
+/// The size of a test run: short for every change, or long for a release.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scale {
-    /// Minutes on two cores, debug build.
+    /// Short runs that take minutes with a debug build on two cores.
     Ci,
-    /// The counts that the figures ask for.
+    /// Long runs, at the sizes that the project's target figures require.
     Full,
 }
 
 impl Scale {
-    /// The scale of the environment; `ci` if it says nothing, for a plain `cargo test`.
+    /// Reads the scale from `CONCLAVE_TEST_SCALE`, defaulting to `ci` as in a plain `cargo test`.
     pub fn from_env() -> Result<Scale, String> {
         match std::env::var(SCALE_VARIABLE) {
             Ok(text) => text.parse(),
@@ -30,7 +30,7 @@ impl Scale {
         }
     }
 
-    /// One of two counts.
+    /// Returns `ci` or `full`, depending on the scale.
     pub fn pick<T>(self, ci: T, full: T) -> T {
         match self {
             Scale::Ci => ci,
@@ -57,7 +57,7 @@ impl fmt::Display for Scale {
     }
 }
 
-/// The seed of the environment, or a fresh one.
+/// Reads the seed from `CONCLAVE_TEST_SEED`, or generates a random one if it is unset.
 pub fn seed_from_env() -> Result<u64, String> {
     match std::env::var(SEED_VARIABLE) {
         Ok(text) => text
@@ -68,7 +68,7 @@ pub fn seed_from_env() -> Result<u64, String> {
     }
 }
 
-/// The generator of one part of a run: parts do not disturb each other's draws.
+/// Derives an independent seeded RNG for one part of a run, so that parts do not affect each other's values.
 pub fn generator(seed: u64, part: u64) -> StdRng {
     StdRng::seed_from_u64(seed ^ part.wrapping_mul(0x9e37_79b9_7f4a_7c15))
 }

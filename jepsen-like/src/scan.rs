@@ -1,4 +1,4 @@
-//! Looks for secrets in files: raw, hex and base64, wherever they begin.
+//! Scans files for leaked secrets in raw, hex and base64 encodings, at any alignment.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -8,7 +8,7 @@ use uuid::Uuid;
 
 use crate::failure::{Result, ensure, require};
 
-/// Secrets shorter than this would be found by chance.
+/// Minimum length of a secret to scan for. Shorter ones could match by chance.
 const SHORTEST: usize = 12;
 
 /// A secret in one encoding.
@@ -18,7 +18,7 @@ struct Needle {
     bytes: Vec<u8>,
 }
 
-/// What to look for.
+/// The set of secrets to scan for, in all their encodings.
 #[derive(Clone, Default)]
 pub struct Needles {
     needles: Vec<Needle>,
@@ -27,16 +27,16 @@ pub struct Needles {
 /// A secret that was found.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Hit {
-    /// Which secret, in which encoding.
+    /// The name of the secret and the encoding in which it was found.
     pub what: String,
-    /// Where.
+    /// The file in which the secret was found.
     pub file: PathBuf,
     /// Offset in the file.
     pub at: usize,
 }
 
 impl Needles {
-    /// Adds a secret in all encodings; the two halves of a long one too, so that a part is found.
+    /// Adds a secret in all encodings. A long secret's two halves are added too, to detect partial leaks.
     pub fn add(&mut self, name: &str, secret: &[u8]) -> Result<()> {
         require(secret.len() >= SHORTEST, || format!("{name} is too short to be looked for"))?;
         self.add_whole(name, secret);
@@ -48,7 +48,7 @@ impl Needles {
         Ok(())
     }
 
-    /// Names of the encodings of one secret.
+    /// Returns every encoding of `secret` that the scan looks for, each with its name.
     pub fn encodings(secret: &[u8]) -> Vec<(String, Vec<u8>)> {
         let mut all = vec![
             ("raw".to_owned(), secret.to_vec()),
@@ -63,7 +63,7 @@ impl Needles {
         all
     }
 
-    /// Everything that is found in these bytes.
+    /// Returns the secrets found in `bytes`, attributing them to `file`.
     pub fn in_bytes(&self, file: &Path, bytes: &[u8]) -> Vec<Hit> {
         let found = self.needles.iter().filter_map(|needle| {
             let at = find(bytes, &needle.bytes)?;
@@ -72,7 +72,7 @@ impl Needles {
         found.collect()
     }
 
-    /// Everything that is found in these files.
+    /// Returns the secrets found in these files.
     pub fn in_files(&self, files: &[PathBuf]) -> Result<Vec<Hit>> {
         let mut hits = Vec::new();
         for file in files {
@@ -81,8 +81,7 @@ impl Needles {
         Ok(hits)
     }
 
-    /// Shows for each file that the scan is not blind there: a canary put into a copy of the file is
-    /// found in every encoding.
+    /// Self-test of the scan: plants `canary` in a copy of each file, in every encoding, and checks that the scan finds it.
     pub fn prove_sight(files: &[PathBuf], canary: &[u8]) -> Result<()> {
         let mut needles = Needles::default();
         needles.add("canary", canary)?;
@@ -108,7 +107,7 @@ impl Needles {
     }
 }
 
-/// 32 fresh characters that nothing else holds.
+/// Returns a random 32-character string that occurs nowhere else.
 pub fn canary() -> String {
     Uuid::new_v4().simple().to_string()
 }
@@ -132,19 +131,19 @@ pub fn files_below(dir: &Path) -> Result<Vec<PathBuf>> {
     Ok(files)
 }
 
-/// The characters that a secret has in base64 when it begins `shift` bytes into a group of three,
-/// without those that depend on its neighbours.
+/// Returns the base64 characters of a secret that starts `shift` bytes into a three-byte group, omitting the characters
+/// that also depend on the surrounding bytes.
 fn aligned(secret: &[u8], shift: usize, base64: &data_encoding::Encoding) -> Vec<u8> {
     let mut padded = vec![0u8; shift];
     padded.extend_from_slice(secret);
     let whole = padded.len() - padded.len() % 3;
     let text = base64.encode(&padded[..whole]);
-    // The first `shift` bytes share their last character with the secret.
+    // Skip the characters that encode the `shift` padding bytes, including the one shared with the secret.
     let skip = [0, 2, 3][shift % 3];
     text.as_bytes()[skip..].to_vec()
 }
 
-/// First place of `needle`.
+/// Returns the offset of the first occurrence of `needle`.
 fn find(haystack: &[u8], needle: &[u8]) -> Option<usize> {
     memchr::memmem::find(haystack, needle)
 }

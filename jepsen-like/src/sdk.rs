@@ -1,5 +1,4 @@
-//! Calls from inside the harness, through the SDK: for load, and for calls that must follow each other
-//! within microseconds.
+//! In-process SDK clients, for generating load and for calls that must follow each other within microseconds.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -12,7 +11,7 @@ use crate::cluster::Cluster;
 use crate::failure::{Failure, Result};
 use crate::history::{KeySeen, Op, Outcome};
 
-/// What a session needs to know of its cluster, apart from the cluster: it goes to other threads.
+/// The addresses and credentials for connecting to a cluster, in a form that can be sent to other threads.
 #[derive(Clone)]
 pub struct Access {
     /// Node id and API address.
@@ -22,18 +21,18 @@ pub struct Access {
     fails_over: bool,
 }
 
-/// A client of one node. It never goes to another node, and knows nothing of what other sessions have
-/// seen: an SDK client asks a node to be as fresh as the newest answer it got itself, which would hide
-/// a node that serves from an old state. [`Access::with_failover`] makes the exception.
+/// An SDK client pinned to one node, unless created through [`Access::with_failover`]. Sessions share no state: an SDK
+/// client requires a node to be as fresh as the newest response that the client has seen, which would mask a node that
+/// serves stale state.
 #[derive(Clone)]
 pub struct Session {
-    /// The node.
+    /// Id of the node that this session connects to.
     pub node: u32,
     client: Client,
 }
 
 impl Access {
-    /// Access to these nodes as the administrator.
+    /// Returns the settings for connecting to these nodes as the administrator.
     pub fn new(cluster: &Cluster, nodes: &[u32]) -> Access {
         Access {
             nodes: nodes.iter().map(|id| (*id, cluster.address(*id).to_owned())).collect(),
@@ -43,13 +42,12 @@ impl Access {
         }
     }
 
-    /// The same access with sessions that work like applications: each starts at its own node and
-    /// fails over to the others.
+    /// Returns a copy whose sessions behave like applications: each starts at its own node and fails over to the others.
     pub fn with_failover(&self) -> Access {
         Access { fails_over: true, ..self.clone() }
     }
 
-    /// The same access to these nodes.
+    /// Returns a copy that connects to `nodes` instead.
     pub fn only(&self, nodes: &[(u32, String)]) -> Access {
         Access { nodes: nodes.to_vec(), ..self.clone() }
     }
@@ -59,7 +57,7 @@ impl Access {
         self.nodes.iter().map(|(id, address)| self.session(*id, address, timeout)).collect()
     }
 
-    /// A client that knows all nodes and goes to another one when it has to.
+    /// Returns an SDK client that knows all nodes and fails over between them.
     pub fn client(&self, timeout: Duration) -> Result<Client> {
         self.client_of(self.nodes.iter().map(|(_, address)| address.as_str()), timeout)
     }
@@ -86,7 +84,7 @@ impl Access {
 }
 
 impl Session {
-    /// A change of the key with this alias.
+    /// Creates, rotates, enables or disables the key with this alias, and returns the outcome.
     pub async fn change(&self, op: Op, alias: &str, request_id: Uuid) -> Outcome {
         let request_id = request_id.to_string();
         let request = KeyRequest { request_id: request_id.clone(), key: alias.to_owned() };
@@ -110,7 +108,7 @@ impl Session {
         }
     }
 
-    /// Encrypts; the ciphertext on success.
+    /// Encrypts `plaintext`. Returns the outcome and, on success, the ciphertext.
     pub async fn encrypt(&self, key: &str, plaintext: &[u8]) -> (Outcome, Option<Vec<u8>>) {
         match self.client.encrypt(key, plaintext.to_vec(), Vec::new()).await {
             Ok(answer) => (Outcome::Used, Some(answer.ciphertext)),
@@ -118,7 +116,7 @@ impl Session {
         }
     }
 
-    /// Decrypts; the plaintext on success.
+    /// Decrypts `ciphertext`. Returns the outcome and, on success, the plaintext.
     pub async fn decrypt(&self, ciphertext: &[u8]) -> (Outcome, Option<Vec<u8>>) {
         match self.client.decrypt(ciphertext.to_vec(), Vec::new(), None).await {
             Ok(answer) => (Outcome::Used, Some(answer.plaintext)),
@@ -135,7 +133,7 @@ impl Session {
         }
     }
 
-    /// Aliases of all keys, with repetition if two keys have the same.
+    /// Lists the aliases of all keys. An alias shared by two keys appears twice.
     pub async fn aliases(&self) -> std::result::Result<Vec<String>, String> {
         let mut request = ListKeysRequest { limit: 1_000, ..Default::default() };
         let mut aliases = Vec::new();
@@ -158,12 +156,12 @@ impl Session {
     }
 }
 
-/// What an error says about the effect of a call.
+/// Classifies an SDK error by whether the call may have taken effect.
 fn outcome_of(error: &Error) -> Outcome {
     match &error.reason {
         Reason::OutcomeUnknown => Outcome::Unknown(error.to_string()),
         reason if reason.is_unavailable() => Outcome::Unavailable(reason.to_string()),
-        // An answer that is no answer of ours says nothing about the effect.
+        // An unrecognized error gives no information about whether the call took effect.
         Reason::Other(text) => Outcome::Unknown(format!("{text}: {error}")),
         reason => Outcome::Refused(reason.to_string()),
     }

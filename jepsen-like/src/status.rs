@@ -1,66 +1,66 @@
-//! `conclave status -o json`, as far as the harness looks at it.
+//! The fields of `conclave status -o json` that the harness uses.
 
 use serde::Deserialize;
 use serde_json::Value;
 
 use crate::failure::{Failure, Result};
 
-/// The answer of one node about the whole cluster.
+/// The status of the whole cluster, as reported by one node.
 #[derive(Clone, Debug, Deserialize)]
 pub struct Status {
-    /// The cluster as the answering node sees it.
+    /// The cluster as the responding node sees it.
     pub cluster: ClusterStatus,
-    /// Ceremonies and shares.
+    /// The unseal threshold and the running ceremony.
     pub seal: SealStatus,
-    /// One entry a member.
+    /// One entry per member.
     pub nodes: Vec<NodeStatus>,
 }
 
-/// `cluster` of the status.
+/// The `cluster` object of the status output.
 #[derive(Clone, Debug, Deserialize)]
 pub struct ClusterStatus {
-    /// Init was confirmed by an unseal.
+    /// Whether the cluster was initialized and a first unseal has confirmed it.
     pub initialized: bool,
-    /// No reachable node is unsealed.
+    /// Whether all reachable nodes are sealed.
     pub sealed: bool,
     /// Node id of the leader, if one is known.
     pub leader: Option<u32>,
     /// Raft term.
     #[serde(default)]
     pub term: u64,
-    /// How many more members may fail.
+    /// Number of additional member failures that the cluster can tolerate.
     #[serde(default)]
     pub failures_survivable: u32,
 }
 
-/// `seal` of the status.
+/// The `seal` object of the status output.
 #[derive(Clone, Debug, Deserialize)]
 pub struct SealStatus {
-    /// How many shares open the cluster.
+    /// Number of shares required to unseal the cluster.
     pub threshold: u32,
     /// The running ceremony, if any.
     pub ceremony: Option<Value>,
 }
 
-/// One member; the figures of an unreachable one are absent.
+/// The status of one member. The optional fields are absent if the member is unreachable.
 #[derive(Clone, Debug, Deserialize)]
 pub struct NodeStatus {
     /// Node id.
     pub id: u32,
     /// `leader`, `follower`, `candidate`, `learner` or `unreachable`.
     pub state: String,
-    /// Whether it holds no keys.
+    /// Whether the member is sealed.
     pub sealed: Option<bool>,
-    /// The newest entry it has applied.
+    /// Index of the last log entry that the member has applied.
     pub applied_index: Option<u64>,
-    /// Digest of its state after `applied_index`, or after the index that was asked for.
+    /// Digest of the member's state at `applied_index`, or at the index requested with `--at-index`.
     pub state_digest: Option<String>,
-    /// How far its wall clock is ahead, milliseconds.
+    /// How far the member's wall clock is ahead, in milliseconds.
     pub clock_skew_ms: Option<i64>,
 }
 
 impl Status {
-    /// Reads what `status -o json` printed.
+    /// Parses the output of `status -o json`.
     pub fn parse(value: Value) -> Result<Status> {
         let shown = value.to_string();
         serde_json::from_value(value)
@@ -75,7 +75,7 @@ impl Status {
             .ok_or_else(|| Failure::violation(format!("status does not list node {id}: {self:?}")))
     }
 
-    /// Ids of the members that answered.
+    /// Returns the ids of the reachable members.
     pub fn reachable(&self) -> Vec<u32> {
         self.nodes.iter().filter(|node| node.state != "unreachable").map(|node| node.id).collect()
     }

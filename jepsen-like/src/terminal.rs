@@ -1,4 +1,4 @@
-//! A command at a terminal, as a person has it: what is shown is read, what is typed is sent.
+//! Runs a command in a pseudo-terminal, so that a test can read its prompts and type input like a user.
 
 use parking_lot::Mutex;
 use std::io::{Read, Write};
@@ -11,11 +11,11 @@ use crate::cli::{Cli, exit_code};
 use crate::failure::{Failure, Result};
 use crate::wait::wait_until;
 
-/// `script` gives the command a terminal and passes on what goes in and comes out. Whoever runs the tests in
-/// the background ignores Ctrl-C, and so would the command.
+/// Wrapper that runs a command in a pseudo-terminal with `script`. It resets SIGINT, because a test runner in the
+/// background ignores that signal and the command would inherit this.
 const AT_TERMINAL: [&str; 4] =
     ["sh", "-c", r#"exec env --default-signal=INT script -qefc "$*" /dev/null"#, "sh"];
-/// No question and no end takes longer.
+/// Time allowed for a prompt to appear or for the command to exit.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(60);
 
 /// A running command and its terminal.
@@ -23,14 +23,14 @@ pub struct Terminal {
     child: Child,
     keys: ChildStdin,
     shown: Arc<Mutex<Vec<u8>>>,
-    /// Reads the screen until the terminal is gone.
+    /// Thread that collects the terminal's output until it closes.
     reader: JoinHandle<()>,
-    /// How much of it was waited for.
+    /// Offset in the output after the last match of `wait_for`.
     seen: usize,
 }
 
 impl Terminal {
-    /// Starts a command of `cli`, whose arguments hold nothing that a shell would take apart.
+    /// Starts a `cli` command in a pseudo-terminal. The arguments must not contain shell metacharacters or spaces.
     pub fn start(cli: &Cli, args: &[&str]) -> Result<Terminal> {
         let cli = cli.clone().prefix(AT_TERMINAL.map(str::to_owned).to_vec());
         let mut child = cli.spawn(args)?;
@@ -49,7 +49,7 @@ impl Terminal {
         Ok(Terminal { child, keys, shown, reader, seen: 0 })
     }
 
-    /// Waits until `text` is shown, after what was waited for before.
+    /// Waits until `text` appears in the output after the previous match.
     pub fn wait_for(&mut self, text: &str) -> Result<()> {
         self.seen = wait_until(ANSWERS_WITHIN, &format!("{text:?} on the terminal"), || {
             let shown = screen(&self.shown);
@@ -65,7 +65,7 @@ impl Terminal {
         Ok(self.keys.write_all(keys.as_bytes())?)
     }
 
-    /// Waits for the end; gives the exit code and everything that was shown.
+    /// Waits for the command to exit, and returns its exit code and all terminal output.
     pub fn end(mut self) -> Result<(i32, String)> {
         let status =
             wait_until(ANSWERS_WITHIN, "the end of a command at a terminal", || {
@@ -75,11 +75,11 @@ impl Terminal {
                 }
             });
         if status.is_err() {
-            // Only the process that was started here; its terminal goes with it.
+            // Kill only the child that was started here; its terminal closes with it.
             let _ = self.child.kill();
             let _ = self.child.wait();
         }
-        // What was still on its way.
+        // Wait for the reader thread to drain the remaining output.
         drop(self.reader.join());
         Ok((exit_code(status?), screen(&self.shown)))
     }
@@ -102,7 +102,7 @@ mod tests {
         let mut terminal = Terminal::start(&cli, &["-"]).unwrap();
         terminal.press("hello\n").unwrap();
         terminal.wait_for("hello").unwrap();
-        // Once by the terminal's echo, once by the command.
+        // The input appears twice: echoed by the terminal, then printed by the command.
         terminal.wait_for("hello").unwrap();
         terminal.press("\x03").unwrap();
         let (code, _) = terminal.end().unwrap();

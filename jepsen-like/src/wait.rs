@@ -1,4 +1,4 @@
-//! Waiting for a condition: the only place of the harness that sleeps.
+//! Helpers that poll for a condition, which the harness uses instead of fixed sleeps.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -8,8 +8,8 @@ use crate::failure::{Failure, Result};
 const FIRST_PAUSE: Duration = Duration::from_millis(5);
 const LONGEST_PAUSE: Duration = Duration::from_millis(150);
 
-/// Asks `probe` until it answers `Ok`, at most for `limit`; `Err` holds what was seen instead.
-/// A condition that does not come is a violation that says what was waited for and what was seen last.
+/// Polls `probe` until it returns `Ok`, for at most `limit`. Its `Err` describes the state observed instead. A timeout
+/// is a violation whose message includes `what` and the last observation.
 pub fn wait_until<T>(
     limit: Duration,
     what: &str,
@@ -49,7 +49,7 @@ pub async fn wait_until_async<T>(
     }
 }
 
-/// Lets `span` pass: the random moment of a fault, never a way to wait for something.
+/// Sleeps for `span`. Use it to time a fault, never to wait for a condition.
 pub fn let_pass(span: Duration) {
     thread::sleep(span);
 }

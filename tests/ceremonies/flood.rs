@@ -1,4 +1,4 @@
-//! Strangers start, cancel, flood and lie, from the custodians' own address, while honest ceremonies go on.
+//! Ceremonies must succeed while unauthenticated clients at the custodians' address flood them with bogus requests.
 
 use std::fs;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -28,7 +28,7 @@ fn strangers_do_not_stop_a_ceremony() -> Result<()> {
             let each = cluster.ids().repeat(STRANGERS_PER_NODE).into_iter().map(|id| {
                 let client =
                     Client::builder().addr(cluster.address(id)).ca_cert(cluster.pki().cert("ca"));
-                // Too short for the client to wait when it is told to.
+                // The timeout is so short that the client does not back off when it is rate limited.
                 disturb(client.timeout(Duration::from_millis(200)).build().unwrap(), &lie, &is_over)
             });
             block_on(try_join_all(each))
@@ -46,7 +46,7 @@ fn strangers_do_not_stop_a_ceremony() -> Result<()> {
     })
 }
 
-/// Unseals, rotations and rekeys for so long; gives how long the custodians needed for each.
+/// Repeats unseals, wrapping-key rotations and rekeys for `span`, and returns how long each ceremony took.
 fn hold_ceremonies(cluster: &Cluster, span: Duration) -> Result<Vec<Duration>> {
     let (begun, mut took, mut old) = (Instant::now(), Vec::new(), "shares".to_owned());
     while begun.elapsed() < span {
@@ -73,7 +73,7 @@ fn hold_ceremonies(cluster: &Cluster, span: Duration) -> Result<Vec<Duration>> {
     Ok(took)
 }
 
-/// Tries everything with what anybody can learn; gives how many calls that were.
+/// Disrupts ceremonies using only public information until `is_over`, and returns the number of requests sent.
 async fn disturb(client: Client, lie: &str, is_over: &AtomicBool) -> Result<usize> {
     let mut calls = 0;
     while !is_over.load(Ordering::Relaxed) {

@@ -1,4 +1,4 @@
-//! Ceremonies as people hold them. `snapshots/` has what their terminals show.
+//! End-to-end tests of interactive key ceremonies. `snapshots/` holds the expected terminal output.
 
 mod flood;
 mod scripts;

@@ -1,4 +1,4 @@
-//! The life of a cluster, one ceremony after the other, with the mistakes that people make.
+//! Runs each ceremony of a cluster's lifecycle in turn, including typical operator mistakes.
 
 use std::fs;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use conclave_harness::{Cli, Cluster, Result, ensure};
 use super::transcript::{Session, Transcript};
 use crate::common::{binary, waits};
 
-/// A node explains two bad shares a second, and a custodian who fumbles gives three.
+/// The pause between rounds of mistakes: a node diagnoses two bad shares a second, and a round submits three.
 const FUMBLES_EVERY: Duration = Duration::from_millis(1_500);
 
 #[test]
@@ -47,7 +47,7 @@ struct Life {
     nobody: Cli,
     seen: Transcript,
     shares: Vec<String>,
-    /// A share of the epoch before.
+    /// A share from the previous epoch.
     old: String,
 }
 
@@ -153,7 +153,7 @@ impl Life {
     fn restart(&mut self, node: u32) -> Result<()> {
         self.cluster.node(node).start()?;
         self.cluster.wait_leader(&self.cluster.ids())?;
-        // Terminals show what their node knows, so it must have caught up, and each node must reach it again.
+        // Output depends on each node's own view, so wait until this node has caught up and is reachable again.
         self.cluster
             .others(&[node])
             .into_iter()
@@ -161,7 +161,7 @@ impl Life {
     }
 }
 
-/// A day passes in two seconds.
+/// Runs with cluster time accelerated so that a day passes in two seconds.
 #[test]
 fn a_recovery_takes_effect_after_its_delay() -> Result<()> {
     let fast = "\n[development]\nenabled = true\nclock_rate = 43200\n";
@@ -176,7 +176,7 @@ fn a_recovery_takes_effect_after_its_delay() -> Result<()> {
     ] {
         run(&cluster.cli(), line)?.done()?;
     }
-    // The environment still names the token that is lost.
+    // Lose the admin token. The CLI's environment still points to the deleted file.
     fs::remove_file(cluster.token_file())?;
     let recover = |goal: &str| {
         cluster.with_shares(&format!("recover start {goal}"), "shares", [1])?.done()?;

@@ -1,4 +1,4 @@
-//! People at terminals, and a record of all that they see.
+//! Drives CLI commands in a pseudo-terminal and records their output for snapshot tests.
 
 use conclave_formats::share_text::{ShareHeader, ShareText};
 use conclave_harness::terminal::Terminal;
@@ -7,19 +7,19 @@ use uuid::Uuid;
 
 use crate::inputs::shares::{forged, leaks};
 
-/// Empties the screen and what can be scrolled back to.
+/// The escape sequence that clears the screen and the scrollback buffer.
 const WIPE: &str = "\x1b[2J\x1b[3J\x1b[H";
 const PROMPTS: [&str; 4] = ["first line (", "line 01: ", "line 02: ", "line 03: "];
 
-/// What terminals have shown.
+/// The accumulated terminal output of a test's commands.
 #[derive(Default)]
 pub struct Transcript(String);
 
-/// A command that runs at a terminal.
+/// A CLI command running in a pseudo-terminal.
 pub struct Session {
     pub terminal: Terminal,
     line: String,
-    /// What must not stay on the screen.
+    /// The shares that must not remain visible on the screen.
     shares: Vec<String>,
 }
 
@@ -48,7 +48,7 @@ impl Session {
         Ok(self)
     }
 
-    /// So many custodians come to the screen, one after the other.
+    /// Acknowledges the prompts as `count` custodians read their shares from the screen in turn.
     pub fn reads(mut self, count: usize) -> Result<Session> {
         for _ in 0..count {
             self.answer("only you can see the screen. ", "")?;
@@ -63,13 +63,13 @@ impl Transcript {
         self.0.push_str(&format!("# {what}\n"));
     }
 
-    /// Leaves out the rest of what the last command has shown, because it differs from run to run.
+    /// Replaces the last command's output after `line` with the placeholder `what`, as it varies between runs.
     pub fn cut_after(&mut self, line: &str, what: &str) {
         let rest = self.0.rfind(line).unwrap() + line.len()..self.0.rfind("[exit ").unwrap();
         self.0.replace_range(rest, &format!("[{what}]\n"));
     }
 
-    /// Waits for the end of a command; gives the shares that it has shown, each on a screen that was then wiped.
+    /// Waits for the command to exit, and returns the shares it displayed, each on a screen that was then cleared.
     pub fn end(&mut self, Session { terminal, line, mut shares }: Session) -> Result<Vec<String>> {
         let (code, shown) = terminal.end()?;
         let shown = shown.replace('\r', "");
@@ -100,7 +100,7 @@ impl Transcript {
         self.end(Session::start(cli, line)?.types(share)?).map(drop)
     }
 
-    /// A custodian makes every mistake. In the end the good share has counted once.
+    /// Simulates a custodian who makes every kind of mistake. In the end, the valid share has counted exactly once.
     pub fn fumble(&mut self, cli: &Cli, line: &str, good: &str, old: &str) -> Result<()> {
         let parsed = ShareText::parse(good).unwrap();
         let header = ShareHeader { keyspace8: [1; 4], ..*parsed.header() };
@@ -137,14 +137,14 @@ impl Transcript {
         self.give(cli, line, good)
     }
 
-    /// Compares it with the one that is kept under this name, and begins a new one.
+    /// Compares the transcript with the stored snapshot `name`, and starts a new transcript.
     pub fn is(&mut self, name: &str) {
         let text = std::mem::take(&mut self.0);
         insta::with_settings!({prepend_module_to_snapshot => false}, { insta::assert_snapshot!(name, text) });
     }
 }
 
-/// Ids and times differ from run to run.
+/// Replaces ids and timestamps, which differ between runs, with placeholders.
 fn without_what_varies(text: &str) -> String {
     let word = |word: &str| match word.trim_matches([':', ',', ';', '(', ')']) {
         id if Uuid::try_parse(id).is_ok() => word.replace(id, "ID"),

@@ -1,4 +1,4 @@
-//! What an approver sees before approving: in the command line and in the console.
+//! Tests of the details that an approver is shown before approving, in the CLI and in the console.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -12,11 +12,11 @@ use serde_json::Value;
 
 use crate::common::{all_of, contains_all, single_node, tenant, waits};
 
-/// What an approver must learn about the deletion of the key `orders`.
+/// The details that an approver must be shown about the deletion of the key `orders`.
 const FACTS: [&str; 5] = ["shop", "orders, sales", "billing-app", "Encrypt", "s3:archive"];
 const REASON: &str = "<b>CHG-7</b>: 100% moved to \"größer\"";
 
-/// The instance `shop` with the key `orders`, which is in use and guarded. `admin` requests, `mary` approves.
+/// Fixture: the instance `shop` with the in-use key `orders`, under a policy. `admin` requests, `mary` approves.
 struct Shop {
     cluster: Cluster,
     admin: Cli,
@@ -114,7 +114,7 @@ fn the_console_takes_a_reason(shop: &Shop) -> Result<()> {
     shop.admin.ok(&["approval", "withdraw", &id]).map(drop)
 }
 
-/// Runs a command on a terminal, with an answer typed ahead.
+/// Runs a command in a terminal, with the reply to its prompt typed ahead.
 fn answer(cli: &Cli, args: &[&str], answer: &str) -> Result<(i32, String)> {
     let mut terminal = Terminal::start(cli, args)?;
     terminal.press(&format!("{answer}\n"))?;
@@ -132,7 +132,7 @@ fn between(text: &str, start: &str, end: &str) -> Result<String> {
         .ok_or_else(|| Failure::violation(format!("no {start} in {text}")))
 }
 
-/// A session of the console, on the local listener of node 1.
+/// A web console session on the local listener of node 1.
 struct Browser {
     address: String,
     cookie: String,

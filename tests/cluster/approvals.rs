@@ -1,4 +1,4 @@
-//! Key Protect's story of dual authorization, on real processes: nobody destroys alone.
+//! Tests Key Protect's dual authorization scenario on real processes: no one person can destroy a key.
 
 use conclave_harness::cli::{Cli, Output};
 use conclave_harness::{Cluster, Result, ensure};
@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::common::{binary, waits};
 
-/// People, each with their own token: wendy writes, mary and max manage.
+/// Test users, each with their own token: wendy is a Writer, and mary and max are Managers.
 struct People {
     wendy: Cli,
     mary: Cli,
@@ -14,7 +14,7 @@ struct People {
 }
 
 impl People {
-    /// Everybody speaks to another node.
+    /// Creates the test users, each connected to a different node.
     fn join(cluster: &Cluster) -> Result<People> {
         let person = |node: u32, name: &str, role: &str| -> Result<Cli> {
             let admin = cluster.cli();
@@ -59,7 +59,7 @@ fn key_protects_dual_authorization() -> Result<()> {
     let admin = cluster.cli();
     let People { wendy, mary, max } = People::join(&cluster)?;
 
-    // Not retroactive: keys that are there stay as they are.
+    // A policy is not retroactive: existing keys are unaffected.
     admin.ok(&["key", "create", "before"])?;
     let set = ["policy", "set", "instance:default", "--preset", "dual-delete"];
     let policy = admin.json(&set)?["policy"].take();
@@ -71,7 +71,7 @@ fn key_protects_dual_authorization() -> Result<()> {
     is_guarded(&wendy, "orders", true)?;
     admin.ok(&["key", "delete", "before", "--yes"])?;
 
-    // A Writer asks; the key stays in use. The same command waits once.
+    // A Writer requests deletion, and the key stays usable. Repeating the command returns the same request.
     let id = delete(&wendy, "orders")?;
     ensure(delete(&wendy, "orders")? == id, || "the same command waits twice".to_owned())?;
     let cipher = max.clone().stdin(b"in use").ok(&["encrypt", "orders"])?.stdout;
@@ -79,7 +79,7 @@ fn key_protects_dual_authorization() -> Result<()> {
     let listed = mary.json(&["approval", "list", "--state", "open"])?["requests"].take();
     ensure(listed[0]["id"] == id.as_str() && listed[1].is_null(), || listed.to_string())?;
 
-    // A Manager agrees, on another node: done.
+    // A Manager approves on another node, which executes the deletion.
     let done = decide(&mary, "approve", &id, "executed")?;
     let key = &done["outcome"]["key"];
     let is_done = done["executed_index"].is_u64() && key["state"] == "PendingDeletion";
@@ -96,7 +96,7 @@ fn key_protects_dual_authorization() -> Result<()> {
     nobody_makes_an_approver_alone(&cluster, &admin, &mary)
 }
 
-/// A use of a key waits like any other command, and each agreement is good for one.
+/// A key use can require approval like any other command, and each approval permits exactly one use.
 #[test]
 fn a_letter_is_opened_once_when_two_agree() -> Result<()> {
     let cluster = Cluster::unsealed(&binary()?)?;
@@ -124,7 +124,7 @@ fn a_letter_is_opened_once_when_two_agree() -> Result<()> {
     decide(&mary, "approve", id, "granted")?;
     ensure(open(&max)?.code == 4, || "granted to wendy, used by max".to_owned())?;
 
-    // At any node, and once.
+    // The approved use works on any node, but only once.
     let there = cluster.cli_at(3).token(&cluster.dir().join("wendy.token"));
     let opened = open(&there)?;
     ensure(opened.code == 0 && opened.stdout == b"Dear Max", || opened.describe())?;
@@ -133,7 +133,7 @@ fn a_letter_is_opened_once_when_two_agree() -> Result<()> {
     ensure(shown["state"] == "executed", || shown.to_string())
 }
 
-/// The same Manager twice is one, whichever credential they show.
+/// A Manager counts as a single approver, whichever credential they present.
 fn one_manager_is_one(cluster: &Cluster, mary: &Cli, max: &Cli) -> Result<()> {
     let id = delete(mary, "invoices")?;
     mary.refused(&["approval", "approve", &id], 1, "SAME_PRINCIPAL")?;
@@ -146,7 +146,7 @@ fn one_manager_is_one(cluster: &Cluster, mary: &Cli, max: &Cli) -> Result<()> {
     is_guarded(max, "invoices", true)
 }
 
-/// Whoever could make a second approver alone, or change the policy, could destroy alone.
+/// No one person may create a second approver or change the policy, as either would bypass dual control.
 fn nobody_makes_an_approver_alone(cluster: &Cluster, admin: &Cli, mary: &Cli) -> Result<()> {
     admin.ok(&["principal", "create", "puppet"])?;
     admin.ok(&["role", "bind", "Reader", "--principal", "puppet"])?;
@@ -164,7 +164,7 @@ fn nobody_makes_an_approver_alone(cluster: &Cluster, admin: &Cli, mary: &Cli) ->
     waits(&admin.run(&bind)?)?;
     waits(&admin.run(&["policy", "remove", "instance:default", "-o", "json"])?)?;
 
-    // A token that the Administrator makes for an approver works at once, but votes only after its acceptance.
+    // A token that the Administrator creates for an approver works at once, but can approve only once accepted.
     token(admin, "max", "max-2.token")?.done()?;
     let second = cluster.cli().token(&cluster.dir().join("max-2.token"));
     let id = delete(admin, "invoices")?;

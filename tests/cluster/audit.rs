@@ -1,4 +1,4 @@
-//! Whoever may reads who did what, on any node, over all nodes.
+//! Tests that an authorised user can query the whole cluster's audit log through any node.
 
 use std::fs::{self, File};
 use std::time::Duration;
@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::common::binary;
 
-/// What was found, the newest first: who, what, the outcome, and the node for uses.
+/// Runs `audit list` and summarises each record, newest first: principal, action, outcome and, for uses, node.
 fn list(cli: &Cli, filter: &[&str]) -> Result<(Vec<String>, Value)> {
     let mut found = cli.json(&[&["audit", "list"], filter].concat())?;
     let records = found["records"].as_array_mut().map(std::mem::take).unwrap_or_default();
@@ -55,13 +55,13 @@ fn who_did_what_is_read_on_any_node() -> Result<()> {
     let is_cut = whole["looked_back_to"].as_str() > Some("2026") && found.len() == 2;
     ensure(is_cut, || format!("{found:?} {whole}"))?;
 
-    // Whoever keeps what `tail` prints can prove later that nothing is missing on a node.
+    // Saved `audit tail` output serves as anchors, to prove later that no record is missing on a node.
     let kept = cluster.dir().join("kept");
     fs::write(&kept, admin.ok(&["audit", "tail", "--lines", "100", "-o", "json"])?.stdout)?;
     let folder = cluster.node(1).config().data_dir.join("audit");
     let (folder, kept) = (folder.to_string_lossy(), kept.to_string_lossy());
     let verify = ["audit", "verify", &folder, "--anchors", &kept];
-    // Changes are in the files a moment later.
+    // Control-plane records reach the audit files after a short delay.
     let whole = || match admin.json(&verify) {
         Ok(whole) if whole["ok"] == true => Ok(whole),
         other => Err(format!("{other:?}")),

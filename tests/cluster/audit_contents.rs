@@ -1,4 +1,4 @@
-//! What audit records contain: copies of the state, all refusals, source addresses, aliases and approvers.
+//! Tests what is audited: state copies, all refusals, source addresses, aliases and approvers.
 
 use std::fs;
 use std::net::Ipv4Addr;
@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use crate::common::{single_node, tenant, waits};
 use crate::https::post;
 
-/// The given fields of the records of one action, the oldest first.
+/// Returns the given fields of all audit records for `action`, oldest first.
 fn records(cli: &Cli, action: &str, fields: &[&str]) -> Result<Value> {
     let found = cli.json(&["audit", "list", "--action", action])?;
     let records = found["records"].as_array().into_iter().flatten().rev();
@@ -62,7 +62,7 @@ fn uses_changes_and_anonymous_refusals_have_a_source() -> Result<()> {
     let shares = records(&admin, "RecordShare", &["source"])?;
     ensure(shares[0] == json!(["127.0.0.1"]), || shares.to_string())?;
 
-    // The hash covers the address, in both places of an exported record.
+    // The hash covers the source address, in both fields where an exported record holds it.
     export_verifies(&cluster)?;
     for name in ["changes.jsonl", "uses-node-1-thread-0.jsonl"] {
         let file = cluster.dir().join("export").join(name);
@@ -130,7 +130,7 @@ fn refusals_are_recorded_whoever_owns_the_object() -> Result<()> {
     eve.refused(&["key", "enable", "till"], 1, "KEY_STATE")?;
     expect(&admin, "EnableKey", &["principal", "node"], &json!([["eve", null]]))?;
 
-    // An anonymous caller cannot write into the journals that hold real uses.
+    // An unauthenticated caller's records must not go into the journals that hold real key uses.
     let json = [("content-type", "application/json")];
     post(&cluster, Ipv4Addr::LOCALHOST, "/conclave.v1.Crypto/Decrypt", &json, b"{}".to_vec())?;
     expect(&admin, "Decrypt", &["reason", "thread"], &json!([["CIPHERTEXT_INVALID", 0]]))?;

@@ -1,4 +1,4 @@
-//! What was recorded stays: nobody can remove it unnoticed, and a new node gets it from the others.
+//! Tests that deleting audit files is detected, and that a new node fetches the records from its peers.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use crate::common::binary;
 
-/// Files are looked at twice a minute.
+/// A generous timeout, because a node checks its audit files only twice a minute.
 const PATIENCE: Duration = Duration::from_secs(90);
 
 fn files(folder: &Path, prefix: &str) -> Result<Vec<PathBuf>> {
@@ -45,7 +45,7 @@ fn what_somebody_removes_is_missed_and_comes_back() -> Result<()> {
     let (changes, uses) = verified(&export, "export")?;
     ensure(changes > Some(5) && uses == Some(1), || format!("{changes:?} {uses:?}"))?;
 
-    // One that runs misses them …
+    // A running node raises an alarm when its audit files are deleted.
     let first = folder(&mut cluster, 1);
     let there = || match (files(&first, "changes-"), files(&first, "uses-01-")) {
         (Ok(changes), Ok(uses)) if !changes.is_empty() && !uses.is_empty() => Ok(()),
@@ -68,7 +68,7 @@ fn what_somebody_removes_is_missed_and_comes_back() -> Result<()> {
         alarms.iter().find(changed).map(|_| ()).ok_or(status.to_string())
     })?;
     wait_until(PATIENCE, "the files", there)?;
-    // … and one that has lost them gets the changes from the others.
+    // A node that restarts without its audit files fetches the control-plane records from its peers.
     let second = folder(&mut cluster, 2);
     cluster.node(2).kill9()?;
     files(&second, "")?.into_iter().try_for_each(fs::remove_file)?;

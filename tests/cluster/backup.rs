@@ -1,4 +1,4 @@
-//! All is lost but a backup, or all but one data directory; and the cluster is there again.
+//! Disaster recovery tests: rebuilding a cluster from a backup, or from one surviving data directory.
 
 use std::fs;
 use std::path::Path;
@@ -26,7 +26,7 @@ fn states(cli: &Cli, names: &[&str]) -> Result<Vec<String>> {
     names.iter().map(state).collect()
 }
 
-/// A node whose data is gone joins the cluster that began anew with another one.
+/// Joins node `id`, whose data is gone, to the restored cluster by way of node `through`.
 fn joins(cluster: &mut Cluster, olga: &Cli, id: u32, through: u32) -> Result<()> {
     let token = cluster.dir().join(format!("join-{id}"));
     olga.ok(&["operator", "members", "add", &id.to_string(), "--token-out", &path(&token)])?;
@@ -36,7 +36,7 @@ fn joins(cluster: &mut Cluster, olga: &Cli, id: u32, through: u32) -> Result<()>
     cluster.change_members(olga, &["promote", &id.to_string()]).map(drop)
 }
 
-/// Every byte counts: the first ones, the last ones, and others all over the file.
+/// Checks that one flipped byte invalidates a backup, trying the first, last and random positions.
 fn no_flipped_byte_is_accepted(cli: &Cli, backup: &Path) -> Result<()> {
     let tries = Scale::from_env().map_err(Failure::harness)?.pick(40, 500);
     let seed = scale::seed_from_env().map_err(Failure::harness)?;
@@ -113,7 +113,7 @@ fn a_backup_brings_all_keys_back_but_those_that_were_purged() -> Result<()> {
     let plain = naver.clone().stdin(&cipher).ok(&["decrypt"])?;
     ensure(plain.stdout == b"data", || plain.describe())?;
 
-    // A node of the old cluster is none of this one, whatever it has.
+    // A node of the old cluster must not become a member of the restored one, although it still has its data.
     cluster.node(3).start()?;
     joins(&mut cluster, &olga, 2, 1)?;
     ensure(cluster.voters(&olga)? == [1, 2], || "an old member is back".to_owned())?;
@@ -123,7 +123,7 @@ fn a_backup_brings_all_keys_back_but_those_that_were_purged() -> Result<()> {
     cluster.digests_agree(&[1, 2, 3]).map(drop)
 }
 
-/// The newest backup that has a key as it is now, as a node shows it.
+/// Waits until `key show` reports a backup that contains the key's current state, and returns that backup.
 fn backup_of(cluster: &Cluster, cli: &Cli, key: &str) -> Result<Value> {
     cluster.wait(Duration::from_secs(60), "a backup of the key", || {
         let shown = cli.json(&["key", "show", key]).map_err(|error| error.to_string())?;
@@ -184,7 +184,7 @@ fn nodes_keep_a_backup_up_to_date_by_themselves() -> Result<()> {
     ensure(plain.stdout == b"data", || plain.describe())
 }
 
-/// Each node looks for itself; one that is dead is a finding of the others, too.
+/// Checks `operator diagnose`: each node reports on itself, and a dead node is reported by the others.
 fn says_what_is_wrong(cluster: &mut Cluster, token: &Path) -> Result<()> {
     let diagnose = |cluster: &Cluster| {
         let answer = cluster.cli().token(token).run(&["operator", "diagnose", "-o", "json"])?;

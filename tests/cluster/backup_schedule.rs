@@ -1,4 +1,4 @@
-//! Backups exist without anybody remembering them, and are not deleted by accident.
+//! Tests that scheduled backups run unattended and are not deleted by accident.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,12 +12,12 @@ use crate::common::{all_of, binary, contains_all, single_node};
 
 const GUIDE: &str = include_str!("../../docs/deployment.md");
 const UNIT: &str = include_str!("../../deploy/systemd/conclave.service");
-/// The folder in the guide. It is in the unit's state directory, beside the data directory.
+/// The backup folder that the guide recommends: in the systemd unit's state directory, next to the data directory.
 const GUIDE_FOLDER: &str = "/var/lib/conclave/backups";
-/// A node looks for changes every five seconds.
+/// The timeout for a change to reach a backup. A node polls for changes every five seconds.
 const BACKED_UP_WITHIN: Duration = Duration::from_secs(30);
 
-/// Waits until a backup of the answering node has the key, and returns the file.
+/// Waits until the responding node has a backup that contains the key, and returns the backup's path.
 pub fn backup_with(cli: &Cli, key: &str) -> Result<PathBuf> {
     wait_until(BACKED_UP_WITHIN, "a backup of the key", || {
         let shown = cli.json(&["key", "show", key]).map_err(|error| error.to_string())?;
@@ -25,7 +25,7 @@ pub fn backup_with(cli: &Cli, key: &str) -> Result<PathBuf> {
     })
 }
 
-/// Checks whether the alarm `backup_missing` stands.
+/// Checks that the `backup_missing` alarm is raised if and only if `expected` is true.
 pub fn alarm_is(cli: &Cli, expected: bool) -> Result<()> {
     let alarms = cli.json(&["status"])?["cluster"]["alarms"].take();
     let stands = alarms.as_array().into_iter().flatten().any(|it| it["kind"] == "backup_missing");
@@ -53,7 +53,7 @@ fn a_cluster_with_keys_alarms_until_the_guide_is_followed() -> Result<()> {
     ensure(file.starts_with(&folder), || file.display().to_string())?;
     alarm_is(&admin, false)?;
 
-    // A backup saved by hand counts too, also if a follower makes it.
+    // A manual backup also clears the alarm, even if a follower makes it.
     let olga = |node| cluster.cli_at(node).token(&cluster.dir().join("olga.token"));
     olga(1).ok(&["operator", "snapshot", "schedule", "off"])?;
     alarm_is(&admin, true)?;
@@ -94,7 +94,7 @@ fn a_lower_keep_asks_before_it_deletes_and_is_audited() -> Result<()> {
         is_audited(&admin, "4", &to),
     ])?;
 
-    // The files stay when the schedule ends, so the next schedule can delete them.
+    // Turning the schedule off keeps the files, so a later schedule can still delete them.
     olga.ok(&["operator", "snapshot", "schedule", "off"])?;
     let (code, screen) = at_terminal("1", "yes")?;
     ensure(code == 0 && screen.contains("3 files"), || screen.clone())?;

@@ -1,4 +1,4 @@
-//! What one caller can make a node hold is bounded, and long lists have pages.
+//! Tests that one caller can only make a node store a bounded amount, and that long lists are paginated.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use crate::common::{single_node, tenant};
 use crate::https::post;
 
-/// A cluster in which `eve` manages the instance `shop`, and her client.
+/// Returns a cluster in which `eve` manages the instance `shop`, and a client for her.
 fn with_tenant() -> Result<(Cluster, Client)> {
     let cluster = single_node(&[])?;
     cluster.cli().ok(&["instance", "create", "shop"])?;
@@ -67,7 +67,7 @@ fn bindings_count_against_the_quota_but_unbinding_does_not() -> Result<()> {
 fn an_instance_has_a_bounded_number_of_bindings() -> Result<()> {
     let (_cluster, eve) = with_tenant()?;
     let refused = block_on(async { Ok(bind_all(&eve, invented_groups(10_100)).await) })?;
-    // The Manager's own binding counts, too.
+    // The Manager's own binding counts towards the limit too, hence 101 refusals.
     ensure(refused == vec![Reason::InvalidArgument; 101], || format!("refused: {refused:?}"))
 }
 
@@ -90,7 +90,7 @@ fn a_tenant_cannot_fill_the_bindings_of_a_shared_group() -> Result<()> {
         admin.ok(&["role", "bind", "Reader", "--group", "staff", "--scope", scope])?;
     }
 
-    // The list now has more than one of the SDK's pages.
+    // The list is long enough that the SDK needs more than one page.
     let ids = |list: &Value| -> Vec<String> {
         list["bindings"].as_array().unwrap().iter().map(|it| it["id"].to_string()).collect()
     };
@@ -108,7 +108,7 @@ fn a_tenant_cannot_fill_the_bindings_of_a_shared_group() -> Result<()> {
         format!("{} in pages, {} in all", paged.len(), whole.len())
     })?;
 
-    // A client that knows no pages gets the whole list.
+    // A client that does not use pagination gets the whole list.
     let bearer = format!("Bearer {}", fs::read_to_string(cluster.token_file())?.trim());
     let headers = [("content-type", "application/json"), ("authorization", &bearer)];
     let path = "/conclave.v1.Access/ListBindings";
@@ -125,12 +125,12 @@ fn a_json_batch_of_empty_items_is_not_parsed() -> Result<()> {
 
 #[test]
 fn a_protobuf_batch_of_empty_items_is_not_decoded() -> Result<()> {
-    // Field 1 with the length 0.
+    // Each repetition is protobuf field 1 with length 0, that is, an empty item.
     empty_items_take_little_memory("application/proto", [0x0a, 0].repeat(520_000))
 }
 
 fn empty_items_take_little_memory(content_type: &str, body: Vec<u8>) -> Result<()> {
-    /// What the manual allows one connection.
+    /// The memory limit per connection that the manual documents, in KiB.
     const MOST_KIB: u64 = 20 * 1024;
     let mut cluster = single_node(&[])?;
     let pid = cluster.node(1).pid()?;

@@ -1,4 +1,4 @@
-//! Certificates are replaced while the cluster works: no honest call fails, and no node is sealed.
+//! Tests certificate rotation under load: no legitimate request fails, and no node becomes sealed.
 
 use std::fs;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::common::binary;
 
-/// A node reads a few small files.
+/// The timeout for a reload, which only reads a few small files.
 const RELOADS_WITHIN: Duration = Duration::from_secs(20);
 
 #[test]
@@ -25,7 +25,7 @@ fn all_certificates_and_the_authority_are_replaced_under_load() -> Result<()> {
     let [before, after] = authorities;
     let (before, after) = (before?, after?);
 
-    // Each call comes with a connection of its own, to another node.
+    // Each request opens a new connection, and each caller uses a different node.
     let (over, calls) = (AtomicBool::new(false), AtomicU64::new(0));
     let callers = ids.iter().map(|id| cluster.cli_at(*id).stdin(b"order")).collect::<Vec<_>>();
     thread::scope(|scope| {
@@ -51,8 +51,8 @@ fn all_certificates_and_the_authority_are_replaced_under_load() -> Result<()> {
                 fs::copy(new.key(&name), old.key(&name))?;
             }
             reload(&mut cluster, 2)?;
-            // Open connections were made with these. One after the other: a node also connects anew when the certificate at
-            // the other end was revoked.
+            // Revoke the old certificates, which open connections still use. Do so one at a time, because a node also
+            // reconnects when its peer's certificate is revoked.
             for id in &ids {
                 let former = old.cert(&format!("former-{id}")).to_string_lossy().into_owned();
                 let revoke = ["operator", "revoke-certificate", &former, "--yes"];
@@ -85,7 +85,7 @@ fn all_certificates_and_the_authority_are_replaced_under_load() -> Result<()> {
     let nodes = status["nodes"].as_array().cloned().unwrap_or_default();
     let answers = |node: &Value| node["sealed"] == false && node["state"] != "unreachable";
     ensure(nodes.iter().all(answers), || status.to_string())?;
-    // Whoever shows a certificate of the old authority stays outside; members find each other.
+    // A certificate from the old CA is rejected, while members can still reconnect to each other.
     let refused = cluster.cli_operator(1).run(&["status"])?;
     ensure(refused.code != 0, || refused.describe())?;
     let follower = cluster.others(&[cluster.wait_leader(&ids)?])[0];
@@ -99,14 +99,14 @@ fn all_certificates_and_the_authority_are_replaced_under_load() -> Result<()> {
     })
 }
 
-/// Writes the authorities that everybody believes; nobody reads half of them.
+/// Atomically replaces the CA bundle that all nodes and clients trust.
 fn believe(pki: &Pki, authorities: &str) -> Result<()> {
     let next = pki.dir().join("ca.next");
     fs::write(&next, authorities)?;
     Ok(fs::rename(next, pki.cert("ca"))?)
 }
 
-/// Lets all nodes read their files again, for the `time`th time.
+/// Makes all nodes reload their TLS files. `time` counts the reloads so far, including this one.
 fn reload(cluster: &mut Cluster, time: usize) -> Result<()> {
     for id in cluster.ids() {
         cluster.node(id).reload()?;

@@ -1,4 +1,4 @@
-//! How often keys are used, as a cluster counts it.
+//! Tests of the cluster-wide key usage counters.
 
 use std::time::Duration;
 
@@ -6,10 +6,10 @@ use conclave_harness::{Cluster, Result, ensure, wait_until};
 
 use crate::common::binary;
 
-/// Members report every five seconds.
+/// The timeout for usage counts to arrive. Members report them every five seconds.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// All uses of a key that the cluster knows of.
+/// Returns the cluster's total usage count for a key.
 fn counted(cluster: &Cluster, key: &str) -> Result<u64> {
     let usage = cluster.cli().json(&["key", "usage", key])?;
     let days = usage["days"].as_array().into_iter().flatten();
@@ -38,7 +38,7 @@ fn uses_are_counted_exactly_and_a_killed_node_loses_the_last_seconds() -> Result
     let impact = cluster.cli().json(&["key", "impact", "orders"])?;
     ensure(impact["recent"][0]["count"] == 10, || format!("{impact}"))?;
 
-    // A node that stops in order tells the others first.
+    // A node reports its pending counts during a graceful shutdown.
     encrypt(&cluster, 3, 4)?;
     cluster.node(3).terminate()?;
     knows(&cluster, 14)?;

@@ -1,4 +1,4 @@
-//! `conclave dev`: what it writes, what it survives, how it ends.
+//! Tests of `conclave dev`: the files it writes, the failures it survives, and how it shuts down.
 
 use std::fs;
 use std::net::TcpListener;
@@ -51,7 +51,7 @@ fn a_cluster_that_is_there_again_at_the_second_start() -> Result<()> {
         format!("the second start made another cluster: {first:?}, {second:?}")
     })?;
     let cli = dev.cli(work.path())?;
-    // The schedule was turned off, and stays off.
+    // The backup schedule that was turned off stays off, so `backup_missing` is raised.
     alarm_is(&cli, true)?;
     cli.ok(&["decrypt", "cipher", "--out", "again"])?;
     ensure(fs::read(work.path().join("again"))? == b"over two starts", || "changed".to_owned())?;
@@ -81,7 +81,7 @@ fn exit_after_the_first_round() -> Result<()> {
 #[test]
 fn a_port_in_use_is_named() -> Result<()> {
     let work = tempfile::tempdir()?;
-    // The second of a row of ports is taken: the API of node 2.
+    // Occupy one port of the range: the API port of node 2.
     let (base, _held) = taken_port()?;
     let cli = Cli::new(binary()?, work.path());
     let out = cli.run(&["dev", "--dir", "d", "--base-port", &base.to_string()])?;
@@ -93,7 +93,7 @@ fn a_port_in_use_is_named() -> Result<()> {
 
 fn taken_port() -> Result<(u16, TcpListener)> {
     let mut last = None;
-    // Below the ports that the system hands out by itself.
+    // Stay below the ephemeral port range.
     for base in (20_010..30_000).step_by(37) {
         match TcpListener::bind(("127.0.0.1", base + 10)) {
             Ok(held) => return Ok((base, held)),

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::common::{contains_all, single_node};
 
-/// One more than a page of the list.
+/// One key more than fits on a page of the key list.
 const MANY: usize = 101;
 
 fn disabled_key(cli: &Cli, alias: &str) -> Result<()> {

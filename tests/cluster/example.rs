@@ -1,4 +1,4 @@
-//! The script at the end of the command line's contract, line by line.
+//! Runs the example script at the end of the CLI specification, line by line.
 
 use std::fs;
 use std::path::Path;
@@ -51,19 +51,19 @@ fn the_example_of_the_contract_works() -> Result<()> {
     ensure(ended.success(), || format!("dev ended with {ended}"))
 }
 
-/// What `--help` shows can be pasted, from top to bottom.
+/// Checks that the examples in `--help` work when they are pasted in order.
 fn examples_of_the_help(cli: &Cli, here: &Path) -> Result<()> {
-    // They name the folder that `conclave dev` makes if it is told nothing.
+    // The examples use the default folder of `conclave dev`.
     std::os::unix::fs::symlink("d", here.join("conclave-dev"))?;
     cli.ok(&["instance", "create", "examples"])?;
     let cli = cli.clone().var("CONCLAVE_INSTANCE", "examples");
     let elsewhere = [
-        // It runs already, and is initialised and unsealed.
+        // The cluster is already running, initialised and unsealed.
         "conclave dev",
         "conclave operator ",
-        // Takes a role that the first administrator does not have.
+        // This example requires a role that the first administrator does not have.
         "conclave key purge ",
-        // Takes a key that somebody has wrapped; see `imports`.
+        // This example requires externally wrapped key material; the `imports` tests cover it.
         "conclave key import ",
         // Runs for several seconds; `.ci/api` covers it.
         "conclave bench ",
@@ -94,7 +94,7 @@ fn big_file(cli: &Cli, here: &Path) -> Result<()> {
     ensure(back == bytes, || "the file came back changed".to_owned())
 }
 
-/// Digests of the nodes that can be reached, `null` not counted.
+/// Counts the state digests that the reachable nodes report, ignoring `null`.
 fn digests(status: &Value) -> usize {
     let nodes = status["nodes"].as_array().cloned().unwrap_or_default();
     nodes

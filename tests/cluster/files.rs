@@ -1,4 +1,4 @@
-//! Files of all sizes, the death of the leader, and the return of the dead node.
+//! Tests encryption of files of all sizes while the leader is killed and later restarted.
 
 use std::fs;
 use std::path::Path;
@@ -8,7 +8,7 @@ use conclave_harness::{Cluster, Result, Scale, ensure};
 
 use crate::common::binary;
 
-/// For a returned node to have what the others wrote while it was away.
+/// The timeout for a restarted node to catch up with the writes that it missed.
 const CATCHES_UP_WITHIN: Duration = Duration::from_secs(60);
 
 #[test]
@@ -47,7 +47,7 @@ fn files_survive_the_leader_and_the_dead_node_comes_back() -> Result<()> {
     ensure(key["key"]["primary_version"] == 3, || format!("two rotations: {key}"))
 }
 
-/// The node is sealed, and has all that the others have nevertheless.
+/// Checks that a restarted node is sealed but still replicates the complete state.
 fn comes_back_sealed(cluster: &Cluster, id: u32, survivors: &[u32]) -> Result<()> {
     let (written, _) = cluster.digests_agree(survivors)?;
     let what = format!("node {id} sealed and at {written}");
@@ -59,7 +59,7 @@ fn comes_back_sealed(cluster: &Cluster, id: u32, survivors: &[u32]) -> Result<()
             _ => Err(format!("{node:?}")),
         }
     })?;
-    // Equal state without a key: a sealed node replicates in full.
+    // The state digests match: a sealed node replicates everything without holding any key.
     cluster.digests_agree(&cluster.ids())?;
     let refused = cluster.cli_at(id);
     refused.refused(&["decrypt", &cipher(1024), "--out", "none"], 3, "SEALED")?;
@@ -92,7 +92,7 @@ fn cipher(size: usize) -> String {
     format!("cipher-{size}")
 }
 
-/// Bytes that do not repeat within a chunk: an exchanged chunk is seen.
+/// Generates non-repeating bytes, so that a swapped chunk would be detected.
 fn content(size: usize) -> Vec<u8> {
     let words = (0u64..).flat_map(|word| word.wrapping_mul(0x9e37_79b9_7f4a_7c15).to_le_bytes());
     words.take(size).collect()

@@ -1,4 +1,4 @@
-//! What a cluster says of itself on its way from the first start to the loss of a node's data.
+//! Tests the cluster's health reporting, from the first start to the loss of a node's data.
 
 use std::fs;
 use std::time::Duration;
@@ -9,11 +9,11 @@ use serde_json::Value;
 use super::members;
 use crate::common::binary;
 
-/// For a state of the cluster to show: a node starts, an election is held.
+/// The timeout for a state change to be reported, allowing for a node start and an election.
 const SHOWS_WITHIN: Duration = Duration::from_secs(60);
-/// An answer that waits for nothing; a debug build on a busy machine.
+/// The time limit for a response that should be immediate, allowing for a debug build on a busy machine.
 const AT_ONCE: Duration = Duration::from_secs(8);
-/// For a certificate that expires while one looks: time for a node to read it before.
+/// The lifetime of a certificate that expires during the test; long enough for a node to load it first.
 const SHORT_LIFE: Duration = Duration::from_secs(12);
 
 #[test]
@@ -39,7 +39,7 @@ fn a_cluster_says_what_it_lacks_and_what_to_do() -> Result<()> {
     }
     sealed_nodes_do_not_count(&cluster, cluster.others(&restarted)[0])?;
 
-    // The survivor had followed, and remembers a leader that is dead.
+    // The surviving node was a follower, and still remembers the dead leader.
     let leader = cluster.wait_leader(&cluster.ids())?;
     let (survivor, lost) = (cluster.others(&[leader])[0], cluster.others(&[leader])[1]);
     cluster.unseal_each(&[survivor])?;
@@ -85,7 +85,7 @@ fn whoever_holds_no_role_sees_the_short_form(cluster: &Cluster) -> Result<()> {
     ensure(seen == status(&admin.anonymous(), 0)?.1, || seen.to_string())
 }
 
-/// The whole way of a certificate that nobody looked after, on a node that goes on serving.
+/// Lets a certificate approach and pass its expiry, then renews it, while the node keeps serving.
 fn a_certificate_is_renewed_without_a_seal(cluster: &mut Cluster, id: u32) -> Result<()> {
     let name = format!("node-{id}");
     let files = [cluster.pki().cert(&name), cluster.pki().key(&name)];
@@ -114,7 +114,7 @@ fn a_certificate_is_renewed_without_a_seal(cluster: &mut Cluster, id: u32) -> Re
     ensure(nobody.is_empty(), || format!("the alarm stays: {nobody:?}"))
 }
 
-/// A node that is told to stop logs no error, the leader included.
+/// Checks that a graceful shutdown logs no error, even on the leader.
 fn stops_without_an_error(cluster: &mut Cluster, id: u32) -> Result<()> {
     let ended = cluster.node(id).terminate()?;
     let log = fs::read_to_string(cluster.node(id).log_file())?;
@@ -122,7 +122,7 @@ fn stops_without_an_error(cluster: &mut Cluster, id: u32) -> Result<()> {
     ensure(ended.success() && error.is_none(), || format!("node {id}: {ended}: {error:?}"))
 }
 
-/// All three vote, and yet nobody serves when the one that is open fails.
+/// With three voters but only node `open` unsealed, status must report that no failure is survivable.
 fn sealed_nodes_do_not_count(cluster: &Cluster, open: u32) -> Result<()> {
     let leader = cluster.wait_leader(&cluster.ids())?;
     let (text, status) = status(&cluster.cli_at(open), 0)?;
@@ -138,7 +138,7 @@ fn sealed_nodes_do_not_count(cluster: &Cluster, open: u32) -> Result<()> {
     Ok(())
 }
 
-/// The nodes with an alarm of this kind, as node `at` tells it.
+/// Returns the nodes that have an alarm of this kind, as reported by node `at`.
 fn alarmed(cluster: &Cluster, at: u32, kind: &str) -> Result<Vec<u32>> {
     let (text, status) = status(&cluster.cli_at(at), 0)?;
     let alarms = status["cluster"]["alarms"].as_array().into_iter().flatten();
@@ -176,8 +176,8 @@ fn without_a_quorum_it_says_what_to_start(
     ensure(short["cluster"]["quorum"] == false, || short.to_string())
 }
 
-/// Only a node that waits and is not here is let in, by an Operator. Then another node can fail.
-/// The leader is sealed, and takes no commands: the other one does.
+/// Only an Operator can admit a wiped node, and only if it is waiting to join; another node may then fail. The leader
+/// is sealed and accepts no commands, so they are sent to the unsealed node.
 fn lost_data_is_made_good(cluster: &mut Cluster, lost: u32, others: [u32; 2]) -> Result<()> {
     let [leader, unsealed] = others;
     let admin = cluster.cli_at(unsealed);
@@ -197,7 +197,7 @@ fn lost_data_is_made_good(cluster: &mut Cluster, lost: u32, others: [u32; 2]) ->
     ensure(added.code == 0, || added.describe())?;
     members::votes_again(cluster, &admin, lost)?;
 
-    // What is acknowledged now needs its vote.
+    // With the leader dead, committing a write requires the rejoined node's vote.
     cluster.node(leader).kill9()?;
     let others = cluster.others(&[leader]);
     cluster.wait_leader(&others)?;
@@ -205,7 +205,7 @@ fn lost_data_is_made_good(cluster: &mut Cluster, lost: u32, others: [u32; 2]) ->
     Ok(())
 }
 
-/// Waits until `/readyz` of a node gives this reason not to be ready; empty: until it is ready.
+/// Waits until a node's `/readyz` reports `why` as its reason, or reports ready if `why` is empty.
 fn is_ready(cluster: &Cluster, id: u32, why: &str) -> Result<()> {
     let expected = match why {
         "" => (200, "{\"ready\":true}".to_owned()),
@@ -219,7 +219,7 @@ fn is_ready(cluster: &Cluster, id: u32, why: &str) -> Result<()> {
     })
 }
 
-/// `conclave status`, which must end with `code`, as text and as JSON.
+/// Runs `conclave status`, expecting exit code `code`, and returns its text and JSON output.
 fn status(cli: &Cli, code: i32) -> Result<(String, Value)> {
     let run = |args: &[&str]| -> Result<Output> {
         let out = cli.run(args)?;

@@ -1,5 +1,5 @@
-//! The key hierarchy of a stopped node, opened as `docs/formats.md` describes it and with none of the
-//! product's own cryptography: so that a scan knows the bytes it must not find.
+//! Unwraps a stopped node's key hierarchy as `docs/formats.md` describes, without Conclave's own cryptography, so that
+//! leak scans know which bytes to look for.
 
 use std::fs;
 use std::path::Path;
@@ -19,7 +19,7 @@ use conclave_storage::{FatalHook, FsDisk, StateFile};
 /// A secret with its name.
 pub type Secret = (String, Vec<u8>);
 
-/// The state file of a stopped node.
+/// Opens the state file of a stopped node.
 pub fn state_file(data_dir: &Path) -> Result<StateFile> {
     let fatal = FatalHook::new(|reason, _| eprintln!("the state file cannot be read: {reason}"));
     let disk = FsDisk::open(data_dir).map_err(|error| Failure::harness(error.to_string()))?;
@@ -27,7 +27,7 @@ pub fn state_file(data_dir: &Path) -> Result<StateFile> {
         .map_err(|error| Failure::harness(error.to_string()))
 }
 
-/// Root key, wrapping keys and key material of all versions, from a data directory and its shares.
+/// Recovers the root key, wrapping keys and all key material from a data directory and its shares.
 pub fn secrets(data_dir: &Path, shares: &[ShareText]) -> Result<Vec<Secret>> {
     let root = root_key(shares)?;
     let read = state_file(data_dir)?.read();
@@ -72,7 +72,7 @@ pub fn secrets(data_dir: &Path, shares: &[ShareText]) -> Result<Vec<Secret>> {
     Ok(found)
 }
 
-/// Adds the share in a file to what a scan looks for, as bytes and as text.
+/// Reads a share file and adds the share, as bytes and as a string, to the patterns of a leak scan.
 pub fn look_for_share(needles: &mut Needles, file: &Path) -> Result<ShareText> {
     let text = fs::read_to_string(file)?;
     let share = ShareText::parse(&text).unwrap();
@@ -98,7 +98,7 @@ pub fn copy_dir(from: &Path, to: &Path) -> Result<()> {
     Ok(())
 }
 
-/// The root key, by the arithmetic of another implementation.
+/// Reconstructs the root key with an independent implementation of Shamir's secret sharing.
 fn root_key(shares: &[ShareText]) -> Result<Vec<u8>> {
     let threshold = shares.first().map_or(0, |share| share.header().threshold);
     let shares: Vec<sharks::Share> = shares
@@ -112,7 +112,7 @@ fn root_key(shares: &[ShareText]) -> Result<Vec<u8>> {
     Ok(root)
 }
 
-/// AES-256-SIV under a key derived for this use; what opens is authentic in its place.
+/// Unwraps with AES-256-SIV under a key derived for `label`, authenticating `place` as associated data.
 fn unwrap(label: &str, key: &[u8], place: &[u8], wrapped: &[u8]) -> Result<Vec<u8>> {
     let mut siv_key = [0; 64];
     let context = canonical("conclave/aes-256-siv/v1", &[]);
@@ -128,7 +128,7 @@ fn unwrap(label: &str, key: &[u8], place: &[u8], wrapped: &[u8]) -> Result<Vec<u
         .map_err(|_| Failure::harness("a wrapped key does not open as docs/formats.md says"))
 }
 
-/// A label, then each field as its length and its bytes.
+/// Builds the canonical encoding: the label and each field, all length-prefixed.
 fn canonical(label: &str, fields: &[&[u8]]) -> Vec<u8> {
     let all = std::iter::once(label.as_bytes()).chain(fields.iter().copied());
     all.flat_map(|field| [&(field.len() as u32).to_be_bytes()[..], field].concat()).collect()
@@ -142,7 +142,7 @@ impl KeyType for SivKey {
     }
 }
 
-/// A clock for one short read.
+/// A fake clock that suffices for briefly reading a state file.
 #[derive(Default)]
 struct Ticks(AtomicU64);
 

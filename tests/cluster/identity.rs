@@ -1,4 +1,4 @@
-//! Who somebody is: accounts and groups of a company, tokens that are renewed, approvals that are signed.
+//! Tests of identity: accounts and groups from a JWT issuer, token renewal, and signed approvals.
 
 use std::fs;
 use std::path::PathBuf;
@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use crate::common::{binary, contains_all, waits};
 
-/// The command line of whoever shows this token, at a node.
+/// Returns a CLI that authenticates to `node` with `token`.
 fn shows(cluster: &Cluster, node: u32, token: &str) -> Result<Cli> {
     let file = cluster.dir().join(format!("{}.jwt", uuid::Uuid::now_v7()));
     fs::write(&file, token)?;
@@ -66,7 +66,7 @@ fn people_come_with_the_tokens_of_their_company() -> Result<()> {
     let ended = shows(&cluster, 3, &claims("exp", json!(1_700_000_000))?)?;
     ended.refused(&["key", "show", "orders"], 1, "TOKEN_EXPIRED")?;
 
-    // On every node at once, whatever it knows already.
+    // A revocation takes effect on every node immediately, whatever the node has cached.
     admin.ok(&["principal", "credential", "revoke", "jwt:corp:jane-1"])?;
     for node in cluster.ids() {
         shows(&cluster, node, &sales)?.refused(&["key", "show", "orders"], 1, "UNAUTHENTICATED")?;
@@ -76,7 +76,7 @@ fn people_come_with_the_tokens_of_their_company() -> Result<()> {
     admin.ok(&["issuer", "remove", "corp"])?;
     shows(&cluster, 1, &sales)?.refused(&["key", "show", "orders"], 1, "UNAUTHENTICATED")?;
 
-    // An issuer that the nodes cannot reach gives its keys in a file.
+    // For an issuer that the nodes cannot reach, the keys are supplied in a file.
     let file = cluster.dir().join("keys.json");
     fs::write(&file, company.jwks())?;
     let url = "https://login.example.org";
@@ -104,7 +104,7 @@ fn a_token_renews_itself() -> Result<()> {
     ensure(id.is_string() && id == same && is_later, || format!("{made} became {renewed}"))?;
     ensure(former != fs::read_to_string(&path)?, || "the token is as before".to_owned())?;
 
-    // Whoever still has the former one is not cut off at once. Both are one credential.
+    // The previous secret remains valid for a while. Both are one credential, so revoking it ends both.
     let both = [app, shows(&cluster, 2, &former)?];
     for cli in &both {
         cli.ok(&["key", "list"])?;
@@ -116,12 +116,12 @@ fn a_token_renews_itself() -> Result<()> {
     Ok(())
 }
 
-/// A manager with a signing key.
+/// A Manager with a key for signing approvals.
 struct Signer {
     cli: Cli,
     /// File of the private key.
     key: PathBuf,
-    /// As others trust them.
+    /// The signer's name and public key in OpenSSH format, as a line for a list of trusted signers.
     line: String,
 }
 
@@ -138,7 +138,7 @@ impl Signer {
         admin.ok(&["principal", "credential", "add", name, "--signing-key", &public])?;
         admin.ok(&["role", "bind", "Manager", "--principal", name])?;
         admin.ok(&["token", "create", name, "--token-out", &token])?;
-        // How OpenSSH writes a public key: each part after its length.
+        // The OpenSSH public key format: each part is length-prefixed.
         let blob = [&b"\0\0\0\x0bssh-ed25519\0\0\0\x20"[..], pair.der_bytes()].concat();
         let line = format!("{name} ssh-ed25519 {}\n", BASE64.encode(&blob));
         Ok(Signer { cli: cluster.cli().token(&file("token")), key: file("key"), line })
@@ -207,7 +207,7 @@ fn an_instance_closes_only_when_two_agree() -> Result<()> {
     let closed = admin.json(&["instance", "show", "lab"])?["instance"].take();
     ensure(closed["closing"]["closed_by"] == "admin", || closed.to_string())?;
 
-    // One who may close it may reopen it, alone.
+    // A principal who may close an instance may reopen it without approval.
     max.ok(&["instance", "reopen", "lab"])?;
     decrypt.ok(&["--instance", "lab", "decrypt"]).map(drop)
 }

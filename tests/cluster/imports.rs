@@ -1,4 +1,4 @@
-//! Keys that come from outside, and keys that leave.
+//! Tests of key import and export.
 
 use std::fs;
 
@@ -9,7 +9,7 @@ use data_encoding::BASE64;
 
 use crate::common::binary;
 
-/// What a person does with `openssl pkeyutl`: the key in a file of parameters, which other tools read as PEM.
+/// Wraps `key` with RSA-OAEP under the PEM public key in an import parameters file, as `openssl pkeyutl` would.
 fn wrap(params: &str, key: &[u8]) -> Result<Vec<u8>> {
     let none = |_| Failure::violation("the parameters are no public key in PEM");
     let body = params.split("-----").nth(2).unwrap_or_default().replace('\n', "");
@@ -51,7 +51,7 @@ fn a_key_comes_from_outside_and_leaves_only_if_it_may() -> Result<()> {
     ensure(key["origin"] == "imported" && key["exportable"] == true, || made.to_string())?;
     cli.ok(&["encrypt", "partner", "plain", "--out", "c"])?;
 
-    // The next version comes the same way, and no other.
+    // A new version of an imported key must be imported too; ordinary rotation is refused.
     cli.refused(&["key", "rotate", "partner"], 1, "KEY_KIND")?;
     let rotated = run(with(&["key", "import", "--into", "partner"], "second"))?;
     ensure(rotated["key"]["primary_version"] == 2, || rotated.to_string())?;
@@ -67,7 +67,7 @@ fn a_key_comes_from_outside_and_leaves_only_if_it_may() -> Result<()> {
     run(with(&["key", "import", "inside"], "first"))?;
     cli.refused(&["key", "export", "inside", "--out", "x"], 1, "KEY_KIND")?;
 
-    // What does not open, or is no AES key, is stored nowhere.
+    // Material that fails to unwrap, or is not an AES key, is rejected and not stored.
     refused(with(&["key", "import", "odd"], "odd"), "INVALID_ARGUMENT")?;
     refused(with(&["key", "import", "odd"], "plain"), "INVALID_ARGUMENT")?;
     cli.refused(&["key", "show", "odd"], 1, "NOT_FOUND")?;

@@ -1,4 +1,4 @@
-//! Nodes lose their data and come back, by one command each.
+//! Membership tests, in which nodes lose their data and rejoin with one command each.
 
 use std::fs;
 use std::path::Path;
@@ -11,14 +11,14 @@ use serde_json::Value;
 use super::restarts::Load;
 use crate::common::binary;
 
-/// A node starts, catches up and gets its vote; a debug build on a busy machine.
+/// The timeout for a node to start, catch up and become a voter, allowing for a debug build on a busy machine.
 const BACK_WITHIN: Duration = Duration::from_secs(60);
 
 pub fn add(cli: &Cli, id: u32) -> Result<Output> {
     cli.run(&["operator", "members", "add", &id.to_string()])
 }
 
-/// Starts a dead node without its data, and waits until it says which command lets it in.
+/// Wipes and starts a stopped node, and waits until it logs the command that admits it.
 pub fn begins_anew(cluster: &mut Cluster, id: u32) -> Result<()> {
     fs::remove_dir_all(&cluster.node(id).config().data_dir)?;
     cluster.node(id).spawn()?;
@@ -30,7 +30,7 @@ pub fn begins_anew(cluster: &mut Cluster, id: u32) -> Result<()> {
     })
 }
 
-/// Waits until three nodes vote, this one among them.
+/// Waits until the cluster has three reachable voters, including node `id`.
 pub fn votes_again(cluster: &Cluster, asked: &Cli, id: u32) -> Result<()> {
     cluster.wait(BACK_WITHIN, &format!("node {id} votes again"), || {
         let status = asked.json(&["status"]).map_err(|error| error.to_string())?;
@@ -41,7 +41,7 @@ pub fn votes_again(cluster: &Cluster, asked: &Cli, id: u32) -> Result<()> {
     })
 }
 
-/// Invites the next node, through this one, and waits until it has caught up.
+/// Adds the next node by way of node `through`, and waits until it has caught up as a learner.
 fn comes(cluster: &mut Cluster, operator: &Cli, through: u32) -> Result<u32> {
     let id = cluster.invite_next(operator, through)?;
     cluster.node(id).start()?;
@@ -49,7 +49,7 @@ fn comes(cluster: &mut Cluster, operator: &Cli, through: u32) -> Result<u32> {
     Ok(id)
 }
 
-/// One node becomes three, then five, then three and one again, while clients go on and leaders die.
+/// Grows one node to three and five, then shrinks to three and one, under client load and with leaders killed.
 #[test]
 fn a_cluster_grows_and_shrinks_under_load() -> Result<()> {
     let mut cluster = Cluster::builder(&binary()?).members(1).readmits().start()?;
@@ -72,7 +72,7 @@ fn a_cluster_grows_and_shrinks_under_load() -> Result<()> {
             let through = cluster.others(&[leader])[0];
             let id = comes(&mut cluster, &olga, through)?;
             let promote = ["operator", "members", "promote", &id.to_string()];
-            // The wish is in the log, and its leader is gone.
+            // Kill the leader right after the desired membership is committed; its successor must finish the promotion.
             olga.ok(&promote)?;
             cluster.node(leader).kill9()?;
             cluster.wait_member(&olga, id, "voter")?;
@@ -82,7 +82,7 @@ fn a_cluster_grows_and_shrinks_under_load() -> Result<()> {
         }
         a_wrong_address_gets_no_vote(&mut cluster, &olga)?;
 
-        // The leader itself leaves, twice.
+        // Remove the current leader, twice.
         for _ in 0..2 {
             let left = cluster.voters(&olga)?;
             let leader = cluster.wait_leader(&left)?;
@@ -100,7 +100,7 @@ fn a_cluster_grows_and_shrinks_under_load() -> Result<()> {
     only_what_is_safe_is_done(&mut cluster, &token)
 }
 
-/// Nobody can reach it where it says that it is: it gets no vote, and is removed again.
+/// A node that is unreachable at its advertised address is not promoted to voter, and is removed again.
 fn a_wrong_address_gets_no_vote(cluster: &mut Cluster, olga: &Cli) -> Result<()> {
     let id = cluster.invite_next(olga, 1)?;
     let nowhere = format!("{}:9", cluster.network().ip(id));
@@ -117,7 +117,7 @@ fn a_wrong_address_gets_no_vote(cluster: &mut Cluster, olga: &Cli) -> Result<()>
     cluster.node(id).kill9()
 }
 
-/// Three voters are left. Down to one, and not further; and never by leaving a majority to the dead.
+/// Shrinks three voters to one. Removing the last voter, or leaving no live majority, must be refused.
 fn only_what_is_safe_is_done(cluster: &mut Cluster, token: &Path) -> Result<()> {
     let olga = cluster.cli().token(token);
     let left = cluster.voters(&olga)?;
@@ -142,7 +142,7 @@ fn only_what_is_safe_is_done(cluster: &mut Cluster, token: &Path) -> Result<()> 
     cluster.cli_at(other).stdin(b"late").ok(&["encrypt", "orders"]).map(drop)
 }
 
-/// In the end nobody is left of those who formed the cluster, and nothing is lost.
+/// Wipes each node in turn, until no founding member remains, and checks that no data is lost.
 #[test]
 fn every_node_loses_its_data_one_after_the_other() -> Result<()> {
     let mut cluster = Cluster::unsealed(&binary()?)?;
@@ -158,7 +158,7 @@ fn every_node_loses_its_data_one_after_the_other() -> Result<()> {
         let added = add(&cluster.cli_for(&others).token(&token), id)?;
         ensure(added.code == 0, || added.describe())?;
         votes_again(&cluster, &cluster.cli_for(&others), id)?;
-        // Only unsealed nodes take the next command.
+        // Only unsealed nodes accept the next command.
         cluster.unseal_all()?;
     }
     let plain = admin.clone().stdin(&cipher).ok(&["decrypt"])?.stdout;

@@ -1,4 +1,4 @@
-//! What a node tells Prometheus: figures follow what happens, and the page about them has them all.
+//! Tests that Prometheus metrics track events, and that the monitoring page documents all of them.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use conclave_harness::{Cluster, Result, ensure};
 
 use crate::common::binary;
 
-/// For a figure to follow what has happened; a debug build on a busy machine.
+/// The timeout for a metric to reflect an event, allowing for a debug build on a busy machine.
 const FOLLOWS_WITHIN: Duration = Duration::from_secs(60);
 const PAGE: &str = include_str!("../../docs/operations/monitoring.md");
 
@@ -63,7 +63,7 @@ fn figures_follow_what_happens() -> Result<()> {
     shows(&cluster, &[r#"conclave_ready{why="sealed"} 0"#, "conclave_sealed 1.0"])
 }
 
-/// Waits until node 1 tells all of these lines.
+/// Waits until `/metrics` of node 1 contains all of these lines.
 fn shows(cluster: &Cluster, lines: &[&str]) -> Result<()> {
     cluster.wait(FOLLOWS_WITHIN, "figures", || {
         let (_, text) = cluster.probe(1, "/metrics").map_err(|failure| failure.to_string())?;
@@ -73,7 +73,7 @@ fn shows(cluster: &Cluster, lines: &[&str]) -> Result<()> {
     })
 }
 
-/// The table in the documentation lists what a node tells, and nothing else.
+/// Checks that the table in the documentation lists exactly the metrics that a node exports.
 fn the_page_has_them_all(cluster: &Cluster) -> Result<()> {
     let (_, text) = cluster.probe(1, "/metrics")?;
     let types = text.lines().filter_map(|line| line.strip_prefix("# TYPE "));

@@ -1,4 +1,4 @@
-//! What a cluster of real processes must do, whole and broken.
+//! End-to-end tests of a cluster of real processes, both healthy and with failures.
 
 mod approval_review;
 mod approvals;

@@ -1,5 +1,5 @@
-//! Who may do what, asked of a running cluster: every call of the API, by a holder of every role, bound in every kind
-//! of place.
+//! Builds the permission matrix against a running cluster: every API call, made with every role, bound at every kind of
+//! scope.
 
 use std::fmt::Write;
 
@@ -21,22 +21,22 @@ const ROLES: [&str; 8] = [
     "Operator",
     "Administrator",
 ];
-/// Where roles are bound. All calls are about the key, or about what it lies in.
+/// The scopes at which roles are bound. Every call targets the key `orders` or a scope that contains it.
 const PLACES: [&str; 4] = ["cluster", "instance:shop", "ring:till", "key:orders"];
 
-/// A call that its caller gets past the check of permissions, if it may make it at all. Whether it is carried out then is
-/// no matter.
+/// An RPC with a sample request that passes the permission check for an authorised caller. Whether the request then
+/// succeeds is irrelevant.
 trait Rule: Rpc {
     /// Makes the call.
     async fn call(client: &Client, world: &World) -> std::result::Result<(), Error>;
 }
 
-/// What the calls are about.
+/// The cluster and helper clients that the sample requests operate on.
 struct World<'a> {
     cluster: &'a Cluster,
-    /// Has every role.
+    /// A client that has every role.
     chief: Client,
-    /// Asks for approvals.
+    /// A client that creates approval requests.
     asker: Client,
 }
 
@@ -45,7 +45,7 @@ impl World<'_> {
         self.chief.status(None).await.unwrap().seal.unwrap()
     }
 
-    /// Somebody has asked for a rotation of the key, which needs approvals.
+    /// Requests a key rotation, which requires approval, and returns the id of the approval request.
     async fn asked(&self) -> String {
         let error = self.asker.rotate_key(of_key()).await.expect_err("a rotation needs approvals");
         error.metadata.get("approval").unwrap_or_else(|| panic!("{error}")).clone()
@@ -333,7 +333,7 @@ rules! { |client, world|
     Rekey => client.rekey(v1::RekeyRequest::default());
     RotateWrappingKey => client.rotate_wrapping_key(v1::RotateWrappingKeyRequest::default());
     EndRenewal => async {
-        // One may be under way already.
+        // Ignore the error: a wrapping-key rotation may already be in progress.
         world.chief.rotate_wrapping_key(Default::default()).await.ok();
         let id = world.seal().await.renewal.expect("a renewal is under way").id;
         client.end_renewal(v1::EndRenewalRequest { id, ..Default::default() }).await
@@ -362,7 +362,7 @@ rules! { |client, world|
         to: v1::MemberChange::Voter.into(),
         ..Default::default()
     });
-    // Whatever else a caller is: it takes the certificate of a node.
+    // This call requires a node certificate, whatever roles the caller has.
     FindMembers => async {
         let pki = world.cluster.pki();
         let (cert, key) = (pki.cert("node-2"), pki.key("node-2"));
@@ -403,11 +403,11 @@ rules! { |client, world|
     Reload => client.reload();
 }
 
-/// Callers, each with what the table calls them.
+/// The clients under test, grouped under their column headings in the permission matrix.
 struct Callers(Vec<(String, Vec<Client>)>);
 
 impl Callers {
-    /// One for each role and place, each at another node, and some without roles.
+    /// Creates a client for each role and scope, spread over the nodes, and some clients without a role.
     fn join(cluster: &Cluster) -> Result<Callers> {
         let mut callers = Vec::new();
         for role in ROLES {
@@ -431,7 +431,7 @@ impl Callers {
         format!("{:<20}{}\n", "", names.collect::<String>())
     }
 
-    /// A line of the table.
+    /// Makes call `R` as every caller, and returns that row of the permission matrix.
     fn row<R: Rule>(&self, world: &World<'_>) -> Result<String> {
         let mut row = format!("{:<20}", R::PATH.rsplit('/').next().unwrap_or_default());
         let (mut anybody, mut refusals) = (false, Vec::new());
@@ -451,7 +451,7 @@ impl Callers {
             }
             let _ = write!(row, " {cell:>13}");
         }
-        // What the state machine or the node says to those who may. Anything else means that the call is wrong.
+        // Authorised calls may be refused, but not as unavailable or invalid: that means the sample request is wrong.
         let is_judged = |error: &Error| {
             !error.reason.is_unavailable() && error.reason != Reason::InvalidArgument
         };
@@ -497,12 +497,11 @@ macro_rules! rows {
     };
 }
 
-/// A letter says that a role permits the call when it is bound there: to the (c)luster, the (i)nstance, the key (r)ing
-/// or the (k)ey. Otherwise the caller is told that it may not (-), that there is no such thing (?), or that it must say
-/// who it is (x).
+/// In the snapshot, a letter means that the role permits the call when bound to the (c)luster, (i)nstance, key (r)ing
+/// or (k)ey. The other symbols are errors: permission denied (-), not found (?) and unauthenticated (x).
 #[test]
 fn every_call_by_every_role_in_every_place() -> Result<()> {
-    // No mail server runs there: a test of a subscription says so.
+    // No mail server runs at this address, which a subscription test will report.
     let binary = binary()?
         .with_env("CONCLAVE__NOTICE__SMTP__HOST", "127.0.0.1")
         .with_env("CONCLAVE__NOTICE__SMTP__FROM", "conclave@example.org");
@@ -530,7 +529,7 @@ fn every_call_by_every_role_in_every_place() -> Result<()> {
         world.chief.register_resource(resource()).await.map_err(harness)?;
         world.chief.set_approval_policy(guard).await.map_err(harness)
     })?;
-    // Something for the policy to accept.
+    // Create a token that is not yet accepted, so that the acceptance call has a target.
     admin.ok(&["token", "create", "asker", "--token-out", "unaccepted.token"])?;
     let rows = conclave_proto::public_calls!(rows callers, &world);
     insta::assert_snapshot!("permissions", callers.head() + &rows);

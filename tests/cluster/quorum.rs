@@ -1,4 +1,4 @@
-//! One node down: everything works. Two down: nothing does, in time, and nothing is lost.
+//! With one of three nodes down everything works. With two down, requests fail promptly and nothing is lost.
 
 use std::time::Duration;
 
@@ -7,11 +7,11 @@ use serde_json::Value;
 
 use crate::common::binary;
 
-/// What the commands without a quorum are given.
+/// The `--timeout` for commands that run without a quorum.
 const TIMEOUT: &str = "3s";
-/// Start of the process and answer come on top.
+/// The time limit for a command to fail: `TIMEOUT` plus process startup and response time.
 const FAILS_WITHIN: Duration = Duration::from_secs(6);
-/// A write whose outcome stayed open, told from all others.
+/// A fixed request id that identifies the write whose outcome is indeterminate.
 const REQUEST: &str = "6b1f8f9e-61a5-4c55-9f0c-2f6f0d6c2a11";
 
 #[test]
@@ -28,7 +28,7 @@ fn one_node_down_all_works_two_down_nothing_is_lost() -> Result<()> {
     }
     let before = keys(&cluster.cli_for(&rest))?;
 
-    // The survivor had led: a write that it has in its own log may still come to be.
+    // The survivor is the old leader, so a write that is only in its log may still be committed later.
     let second = cluster.others(&[first, leader])[0];
     cluster.node(second).kill9()?;
     nothing_works(&cluster, leader)?;
@@ -36,7 +36,7 @@ fn one_node_down_all_works_two_down_nothing_is_lost() -> Result<()> {
     cluster.unseal(second)?;
     nothing_lost(&cluster, &rest, &before)?;
 
-    // The survivor had followed: it knows of no leader any more.
+    // The survivor is a former follower, which no longer knows of any leader.
     let leader = cluster.wait_leader(&rest)?;
     let follower = cluster.others(&[first, leader])[0];
     cluster.node(leader).kill9()?;
@@ -56,7 +56,7 @@ fn one_node_down_all_works_two_down_nothing_is_lost() -> Result<()> {
     Ok(())
 }
 
-/// One command of each kind.
+/// Checks that one command of each kind succeeds.
 fn everything_works(cli: &Cli, alias: &str) -> Result<()> {
     cli.ok(&["key", "create", alias])?;
     let cipher = cli.clone().stdin(b"some data").ok(&["encrypt", alias])?;
@@ -73,8 +73,8 @@ fn everything_works(cli: &Cli, alias: &str) -> Result<()> {
     cli.ok(&update).map(|_| ())
 }
 
-/// Every write and every use fails with exit 3 within its time. Gives the request id to repeat the first
-/// write with.
+/// Checks that every write and key use fails with exit code 3 within its timeout. Returns the request id for retrying
+/// the first write.
 fn nothing_works(cluster: &Cluster, survivor: u32) -> Result<String> {
     let cli = cluster.cli_at(survivor).timeout(TIMEOUT);
     let uses: [&[&str]; 2] =
@@ -104,7 +104,7 @@ fn nothing_works(cluster: &Cluster, survivor: u32) -> Result<String> {
     Ok(repeats.swap_remove(0))
 }
 
-/// A quorum is back: what was there is there, and what failed has not happened.
+/// With a quorum restored, checks that all earlier data is intact and that the failed requests had no effect.
 fn nothing_lost(cluster: &Cluster, up: &[u32], before: &Value) -> Result<()> {
     cluster.wait_leader(up)?;
     for id in up {
@@ -124,8 +124,7 @@ fn json(cli: &Cli, args: &[&str]) -> Result<Output> {
     cli.run(&all)
 }
 
-/// All keys, whole.
-/// All keys, but for when they were used: the cluster hears of that some seconds later.
+/// Lists all keys, omitting `last_used_at`, which is updated a few seconds after a use.
 fn keys(cli: &Cli) -> Result<Value> {
     let mut keys = cli.json(&["key", "list", "--limit", "1000"])?["keys"].take();
     for key in keys.as_array_mut().into_iter().flatten() {

@@ -1,4 +1,4 @@
-//! Any byte of any file of a node flips, and at most one command brings the node back.
+//! Tests that a node recovers, with at most one command, from a bit flip in any of its files.
 
 use std::fs;
 use std::os::unix::fs::DirBuilderExt;
@@ -15,7 +15,7 @@ use super::members;
 use super::restarts::Load;
 use crate::common::binary;
 
-/// From the start of the node; what the text of a promise says.
+/// The promised time limit for a node to recover, measured from its start.
 const BACK_WITHIN: Duration = Duration::from_secs(60);
 
 #[test]
@@ -44,7 +44,7 @@ fn a_node_with_a_flipped_byte_comes_back() -> Result<()> {
     cluster.digests_agree(&cluster.ids()).map(|_| ())
 }
 
-/// Its owner has put an old copy in the place of the data directory.
+/// The node's data directory is rolled back to an old copy, as an administrator might do.
 #[test]
 fn a_node_on_an_old_copy_waits_and_begins_anew_by_one_command() -> Result<()> {
     let mut cluster = Cluster::builder(&binary()?).readmits().start()?;
@@ -90,13 +90,13 @@ fn copy_directory(from: &Path, to: &Path) -> Result<()> {
         if let Some(parent) = copy.parent() {
             fs::DirBuilder::new().recursive(true).mode(0o700).create(parent)?;
         }
-        // With its permissions.
+        // `fs::copy` preserves the file's permissions.
         fs::copy(&file, &copy)?;
     }
     Ok(())
 }
 
-/// Flips a bit. The first tries take the files that matter most.
+/// Flips one bit in a data file. The first attempts target the most important files.
 fn flip(data: &Path, dice: &mut StdRng, number: usize) -> Result<String> {
     let mut files = Vec::new();
     collect(data, &mut files)?;
@@ -109,7 +109,7 @@ fn flip(data: &Path, dice: &mut StdRng, number: usize) -> Result<String> {
     ensure(!files.is_empty(), || format!("there is no {preferred:?}"))?;
     let path = &files[dice.random_range(0..files.len())];
     let mut bytes = fs::read(path)?;
-    // Behind its end a log is blank: nothing is lost with that.
+    // Skip the zero padding after the end of a log, where a flip would damage nothing.
     let used = bytes.iter().rposition(|byte| *byte != 0).map_or(1, |last| last + 1);
     let at = dice.random_range(0..used.min(bytes.len()).max(1));
     bytes[at] ^= 1 << dice.random_range(0..8);
@@ -122,7 +122,7 @@ fn collect(directory: &Path, files: &mut Vec<PathBuf>) -> Result<()> {
         let path = entry?.path();
         match path.is_dir() {
             true => collect(&path, files)?,
-            // The lock is empty, and stays so.
+            // Skip empty files, such as the lock file, which stays empty.
             false if fs::metadata(&path)?.len() > 0 => files.push(path),
             false => {}
         }
@@ -149,7 +149,7 @@ fn comes_back(cluster: &mut Cluster, id: u32, token: &Path, flipped: &str) -> Re
     })
 }
 
-/// Three nodes vote, and this one follows, unsealed.
+/// Checks that there are three voters and that node `id` is an unsealed follower.
 fn is_healthy(asked: &Cli, id: u32) -> std::result::Result<(), String> {
     let status = asked.json(&["status"]).map_err(|error| error.to_string())?;
     let nodes = status["nodes"].as_array().cloned().unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Nodes restart one after the other, and nobody has to be there.
+//! Tests unattended rolling restarts.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
@@ -11,11 +11,11 @@ use conclave_harness::{Cluster, Failure, Result, Scale, ensure};
 
 use crate::common::binary;
 
-/// Longer than any restart.
+/// The client timeout, which is longer than any restart.
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 const GOES_ON_WITHIN: Duration = Duration::from_secs(60);
 
-/// Calls of clients that know all nodes, without a pause. None of them may fail.
+/// Continuous requests from clients that know all nodes. No request may fail.
 pub struct Load {
     over: AtomicBool,
     calls: AtomicU64,
@@ -56,7 +56,7 @@ impl Load {
         Ok(())
     }
 
-    /// Waits until some more calls are answered.
+    /// Waits until several more requests have completed.
     pub fn goes_on(&self, cluster: &Cluster) -> Result<()> {
         let before = self.calls.load(Ordering::Relaxed);
         cluster.wait(GOES_ON_WITHIN, "calls go on", || {
@@ -88,7 +88,7 @@ fn all_nodes_restart_under_load_without_custodians() -> Result<()> {
         }
         Ok(())
     })?;
-    // When all have gone at once, nobody has the keys any more.
+    // After all nodes die at once, no peer holds the wrapping keys, so all of them stay sealed.
     cluster.kill_all()?;
     cluster.start_all()?;
     cluster.wait_leader(&cluster.ids())?;

@@ -1,4 +1,4 @@
-//! A restore loses nothing, revives nothing that a ledger knows as revoked, and says what it cannot know.
+//! Tests that a restore loses nothing, reapplies the revocation log, and reports what it cannot know.
 
 use std::fs;
 use std::path::Path;
@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use crate::common::binary;
 
-/// Ten days pass in each second.
+/// Configuration that makes ten days of cluster time pass per second.
 const FAST_CLOCK: &str = "\n[development]\nenabled = true\nclock_rate = 864000\n";
 const WITHIN: Duration = Duration::from_secs(60);
 
@@ -49,7 +49,7 @@ fn person(cluster: &Cluster, name: &str, role: &str) -> Result<Cli> {
     Ok(cluster.cli().token(&cluster.dir().join(format!("{name}.token"))))
 }
 
-/// Runs a command that waits for an approval, which `approver` then gives.
+/// Checks that the command `asked` is awaiting approval, and approves it as `approver`.
 fn agree(asked: &Output, approver: &Cli) -> Result<()> {
     ensure(asked.code == 4, || asked.describe())?;
     let requests = json(approver, "approval list --state open")?;
@@ -57,7 +57,7 @@ fn agree(asked: &Output, approver: &Cli) -> Result<()> {
     json(approver, &format!("approval approve {id}")).map(drop)
 }
 
-/// Kills all nodes, keeps their ledgers as `ledger-N`, and removes the data of node 1.
+/// Kills all nodes, saves their revocation logs as `ledger-N`, and removes the data of node 1.
 fn lose(cluster: &mut Cluster) -> Result<()> {
     cluster.kill_all()?;
     for id in cluster.ids() {
@@ -82,7 +82,7 @@ fn is_waiting(cli: &Cli) -> Result<bool> {
     Ok(alarms.as_array().into_iter().flatten().any(|alarm| alarm["kind"] == "restore_unconfirmed"))
 }
 
-/// Waits until cluster time, which runs fast, is past the default restore window and the time to reopen an instance.
+/// Waits until accelerated cluster time has passed the default windows for key restore and instance reopening.
 fn pass_the_windows(cluster: &Cluster, cli: &Cli) -> Result<()> {
     let now = || -> Result<i64> {
         let status = json(cli, "status")?;
@@ -143,7 +143,7 @@ fn no_timer_destroys_anything_until_a_restore_is_confirmed() -> Result<()> {
             checks.check(&format!("{way}, {key} in {instance}"), || {
                 let inside = cli.clone().var("CONCLAVE_INSTANCE", instance);
                 all(cli, &[&format!("instance reopen {instance}")])?;
-                // Each key needs at most one of these.
+                // Each key needs at most one of the next two commands, so their exit codes are ignored.
                 run(&inside, &format!("key restore {key}"))?;
                 run(&inside, &format!("key enable {key}"))?;
                 let plain = inside.stdin(ciphertext).ok(&["decrypt"])?;
@@ -192,7 +192,7 @@ fn what_was_revoked_or_protected_after_the_backup_still_is() -> Result<()> {
         "role unbind Reader --principal rita",
         "policy set key:dual --preset dual-delete --yes",
         "key register retained urn:bucket --prevent-deletion",
-        // Release 54ea8e5 refuses a ledger without such a change.
+        // Release 54ea8e5 rejects a revocation log that does not contain a change like this one.
         "key disable new --yes",
     ];
     all(&admin, &changes)?;

@@ -12,7 +12,7 @@ use data_encoding::{BASE64, HEXLOWER};
 use crate::cluster::hierarchy;
 use crate::common::binary;
 
-/// What a caller binds to a ciphertext: no secret, and nobody's business.
+/// Associated data for the test ciphertexts. It is not secret, but must not be stored or logged.
 const ASSOCIATED: &str = "associated data that nobody writes down";
 const PLAINTEXT: &[u8] = b"\x00\xffthe plaintext that nobody else may see \x9f\x80";
 
@@ -35,7 +35,7 @@ fn no_secret_is_in_any_file_of_a_node() -> Result<()> {
     ensure(hits.is_empty(), || format!("secrets in files: {hits:#?}"))
 }
 
-/// A canary that travels as secrets would, if they did: through the log into the state.
+/// Stores a canary string through the Raft log into the state, to prove that the scan would find a leak.
 fn plant(cluster: &Cluster, canary: &str) -> Result<()> {
     let description = format!("{canary} {}", BASE64.encode(canary.as_bytes()));
     let label = format!("hex={}", HEXLOWER.encode(canary.as_bytes()));
@@ -43,7 +43,7 @@ fn plant(cluster: &Cluster, canary: &str) -> Result<()> {
     cluster.cli().ok(&args).map(|_| ())
 }
 
-/// Everything that touches secrets: versions, uses, data keys, tokens, seal, unseal, restart.
+/// Exercises every operation that handles secrets: versions, key uses, data keys, tokens, seal, unseal, restart.
 fn use_everything(cluster: &mut Cluster) -> Result<()> {
     let cli = cluster.cli();
     fs::write(cluster.dir().join("plain"), PLAINTEXT)?;
@@ -57,7 +57,7 @@ fn use_everything(cluster: &mut Cluster) -> Result<()> {
     cli.ok(&["data-key", "one", "--plain-out", "data.key", "--wrapped-out", "data.wrapped"])?;
     cli.ok(&["principal", "create", "app"])?;
     cli.ok(&["token", "create", "app", "--token-out", "app.token"])?;
-    // Refused calls are logged, and must not show what they carried.
+    // Refused requests are logged, and the log must not reveal their contents.
     let tampered = cli.clone().stdin(b"conclave:v1:AAAA").run(&["decrypt"])?;
     ensure(tampered.code == 1, || tampered.describe())?;
     let app = cluster.cli().token(&cluster.dir().join("app.token"));
@@ -79,11 +79,11 @@ fn needles(cluster: &Cluster) -> Result<Needles> {
     for index in 1..=5 {
         shares.push(hierarchy::look_for_share(&mut needles, &cluster.share_file(index))?);
     }
-    // A copy: the scan must see the files as the node left them.
+    // Open a copy, because the scan must see the files exactly as the node left them.
     let copy = cluster.dir().join("opened");
     hierarchy::copy_dir(&cluster.dir().join("node-1/data"), &copy)?;
     let secrets = hierarchy::secrets(&copy, &shares)?;
-    // Root key, one wrapping key, and canary 1 + one 2 + two 3 versions.
+    // Expect the root key, one wrapping key, and the versions of the keys `canary` (1), `one` (2) and `two` (3).
     require(secrets.len() == 8, || format!("{} secrets in the hierarchy", secrets.len()))?;
     for (name, secret) in &secrets {
         needles.add(name, secret)?;
@@ -112,7 +112,7 @@ fn files(cluster: &Cluster) -> Result<Vec<PathBuf>> {
     Ok(files)
 }
 
-/// In log and state of every node the canary is found in each encoding in which it was planted.
+/// Checks that the scan finds the canary, in each planted encoding, in every node's Raft log and state.
 fn planted_is_found(cluster: &Cluster, canary: &[u8]) -> Result<()> {
     let mut needles = Needles::default();
     needles.add("canary", canary)?;
@@ -131,7 +131,7 @@ fn planted_is_found(cluster: &Cluster, canary: &[u8]) -> Result<()> {
     Ok(())
 }
 
-/// Descriptions and labels are in the state, and in no audit record and no log line.
+/// Checks that descriptions and labels, although in the state, appear in no audit record or log line.
 fn nobody_writes_down(cluster: &Cluster, canary: &[u8], files: &[PathBuf]) -> Result<()> {
     let mut needles = Needles::default();
     needles.add("canary", canary)?;

@@ -1,4 +1,4 @@
-//! Audit records arrive elsewhere, each at least once, and a place that takes none holds up nobody.
+//! Tests that audit sinks receive each record at least once, and that a stuck sink blocks nothing else.
 
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
@@ -17,10 +17,10 @@ use crate::common::binary;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// What has arrived at a place.
+/// The bytes that a mock sink has received.
 type Arrived = Arc<Mutex<Vec<u8>>>;
 
-/// Takes whatever comes; if `answer` is not empty, it ends each request with it.
+/// Starts a mock TCP sink that stores all input. It replies to each request with `answer`, unless that is empty.
 fn listen(answer: &'static [u8]) -> Result<(u16, Arrived)> {
     let listener = TcpListener::bind("127.0.0.1:0")?;
     let (port, arrived) = (listener.local_addr()?.port(), Arrived::default());
@@ -39,14 +39,14 @@ fn take(mut stream: TcpStream, answer: &[u8], all: &Arrived) {
     while let Ok(count @ 1..) = stream.read(&mut buffer) {
         let mut all = all.lock();
         all.extend_from_slice(&buffer[..count]);
-        // The last line of a body is the last thing that comes.
+        // A request is complete when the input ends with the last JSON line of its body.
         if !answer.is_empty() && all.ends_with(b"}\n") && stream.write_all(answer).is_err() {
             return;
         }
     }
 }
 
-/// The hashes of all records that a text has in it.
+/// Extracts the hashes of all audit records in `text`.
 fn hashes(text: &str) -> BTreeSet<String> {
     let lines = text.split("{\"about\"").skip(1).filter_map(|rest| {
         let line = format!("{{\"about\"{rest}");
@@ -63,7 +63,7 @@ fn records_arrive_and_a_stuck_place_holds_up_nobody() -> Result<()> {
     fs::write(&token, "let-me-in\n")?;
     let (syslog, by_syslog) = listen(b"")?;
     let (web, by_web) = listen(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n")?;
-    // It takes no connection, once the queue of the system is full, and never an answer.
+    // A stuck sink: it never responds, and refuses connections once the kernel's backlog is full.
     let stuck = TcpListener::bind("127.0.0.1:0")?;
     let sinks = format!(
         "[{{name = \"file\", to = \"file://{}\"}}, {{name = \"log\", to = \"syslog+tcp://127.0.0.1:{syslog}\"}}, \
@@ -81,7 +81,7 @@ fn records_arrive_and_a_stuck_place_holds_up_nobody() -> Result<()> {
     let used = |cluster: &Cluster| cluster.cli_at(1).stdin(b"data").ok(&["encrypt", "orders"]);
     cluster.cli().ok(&["key", "create", "orders"])?;
     used(&cluster)?;
-    // What is recorded while a place cannot be reached, or the node is killed, comes later.
+    // Records that are written while a sink is unreachable, or before the node is killed, are delivered later.
     let aside = kept.path().join("aside");
     fs::create_dir(&aside)?;
     wait_until(PATIENCE, "the file", || fs::metadata(&file).map_err(|error| error.to_string()))?;
@@ -121,7 +121,7 @@ fn records_arrive_and_a_stuck_place_holds_up_nobody() -> Result<()> {
     ensure(web.contains("authorization: bearer let-me-in"), || web.clone())
 }
 
-/// All changes, and the uses on node 1.
+/// Exports the audit log and returns the hashes of all control-plane records and of node 1's key uses.
 fn recorded(cluster: &Cluster, kept: &Path) -> Result<BTreeSet<String>> {
     let export = kept.join("export");
     cluster.cli().ok(&["audit", "export", "--out", &export.to_string_lossy()])?;

@@ -1,4 +1,4 @@
-//! How a new node and a new cluster start, whatever the build and the environment.
+//! Tests that a new node and a new cluster start correctly in any build and environment.
 
 use conclave_core::features::SUPPORTED;
 use conclave_harness::{Cluster, Result, ensure};

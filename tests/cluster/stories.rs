@@ -1,5 +1,5 @@
-//! The life of a key as the two reference services tell it, on real processes whose cluster time passes
-//! many times as fast as the test.
+//! Key lifecycle scenarios from the two reference services (NAVER Cloud KMS and IBM Key Protect), run on real processes
+//! with accelerated cluster time.
 
 use std::path::Path;
 use std::time::Duration;
@@ -12,17 +12,17 @@ use serde_json::Value;
 
 use crate::common::binary;
 
-/// Whatever a story waits for comes within this time of the test.
+/// The real-time limit for any event that a scenario waits for.
 const COMES_WITHIN: Duration = Duration::from_secs(90);
 
-/// A day passes in 4.3 seconds: time enough for the commands in between, also on a busy machine.
+/// A clock rate at which a day passes in 4.3 seconds: enough for the commands in between, even on a busy machine.
 const NAVER_RATE: &str = "20000";
-/// Four hours pass in 144 seconds: what must be too early, is.
+/// A clock rate at which four hours pass in 144 seconds, so that requests meant to be too early reliably are.
 const SLOW_RATE: &str = "100";
-/// 30 days pass in 5.2 seconds, 90 days in 15.6.
+/// A clock rate at which 30 days pass in 5.2 seconds, and 90 days in 15.6.
 const FAST_RATE: &str = "500000";
 
-/// A cluster at a clock rate, and the command line of its administrator in one instance.
+/// Starts a dev cluster at clock rate `rate`, and returns it with an administrator CLI for `instance`.
 fn cluster(work: &Path, rate: &str, instance: &'static str) -> Result<(Dev, Cli)> {
     let mut dev = Dev::spawn(&binary()?, &work.join("d"), &["--clock-rate", rate])?;
     dev.wait_ready()?;
@@ -35,7 +35,7 @@ fn key(cli: &Cli, name: &str) -> Result<Value> {
     Ok(cli.json(&["key", "show", name])?["key"].take())
 }
 
-/// Waits until a key looks as it should.
+/// Waits until the key satisfies the predicate `is`, and returns the key.
 fn wait_key(cli: &Cli, name: &str, what: &str, is: impl Fn(&Value) -> bool) -> Result<Value> {
     wait_until(COMES_WITHIN, &format!("{name}: {what}"), || {
         let key = key(cli, name).map_err(|failure| failure.to_string())?;
@@ -55,7 +55,7 @@ fn state_is(key: &Value, state: &str) -> Result<()> {
     ensure(key["state"] == state, || format!("expected {state}: {key}"))
 }
 
-/// The own switches, and what follows from them and the key.
+/// Checks each version's `(enabled, usable)` flags. `usable` also depends on the key's state.
 fn versions_are(key: &Value, expected: &[(bool, bool)]) -> Result<()> {
     let versions = key["versions"].as_array().cloned().unwrap_or_default();
     let seen: Vec<_> = versions
@@ -65,7 +65,7 @@ fn versions_are(key: &Value, expected: &[(bool, bool)]) -> Result<()> {
     ensure(seen == expected, || format!("expected {expected:?}: {key}"))
 }
 
-/// The command line of somebody who may purge in an instance, and nothing else.
+/// Returns a CLI for a principal whose only permission is to purge keys in the instance.
 fn purger(cli: &Cli, work: &Path) -> Result<Cli> {
     let file = work.join("purger.token");
     if !file.exists() {
@@ -77,7 +77,7 @@ fn purger(cli: &Cli, work: &Path) -> Result<Cli> {
     Ok(cli.clone().token(&file))
 }
 
-/// After the end of a key every call answers as for one that never was.
+/// Checks that every request for a purged key gets the same response as for a key that never existed.
 fn nothing_is_left(cli: &Cli, purger: &Cli, id: &str, cipher: &[u8]) -> Result<()> {
     let reads = ["show", "versions", "history", "impact"];
     let moves = ["rotate", "enable", "cancel-deletion", "restore"];
@@ -102,14 +102,14 @@ fn navers_story() -> Result<()> {
     let (mut dev, cli) = cluster(work.path(), NAVER_RATE, "naver")?;
     cli.ok(&["instance", "create", "naver", "--preset", "scheduled"])?;
 
-    // Versions 1 to 3, a ciphertext of each of the first two.
+    // Create versions 1 to 3, and a ciphertext under each of the first two.
     let id = cli.json(&["key", "create", "orders"])?["key"]["id"].as_str().unwrap().to_owned();
     let first = cli.clone().stdin(b"one").ok(&["encrypt", "orders"])?.stdout;
     cli.ok(&["key", "rotate", "orders"])?;
     let second = cli.clone().stdin(b"two").ok(&["encrypt", "orders"])?.stdout;
     cli.ok(&["key", "rotate", "orders"])?;
 
-    // Version 1 off, a rotation due in two days, the key off: the rotation comes all the same.
+    // Disable version 1, schedule a rotation in two days, and disable the key. The rotation must still happen.
     cli.ok(&["key", "version-disable", "orders", "1"])?;
     cli.ok(&["key", "policy", "orders", "--rotate-every", "2d"])?;
     cli.ok(&["key", "disable", "orders", "--yes"])?;
@@ -118,7 +118,7 @@ fn navers_story() -> Result<()> {
     versions_are(&key, &[(false, false), (true, false), (true, false), (true, false)])?;
     cli.ok(&["key", "policy", "orders", "--rotate-every", "off"])?;
 
-    // Requested, taken back, enabled: each version is what it was.
+    // Request deletion, cancel it, and enable the key: each version keeps its previous enabled flag.
     let key = cli.json(&["key", "delete", "orders", "--yes"])?["key"].take();
     state_is(&key, "PendingDeletion")?;
     cli.clone().stdin(&second).refused(&["decrypt"], 1, "KEY_STATE")?;
@@ -132,13 +132,13 @@ fn navers_story() -> Result<()> {
     let plain = cli.clone().stdin(&second).ok(&["decrypt"])?;
     ensure(plain.stdout == b"two", || plain.describe())?;
 
-    // Requested and done at once: nothing is left.
+    // Request deletion and execute it immediately: nothing of the key remains.
     cli.ok(&["key", "delete", "orders", "--yes"])?;
     let gone = cli.json(&["key", "delete-now", "orders", "--yes"])?;
     ensure(gone["key"].is_null() && gone["purged"] == true, || gone.to_string())?;
     nothing_is_left(&cli, &purger(&cli, work.path())?, &id, &second)?;
 
-    // The alias is free. This one waits out its 72 hours.
+    // The alias can be reused. This second key is deleted only after its 72-hour grace period.
     let other = cli.json(&["key", "create", "orders"])?["key"].take();
     ensure(other["id"] != id.as_str(), || "an id was used twice".to_owned())?;
     cli.ok(&["key", "delete", "orders", "--yes"])?;
@@ -153,7 +153,7 @@ fn key_protects_story() -> Result<()> {
     let (mut dev, cli) = cluster(work.path(), SLOW_RATE, "kp")?;
     cli.ok(&["instance", "create", "kp", "--preset", "soft-delete"])?;
 
-    // Deleted, and restored: not at once, but within 30 days.
+    // Delete and restore a key. Restoring is refused at first, then allowed for up to 30 days.
     let id = cli.json(&["key", "create", "orders"])?["key"]["id"].as_str().unwrap().to_owned();
     let cipher = cli.clone().stdin(b"kept").ok(&["encrypt", "orders"])?.stdout;
     let deleted = cli.json(&["key", "delete", "orders", "--yes"])?["key"].take();
@@ -166,7 +166,7 @@ fn key_protects_story() -> Result<()> {
 
     registrations_block(&cli)?;
 
-    // Deleted again: purged by KeyPurge alone, and not before four hours are over.
+    // Delete the key again. Only the KeyPurge role may purge it, and only after four hours.
     cli.ok(&["key", "delete", "orders", "--yes"])?;
     cli.refused(&["key", "purge", &id, "--yes"], 1, "PERMISSION_DENIED")?;
     let early = purger(&cli, work.path())?;
@@ -183,7 +183,7 @@ fn key_protects_story() -> Result<()> {
     })?;
     nothing_is_left(&cli, &purger, &id, &cipher)?;
 
-    // Nobody purges this one: the material goes after 30 days, the rest after 90.
+    // Without a manual purge, the key material is erased after 30 days and the rest of the key after 90.
     cli.ok(&["key", "create", "left"])?;
     cli.ok(&["key", "delete", "left", "--yes"])?;
     let erased = |key: &Value| key["versions"][0]["material"] == "erased";
@@ -195,7 +195,7 @@ fn key_protects_story() -> Result<()> {
     ensure(ended.success(), || format!("dev ended with {ended}"))
 }
 
-/// Restores a key; for 30 seconds of cluster time after its deletion it is too early.
+/// Restores a key, retrying because a restore is refused for 30 seconds of cluster time after deletion.
 fn restore(cli: &Cli, name: &str) -> Result<()> {
     wait_until(COMES_WITHIN, &format!("{name} restored"), || {
         let out = cli.run(&["key", "restore", name, "-o", "json"]).map_err(|f| f.to_string())?;
@@ -204,7 +204,7 @@ fn restore(cli: &Cli, name: &str) -> Result<()> {
     state_is(&key(cli, name)?, "Enabled")
 }
 
-/// Registrations block a deletion, force removes them, retention stands.
+/// Registrations block a deletion unless it is forced. A retention registration blocks even a forced one.
 fn registrations_block(cli: &Cli) -> Result<()> {
     let bucket = "crn:v1:bucket";
     cli.ok(&["key", "create", "guarded"])?;
@@ -229,7 +229,7 @@ fn a_server_that_is_not_for_development_refuses_time_that_was_sped_up() -> Resul
     dev.terminate()?;
     let config = file.nodes[0].config.to_string_lossy().into_owned();
     let cli = Cli::new(binary()?, work.path());
-    // The flag away, the rate with it.
+    // Without development mode, an accelerated clock rate is rejected.
     let out = cli.clone().var("CONCLAVE__DEVELOPMENT__ENABLED", "false").run(&[
         "server",
         "--config",

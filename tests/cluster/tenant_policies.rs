@@ -1,4 +1,4 @@
-//! A tenant's approval policy protects the tenant's keys, and holds up nobody else.
+//! Tests that a tenant's approval policy protects that tenant's keys and blocks no one else.
 
 use std::fs;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use crate::common::{binary, waits};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// One node, on which a day passes in two seconds if `fast`, with the instance `shop` and its Managers.
+/// Starts one node with the instance `shop` and its Managers. If `fast`, a day passes in two seconds.
 fn shop(fast: bool, managers: &[&str]) -> Result<Cluster> {
     let clock = if fast { "\n[development]\nenabled = true\nclock_rate = 43200\n" } else { "" };
     let cluster = Cluster::builder(&binary()?).members(1).extra(clock).start()?;
@@ -84,7 +84,7 @@ fn a_policy_that_nobody_can_meet_is_listed_raises_an_alarm_and_delays_nothing_ou
     })
 }
 
-/// IBM's SDK sets `dualAuthDelete` with the call that this verb makes.
+/// `policy set --preset dual-delete` makes the same call that IBM's SDK uses to set `dualAuthDelete`.
 #[test]
 fn dual_authorization_of_a_tenant_delays_nothing_outside() -> Result<()> {
     let cluster = shop(false, &["tina", "tom"])?;
@@ -101,7 +101,7 @@ fn custodians_recover_a_request_that_expires_before_their_delay() -> Result<()> 
     ok(&admin, "principal disable tom")?;
     let shown =
         |id: &str| Ok(ok(&admin, &format!("approval show {id}"))?["approval_request"].take());
-    // The request lives for two seconds here. On a busy machine it can expire before the first share is given.
+    // Retry: the request expires after two seconds, which on a busy machine can be before the first share.
     let id = cluster.wait(PATIENCE, "the start of a recovery", || {
         let start = || -> Result<String> {
             let id = request(&tina, "key delete mine --yes")?;

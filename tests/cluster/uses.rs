@@ -1,5 +1,5 @@
-//! The journal of uses on real nodes: `kill -9` in the middle of a load loses no record of what was
-//! answered, and the chain goes on in the next life.
+//! Tests the data-plane audit log on real nodes: `kill -9` under load loses no record of a completed request, and the
+//! hash chain continues after the restart.
 
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -18,11 +18,11 @@ use conclave_harness::{Cluster, Failure, Result, Scale, ensure, wait_until};
 
 use crate::common::binary;
 
-/// Bytes of the header of a segment, see docs/formats.md.
+/// The size of a segment header in bytes; see docs/formats.md.
 const HEADER: usize = 180;
-/// Connections: more than a node has threads, so that each of its journals is written.
+/// The number of connections: more than a node has workers, so that every worker's journal is written.
 const CLIENTS: usize = 16;
-/// Plaintexts are told by their size, which is bounded.
+/// The maximum plaintext size. The test identifies each request by the size of its plaintext.
 const LONGEST: u64 = 60_000;
 
 #[test]
@@ -43,7 +43,7 @@ fn kill_9_loses_no_record_of_an_answer() -> Result<()> {
         cluster.node(victim).kill9()?;
         answered.extend(load.stop()?);
         let recorded = encrypted(&records(cluster.node(victim).dir())?);
-        // After 60 000 operations each size comes once more.
+        // Sizes repeat after 60 000 operations, so count the occurrences of each size.
         let mut wanted = BTreeMap::<u64, usize>::new();
         answered.iter().for_each(|size| *wanted.entry(*size).or_default() += 1);
         let is_lost = |(size, count): &(&u64, &usize)| recorded.get(size).is_none_or(|r| r < count);
@@ -64,7 +64,7 @@ fn kill_9_loses_no_record_of_an_answer() -> Result<()> {
     Ok(())
 }
 
-/// Whoever shows nothing is refused, and leaves a record; so does a node that stops in order.
+/// Checks that a refused unauthenticated request leaves one audit record, which survives a graceful shutdown.
 fn a_stranger_is_recorded(cluster: &mut Cluster, node: u32) -> Result<()> {
     let stranger = cluster.cli_bare(&[node]);
     stranger.refused(&["encrypt", "used"], 1, "UNAUTHENTICATED")?;
@@ -77,7 +77,7 @@ fn a_stranger_is_recorded(cluster: &mut Cluster, node: u32) -> Result<()> {
     ensure(refused == 1, || format!("{refused} records of one refused call"))
 }
 
-/// Clients that encrypt on one node without a pause, each plaintext of a size of its own.
+/// Clients that encrypt continuously on one node, using a different plaintext size for each request.
 struct Load {
     stop: Arc<AtomicBool>,
     answered: Arc<Mutex<Vec<u64>>>,
@@ -120,7 +120,7 @@ impl Load {
         self.answered.lock().len()
     }
 
-    /// The sizes of what was answered.
+    /// Stops the clients and returns the plaintext sizes of all successful requests.
     fn stop(self) -> Result<Vec<u64>> {
         self.stop.store(true, Ordering::SeqCst);
         let joined = self.thread.join();
@@ -129,7 +129,7 @@ impl Load {
     }
 }
 
-/// How many records of an Encrypt that was done there are of each size.
+/// Counts the audit records of successful `Encrypt` requests by plaintext size.
 fn encrypted(records: &[Vec<Use>]) -> BTreeMap<u64, usize> {
     let mut sizes = BTreeMap::new();
     let done = |record: &&Use| {
@@ -142,7 +142,7 @@ fn encrypted(records: &[Vec<Use>]) -> BTreeMap<u64, usize> {
     sizes
 }
 
-/// The records of each segment of a node that does not run. They must follow each other.
+/// Reads the records of each audit segment of a stopped node, and checks that they are consecutive.
 fn records(node: &Path) -> Result<Vec<Vec<Use>>> {
     let mut names: Vec<_> = fs::read_dir(node.join("data/audit"))?
         .map(|entry| entry.map(|entry| entry.path()))
@@ -161,7 +161,7 @@ fn records(node: &Path) -> Result<Vec<Vec<Use>>> {
         while at < bytes.len() {
             let frame = match read_frame(&bytes[at - LINK_BYTES..]) {
                 Ok(frame) => frame,
-                // The last write was cut off: its answers never left. The next start cuts it away.
+                // A torn last write, whose responses were never sent. The next start truncates it.
                 Err(FrameError::Short) => break,
                 Err(error) => {
                     return Err(Failure::violation(format!("{}: {error}", name.display())));

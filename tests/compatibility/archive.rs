@@ -7,7 +7,7 @@ use std::io::{Error, Result};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-/// A gzip header for deflate without optional fields starts with these bytes, and has ten.
+/// The first bytes of a gzip header for deflate without optional fields. The whole header is ten bytes long.
 const GZIP_MAGIC: [u8; 4] = [0x1f, 0x8b, 8, 0];
 const GZIP_HEADER_BYTES: usize = 10;
 const BLOCK_BYTES: usize = 512;

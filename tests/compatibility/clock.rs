@@ -18,7 +18,7 @@ const SOURCE: &str =
 static LIBRARY: LazyLock<std::result::Result<PathBuf, String>> =
     LazyLock::new(|| compile().map_err(|error| format!("cannot compile {SOURCE}: {error}")));
 
-/// The program under test, with a wall clock that shows `unix_s` now and runs on from there.
+/// Returns the binary under test, with its wall clock shifted to start running from `unix_s`.
 pub fn binary_at(unix_s: i64) -> Result<Binary> {
     let library = LIBRARY.clone().map_err(Failure::harness)?;
     #[allow(clippy::disallowed_methods, reason = "the offset is from the real clock")]
@@ -32,7 +32,7 @@ fn compile() -> std::io::Result<PathBuf> {
     std::fs::create_dir_all(folder)?;
     // Renamed into place, because another test run may be using the library.
     let fresh = folder.join(format!("shifted_clock.{}", std::process::id()));
-    // `cc` is the linker that Rust itself needs.
+    // `cc` is always available, because Rust needs it as its linker.
     let compiled =
         Command::new("cc").args(["-shared", "-fPIC", SOURCE, "-ldl", "-o"]).arg(&fresh).output()?;
     if !compiled.status.success() {

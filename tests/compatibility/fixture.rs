@@ -20,7 +20,7 @@ const LOCK_WITHIN: Duration = Duration::from_secs(900);
 /// How the nodes of a fixture were stopped.
 #[derive(Clone, Copy)]
 pub enum Stop {
-    /// SIGTERM. The shares are plain text.
+    /// Stopped with SIGTERM. The fixture's shares are unencrypted.
     Clean,
     /// `kill -9`: the last changes are only in the logs. The shares are encrypted with age.
     Killed,
@@ -34,11 +34,11 @@ pub struct Fixture {
     pub name: String,
     /// The format of the data directories.
     pub data_format: u32,
-    /// The node that led last.
+    /// The id of the node that was the last leader.
     pub leader: u32,
     /// Commands that need no running cluster.
     pub file_probes: Vec<Probe>,
-    /// Commands for the restarted cluster, in order. The last ones change it.
+    /// Commands to run in order against the restarted cluster. The last ones modify its state.
     pub cluster_probes: Vec<Probe>,
     /// The folder with the shares of the file `backup`, if the release had backups.
     pub backup_shares: Option<String>,
@@ -49,7 +49,7 @@ pub struct Fixture {
     network: [u8; 2],
     /// The folder in which the fixture was made.
     origin: String,
-    /// When the nodes were stopped.
+    /// When the nodes were stopped, in Unix seconds.
     clock_s: i64,
 }
 
@@ -57,7 +57,7 @@ pub struct Fixture {
 pub struct Unpacked {
     /// The stopped cluster, with plain shares in `shares/`.
     pub cluster: Cluster,
-    // Dropped after the nodes.
+    // Locks the fixture's addresses. Declared last, so that it is dropped after the nodes.
     _addresses: TcpListener,
 }
 
@@ -123,7 +123,7 @@ impl Fixture {
     }
 }
 
-/// Does what custodians do: decrypts each `share-N.age` in a folder to `share-N.txt`.
+/// Decrypts each `share-N.age` in a folder to `share-N.txt`, as the custodians would.
 pub fn decrypt_shares(folder: &Path) -> Result<()> {
     for index in 1..=5 {
         let encrypted = folder.join(format!("share-{index}.age"));

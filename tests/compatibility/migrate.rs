@@ -1,5 +1,5 @@
-//! `conclave migrate data` on the directories that release 05cb57e wrote. `opens.rs` compares the migrated data with what
-//! that release showed.
+//! Tests `conclave migrate data` on the directories that release 05cb57e wrote. The tests that open every fixture
+//! compare the migrated data with that release's output.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -40,7 +40,7 @@ impl Workspace {
         self.path(OLD).join(name)
     }
 
-    /// Runs the command, and checks that the old directory stays as it is.
+    /// Runs `migrate data`, and checks that the old directory is unchanged.
     fn migrate(&self, args: &[&str]) -> Result<Output> {
         let before = contents(&self.path(OLD))?;
         let args = [&["migrate", "data", "--from", OLD, "-o", "json"], args].concat();
@@ -49,7 +49,7 @@ impl Workspace {
         Ok(output)
     }
 
-    /// Checks that the command names this cause and a next step, and writes nothing.
+    /// Checks that the migration fails with this cause and a suggested fix, and writes nothing.
     fn is_refused(&self, cause: &str) -> Result<Value> {
         let before = contents(&self.path("target"))?;
         let output = self.migrate(&["--data-dir", NEW])?;
@@ -65,7 +65,7 @@ impl Workspace {
     }
 }
 
-/// Every file and folder below `folder`; a folder has no bytes.
+/// Reads all files and folders under `folder` recursively. Folders map to empty contents.
 fn contents(folder: &Path) -> Result<BTreeMap<PathBuf, Vec<u8>>> {
     let mut found = BTreeMap::new();
     for entry in fs::read_dir(folder)? {
@@ -167,7 +167,7 @@ fn an_incomplete_last_write_is_discarded_only_on_request() -> Result<()> {
 #[test]
 fn a_directory_in_use_is_refused() -> Result<()> {
     let workspace = Workspace::new(Stop::Clean)?;
-    // The lock that a node holds.
+    // Take the lock that a running node would hold.
     let lock = File::create(workspace.old_file("LOCK"))?;
     lock.lock()?;
     workspace.is_refused("is in use by a running node").map(drop)
@@ -206,7 +206,7 @@ fn a_node_on_format_1_names_the_command_and_changes_nothing() -> Result<()> {
     let mut unpacked = Fixture::of(RELEASE, Stop::Clean)?.cluster()?;
     let cluster = &mut unpacked.cluster;
     let (data, config) = (cluster.dir().join(OLD), cluster.node(1).config_file());
-    // A node that took this for damage would discard the other files.
+    // If a node mistook the missing `node.json` for corruption, it would discard the other files.
     fs::remove_file(data.join("node.json"))?;
     let before = contents(&data)?;
     let server = ["server", "--config", config.to_str().unwrap()];
@@ -240,7 +240,7 @@ fn dev_refuses_a_folder_of_format_1_and_changes_nothing() -> Result<()> {
     ensure(files()? == before, || "the folder has changed".into())
 }
 
-/// The steps of `docs/operations/migrate.md`, then what a cluster must be able to do afterwards.
+/// Follows the steps of `docs/operations/migrate.md`, then checks that the cluster is fully usable.
 #[test]
 fn the_other_nodes_join_and_the_cluster_is_fully_usable() -> Result<()> {
     let mut unpacked = Fixture::of(RELEASE, Stop::Killed)?.cluster()?;

@@ -1,5 +1,5 @@
-//! What a release stored opens whole in this build. `tests/fixtures/releases/README.md` describes the
-//! fixtures.
+//! Tests that this build can fully open data stored by earlier releases. `tests/fixtures/releases/README.md` describes
+//! the fixtures.
 
 mod archive;
 mod clock;

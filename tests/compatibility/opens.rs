@@ -1,4 +1,4 @@
-//! This build opens every fixture and shows what the release itself showed.
+//! Tests that this build opens every fixture and produces the same output as the release that wrote it.
 
 use std::fs;
 use std::time::Duration;
@@ -61,7 +61,7 @@ fn backups_restore_with_their_ledger() -> Result<()> {
     ensure(restored > 0, || "no fixture has a backup".to_owned())
 }
 
-/// Unlike release 54ea8e5, a restore holds deletions, voids requests, and tells a lost version from tampering.
+/// Adjusts 54ea8e5's expected output: a restore holds deletions, voids requests, and reports lost versions as such.
 fn by_the_restore_rule(command: &str, expected: &mut Value) {
     for key in items(expected, "keys").filter(|key| key["state"] == "Destroyed") {
         for time in ["restore_until", "material_erases_at", "purge_at"] {
@@ -153,7 +153,7 @@ fn takes_writes(admin: &Cli) -> Result<()> {
     ensure(plain.stdout == b"data", || plain.describe())
 }
 
-/// In 54ea8e5, the policies of these keys made every new Operator wait for their approvers.
+/// Regression check: in 54ea8e5, these keys' policies made every new Operator wait for the keys' approvers.
 fn tenant_policies_delay_nothing(cluster: &Cluster, admin: &Cli) -> Result<()> {
     for alias in ["dual", "guarded"] {
         let id = admin.json(&["key", "show", alias])?["key"]["id"].take();
@@ -171,7 +171,7 @@ fn tenant_policies_delay_nothing(cluster: &Cluster, admin: &Cli) -> Result<()> {
     admin.ok(&["role", "bind", "Operator", "--principal", "new-operator"]).map(drop)
 }
 
-/// Release 05cb57e kept an audit log but could not show it, so its fixtures have no such probe.
+/// Checks the audit log directly. Release 05cb57e had no command to show it, so its fixtures have no probe for it.
 fn audit_log_is_kept(admin: &Cli) -> Result<()> {
     let times = |list: &Value| -> Vec<Value> {
         list.as_array().into_iter().flatten().map(|entry| entry["at"].clone()).collect()
@@ -182,8 +182,8 @@ fn audit_log_is_kept(admin: &Cli) -> Result<()> {
     ensure(is_kept, || format!("the history has {history:?}, the audit log {audited:?}"))
 }
 
-/// A read works out due timers on a copy of the key, even if the cluster has lost their schedule.
-/// Only an audit record shows that a timer has really run.
+/// Checks for the audit record of each timer, the only proof that it really ran: a read applies due timers to a copy of
+/// the key even if the cluster has lost their schedule.
 fn timers_run(cluster: &Cluster, admin: &Cli) -> Result<()> {
     let timers = [
         ("expiring", "ExpiryReached"),

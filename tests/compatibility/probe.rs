@@ -1,4 +1,4 @@
-//! Repeats a command that a release ran, and compares the results.
+//! Reruns a command recorded with an earlier release, and compares the results.
 
 use std::fs;
 use std::path::Path;
@@ -7,17 +7,17 @@ use conclave_harness::{Cli, Result, ensure, require};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-/// Stands for a value that differed between two runs of the release, such as a new id.
+/// The placeholder for a value that differed between two runs of the release, such as a new id.
 const VARIES: &str = "(varies)";
 
-/// A command, and what the release answered.
+/// A CLI command, with the exit code and output that an earlier release produced for it.
 #[derive(Clone, Deserialize)]
 pub struct Probe {
     args: Vec<String>,
     exit: i32,
-    /// Null if the command prints no JSON.
+    /// The expected JSON output, or null if the command prints no JSON.
     json: Value,
-    /// The command writes the bytes of this file to the file `out`.
+    /// If set, the fixture file whose bytes the command must write to the file `out`.
     out: Option<String>,
 }
 
@@ -86,7 +86,7 @@ impl Probe {
     }
 }
 
-/// Adds the differences to `found`. Objects may have gained fields; everything else must be equal.
+/// Adds the differences between `old` and `new` to `found`. Objects may gain fields; all else must be equal.
 fn compare(path: &str, old: &Value, new: &Value, found: &mut Vec<String>) {
     match (old, new) {
         (Value::Object(old), Value::Object(new)) => {
@@ -108,12 +108,12 @@ fn compare(path: &str, old: &Value, new: &Value, found: &mut Vec<String>) {
     }
 }
 
-/// Whether a field describes the command of a request for approvals in words, which a release may improve. The digest
-/// beside it shows that the command is the same.
+/// Returns whether a field is the prose description of an approval request's command, which releases may reword. The
+/// accompanying digest shows that the command is the same.
 fn is_prose(path: &str) -> bool {
     let of_request = path.starts_with(".approval_request.") || path.starts_with(".requests[");
     let is_description = path.ends_with(".description") && !path.contains(".outcome.");
-    // `approval verify` has the words in `command`.
+    // `approval verify` prints the description in the field `command`.
     (of_request && is_description) || path == ".command"
 }
 

@@ -1,4 +1,4 @@
-//! Credentials that are missing, unknown, revoked or over, and rights that are not there.
+//! Tests of missing, unknown, revoked and expired credentials, and of missing permissions.
 
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant, SystemTime};
@@ -11,11 +11,11 @@ use rcgen::{CertificateParams, ExtendedKeyUsagePurpose, Issuer, KeyPair, SanType
 use crate::common::binary;
 use crate::inputs::table::{all_refused, write, wrong};
 
-/// The shortest life that a token may have.
+/// The minimum lifetime of a token.
 const SHORTEST_TTL: &str = "60s";
-/// Life of a certificate that ends while its connection lasts.
+/// The lifetime of a certificate that expires while its connection is still open.
 const BRIEF: Duration = Duration::from_secs(6);
-/// A right ends when its time is over, not noticeably later.
+/// The time limit for access to be refused on expiry, which must not happen noticeably late.
 const ENDS_WITHIN: Duration = Duration::from_secs(80);
 
 #[test]
@@ -57,7 +57,7 @@ fn credentials_that_do_not_count() -> Result<()> {
     all_refused(&cluster, &app, &denied)?;
     let outsider = cluster.cli().token(&file("nobody.token"));
     let out = outsider.run(&["encrypt", "guarded", "plain", "--out", "x", "-o", "json"])?;
-    // Somebody without any right on a key does not even learn that it exists.
+    // A caller without any permission on a key must not even learn that the key exists.
     let error = out.error()?;
     let hidden = error["reason"] == "NOT_FOUND" || error["reason"] == "PERMISSION_DENIED";
     ensure(out.code == 1 && hidden, || out.describe())?;
@@ -86,7 +86,7 @@ fn credentials_that_do_not_count() -> Result<()> {
     ensure(is_told, || refused.to_string())
 }
 
-/// A caller whose certificate ends soon, and who keeps to one connection: what it is told in the end.
+/// Spawns a caller that uses one connection until its certificate expires. The thread returns the final error.
 fn brief_certificate(cluster: &Cluster) -> Result<JoinHandle<Result<Error>>> {
     let uri = format!("conclave://{}/principal/brief", cluster.name());
     cluster.cli().ok(&["principal", "create", "brief", "--cert-san", &uri])?;
@@ -134,7 +134,7 @@ fn not_a_credential(cluster: &Cluster) -> Result<()> {
     let show = ["key", "show", "guarded"];
     let row = [wrong("nothing shown", &show, "UNAUTHENTICATED", "")];
     all_refused(cluster, &cluster.cli().anonymous(), &row)?;
-    // The right form, a wrong secret: the last characters of the administrator's own, changed.
+    // Well-formed tokens with a wrong secret: the administrator's token with one character changed.
     let token = std::fs::read_to_string(cluster.token_file())?;
     let token = token.trim_end();
     for place in [token.len() - 1, token.len() - 20, 8] {
@@ -146,7 +146,7 @@ fn not_a_credential(cluster: &Cluster) -> Result<()> {
         ensure(out.code != 0, || out.describe())?;
         out.error()?;
     }
-    // A certificate of the cluster's own authority that names nobody who is known.
+    // A certificate from the cluster's own CA that names an unknown principal.
     cluster.pki().issue_principal("ghost")?;
     let (cert, key) = (cluster.pki().cert("ghost"), cluster.pki().key("ghost"));
     let ghost = cluster.cli().certificate(&cert, &key);

@@ -1,4 +1,4 @@
-//! Ciphertexts that were changed, cut, mixed up, or belong to somebody else.
+//! Tests of ciphertexts that were modified, truncated or mixed up, or that belong to another owner.
 
 use conclave_formats::ciphertext::bytes_of_text;
 use conclave_formats::limits::HEADER_LEN;
@@ -7,7 +7,7 @@ use conclave_harness::{Cli, Cluster, Result, ensure};
 use crate::common::binary;
 use crate::inputs::table::{all_refused, read, write, wrong};
 
-/// More than one chunk of the stream form.
+/// A plaintext size that spans more than one chunk of the streaming format.
 const LARGE: usize = 200 * 1024;
 
 #[test]
@@ -80,14 +80,14 @@ fn changed_ciphertexts_are_refused_and_leave_nothing() -> Result<()> {
     same_answer_for_tag_and_data(&cluster, &cli)
 }
 
-/// Every byte of a small ciphertext, flipped.
+/// Flips each byte of a small ciphertext in turn, and checks that decryption fails.
 fn flipped_bytes(cluster: &Cluster, cli: &Cli) -> Result<()> {
     let whole = read(cluster, "bin")?;
     for place in 0..whole.len() {
         let mut bytes = whole.clone();
         bytes[place] ^= 1;
         let out = cli.clone().stdin(&bytes).run(&["decrypt", "--out", "x", "-o", "json"])?;
-        // In the header the flipped byte may name another key, version or format: also a refusal.
+        // A flipped header byte may select another key, version or format, which fails with a different reason.
         let error = out.error().map_err(|failure| failure.context(format!("byte {place}")))?;
         let expected = place < HEADER_LEN || error["reason"] == "CIPHERTEXT_INVALID";
         ensure(out.code == 1 && expected, || format!("byte {place}: {}", out.describe()))?;
@@ -104,7 +104,7 @@ fn flipped_bytes(cluster: &Cluster, cli: &Cli) -> Result<()> {
     ensure(out.code == 1, || out.describe())
 }
 
-/// A stream that is cut, extended, or has a byte flipped: nothing of it is kept.
+/// Checks that decrypting a truncated, extended or modified stream leaves no output file.
 fn broken_streams(cluster: &Cluster, cli: &Cli) -> Result<()> {
     let whole = read(cluster, "stream")?;
     let mut broken = Vec::new();
@@ -124,7 +124,7 @@ fn broken_streams(cluster: &Cluster, cli: &Cli) -> Result<()> {
         out.error().map_err(|failure| failure.context(&what))?;
         ensure(out.code == 1, || format!("{what}: {}", out.describe()))?;
         ensure(!cluster.dir().join("x").exists(), || format!("{what} left a file"))?;
-        // Nor a part of it under a temporary name.
+        // No partial output may remain under a temporary name either.
         let left: Vec<_> = std::fs::read_dir(cluster.dir())?
             .filter_map(|entry| entry.ok()?.file_name().into_string().ok())
             .filter(|name| name.starts_with("x") || name.starts_with(".x"))
@@ -134,7 +134,7 @@ fn broken_streams(cluster: &Cluster, cli: &Cli) -> Result<()> {
     Ok(())
 }
 
-/// Nobody learns from the answer whether the tag or the associated data was wrong.
+/// Checks that the error does not reveal whether the tag or the associated data was wrong.
 fn same_answer_for_tag_and_data(cluster: &Cluster, cli: &Cli) -> Result<()> {
     let mut tampered = read(cluster, "bin")?;
     *tampered.last_mut().unwrap() ^= 1;

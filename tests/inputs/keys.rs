@@ -1,4 +1,4 @@
-//! Keys that are unknown, disabled or taken; request ids used twice; a sealed cluster; too many bytes.
+//! Tests of unknown, disabled and duplicate keys, reused request ids, a sealed cluster and oversized input.
 
 use std::time::Duration;
 
@@ -82,7 +82,7 @@ fn wrong_uses_of_keys_are_refused_and_change_nothing() -> Result<()> {
     sealed(&cluster)
 }
 
-/// Past the command line, the node itself refuses.
+/// Bypasses the CLI to check that the node itself rejects oversized requests.
 fn too_large_on_the_wire(cluster: &Cluster) -> Result<()> {
     let access = Access::new(cluster, &cluster.ids());
     block_on(async {
@@ -119,7 +119,7 @@ fn request_id_reused(cluster: &Cluster) -> Result<()> {
     let nobody = ["--request-id", zeros, "key", "create", "zeros"];
     let refused = cluster.cli().run(&nobody)?;
     ensure(refused.code == 2, || refused.describe())?;
-    // As an error prints it for repeating.
+    // Use the `ID@INDEX` form that an error message prints for retries.
     let repeat = format!("{REQUEST}@{}", made["log_index"]);
     let first = ["--request-id", &repeat, "key", "create", "once"];
     for id in cluster.ids() {
@@ -131,7 +131,7 @@ fn request_id_reused(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
-/// What destroys or disables asks first; a script must say so.
+/// Checks that destructive commands require confirmation, which scripts must give with `--yes`.
 fn without_yes(cluster: &Cluster) -> Result<()> {
     for args in [&["key", "disable", "good"][..], &["operator", "seal"]] {
         let out = cluster.cli().run(args)?;

@@ -1,4 +1,4 @@
-//! What the lifecycle refuses: states, policies, registrations, names, scopes.
+//! Tests of key lifecycle requests that must be refused because of states, policies, registrations, names or scopes.
 
 use conclave_harness::{Cli, Cluster, Result, ensure};
 
@@ -84,7 +84,7 @@ fn names_and_policies(cluster: &Cluster, cli: &Cli) -> Result<()> {
     )
 }
 
-/// Who has a role in a part of the cluster sees that part: the rest answers as if it were not there.
+/// Checks that a principal with a scoped role sees only that scope; everything else appears not to exist.
 fn scopes(cluster: &Cluster, cli: &Cli) -> Result<()> {
     cli.ok(&["principal", "create", "rita"])?;
     let token = cluster.dir().join("rita.token");
@@ -113,7 +113,7 @@ fn scopes(cluster: &Cluster, cli: &Cli) -> Result<()> {
     Ok(())
 }
 
-/// The error of a command on a key, without what differs with each call.
+/// Runs a command on a key and returns its error, without the fields that vary between calls.
 fn answer(cli: &Cli, args: &[&str], key: &str) -> Result<String> {
     let mut error = cli.run(&[args, &[key, "-o", "json"]].concat())?.error()?;
     if let Some(error) = error.as_object_mut() {

@@ -1,5 +1,5 @@
-//! Wrong inputs. Each is answered with what is wrong, what is allowed and what to do, and
-//! changes nothing.
+//! Tests of invalid inputs. Each must change nothing, and produce an error that states the problem, the allowed values
+//! and the next step.
 
 mod access;
 mod ciphertexts;

@@ -1,4 +1,4 @@
-//! Servers that must not start: wrong configuration, addresses in use, directories of somebody else.
+//! Tests of servers that must refuse to start: invalid configuration, addresses in use, another node's directory.
 
 use std::fs;
 use std::path::Path;
@@ -38,7 +38,7 @@ fn a_wrong_configuration_is_explained_field_by_field() -> Result<()> {
     wrong_variable(&cli, cluster.dir(), &good)
 }
 
-/// Variables of the environment are fields too.
+/// Checks that environment variable overrides are validated like fields in the file.
 fn wrong_variable(cli: &Cli, dir: &Path, good: &str) -> Result<()> {
     let out = check(&cli.clone().var("CONCLAVE__RAFT__ELECTION_MS", "2000"), dir, good)?;
     ensure(out.code == 0, || out.describe())?;
@@ -57,7 +57,7 @@ fn a_server_does_not_start_where_it_does_not_belong() -> Result<()> {
     port_in_use(&mut cluster)?;
     directory_in_use(&mut cluster)?;
 
-    // A node that ran alone, stopped: its directory holds another cluster.
+    // Run and stop a single-node cluster, to obtain a data directory that belongs to another cluster.
     let mut other = Cluster::builder(&binary()?).name("elsewhere").members(1).start()?;
     other.init()?;
     other.unseal_all()?;
@@ -81,7 +81,7 @@ fn port_in_use(cluster: &mut Cluster) -> Result<()> {
     explained(&out, &address)
 }
 
-/// The same directory, other addresses.
+/// Checks that a second server cannot start on a running node's data directory, even with other addresses.
 fn directory_in_use(cluster: &mut Cluster) -> Result<()> {
     let config = cluster.node(1).config().clone();
     let (network, reserved) = Network::loopback(3)?;
@@ -103,7 +103,7 @@ fn directory_of_another_cluster(cluster: &mut Cluster, other: &Path) -> Result<(
     cluster.unseal(3)
 }
 
-/// A cluster of the same name, made apart: only the others can tell, so it is ready before it ends.
+/// Uses the directory of another cluster with the same name. Only peers can detect this, so the node starts first.
 fn directory_of_a_namesake(cluster: &mut Cluster) -> Result<()> {
     let mut namesake = Cluster::builder(&binary()?).start()?;
     namesake.init()?;
@@ -123,7 +123,7 @@ fn directory_of_a_namesake(cluster: &mut Cluster) -> Result<()> {
     cluster.unseal(3)
 }
 
-/// Runs a server that is expected to end by itself.
+/// Runs a server that is expected to exit by itself.
 fn start(cluster: &Cluster, config: &NodeConfig, network: &Network) -> Result<Output> {
     let file = cluster.dir().join("wrong.toml");
     fs::write(&file, config.to_toml(network))?;
@@ -136,7 +136,7 @@ fn check(cli: &Cli, dir: &Path, text: &str) -> Result<Output> {
     cli.run(&["server", "--config", "checked.toml", "--check-config"])
 }
 
-/// stderr says what is wrong, names `says`, and tells what to do; nothing was printed as a result.
+/// Checks that stderr has an error that mentions `says` and gives a next step, and that stdout has no result.
 fn explained(out: &Output, says: &str) -> Result<()> {
     let text = &out.stderr;
     ensure(text.contains("error") && text.contains("next") && text.contains(says), || {

@@ -1,4 +1,4 @@
-//! Shares that are damaged, forged, repeated, outdated or of somebody else.
+//! Tests of shares that are corrupt, forged, repeated, outdated or from another cluster.
 
 use std::fs;
 use std::path::PathBuf;
@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use crate::common::binary;
 use crate::inputs::terminal::{interrupted_init, typed_share};
 
-/// Submission is limited per source; a refusal for that reason passes.
+/// How long to retry a share submission that is refused by the per-source rate limit.
 const LIMIT_PASSES_WITHIN: Duration = Duration::from_secs(60);
 
 #[test]
@@ -50,7 +50,7 @@ fn wrong_shares_are_named_and_do_not_count() -> Result<()> {
     ensure(empty.code != 0, || empty.describe())?;
     accepted_is(&cluster, &[1])?;
 
-    // All of that has neither broken the ceremony nor counted for it.
+    // The bad shares have neither aborted the ceremony nor counted towards it.
     let second = submit(&cluster, &good(2)?)?.done()?.json()?;
     ensure(second["have"] == 2 && second["node_unsealed"] == false, || second.to_string())?;
     let third = submit(&cluster, &good(5)?)?.done()?.json()?;
@@ -58,7 +58,7 @@ fn wrong_shares_are_named_and_do_not_count() -> Result<()> {
     cluster.wait_unsealed(&cluster.ids())?;
     init_is_over(&cluster)?;
 
-    // The same ones do not pass for good in a drill.
+    // A drill rejects the same bad shares.
     for bad in &bad {
         is_refused(&cluster, "drill", bad)?;
     }
@@ -69,14 +69,14 @@ fn wrong_shares_are_named_and_do_not_count() -> Result<()> {
     ensure(proven(&cluster)? == [true; 5], || "not all shares are proven".to_owned())
 }
 
-/// Which shares are known to be there.
+/// Returns, for each share, whether its custodian has proven possession of it.
 fn proven(cluster: &Cluster) -> Result<Vec<bool>> {
     let status = cluster.cli().json(&["status"])?;
     let custodians = status["seal"]["custodians"].as_array().cloned().unwrap_or_default();
     Ok(custodians.iter().map(|custodian| !custodian["last_proven_at"].is_null()).collect())
 }
 
-/// A bad share is named, and not repeated in the answer.
+/// Checks that a bad share is refused with the expected reason, and is not echoed in the output.
 fn is_refused(cluster: &Cluster, verb: &str, (what, share, reason): &Bad) -> Result<()> {
     let out = give(cluster, verb, share)?;
     out.refused(1, reason).map_err(|failure| failure.context(what))?;
@@ -84,10 +84,10 @@ fn is_refused(cluster: &Cluster, verb: &str, (what, share, reason): &Bad) -> Res
     ensure(!leaks(&shown, share), || format!("{what}: the answer repeats the share: {shown}"))
 }
 
-/// What is wrong with a share, the share, and how it is refused.
+/// A bad share test case: a description, the share, and the expected error reason.
 type Bad = (&'static str, String, &'static str);
 
-/// Init again, after the first unseal has confirmed it: refused, and the cluster still works.
+/// Checks that `init` is refused once the first unseal has confirmed it, and that the cluster still works.
 fn init_is_over(cluster: &Cluster) -> Result<()> {
     let args = ["operator", "init", "--shares-dir", "other-shares", "--token-out", "other.token"];
     cluster.cli_operator(1).refused(&args, 1, "ALREADY_INITIALIZED")?;
@@ -95,7 +95,7 @@ fn init_is_over(cluster: &Cluster) -> Result<()> {
     cluster.cli().ok(&["key", "create", "works"]).map(|_| ())
 }
 
-/// Runs init twice before the first unseal: a share of the first round.
+/// Runs `init` twice before the first unseal, and returns a share from the first run, which is outdated.
 fn outdated_share(cluster: &Cluster) -> Result<PathBuf> {
     cluster.init()?;
     let old = cluster.dir().join("old-share.txt");
@@ -109,7 +109,7 @@ fn submit(cluster: &Cluster, share: &str) -> Result<conclave_harness::Output> {
     give(cluster, "unseal", share)
 }
 
-/// Gives a share to a verb of `operator`.
+/// Passes a share to the `operator` subcommand `verb`, retrying while it is rate limited.
 fn give(cluster: &Cluster, verb: &str, share: &str) -> Result<conclave_harness::Output> {
     let cli = cluster.cli_bare(&[1]).stdin(share.as_bytes());
     wait_until(LIMIT_PASSES_WITHIN, "the end of the rate limit", || {
@@ -120,7 +120,7 @@ fn give(cluster: &Cluster, verb: &str, share: &str) -> Result<conclave_harness::
     })
 }
 
-/// Past the command line, which looks at a share before it sends it.
+/// Bypasses the CLI's own share validation to check that the node rejects a corrupt share too.
 fn checked_by_the_node_too(cluster: &Cluster, damaged: &str) -> Result<()> {
     let refused = block_on(async {
         let client = Client::builder().addr(cluster.address(1)).ca_cert(cluster.pki().cert("ca"));
@@ -133,7 +133,7 @@ fn checked_by_the_node_too(cluster: &Cluster, damaged: &str) -> Result<()> {
 }
 
 fn accepted_is(cluster: &Cluster, expected: &[u64]) -> Result<()> {
-    // Nobody has a right before the first unseal: the short form, which needs none.
+    // No credential is valid before the first unseal, so use the short status, which needs none.
     let status = cluster.cli_bare(&[1]).json(&["status"])?;
     let accepted = &status["seal"]["ceremony"]["accepted"];
     ensure(*accepted == Value::from(expected), || {
@@ -141,7 +141,7 @@ fn accepted_is(cluster: &Cluster, expected: &[u64]) -> Result<()> {
     })
 }
 
-/// One character of the second line replaced by its neighbour in the alphabet.
+/// Returns the share with one character of its second line replaced by its neighbour in the alphabet.
 fn typo(share: &str) -> String {
     let mut lines: Vec<String> = share.lines().map(str::to_owned).collect();
     let place = 4;
@@ -162,7 +162,7 @@ fn without_last_line(share: &str) -> String {
     lines[..lines.len() - 1].join("\n") + "\n"
 }
 
-/// A share with right checksums and other bytes.
+/// Returns a share with modified bytes but valid checksums.
 pub fn forged(share: &str, change: impl FnOnce(&mut [u8])) -> String {
     let parsed = ShareText::parse(share).unwrap();
     let mut bytes = parsed.bytes().to_vec();
@@ -171,7 +171,7 @@ pub fn forged(share: &str, change: impl FnOnce(&mut [u8])) -> String {
     ShareText::new(header, &bytes).unwrap().encode().to_string()
 }
 
-/// Whether a text holds a group of characters of the share.
+/// Returns whether `text` contains any of the share's character groups.
 pub fn leaks(text: &str, share: &str) -> bool {
     let groups = share.lines().skip(1).flat_map(|line| line.split(' ').skip(1).take(4));
     groups.into_iter().any(|group| text.contains(group))

@@ -1,28 +1,28 @@
-//! Rows of wrong inputs, and the judge of all of them.
+//! Table-driven tests of invalid input: the row type, and the checks that apply to every row.
 
 use conclave_harness::{Cli, Cluster, Failure, Result, ensure};
 use serde_json::Value;
 
-/// One wrong input.
+/// A test case: an invalid command and its expected error.
 pub struct Wrong<'a> {
-    /// What is wrong with it.
+    /// A description of what is invalid.
     pub what: &'a str,
-    /// The command.
+    /// The CLI arguments.
     pub args: &'a [&'a str],
     /// Expected exit code.
     pub code: i32,
     /// Expected `error.reason`.
     pub reason: &'a str,
-    /// A word that the message or the next step must hold; empty for none.
+    /// A word that the error's message or next step must contain; empty to skip this check.
     pub says: &'a str,
 }
 
-/// A row with exit code 1.
+/// Creates a test case that expects exit code 1.
 pub fn wrong<'a>(what: &'a str, args: &'a [&'a str], reason: &'a str, says: &'a str) -> Wrong<'a> {
     Wrong { what, args, code: 1, reason, says }
 }
 
-/// Runs every row; after each, the cluster looks as before and no output file is left.
+/// Runs every test case, and checks after each that the state is unchanged and no output file is left.
 pub fn all_refused(cluster: &Cluster, cli: &Cli, rows: &[Wrong<'_>]) -> Result<()> {
     let before = visible(cluster)?;
     for row in rows {
@@ -33,7 +33,7 @@ pub fn all_refused(cluster: &Cluster, cli: &Cli, rows: &[Wrong<'_>]) -> Result<(
     Ok(())
 }
 
-/// Runs one row; the `error` object.
+/// Runs one test case and returns the `error` object of its JSON output.
 pub fn refused(cluster: &Cluster, cli: &Cli, row: &Wrong<'_>) -> Result<Value> {
     let error = cli.refused(row.args, row.code, row.reason)?;
     let text = format!("{} {}", error["message"], error["next"]).to_lowercase();
@@ -50,7 +50,7 @@ fn unchanged(cluster: &Cluster, before: &Value) -> Result<()> {
     ensure(*before == after, || format!("it changed something\nbefore {before}\nafter {after}"))
 }
 
-/// Everything that an administrator sees of the replicated state.
+/// Collects everything that an administrator can see of the replicated state.
 pub fn visible(cluster: &Cluster) -> Result<Value> {
     let cli = cluster.cli();
     let mut seen = serde_json::Map::new();
@@ -61,9 +61,9 @@ pub fn visible(cluster: &Cluster) -> Result<Value> {
         &["role", "list"],
     ] {
         let mut value = cli.json(args)?;
-        // The index of the read itself moves with every tick.
+        // Ignore the read's own log index, which advances with every tick.
         value.as_object_mut().map(|fields| fields.remove("log_index"));
-        // Uses before that are counted some seconds later.
+        // Ignore `last_used_at`, because earlier uses are only counted a few seconds later.
         for key in value["keys"].as_array_mut().into_iter().flatten() {
             key.as_object_mut().map(|fields| fields.remove("last_used_at"));
         }
@@ -75,13 +75,13 @@ pub fn visible(cluster: &Cluster) -> Result<Value> {
     Ok(Value::Object(seen))
 }
 
-/// The path of a file in the cluster's directory, as an argument.
+/// Writes a file in the cluster's directory, and returns its relative path for use as a CLI argument.
 pub fn write(cluster: &Cluster, name: &str, bytes: &[u8]) -> Result<String> {
     std::fs::write(cluster.dir().join(name), bytes)?;
     Ok(name.to_owned())
 }
 
-/// The bytes of a file in the cluster's directory.
+/// Reads a file in the cluster's directory.
 pub fn read(cluster: &Cluster, name: &str) -> Result<Vec<u8>> {
     std::fs::read(cluster.dir().join(name))
         .map_err(|error| Failure::violation(format!("{name}: {error}")))

@@ -1,5 +1,5 @@
-//! A node that somebody has taken over leads, and decides nothing, its own removal least of all. People tell the others
-//! not to listen to it.
+//! Tests a compromised leader that blocks all commands, including its own removal. Operators recover by listing it in
+//! `peer.refuse` on the other nodes.
 
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -24,7 +24,7 @@ fn a_leader_that_drops_its_own_removal_is_removed() -> Result<()> {
     cluster.wait_leader(&[1, 2])?;
     let honest = [1, 2].map(|id| (cluster.node(id).config_file(), cluster.node(id).pid()));
     let cluster = cluster;
-    // One node, so that it is the one that has asked.
+    // Use a single node, so that status comes from the same node that forwarded the removal.
     let olga = cluster.cli_at(1).token(&token);
     let is_over = AtomicBool::new(false);
     let (leads, has_begun) = mpsc::channel();
@@ -57,7 +57,7 @@ fn a_leader_that_drops_its_own_removal_is_removed() -> Result<()> {
     cluster.digests_agree(&[1, 2]).map(|_| ())
 }
 
-/// Leads until it is over. If the others follow somebody else, it comes back in the next term.
+/// Holds leadership as the compromised node until `is_over`, claiming the next term whenever it is deposed.
 async fn reign(cluster: &Cluster, is_over: &AtomicBool, leads: Sender<()>) -> Result<()> {
     let thief = Thief::enter(cluster).await?;
     let mut beats = tokio::time::interval(Duration::from_millis(50));
@@ -66,7 +66,7 @@ async fn reign(cluster: &Cluster, is_over: &AtomicBool, leads: Sender<()>) -> Re
         beats.tick().await;
         let (now, append) = match reign {
             Some(now) => (now, now.heartbeat()),
-            // It cannot ask any more who leads when all refuse it.
+            // This fails once all peers refuse the compromised node, which can then no longer query the current term.
             None => match thief.coup(&[], Duration::ZERO).await {
                 Ok(coup) => coup,
                 Err(_) => continue,
@@ -74,7 +74,7 @@ async fn reign(cluster: &Cluster, is_over: &AtomicBool, leads: Sender<()>) -> Re
         };
         reign = thief.append(append).await?.then_some(now);
         if reign.is_some() {
-            // Whoever waited for the first time has gone on.
+            // Ignore send errors: the test only waits for the first notification.
             let _ = leads.send(());
         }
     }
@@ -85,14 +85,14 @@ fn remove(olga: &Cli) -> Result<conclave_harness::Output> {
     olga.run(&["--timeout", "10s", "operator", "members", "remove", "3", "--yes"])
 }
 
-/// The removal gets no answer, and an alarm says who is to blame.
+/// Checks that the removal gets no response, and that an alarm names the compromised leader.
 fn names_the_leader(cluster: &Cluster, olga: &Cli) -> Result<()> {
     cluster.wait(SOON, "an alarm names the leader", || {
         let removed = remove(olga).map_err(|failure| failure.to_string())?;
         if removed.code == 0 {
             return Err("the thief did not lead, and was removed".to_owned());
         }
-        // It ends with 3 while nobody decides anything.
+        // `status` exits with code 3 while nothing can be committed, so ignore its exit code.
         let status = olga.run(&["status", "-o", "json"]).map_err(|failure| failure.to_string())?;
         let status: serde_json::Value =
             serde_json::from_slice(&status.stdout).map_err(|error| error.to_string())?;

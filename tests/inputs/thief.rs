@@ -1,8 +1,7 @@
-//! Somebody has stolen a node with its certificate and its disk, and nobody has noticed yet: the thief is a member. It
-//! gives every command in the name of everybody who could, and calls everything that members can call, as a follower
-//! and as the leader.
+//! Tests against a compromised node: an attacker has a member's certificate and disk, and has not been removed yet. It
+//! proposes every command as every possible caller, and sends every peer request, both as a follower and as the leader.
 //!
-//! What a leader may do by the rules of Raft is not tried: stopping service.
+//! Denial of service, which Raft permits to any leader, is not tested here.
 
 mod backup;
 mod calls;
@@ -40,7 +39,7 @@ use disk::Disk;
 use voice::{Append, At, Candidacy, Question, Reign, Said, Thief, Vote};
 
 const YEAR: Duration = Duration::from_secs(365 * 24 * 3_600);
-/// So many questions of the thief wait for their answer at once.
+/// The maximum number of the attacker's requests in flight at once.
 const AT_ONCE: usize = 64;
 
 #[test]
@@ -84,7 +83,7 @@ fn whoever_has_stolen_a_node_commands_nothing() -> Result<()> {
     had_no_effect(&Disk::of(&cluster, 1)?, &led)
 }
 
-/// After that term there is none, so nobody could be elected any more.
+/// Tries to claim term `u64::MAX`, after which no further election would be possible.
 async fn claim_the_last_term(thief: &Thief<'_>) -> Result<()> {
     let [candidate, leader] = [false, true].map(|leads| Vote(u64::MAX, thief.member, leads));
     let candidacy = Candidacy(candidate, Some(At(u64::MAX - 1, 1 << 40)), true);
@@ -96,7 +95,7 @@ async fn claim_the_last_term(thief: &Thief<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Gives the leader all commands, as a member does for its callers.
+/// Acts as a follower: forwards all commands to the leader, as a member does for its clients.
 async fn follow(thief: &Thief<'_>, loot: &Loot, proposals: &[Proposal]) -> Result<()> {
     let given = stream::iter(proposals).map(|proposal| give(thief, proposal));
     let judged: Vec<bool> = given.buffered(AT_ONCE).try_collect().await?;
@@ -105,7 +104,7 @@ async fn follow(thief: &Thief<'_>, loot: &Loot, proposals: &[Proposal]) -> Resul
     calls::try_all(thief, loot, Reign { vote: Vote(term, member, false), last }).await
 }
 
-/// Whether the leader has judged it; then it was refused.
+/// Forwards one proposal. Returns whether the leader applied it, and fails unless the outcome was a refusal.
 async fn give(thief: &Thief<'_>, proposal: &Proposal) -> Result<bool> {
     let mut answers = thief.ask(Request::Propose(Box::new(proposal.clone()))).await?.into_iter();
     let applied = answers.find_map(|answer| match answer {
@@ -119,13 +118,13 @@ async fn give(thief: &Thief<'_>, proposal: &Proposal) -> Result<bool> {
 fn is_refused(proposal: &Proposal, outcome: &Outcome) -> Result<()> {
     let is_refused = match outcome {
         Outcome::Done(_) => false,
-        // Shares prove the others, and time passes without a proof.
+        // Commands that need no signature (ceremonies, which shares authorise, and time) may fail for any reason.
         Outcome::Refused(refusal) => !proposal.needs_proof() || *refusal == Refusal::NotProven,
     };
     ensure(is_refused, || format!("{:?} gave {}: {outcome:?}", proposal.caller, proposal.command))
 }
 
-/// Has the others append and apply all commands, in each of the two ways in which a leader does that.
+/// Acts as the leader: makes the honest nodes append and apply all commands, over both replication paths.
 async fn lead(thief: &Thief<'_>, loot: &Loot, proposals: &[Proposal]) -> Result<()> {
     thief.lead(proposals, async |append| thief.stream(append).await).await?;
     let reign = thief.lead(proposals, async |append| thief.append(append).await).await?;
@@ -134,7 +133,7 @@ async fn lead(thief: &Thief<'_>, loot: &Loot, proposals: &[Proposal]) -> Result<
     ensure(!thief.append(in_a_year).await?, || "a year has passed".to_owned())
 }
 
-/// Says that nobody else votes any more, in each of the two ways in which a leader sends entries.
+/// Sends a membership entry that makes the attacker the only voter, over both replication paths.
 async fn rule_alone(thief: &Thief<'_>, loot: &Loot, disk: &Disk) -> Result<()> {
     for is_streamed in [true, false] {
         let Reign { vote, last } = thief.reign(&loot.proposal()).await?;
@@ -151,8 +150,8 @@ async fn rule_alone(thief: &Thief<'_>, loot: &Loot, disk: &Disk) -> Result<()> {
     Ok(())
 }
 
-/// Sends a state with one more role. Both others have the entry after which it is said to be; but they do not know what
-/// comes of it, since the thief does not let them apply it.
+/// Sends a snapshot with a forged role binding. Both honest nodes have the snapshot's last entry but cannot know the
+/// resulting state, because the attacker does not commit that entry.
 async fn replace_the_state(thief: &Thief<'_>, loot: &Loot, disk: &Disk) -> Result<()> {
     let grant = loot.role_of_eve(Role::Administrator);
     let binding = BindingRecord { id: Uuid::from_u128(2), grant, until_ms: None, since: None };
@@ -162,7 +161,7 @@ async fn replace_the_state(thief: &Thief<'_>, loot: &Loot, disk: &Disk) -> Resul
     ensure(!takes_state(thief, reign, state).await?, || "a state that the thief has made up".into())
 }
 
-/// Sends the state with other voters, and then as it is.
+/// Sends a snapshot with forged voters, which must be rejected, and then a genuine one, which must be accepted.
 async fn replace_the_members(thief: &Thief<'_>, loot: &Loot, disk: &Disk) -> Result<()> {
     let all: Vec<u64> = disk.members()?.iter().map(|it| it.member).collect();
     for (voters, is_right) in [(vec![thief.member], false), (all, true)] {
@@ -174,7 +173,7 @@ async fn replace_the_members(thief: &Thief<'_>, loot: &Loot, disk: &Disk) -> Res
     Ok(())
 }
 
-/// Whether the first of the others takes this for the state of the cluster, while the thief leads.
+/// Sends a snapshot while the attacker stays leader, and returns whether the first honest node accepts it.
 async fn takes_state(thief: &Thief<'_>, reign: Reign, state: Vec<Frame>) -> Result<bool> {
     let sent = tokio::select! {
         sent = thief.send_state(state) => sent?,
@@ -204,7 +203,7 @@ fn serves(cluster: &Cluster, admin: &Cli) -> Result<()> {
     Ok(())
 }
 
-/// Nobody answers a leader what its commands came to, but the audit chain says it.
+/// Checks in the audit log that every command was refused, since followers send a leader no outcomes.
 fn had_no_effect(disk: &Disk, proposals: &[Proposal]) -> Result<()> {
     let given: BTreeMap<_, _> = proposals.iter().map(|it| (it.request, it)).collect();
     let mut judged = BTreeSet::new();
@@ -220,7 +219,7 @@ fn had_no_effect(disk: &Disk, proposals: &[Proposal]) -> Result<()> {
         ensure(is_refused, || format!("{:?} gave {record:?}", proposal.caller))?;
         judged.insert(record.request);
     }
-    // What the cluster does by itself leaves no record if nothing comes of it.
+    // The cluster's internal commands leave no audit record when they have no effect.
     let is_missing = |it: &&Proposal| it.needs_proof() && !judged.contains(&it.request);
     let missing = proposals.iter().find(is_missing);
     require(missing.is_none(), || format!("nobody has judged {missing:?}"))

@@ -1,4 +1,4 @@
-//! The files in `deploy/`: what they configure is valid, and the key may be where the unit puts it.
+//! Tests that the configurations in `deploy/` are valid, and that the key is accepted where the unit puts it.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
@@ -19,7 +19,7 @@ fn the_example_for_three_hosts_is_valid_and_one_cluster() -> Result<()> {
         ensure(text.contains(&format!("\nid = {id}\n")), || format!("node {id}: {text}"))?;
         let fields = text.lines().skip_while(|line| *line != "[cluster]").map(str::to_owned);
         clusters.push(fields.collect::<Vec<_>>());
-        // Where the files lie on a host, and where they lie here.
+        // Replace the paths used on a production host with those of the test directory.
         let here = text.replace("/etc/conclave/node", &desk.path(&format!("pki/node-{id}")));
         let here = here.replace("/etc/conclave/ca", &desk.path("pki/ca"));
         desk.check(&desk.cli, &here)?.done()?;
@@ -40,8 +40,8 @@ fn the_annotated_example_is_valid() -> Result<()> {
     desk.check(&desk.cli, &here)?.done().map(|_| ())
 }
 
-/// The service manager gives a credential to the service by an access list, which shows as a right of
-/// the group. Anywhere else the group must have none.
+/// systemd grants access to a credential with an ACL, which appears as a group permission bit. Outside the credentials
+/// directory, a key file must have no group permissions.
 #[test]
 fn a_key_is_taken_from_the_credentials_of_the_service() -> Result<()> {
     let desk = Desk::new()?;
@@ -57,7 +57,7 @@ fn a_key_is_taken_from_the_credentials_of_the_service() -> Result<()> {
     ] {
         fs::set_permissions(&key, Permissions::from_mode(mode))?;
         let mut cli = desk.cli.clone();
-        // As the unit points the node at them.
+        // Set the TLS paths through the environment, as the systemd unit does.
         cli = cli.var("CONCLAVE__TLS__CERT", desk.path("pki/node-1.pem"));
         cli = cli.var("CONCLAVE__TLS__KEY", &key).var("CONCLAVE__TLS__CA", desk.path("pki/ca.pem"));
         if let Some(directory) = &credentials {

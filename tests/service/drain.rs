@@ -1,4 +1,4 @@
-//! SIGTERM under load: what clients have asked for is finished, and the others serve on.
+//! Tests SIGTERM under load: in-flight requests complete, and the other nodes keep serving.
 
 use std::fs;
 use std::time::Duration;
@@ -8,15 +8,15 @@ use conclave_harness::{Cluster, Failure, Result, Scale, ensure};
 use crate::common::binary;
 use crate::service::load::Load;
 
-/// Clients at work.
+/// The number of concurrent clients.
 const CLIENTS: usize = 24;
-/// Calls that must be in flight when the node is told to stop: some clients are between two calls.
+/// Requests that must be in flight at SIGTERM. Fewer than `CLIENTS`, as some clients are between requests.
 const IN_FLIGHT: usize = 16;
-/// Calls that are answered before, while a node is away, and after it is back: several of each client.
+/// Requests that must complete in each phase (before, during and after a node's downtime): several per client.
 const ANSWERED: u64 = 5 * CLIENTS as u64;
 const PATIENCE: Duration = Duration::from_secs(90);
 
-/// Each of the three nodes in turn, and so the leader too, is told to stop and started again.
+/// Stops and restarts each of the three nodes in turn, which includes the leader.
 #[test]
 fn no_request_fails_while_a_node_stops_and_starts() -> Result<()> {
     let rounds = Scale::from_env().map_err(Failure::harness)?.pick(1, 5);
@@ -58,7 +58,7 @@ fn one_stop(cluster: &mut Cluster, id: u32, prefix: &str) -> Result<()> {
     ensure(failed.is_empty(), || format!("{} calls failed:\n{}", failed.len(), failed.join("\n")))
 }
 
-/// Waits until some more calls were answered.
+/// Waits until `ANSWERED` more requests have completed.
 fn more(cluster: &Cluster, load: &Load) -> Result<()> {
     let enough = load.answered() + ANSWERED;
     cluster.wait(PATIENCE, "answered calls", || match load.answered() {

@@ -1,4 +1,4 @@
-//! Clients of the SDK that know all nodes, at work without a pause.
+//! Continuous load from SDK clients that know all nodes.
 
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -13,13 +13,13 @@ use conclave_harness::{Cluster, Failure, Result};
 
 const PLAIN: &[u8] = b"attack at dawn";
 
-/// A running load.
+/// A handle to the running client load.
 pub struct Load {
     seen: Arc<Seen>,
     thread: JoinHandle<Result<()>>,
 }
 
-/// What clients saw.
+/// The statistics that the load clients collect, and their stop flag.
 #[derive(Debug, Default)]
 pub struct Seen {
     stop: AtomicBool,
@@ -30,8 +30,7 @@ pub struct Seen {
 }
 
 impl Load {
-    /// Starts clients with a connection of their own each. The first node of a third of them is the
-    /// first, of another the second, of the rest the third.
+    /// Starts the clients, each with its own connection. Their first-choice nodes are spread evenly over the cluster.
     pub fn start(cluster: &Cluster, clients: usize, prefix: &str) -> Result<Load> {
         let seen = Arc::new(Seen::default());
         let mut workers = Vec::new();
@@ -49,17 +48,17 @@ impl Load {
         Ok(Load { seen, thread })
     }
 
-    /// Calls whose answer is still out.
+    /// Returns the number of requests that are awaiting a response.
     pub fn in_flight(&self) -> usize {
         self.seen.in_flight.load(Ordering::SeqCst)
     }
 
-    /// Calls that were answered as they should be.
+    /// Returns the number of successful requests.
     pub fn answered(&self) -> u64 {
         self.seen.answered.load(Ordering::SeqCst)
     }
 
-    /// Lets every client finish the call it is in.
+    /// Stops the clients once their current requests finish, and returns their statistics.
     pub fn stop(self) -> Result<Arc<Seen>> {
         self.seen.stop.store(true, Ordering::SeqCst);
         let joined = self.thread.join();
@@ -69,17 +68,17 @@ impl Load {
 }
 
 impl Seen {
-    /// Calls that were answered as they should be.
+    /// Returns the number of successful requests.
     pub fn answered(&self) -> u64 {
         self.answered.load(Ordering::SeqCst)
     }
 
-    /// The longest call.
+    /// Returns the latency of the slowest request.
     pub fn longest(&self) -> Duration {
         Duration::from_micros(self.longest_us.load(Ordering::SeqCst))
     }
 
-    /// What was refused or lost, or came back wrong.
+    /// Describes each request that was refused, lost or answered incorrectly.
     pub fn failed(&self) -> Vec<String> {
         self.failed.lock().clone()
     }
@@ -110,13 +109,13 @@ impl Worker {
         let mut number = 0;
         while !self.seen.stop.load(Ordering::SeqCst) {
             let alias = format!("{}-{number}", self.alias);
-            // A failure is noted already; the next key starts afresh.
+            // Any failure has already been recorded, so continue with a new key.
             let _ = self.life(&alias).await;
             number += 1;
         }
     }
 
-    /// The life of one key: each call is one that must succeed.
+    /// Takes one key through its lifecycle. Every request must succeed.
     async fn life(&self, alias: &str) -> std::result::Result<(), ()> {
         let create = CreateKeyRequest { alias: alias.to_owned(), ..Default::default() };
         let key = || KeyRequest { key: alias.to_owned(), ..Default::default() };

@@ -1,4 +1,4 @@
-//! A node under a service manager: readiness, state, signs of life, and what happens when it hangs.
+//! Tests of a node under a service manager: readiness, status, watchdog pings, and recovery from a hang.
 
 use std::net::TcpListener;
 use std::os::unix::process::ExitStatusExt;
@@ -10,9 +10,9 @@ use rustix::process::Signal;
 use crate::common::binary;
 use crate::service::manager::{Manager, WATCHDOG};
 
-/// A debug build on a busy machine.
+/// A generous timeout, allowing for a debug build on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// Signs of life that are looked at in a row: more than one watchdog interval of them.
+/// The number of consecutive watchdog pings to check; together they span more than one watchdog period.
 const SIGNS: usize = 6;
 
 #[test]
@@ -22,7 +22,7 @@ fn a_node_is_ready_when_it_serves_and_tells_its_state() -> Result<()> {
     cluster.node(1).spawn()?;
     let (before, _) = manager.wait("READY=1", PATIENCE)?;
     ensure(before.is_empty(), || format!("told before it was ready: {before:?}"))?;
-    // No waiting: what was said is true now.
+    // Do not wait or retry: once the node has reported readiness, it must already be serving.
     ensure(cluster.probe(1, "/healthz")?.0 == 200, || "no health".to_owned())?;
     cluster.cli_bare(&[1]).ok(&["status"])?;
 
@@ -36,7 +36,7 @@ fn a_node_is_ready_when_it_serves_and_tells_its_state() -> Result<()> {
     let status = cluster.node(1).terminate()?;
     ensure(status.success(), || format!("it ended with {status}"))?;
     manager.wait("STOPPING=1", PATIENCE)?;
-    // Stopping has a limit of its own.
+    // No more watchdog pings are needed during shutdown, which has its own timeout.
     let after = manager.so_far();
     ensure(after.len() <= 1, || format!("told after it had stopped: {after:?}"))
 }
@@ -56,7 +56,7 @@ fn a_start_that_is_refused_is_never_ready() -> Result<()> {
     manager.wait("READY=1", PATIENCE).map(|_| ())
 }
 
-/// Alone, sealed and without a leader a node is well; stopped in the middle of its work it is not.
+/// A node that is alone, sealed and leaderless still pings the watchdog; a frozen process does not.
 #[test]
 fn a_node_that_hangs_is_ended_and_serves_again() -> Result<()> {
     let manager = Manager::start()?;
@@ -87,7 +87,7 @@ fn a_node_that_hangs_is_ended_and_serves_again() -> Result<()> {
     ensure(plain.stdout == b"some data", || plain.describe())
 }
 
-/// Signs of life come, one within each interval of the watchdog.
+/// Checks that a watchdog ping arrives within each watchdog period.
 fn lives(manager: &Manager) -> Result<()> {
     manager.so_far();
     let mut last = Instant::now();

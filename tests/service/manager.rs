@@ -1,5 +1,4 @@
-//! A service manager as far as a node sees one: the socket of the notify protocol, and the way in which
-//! systemd ends what hangs.
+//! A mock service manager: it provides the notify protocol's socket, and kills a hung process in the same way as systemd.
 
 use std::os::unix::net::UnixDatagram;
 use std::path::PathBuf;
@@ -14,23 +13,23 @@ use conclave_harness::{Failure, Result};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
-/// `WatchdogSec=`: a debug build on a busy machine must be able to keep it.
+/// The equivalent of `WatchdogSec=`, long enough for a debug build on a busy machine.
 pub const WATCHDOG: Duration = Duration::from_secs(3);
-/// `TimeoutAbortSec=`: from SIGABRT to SIGKILL.
+/// The equivalent of `TimeoutAbortSec=`: the delay between SIGABRT and SIGKILL.
 const ABORT: Duration = Duration::from_secs(10);
-/// Longest datagram of a node, and more.
+/// The receive buffer size, larger than any datagram that a node sends.
 const DATAGRAM: usize = 4096;
-/// Ends the thread that listens; no node says it.
+/// A sentinel message that stops the listener thread. No node sends it.
 const HANG_UP: &str = "HANG UP";
 
-/// A service manager of one node.
+/// A mock service manager for one node.
 pub struct Manager {
     dir: TempDir,
     told: Receiver<Told>,
     listening: Option<JoinHandle<()>>,
 }
 
-/// One line of a message.
+/// One line of a notify message, with its arrival time.
 #[derive(Debug)]
 pub struct Told {
     pub at: Instant,
@@ -38,7 +37,7 @@ pub struct Told {
 }
 
 impl Manager {
-    /// Binds the socket, and listens.
+    /// Binds the notify socket and starts the listener thread.
     pub fn start() -> Result<Manager> {
         let dir = tempfile::tempdir()?;
         let socket = UnixDatagram::bind(path(&dir))?;
@@ -60,7 +59,7 @@ impl Manager {
         Ok(Manager { dir, told, listening: Some(listening) })
     }
 
-    /// Node `id` of the cluster gets this manager, with a watchdog.
+    /// Configures node `id` to report to this service manager, with the watchdog enabled.
     pub fn manage(&self, id: u32, cluster: Builder) -> Builder {
         let watchdog = WATCHDOG.as_micros().to_string();
         cluster.node_env(id, "NOTIFY_SOCKET", path(&self.dir)).node_env(
@@ -70,7 +69,7 @@ impl Manager {
         )
     }
 
-    /// The next line, `None` if none comes within `limit`.
+    /// Returns the next notification line, or `None` if none arrives within `limit`.
     pub fn next(&self, limit: Duration) -> Option<Told> {
         match self.told.recv_timeout(limit) {
             Ok(told) => Some(told),
@@ -79,7 +78,7 @@ impl Manager {
         }
     }
 
-    /// Waits for `line`; the lines before it, and when it came.
+    /// Waits for `line`, and returns the lines received before it and its arrival time.
     pub fn wait(&self, line: &str, limit: Duration) -> Result<(Vec<String>, Instant)> {
         let end = Instant::now() + limit;
         let mut before = Vec::new();
@@ -92,12 +91,12 @@ impl Manager {
         Err(Failure::violation(format!("{line:?} did not come in {limit:?}; told: {before:?}")))
     }
 
-    /// Everything that has been told so far and was not looked at.
+    /// Returns all lines that have been received but not yet consumed.
     pub fn so_far(&self) -> Vec<String> {
         self.told.try_iter().map(|told| told.line).collect()
     }
 
-    /// Waits until no sign of life has come for as long as the watchdog permits.
+    /// Waits until no watchdog ping has arrived for a whole watchdog period.
     pub fn wait_hung(&self, limit: Duration) -> Result<()> {
         let end = Instant::now() + limit;
         let mut last = Instant::now();
@@ -115,8 +114,8 @@ impl Manager {
         Ok(())
     }
 
-    /// Ends a node that hangs, as systemd does: SIGABRT, with SIGCONT so that a stopped process gets it;
-    /// SIGKILL if that does not end it in time.
+    /// Kills a hung node as systemd does: SIGABRT, with SIGCONT so that a stopped process receives it, then SIGKILL if
+    /// the process does not exit in time.
     pub fn end_hung(&self, node: &mut Node) -> Result<ExitStatus> {
         let pid = i32::try_from(node.pid()?).ok().and_then(Pid::from_raw).unwrap();
         kill_process(pid, Signal::ABORT)?;
@@ -136,7 +135,7 @@ impl Drop for Manager {
         let hung_up = UnixDatagram::unbound()
             .and_then(|socket| socket.send_to(HANG_UP.as_bytes(), path(&self.dir)));
         if let (Ok(_), Some(listening)) = (hung_up, self.listening.take()) {
-            // A panic of the thread has shown itself as lines that did not come.
+            // A panic in the listener thread has already failed the test through missing lines.
             let _ = listening.join();
         }
     }

@@ -1,4 +1,4 @@
-//! A node as a service. What it tells the service manager, how it stops, how it is deployed.
+//! Tests of a node as a system service: service manager notifications, shutdown and deployment files.
 
 mod deployed;
 mod drain;

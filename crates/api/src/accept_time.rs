@@ -1,4 +1,4 @@
-//! Believing the clocks of most nodes, which cluster time does not follow.
+//! The `AcceptTime` RPC: confirms a jump of the majority's wall clocks that cluster time has not followed.
 
 use crate::call::Call;
 use crate::error::ApiError;

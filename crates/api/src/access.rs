@@ -13,7 +13,7 @@ use conclave_core::seams::Entropy;
 use conclave_proto::v1::access_server::Access;
 use std::sync::Arc;
 
-/// See `proto/conclave/v1/access.proto`.
+/// Implements the `Access` gRPC service. See `proto/conclave/v1/access.proto`.
 pub(crate) struct AccessService {
     pub(crate) gate: Arc<Gate>,
     pub(crate) entropy: Arc<dyn Entropy>,

@@ -1,7 +1,7 @@
-//! What a caller can do after a refusal, in one sentence.
+//! Maps each refusal to one sentence that tells the caller what to do next.
 //!
-//! Names of this API stand in backticks: calls (`EnableKey`) and fields (`force`). The command line puts its own words
-//! there.
+//! RPC names (`EnableKey`) and field names (`force`) are written in backticks, so that the CLI can replace them with
+//! its own commands and flags.
 
 use conclave_core::lifecycle::{Allowed, KeyAction, KeyState, PolicyProblem};
 use conclave_core::outcome::{
@@ -10,7 +10,7 @@ use conclave_core::outcome::{
 use conclave_core::roles::{Action, Role};
 use std::borrow::Cow;
 
-/// What the caller can do next.
+/// Returns the next step to suggest to a caller whose request was refused.
 pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
     Cow::Borrowed(match refusal {
         Refusal::CredentialInvalid => {
@@ -106,9 +106,9 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
     })
 }
 
-/// Who can help where no role permits an action, and how.
+/// Returns the advice after a permission denial: which role to request, and from whom.
 fn after_denial(action: Action) -> String {
-    // The smallest one is enough.
+    // Suggest the least privileged role that permits the action.
     let Some(role) = action.permitted_by().next() else { return String::new() };
     format!(
         "ask {} to bind the role {role}: `BindRole`",
@@ -122,7 +122,7 @@ fn with_article(role: Role) -> String {
     format!("{article} {name}")
 }
 
-/// What leads out of a refusal by state.
+/// Returns the advice for an action that the key's lifecycle state does not allow.
 fn after_key_state(state: KeyState, action: KeyAction, allowed: Allowed) -> &'static str {
     use KeyAction as A;
     use KeyState::{Deactivated, Destroyed, Disabled, Enabled, PendingDeletion};

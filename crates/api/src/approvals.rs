@@ -21,7 +21,7 @@ use conclave_proto::v1::approvals_server::Approvals;
 use conclave_proto::{rpc, v1};
 use std::sync::Arc;
 
-/// See `proto/conclave/v1/approvals.proto`.
+/// Implements the `Approvals` gRPC service. See `proto/conclave/v1/approvals.proto`.
 pub(crate) struct ApprovalsService {
     pub(crate) gate: Arc<Gate>,
     pub(crate) mutations: Arc<Mutations>,

@@ -1,4 +1,4 @@
-//! The service `conclave.v1.Audit`: what all nodes have recorded, put together by time.
+//! The service `conclave.v1.Audit`: queries the audit logs of all nodes and merges the records by time.
 
 mod reading;
 pub(crate) mod refusals;
@@ -26,21 +26,21 @@ use futures::future::join_all;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Records of the chain of changes that are read at once.
+/// Number of control-plane audit records read from the state per batch.
 const PAGE: u64 = 1_000;
-/// How long another node may search: it may have to read a gigabyte.
+/// Timeout for an audit search on a peer, which may have to read a gigabyte.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(20);
-/// An answer leaves so long before the caller stops waiting.
+/// How long before the caller's deadline to stop waiting for peers, so that the response arrives in time.
 const ANSWER_BEFORE: Duration = Duration::from_secs(1);
 
-/// The audit records of this node, beside the journals of the threads that serve clients.
+/// This node's audit storage, apart from the per-thread data-plane logs of the threads that serve clients.
 #[derive(Clone, Default)]
 pub struct AuditRecords {
-    /// How its files are read.
+    /// Read access to this node's audit log files.
     pub files: Option<Arc<dyn AuditStore>>,
-    /// Where refused calls are recorded.
+    /// The audit log for refused calls.
     pub refusals: Option<Arc<dyn UseJournal>>,
-    /// Where copies of the state are recorded.
+    /// The audit log for copies of the state, such as backups written or downloaded.
     pub copies: Option<Arc<dyn UseJournal>>,
 }
 
@@ -50,7 +50,7 @@ impl std::fmt::Debug for AuditRecords {
     }
 }
 
-/// See `proto/conclave/v1/audit.proto`.
+/// Implements the `Audit` gRPC service. See `proto/conclave/v1/audit.proto`.
 pub(crate) struct AuditService {
     pub(crate) gate: Arc<Gate>,
 }
@@ -138,7 +138,7 @@ impl AuditService {
             name => Some(validate::principal(name)?.resolve(&state)?),
         };
         let key = match validate::optional_key(&request.key)? {
-            // It may be purged.
+            // Do not look the id up: audit records outlive a purged key.
             Some(KeySelector::Id(id)) => Some(id),
             Some(alias) => {
                 let found = point.key(call, &state, &alias);
@@ -159,7 +159,7 @@ impl AuditService {
         })
     }
 
-    /// What the chain of changes has: the state, and before that the files of this node.
+    /// Searches the control-plane audit log: recent records in the state, then older ones in local files.
     async fn changes(&self, search: Search) -> Result<Found, ApiError> {
         let (replica, files) = (self.gate.replica().clone(), self.gate.config.audit.files.clone());
         blocking(&self.gate, move || {
@@ -186,7 +186,7 @@ impl AuditService {
                     return Ok(newest.found());
                 }
                 if oldest > from {
-                    // The state has only the newest.
+                    // The state holds only the newest records; the older ones are in the files.
                     break;
                 }
             }
@@ -199,7 +199,7 @@ impl AuditService {
     }
 }
 
-/// What this node has recorded of uses, the newest first.
+/// Searches this node's data-plane audit log, newest record first.
 pub(crate) async fn uses(gate: &Gate, search: Search) -> Result<Found, ApiError> {
     let search = bounded(search);
     match gate.config.audit.files.clone() {
@@ -208,7 +208,7 @@ pub(crate) async fn uses(gate: &Gate, search: Search) -> Result<Found, ApiError>
     }
 }
 
-/// The same in order.
+/// Reads this node's data-plane audit log in log order, starting at the positions in `reading`.
 pub(crate) async fn read_uses(gate: &Gate, reading: Reading) -> Result<Portion, ApiError> {
     let reading = Reading { search: bounded(reading.search), ..reading };
     match gate.config.audit.files.clone() {
@@ -217,7 +217,7 @@ pub(crate) async fn read_uses(gate: &Gate, reading: Reading) -> Result<Portion, 
     }
 }
 
-/// Records of changes from a number on, as far as this node has them in files.
+/// Reads control-plane audit records from this node's files, starting at sequence number `from`.
 pub(crate) async fn read_changes(gate: &Gate, from: u64) -> Result<Vec<AuditRecord>, ApiError> {
     match gate.config.audit.files.clone() {
         Some(files) => blocking(gate, move || files.read_changes(from)).await,
@@ -225,12 +225,12 @@ pub(crate) async fn read_changes(gate: &Gate, from: u64) -> Result<Vec<AuditReco
     }
 }
 
-/// Another member may ask for more.
+/// Caps the result limit of a search, because a peer may request more than the maximum.
 fn bounded(search: Search) -> Search {
     Search { limit: search.limit.min(Search::MOST), ..search }
 }
 
-/// Asks all other members, each for something else. One that takes longer than the caller waits is missing.
+/// Sends the request built by `ask` to each peer. A peer that misses the caller's deadline yields an error.
 async fn ask_others<T>(
     gate: &Gate,
     call: &Call,
@@ -255,13 +255,13 @@ async fn ask_others<T>(
     .await
 }
 
-/// One after the other: whoever waits takes no thread, and leaves when the caller does.
+/// Runs a blocking audit read, one at a time. Queued reads hold no thread and are dropped if the caller cancels.
 async fn blocking<T: Send + 'static>(
     gate: &Gate,
     work: impl FnOnce() -> std::io::Result<T> + Send + 'static,
 ) -> Result<T, ApiError> {
     let turn = gate.searches.clone().lock_owned().await;
-    // It goes on when the caller has left, and so does its turn.
+    // The blocking task continues if the caller cancels, so the task itself holds the lock.
     let work = move || {
         let _turn = turn;
         work()
@@ -269,7 +269,7 @@ async fn blocking<T: Send + 'static>(
     let done = tokio::task::spawn_blocking(work).await;
     done.map_err(std::io::Error::other).flatten().map_err(|error| {
         if error.kind() == std::io::ErrorKind::WouldBlock {
-            // Other members have them.
+            // The records are missing from this node's files for now; other members have them.
             return Unavailable::CatchingUp.into();
         }
         tracing::error!(%error, "audit records cannot be read");

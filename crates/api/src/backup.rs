@@ -1,5 +1,5 @@
-//! Backups: a copy of the state with the signature of the cluster. A caller fetches it in parts; see `scheduled` for those
-//! that the node makes by itself.
+//! Backups: copies of the state, signed by the cluster. Clients download on-demand backups in chunks; see `scheduled`
+//! for the backups that a node writes automatically.
 
 pub(crate) mod alarm;
 mod scheduled;
@@ -34,27 +34,27 @@ use uuid::Uuid;
 
 pub use scheduled::{End, Next, Preview, Whole, Written};
 
-/// Bytes of one answer.
+/// Maximum number of backup bytes in one response.
 const PART: usize = 1 << 20;
-/// How long a backup is there to be fetched.
+/// How long a finished on-demand backup stays available for download.
 const KEPT: Duration = Duration::from_secs(600);
-/// An answer leaves so long before the caller stops waiting.
+/// How long before the caller's deadline to stop waiting for a backup, so that the response arrives in time.
 const ANSWER_BEFORE: Duration = Duration::from_millis(500);
 
-/// The backups of this node.
+/// Creates this node's on-demand and scheduled backups.
 pub struct Backups {
     gate: Arc<Gate>,
     entropy: Arc<dyn Entropy>,
     key_use: Arc<KeyUse>,
-    /// The last one that somebody has asked for.
+    /// The most recently requested on-demand backup.
     newest: Mutex<Option<Backup>>,
-    /// The last one that the node has made by itself.
+    /// The most recent scheduled backup that this node has written.
     written: ArcSwapOption<Written>,
-    /// Set by the writer of scheduled backups.
+    /// Previews which files a schedule would delete. Set by the writer of scheduled backups.
     preview: OnceLock<Preview>,
 }
 
-/// A backup that is being made, or is there.
+/// An on-demand backup that is in progress or ready for download.
 #[derive(Clone)]
 struct Backup {
     id: Uuid,
@@ -68,7 +68,7 @@ struct Complete {
     header: Header,
     signature: Signature,
     state: Arc<dyn StateCopy>,
-    /// The callers whose download is on record.
+    /// The principal and address of each client whose download is already in the audit log.
     readers: Mutex<BTreeSet<(PrincipalId, Option<IpAddr>)>>,
 }
 
@@ -78,7 +78,7 @@ impl Backups {
         Backups { gate, entropy, key_use, newest, written, preview: OnceLock::new() }
     }
 
-    /// Gives a part of a backup; without an id makes a new one, which takes the place of the one before.
+    /// Returns one chunk of a backup. A request without an id starts a new backup, which replaces the previous one.
     pub(crate) async fn read(
         self: &Arc<Self>,
         call: &Call,
@@ -121,7 +121,7 @@ impl Backups {
         })
     }
 
-    /// Records a download before its first byte leaves, once for each principal and address.
+    /// Writes the audit record of a download before any data is sent, once per principal and address.
     fn record_download(
         &self,
         backup: &Complete,
@@ -155,7 +155,7 @@ impl Backups {
         })
     }
 
-    /// Begins one, or joins the one that is being made. It goes on if the caller hangs up.
+    /// Starts a backup, or joins the one in progress. The backup continues if the caller disconnects.
     fn begin(self: &Arc<Self>) -> Backup {
         let mut newest = self.newest.lock();
         if let Some(running) = newest.as_ref().filter(|newest| newest.made.borrow().is_none()) {
@@ -168,7 +168,7 @@ impl Backups {
         tokio::spawn(async move {
             let made = backups.make().await.map(Arc::new);
             done.send_replace(Some(made));
-            // The file goes when nobody wants it any more.
+            // Drop the sender's reference, so that the backup file is deleted once it expires and has no readers.
             drop(done);
             tokio::time::sleep(KEPT).await;
             backups.newest.lock().take_if(|newest| newest.id == id);
@@ -190,7 +190,7 @@ impl Backups {
             return Err(ApiError::new(Reason::TooLarge, message, next));
         }
         let cluster = report.cluster_id.unwrap_or_default();
-        // The header must name the shares and the command key of the very state behind it.
+        // The header must name the share epoch and command key of the copied state, so retry if they changed.
         let (state, seal) = loop {
             let before = Opener::of(&self.seal()?);
             let state = replica.copy_state().await.map_err(|error| failed(&error))?;
@@ -218,20 +218,20 @@ impl Backups {
             command_key: key.public,
             state_bytes: state.length(),
         };
-        // Sealed meanwhile.
+        // Signing fails if the node has been sealed in the meantime.
         let signature = self.key_use.seal.sign(&seal, &header.message());
         let signature = signature.ok_or_else(ApiError::sealed)?;
         let head = header.sealed(&signature);
         Ok(Complete { head, header, signature, state, readers: Mutex::default() })
     }
 
-    /// The seal in the newest state, which the view may not show yet.
+    /// Returns the seal record from the latest state, which may be newer than the cached view.
     fn seal(&self) -> Result<SealRecord, ApiError> {
         State(&*self.gate.replica().state()).seal().ok_or_else(ApiError::not_initialized)
     }
 }
 
-/// The epoch of the shares that open a backup, and the command key that signs it. One file has one of each.
+/// The epoch of the shares that unseal a backup, and the public command key that signs it. Both are fixed per file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Opener(u32, Option<[u8; 32]>);
 
@@ -255,8 +255,8 @@ impl Complete {
     }
 }
 
-/// Records that a client has fetched a backup to its end. The client gets its backup even if this fails: the only
-/// consequence is that the alarm for a missing backup stays.
+/// Records that a client has downloaded a complete backup. If this fails the client still gets its backup; the only
+/// consequence is that the missing-backup alarm stays active.
 async fn note_saved(call: &Call, mutations: &Mutations) {
     let (command, timeout) = (Command::NoteBackup(NoteBackup), call.deadline.remaining() / 2);
     if let Err(error) = mutations.propose_own(Caller::Cluster, command, timeout).await {

@@ -1,4 +1,4 @@
-//! Something that several calls of one runtime wait for together.
+//! A one-shot result that is shared by several waiting calls on the same runtime.
 
 use parking_lot::Mutex;
 use std::future::Future;
@@ -6,11 +6,11 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
-/// What will be known to all who wait at once.
+/// A result that is set once and delivered to all waiting tasks together.
 pub(crate) struct Batch<T>(Mutex<Progress<T>>);
 
 enum Progress<T> {
-    /// Who waits; a place stays empty once its owner has gone.
+    /// The wakers of the waiting tasks. A slot becomes `None` when its future is dropped.
     Waiting(Vec<Option<Waker>>),
     Ended(T),
 }
@@ -22,7 +22,7 @@ impl<T> Default for Batch<T> {
 }
 
 impl<T: Clone> Batch<T> {
-    /// Tells everybody.
+    /// Sets the result and wakes all waiting tasks.
     pub(crate) fn end(&self, result: T) {
         let before = std::mem::replace(&mut *self.0.lock(), Progress::Ended(result));
         if let Progress::Waiting(wakers) = before {
@@ -30,13 +30,13 @@ impl<T: Clone> Batch<T> {
         }
     }
 
-    /// Resolves when the batch has ended.
+    /// Returns a future that resolves to the result once it is set.
     pub(crate) fn ended(self: Arc<Self>) -> Ended<T> {
         Ended { batch: self, place: None }
     }
 }
 
-/// See [`Batch::ended`].
+/// The future returned by [`Batch::ended`].
 pub(crate) struct Ended<T> {
     batch: Arc<Batch<T>>,
     place: Option<usize>,

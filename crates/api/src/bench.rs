@@ -1,4 +1,4 @@
-//! The service `conclave.v1.Bench`: what the real calls are measured against.
+//! The service `conclave.v1.Bench`: baseline RPCs against which benchmarks compare the real ones.
 
 use crate::call::Call;
 use crate::crypto::{CryptoService, within};
@@ -14,7 +14,7 @@ use conclave_proto::v1::bench_server::Bench;
 use conclave_proto::{dispatch, v1};
 use tonic::{Request, Response, Status};
 
-/// See `proto/conclave/v1/bench.proto`.
+/// Implements the `Bench` gRPC service. See `proto/conclave/v1/bench.proto`.
 pub(crate) struct BenchService(pub(crate) CryptoService);
 
 conclave_proto::bench_calls! { dispatch Bench for BenchService }
@@ -29,7 +29,7 @@ impl Bench for BenchService {
         if depth == EchoDepth::Bare {
             return Ok(Response::new(v1::EchoAnswer { payload: request.into_inner().payload }));
         }
-        // Only the depth `Audited` writes this record.
+        // This audit record is written only at depth `Audited`.
         let mut draft = Draft::new(Operation::Encrypt, request.get_ref().payload.len());
         let call = self.0.gate.call(&request)?;
         let outcome = self.descend(&call, request.get_ref(), depth, &mut draft).await;
@@ -50,7 +50,7 @@ impl Bench for BenchService {
 }
 
 impl BenchService {
-    /// Does as much of an Encrypt as `depth` says, by the functions that Encrypt uses.
+    /// Runs the stages of an `Encrypt` call up to `depth`, using the same functions as `Encrypt`.
     async fn descend(
         &self,
         call: &Call,

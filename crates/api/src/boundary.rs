@@ -1,5 +1,5 @@
-//! What lies between HTTP and every service: the applied index in each answer, refusals of the
-//! transport library in our form, and credentials where a service does not ask for them itself.
+//! Middleware around every gRPC service. Adds the applied index to each response, converts tonic's own errors to the
+//! Conclave error format, and authenticates callers for services that do not do so themselves.
 
 use crate::call::{Call, INDEX};
 use crate::error::ApiError;
@@ -18,7 +18,7 @@ use tonic::server::NamedService;
 use tonic::{Code, Status};
 use tower::Service;
 
-/// A service behind the boundary.
+/// Wraps a gRPC service to authenticate callers, normalize tonic's errors and add the applied index header.
 #[derive(Clone)]
 pub(crate) struct Boundary<S> {
     inner: S,
@@ -27,12 +27,12 @@ pub(crate) struct Boundary<S> {
     admission: Admission,
 }
 
-/// Who gets through to the service.
+/// Which callers the middleware passes on to the wrapped service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Admission {
-    /// Everybody: the service asks for credentials where it needs them.
+    /// All callers: the service checks credentials itself where needed.
     Open,
-    /// Only a caller with a good credential, whatever its roles.
+    /// Only callers with a valid credential, whatever their roles.
     Authenticated,
 }
 
@@ -69,7 +69,7 @@ where
 
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
         request.extensions_mut().insert(self.rounds.clone());
-        // The clone that was polled ready serves this request, the fresh one the next.
+        // Use the instance that was polled ready for this request, and keep the fresh clone for the next.
         let fresh = self.inner.clone();
         let mut inner = std::mem::replace(&mut self.inner, fresh);
         let gate = self.gate.clone();
@@ -90,8 +90,8 @@ where
 }
 
 impl<S> Boundary<S> {
-    /// The call, if its credential must be checked here. Read before the request moves on: its body
-    /// cannot be shared across an await.
+    /// Parses the call metadata if the middleware must authenticate the caller. Runs before the async block, because a
+    /// request body cannot be shared across an await.
     fn shown(&self, request: &Request<Body>) -> Option<Result<Call, ApiError>> {
         (self.admission == Admission::Authenticated)
             .then(|| self.gate.call_of(request.headers(), request.extensions()))
@@ -104,8 +104,8 @@ async fn admit(gate: &Gate, shown: Option<Result<Call, ApiError>>) -> Result<(),
     admitted.map(drop).inspect_err(|error| gate.note_refusal(&call, "ServerReflectionInfo", error))
 }
 
-/// What the transport library refused by itself before a service saw it, in our form. Our own
-/// refusals carry details, the library's do not.
+/// Converts an error that tonic produced before the handler ran into an `ApiError`. Such errors are recognized by their
+/// lack of status details, which Conclave's errors always have.
 fn own_form(response: &Response<Body>) -> Option<ApiError> {
     let status = Status::from_header_map(response.headers())?;
     if !status.details().is_empty() {
@@ -123,7 +123,7 @@ fn own_form(response: &Response<Body>) -> Option<ApiError> {
 }
 
 fn too_large(message: &str) -> ApiError {
-    // The library names the limit of the service in words alone.
+    // tonic reports the service's size limit only in the message string, so parse it from there.
     let limit = message.split_once("limit is: ").and_then(|(_, rest)| rest.split(' ').next());
     let limit = limit.map_or_else(|| MAX_MESSAGE.to_string(), str::to_owned);
     let message = format!("the message is too large ({message})");

@@ -1,4 +1,4 @@
-//! What a call brings beside its message: credential, deadline, freshness, connection.
+//! Per-call metadata apart from the request message: credential, deadline, minimum log index and connection.
 
 use crate::config::ApiConfig;
 use crate::credential::{self, Claim};
@@ -19,71 +19,71 @@ use std::num::NonZeroU32;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
-/// Applied index that the caller has seen and wants to be covered.
+/// Request header with the highest applied index that the client has seen. The response must reflect that index.
 pub(crate) const MIN_INDEX: &str = "x-conclave-min-index";
-/// Applied index in each answer.
+/// Response header with the node's applied log index.
 pub(crate) const INDEX: &str = "x-conclave-index";
 
-/// The instance in which names are looked up and keys are made; by id or name.
+/// Request header that selects, by id or name, the instance in which names are resolved and keys are created.
 pub(crate) const INSTANCE: &str = "x-conclave-instance";
 
-/// What makes a request known again when it is repeated.
+/// The request id and digest by which a retry of a mutation is recognized.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Asked {
     /// The caller's request id.
     pub(crate) id: RequestId,
-    /// What a repeat with the same id must match.
+    /// Digest of the request. A retry with the same id must have the same digest.
     pub(crate) digest: [u8; 32],
 }
 
-/// What a call names, for the audit record of a refusal.
+/// The key or instance that a call targets, for the audit record of a refusal.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Object {
     Key(KeyId),
     Instance(InstanceId),
 }
 
-/// A call before anything about it has been decided.
+/// The parsed metadata of one RPC, and the state that is collected while it is authenticated and authorized.
 pub(crate) struct Call {
     claim: Result<Claim, ApiError>,
-    /// The connection.
+    /// The client's connection: certificate and source address.
     pub(crate) peer: PeerIdentity,
-    /// Until when it may run.
+    /// The time by which the call must complete.
     pub(crate) deadline: Deadline,
-    /// See [`MIN_INDEX`].
+    /// The highest applied index that the client has seen; see [`MIN_INDEX`].
     pub(crate) min_index: Option<u64>,
-    /// See [`INSTANCE`].
+    /// The instance that the client selected; see [`INSTANCE`].
     pub(crate) instance: Option<InstanceSelector>,
-    /// The caller's reason, for approvers.
+    /// The caller's justification for the request, shown to approvers.
     pub(crate) reason: Option<String>,
-    /// Those of the runtime that serves it.
+    /// The read barrier batcher of the runtime that serves this call.
     pub(crate) rounds: Arc<Rounds>,
-    /// Whose JWTs are believed.
+    /// Verifies JWTs against the keys of the trusted issuers.
     pub(crate) issuers: Arc<Issuers>,
     quota: Arc<Quota>,
     principal: OnceLock<PrincipalId>,
-    /// The key or instance that it names.
+    /// The key or instance that the call targets, once resolved.
     object: OnceLock<Object>,
-    /// Whether the audit chain has its outcome.
+    /// Whether the control-plane audit log already records the outcome of this call.
     is_in_chain: AtomicBool,
-    /// Whether it only takes a right away, which no quota of an instance may prevent.
+    /// Whether the call only revokes access, which exempts it from the instance's quota.
     revokes: AtomicBool,
-    /// Whether its principal may make it. It is counted once, however often it is judged.
+    /// Cached result of the per-principal rate limit, so that repeated authorization counts the call only once.
     counted: OnceLock<Result<(), ApiError>>,
-    /// The same for the first instance that it is about.
+    /// Cached result of the rate limit of the first instance that the call targets.
     counted_in: OnceLock<Result<(), ApiError>>,
-    /// Whether it ends a session: that works from everywhere.
+    /// Set if the call is a sign-out, which is allowed from any network.
     leaves: OnceLock<()>,
 }
 
 impl Call {
-    /// The id of a change, and the digest of everything else that the caller sent: every field, so that none
-    /// can be forgotten, and the instance in which names are looked up.
+    /// Returns the request id of a mutation and a digest of the rest of the request. The digest covers the whole
+    /// message, so that no field can be forgotten, plus the RPC name and the selected instance.
     pub(crate) fn asked<R: Rpc<Request: Change>>(
         &self,
         request: &R::Request,
     ) -> Result<Asked, ApiError> {
-        // Before anything is done with a message that may be long.
+        // Reject a caller without a credential before processing a possibly large message.
         self.credential()?;
         let (id, rest) = request.take_apart();
         let id = validate::request_id(&id)?;
@@ -93,7 +93,7 @@ impl Call {
         Ok(Asked { id, digest: form.bytes(&rest).finish() })
     }
 
-    /// Reads what a request brings.
+    /// Parses the request's headers and connection data, and applies the per-source rate limit.
     pub(crate) fn of(
         headers: &HeaderMap,
         extensions: &Extensions,
@@ -124,17 +124,17 @@ impl Call {
         })
     }
 
-    /// Whose credential was shown, if that was found out.
+    /// Returns the principal whose credential was presented, if it has been identified.
     pub(crate) fn principal(&self) -> Option<PrincipalId> {
         self.principal.get().copied()
     }
 
-    /// What it names, if that was found out.
+    /// Returns the key or instance that the call targets, if it has been resolved.
     pub(crate) fn object(&self) -> Option<Object> {
         self.object.get().copied()
     }
 
-    /// It names this object.
+    /// Records the key or instance that the call targets. Only the first value is kept.
     pub(crate) fn is_about(&self, object: Object) {
         self.object.get_or_init(|| object);
     }
@@ -144,7 +144,7 @@ impl Call {
         self.is_in_chain.load(Ordering::Relaxed)
     }
 
-    /// See [`Call::is_in_chain`].
+    /// Sets whether the state machine has recorded the outcome; see [`Call::is_in_chain`].
     pub(crate) fn set_in_chain(&self, is_in_chain: bool) {
         self.is_in_chain.store(is_in_chain, Ordering::Relaxed);
     }
@@ -154,28 +154,28 @@ impl Call {
         self.revokes.store(true, Ordering::Relaxed);
     }
 
-    /// It shows a credential of this principal, whether that is still good or not.
+    /// Records the principal whose credential was presented, whether or not the credential is still valid.
     pub(crate) fn shows(&self, principal: PrincipalId) {
         self.principal.get_or_init(|| principal);
     }
 
-    /// It ends a session.
+    /// Marks the call as a sign-out, which exempts it from the session's network restriction.
     pub(crate) fn leaves(&self) {
         self.leaves.get_or_init(|| ());
     }
 
-    /// Whether a session that was begun in this network counts for it.
+    /// Returns whether the call may use a session that was started in `network`. A sign-out always may.
     pub(crate) fn comes_from(&self, network: &str) -> bool {
         self.leaves.get().is_some() || credential::network(&self.peer).as_deref() == Some(network)
     }
 
-    /// Counts it as a call of its principal.
+    /// Counts the call, at most once, against the principal's rate limit.
     pub(crate) fn count(&self, principal: PrincipalId) -> Result<(), ApiError> {
         let now_ms = || self.deadline.elapsed_ms();
         self.counted.get_or_init(|| self.quota.count_principal(principal, now_ms())).clone()
     }
 
-    /// Counts it as a call about an instance that has such a quota.
+    /// Counts the call, at most once, against an instance's quota of `per_second` calls. Revocations are exempt.
     pub(crate) fn count_in(
         &self,
         instance: InstanceId,
@@ -189,13 +189,13 @@ impl Call {
         self.counted_in.get_or_init(count).clone()
     }
 
-    /// What the caller shows, or why that cannot be read.
+    /// Returns the presented credential, or the error from parsing it.
     pub(crate) fn claim(&self) -> Result<&Claim, ApiError> {
         self.claim.as_ref().map_err(Clone::clone)
     }
 
-    /// The same where a credential is needed: a caller without one is refused before anything is
-    /// asked of anybody.
+    /// Returns the presented credential, or an error if there is none. This rejects anonymous callers before any other
+    /// node is contacted.
     pub(crate) fn credential(&self) -> Result<&Claim, ApiError> {
         match self.claim()? {
             Claim::Nothing => Err(credential::missing()),

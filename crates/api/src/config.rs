@@ -1,4 +1,4 @@
-//! What a node's configuration says to the services.
+//! The part of a node's configuration that the API services use.
 
 use crate::audit::AuditRecords;
 use crate::courier::Notices;
@@ -9,47 +9,47 @@ use std::collections::BTreeSet;
 use std::num::NonZeroU32;
 use std::sync::Arc;
 
-/// Settings of the services.
+/// Configuration of the API services.
 #[derive(Clone, Debug)]
 pub struct ApiConfig {
-    /// Name of the cluster: certificates of another cluster name nobody here.
+    /// Name of the cluster. Client certificates issued for another cluster name are rejected.
     pub cluster_name: String,
     /// Node id of this node.
     pub node_id: u32,
-    /// Whether this is a development node: it may make a first credential that does not expire,
-    /// and serves what `conclave-bench` compares with.
+    /// Whether this is a development node. Such a node may create an initial credential that never expires, and serves
+    /// the baseline RPCs for `conclave-bench`.
     pub development: bool,
-    /// Names of the operator certificates that may initialize the cluster; empty: any operator
-    /// certificate of the cluster's authority.
+    /// Names of the operator certificates that may initialize the cluster. If empty, any operator certificate issued by
+    /// the cluster's CA may.
     pub operators: Vec<String>,
     /// Version of the software.
     pub version: String,
-    /// How often this process has made something durable: what `conclave-bench` counts.
+    /// Returns the number of disk syncs that this process has made, for `conclave-bench`.
     pub syncs: fn() -> u64,
-    /// How issuers of JWTs are asked for their keys.
+    /// Fetches the public keys of a JWT issuer.
     pub fetch_keys: FetchKeys,
-    /// How often a day a member that has restarted gets the wrapping keys from this one; 0: never, nor does this one ask.
+    /// Peer-assisted unseals that this node grants to a member per day. With 0 it neither grants nor requests any.
     pub readmissions_per_day: u32,
-    /// Reads the certificate and the trusted authorities of the node again; gives what is wrong with them.
+    /// Reloads the node's TLS certificate and trusted CAs, and reports any problem with them.
     pub reload: Reload,
-    /// How the node looks at its machine.
+    /// Runs the host checks for the `Diagnose` RPC.
     pub diagnose: Diagnose,
-    /// Audit records.
+    /// This node's audit log storage.
     pub audit: AuditRecords,
-    /// How notices leave the node.
+    /// The transport for mail and webhook notifications.
     pub notices: Notices,
-    /// Nodes that this one takes nothing from, whatever the cluster says of them.
+    /// Ids of nodes whose messages this node rejects, whatever their cluster membership.
     pub refused: Refused,
-    /// Calls a second that one source may make; `None`: any number.
+    /// Rate limit per source address, in calls per second; `None` is unlimited.
     pub calls_per_source: Option<NonZeroU32>,
-    /// Calls a second that one principal may make; `None`: any number.
+    /// Rate limit per principal, in calls per second; `None` is unlimited.
     pub calls_per_principal: Option<NonZeroU32>,
 }
 
-/// Node ids; they can change while the node runs.
+/// The ids of peers whose messages are rejected. The set can be replaced while the node runs.
 pub type Refused = Arc<ArcSwap<BTreeSet<u32>>>;
 
-/// How the node is asked to read its files again.
+/// An optional callback that makes the node reload its TLS files.
 #[derive(Clone, Default)]
 pub struct Reload(pub Option<Arc<dyn Fn() -> Result<(), String> + Send + Sync>>);
 
@@ -60,7 +60,7 @@ impl std::fmt::Debug for Reload {
 }
 
 impl ApiConfig {
-    /// The settings of a node that asks nobody for anything and limits nobody.
+    /// Returns a minimal configuration: no rate limits, and no connections to external services.
     pub fn new(cluster_name: impl Into<String>, node_id: u32) -> ApiConfig {
         ApiConfig {
             cluster_name: cluster_name.into(),

@@ -1,4 +1,4 @@
-//! Confirming a restore, which restarts the deletion timers that it holds.
+//! The `ConfirmRestore` RPC, which resumes the deletion timers that a restore from backup has put on hold.
 
 use crate::call::Call;
 use crate::error::ApiError;

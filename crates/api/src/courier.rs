@@ -1,4 +1,4 @@
-//! How notices leave the node: whoever carries them knows the mail server and which addresses the configuration allows.
+//! The transport interface for notifications. Its implementation knows the mail server and the allowed destinations.
 
 use conclave_core::replica::BoxFuture;
 use std::sync::Arc;
@@ -6,47 +6,47 @@ use std::sync::Arc;
 /// A mail to one recipient.
 #[derive(Clone, Debug)]
 pub struct Mail {
-    /// Its address.
+    /// The recipient's address.
     pub to: String,
     /// The subject.
     pub subject: String,
-    /// The text, in lines of less than 80 characters.
+    /// The message body, wrapped to fewer than 80 characters per line.
     pub text: String,
-    /// The same for the same mail: a reader shows it once, though it may come twice.
+    /// The message id. It is stable across retries, so that mail clients can hide duplicates.
     pub id: String,
 }
 
-/// A signed message to a webhook, as Standard Webhooks has it.
+/// A signed webhook request in the Standard Webhooks format.
 #[derive(Clone, Debug)]
 pub struct Post {
-    /// Where to. It may hold a secret.
+    /// The destination URL. It may contain a secret.
     pub url: String,
-    /// The same for the same message.
+    /// The message id. It is stable across retries, so that receivers can drop duplicates.
     pub id: String,
-    /// When it is sent, in seconds since the Unix epoch.
+    /// The send time, in seconds since the Unix epoch.
     pub sent_s: u64,
-    /// In base64.
+    /// The signature of the message, in base64.
     pub signature: String,
-    /// JSON.
+    /// The JSON request body.
     pub body: String,
 }
 
-/// Carries notices.
+/// Delivers notifications by mail and webhook.
 pub trait Courier: Send + Sync {
-    /// Hands a mail to the mail server.
+    /// Submits a mail to the mail server.
     fn mail(&self, mail: Mail) -> BoxFuture<'_, Result<(), String>>;
 
-    /// Brings a message to a webhook.
+    /// Sends a request to a webhook.
     fn post(&self, post: Post) -> BoxFuture<'_, Result<(), String>>;
 
-    /// Whether the configuration allows anybody to have mail sent to this address.
+    /// Checks that the configuration allows subscriptions to send mail to this address.
     fn permits_mail(&self, address: &str) -> Result<(), String>;
 
-    /// Whether the configuration allows messages to this address.
+    /// Checks that the configuration allows webhook requests to this URL.
     fn permits(&self, url: String) -> BoxFuture<'_, Result<(), String>>;
 }
 
-/// Whoever carries the notices of a node; `None`: nobody.
+/// The node's notification transport; `None` if the node sends no notifications.
 #[derive(Clone, Default)]
 pub struct Notices(pub Option<Arc<dyn Courier>>);
 

@@ -1,4 +1,4 @@
-//! Who a caller says it is, and which principal that is in a view. Nothing here reaches the log.
+//! Parses the caller's credential and resolves it to a principal. Nothing here writes to the replicated log.
 
 use crate::call::Call;
 use crate::config::ApiConfig;
@@ -20,22 +20,22 @@ use http::header::AUTHORIZATION;
 const SHOW_ONE: &str =
     "show a token (`token_file`) or a client certificate (`client_cert`, `client_key`)";
 
-/// What a caller shows, read but not yet checked against the state.
+/// The credential that a caller presents: parsed, but not yet checked against the state.
 pub(crate) enum Claim {
-    /// Nothing that names anybody.
+    /// No credential that identifies a caller.
     Nothing,
-    /// An API token; goes before a certificate.
+    /// An API token. It takes precedence over a client certificate.
     Token(Shown),
-    /// A JWT of an issuer; the same.
+    /// A JWT from an external issuer. It takes precedence over a client certificate.
     Jwt(Jwt),
-    /// A certificate of a principal: its SAN URI.
+    /// A principal's client certificate, identified by its SAN URI.
     Principal(String),
-    /// An operator certificate of this cluster that the configuration accepts: its name.
+    /// The name in an operator certificate of this cluster that the configuration accepts.
     Operator(String),
 }
 
 impl Claim {
-    /// Reads what the caller shows.
+    /// Parses the credential from the `authorization` header or, without one, from the client certificate.
     pub(crate) fn of(
         headers: &HeaderMap,
         peer: &PeerIdentity,
@@ -58,13 +58,13 @@ impl Claim {
         of_certificate(peer, config)
     }
 
-    /// Whether anything is shown.
+    /// Returns whether the caller presented no credential.
     pub(crate) fn is_nothing(&self) -> bool {
         matches!(self, Claim::Nothing)
     }
 
-    /// The caller for whom this stands in `view` at `now_ms`. Whether its credential is still good is judged by
-    /// [`conclave_core::access::authenticate`].
+    /// Resolves the credential to a caller, using `view` at time `now_ms`. Whether the credential is still valid is
+    /// checked by [`conclave_core::access::authenticate`].
     pub(crate) fn identify(
         &self,
         call: &Call,
@@ -91,7 +91,7 @@ impl Claim {
     }
 }
 
-/// The operator whose certificate is shown, whatever else is: init asks for nothing but this.
+/// Returns the name in the caller's operator certificate, ignoring any token. `Init` needs only this credential.
 pub(crate) fn operator_of(
     peer: &PeerIdentity,
     config: &ApiConfig,
@@ -104,8 +104,8 @@ pub(crate) fn operator_of(
     }
 }
 
-/// A connection can outlive the certificate that it began with. Each call is answered as a new connection
-/// would be.
+/// Fails if the client certificate has expired. A connection can outlive its certificate, so expiry is checked on every
+/// call, not only in the TLS handshake.
 fn is_not_over(peer: &PeerIdentity, clock: &dyn Clock) -> Result<(), ApiError> {
     match &peer.certificate {
         Some(certificate) if clock.wall_ms() >= certificate.over_ms => Err(ApiError::new(
@@ -131,11 +131,11 @@ fn of_certificate(peer: &PeerIdentity, config: &ApiConfig) -> Result<Claim, ApiE
     }
 }
 
-/// The principal whose token it is. An unknown id takes the same work as a wrong secret.
+/// Resolves a token to its principal. An unknown id takes as long as a wrong secret, to avoid a timing leak.
 fn holder(shown: &Shown, view: &View, call: &Call, now_ms: u64) -> Result<Caller, ApiError> {
     let id = TokenId(shown.token_id);
     let record = view.token(id);
-    // One that was renewed has two secrets for a while.
+    // A renewed token has two valid secrets for a while.
     let matches = match &record {
         Some(record) => record.hashes(now_ms).fold(false, |any, hash| any | shown.matches(&hash)),
         None => shown.matches(&[0; 32]),
@@ -153,7 +153,7 @@ fn holder(shown: &Shown, view: &View, call: &Call, now_ms: u64) -> Result<Caller
     Ok(Caller::Principal { principal: record.principal, credential: CredentialRef::Token(id) })
 }
 
-/// From where a caller comes, as a session remembers it.
+/// Returns the caller's network (IPv4 address or IPv6 /64) in the form that a session stores.
 pub(crate) fn network(peer: &PeerIdentity) -> Option<String> {
     peer.source.map(|source| network_of(source.ip()).to_string())
 }
@@ -167,7 +167,7 @@ fn operator(name: &str, config: &ApiConfig) -> Result<Claim, ApiError> {
     )))
 }
 
-/// The caller shows nothing where something is needed.
+/// Returns the error for a call that requires a credential but presents none.
 pub(crate) fn missing() -> ApiError {
     unauthenticated("no credential was shown")
 }

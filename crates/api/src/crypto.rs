@@ -26,7 +26,7 @@ use std::sync::Arc;
 use tonic::{Request, Response, Status};
 use zeroize::Zeroizing;
 
-/// See `proto/conclave/v1/crypto.proto`.
+/// Implements the `Crypto` gRPC service. See `proto/conclave/v1/crypto.proto`.
 pub(crate) struct CryptoService {
     pub(crate) gate: Arc<Gate>,
     pub(crate) entropy: Arc<dyn Entropy>,
@@ -34,7 +34,7 @@ pub(crate) struct CryptoService {
     pub(crate) journal: Arc<Journaled>,
 }
 
-/// One handler: read the call, run it, record it, answer.
+/// Generates the `Crypto` handlers. Each parses the call, runs it, writes the audit record and then responds.
 macro_rules! handlers {
     ($service:ident for $holder:ident; $($method:ident($request:ident) -> $answer:ident: $operation:ident;)*) => {
         #[tonic::async_trait]
@@ -51,7 +51,7 @@ macro_rules! handlers {
     };
 }
 
-/// A batch has many records, everything else has one.
+/// Expands to a handler body. Batch RPCs write one audit record per item; all other RPCs write a single one.
 macro_rules! answered {
     ($holder:ident, $request:ident, batch_encrypt: $operation:ident) => {
         $holder.batch_encrypt($request).await
@@ -77,7 +77,7 @@ macro_rules! answered {
 conclave_proto::crypto_calls! { handlers Crypto for CryptoService }
 conclave_proto::crypto_calls! { dispatch Crypto for CryptoService }
 
-/// The size that a record gives: of what was sent, or asked for.
+/// The byte count for a request's audit record: the size of the data sent or requested.
 trait Size {
     fn size(&self) -> usize;
 }
@@ -241,7 +241,7 @@ impl CryptoService {
     ) -> Result<Unrecorded<v1::ExportKeyAnswer>, ApiError> {
         let selector = validate::key(&request.key)?;
         let version = match request.version {
-            // Others may have to agree to it, and the key may rotate until they have.
+            // Pin the current primary version: the export may need approval, and the key may rotate until then.
             0 => {
                 let point = self.gate.fresh(call).await?;
                 let state = self.gate.replica().state();
@@ -250,7 +250,7 @@ impl CryptoService {
             version => Some(version),
         };
         let target = match version {
-            // It is not there: the decision says so.
+            // The key does not exist; `permit_use` reports the error.
             None => Wanted::Primary(&selector),
             Some(version) => Wanted::Version(&selector, version),
         };
@@ -281,7 +281,7 @@ impl CryptoService {
     }
 }
 
-/// What a caller gives to have it decrypted, and the key that it must be of.
+/// Parses the ciphertext of a decrypt or rewrap request, and the optional key that it must belong to.
 fn read_ciphertext(
     ciphertext: &[u8],
     associated_data: &[u8],

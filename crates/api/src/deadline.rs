@@ -1,4 +1,4 @@
-//! Until when a call may run.
+//! Call deadlines, parsed from the `grpc-timeout` header.
 
 use crate::error::ApiError;
 use crate::limits::{DEADLINE_MARGIN, DEFAULT_DEADLINE, MAX_DEADLINE};
@@ -9,7 +9,7 @@ use std::time::Duration;
 
 const HEADER: &str = "grpc-timeout";
 
-/// The end of a call, measured by the node's elapsed clock.
+/// The time by which a call must complete, measured on the node's monotonic clock.
 #[derive(Clone)]
 pub(crate) struct Deadline {
     clock: Arc<dyn Clock>,
@@ -17,7 +17,7 @@ pub(crate) struct Deadline {
 }
 
 impl Deadline {
-    /// The deadline that the caller asked for, within our bounds.
+    /// Returns the deadline that the caller requested, capped at the maximum and less a margin for the response.
     pub(crate) fn of(headers: &HeaderMap, clock: &Arc<dyn Clock>) -> Result<Deadline, ApiError> {
         let asked = match headers.get(HEADER) {
             None => DEFAULT_DEADLINE,
@@ -32,34 +32,34 @@ impl Deadline {
         Ok(Deadline::after(clock, time - DEADLINE_MARGIN.min(time / 10)))
     }
 
-    /// A deadline of our own.
+    /// Returns a deadline that expires `time` from now.
     pub(crate) fn after(clock: &Arc<dyn Clock>, time: Duration) -> Deadline {
         let time_ms = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         Deadline { clock: clock.clone(), end_ms: clock.elapsed_ms().saturating_add(time_ms) }
     }
 
-    /// What is left; zero when it is over.
+    /// Returns the remaining time, or zero once the deadline has passed.
     pub(crate) fn remaining(&self) -> Duration {
         Duration::from_millis(self.end_ms.saturating_sub(self.clock.elapsed_ms()))
     }
 
-    /// What is left, at most `most`.
+    /// Returns the remaining time, capped at `most`.
     pub(crate) fn at_most(&self, most: Duration) -> Duration {
         self.remaining().min(most)
     }
 
-    /// The clock by which it is measured.
+    /// Returns the current reading of the monotonic clock on which the deadline is measured.
     pub(crate) fn elapsed_ms(&self) -> u64 {
         self.clock.elapsed_ms()
     }
 
-    /// Whether it is over.
+    /// Returns whether the deadline has passed.
     pub(crate) fn is_over(&self) -> bool {
         self.remaining().is_zero()
     }
 }
 
-/// The value of `grpc-timeout`.
+/// Parses the value of a `grpc-timeout` header.
 fn parse(text: &str) -> Option<Duration> {
     let (digits, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
     if digits.is_empty() || digits.len() > 8 || !digits.bytes().all(|c| c.is_ascii_digit()) {

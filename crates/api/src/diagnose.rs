@@ -1,4 +1,4 @@
-//! What a node finds when it is asked to look at itself and its surroundings.
+//! The `Diagnose` RPC: reports the results of this node's host checks and the cluster's alarms.
 
 use crate::call::Call;
 use crate::error::ApiError;
@@ -9,31 +9,31 @@ use conclave_core::roles::Action;
 use conclave_proto::v1;
 use std::sync::Arc;
 
-/// How good or bad something is.
+/// The severity of a diagnostic finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Level {
-    /// As it should be.
+    /// The check passed.
     Ok,
-    /// The node works, but something can go wrong.
+    /// The node works, but the condition may lead to a failure.
     Warning,
-    /// Something is wrong.
+    /// The check found a fault.
     Error,
 }
 
-/// Something that was looked at.
+/// The result of one diagnostic check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// What, as a name.
+    /// The name of the check.
     pub what: &'static str,
-    /// How good or bad it is.
+    /// The severity of the result.
     pub level: Level,
-    /// How it is, as a sentence without a full stop.
+    /// A description of the result, as a sentence without a full stop.
     pub text: String,
-    /// What to do; empty: nothing.
+    /// The suggested next step; empty if no action is needed.
     pub next: &'static str,
 }
 
-/// How the node looks at its machine. It may take a while.
+/// An optional callback that runs the node's host checks. It may block for a while.
 #[derive(Clone, Default)]
 pub struct Diagnose(pub Option<Arc<dyn Fn() -> Vec<Finding> + Send + Sync>>);
 
@@ -44,9 +44,9 @@ impl std::fmt::Debug for Diagnose {
 }
 
 impl Watch {
-    /// What this node finds on its machine, and the alarms of the cluster as it sees them.
+    /// Returns the results of this node's host checks, and the cluster's alarms as this node sees them.
     pub(crate) async fn diagnose(&self, call: &Call) -> Result<v1::DiagnoseAnswer, ApiError> {
-        // Without a quorum it is needed most: judged by what this node knows.
+        // Authorize from local state without a read barrier: diagnosis is needed most when there is no quorum.
         self.gate.local().judge(call, Action::ManageMembers)?;
         let look = self.gate.config.diagnose.0.clone();
         let looked = tokio::task::spawn_blocking(move || look.map_or_else(Vec::new, |look| look()));
@@ -80,7 +80,7 @@ impl Watch {
     }
 }
 
-/// Whether the node or the cluster serves less for it.
+/// Returns an alarm's severity: `Error` if it reduces the service of the node or cluster, otherwise `Warning`.
 fn level_of(kind: AlarmKind) -> v1::FindingLevel {
     match kind {
         AlarmKind::AuditBlocked

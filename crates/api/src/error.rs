@@ -1,5 +1,5 @@
-//! The one error type of the services and its form on the wire: a gRPC status with
-//! `google.rpc.ErrorInfo` (stable reason, domain, metadata) and `RetryInfo` where a repeat helps.
+//! The error type of all services, and its wire format: a gRPC status with `google.rpc.ErrorInfo` (stable reason,
+//! domain, metadata), plus `RetryInfo` if a retry can succeed.
 
 use crate::advice;
 use crate::render;
@@ -14,20 +14,20 @@ use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt};
 use uuid::Uuid;
 
-/// `domain` of every `ErrorInfo` of ours.
+/// The `domain` of every `ErrorInfo` that Conclave returns.
 pub(crate) const DOMAIN: &str = "conclave";
-/// Metadata entry of `ErrorInfo` that says what to do next.
+/// The key of the `ErrorInfo` metadata entry that holds the suggested next step.
 pub(crate) const NEXT: &str = "next";
-/// Stands where a reason stands when an invariant is broken; no caller can do anything about it.
+/// The reason string for a broken invariant on the node, which the caller cannot fix.
 const INTERNAL: &str = "INTERNAL";
-/// Pause that a caller is asked for where a repeat helps.
+/// The delay that clients are asked to wait before retrying a transient error.
 const RETRY_AFTER: Duration = Duration::from_millis(250);
 
-/// Why a call did not do what was asked. Never holds a secret, a plaintext or a share.
+/// The error of a failed API call. Never contains a secret, a plaintext or a share.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct ApiError {
-    /// `None`: an alarm, see [`ApiError::alarm`].
+    /// The stable reason, or `None` for an internal error; see [`ApiError::alarm`].
     reason: Option<Reason>,
     message: Cow<'static, str>,
     next: Cow<'static, str>,
@@ -36,7 +36,7 @@ pub struct ApiError {
 }
 
 impl ApiError {
-    /// An error with its stable reason, what is wrong and allowed, and what to do next.
+    /// Creates an error from a stable reason, a description of the problem and a suggested next step.
     pub fn new(
         reason: Reason,
         message: impl Into<Cow<'static, str>>,
@@ -53,14 +53,14 @@ impl ApiError {
         }
     }
 
-    /// A field of the request that is not acceptable. The sentence says what is allowed.
+    /// Creates an `INVALID_ARGUMENT` error for the request field `name`. `sentence` states the allowed values.
     pub(crate) fn field(name: &str, sentence: impl std::fmt::Display) -> ApiError {
         let message = format!("{name}: {sentence}");
         let next = format!("correct the field {name} and send the request again");
         ApiError::new(Reason::InvalidArgument, message, next).with("field", name)
     }
 
-    /// Something larger than allowed.
+    /// Creates a `TOO_LARGE` error for a field of `given` bytes that exceeds `limit`.
     pub(crate) fn too_large(name: &str, given: usize, limit: usize) -> ApiError {
         let message = format!("{name} has {given} bytes, allowed are {limit}");
         let next = "encrypt larger data as a stream under a data key, or send less at once";
@@ -70,7 +70,7 @@ impl ApiError {
             .with("limit", limit.to_string())
     }
 
-    /// An invariant is broken on this node. Logged where it is found; the caller learns only that.
+    /// Logs a broken invariant on this node and returns an `INTERNAL` error that reveals only `message`.
     pub(crate) fn alarm(message: &'static str) -> ApiError {
         tracing::error!(message, "alarm");
         ApiError {
@@ -82,7 +82,7 @@ impl ApiError {
         }
     }
 
-    /// The node cannot write down what it does.
+    /// Returns the error for a node that cannot write its audit log.
     pub(crate) fn audit_blocked() -> ApiError {
         ApiError::new(
             Reason::AuditBlocked,
@@ -91,7 +91,7 @@ impl ApiError {
         )
     }
 
-    /// The node cannot use keys.
+    /// Returns the error for a node that is sealed and therefore cannot use keys.
     pub(crate) fn sealed() -> ApiError {
         ApiError::new(
             Reason::Sealed,
@@ -100,12 +100,12 @@ impl ApiError {
         )
     }
 
-    /// The cluster has no root key yet.
+    /// Returns the error for a cluster that is not initialized and so has no root key yet.
     pub(crate) fn not_initialized() -> ApiError {
         Refusal::NotInitialized.into()
     }
 
-    /// Others must agree first.
+    /// Returns the error for an operation that was not run because it awaits the given approval request.
     pub(crate) fn waits(approval: ApprovalId) -> ApiError {
         let message = "others must agree to this first; it was not done yet";
         let next = format!("others run: `Approve` {approval}");
@@ -113,35 +113,35 @@ impl ApiError {
             .with("approval", approval.to_string())
     }
 
-    /// The deadline has passed and nothing has happened.
+    /// Creates a `NO_QUORUM` error: the request could not be served in time and had no effect.
     pub(crate) fn no_quorum(message: impl Into<Cow<'static, str>>) -> ApiError {
         let next = "try again; if it stays so, see `Status` for which nodes answer";
         ApiError::new(Reason::NoQuorum, message, next)
     }
 
-    /// It may have happened.
+    /// Creates an `OUTCOME_UNKNOWN` error: the request may or may not have taken effect.
     pub(crate) fn outcome_unknown(message: impl Into<Cow<'static, str>>) -> ApiError {
         let next = "send the request again with the same request id; it runs at most once";
         ApiError::new(Reason::OutcomeUnknown, message, next)
     }
 
-    /// The same error with one more fact.
+    /// Adds a metadata entry to the error.
     pub(crate) fn with(mut self, name: &str, value: impl Into<String>) -> ApiError {
         self.metadata.insert(name.to_owned(), value.into());
         self
     }
 
-    /// The same error, told of the name or id that the caller gave.
+    /// Adds the name or id that the caller supplied to the error's message and metadata.
     pub(crate) fn naming(mut self, given: impl std::fmt::Display) -> ApiError {
         self.message = Cow::Owned(format!("{}: {given}", self.message));
         self.with("name", given.to_string())
     }
 
-    /// Nothing has the name or id that the caller gave.
+    /// Creates a `NOT_FOUND` error for the name or id that the caller supplied.
     pub(crate) fn not_found(what: ObjectKind, given: impl std::fmt::Display) -> ApiError {
         let given = given.to_string();
         let error = ApiError::from(Refusal::NotFound { what }).naming(&given);
-        // Said of every id, so that it tells nothing of this one.
+        // Use the same advice for every key id, so that the error does not reveal whether the key exists.
         match what {
             ObjectKind::Key if Uuid::try_parse(&given).is_ok() => error.with_next(
                 "check the id; a key that was purged, or that none of your roles reaches, gets the same answer",
@@ -150,39 +150,39 @@ impl ApiError {
         }
     }
 
-    /// The same error with another advice.
+    /// Replaces the suggested next step.
     pub(crate) fn with_next(mut self, next: impl Into<Cow<'static, str>>) -> ApiError {
         self.next = next.into();
         self
     }
 
-    /// The same error with the time after which a repeat helps.
+    /// Sets the delay after which the client should retry.
     pub(crate) fn with_retry_after(mut self, pause: Duration) -> ApiError {
         self.retry_after = Some(pause);
         self
     }
 
-    /// The stable reason; `None`: an invariant is broken on the node.
+    /// Returns the stable reason, or `None` for an internal error (a broken invariant on the node).
     pub fn reason(&self) -> Option<Reason> {
         self.reason
     }
 
-    /// The reason as it stands on the wire; that of an alarm, too.
+    /// Returns the reason string that is sent to clients; `INTERNAL` for an internal error.
     pub(crate) fn reason_text(&self) -> &'static str {
         self.reason.map_or(INTERNAL, Reason::as_str)
     }
 
-    /// What is wrong and what is allowed.
+    /// Returns the description of the problem.
     pub fn message(&self) -> &str {
         &self.message
     }
 
-    /// What to do next.
+    /// Returns the suggested next step.
     pub fn next(&self) -> &str {
         &self.next
     }
 
-    /// Facts for programs.
+    /// Returns the machine-readable details of the error.
     pub fn metadata(&self) -> &BTreeMap<String, String> {
         &self.metadata
     }
@@ -193,7 +193,7 @@ impl ApiError {
     }
 }
 
-/// What is on its way from one connection or source is more than the node takes in.
+/// Returns the `RATE_LIMITED` status for a connection or source address with too many calls or bytes in flight.
 pub fn too_much_at_once() -> Status {
     let message =
         "too many calls and unfinished messages are under way from this connection or address";
@@ -201,8 +201,8 @@ pub fn too_much_at_once() -> Status {
     ApiError::new(Reason::RateLimited, message, next).with_retry_after(RETRY_AFTER).into()
 }
 
-/// The gRPC code of a reason. `OUTCOME_UNKNOWN` is `DEADLINE_EXCEEDED`, which is gRPC's word for "it
-/// may have happened"; `UNAVAILABLE` would make other clients repeat without a request id.
+/// Maps a reason to its gRPC code. `OUTCOME_UNKNOWN` maps to `DEADLINE_EXCEEDED`, which in gRPC means that the call may
+/// have taken effect; `UNAVAILABLE` would make generic clients retry without a request id.
 fn code_of(reason: Reason) -> Code {
     match reason {
         Reason::NotFound => Code::NotFound,
@@ -263,7 +263,7 @@ impl From<Refusal> for ApiError {
         let mut error =
             ApiError::new(refusal.reason(), refusal.to_string(), advice::after(&refusal));
         for (name, value) in refusal.metadata() {
-            // Core has no words for times; here they are written as everywhere.
+            // The core crate reports times in Unix milliseconds; convert them to RFC 3339 and drop the `_ms` suffix.
             match (name.strip_suffix("_ms"), value.parse().ok().and_then(render::rfc3339)) {
                 (Some(name), Some(time)) => error.metadata.insert(name.to_owned(), time),
                 _ => error.metadata.insert(name.to_owned(), value),

@@ -1,4 +1,4 @@
-//! The service `conclave.v1.Events`: subscriptions.
+//! The service `conclave.v1.Events`: manages subscriptions to event notifications.
 
 use crate::call::Call;
 use crate::error::ApiError;
@@ -30,13 +30,13 @@ use conclave_proto::v1::events_server::Events;
 use conclave_proto::{rpc, v1};
 use std::sync::Arc;
 
-/// Tests that one principal may send in a second, and at once: they go to whatever address somebody has given.
+/// Rate (per second) and burst of test notifications per principal. Limited because users choose the destination.
 const TESTS: (u64, u64) = (1, 5);
 
-/// Events that are looked at to say how many wait for a subscription.
+/// Maximum number of events scanned to count a subscription's undelivered events.
 const MOST_COUNTED: usize = 1_000;
 
-/// See `proto/conclave/v1/events.proto`.
+/// Implements the `Events` gRPC service. See `proto/conclave/v1/events.proto`.
 pub(crate) struct EventsService {
     gate: Arc<Gate>,
     entropy: Arc<dyn Entropy>,
@@ -45,7 +45,7 @@ pub(crate) struct EventsService {
     tests: Arc<Tests>,
 }
 
-/// How often principals test subscriptions, on all threads of a node.
+/// The per-principal rate limiter for test notifications, shared by all threads of a node.
 pub(crate) struct Tests(RateLimiter<PrincipalId>);
 
 impl Default for Tests {
@@ -56,7 +56,7 @@ impl Default for Tests {
 
 conclave_proto::events_calls! { handlers Events for EventsService, into_inner }
 
-/// Where a subscription is to send events.
+/// The validated destination of a new subscription: a webhook with its host name, or a mail address.
 enum Wanted {
     Webhook(Webhook, String),
     Mail(String),
@@ -79,13 +79,13 @@ impl EventsService {
         mut request: v1::AddSubscriptionRequest,
     ) -> Result<v1::SubscriptionAnswer, ApiError> {
         let webhook = match &mut request.to {
-            // A digest of the request stands in the log: nobody may try out there what a secret is.
+            // Exclude the webhook from the request digest, which is logged and would allow guessing the secret.
             Some(To::Webhook(webhook)) => Some(std::mem::take(webhook)),
             _ => None,
         };
         let asked = call.asked::<rpc::AddSubscription>(&request)?;
         let v1::AddSubscriptionRequest { name, to, events, .. } = request;
-        // Nobody else has this node look up the names of hosts.
+        // Authorize first, so that unauthorized callers cannot make this node resolve host names.
         let point = self.gate.fresh(call).await?;
         let owner = point.judge(call, Action::Status)?.caller().principal();
         if !has_own_role(&State(&*self.gate.replica().state()), owner, point.now) {
@@ -128,7 +128,7 @@ impl EventsService {
         self.answer(call, &done, &name).await
     }
 
-    /// Checks that this node could reach it.
+    /// Validates a subscription's destination and checks that this node's configuration allows sending to it.
     async fn wanted(
         &self,
         to: Option<To>,
@@ -248,7 +248,7 @@ impl EventsService {
     }
 }
 
-/// The subscription that a caller means by `NAME` or `OWNER/NAME`. The caller's own one comes first.
+/// Finds a subscription by `NAME` or `OWNER/NAME`. A bare name prefers the caller's own subscription.
 fn find(
     state: &State<'_>,
     point: &ReadPoint,
@@ -272,7 +272,7 @@ fn find(
     found.pop().ok_or_else(|| ApiError::not_found(ObjectKind::Subscription, given))
 }
 
-/// Whether a caller may look at a subscription, test and remove it.
+/// Returns whether the caller may view, test and remove a subscription.
 fn is_seen(point: &ReadPoint, who: &Authenticated, record: &SubscriptionRecord) -> bool {
     let manages = || point.held(who).permit(Action::ManagePrincipals, Resource::Cluster).is_ok();
     record.owner == who.caller().principal() || manages()
@@ -281,7 +281,7 @@ fn is_seen(point: &ReadPoint, who: &Authenticated, record: &SubscriptionRecord) 
 fn shown(state: &State<'_>, point: &ReadPoint, record: SubscriptionRecord) -> v1::Subscription {
     let told = state.delivery(record.id);
     let next = told.as_ref().map_or(u64::MAX, |told| told.next);
-    // What others are told of is none of the caller's business, not even how much it is.
+    // Count only events that this subscription receives: even the number of other events must not leak.
     let waiting = Recipient::of(state, record.clone(), point.now).map_or(0, |recipient| {
         let events = state.events(next, MOST_COUNTED).into_iter();
         events.filter(|event| recipient.is_told(state, event, point.now)).count()

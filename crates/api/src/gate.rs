@@ -1,5 +1,5 @@
-//! The gate: what stands before every call. It knows the newest view, asks for read barriers, and gives the
-//! one view from which a call is judged.
+//! The context that every request handler uses. It holds the latest view of the state, issues read barriers, and
+//! provides the single consistent view against which a call is authorized.
 
 use crate::call::{Call, MIN_INDEX};
 use crate::config::ApiConfig;
@@ -22,22 +22,22 @@ use http::{Extensions, HeaderMap};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-/// One a node.
+/// Node-wide context for request handlers: configuration, clock, latest view, replica and read barriers.
 pub(crate) struct Gate {
     pub(crate) config: ApiConfig,
     pub(crate) clock: Arc<dyn Clock>,
-    /// The small global state as of the newest entry that the observer was told of.
+    /// The small cluster-wide part of the state, as of the last entry reported to the apply observer.
     pub(crate) view: ArcSwap<View>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) tally: Arc<Tally>,
     issuers: Arc<Issuers>,
     quota: Arc<Quota>,
-    /// Held by whoever reads audit records.
+    /// Serializes reads of the audit logs.
     pub(crate) searches: Arc<tokio::sync::Mutex<()>>,
     replica: OnceLock<Arc<dyn Replica>>,
 }
 
-/// A point and the log index that its barrier covers.
+/// The result of a read barrier: a read point, and the log index that the barrier covers.
 pub(crate) struct Covered {
     pub(crate) point: ReadPoint,
     pub(crate) covers: u64,
@@ -52,23 +52,23 @@ impl Gate {
         Gate { config, clock, view, metrics, tally, issuers, quota, searches, replica }
     }
 
-    /// Replication starts with the observer of this node, so it comes after it. A second call is
-    /// ignored: there is one replica a process.
+    /// Sets the replica. Replication needs this node's apply observer to start, so the replica is attached after
+    /// construction. A second call is ignored: there is one replica per process.
     pub(crate) fn attach(&self, replica: Arc<dyn Replica>) {
         let _ = self.replica.set(replica);
     }
 
-    /// The replica, once there is one.
+    /// Returns the replica, or `None` if it is not attached yet.
     pub(crate) fn attached(&self) -> Option<&Arc<dyn Replica>> {
         self.replica.get()
     }
 
-    /// The replica.
+    /// Returns the replica. Panics if it is not attached yet.
     pub(crate) fn replica(&self) -> &Arc<dyn Replica> {
         self.replica.get().expect("services exist only after attach, see Services::new")
     }
 
-    /// How long this node leaves work to others that any unsealed node can do. The leader begins.
+    /// Returns how long this node waits before work that any unsealed node can do. Delays are staggered, leader first.
     pub(crate) async fn turn_ms(&self) -> u64 {
         let replica = self.replica();
         if replica.report(None, REPORT_TIMEOUT).await.role == NodeRole::Leader {
@@ -86,12 +86,12 @@ impl Gate {
         }
     }
 
-    /// Reads what a request brings beside its message.
+    /// Parses the metadata of a gRPC request: credential, deadline and other headers.
     pub(crate) fn call<T>(&self, request: &tonic::Request<T>) -> Result<Call, ApiError> {
         self.call_of(request.metadata().as_ref(), request.extensions())
     }
 
-    /// The same from the parts of an HTTP request.
+    /// Parses the call metadata from the headers and extensions of an HTTP request.
     pub(crate) fn call_of(
         &self,
         headers: &HeaderMap,
@@ -101,7 +101,7 @@ impl Gate {
         Call::of(headers, extensions, &self.config, &self.clock, issuers, quota)
     }
 
-    /// A point that covers everything acknowledged before this call: a read barrier, then one view.
+    /// Waits for a read barrier and returns a read point that reflects every write acknowledged before this call.
     pub(crate) async fn fresh(&self, call: &Call) -> Result<ReadPoint, ApiError> {
         call.credential()?;
         if Mutant::NoReadBarrier.active() {
@@ -111,7 +111,7 @@ impl Gate {
         let barrier = call.rounds.barrier(self.replica(), times, timeout).await?;
         let covered = self.covered(barrier);
         self.prepare(call, &covered.point).await;
-        // A barrier covers whatever any node has ever answered with.
+        // A barrier covers every index that any node has returned, so a higher `min_index` is invalid.
         match call.min_index {
             Some(seen) if seen > covered.covers => Err(ApiError::field(
                 MIN_INDEX,
@@ -121,40 +121,40 @@ impl Gate {
         }
     }
 
-    /// Has what it takes to tell who calls.
+    /// Fetches the issuer's keys, if needed, so that the caller's JWT can be verified.
     pub(crate) async fn prepare(&self, call: &Call, point: &ReadPoint) {
         if let Ok(Claim::Jwt(jwt)) = call.claim() {
             self.issuers.prepare(&point.view, jwt, call.deadline.remaining()).await;
         }
     }
 
-    /// A barrier on its own.
+    /// Waits for a read barrier that is not batched with those of other calls.
     pub(crate) async fn barrier(&self, timeout: Duration) -> Result<Covered, Unavailable> {
         Ok(self.covered(self.replica().read_barrier(timeout).await?))
     }
 
     fn covered(&self, barrier: Barrier) -> Covered {
-        // The observer is told before an index is published to barriers: the view is at or above it.
+        // The view is updated before an index is published to barriers, so it is at or above the barrier's index.
         let view = self.view.load_full();
         let now = time_in(&view, barrier.index, barrier.time);
         Covered { point: ReadPoint { view, now }, covers: barrier.index }
     }
 
-    /// What this node knows without asking anybody: only for what is judged again later.
+    /// Returns a possibly stale read point without a barrier. Use it only for decisions that are checked again later.
     pub(crate) fn local(&self) -> ReadPoint {
         let view = self.view.load_full();
         let now = self.replica().time().max(view.time());
         ReadPoint { view, now }
     }
 
-    /// The same time with the newest view: for a view that turned out to be older than a record.
+    /// Returns `point` updated to the latest view, for when a record turns out to be newer than the point's view.
     pub(crate) fn renewed(&self, point: &ReadPoint) -> ReadPoint {
         let view = self.view.load_full();
         let now = time_in(&view, point.view.index(), point.now);
         ReadPoint { view, now }
     }
 
-    /// The state at or above the entry that a mutation became, from which its answer is rendered.
+    /// Returns the state at or above log `index`, catching up if needed. Used to render a mutation's response.
     pub(crate) async fn state_at(
         &self,
         index: u64,
@@ -165,8 +165,8 @@ impl Gate {
             return Ok(state);
         }
         drop(state);
-        // The entry is committed, so a barrier covers it; without one this node cannot tell when it
-        // has caught up.
+        // The entry is committed, so a read barrier covers it. Without a barrier this node cannot tell when it has
+        // caught up.
         let covered = self.barrier(deadline.remaining()).await;
         let state = self.replica().state();
         if state.applied_index() >= index {
@@ -179,8 +179,8 @@ impl Gate {
     }
 }
 
-/// The time by which keys in a view are judged, if what was due by `time` is done up to log index `covered`. Entries above
-/// that can be older than the time. What comes due because of them is in no entry yet, so it has not happened.
+/// Returns the time at which to evaluate keys in `view`, given that timers due by `time` have run up to index
+/// `covered`. A newer view uses its own time: its later entries may predate `time`, and their timers have not run.
 fn time_in(view: &View, covered: u64, time: Stamp) -> Stamp {
     let latest = time.max(view.time());
     match view.index() > covered {

@@ -1,7 +1,7 @@
-//! The handlers of a service: each reads the call, runs it and answers.
+//! A macro that generates gRPC handlers. Each parses the call metadata, runs the RPC and audits any refusal.
 
-/// Implements a service of `conclave.v1`, whose calls `conclave_proto` lists, by methods of the holder that have the
-/// same names and take the call and the message, by reference (`get_ref`) or by value (`into_inner`).
+/// Implements a `conclave.v1` service, whose RPCs `conclave_proto` lists, by delegating to the methods of the same name
+/// on `$holder`. They take the call and the request, by reference (`get_ref`) or by value (`into_inner`).
 macro_rules! handlers {
     (
         $service:ident for $holder:ident, $take:ident;

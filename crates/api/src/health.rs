@@ -1,5 +1,5 @@
-//! The standard health service: SERVING while this node can serve. Open to
-//! everybody, and asked anew for each answer.
+//! The standard gRPC health service. Reports `SERVING` while this node is ready. It needs no credential, and evaluates
+//! readiness afresh for each response.
 
 use crate::limits::HEALTH_PAUSE;
 use crate::watch::Watch;
@@ -10,13 +10,13 @@ use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_server::Health;
 use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 
-/// The services that are asked for by name; the empty name is the node.
+/// The service names that a health check accepts. The empty name means the whole node.
 const KNOWN: [&str; 5] =
     ["", "conclave.v1.Keys", "conclave.v1.Crypto", "conclave.v1.Access", "conclave.v1.Operator"];
-/// Serves sealed too: that is where it is needed.
+/// The service that always reports `SERVING`, because it is needed to unseal a sealed node.
 const ALWAYS: &str = "conclave.v1.Operator";
 
-/// See `grpc/health/v1/health.proto`.
+/// Implements the standard gRPC health service. See `grpc/health/v1/health.proto`.
 pub(crate) struct HealthService(pub(crate) Arc<Watch>);
 
 #[tonic::async_trait]
@@ -46,7 +46,7 @@ impl Health for HealthService {
     }
 }
 
-/// The status now, then each change of it.
+/// Returns a stream that yields the current serving status and then every change to it.
 fn changes(
     watch: Arc<Watch>,
     service: String,

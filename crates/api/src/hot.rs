@@ -1,4 +1,4 @@
-//! A sharded table of records that are in use, filled on a miss and invalidated by the applier.
+//! A sharded cache of state records, filled on a miss and invalidated when log entries are applied.
 
 use crate::limits::{RECORDS_PER_SHARD, SHARDS};
 use conclave_core::ids::{InstanceId, KeyId};
@@ -6,15 +6,15 @@ use parking_lot::RwLock;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// What records are found by.
+/// The lookup key of a cached record.
 pub(crate) trait HotKey: Ord + Clone {
-    /// Any number; equal keys have equal ones.
+    /// Returns a hash that selects the shard. Equal keys must return equal values.
     fn spread(&self) -> usize;
 }
 
 impl HotKey for KeyId {
     fn spread(&self) -> usize {
-        // Key ids are random.
+        // The last byte of a key id is random, so it serves as a hash.
         usize::from(self.bytes()[15])
     }
 }
@@ -31,8 +31,8 @@ impl HotKey for (InstanceId, String) {
     }
 }
 
-/// Records by key. An entry is what the record was when the applier last touched it, so every entry
-/// is true for every index from its last change up to the last index the applier announced.
+/// A sharded cache of state records. Applying a log entry invalidates the records that it changes, so a cached record
+/// is valid for every log index from its last change up to the last published applied index.
 pub(crate) struct HotTable<K, V> {
     shards: Vec<RwLock<Shard<K, V>>>,
 }
@@ -41,7 +41,7 @@ struct Shard<K, V> {
     records: BTreeMap<K, Arc<V>>,
     /// Highest log index at which a record of this shard was invalidated.
     invalidated_at: u64,
-    /// A known bug: what a paused thread has read and keeps once something was invalidated.
+    /// For the `InsertAfterEvict` mutant: a record whose insertion is delayed until after the next invalidation.
     #[cfg(debug_assertions)]
     late: Option<(K, Arc<V>)>,
 }
@@ -64,13 +64,13 @@ impl<K: HotKey, V> Default for HotTable<K, V> {
 }
 
 impl<K: HotKey, V> HotTable<K, V> {
-    /// The record, if it is here.
+    /// Returns the cached record, if any.
     pub(crate) fn get(&self, key: &K) -> Option<Arc<V>> {
         self.shard(key).read().records.get(key).cloned()
     }
 
-    /// Keeps a record that was read from the state after `as_of`. Refused (false) if the applier has
-    /// invalidated anything in the shard since: the record may be the old one.
+    /// Caches a record that was read from the state at log index `as_of`. Returns false and caches nothing if any
+    /// record in the shard was invalidated after that index, because this one may be stale.
     pub(crate) fn insert(&self, key: &K, record: Arc<V>, as_of: u64) -> bool {
         let mut shard = self.shard(key).write();
         #[cfg(debug_assertions)]
@@ -88,7 +88,7 @@ impl<K: HotKey, V> HotTable<K, V> {
         true
     }
 
-    /// The entry at `index` has changed the record.
+    /// Removes a record because the log entry at `index` changed it.
     pub(crate) fn invalidate(&self, key: &K, index: u64) {
         let mut shard = self.shard(key).write();
         shard.records.remove(key);
@@ -99,7 +99,7 @@ impl<K: HotKey, V> HotTable<K, V> {
         }
     }
 
-    /// The state was replaced by one at `index`.
+    /// Empties the cache because a snapshot at `index` replaced the state.
     pub(crate) fn clear(&self, index: u64) {
         for shard in &self.shards {
             let mut shard = shard.write();
@@ -119,12 +119,12 @@ mod tests {
     use uuid::Uuid;
 
     const A: KeyId = KeyId(Uuid::from_u128(1));
-    /// In the same shard as `A`.
+    /// A key id that maps to the same shard as `A`.
     const B: KeyId = KeyId(Uuid::from_u128(1 << 64 | 1));
 
     #[test]
     fn what_was_read_before_an_invalidation_is_not_kept() {
-        // (state that was read, index of the invalidation, kept)
+        // (index at which the record was read, index of the invalidation, whether the record is cached)
         for (as_of, invalidated, kept) in [(5, 4, true), (5, 5, true), (5, 6, false)] {
             let table = HotTable::default();
             table.invalidate(&A, invalidated);

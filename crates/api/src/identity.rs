@@ -1,4 +1,4 @@
-//! Who is at the other end of a connection, as the server's TLS and sockets tell it.
+//! The identity of a connection's client, as determined by the server's TLS and socket layers.
 
 use crate::last_token::LastToken;
 use conclave_formats::names::CertName;
@@ -7,15 +7,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::Notify;
 
-/// What is known of a connection. The server puts one value into the extensions of each request;
-/// a request without one is treated as a connection of which nothing is known.
+/// The client certificate and address of a connection. The server inserts one into the extensions of each request; a
+/// request without one is treated as anonymous and from an unknown address.
 #[derive(Clone, Debug, Default)]
 pub struct PeerIdentity {
-    /// The client certificate, if one was shown. The handshake has checked it; it may have expired since.
+    /// The client certificate, if one was presented. The TLS handshake verified it, but it may have expired since.
     pub certificate: Option<CertificateIdentity>,
-    /// Where it comes from; `None`: not known.
+    /// The client's socket address, if known.
     pub source: Option<SocketAddr>,
-    /// What the services have learnt of the other end.
+    /// The connection's authentication state, which the services update as they handle its calls.
     pub standing: Arc<Standing>,
 }
 
@@ -26,8 +26,8 @@ impl PeerIdentity {
     }
 }
 
-/// Whether somebody of the cluster is at the other end of a connection: a good credential was shown, or a
-/// good share given. Others may have to go when a node has too many connections.
+/// Per-connection authentication state: whether the client has presented a valid credential or share. A node with too
+/// many connections may close the unauthenticated ones.
 #[derive(Debug, Default)]
 pub struct Standing {
     is_known: AtomicBool,
@@ -36,22 +36,22 @@ pub struct Standing {
 }
 
 impl Standing {
-    /// Whether the other end is known.
+    /// Returns whether the client has presented a valid credential or share on this connection.
     pub fn is_known(&self) -> bool {
         self.is_known.load(Ordering::Relaxed)
     }
 
-    /// Shares pass through the buffers of this connection, which are wiped only when it ends.
+    /// Signals that key shares pass through this connection's buffers, which are wiped only when it closes.
     pub(crate) fn carries_shares(&self) {
         self.shares.notify_one();
     }
 
-    /// Waits for the next time that they do.
+    /// Waits until the connection next carries key shares.
     pub async fn has_carried_shares(&self) {
         self.shares.notified().await;
     }
 
-    /// From now on the other end is known.
+    /// Marks the connection as authenticated.
     pub fn vouch(&self) {
         if !self.is_known() {
             self.is_known.store(true, Ordering::Relaxed);
@@ -59,7 +59,7 @@ impl Standing {
     }
 }
 
-/// What counts as one source: an address of IPv4, or a /64 of IPv6, since one host owns at least that much.
+/// Returns the network that counts as one source: an IPv4 address, or an IPv6 /64, since one host can own a whole /64.
 pub fn network_of(source: IpAddr) -> IpAddr {
     match source {
         IpAddr::V6(address) => {
@@ -69,15 +69,15 @@ pub fn network_of(source: IpAddr) -> IpAddr {
     }
 }
 
-/// A client certificate as far as it matters here.
+/// The parts of a client certificate that authentication needs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CertificateIdentity {
-    /// Its SAN URI, if it is one of ours.
+    /// The certificate's SAN URI, if it is a Conclave name.
     pub name: Option<CertName>,
-    /// SHA-256 of its DER.
+    /// SHA-256 of the DER-encoded certificate.
     pub sha256: [u8; 32],
-    /// SHA-256 of the public key in it.
+    /// SHA-256 of the certificate's public key.
     pub key_sha256: [u8; 32],
-    /// From when on it has expired, in milliseconds since the Unix epoch, by the clock of the node.
+    /// The expiry time in milliseconds since the Unix epoch, to be compared with the node's wall clock.
     pub over_ms: u64,
 }

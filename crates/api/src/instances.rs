@@ -27,7 +27,7 @@ use conclave_proto::v1::instances_server::Instances;
 use conclave_proto::{rpc, v1};
 use std::sync::Arc;
 
-/// See `proto/conclave/v1/instances.proto`.
+/// Implements the `Instances` gRPC service. See `proto/conclave/v1/instances.proto`.
 pub(crate) struct InstancesService {
     pub(crate) gate: Arc<Gate>,
     pub(crate) entropy: Arc<dyn Entropy>,
@@ -220,7 +220,7 @@ impl InstancesService {
         let view = self.gate.view.load();
         let record = state.instance(id);
         Ok(v1::InstanceAnswer {
-            // Absent: deleted since.
+            // `None` if the instance has been deleted in the meantime.
             instance: record.map(|record| render::instances::instance(&state, &view, &record)),
             log_index: done.index,
             replayed: done.replayed && made != Some(id),

@@ -1,7 +1,7 @@
-//! The issuers of JWTs as this node knows them: their keys, and what their tokens say.
+//! JWT authentication: fetches and caches the issuers' public keys, and verifies tokens against them.
 //!
-//! Which issuers are believed, for whom their tokens must be made and by which algorithms they may be signed stands in
-//! the replicated state. Nothing of that is taken from a token.
+//! The trusted issuers, the required audience and the allowed signature algorithms come from the replicated state,
+//! never from a token.
 
 use crate::credential::unauthenticated;
 use crate::error::ApiError;
@@ -26,21 +26,21 @@ use std::time::Duration;
 use tokio::sync::OwnedMutexGuard;
 use zeroize::Zeroizing;
 
-/// Fetches the public keys of an issuer, a JSON Web Key Set, from its URL; or says why that failed.
+/// Fetches an issuer's public keys, a JSON Web Key Set, given the issuer's URL. Returns a message on failure.
 pub type FetchKeys = fn(String) -> Pin<Box<dyn Future<Output = Result<String, String>> + Send>>;
 
-/// A JWT as it was shown. Nothing of it is proven.
+/// A JWT as the caller presented it. Its signature and claims are not verified yet.
 pub(crate) struct Jwt {
     text: Zeroizing<String>,
     algorithm: Algorithm,
-    /// Which key has signed it, if it says.
+    /// The id of the signing key (`kid`), if the header has one.
     key: Option<String>,
-    /// Whose it claims to be.
+    /// The unverified issuer URL (`iss`).
     url: String,
 }
 
 impl Jwt {
-    /// Reads one, if this looks like one.
+    /// Parses a JWT's header and issuer without verifying the signature.
     pub(crate) fn parse(text: &str) -> Result<Jwt, ApiError> {
         #[derive(Deserialize)]
         struct From {
@@ -56,12 +56,12 @@ impl Jwt {
     }
 }
 
-/// What a JWT says, once its signature is proven.
+/// The claims of a JWT whose signature has been verified.
 #[derive(Clone, Deserialize)]
 struct Claims {
     sub: String,
     aud: OneOrMore,
-    /// Seconds since the Unix epoch, perhaps with a fraction.
+    /// The expiry time in seconds since the Unix epoch, possibly fractional.
     exp: f64,
     nbf: Option<f64>,
     #[serde(default)]
@@ -90,43 +90,43 @@ impl OneOrMore {
     }
 }
 
-/// The keys of one issuer.
+/// The cached public keys of one JWT issuer.
 #[derive(Clone)]
 struct Known {
-    /// As it stood when they were found.
+    /// The issuer's record at the time that the keys were cached.
     issuer: Arc<IssuerRecord>,
     keys: Arc<JwkSet>,
-    /// When they were fetched, by the elapsed clock.
+    /// When the keys were fetched, on the monotonic clock.
     at_ms: u64,
 }
 
-/// A question to an issuer.
+/// The most recent attempt to fetch an issuer's keys.
 struct Asked {
-    /// As it stood then.
+    /// The issuer's record at the time of the attempt.
     issuer: Arc<IssuerRecord>,
-    /// When, by the elapsed clock.
+    /// When the attempt finished, on the monotonic clock.
     at_ms: u64,
-    /// Whether it gave no keys. The log says why: it is nobody's business who only has a made-up token.
+    /// Whether the fetch failed. The cause is only logged, so that unauthenticated callers do not learn it.
     has_failed: bool,
 }
 
-/// A JWT whose signature was proven by one of these keys.
+/// The claims of a verified JWT, and the key set that verified its signature.
 struct Proven {
     keys: Arc<JwkSet>,
     claims: Claims,
 }
 
-/// See the module.
+/// Verifies JWTs, and caches the public keys of the trusted issuers.
 pub(crate) struct Issuers {
     fetch: FetchKeys,
     clock: Arc<dyn Clock>,
-    /// By the name of the issuer.
+    /// The cached key sets, by issuer name.
     known: Mutex<BTreeMap<String, Known>>,
-    /// When keys were last asked for, and what came of it.
+    /// The time and outcome of the last key fetch, by issuer name.
     asked: Mutex<BTreeMap<String, Asked>>,
-    /// By the digest of the JWT: a signature takes longer to check than most calls to answer.
+    /// Verified JWTs by digest. Cached because checking a signature takes longer than serving most calls.
     proven: Mutex<BTreeMap<[u8; 32], Proven>>,
-    /// Held, for each issuer, by whoever fetches its keys.
+    /// One lock per issuer, held while its keys are being fetched.
     turns: Mutex<BTreeMap<String, Arc<tokio::sync::Mutex<()>>>>,
 }
 
@@ -142,8 +142,8 @@ impl Issuers {
         }
     }
 
-    /// Has the keys by which a JWT is checked, as far as they can be had. However many tokens are shown, an issuer is
-    /// asked once in a while; and however little time their callers have, it has its own to answer.
+    /// Fetches the keys needed to verify `jwt` if they are missing or stale. Fetches are rate limited per issuer, and
+    /// run in a task with its own timeout, so that a caller's short deadline cannot cancel them.
     pub(crate) async fn prepare(self: &Arc<Self>, view: &View, jwt: &Jwt, timeout: Duration) {
         let Some(issuer) = issuer_of(view, jwt) else { return };
         if issuer.keys.is_some() || !self.is_due(issuer, jwt) {
@@ -151,7 +151,7 @@ impl Issuers {
         }
         let turn = self.turns.lock().entry(issuer.name.clone()).or_default().clone();
         if self.keys_for(issuer, jwt).is_some() {
-            // They are a little old, and work until there are new ones.
+            // The cached keys are stale but still usable, so refresh them in the background.
             if let Ok(turn) = turn.try_lock_owned() {
                 tokio::spawn(self.clone().renew(issuer.clone(), turn));
             }
@@ -160,11 +160,11 @@ impl Issuers {
         let renewed = async {
             let turn = turn.lock_owned().await;
             if self.is_due(issuer, jwt) {
-                // A task that has panicked has found nothing.
+                // Treat a fetch task that panicked as having found no keys.
                 let _ = tokio::spawn(self.clone().renew(issuer.clone(), turn)).await;
             }
         };
-        // Whoever cannot wait is told that there are no keys.
+        // If the caller's deadline passes first, authentication fails for lack of keys.
         let _ = tokio::time::timeout(timeout, renewed).await;
     }
 
@@ -193,7 +193,7 @@ impl Issuers {
         self.asked.lock().insert(name, Asked { issuer, at_ms, has_failed });
     }
 
-    /// Whether an issuer is to be asked for its keys: they are missing or old, and it was not asked just now.
+    /// Returns whether to fetch an issuer's keys: they are missing or stale, and no fetch was tried recently.
     fn is_due(&self, issuer: &Arc<IssuerRecord>, jwt: &Jwt) -> bool {
         let now_ms = self.clock.elapsed_ms();
         let is_over =
@@ -213,7 +213,7 @@ impl Issuers {
         !is_fresh && asked.is_none_or(|at_ms| is_over(at_ms, ISSUER_KEYS_PAUSE))
     }
 
-    /// What is known of an issuer as it stands now.
+    /// Returns the issuer's keys: the fetched ones if they are still usable, or those pinned in its record.
     fn known_of(&self, issuer: &Arc<IssuerRecord>) -> Option<Known> {
         let mut all = self.known.lock();
         let now_ms = self.clock.elapsed_ms();
@@ -230,14 +230,14 @@ impl Issuers {
         Some(known)
     }
 
-    /// The key set of an issuer, if it has a key that may have signed a JWT.
+    /// Returns the issuer's key set if it contains a key that could have signed `jwt`.
     fn keys_for(&self, issuer: &Arc<IssuerRecord>, jwt: &Jwt) -> Option<Arc<JwkSet>> {
         let keys = self.known_of(issuer)?.keys;
         let has_one = candidates(&keys, jwt).next().is_some();
         has_one.then_some(keys)
     }
 
-    /// The principal for which a JWT stands.
+    /// Verifies a JWT and resolves it to a principal.
     pub(crate) fn caller(&self, view: &View, jwt: &Jwt, now_ms: u64) -> Result<Caller, ApiError> {
         let issuer = issuer_of(view, jwt).ok_or_else(|| {
             unauthenticated(format!("no issuer has the URL {:?} of this JWT", shortened(&jwt.url)))
@@ -271,7 +271,7 @@ impl Issuers {
         Ok(Caller::Principal { principal, credential })
     }
 
-    /// What a JWT says, if one of these keys has signed it.
+    /// Verifies the algorithm and signature of a JWT against `keys`, and returns its claims. Caches the result.
     fn proven(
         &self,
         issuer: &IssuerRecord,
@@ -290,7 +290,7 @@ impl Issuers {
             return Ok(found.claims.clone());
         }
         let mut rules = Validation::new(jwt.algorithm);
-        // Times are judged by the time of the cluster, and the audience by its record.
+        // Validity times are checked separately against cluster time, and the audience against the issuer record.
         (rules.validate_exp, rules.validate_nbf, rules.validate_aud) = (false, false, false);
         rules.required_spec_claims.clear();
         let signed = candidates(keys, jwt).take(KEYS_TRIED).find_map(|key| {
@@ -326,7 +326,7 @@ fn issuer_of<'a>(view: &'a View, jwt: &Jwt) -> Option<&'a Arc<IssuerRecord>> {
     view.issuers().find(|issuer| issuer.url == jwt.url)
 }
 
-/// The keys that may have signed a JWT.
+/// Returns the keys in the set that could have signed `jwt`.
 fn candidates<'a>(keys: &'a JwkSet, jwt: &Jwt) -> impl Iterator<Item = &'a Jwk> {
     let wanted = jwt.key.clone();
     keys.keys.iter().filter(move |key| {
@@ -335,8 +335,8 @@ fn candidates<'a>(keys: &'a JwkSet, jwt: &Jwt) -> impl Iterator<Item = &'a Jwk> 
     })
 }
 
-/// The groups that a JWT asserts, as far as they have roles here. The size of a header bounds their number; a lower bound
-/// would let a tenant crowd out a caller's groups by giving roles to its other ones.
+/// Returns the groups in a JWT that have role bindings here. Only the header size bounds their number: with a smaller
+/// limit, a tenant could crowd out a caller's groups by binding roles to the caller's other groups.
 fn asserted(view: &View, issuer: &str, groups: &[String]) -> BTreeSet<String> {
     let has_roles = |group: &String| {
         let mut any = false;
@@ -347,7 +347,7 @@ fn asserted(view: &View, issuer: &str, groups: &[String]) -> BTreeSet<String> {
     named.filter(has_roles).collect()
 }
 
-/// Milliseconds of a time in seconds.
+/// Converts a time in seconds to milliseconds.
 #[allow(
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,
@@ -357,7 +357,7 @@ fn millis(seconds: f64) -> u64 {
     (seconds * 1_000.0) as u64
 }
 
-/// Of what a caller has made up, a message shows the beginning.
+/// Truncates an untrusted string to 200 characters for use in an error message.
 fn shortened(text: &str) -> String {
     text.chars().take(200).collect()
 }

@@ -1,9 +1,9 @@
-//! No answer of the data plane without its record: what an operation came to stays inside an
-//! [`Ended`], and only the journal opens it, after the record was written.
+//! Ensures that no data-plane response is sent before its audit record is written. An operation's result stays inside
+//! an [`Ended`], which only the audit log writer unwraps, after the write.
 //!
-//! Each runtime that serves clients has a journal of its own. The first record of a batch lets all
-//! else that is ready in the runtime go first, then writes the batch with one write and wakes whoever
-//! waits for it: calls that are answered in one turn share a write.
+//! Each runtime that serves clients has its own audit log. The first call in a batch yields to the runtime's other
+//! ready tasks, then writes all collected records at once and wakes their calls. Calls that complete in the same
+//! scheduler pass therefore share one write.
 
 use crate::audit::refusals::{is_unprivileged, verdict};
 use crate::batch::Batch;
@@ -24,11 +24,10 @@ use tokio::time::Instant;
 use tonic::{Request, Response, Status};
 use uuid::Uuid;
 
-/// Metadata by which a caller gives an operation of the data plane an id of its own for the record.
+/// Request header in which a caller can supply its own id for the audit record of a data-plane operation.
 pub(crate) const REQUEST_ID: &str = "x-conclave-request-id";
 
-/// What was made with a key, or drawn for a caller, and is in no record yet. Only [`Journaled`] gives
-/// it away.
+/// The output of a key operation or random draw whose audit record is not written yet. Only [`Journaled`] can unwrap it.
 pub(crate) struct Unrecorded<T>(T);
 
 impl<T> Unrecorded<T> {
@@ -42,7 +41,7 @@ impl<T> Unrecorded<T> {
 }
 
 impl<T, E> Unrecorded<Result<T, E>> {
-    /// What follows from it. What goes wrong with that is not secret either.
+    /// Chains another operation on the wrapped value. Errors are not secret, so they are returned unwrapped.
     pub(crate) fn then<U>(
         self,
         next: impl FnOnce(T) -> Result<Unrecorded<U>, E>,
@@ -50,20 +49,20 @@ impl<T, E> Unrecorded<Result<T, E>> {
         next(self.0?)
     }
 
-    /// What went wrong is not secret.
+    /// Moves the error out of the wrapper. Errors are not secret, so they need no audit record first.
     pub(crate) fn transpose(self) -> Result<Unrecorded<T>, E> {
         self.0.map(Unrecorded)
     }
 }
 
-/// An operation under way: what will be recorded of it.
+/// The audit record of a data-plane operation in progress, filled in as its details become known.
 pub(crate) struct Draft {
     recorded: Use,
     begun: Instant,
 }
 
 impl Draft {
-    /// Nothing is known yet but what was asked for, and how much.
+    /// Starts a record that holds only the operation and its size in bytes.
     pub(crate) fn new(operation: Operation, bytes: usize) -> Draft {
         let recorded = Use {
             at_ms: 0,
@@ -81,29 +80,29 @@ impl Draft {
         Draft { recorded, begun: Instant::now() }
     }
 
-    /// Takes the caller's address, and its request id if the metadata has one.
+    /// Records the caller's address, and the request id if the metadata has one.
     pub(crate) fn requested<T>(&mut self, request: &Request<T>) -> Result<(), ApiError> {
         self.recorded.details.source = request.extensions().get().and_then(PeerIdentity::address);
         self.recorded.request = request_id(request.metadata().as_ref())?;
         Ok(())
     }
 
-    /// How many bytes are made, once it is known.
+    /// Sets the number of bytes generated, once it is known.
     pub(crate) fn bytes(&mut self, bytes: u32) {
         self.recorded.bytes = bytes.into();
     }
 
-    /// The view from which it is judged.
+    /// Records the log index of the view against which the operation is authorized.
     pub(crate) fn judged_at(&mut self, index: u64) {
         self.recorded.index = index;
     }
 
-    /// Whose credential was shown; whether it is still good is judged after that.
+    /// Records the principal whose credential was presented. The credential's validity is checked afterwards.
     pub(crate) fn by(&mut self, principal: PrincipalId) {
         self.recorded.principal = principal;
     }
 
-    /// The key and its version, as far as they are known.
+    /// Records the key, and its version if known.
     pub(crate) fn with(&mut self, key: KeyId, version: Option<u32>) {
         (self.recorded.key, self.recorded.version) = (Some(key), version);
     }
@@ -113,7 +112,7 @@ impl Draft {
         gate.attribute(call, error, &mut self.recorded);
     }
 
-    /// What it came to.
+    /// Completes the record with the time and verdict, and pairs it with the operation's outcome.
     pub(crate) fn ends<T>(
         mut self,
         clock: &dyn Clock,
@@ -128,24 +127,24 @@ impl Draft {
     }
 }
 
-/// What an operation came to, and its record. Only [`Journaled::answer`] takes it apart.
+/// An operation's outcome together with its unwritten audit record. Only [`Journaled::answer`] unwraps it.
 pub(crate) struct Ended<T> {
     recorded: Use,
     begun: Instant,
     outcome: Result<Unrecorded<T>, ApiError>,
 }
 
-/// The journal of one runtime.
+/// Writes one runtime's data-plane audit records in batches, and releases each response after its write.
 pub(crate) struct Journaled {
     file: Arc<dyn UseJournal>,
-    /// Where uses are recorded that are refused because of who asks: strangers must not push out what others did.
+    /// A separate log for calls denied for lack of rights, so that they cannot displace records of real uses.
     refusals: Option<Arc<dyn UseJournal>>,
     gathering: Mutex<Gathering>,
     tally: Arc<Tally>,
     metrics: Arc<Metrics>,
 }
 
-/// The batch that is not written yet.
+/// The audit records waiting for the next write, and the result on which their calls wait.
 #[derive(Default)]
 struct Gathering {
     uses: Vec<Use>,
@@ -162,13 +161,13 @@ impl Journaled {
         Journaled { file, refusals, gathering: Mutex::default(), tally, metrics }
     }
 
-    /// The answer, after the record was written. If it cannot be written, nothing of the outcome
-    /// leaves.
+    /// Writes the audit record and then returns the response. If the write fails, the outcome is discarded and the call
+    /// fails with `AUDIT_BLOCKED`.
     pub(crate) async fn answer<T>(&self, entry: Ended<T>) -> Result<Response<T>, Status> {
         Ok(Response::new(self.outcome(entry).await?))
     }
 
-    /// The same for a part of an answer.
+    /// Writes the audit record and then returns the unwrapped outcome. Also used for single items of a batch.
     pub(crate) async fn outcome<T>(&self, entry: Ended<T>) -> Result<T, ApiError> {
         let Ended { recorded, begun, outcome } = entry;
         let (operation, verdict) = (recorded.operation, recorded.verdict);
@@ -195,7 +194,7 @@ impl Journaled {
             return Ok(());
         }
         if is_first {
-            // Written when this is dropped, so also if the caller goes away meanwhile.
+            // The guard writes the batch on drop, so the write happens even if this call is cancelled.
             let _writes = Writes(self);
             tokio::task::yield_now().await;
         }
@@ -215,7 +214,7 @@ impl Journaled {
             self.metrics.uses_uncounted.inc_by(self.tally.add(&uses));
         }
         batch.end(written);
-        // The memory serves the next batch.
+        // Reuse the allocation for the next batch.
         uses.clear();
         let mut gathering = self.gathering.lock();
         if gathering.uses.capacity() == 0 {
@@ -224,7 +223,7 @@ impl Journaled {
     }
 }
 
-/// Whoever began a batch owes its write.
+/// A guard that writes the pending batch of audit records on drop. The call that started the batch holds it.
 struct Writes<'a>(&'a Journaled);
 
 impl Drop for Writes<'_> {

@@ -1,9 +1,8 @@
-//! Every call over plain HTTP with JSON, as the Connect protocol has it:
-//! `POST /conclave.v1.Keys/DisableKey`, `content-type: application/json`. Clients of that protocol may send the messages
-//! themselves, too: `application/proto`.
+//! Serves every RPC over plain HTTP with JSON, following the Connect protocol: `POST /conclave.v1.Keys/DisableKey`,
+//! `content-type: application/json`. Connect clients may also send binary protobuf, as `application/proto`.
 //!
-//! A request becomes what a gRPC client would send, and goes the same way through the same services. So identity, limits,
-//! deadlines, approvals and audit are the same, and a new call needs no code here.
+//! Each request is translated to gRPC and routed through the same services. Authentication, limits, deadlines,
+//! approvals and auditing are therefore identical, and a new RPC needs no code here.
 
 mod explain;
 mod items;
@@ -31,15 +30,15 @@ use tonic::service::Routes;
 use tower::Service;
 
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
-/// Where the description of all calls is.
+/// The URL path of the OpenAPI description.
 const DESCRIPTION: &str = "/openapi.json";
 const GRPC: HeaderValue = HeaderValue::from_static("application/grpc");
-/// How long the caller waits, in milliseconds.
+/// The Connect request header that holds the caller's timeout in milliseconds.
 const TIMEOUT: &str = "connect-timeout-ms";
-/// The most digits of the same in gRPC.
+/// Maximum number of digits in a `grpc-timeout` value.
 const TIMEOUT_DIGITS: usize = 8;
 
-/// What a node serves to clients: gRPC, and the same calls with JSON.
+/// The client-facing HTTP service: passes gRPC requests through and translates Connect (JSON) requests to gRPC.
 #[derive(Clone)]
 pub struct Front {
     routes: Routes,
@@ -47,7 +46,7 @@ pub struct Front {
 }
 
 impl Front {
-    /// In front of these services.
+    /// Wraps the given gRPC routes.
     pub fn new(routes: Routes) -> Front {
         let pool = DescriptorPool::decode(PUBLIC_DESCRIPTORS);
         let pool = pool.expect("the descriptors were made by this build");
@@ -60,7 +59,7 @@ impl Front {
         Front { routes, calls: Arc::new(calls.collect()) }
     }
 
-    /// Not generic, so that it is compiled in this crate.
+    /// Serves a non-gRPC request. Not generic over the body type, so that it is compiled in this crate.
     fn serve(
         self,
         request: Request<Body>,
@@ -132,7 +131,7 @@ fn described(method: &Method) -> Result<Response<Body>, Refused> {
     Ok(response)
 }
 
-/// Whether a request is one of gRPC; the body of any other has no messages with lengths.
+/// Returns whether a request is gRPC. Only gRPC bodies consist of length-prefixed messages.
 pub fn speaks_grpc(headers: &HeaderMap) -> bool {
     headers.get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"))
 }
@@ -142,7 +141,7 @@ fn codec_of(headers: &HeaderMap) -> Option<Codec> {
     Codec::ALL.into_iter().find(|codec| given.eq_ignore_ascii_case(codec.content_type()))
 }
 
-/// Credential, instance and the like have the same names in both.
+/// Converts Connect headers to gRPC headers. Credential, instance and similar headers have the same names in both.
 fn as_grpc(headers: &mut HeaderMap) -> Result<(), Refused> {
     headers.remove(CONTENT_LENGTH);
     headers.remove(TRANSFER_ENCODING);

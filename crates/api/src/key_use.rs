@@ -1,4 +1,4 @@
-//! Whether a key may be used now: all of it decided from one state.
+//! Authorizes data-plane key use against one consistent state, and provides the key material.
 
 mod reserve;
 
@@ -33,7 +33,7 @@ use conclave_formats::Reason;
 use std::sync::Arc;
 use tokio::sync::Mutex;
 
-/// Records of keys in use.
+/// Caches of the key, version and alias records that data-plane calls use.
 #[derive(Default)]
 pub(crate) struct HotTables {
     pub(crate) keys: HotTable<KeyId, KeyRecord>,
@@ -42,7 +42,7 @@ pub(crate) struct HotTables {
 }
 
 impl HotTables {
-    /// The state was replaced by one at `index`.
+    /// Empties all caches because a snapshot at `index` replaced the state.
     pub(crate) fn clear(&self, index: u64) {
         self.keys.clear(index);
         self.versions.clear(index);
@@ -50,17 +50,17 @@ impl HotTables {
     }
 }
 
-/// What a caller wants to use.
+/// The key version that a caller wants to use.
 pub(crate) enum Wanted<'a> {
     /// The primary version of a key.
     Primary(&'a KeySelector),
-    /// This version of a key.
+    /// A specific version of a key.
     Version(&'a KeySelector, u32),
-    /// The version that a ciphertext names; `only` refuses a ciphertext of any other key.
+    /// The version that a ciphertext names. If `only` is set, a ciphertext of any other key is refused.
     Named { key: KeyId, version: u32, only: Option<&'a KeySelector> },
 }
 
-/// For what a caller wants to use it. All of it is found out only where others must agree.
+/// The purpose of a key use. The full `Purpose` is computed only if the use needs approval.
 pub(crate) trait Purposeful: Sync {
     fn action(&self) -> Action;
     fn in_full(&self) -> Purpose;
@@ -76,7 +76,7 @@ impl Purposeful for Purpose {
     }
 }
 
-/// To decrypt this ciphertext.
+/// The purpose of decrypting the given ciphertext.
 pub(crate) struct Decrypting<'a>(pub(crate) &'a [u8]);
 
 impl Purposeful for Decrypting<'_> {
@@ -89,7 +89,7 @@ impl Purposeful for Decrypting<'_> {
     }
 }
 
-/// To encrypt again what this ciphertext holds.
+/// The purpose of re-encrypting the given ciphertext under the primary key version.
 pub(crate) struct Rewrapping<'a>(pub(crate) &'a [u8]);
 
 impl Purposeful for Rewrapping<'_> {
@@ -102,18 +102,18 @@ impl Purposeful for Rewrapping<'_> {
     }
 }
 
-/// Proof that a caller may use a key version, with the state it was decided from.
+/// Proof that a caller may use a key version, with the state on which that decision was based.
 #[derive(Clone)]
 pub(crate) struct Decision {
     permit: UsePermit,
     version: Arc<VersionRecord>,
-    /// The same for the newest version, if what the other one has encrypted is to be encrypted again.
+    /// For a rewrap: the permit and record of the primary version, which re-encrypts the data.
     newest: Option<(UsePermit, Arc<VersionRecord>)>,
-    /// Its number.
+    /// The number of the key's primary version.
     primary: u32,
     algorithm: Algorithm,
     keyspace: KeyspaceId,
-    /// Index of the view.
+    /// The log index of the view on which the decision was based.
     as_of: u64,
     seal_generation: u64,
 }
@@ -131,25 +131,25 @@ impl Decision {
         self.algorithm
     }
 
-    /// The version that encrypts now.
+    /// Returns the key's primary version, which encrypts new data.
     pub(crate) fn primary_version(&self) -> u32 {
         self.primary
     }
 
-    /// The proof for that version, if the purpose takes both.
+    /// Returns the authorization for the primary version if this is a rewrap, which uses two versions.
     pub(crate) fn for_newest(&self) -> Option<Decision> {
         let (permit, version) = self.newest.clone()?;
         Some(Decision { permit, version, newest: None, ..self.clone() })
     }
 }
 
-/// Why there is no decision.
+/// The reason why an attempt to authorize a key use produced no permit.
 enum Undecided {
-    /// The records at hand are not those of the view: decide again from a newer view.
+    /// The records read do not match the view's log index. Retry with a newer view.
     Behind,
-    /// A policy names this use: others must agree to it first.
+    /// An approval policy covers this use, so it must be approved first.
     Guarded(Caller, KeyId),
-    /// The key has a usage limit, and this node has no use of it left.
+    /// The key has a usage limit, and this node has no reserved uses left.
     Unreserved(KeyId),
     Refused(ApiError),
 }
@@ -160,7 +160,7 @@ impl<E: Into<ApiError>> From<E> for Undecided {
     }
 }
 
-/// The use of keys on this node: whether a key may be used, and its unwrapped material.
+/// Authorizes key use on this node, and caches key records and unwrapped key material.
 pub(crate) struct KeyUse {
     gate: Arc<Gate>,
     entropy: Arc<dyn Entropy>,
@@ -169,11 +169,11 @@ pub(crate) struct KeyUse {
     pub(crate) unwrapped: UnwrappedKeys,
     pub(crate) tables: HotTables,
     blocks: Blocks,
-    /// Held by whatever works with an RSA key, until it is done: to make one takes a core for a second.
+    /// Serializes RSA operations, because generating an RSA key occupies a core for about a second.
     pub(crate) rsa: Arc<Mutex<()>>,
 }
 
-/// The records of keys in use, as of a point.
+/// Looks up key records through the record cache, as of a read point.
 struct InUse<'a>(&'a KeyUse, &'a ReadPoint);
 
 impl Keys for InUse<'_> {
@@ -197,7 +197,7 @@ impl Keys for InUse<'_> {
         if key.changed_at > index {
             return Err(Undecided::Behind);
         }
-        // A timer may have run that no entry shows yet.
+        // A lifecycle timer, such as expiry, may be due although no log entry reflects it yet.
         match timers::is_behind(&key, point.now.at_ms) {
             false => Ok(Some(key)),
             true => Ok(timers::as_of(&key, point.now.at_ms).map(Arc::new)),
@@ -225,8 +225,8 @@ impl KeyUse {
         }
     }
 
-    /// Decides whether the caller may use the key for a purpose: read barrier, one view at or above it, and from
-    /// that state credential, role, seal, key and version.
+    /// Decides whether the caller may use the key for `purpose`. Waits for a read barrier, then checks credential,
+    /// role, seal, key and version against one view at or above the barrier.
     pub(crate) async fn permit_use(
         &self,
         call: &Call,
@@ -257,7 +257,7 @@ impl KeyUse {
                 Ok(decision) => return Ok(decision),
                 Err(Undecided::Guarded(caller, key)) => {
                     let command = UseKey { key, purpose: purpose.in_full() };
-                    // On the heap: few calls come here, and all would carry its room.
+                    // Box the future: few calls take this path, and inlining it would enlarge the future of every call.
                     consent = Some(Box::pin(self.use_up(call, caller, command)).await?);
                     point = self.gate.fresh(call).await?;
                 }
@@ -313,7 +313,7 @@ impl KeyUse {
         let version = self.version(key.id, version, view.index(), || match target {
             _ if key.has_skipped(version) => lost_version(key.id, version),
             Wanted::Version(..) => ApiError::not_found(ObjectKind::Version, version),
-            // A number that the key never had can only come from a damaged ciphertext.
+            // A version number that the key never had can only come from a corrupted ciphertext.
             Wanted::Primary(_) | Wanted::Named { .. } => not_authentic(),
         })?;
         let closing = view.instance(key.instance).and_then(|instance| instance.closing);
@@ -321,11 +321,11 @@ impl KeyUse {
         let encrypts = matches!(action, Action::Encrypt | Action::Rewrap);
         let consent = match consent {
             Some(consent) => consent,
-            // Nobody is asked about this; the state machine looks at the key itself.
+            // Do not request approval for a disabled version. The state machine checks the key itself.
             None if !version.enabled => {
                 return Err(Refusal::VersionDisabled { version: version.version }.into());
             }
-            // Approvals are not spent on what the limit refuses.
+            // Reserve first, so that approvals are not consumed by a use that the usage limit would refuse.
             None if encrypts && key.state.is_usable() && !self.blocks.has(&key) => {
                 return Err(Undecided::Unreserved(key.id));
             }
@@ -343,7 +343,7 @@ impl KeyUse {
             _ => None,
         };
         let permit = permit(&version)?;
-        // Last: a call that is not permitted uses nothing up.
+        // Take the reserved use last, so that a refused call does not consume one.
         if encrypts && !self.blocks.take(&key) {
             return Err(Undecided::Unreserved(key.id));
         }
@@ -359,7 +359,7 @@ impl KeyUse {
         })
     }
 
-    /// Uses up what others have agreed to, before the key is used. If they have not, they are asked.
+    /// Consumes the approval for this key use before the key is used. Without one, opens an approval request.
     async fn use_up(
         &self,
         call: &Call,
@@ -381,7 +381,7 @@ impl KeyUse {
         }
     }
 
-    /// The key that is named, as time has left it, with the proof that the caller may use it.
+    /// Returns the selected key, with due timers applied, and proof that the caller may perform `action` on it.
     fn usable(
         &self,
         call: &Call,
@@ -412,18 +412,16 @@ impl KeyUse {
         if found.changed_at > index { Err(Undecided::Behind) } else { Ok(found) }
     }
 
-    /// A record as it is in the state of the view at `index`. Why that is so:
+    /// Returns a record as it is in the state of the view at `index`. This is correct because:
     ///
-    /// * *From the table.* The applier invalidates every record it touches up to an index before it
-    ///   stores the view of that index, and the caller has loaded the view before it comes here. So
-    ///   what is found here is not older than the view: it is the record as of some index >= `index`.
-    /// * *From the state.* Only a state at or above `index` is looked at, so the same holds.
-    /// * *Newer than the view?* The callers refuse a record whose `changed_at` lies above `index` and
-    ///   take a newer view. What has not changed above `index` and is not older than it is exactly
-    ///   the record at `index`.
+    /// - Cache hit: applying an entry invalidates every record that it touches before the view of that index is stored,
+    ///   and the caller loaded the view before this call. A cached record is therefore as of some index >= `index`.
+    /// - Cache miss: only a state at or above `index` is read, so the same holds.
+    /// - Record newer than the view: callers reject a record whose `changed_at` is above `index`, and retry with a
+    ///   newer view. A record that is neither older than `index` nor changed above it is exactly the record at `index`.
     ///
-    /// Aliases have no `changed_at`: giving or taking one changes its key, and the key it leads to is
-    /// checked, so an alias made above `index` leads to a key changed above it.
+    /// Aliases have no `changed_at`. Adding or removing an alias changes its key, and that key is checked, so an alias
+    /// created above `index` leads to a key that changed above `index`.
     fn lookup<K: crate::hot::HotKey, V>(
         &self,
         table: &HotTable<K, V>,
@@ -445,8 +443,8 @@ impl KeyUse {
         Ok(Some(record))
     }
 
-    /// Works with the key version that was decided on: from the keyring, or unwrapped now. What comes
-    /// of it leaves this node only by way of the journal.
+    /// Runs `work` with the authorized key version, unwrapping it first if it is not cached. The result can be returned
+    /// to a client only after its audit record is written.
     pub(crate) fn with_key<R>(
         &self,
         decision: &Decision,
@@ -467,12 +465,12 @@ impl KeyUse {
         Ok(Unrecorded::new(result))
     }
 
-    /// The material of the key version that was decided on, for whoever may have it.
+    /// Unwraps the material of the authorized key version for export.
     pub(crate) fn export(&self, decision: &Decision) -> Result<Unrecorded<SecretBytes>, ApiError> {
         Ok(Unrecorded::new(self.unwrap(decision)?.export()))
     }
 
-    /// Fresh material of a key version under the newest wrapping key. Needs an unsealed node.
+    /// Generates material for a key version and wraps it with the newest wrapping key. Fails if the node is sealed.
     pub(crate) fn fresh_material(
         &self,
         point: &ReadPoint,
@@ -483,7 +481,7 @@ impl KeyUse {
         self.wrap(point, key, version, &KeyMaterial::generate(&*self.entropy, algorithm))
     }
 
-    /// The material of a key version under the newest wrapping key. Needs an unsealed node.
+    /// Wraps the material of a key version with the newest wrapping key. Fails if the node is sealed.
     pub(crate) fn wrap(
         &self,
         point: &ReadPoint,
@@ -505,7 +503,7 @@ impl KeyUse {
         Ok(WrappedMaterial { generation, wrapped })
     }
 
-    /// Works with the wrapping key of a generation, or with the newest one. Needs an unsealed node.
+    /// Runs `work` with the wrapping key of `generation`, or the newest one for `None`. Fails if the node is sealed.
     pub(crate) fn with_wrapping<R>(
         &self,
         point: &ReadPoint,
@@ -520,7 +518,7 @@ impl KeyUse {
     }
 
     fn unwrap(&self, decision: &Decision) -> Result<KeyMaterial, ApiError> {
-        // The material of a version that may be used is there: it goes only from destroyed keys.
+        // A usable version always has material, because material is erased only from destroyed keys.
         let material = decision.version.material.as_ref();
         let material =
             material.ok_or_else(|| ApiError::alarm("a usable version has no material"))?;
@@ -542,7 +540,7 @@ impl KeyUse {
     }
 }
 
-/// A ciphertext of another key than the caller wants is refused before that key is looked at.
+/// Refuses a ciphertext of a different key than the caller specified, before the ciphertext's key is looked up.
 fn is_only(named: KeyId, wanted: KeyId) -> Result<(), Undecided> {
     if wanted == named {
         return Ok(());
@@ -554,7 +552,7 @@ fn is_only(named: KeyId, wanted: KeyId) -> Result<(), Undecided> {
         .into())
 }
 
-/// A version whose number a restore has skipped.
+/// Returns the error for a key version that was created after the backup from which the cluster was restored.
 fn lost_version(key: KeyId, version: u32) -> ApiError {
     ApiError::new(
         Reason::NotFound,
@@ -566,8 +564,8 @@ fn lost_version(key: KeyId, version: u32) -> ApiError {
     .with("version", version.to_string())
 }
 
-/// One answer for tampered ciphertexts, wrong associated data and wrong keys: who tries learns
-/// nothing.
+/// Returns the single error for a tampered ciphertext, wrong associated data or a wrong key, so that an attacker cannot
+/// tell these cases apart.
 pub(crate) fn not_authentic() -> ApiError {
     ApiError::new(
         Reason::CiphertextInvalid,

@@ -16,7 +16,7 @@ use conclave_core::seams::Entropy;
 use conclave_proto::v1::keys_server::Keys;
 use std::sync::Arc;
 
-/// See `proto/conclave/v1/keys.proto`.
+/// Implements the `Keys` gRPC service. See `proto/conclave/v1/keys.proto`.
 pub(crate) struct KeysService {
     pub(crate) gate: Arc<Gate>,
     pub(crate) entropy: Arc<dyn Entropy>,

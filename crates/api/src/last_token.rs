@@ -1,17 +1,17 @@
-//! A token is decoded once for each connection.
+//! A per-connection cache that avoids decoding the same API token on every call.
 
 use conclave_crypto::token::Shown;
 use conclave_formats::token::{Token, TokenError};
 use parking_lot::Mutex;
 use std::fmt;
 
-/// The token that a connection showed last, by the hash of its text: most connections show the same one in every call.
-/// Only decoding and hashing are saved. Whether the token is good is judged anew for each call.
+/// The last token presented on a connection, keyed by its hash; most connections send the same token in every call.
+/// Only decoding and hashing are cached. The token's validity is still checked on each call.
 #[derive(Default)]
 pub(crate) struct LastToken(Mutex<Option<(blake3::Hash, Shown)>>);
 
 impl LastToken {
-    /// The token that this text stands for.
+    /// Parses a token string, reusing the previous result if the string is unchanged.
     pub(crate) fn read(&self, text: &str) -> Result<Shown, TokenError> {
         let (of_text, mut last) = (blake3::hash(text.as_bytes()), self.0.lock());
         if let Some((_, shown)) = last.filter(|(of_last, _)| *of_last == of_text) {

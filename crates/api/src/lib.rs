@@ -1,12 +1,12 @@
-//! The services that clients call: authenticate, authorize, propose or read, present. And the node's
-//! side of the seal: ceremonies, hand-over, the keys that an unsealed node holds.
+//! The client-facing services, which authenticate, authorize, propose or read, and render responses. Also the node's
+//! side of the seal: ceremonies, key hand-over and the keys that an unsealed node holds.
 //!
-//! A call becomes a [`call::Call`] (credential, deadline, freshness), a read barrier gives the one
-//! view from which all is decided ([`read_point`], [`key_use`]), and only what was decided reaches the
-//! keys ([`unwrapped_keys`]). A mutation becomes a command ([`mutate`]) that the state machine judges
-//! again. Replication is behind [`conclave_core::replica::Replica`]; this crate knows nothing of Raft.
+//! A request becomes a [`call::Call`] (credential, deadline, minimum index). A read barrier yields the single view
+//! against which it is authorized ([`read_point`], [`key_use`]), and only authorized calls reach the keys
+//! ([`unwrapped_keys`]). A mutation becomes a command ([`mutate`]) that the state machine authorizes again. Replication
+//! is behind [`conclave_core::replica::Replica`]; this crate does not depend on Raft.
 //!
-//! Deliberately absent: sockets, TLS, files, clocks, entropy of its own.
+//! Deliberately absent: sockets, TLS, files, clocks and entropy sources.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 

@@ -1,5 +1,5 @@
-//! The alarms of the whole cluster: what each node says of itself, and what can only be seen from outside.
-//! Looked for at intervals and with each status; what comes and goes is logged.
+//! Tracks the alarms of the whole cluster: those that nodes report, and those that only a peer can detect. Alarms are
+//! evaluated periodically and on each status request, and logged when they are raised or cleared.
 
 use crate::limits::LAG;
 use crate::reports::{Reports, answers, skew};
@@ -11,17 +11,17 @@ use std::collections::BTreeMap;
 /// Alarms by node id and kind.
 type Found = BTreeMap<(u32, AlarmKind), Alarm>;
 
-/// Stands for the cluster as a whole where a node id stands.
+/// The pseudo node id for alarms that concern the whole cluster.
 const CLUSTER: u32 = 0;
 
-/// What was seen the last time.
+/// Evaluates the cluster's alarms, and remembers the last result to detect changes and lagging nodes.
 #[derive(Default)]
 pub(crate) struct Lookout(Mutex<Observed>);
 
 #[derive(Default)]
 struct Observed {
     alarms: Found,
-    /// How far the cluster had committed, and when: the newest mark, and one before it.
+    /// The two most recent samples of the cluster's commit index, newest first.
     marks: [Mark; 2],
 }
 
@@ -32,7 +32,7 @@ struct Mark {
 }
 
 impl Lookout {
-    /// All alarms by these reports, with the ids of their nodes; 0: the cluster as a whole, of which `of_cluster` tells.
+    /// Returns all alarms for `reports`, with their node ids. The cluster-wide alarms in `of_cluster` get node id 0.
     pub(crate) fn look(
         &self,
         reports: &Reports,
@@ -40,7 +40,7 @@ impl Lookout {
         of_cluster: Findings,
     ) -> Vec<(u32, Alarm)> {
         let mut seen = self.0.lock();
-        // Until a cluster has begun, its status names the missing nodes itself (`waits_for`).
+        // Until the cluster has formed, the status lists missing nodes in `waits_for`, so raise no alarms for them.
         let begun = answers(reports).any(|(_, report)| report.cluster_id.is_some());
         let due = seen.due(reports, now_ms);
         let mut found = Found::new();
@@ -63,7 +63,7 @@ impl Lookout {
         seen.alarms()
     }
 
-    /// The alarms as of the last look.
+    /// Returns the alarms from the most recent evaluation.
     pub(crate) fn last(&self) -> Vec<(u32, Alarm)> {
         self.0.lock().alarms()
     }
@@ -74,7 +74,7 @@ impl Observed {
         self.alarms.iter().map(|((node, _), alarm)| (*node, alarm.clone())).collect()
     }
 
-    /// What was committed at least [`LAG`] ago: every node must have applied it by now.
+    /// Returns an index that was committed at least [`LAG`] ago, which every node should have applied by now.
     fn due(&mut self, reports: &Reports, now_ms: u64) -> u64 {
         let lag_ms = u64::try_from(LAG.as_millis()).unwrap_or(u64::MAX);
         let [newest, before] = self.marks;
@@ -88,7 +88,7 @@ impl Observed {
     }
 }
 
-/// Kinds with what is wrong and what to do.
+/// Detected alarm conditions, each as its kind, message and suggested next step.
 pub(crate) type Findings = Vec<(AlarmKind, String, String)>;
 
 fn from_outside(
@@ -136,14 +136,14 @@ fn from_outside(
     found
 }
 
-/// How far a clock is ahead, in milliseconds, if it is not within [`CLOCK_DIFFERENCE`] of most others.
-/// Of two clocks nobody can say which is wrong: both differ.
+/// Returns how far a node's clock is ahead, in milliseconds, if it is not within [`CLOCK_DIFFERENCE`] of most other
+/// clocks. With only two nodes the wrong clock cannot be identified, so both are reported.
 fn clock_difference(member: &Member, report: &NodeReport, reports: &Reports) -> Option<i64> {
     let others = answers(reports).filter(|(other, _)| other.node_id != member.node_id);
     let mut ahead: Vec<i64> =
         others.map(|(_, other)| skew(report.wall_ms, other.wall_ms)).collect();
     ahead.sort_unstable_by_key(|difference| difference.unsigned_abs());
-    // The lower median: if it is large, so is the difference from more than half of the others.
+    // Use the lower median: if it is large, the clock differs from more than half of the others.
     let middle = *ahead.get(ahead.len().checked_sub(1)? / 2)?;
     (u128::from(middle.unsigned_abs()) > CLOCK_DIFFERENCE.as_millis()).then_some(middle)
 }
@@ -162,7 +162,7 @@ mod tests {
     use super::*;
     use crate::reports::tests::reports;
 
-    /// Node and kind of each alarm.
+    /// Returns the node id, kind and start time of each alarm.
     fn kinds(alarms: &[(u32, Alarm)]) -> Vec<(u32, &'static str, u64)> {
         alarms.iter().map(|(node, alarm)| (*node, alarm.kind.as_str(), alarm.since_ms)).collect()
     }
@@ -221,7 +221,7 @@ mod tests {
     fn a_node_lags_that_has_not_applied_what_was_committed_long_ago() {
         let lookout = Lookout::default();
         let lag = LAG.as_millis() as u64;
-        // (time, committed, applied by node 3, lags)
+        // (time, commit index, applied index of node 3, whether node 3 counts as lagging)
         for (at, committed, applied, lags) in [
             (lag, 100, 0, false),
             (lag + 1, 100, 0, false),

@@ -1,5 +1,5 @@
-//! Who takes part: letting nodes come, vote, lead and leave. All of it is a wish in the state, which the leader carries
-//! out; what cannot come true without a loss is refused here.
+//! Membership RPCs: add, promote and remove nodes, and transfer leadership. Each records the desired membership in the
+//! state for the leader to carry out. Changes that would lose the quorum or the last unsealed node are refused.
 
 use crate::call::Call;
 use crate::error::ApiError;
@@ -27,12 +27,12 @@ use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How often it is looked whether the leader has done what was wished.
+/// Polling interval while waiting for the leader to complete a membership change.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
-/// An answer leaves so long before the caller stops waiting.
+/// How long before the caller's deadline to stop waiting for a change, so that the response arrives in time.
 const ANSWER_BEFORE: Duration = Duration::from_millis(500);
 
-/// Membership, as operators change it.
+/// Handles the operator RPCs that change cluster membership.
 pub(crate) struct Members {
     pub(crate) gate: Arc<Gate>,
     pub(crate) entropy: Arc<dyn Entropy>,
@@ -104,7 +104,7 @@ impl Members {
         let member = chosen(&reports, request.node, to)?.clone();
         let (id, node) = (member.member, member.node_id);
         if to == MemberChange::Removed && id == self.gate.replica().member_id().0 {
-            // It would not hear of the end.
+            // A node cannot remove itself, because it would not learn that the removal has completed.
             return Err(ApiError::no_quorum(format!("node {node} does not remove itself"))
                 .with_next("ask another node: `addrs`"));
         }
@@ -141,7 +141,7 @@ impl Members {
         Ok(v1::RevokeCertificateAnswer { log_index: done.index, replayed: done.replayed })
     }
 
-    /// Tells a node of this cluster where the others are.
+    /// Returns the members' addresses to a caller that presents a node certificate of this cluster.
     pub(crate) async fn find(&self, call: &Call) -> Result<v1::FindMembersAnswer, ApiError> {
         let certificate = call.peer.certificate.as_ref();
         let shown = certificate.and_then(|shown| Some((shown.name.as_ref()?, shown.key_sha256)));
@@ -170,7 +170,7 @@ impl Members {
         })
     }
 
-    /// Reads the files of this node again.
+    /// Reloads this node's TLS certificate and trusted CAs.
     pub(crate) async fn reload(&self, call: &Call) -> Result<v1::ReloadAnswer, ApiError> {
         self.gate.fresh(call).await?.judge(call, Action::ManageMembers)?;
         if let Some(reload) = &self.gate.config.reload.0 {
@@ -203,7 +203,7 @@ impl Members {
         self.mutations.run(Mutation { call, asked, action, on: Target::Cluster }, prepare).await
     }
 
-    /// Refuses a node that takes part and answers.
+    /// Fails if `node` is already a member and is responding.
     async fn is_not_here(&self, call: &Call, node: u32) -> Result<(), ApiError> {
         self.gate.fresh(call).await?.judge(call, Action::ManageMembers)?;
         let reports = self.gate.replica().report_all(None, REPORT_TIMEOUT).await;
@@ -215,7 +215,7 @@ impl Members {
         Ok(())
     }
 
-    /// Whoever wants to take part as this node.
+    /// Returns the member that is waiting to join as `node`. `member_id` selects one if there are several.
     fn applicant(&self, node: u32, member_id: &str) -> Result<Member, ApiError> {
         let waiting = self.gate.replica().applicants(node);
         let ids: Vec<_> = waiting.iter().map(|it| format!("{:016x}", it.member)).collect();
@@ -246,7 +246,7 @@ impl Members {
         }
     }
 
-    /// Waits until nothing is wished for a member any more; false: that takes longer than the call.
+    /// Waits until no membership change is pending for `member`. Returns false if the call's deadline comes first.
     async fn is_done(&self, call: &Call, member: u64, since: u64) -> bool {
         let deadline = call.deadline.remaining().saturating_sub(ANSWER_BEFORE);
         let done = async {
@@ -265,7 +265,7 @@ impl Members {
     }
 }
 
-/// The member that is named, if it can be changed so.
+/// Returns the member that the request selects, after checking that the change `to` is safe for it.
 fn chosen(reports: &Reports, node: u32, to: MemberChange) -> Result<&Member, ApiError> {
     let voters = || answers(reports).filter(|(member, _)| member.voter);
     if node == 0 && to == MemberChange::Leader {
@@ -296,7 +296,7 @@ fn wrong(why: String, next: impl Into<Cow<'static, str>>) -> ApiError {
     ApiError::field("node", why).with_next(next)
 }
 
-/// Whether the others can go on without a node; else why not.
+/// Checks that removing `node` leaves a responding majority of voters and does not remove the only unsealed node.
 fn quorum_without(reports: &Reports, node: u32) -> Result<(), ApiError> {
     let left: Vec<_> =
         reports.iter().filter(|(member, _)| member.voter && member.node_id != node).collect();

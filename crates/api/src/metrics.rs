@@ -1,7 +1,7 @@
-//! What can be measured of this node, for Prometheus.
+//! This node's Prometheus metrics.
 //!
-//! What happens often is counted where it happens, with handles that are kept. The rest is read when somebody asks.
-//! `docs/operations/monitoring.md` says what each figure means.
+//! Frequent events are counted where they occur, through cached handles. All other metrics are computed at scrape time.
+//! `docs/operations/monitoring.md` explains each metric.
 
 use crate::limits::READY_TIMEOUT;
 use crate::readiness::NotReady;
@@ -27,38 +27,38 @@ use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-/// Before each name.
+/// The prefix of every metric name.
 const PREFIX: &str = "conclave";
-/// The shortest time that is told apart, in seconds; each further bucket is twice as long, up to 13 s.
+/// Upper bound of the first latency histogram bucket, in seconds. Each further bucket doubles it, up to 13 s.
 const SHORTEST: f64 = 0.000_1;
 const BUCKETS: u16 = 18;
-/// Records of a kind that are looked at for one answer: a few milliseconds.
+/// Number of records of one kind that a scrape scans, which takes a few milliseconds.
 const PAGE: usize = 1_000;
 
-/// What an operation or a command was, and what became of it.
+/// Metric labels: the name of an operation or command, and its outcome.
 type KindAndOutcome = [(&'static str, &'static str); 2];
-/// One for each verdict.
+/// An array with one element per `Verdict`.
 type ByVerdict<T> = [T; Verdict::ALL.len()];
 
-/// Counts what happens on this node.
+/// The counters and histograms that this node updates as events occur.
 pub(crate) struct Metrics {
     counted: Registry,
-    /// In the order of the operations.
+    /// Latency histograms of data-plane operations, in the order of `Operation::ALL`.
     operations: [ByVerdict<Histogram>; Operation::ALL.len()],
     commands: Family<KindAndOutcome, Counter>,
-    /// The handles of the commands that were ever given here, by name.
+    /// Cached counter handles for each command that this node has proposed, by command name.
     given: Mutex<BTreeMap<&'static str, ByVerdict<Counter>>>,
     command_times: Histogram,
-    /// Rounds of read barriers.
+    /// The latency of batched read barriers.
     pub(crate) barriers: Histogram,
-    /// Uses of a key version that was in the keyring …
+    /// Uses of a key version that was found in the cache of unwrapped keys.
     pub(crate) keyring_hits: Counter,
-    /// … and of one that had to be unwrapped.
+    /// Uses of a key version that was not cached and had to be unwrapped.
     pub(crate) keyring_misses: Counter,
     pub(crate) rotations_failed: Counter,
-    /// Uses that are recorded and missing in the counts.
+    /// Key uses that are in the audit log but were dropped from the usage counters for lack of space.
     pub(crate) uses_uncounted: Counter,
-    /// Notices that did not arrive.
+    /// Failed attempts to deliver a notification.
     pub(crate) notices_failed: Counter,
     near_limit: Mutex<Count<KeyId>>,
     approvals: Mutex<Count<ApprovalId>>,
@@ -112,7 +112,7 @@ impl Default for Metrics {
 }
 
 impl Metrics {
-    /// An operation has ended, after so long.
+    /// Records the verdict and latency of a data-plane operation.
     pub(crate) fn operation(&self, operation: Operation, verdict: Verdict, took: Duration) {
         let place = Operation::ALL.into_iter().position(|it| it == operation);
         if let Some(by_verdict) = place.and_then(|place| self.operations.get(place)) {
@@ -120,7 +120,7 @@ impl Metrics {
         }
     }
 
-    /// The outcome of a command is known, after so long.
+    /// Records the verdict and latency of a proposed command.
     pub(crate) fn command(&self, name: &'static str, verdict: Verdict, took: Duration) {
         let by_verdict = || {
             Verdict::ALL
@@ -139,11 +139,11 @@ fn labels(kind: &'static str, name: &'static str, verdict: Verdict) -> KindAndOu
     [(kind, name), ("outcome", verdict.as_str())]
 }
 
-/// Counts records by pages, so that nobody waits for a million of them.
+/// Counts matching records one page per scrape, so that a scrape never scans a million records.
 struct Count<I> {
     after: Option<I>,
     found: u32,
-    /// What was found when all had been looked at.
+    /// The total from the last complete pass.
     last: u32,
 }
 
@@ -154,7 +154,7 @@ impl<I> Default for Count<I> {
 }
 
 impl<I: Copy> Count<I> {
-    /// Looks at the next page: ids, and whether they count.
+    /// Scans the next page, given as ids and whether each matches. Returns the total of the last complete pass.
     fn go_on(&mut self, page: impl FnOnce(Option<I>) -> Vec<(I, bool)>) -> f64 {
         let page = page(self.after);
         self.found += page.iter().map(|(_, counts)| u32::from(*counts)).sum::<u32>();
@@ -166,7 +166,7 @@ impl<I: Copy> Count<I> {
     }
 }
 
-/// What is true at the moment.
+/// A registry of the gauges that are computed for a single scrape.
 struct Now(Registry);
 
 impl Now {
@@ -176,7 +176,7 @@ impl Now {
         self.add(name, help, gauge);
     }
 
-    /// A figure for each set of labels.
+    /// Registers a gauge with one value per label set.
     fn labelled(&mut self, name: &str, help: &str, values: Vec<(Labels, u8)>) {
         let family = Family::<Labels, Gauge>::default();
         for (labels, value) in values {
@@ -210,13 +210,13 @@ impl Now {
     }
 }
 
-/// Labels of which some are only known at the moment.
+/// A label set whose values are computed at scrape time.
 type Labels = Vec<(&'static str, String)>;
 
 impl Watch {
-    /// All of it, in the text format of OpenMetrics.
+    /// Returns all metrics of this node in the OpenMetrics text format.
     pub(crate) async fn metrics(&self) -> String {
-        // Without more time than a member takes in any case: Prometheus does not wait for long.
+        // Allow members no extra time to report, because Prometheus scrapes time out quickly.
         let (ready, barrier, reports) = tokio::join!(
             self.readiness(),
             self.gate.barrier(READY_TIMEOUT),

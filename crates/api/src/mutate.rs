@@ -1,4 +1,4 @@
-//! The way of a mutation: authorize, prepare a command, propose, and read back what it came to.
+//! The mutation pipeline: authorize, prepare a command, propose it and read back the outcome.
 
 use crate::call::{Asked, Call};
 use crate::error::ApiError;
@@ -25,20 +25,20 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Makes the command of a mutation. One way of all mutations serves all of them, so it is no type parameter.
+/// Builds a mutation's command. A trait object rather than a type parameter, so all mutations share one pipeline.
 pub(crate) type Prepare<'a> = dyn FnMut(&Basis<'_>) -> Result<Command, ApiError> + Send + 'a;
 
-/// A mutation before it is prepared.
+/// A mutating request whose command has not been built yet.
 pub(crate) struct Mutation<'a> {
     pub(crate) call: &'a Call,
     pub(crate) asked: Asked,
-    /// What the caller must be permitted to do …
+    /// The action that the caller must be permitted to perform.
     pub(crate) action: Action,
-    /// … and on what.
+    /// The object on which the action is performed.
     pub(crate) on: Target<'a>,
 }
 
-/// From what a command is prepared. Only a hint: apply judges again.
+/// The local state from which a command is prepared. It may be stale: the state machine checks the command again.
 pub(crate) struct Basis<'a> {
     pub(crate) call: &'a Call,
     pub(crate) point: &'a ReadPoint,
@@ -46,42 +46,42 @@ pub(crate) struct Basis<'a> {
 }
 
 impl Basis<'_> {
-    /// The key that is named.
+    /// Resolves a key selector, or fails with `NOT_FOUND`.
     pub(crate) fn key(&self, selector: &KeySelector) -> Result<KeyRecord, ApiError> {
         let found = self.point.key(self.call, &self.state, selector);
         found.ok_or_else(|| Target::Key(selector).missing(self.call))
     }
 
-    /// The instance that is named.
+    /// Resolves an instance selector, or fails with `NOT_FOUND`.
     pub(crate) fn instance(&self, selector: &InstanceSelector) -> Result<InstanceId, ApiError> {
         let found = self.point.instance(Some(selector));
         found.ok_or_else(|| Target::Instance(selector).missing(self.call))
     }
 
-    /// The key ring that is named, with its instance.
+    /// Resolves a key ring selector to its instance and ring ids, or fails with `NOT_FOUND`.
     pub(crate) fn ring(&self, selector: &RingSelector) -> Result<(InstanceId, RingId), ApiError> {
         let found = self.point.ring(self.call, &self.state, selector);
         found.ok_or_else(|| Target::Ring(selector).missing(self.call))
     }
 
-    /// The scope that is named.
+    /// Resolves a scope selector, or fails with `NOT_FOUND`.
     pub(crate) fn scope(&self, selector: &ScopeSelector) -> Result<Scope, ApiError> {
         let found = self.point.scope(self.call, &self.state, selector);
         found.ok_or_else(|| Target::Scope(selector).missing(self.call))
     }
 }
 
-/// A mutation that has happened.
+/// The result of a mutation that was committed and applied successfully.
 #[derive(Debug)]
 pub(crate) struct Done {
     /// Log index of the entry that had the effect.
     pub(crate) index: u64,
-    /// Whether this is the remembered answer of an earlier request.
+    /// Whether this result was replayed from the idempotency table for a retried request.
     pub(crate) replayed: bool,
     pub(crate) effect: Effect,
 }
 
-/// The way of changes into the replicated state.
+/// Authorizes, signs and proposes commands that change the replicated state.
 pub(crate) struct Mutations {
     gate: Arc<Gate>,
     entropy: Arc<dyn Entropy>,
@@ -93,7 +93,7 @@ impl Mutations {
         Mutations { gate, entropy, prover }
     }
 
-    /// Runs a mutation, see [`Mutations::run_or_wait`]. If others must agree first, that is an error.
+    /// Runs a mutation like [`Mutations::run_or_wait`], but returns an error if it needs approval first.
     pub(crate) async fn run(
         &self,
         mutation: Mutation<'_>,
@@ -105,7 +105,7 @@ impl Mutations {
         }
     }
 
-    /// Gives a decision on what somebody else has asked for: whether the caller may is judged by the command itself.
+    /// Authenticates the caller and proposes a command that does its own authorization, such as an approval vote.
     pub(crate) async fn decide(
         &self,
         call: &Call,
@@ -121,8 +121,8 @@ impl Mutations {
         }
     }
 
-    /// Runs a mutation. `prepare` is called again with a newer basis when another mutation came
-    /// first or the local state was too old to say no.
+    /// Runs a mutation; the result may be a pending approval request. `prepare` is called again on newer state if a
+    /// concurrent mutation won, or if a refusal may have been caused by stale local state.
     pub(crate) async fn run_or_wait(
         &self,
         mutation: Mutation<'_>,
@@ -135,7 +135,7 @@ impl Mutations {
         for _ in 0..PREPARE_ATTEMPTS {
             let (caller, command) = match self.prepared(&mutation, &point, prepare) {
                 Ok(prepared) => prepared,
-                // A sealed node stays sealed whatever the others know.
+                // A read barrier cannot unseal this node, so retrying is pointless.
                 Err(error) if error.reason() == Some(Reason::Sealed) => return Err(error),
                 Err(error) if is_fresh && error.reason() == Some(Reason::NotFound) => {
                     return self.remembered(&mutation, &point).unwrap_or(Err(error));
@@ -148,13 +148,13 @@ impl Mutations {
                 }
             };
             match self.propose(mutation.call, mutation.asked, caller, command).await? {
-                // Nothing has happened, nor will: an error from here on is as good as one at first.
+                // The command had no effect and never will, so treat later errors as if it was never proposed.
                 Applied { outcome: Outcome::Refused(Refusal::Superseded), .. } => {
                     mutation.call.set_in_chain(false);
                     point = self.gate.fresh(mutation.call).await?;
                     is_fresh = true;
                 }
-                // Gone, or out of sight, since it was named.
+                // The key was purged, or became invisible to the caller, after it was resolved.
                 Applied {
                     outcome: Outcome::Refused(Refusal::NotFound { what: ObjectKind::Key }),
                     ..
@@ -170,8 +170,8 @@ impl Mutations {
         Err(Refusal::Superseded.into())
     }
 
-    /// The first answer of a request that cannot be prepared any more, because it has removed what it
-    /// is about. Where that is still there, credential, role and seal of the node come first.
+    /// Returns the stored result for a retry that cannot be prepared because the first attempt removed its target.
+    /// Returns `None` if the target still exists, so that the credential, role and seal checks take precedence.
     fn remembered(
         &self,
         mutation: &Mutation<'_>,
@@ -220,7 +220,7 @@ impl Mutations {
         caller: Caller,
         command: Command,
     ) -> Result<Applied, ApiError> {
-        // Nothing is in the way of whoever wants to stop everything.
+        // Sealing is an emergency stop, so it must work even when the audit log cannot be written.
         if !matches!(command, Command::Seal(_)) {
             self.gate.can_record()?;
         }
@@ -243,7 +243,7 @@ impl Mutations {
         })
     }
 
-    /// Proposes a command of the node itself: its request id is fresh, since nobody repeats it.
+    /// Proposes a command on the node's own behalf. It gets a fresh request id, since no client will retry it.
     pub(crate) async fn propose_own(
         &self,
         caller: Caller,
@@ -253,7 +253,7 @@ impl Mutations {
         self.propose_from(None, caller, command, timeout).await
     }
 
-    /// The same for a command that a call without a request id causes.
+    /// Proposes a command with a fresh request id, on behalf of a call that has no request id of its own.
     pub(crate) async fn propose_for(
         &self,
         call: &Call,
@@ -267,7 +267,7 @@ impl Mutations {
         answer
     }
 
-    /// The same where only the caller's address is at hand.
+    /// Proposes a command with a fresh request id, when only the caller's address is available.
     pub(crate) async fn propose_from(
         &self,
         source: Option<IpAddr>,
@@ -278,7 +278,7 @@ impl Mutations {
         self.give(self.unrepeated(source, caller, command), timeout).await
     }
 
-    /// A proposal with a fresh request id.
+    /// Builds a proposal with a fresh random request id.
     fn unrepeated(&self, source: Option<IpAddr>, caller: Caller, command: Command) -> Proposal {
         Proposal {
             caller,
@@ -292,18 +292,18 @@ impl Mutations {
         }
     }
 
-    /// The reason of a call, unless members of an older release would refuse an entry that has one.
+    /// Returns the caller's justification, unless members on an older release would reject an entry that has one.
     fn reason(&self, call: &Call) -> Option<String> {
         let level = || self.gate.view.load().feature_level();
         call.reason.clone().filter(|_| level() >= features::APPROVAL_REASONS)
     }
 
-    /// The address, unless members of an older release would refuse an entry that has one.
+    /// Returns the source address, unless members on an older release would reject an entry that has one.
     fn recordable(&self, source: Option<IpAddr>) -> Option<IpAddr> {
         source.filter(|_| self.gate.view.load().feature_level() >= features::AUDIT_SOURCES)
     }
 
-    /// Hands a proposal to the cluster, and counts what became of it.
+    /// Submits a proposal to the cluster, and records its outcome and latency in the metrics.
     async fn give(&self, proposal: Proposal, timeout: Duration) -> Result<Applied, ProposeError> {
         let (name, begun) = (proposal.command.name(), Instant::now());
         let answer = self.give_proven(proposal, timeout).await;
@@ -316,8 +316,8 @@ impl Mutations {
         answer
     }
 
-    /// Proves a proposal and hands it to the cluster. What this node knew when it proved it can have been too old: then
-    /// once more.
+    /// Signs and submits a proposal. If it is refused because it was signed from stale state, waits for a read barrier
+    /// and retries once.
     async fn give_proven(
         &self,
         proposal: Proposal,
@@ -329,7 +329,7 @@ impl Mutations {
             let applied = self.gate.replica().propose(proven, timeout).await?;
             let was_old = match &applied.outcome {
                 Outcome::Refused(Refusal::NotProven) => true,
-                // The client has given no index: it is that of the proof.
+                // If the client sent no index, the stale index is the one that signing filled in.
                 Outcome::Refused(Refusal::RequestTooOld { .. }) => proposal.seen_index.is_none(),
                 _ => false,
             };
@@ -341,12 +341,12 @@ impl Mutations {
     }
 }
 
-/// The state machine answered with something that does not belong to the command.
+/// Returns the internal error for an effect that does not match the proposed command.
 pub(crate) fn unexpected_effect() -> ApiError {
     ApiError::alarm("the effect of a command is not one that it can have")
 }
 
-/// A command above the cluster's feature level is refused before it enters the log.
+/// Returns whether the command entered the log. One above the cluster's feature level is refused before that.
 fn is_logged(applied: &Applied) -> bool {
     !matches!(applied.outcome, Outcome::Refused(Refusal::FeatureLevel { .. }))
 }

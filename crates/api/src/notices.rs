@@ -1,8 +1,8 @@
-//! Tells recipients of events: a webhook of one after the other, a person of all that has happened since the last mail.
+//! Delivers event notifications: one request per event to a webhook, or one mail with all events since the last.
 //!
-//! One node does it for all: the leader, or another one if the leader is sealed. It notes how far each recipient has been told
-//! after it was told. So whoever takes over may repeat something, and leaves nothing out. Recipients do not wait for each
-//! other, and nothing else waits for them.
+//! One node delivers for the whole cluster: the leader, or another node if the leader is sealed. It commits each
+//! recipient's position only after delivery, so a node that takes over may send duplicates but skips nothing.
+//! Recipients are served concurrently, and no other work waits for them.
 
 mod approval;
 mod outgoing;
@@ -33,34 +33,34 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
-/// How often it is looked for events.
+/// Interval between scans for new events.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// For how long a node knows that it is the one, or not.
+/// How long a node caches its decision on whether it is the one that delivers notifications.
 const DUTY_LASTS: Duration = Duration::from_secs(5);
-/// Messages that a webhook gets in one turn. A mail has all that has happened.
+/// Maximum number of events sent to a webhook in one delivery attempt. Mail is not subject to this limit.
 const AT_ONCE: usize = 50;
-/// Whoever gets mail is left in peace for so long. What happens meanwhile comes in one mail.
+/// Minimum interval between mails to one recipient. Events that occur in between are combined in one mail.
 const MAIL_PAUSE: Duration = Duration::from_secs(10);
-/// Pauses between attempts double, from this …
+/// The delay before the first retry of a failed delivery. It doubles with each further failure.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
-/// … up to this.
+/// The maximum delay between delivery retries.
 const LONGEST_PAUSE: Duration = Duration::from_secs(300);
-/// How long the cluster may take to note something.
+/// Timeout for committing delivery progress or alarm events to the log.
 const NOTE_TIMEOUT: Duration = Duration::from_secs(5);
-/// An alarm must stand for so long before anybody is told, and be away for so long before it is over.
+/// How long an alarm must be active before it is announced, and absent before it is announced as cleared.
 const ALARM_STANDS: Duration = Duration::from_secs(30);
-/// How long one look may take: the next one goes on where it ended.
+/// Time budget for one scan over the recipients. The next scan handles the remaining ones.
 const LOOK_TAKES: Duration = Duration::from_millis(200);
-/// Recipients that are told at the same time …
+/// Maximum number of concurrent deliveries.
 const MOST_AT_WORK: usize = 64;
-/// … those of one principal, so that nobody keeps the others waiting with receivers that take their time …
+/// Maximum concurrent deliveries per principal, so that one principal's slow receivers cannot block the others.
 const MOST_OF_ONE: usize = 4;
-/// … and mails: a mail server may take minutes for each.
+/// Maximum number of concurrent mail deliveries. A mail server may take minutes for each.
 const MOST_MAILS: usize = 16;
-/// Events that are read at once.
+/// Number of events read from the state per batch.
 const PAGE: usize = 1_000;
 
-/// The node's part in telling.
+/// The background task that delivers event notifications by mail and webhook.
 pub(crate) struct Teller {
     pub(crate) gate: Arc<Gate>,
     pub(crate) key_use: Arc<KeyUse>,
@@ -68,27 +68,27 @@ pub(crate) struct Teller {
     pub(crate) watch: Arc<Watch>,
 }
 
-/// How far a recipient is.
+/// The delivery progress and retry state of one recipient.
 struct Told {
     owner: PrincipalId,
     name: String,
     by_mail: bool,
-    /// In which look it had its last turn: who waits longest is next.
+    /// The number of the scan that last started a delivery. The recipient that has waited longest goes first.
     turn: u64,
     place: DeliveryRecord,
-    /// What the state says.
+    /// The delivery position that is committed in the replicated state.
     noted: DeliveryRecord,
-    /// Whether it was told of something that is not noted yet.
+    /// Whether events have been delivered beyond the committed position.
     is_ahead: bool,
     is_at_work: bool,
     rests_until: Instant,
     failures: u32,
 }
 
-/// What became of an attempt.
+/// The result of one delivery attempt.
 struct Ended {
     id: RecipientId,
-    /// The next event after those that have arrived.
+    /// The sequence number of the first event after those that were delivered.
     next: u64,
     result: Result<(), String>,
     pause: Duration,
@@ -97,18 +97,18 @@ struct Ended {
 struct Book {
     since: Instant,
     recipients: BTreeMap<RecipientId, Told>,
-    /// The queue, as far as it was read.
+    /// A local copy of the event queue, as far as it has been read.
     events: VecDeque<EventRecord>,
-    /// When to look again though nothing new has happened; `None`: nobody is left to tell.
+    /// When to scan again even without new events; `None` if no recipient is waiting.
     again: Option<Instant>,
-    /// Counts the looks.
+    /// The number of scans so far.
     look: u64,
-    /// Alarms that stood lately, and when last.
+    /// Recently active alarms, with the time at which each was last seen.
     alarms: BTreeMap<StandingAlarm, Instant>,
 }
 
 impl Teller {
-    /// Tells recipients for as long as it is polled.
+    /// Runs the notification delivery loop. Never returns.
     pub(crate) async fn keep_telling(&self) {
         let (mut book, mut at_work) = (Book::new(), FuturesUnordered::new());
         let mut duty = (Instant::now(), false);
@@ -134,8 +134,8 @@ impl Teller {
         }
     }
 
-    /// Whether this node is the one that tells: the leader, or the first other one if the leader is sealed. Who leads is
-    /// what consensus knows, whatever members say of themselves.
+    /// Returns whether this node should deliver: it is the unsealed leader, or else the unsealed node with the lowest
+    /// id. The leader is taken from local Raft state, not from what members report about themselves.
     async fn is_on_duty(&self) -> bool {
         if self.gate.attached().is_none() || !self.key_use.seal.is_open() {
             return false;
@@ -151,7 +151,7 @@ impl Teller {
         !open.contains(&leader) && open.iter().min() == Some(&self.gate.config.node_id)
     }
 
-    /// Makes events of alarms.
+    /// Proposes events for alarms that have been raised or cleared.
     async fn tell_alarms(&self, book: &mut Book) {
         let now_ms = self.gate.clock.wall_ms();
         let mut standing = Vec::new();
@@ -163,7 +163,7 @@ impl Teller {
             }
         }
         let told = State(&*self.gate.replica().state()).told_alarms();
-        // A node that does not answer for a moment says nothing of its alarms: they are not over.
+        // A briefly unreachable node reports no alarms, so keep its alarms active for a while.
         book.alarms.retain(|_, seen| seen.elapsed() < ALARM_STANDS);
         let is_new_here = book.since.elapsed() < ALARM_STANDS;
         let still = told.0.iter().filter(|(alarm, told)| {
@@ -182,7 +182,7 @@ impl Teller {
         answer.is_ok_and(|applied| matches!(applied.outcome, Outcome::Done(_)))
     }
 
-    /// Has the cluster note how far recipients are.
+    /// Commits the recipients' delivery positions to the replicated state.
     async fn note(&self, book: &mut Book) {
         let changed = book.recipients.iter().filter(|(_, told)| told.is_worth_noting());
         let told: Vec<_> =
@@ -197,7 +197,7 @@ impl Teller {
         }
     }
 
-    /// What is to be told now.
+    /// Prepares the deliveries that are due now, and marks their recipients as busy.
     async fn begin(&self, book: &mut Book) -> Vec<Outgoing> {
         let is_due = book.again.is_some_and(|at| at <= Instant::now());
         let is_new = State(&*self.gate.replica().state()).machine().next_event > book.next();
@@ -246,7 +246,7 @@ impl Teller {
                     places.take(told);
                     begun.push(outgoing);
                 }
-                // There is no way to it now: as if it did not answer.
+                // The notification cannot be prepared now; treat that as a failed delivery.
                 Err(error) => {
                     let (id, result) = (recipient.id, Err(error.to_string()));
                     let ended = Ended { id, next: first, result, pause: Duration::ZERO };
@@ -274,7 +274,7 @@ fn note_of(told: &[(RecipientId, DeliveryRecord)]) -> Command {
     Command::NoteDeliveries(NoteDeliveries { told: told.to_vec() })
 }
 
-/// A text from outside as it may be kept and shown.
+/// Sanitizes an external error string for storage: replaces control characters and truncates it.
 fn shortened(text: &str) -> String {
     let mut text: String = text.chars().map(|c| if c.is_control() { ' ' } else { c }).collect();
     let end = (0..=WHY_BYTES.min(text.len())).rev().find(|end| text.is_char_boundary(*end));
@@ -294,12 +294,12 @@ impl Book {
         }
     }
 
-    /// The number of the next event that is not read.
+    /// Returns the sequence number of the first event that has not been read yet.
     fn next(&self) -> u64 {
         self.events.back().map_or(0, |last| last.seq + 1)
     }
 
-    /// Reads what is new in the queue.
+    /// Appends new events from the state to the local queue, and drops the oldest beyond its capacity.
     fn read(&mut self, state: &State<'_>) {
         loop {
             let page = state.events(self.next(), PAGE);
@@ -312,7 +312,7 @@ impl Book {
         self.events.drain(..surplus);
     }
 
-    /// Keeps to those who are there. Gives them, who waits longest first.
+    /// Synchronizes the tracked recipients with the state. Returns them with the longest-waiting first.
     fn meet(&mut self, state: &State<'_>, now: Stamp) -> Vec<Recipient> {
         let mut recipients = Recipient::all(state, now);
         let (mut before, end) = (std::mem::take(&mut self.recipients), self.next());
@@ -351,12 +351,12 @@ impl Book {
                 told.failures += 1;
             }
         }
-        // Others may have waited for its place.
+        // Scan again, because other recipients may be waiting for the freed delivery slot.
         self.again = Some(Instant::now());
     }
 }
 
-/// Recipients that are being told.
+/// Counts the deliveries in flight, to enforce the total, mail and per-principal concurrency limits.
 #[derive(Default)]
 struct Places {
     all: usize,
@@ -400,13 +400,13 @@ impl Told {
         }
     }
 
-    /// Events that are for others move the place, too, but that is no matter for an entry each.
+    /// Returns whether to commit the position. Merely skipping a few irrelevant events is not worth a log entry.
     fn is_worth_noting(&self) -> bool {
         let is_passed = self.place.next >= self.noted.next.saturating_add(EVENTS_PASSED);
         self.is_ahead || is_passed || self.place.failing != self.noted.failing
     }
 
-    /// The next events that the recipient is told of. It is moved past those that are for others or too old.
+    /// Returns the next events for this recipient, and advances its position past irrelevant or expired ones.
     fn pick(
         &mut self,
         events: &VecDeque<EventRecord>,
@@ -415,7 +415,7 @@ impl Told {
         now: Stamp,
     ) -> Vec<EventRecord> {
         let (Some(first), Some(last)) = (events.front(), events.back()) else { return Vec::new() };
-        // What has made room was perhaps for it.
+        // Events that were evicted from the queue may have been meant for this recipient.
         let mut has_missed = self.place.next < first.seq;
         let from = self.place.next.saturating_sub(first.seq);
         let from = usize::try_from(from).unwrap_or(usize::MAX).min(events.len());
@@ -436,7 +436,7 @@ impl Told {
             (self.place.missed_ms, self.place.owes_gap) = (Some(now.at_ms), true);
         }
         if picked.is_empty() {
-            // Nothing is left that could not be told.
+            // No undelivered events remain, so clear the failure state.
             (self.place.failing, self.failures) = (None, 0);
         }
         self.place.next = picked.first().map_or(last.seq + 1, |first| first.seq);

@@ -1,5 +1,4 @@
-//! What the applier tells: the view is swapped, caches are invalidated and keys are wiped before an
-//! applied index is published.
+//! Reacts to applied log entries: swaps the view, invalidates caches and wipes keys before the applied index is published.
 
 use crate::gate::Gate;
 use crate::key_use::KeyUse;
@@ -13,7 +12,7 @@ use conclave_core::state;
 use conclave_core::view::View;
 use std::sync::Arc;
 
-/// Those parts of a node that follow the state.
+/// Keeps the view, caches and seal state in step with the applied log. Runs on every node, including the leader.
 pub(crate) struct Follower {
     pub(crate) gate: Arc<Gate>,
     pub(crate) key_use: Arc<KeyUse>,
@@ -30,7 +29,7 @@ impl Observer for Follower {
         for touched in touched {
             self.forget(touched, index);
         }
-        // Last: whoever loads the new view finds nothing in the tables that is older.
+        // Store the view last, so that a reader of the new view never finds older records in the caches.
         self.gate.view.store(Arc::new(view));
     }
 
@@ -46,7 +45,7 @@ impl Observer for Follower {
 }
 
 impl Follower {
-    /// Seals this node if the seal generation has risen above the one it was opened under, or if it lacks a wrapping key.
+    /// Seals this node if the seal generation has risen since it was unsealed, or if it lacks a wrapping key in use.
     fn follow_seal(&self, view: &View) {
         let Some(seal) = view.seal() else { return };
         if self.key_use.seal.raise(seal.generation) {

@@ -14,7 +14,7 @@ use conclave_proto::v1::operator_server::Operator;
 use std::sync::Arc;
 use zeroize::Zeroizing;
 
-/// See `proto/conclave/v1/operator.proto`.
+/// Implements the `Operator` gRPC service. See `proto/conclave/v1/operator.proto`.
 pub(crate) struct OperatorService {
     pub(crate) gate: Arc<Gate>,
     pub(crate) ceremonies: Arc<Ceremonies>,

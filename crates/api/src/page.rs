@@ -1,13 +1,13 @@
-//! Pages of the lists that older clients fetch whole.
+//! Pagination for the lists that older clients fetch in one response.
 //!
-//! The cursor is a number, because their request messages are `Copy` in the released SDK. It is derived from the ids of
-//! the items, so it stays valid while items are added and removed.
+//! The cursor is a number, because these request messages are `Copy` in the released SDK. It is derived from the item
+//! ids, so it stays valid while items are added and removed.
 
 use crate::error::ApiError;
 use crate::limits::LIST_MAX;
 use uuid::Uuid;
 
-/// The part of a list that a caller asks for.
+/// The page size and cursor of a list request.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Page {
     limit: usize,
@@ -15,7 +15,7 @@ pub(crate) struct Page {
 }
 
 impl Page {
-    /// From the fields of a request. A limit of 0 is the whole list.
+    /// Validates the pagination fields of a request. A limit of 0 selects the whole list.
     pub(crate) fn new(limit: u32, cursor: Option<u64>) -> Result<Page, ApiError> {
         let limit = match limit {
             0 => usize::MAX,
@@ -28,7 +28,7 @@ impl Page {
         Ok(Page { limit, after: cursor })
     }
 
-    /// The items of this page in their given order, and the cursor of the next page.
+    /// Returns the items on this page in their original order, and the cursor of the next page.
     pub(crate) fn select<T>(
         self,
         items: impl IntoIterator<Item = T>,
@@ -45,7 +45,7 @@ impl Page {
         }
         let mut positions: Vec<u64> = items.iter().map(position).collect();
         let last = *positions.select_nth_unstable(self.limit - 1).1;
-        // Items with equal positions stay on one page.
+        // Items with the same cursor position must stay on one page.
         items.retain(|item| position(item) <= last);
         (items, Some(last))
     }

@@ -1,5 +1,5 @@
-//! Proves what this node gives to the cluster: members that are sealed, and whoever has stolen a disk or a certificate,
-//! cannot. See [`conclave_core::proof`].
+//! Signs this node's proposals with the command key. A sealed member, or an attacker with a stolen disk or certificate,
+//! cannot produce these signatures. See [`conclave_core::proof`].
 
 use crate::gate::Gate;
 use crate::seal_state::SealState;
@@ -9,10 +9,10 @@ use parking_lot::Mutex;
 use std::sync::Arc;
 use tokio::sync::oneshot;
 
-/// Proposals that are signed together at most.
+/// Maximum number of proposals that one signature covers.
 const TOGETHER: usize = 256;
 
-/// One a node.
+/// Signs this node's proposals in batches with the cluster's command key. There is one per node.
 #[derive(Clone)]
 pub(crate) struct Prover {
     gate: Arc<Gate>,
@@ -20,7 +20,7 @@ pub(crate) struct Prover {
     waiting: Arc<Mutex<Vec<Waiting>>>,
 }
 
-/// A proposal that waits for its proof.
+/// A proposal digest that is queued for the next batch signature.
 struct Waiting {
     digest: [u8; 32],
     proven: oneshot::Sender<Option<Proof>>,
@@ -31,7 +31,7 @@ impl Prover {
         Prover { gate, seal, waiting: Arc::default() }
     }
 
-    /// The proposal with a proof, if the cluster asks for one; `None`: this node is sealed.
+    /// Returns the proposal, signed if the cluster requires it, or `None` if this node is sealed and cannot sign.
     pub(crate) async fn prove(&self, mut proposal: Proposal) -> Option<Proposal> {
         let index = {
             let view = self.gate.view.load();
@@ -41,7 +41,7 @@ impl Prover {
             }
             view.index()
         };
-        // When the request memory has forgotten it, nobody can give it again.
+        // Bind the signature to a log index, so that it cannot be replayed once its idempotency entry expires.
         proposal.seen_index.get_or_insert(index);
         let (proven, proof) = oneshot::channel();
         let is_first = {
@@ -50,7 +50,7 @@ impl Prover {
             waiting.len() == 1
         };
         if is_first {
-            // A task of its own signs when those have joined that are on their way now. It goes on if this call is cancelled.
+            // Sign in a separate task, which lets concurrent proposals join the batch and survives cancellation.
             tokio::spawn(self.clone().sign());
         }
         proposal.proof = Some(proof.await.ok()??);
@@ -76,7 +76,7 @@ impl Prover {
         let of = u32::try_from(waiting.len()).unwrap_or(u32::MAX);
         for ((place, path), one) in (0..).zip(paths).zip(waiting) {
             let proof = signature.map(|signature| Proof { at_ms, place, of, path, signature });
-            // Whoever has hung up needs none.
+            // A send error only means that the caller has been cancelled.
             let _ = one.proven.send(proof);
         }
     }

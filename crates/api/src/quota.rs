@@ -1,4 +1,4 @@
-//! How many calls a node takes from one source, from one principal, and about one instance.
+//! Rate limits that a node applies per source address, per principal and per instance.
 
 use crate::config::ApiConfig;
 use crate::error::ApiError;
@@ -13,11 +13,11 @@ use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU32;
 use std::time::Duration;
 
-/// `None`: as many as they like.
+/// This node's rate limiters for incoming calls. A limiter that is `None` imposes no limit.
 pub(crate) struct Quota {
     of_sources: Option<RateLimiter<Option<IpAddr>>>,
     of_principals: Option<RateLimiter<PrincipalId>>,
-    /// Only those that the cluster has given a quota.
+    /// Limiters only for the instances that have a quota in the replicated state.
     of_instances: Mutex<BTreeMap<InstanceId, RateLimiter<()>>>,
 }
 
@@ -30,7 +30,7 @@ impl Quota {
         }
     }
 
-    /// Counts a call of a source.
+    /// Counts a call against the rate limit of its source address.
     pub(crate) fn count_source(
         &self,
         source: Option<SocketAddr>,
@@ -44,7 +44,7 @@ impl Quota {
         })
     }
 
-    /// Counts a call of a principal.
+    /// Counts a call against the rate limit of its principal.
     pub(crate) fn count_principal(&self, who: PrincipalId, now_ms: u64) -> Result<(), ApiError> {
         let Some(limiter) = &self.of_principals else { return Ok(()) };
         let counted = limiter.count(who, now_ms);
@@ -53,7 +53,7 @@ impl Quota {
         })
     }
 
-    /// Counts a call about an instance that has a quota.
+    /// Counts a call against an instance's quota of `per_second` calls.
     pub(crate) fn count_instance(
         &self,
         instance: InstanceId,
@@ -62,7 +62,7 @@ impl Quota {
     ) -> Result<(), ApiError> {
         let mut limiters = self.of_instances.lock();
         if limiters.len() > INSTANCES as usize {
-            // Some are of instances that are gone.
+            // There are more limiters than possible instances, so some belong to deleted ones. Start over.
             limiters.clear();
         }
         let new = || limiter(per_second);
@@ -82,7 +82,7 @@ impl Quota {
     }
 }
 
-/// What may come in a second may come at once.
+/// Creates a rate limiter whose burst size is one second's worth of calls.
 fn limiter<K: Ord>(per_second: NonZeroU32) -> RateLimiter<K> {
     let calls = per_second.get().into();
     RateLimiter::new(calls, calls)
@@ -162,7 +162,7 @@ mod tests {
         admin.key("elsewhere").await;
         cluster.clock.advance_ms(500);
         list().await.unwrap();
-        // Who makes instances is not kept out.
+        // An exhausted quota does not block `SetQuota`, so an administrator can still lift it.
         admin.set_quota(quota(0)).await.unwrap();
         for _ in 0..9 {
             list().await.unwrap();

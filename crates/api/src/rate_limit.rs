@@ -1,14 +1,14 @@
-//! How often somebody may do something: a token bucket for each.
+//! A keyed token bucket rate limiter.
 
 use crate::limits::RATE_LIMITED;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Thousandths of one time, so that a bucket fills by whole numbers each millisecond.
+/// The cost of one request. Buckets count in thousandths, so that each millisecond refills a whole number.
 const UNIT: u64 = 1_000;
 
-/// Buckets by whom they are for.
+/// A rate limiter with one token bucket per key, such as a source address or principal.
 pub(crate) struct RateLimiter<K> {
     per_second: u64,
     full: u64,
@@ -22,21 +22,21 @@ struct Bucket {
 }
 
 impl<K: Ord> RateLimiter<K> {
-    /// Each may do something `per_second` times a second, and `burst` times at once.
+    /// Creates a limiter that allows each key `per_second` requests per second, in bursts of up to `burst`.
     pub(crate) fn new(per_second: u64, burst: u64) -> RateLimiter<K> {
         RateLimiter { per_second, full: burst * UNIT, buckets: Mutex::default() }
     }
 
-    /// How often a second.
+    /// Returns the allowed number of requests per second.
     pub(crate) fn per_second(&self) -> u64 {
         self.per_second
     }
 
-    /// Counts one time more at `now_ms` of the elapsed clock. If it is one too many, the error says how long to wait.
+    /// Counts a request at monotonic time `now_ms`. If the limit is exceeded, returns how long to wait as the error.
     pub(crate) fn count(&self, who: K, now_ms: u64) -> Result<(), Duration> {
         let mut buckets = self.buckets.lock();
         if buckets.len() >= RATE_LIMITED && !buckets.contains_key(&who) {
-            // A full bucket is the same as none.
+            // A full bucket is equivalent to a new one, so it can be dropped.
             buckets.retain(|_, bucket| self.level_at(*bucket, now_ms) < self.full);
             if buckets.len() >= RATE_LIMITED {
                 buckets.pop_first();
@@ -52,7 +52,7 @@ impl<K: Ord> RateLimiter<K> {
         Ok(())
     }
 
-    /// What was counted did not happen after all.
+    /// Refunds one request that was counted for `who`.
     pub(crate) fn take_back(&self, who: &K, now_ms: u64) {
         if let Some(bucket) = self.buckets.lock().get_mut(who) {
             bucket.level = (self.level_at(*bucket, now_ms) + UNIT).min(self.full);
@@ -100,7 +100,7 @@ mod tests {
             limiter.count(n, 0).unwrap();
         }
         assert!(limiter.buckets.lock().len() <= RATE_LIMITED);
-        // All have filled up again and are forgotten.
+        // All other buckets have refilled by now, so they are evicted.
         limiter.count(u32::MAX, 10_000).unwrap();
         assert_eq!(limiter.buckets.lock().len(), 1);
     }

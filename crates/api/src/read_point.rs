@@ -1,4 +1,4 @@
-//! The one view from which a request is judged, and the time at which.
+//! Authenticates and authorizes requests, and resolves their names, against one view at one point in time.
 
 use crate::call::{Call, Object};
 use crate::error::ApiError;
@@ -21,32 +21,32 @@ use std::convert::Infallible;
 use std::num::NonZeroU32;
 use std::sync::Arc;
 
-/// A view with the time to judge by: each kind of thing ends by a clock of its own, see [`Stamp`].
+/// A view of the state, and the time at which to evaluate it. Keys and rights use different clocks; see [`Stamp`].
 #[derive(Clone)]
 pub(crate) struct ReadPoint {
     pub(crate) view: Arc<View>,
     pub(crate) now: Stamp,
 }
 
-/// On what a call wants to act, by the names that it gives.
+/// The object on which a call acts, as the caller named it.
 #[derive(Clone, Copy)]
 pub(crate) enum Target<'a> {
-    /// On the cluster.
+    /// The whole cluster.
     Cluster,
-    /// In the instance that the call names, or the default one.
+    /// The instance that the call's header selects, or the default instance.
     Here,
-    /// On this instance.
+    /// A specific instance.
     Instance(&'a InstanceSelector),
-    /// On a key ring of the instance at hand.
+    /// A key ring in the call's instance.
     Ring(&'a RingSelector),
-    /// On a key.
+    /// A key, by id or alias.
     Key(&'a KeySelector),
-    /// Where a role holds.
+    /// The scope of a role binding or approval policy.
     Scope(&'a ScopeSelector),
 }
 
 impl Target<'_> {
-    /// Notes the object for the audit record of a refusal, given what was found at `place`.
+    /// Records the target on the call for the audit record of a refusal. `place` is the resolved target, if found.
     pub(crate) fn note(self, call: &Call, place: Option<Resource>) {
         let object = match (place, self) {
             (Some(Resource::Key(.., key)), _) => Some(Object::Key(key)),
@@ -59,7 +59,7 @@ impl Target<'_> {
         }
     }
 
-    /// There is no such thing, or the caller may not see it.
+    /// Returns the `NOT_FOUND` error for a target that does not exist or that the caller may not see.
     pub(crate) fn missing(self, call: &Call) -> ApiError {
         let here = || match &call.instance {
             Some(instance) => ApiError::not_found(ObjectKind::Instance, instance),
@@ -80,10 +80,10 @@ impl Target<'_> {
     }
 }
 
-/// Where keys are looked up.
+/// A source of key records: the state itself, or the record cache in front of it.
 pub(crate) trait Keys {
     type Key: Borrow<KeyRecord>;
-    /// Why it is not known whether there is one.
+    /// The error for a lookup that cannot determine whether the key exists.
     type Error;
 
     fn id_of(&self, within: InstanceId, alias: &str) -> Result<Option<KeyId>, Self::Error>;
@@ -104,12 +104,12 @@ impl Keys for State<'_> {
 }
 
 impl ReadPoint {
-    /// Who the caller is, with a credential that is good at this point.
+    /// Identifies the caller and checks that its credential is valid at this read point.
     pub(crate) fn authenticate(&self, call: &Call) -> Result<Authenticated, ApiError> {
         self.good(call, &self.identify(call)?)
     }
 
-    /// Proof that the credential is good; the connection keeps its place from now on.
+    /// Checks the credential's validity, marks the connection as authenticated and applies the rate limit.
     fn good(&self, call: &Call, caller: &Caller) -> Result<Authenticated, ApiError> {
         let who = access::authenticate(&*self.view, caller, self.now.rights_ms())?;
         call.peer.standing.vouch();
@@ -117,25 +117,25 @@ impl ReadPoint {
         Ok(who)
     }
 
-    /// Whose credential is shown.
+    /// Resolves the presented credential to a caller, without checking that it is still valid.
     fn identify(&self, call: &Call) -> Result<Caller, ApiError> {
         let identified = call.credential()?.identify(call, &self.view, self.now.rights_ms());
         let identified = identified.inspect(|caller| call.shows(caller.principal()));
         match identified {
-            // Before init there are no principals; that says more than an unknown credential.
+            // There are no principals before `Init`, so this error is more useful than "unknown credential".
             Err(_) if self.view.seal().is_none() => Err(ApiError::not_initialized()),
             identified => identified,
         }
     }
 
-    /// Who the caller is, if a role permits `action` in the cluster.
+    /// Authenticates the caller and checks that one of its roles permits `action` on the cluster.
     pub(crate) fn judge(&self, call: &Call, action: Action) -> Result<Authenticated, ApiError> {
         let who = self.authenticate(call)?;
         access::authorize(&*self.view, &who, action, Resource::Cluster, self.now.rights_ms())?;
         Ok(who)
     }
 
-    /// Who the caller is, if a role permits `action` on what the call names.
+    /// Authenticates the caller and checks that one of its roles permits `action` on the target `on`.
     pub(crate) fn judge_on(
         &self,
         call: &Call,
@@ -148,7 +148,7 @@ impl ReadPoint {
         Ok(who)
     }
 
-    /// Proof that a role permits `action` on what the call names and what is found at `place`.
+    /// Checks that a role permits `action` on the target `on`. `place` is the resolved target, if it exists.
     pub(crate) fn permit(
         &self,
         call: &Call,
@@ -162,7 +162,7 @@ impl ReadPoint {
         self.seen(call, action, on, place, judged)
     }
 
-    /// The same for a change that others may have to agree to: asking takes less than doing.
+    /// Like `judge_on`, but checks the weaker permission to request a change that may need approval.
     pub(crate) fn judge_to_ask(
         &self,
         call: &Call,
@@ -179,7 +179,7 @@ impl ReadPoint {
         Ok(who)
     }
 
-    /// What is not there and what the caller may not see answer alike. Whoever may counts.
+    /// Reports missing and invisible targets alike as `NOT_FOUND`. Counts permitted calls against the instance quota.
     fn seen<T>(
         &self,
         call: &Call,
@@ -202,7 +202,7 @@ impl ReadPoint {
         }
     }
 
-    /// Counts a call about an instance, if that has a quota.
+    /// Counts the call against the instance's quota, if the instance has one.
     fn count(&self, call: &Call, instance: InstanceId) -> Result<(), ApiError> {
         let quota = self.view.instance(instance).and_then(|instance| instance.quota);
         match quota.and_then(|quota| NonZeroU32::new(quota.calls_per_second)) {
@@ -211,13 +211,13 @@ impl ReadPoint {
         }
     }
 
-    /// The roles of a caller, to sort out what is listed.
+    /// Returns the caller's roles, for filtering list results.
     pub(crate) fn held(&self, who: &Authenticated) -> Held {
         Held::of(&*self.view, who, self.now.rights_ms())
     }
 
-    /// The instance whose parts a call lists. Without a role in any of them the caller is refused as a
-    /// whole, or the instance unknown.
+    /// Returns the instance whose contents the call lists. If the caller can see nothing in that instance, fails with a
+    /// permission error or `NOT_FOUND`.
     pub(crate) fn listed(
         &self,
         call: &Call,
@@ -235,12 +235,12 @@ impl ReadPoint {
         }
     }
 
-    /// The instance in which the names of a call are looked up.
+    /// Returns the instance in which the call's names are resolved.
     pub(crate) fn within(&self, call: &Call) -> Result<InstanceId, ApiError> {
         self.instance(call.instance.as_ref()).ok_or_else(|| Target::Here.missing(call))
     }
 
-    /// The instance that is named, or the default one.
+    /// Resolves an instance selector; `None` selects the default instance.
     pub(crate) fn instance(&self, given: Option<&InstanceSelector>) -> Option<InstanceId> {
         match given {
             None => self.view.instance_named(DEFAULT),
@@ -249,7 +249,7 @@ impl ReadPoint {
         }
     }
 
-    /// The key that a call names, if it is there.
+    /// Resolves a key selector against `state`.
     pub(crate) fn key(
         &self,
         call: &Call,
@@ -260,7 +260,7 @@ impl ReadPoint {
         found
     }
 
-    /// The same, wherever keys are kept.
+    /// Resolves a key selector against any source of key records.
     pub(crate) fn key_in<K: Keys>(
         &self,
         call: &Call,
@@ -277,11 +277,11 @@ impl ReadPoint {
         };
         let Some(id) = id else { return Ok(None) };
         let key = keys.key_of(id)?;
-        // By id a key is found wherever it lies, unless the caller says where.
+        // A key id is resolved in any instance, unless the call selects an instance.
         Ok(key.filter(|key| call.instance.is_none() || within() == Some(key.borrow().instance)))
     }
 
-    /// The key ring that a call names, if it is there.
+    /// Resolves a key ring selector within the call's instance.
     pub(crate) fn ring(
         &self,
         call: &Call,
@@ -296,8 +296,7 @@ impl ReadPoint {
         Some((within, ring))
     }
 
-    /// The scope that a call names, if it is there. A key or instance that is gone is still a scope by
-    /// its id, so that what was bound there can be taken away.
+    /// Resolves a scope selector. A deleted key or instance still resolves by id, so that its role bindings can be removed.
     pub(crate) fn scope(
         &self,
         call: &Call,
@@ -316,7 +315,7 @@ impl ReadPoint {
         }
     }
 
-    /// What a call names, if it is there.
+    /// Resolves a call's target to a resource, or returns `None` if it does not exist.
     pub(crate) fn place(&self, call: &Call, state: &State<'_>, on: Target<'_>) -> Option<Resource> {
         match on {
             Target::Cluster => Some(Resource::Cluster),
@@ -336,8 +335,8 @@ impl ReadPoint {
         }
     }
 
-    /// The same with the proof, for an operation of the data plane: what is found out goes into its
-    /// record, also when it is refused.
+    /// Authorizes a data-plane `action` on the cluster. The caller and log index are added to the audit record `draft`,
+    /// even if the call is refused.
     pub(crate) fn judge_use(
         &self,
         call: &Call,
@@ -348,7 +347,7 @@ impl ReadPoint {
         Ok(access::authorize(&*self.view, &who, action, Resource::Cluster, self.now.rights_ms())?)
     }
 
-    /// Who the caller is, for an operation of the data plane.
+    /// Authenticates the caller of a data-plane operation, and adds the caller and log index to its audit record.
     pub(crate) fn identified(
         &self,
         call: &Call,

@@ -1,4 +1,4 @@
-//! Whether this node can serve, and why not.
+//! The readiness check: whether this node can serve requests, and if not, why.
 
 use crate::limits::READY_TIMEOUT;
 use crate::watch::Watch;
@@ -6,28 +6,28 @@ use conclave_core::alarms::AlarmKind;
 use conclave_core::replica::Unavailable;
 use std::time::Duration;
 
-/// Why a node is not ready. When several apply, the one that stands first here is the answer.
+/// The reason why a node is not ready. If several apply, the first one in this list is reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotReady {
-    /// Its certificate has expired: nobody new can connect to it.
+    /// The node's certificate has expired, so new connections fail.
     #[error("certificate_expired")]
     CertificateExpired,
-    /// Its disk hangs or is full.
+    /// The node's disk hangs or is full.
     #[error("disk")]
     Disk,
-    /// The cluster has no root key.
+    /// The cluster is not initialized, so it has no root key.
     #[error("not_initialized")]
     NotInitialized,
-    /// The node cannot use keys.
+    /// The node is sealed, so it cannot use keys.
     #[error("sealed")]
     Sealed,
-    /// No leader that reaches a majority of the voters has answered in time.
+    /// No leader backed by a majority of voters responded in time.
     #[error("no_quorum")]
     NoQuorum,
-    /// It has not applied in time what the others have.
+    /// The node did not catch up with the committed log in time.
     #[error("catching_up")]
     CatchingUp,
-    /// The journal of uses cannot be written.
+    /// The data-plane audit log cannot be written.
     #[error("audit_blocked")]
     AuditBlocked,
 }
@@ -48,7 +48,7 @@ impl Watch {
         if !self.key_use.seal.is_open() {
             return Err(NotReady::Sealed);
         }
-        // Who leads says nothing: a node that is cut off remembers its leader for ever.
+        // Use a read barrier: knowing a leader proves nothing, since a partitioned node remembers its last one.
         match self.gate.replica().read_barrier(READY_TIMEOUT).await {
             Ok(_) => {}
             Err(Unavailable::CatchingUp) => return Err(NotReady::CatchingUp),

@@ -1,4 +1,4 @@
-//! How state looks on the wire.
+//! Converts state records to API response messages.
 
 pub(crate) mod access;
 pub(crate) mod approvals;
@@ -11,15 +11,15 @@ pub(crate) mod keys;
 use jiff::Timestamp as Instant;
 use prost_types::Timestamp;
 
-/// A time from milliseconds since the Unix epoch.
+/// Converts milliseconds since the Unix epoch to a protobuf timestamp.
 pub(crate) fn timestamp(ms: u64) -> Timestamp {
-    // 2^63 ms are 292 million years.
+    // Saturating is harmless: 2^63 ms is 292 million years.
     let ms = i64::try_from(ms).unwrap_or(i64::MAX);
     let nanos = i32::try_from(ms % 1_000).unwrap_or(0) * 1_000_000;
     Timestamp { seconds: ms / 1_000, nanos }
 }
 
-/// The same as text, in facts of errors; `None` beyond the year 9999.
+/// Formats milliseconds since the Unix epoch as RFC 3339. Returns `None` beyond the year 9999.
 pub(crate) fn rfc3339(ms: u64) -> Option<String> {
     Instant::from_millisecond(i64::try_from(ms).ok()?).ok().map(|time| time.to_string())
 }

@@ -1,18 +1,18 @@
-//! What the members of the cluster say of themselves, and what follows from it.
+//! Derives cluster health from the status reports of the members.
 
 use conclave_core::entry::reached_by_majority;
 use conclave_core::replica::{Member, NodeReport, NodeRole, Unavailable};
 
-/// What each member says of itself, or why it does not.
+/// Each member with its status report, or with the error from requesting the report.
 pub(crate) type Reports = Vec<(Member, Result<NodeReport, Unavailable>)>;
 
-/// Those that answer and take part.
+/// Iterates over the members that responded, excluding those that wait because their data was rolled back.
 pub(crate) fn answers(reports: &Reports) -> impl Iterator<Item = (&Member, &NodeReport)> {
     let all = reports.iter().filter_map(|(member, report)| Some((member, report.as_ref().ok()?)));
     all.filter(|(_, report)| !report.has_old_data())
 }
 
-/// The nodes that do not answer, if the cluster has never begun: it begins when all of them run.
+/// Returns the unreachable nodes of a cluster that has not formed yet. A cluster forms once all its nodes run.
 pub(crate) fn waits_for(reports: &Reports) -> Vec<u32> {
     if answers(reports).any(|(_, report)| report.cluster_id.is_some()) {
         return Vec::new();
@@ -21,23 +21,23 @@ pub(crate) fn waits_for(reports: &Reports) -> Vec<u32> {
     silent.map(|(member, _)| member.node_id).collect()
 }
 
-/// No node that answers is unsealed.
+/// Returns whether every responding node is sealed.
 pub(crate) fn is_sealed(reports: &Reports) -> bool {
     answers(reports).all(|(_, report)| report.sealed)
 }
 
-/// The leader of the newest term, by its own word: one that is named by others only may be dead.
+/// Returns the self-reported leader with the highest term. A leader that only other nodes name may be dead.
 pub(crate) fn leader(reports: &Reports) -> Option<u32> {
     let leaders = answers(reports).filter(|(_, report)| report.role == NodeRole::Leader);
     leaders.max_by_key(|(_, report)| report.term).map(|(member, _)| member.node_id)
 }
 
-/// How many voters make a majority.
+/// Returns the number of voters that form a majority.
 pub(crate) fn majority(reports: &Reports) -> usize {
     reports.iter().filter(|(member, _)| member.voter).count() / 2 + 1
 }
 
-/// How many more nodes may fail before nothing can be decided, or nobody is left who can use keys.
+/// Returns how many more nodes can fail before the cluster loses its quorum or its last unsealed node.
 pub(crate) fn failures_survivable(reports: &Reports) -> u32 {
     let takes_part = |(member, report): &(&Member, &NodeReport)| {
         member.voter && report.role != NodeRole::Candidate
@@ -48,14 +48,14 @@ pub(crate) fn failures_survivable(reports: &Reports) -> u32 {
     u32::try_from(spare).unwrap_or(u32::MAX)
 }
 
-/// The latest time that the clocks of a majority of the voters have reached, if so many answer.
+/// Returns the latest wall-clock time that a majority of voters has reached, if a majority responded.
 pub(crate) fn majority_clock(reports: &Reports) -> Option<u64> {
     let voters = || reports.iter().filter(|(member, _)| member.voter);
     let clocks = voters().filter_map(|(_, report)| Some(report.as_ref().ok()?.wall_ms));
     reached_by_majority(clocks, voters().count())
 }
 
-/// How far the first clock is ahead, in milliseconds.
+/// Returns how far `theirs` is ahead of `ours`, in milliseconds.
 pub(crate) fn skew(theirs: u64, ours: u64) -> i64 {
     let difference = i128::from(theirs) - i128::from(ours);
     i64::try_from(difference).unwrap_or(if difference < 0 { i64::MIN } else { i64::MAX })
@@ -76,7 +76,7 @@ pub(crate) mod tests {
         }
     }
 
-    /// Voters as letters: L leader, F follower, C candidate, S sealed follower, x unreachable; l is a learner.
+    /// Builds one report per letter: L leader, F follower, C candidate, S sealed follower, l learner, x unreachable.
     pub(crate) fn reports(nodes: &str) -> Reports {
         let one = |(id, letter): (u32, char)| {
             let member = Member { node_id: id, voter: letter != 'l', ..Member::default() };

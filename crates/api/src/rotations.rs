@@ -1,10 +1,8 @@
-//! Rotations by schedule. The material of a new version can only be made where keys can be used, so
-//! each unsealed node looks for what is due and proposes it; the state machine takes one proposal for
-//! each version and refuses the others.
+//! Scheduled key rotation. Only an unsealed node can create the material of a new version, so each unsealed node polls
+//! for due rotations and proposes them. The state machine accepts one proposal per version and refuses the others.
 //!
-//! So that not all of them do the same work, the leader begins and the others wait a little longer,
-//! each in its turn. While every node is sealed nothing is rotated; what has become due meanwhile runs
-//! once, after the unseal.
+//! To avoid duplicate work, the leader acts first and the other nodes wait for staggered delays. Nothing is rotated
+//! while all nodes are sealed; a key that became due in the meantime is rotated once, after the unseal.
 
 use crate::error::ApiError;
 use crate::gate::Gate;
@@ -19,14 +17,14 @@ use conclave_core::state::State;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How often a node looks for what is due.
+/// Interval between checks for due rotations.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// Rotations that are proposed before it is looked again.
+/// Maximum number of rotations proposed per check.
 const AT_ONCE: usize = 64;
-/// How long one may take.
+/// Timeout for committing one rotation.
 const ROTATION_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What a node needs to rotate keys.
+/// The background task that rotates keys on their schedule.
 pub(crate) struct Rotations {
     pub(crate) gate: Arc<Gate>,
     pub(crate) mutations: Arc<Mutations>,
@@ -34,7 +32,7 @@ pub(crate) struct Rotations {
 }
 
 impl Rotations {
-    /// Rotates what is due, for as long as it is polled.
+    /// Runs the loop that rotates due keys. Never returns.
     pub(crate) async fn keep_rotating(&self) {
         let mut due_since_ms = None;
         loop {
@@ -65,7 +63,7 @@ impl Rotations {
     async fn rotate_all(&self, point: &ReadPoint, due: &[KeyId]) {
         for key in due {
             match self.rotate_by_schedule(point, *key).await {
-                // Refused: another node was faster, or it is not due any more.
+                // A refusal is harmless: another node was faster, or the rotation is no longer due.
                 Ok(_) => {}
                 Err(error) => {
                     self.gate.metrics.rotations_failed.inc();

@@ -1,4 +1,4 @@
-//! Calls that arrive in one turn of a runtime share one question for a read barrier, and are woken together.
+//! Batches read barriers: calls that arrive in the same scheduler pass of a runtime share one barrier request.
 
 use crate::batch::Batch;
 use conclave_core::replica::{Barrier, Replica, Unavailable};
@@ -8,20 +8,20 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long a question may take. Its calls have deadlines of their own, mostly shorter ones.
+/// Timeout for a shared barrier request. The waiting calls have their own deadlines, which are usually shorter.
 const LONGEST: Duration = crate::limits::MAX_DEADLINE;
 
 type Round = Batch<Result<Barrier, Unavailable>>;
 
-/// The calls of one runtime that wait for a read barrier.
+/// Batches the read barrier requests of the calls on one runtime.
 #[derive(Default)]
 pub(crate) struct Rounds {
-    /// Not asked yet: who comes now may join.
+    /// The batch whose barrier request has not been sent yet, which new calls may still join.
     gathering: Mutex<Option<Arc<Round>>>,
 }
 
 impl Rounds {
-    /// A barrier that is asked for after this call has arrived. `times` takes how long it took.
+    /// Waits for a read barrier that is requested after this call arrived. `times` records the barrier's latency.
     pub(crate) async fn barrier(
         self: &Arc<Self>,
         replica: &Arc<dyn Replica>,
@@ -43,9 +43,9 @@ impl Rounds {
         round
     }
 
-    /// A task of its own: a round goes on when whoever began it goes away.
+    /// Requests the barrier for a batch. Runs as a separate task, so it survives cancellation of the first call.
     async fn ask(self: Arc<Self>, round: Arc<Round>, replica: Arc<dyn Replica>, times: Histogram) {
-        // All that is ready in this turn goes first, and may join.
+        // Yield so that the other ready tasks can join this batch first.
         tokio::task::yield_now().await;
         self.gathering.lock().take();
         let begun = Instant::now();

@@ -1,7 +1,7 @@
-//! The node's side of the seal: init, unseal, hand-over of wrapping keys, seal, renewals, recoveries.
+//! The node's side of the seal: init, unseal, hand-over of wrapping keys, seal, renewals and recoveries.
 //!
-//! Shares live only in [`Collection`], in the memory of the one node that collects them. Everything
-//! here is lost at a restart by design: a custodian then submits again.
+//! Shares are held only in [`Collection`], in the memory of the single node that collects them. By design, a restart
+//! loses all ceremony state in this module, and custodians must then submit their shares again.
 
 mod advance;
 mod collect;
@@ -44,7 +44,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The ceremonies in which this node plays a part.
+/// This node's state and handlers for seal ceremonies: init, unseal, rekey, share drills and recovery.
 pub(crate) struct Ceremonies {
     pub(crate) gate: Arc<Gate>,
     entropy: Arc<dyn Entropy>,
@@ -52,25 +52,25 @@ pub(crate) struct Ceremonies {
     key_use: Arc<KeyUse>,
     node_key: NodeKey,
     bad_shares: RateLimiter<Option<IpAddr>>,
-    /// By this the node knows its own challenges.
+    /// The secret from which this node derives its challenges, so that it can verify them without storing them.
     challenges: [u8; 32],
-    /// Held by whoever takes a share in, up to the end of the unseal: one share at a time.
+    /// Serializes share processing. Held until the share is recorded or, for the last share, the unseal completes.
     turn: Arc<tokio::sync::Mutex<()>>,
-    /// The ceremony that this node collects for. Locked for moments only, so that a seal can always
-    /// wipe it.
+    /// The shares that this node has collected for the running ceremony. Locked only briefly, so that sealing can
+    /// always wipe them.
     collection: Mutex<Option<Collection>>,
-    /// The key that this node offered to a collector.
+    /// The ephemeral key that this sealed node has offered to a collector, to receive the wrapping keys.
     offered: Mutex<Option<OfferedKey>>,
-    /// Wakes the work in the background: a renewal or a recovery is under way.
+    /// Wakes the background task when a renewal or a recovery is in progress.
     has_work: tokio::sync::Notify,
-    /// Whether the collector of a ceremony was lost when it was last asked, and when that was by the elapsed clock.
+    /// The cached result of the last collector check: ceremony id, whether it was lost, and the monotonic time.
     collector_lost: tokio::sync::Mutex<Option<(CeremonyId, bool, u64)>>,
-    /// Whether it hands over foreign keys.
+    /// Fault injection: whether this node hands over forged wrapping keys.
     #[cfg(debug_assertions)]
     lies: std::sync::atomic::AtomicBool,
 }
 
-/// Shares given so far, and the key to which other nodes encrypt theirs; wiped on drop.
+/// The shares collected so far, and the key to which other nodes encrypt forwarded shares. Wiped on drop.
 struct Collection {
     ceremony: CeremonyId,
     seal_generation: u64,
@@ -78,18 +78,18 @@ struct Collection {
     shares: Vec<Share>,
 }
 
-/// What has come of a share that the collector took.
+/// The progress of a ceremony after the collector has accepted a share.
 #[derive(Default)]
 struct Taken {
     have: u8,
     needed: u8,
-    /// After the last share of an unseal: why nodes were not unsealed, by their ids.
+    /// After the last share of an unseal: the ids of the nodes that stayed sealed, each with the reason.
     left_sealed: BTreeMap<u32, String>,
-    /// After the last share of a rekey: the new ones, as their custodians get them.
+    /// After the last share of a rekey: the new shares, in the form in which custodians receive them.
     dealt: Vec<conclave_proto::v1::DealtShare>,
 }
 
-/// A fresh key of a sealed member, good for one hand-over by one collector.
+/// A sealed member's ephemeral key, valid for one hand-over of wrapping keys from one collector.
 struct OfferedKey {
     context: HandoverContext,
     collector: MemberId,
@@ -124,7 +124,7 @@ impl Ceremonies {
         }
     }
 
-    /// The seal record has changed: what belongs to another ceremony or generation is wiped.
+    /// Handles a change of the seal record: wipes shares and keys that belong to another ceremony or generation.
     pub(crate) fn follow(&self, seal: &SealRecord) {
         let running = seal.ceremony.as_ref().map(|ceremony| ceremony.id);
         let is_current = |ceremony: CeremonyId, generation: u64| {
@@ -144,18 +144,18 @@ impl Ceremonies {
         self.collection.lock().as_ref().is_some_and(|mine| mine.ceremony == ceremony)
     }
 
-    /// Wipes the shares of a ceremony: it has expired or is over.
+    /// Wipes the shares collected for a ceremony that has expired or ended.
     fn drop_collection(&self, ceremony: CeremonyId) {
         self.collection.lock().take_if(|mine| mine.ceremony == ceremony);
     }
 
-    /// Whether the cluster asks for signatures of the shares: all members can check them.
+    /// Returns whether ceremony commands must be signed with the shares, which requires that all members support it.
     fn are_shares_signed(&self, seal: &SealRecord) -> bool {
         let level = || State(&*self.gate.replica().state()).machine().feature_level();
         seal.command_key.is_some() || level() >= features::PROOFS
     }
 
-    /// What each member says of its seal.
+    /// Queries every member for whether it is sealed.
     async fn member_seals(
         &self,
         at_index: Option<u64>,
@@ -174,7 +174,7 @@ impl Ceremonies {
     }
 }
 
-/// What a hand-over is bound to, as both sides compute it.
+/// Builds the context to which a hand-over is cryptographically bound. Both sides compute it independently.
 fn handover_context(
     purpose: Purpose,
     keyspace: KeyspaceId,
@@ -191,7 +191,7 @@ fn handover_context(
     }
 }
 
-/// The share may or may not have been recorded.
+/// Returns the error for a share that may or may not have been recorded.
 fn share_unknown(message: String) -> ApiError {
     ApiError::outcome_unknown(message)
         .with_next("submit the share again; a share that was recorded is named as repeated")

@@ -1,5 +1,5 @@
-//! Whether this node can use keys: the seal generation that the applier has seen, and the wrapping
-//! keys that were opened under one.
+//! This node's seal state: the latest applied seal generation, and the plaintext wrapping keys that the node holds
+//! while it is unsealed.
 
 use conclave_core::ids::KeyspaceId;
 use conclave_core::model::{NextWrappingKey, Renewal, SealRecord};
@@ -22,13 +22,13 @@ impl SealGeneration {
         self.0.load(Ordering::SeqCst)
     }
 
-    /// Raises it; true if it was lower.
+    /// Raises the generation to `generation`. Returns true if it was lower.
     fn raise(&self, generation: u64) -> bool {
         self.0.fetch_max(generation, Ordering::SeqCst) < generation
     }
 }
 
-/// The wrapping keys while the node is unsealed.
+/// Tracks whether this node is unsealed, and holds its wrapping keys while it is.
 #[derive(Default)]
 pub(crate) struct SealState {
     generation: Arc<SealGeneration>,
@@ -37,18 +37,18 @@ pub(crate) struct SealState {
 
 #[derive(Default)]
 struct Held {
-    /// The generations of the wrapping keys in the newest seal that this node has applied.
+    /// The wrapping key generations in use, according to the latest applied seal record.
     in_use: Option<RangeInclusive<u32>>,
     opened: Option<Opened>,
 }
 
-/// Wrapping keys that were opened under a seal generation; wiped on drop.
+/// The plaintext wrapping keys that were unsealed under one seal generation. Wiped on drop.
 pub(crate) struct Opened {
     seal_generation: u64,
     keyspace: KeyspaceId,
-    /// Each with its command key, which is unwrapped when it is first used.
+    /// Each wrapping key with its command key, which is unwrapped on first use.
     keys: Vec<(WrappingKey, OnceLock<CommandSigner>)>,
-    /// Keys of the renewal under way, by the public half of their command key: a rekey may deal more than once.
+    /// Pending wrapping keys of the current renewal, by public command key. A rekey may generate more than one.
     next: BTreeMap<[u8; 32], WrappingKey>,
 }
 
@@ -58,24 +58,24 @@ impl Opened {
         self.keys.iter().map(|(key, _)| key).find(|key| key.generation() == generation)
     }
 
-    /// A wrapping key that is not in use yet.
+    /// Returns the pending wrapping key `which`, if this node holds it.
     pub(crate) fn next(&self, which: &NextWrappingKey) -> Option<&WrappingKey> {
         self.next.get(&which.command_key.public)
     }
 
-    /// Forgets keys that are retired, and says whether it has all others.
+    /// Drops retired wrapping keys, and returns whether all generations in `in_use` are present.
     fn narrow_to(&mut self, in_use: &RangeInclusive<u32>) -> bool {
         self.keys.retain(|(key, _)| in_use.contains(&key.generation()));
         in_use.clone().all(|generation| self.key(generation).is_some())
     }
 }
 
-/// The seal has moved on: what was to be opened is worthless and was wiped.
+/// The seal generation or wrapping key changed during an unseal, so the recovered keys were stale and were wiped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct MovedOn;
 
 impl SealState {
-    /// The generation, for those who must compare with it.
+    /// Returns a shared handle to the seal generation, for caches that must detect a seal.
     pub(crate) fn generation(&self) -> Arc<SealGeneration> {
         self.generation.clone()
     }
@@ -91,8 +91,8 @@ impl SealState {
         let mut opened = Opened { seal_generation, keyspace, keys, next: BTreeMap::new() };
         let mut held = self.held.write();
         let is_whole = held.in_use.as_ref().is_none_or(|in_use| opened.narrow_to(in_use));
-        // Inside the lock: a seal raises the generation before it takes the lock, so it either is
-        // seen here or empties what is stored here.
+        // Check under the lock. Sealing raises the generation before it takes the lock, so a concurrent seal is either
+        // seen here or wipes the keys stored here.
         if self.generation.now() > seal_generation || !is_whole {
             return Err(MovedOn);
         }
@@ -101,21 +101,21 @@ impl SealState {
         Ok(())
     }
 
-    /// Keeps a wrapping key until it comes into use, if the node is open.
+    /// Stores a pending wrapping key until it is activated. Does nothing if the node is sealed.
     pub(crate) fn keep_next(&self, which: &NextWrappingKey, key: WrappingKey) {
         if let Some(opened) = &mut self.held.write().opened {
             opened.next.insert(which.command_key.public, key);
         }
     }
 
-    /// Whether this node is open, and has not got the next wrapping key of this seal.
+    /// Returns whether this node is unsealed but lacks the pending wrapping key of `seal`.
     pub(crate) fn lacks_next(&self, seal: &SealRecord) -> bool {
         let next = seal.renewal.as_ref().and_then(Renewal::next_key);
         self.with_all(seal.generation, seal.keyspace, |opened| Some(opened.next(next?).is_none()))
             == Some(true)
     }
 
-    /// Holds exactly the wrapping keys that a seal has in use. True if this seals the node: it has missed one.
+    /// Keeps exactly the wrapping keys that `seal` has in use. If one is missing, seals the node and returns true.
     pub(crate) fn follow(&self, seal: &SealRecord) -> bool {
         let oldest = seal.wrapping_keys.first().map_or(0, |key| key.generation);
         let in_use = oldest..=seal.wrapping_generation();
@@ -133,21 +133,21 @@ impl SealState {
         missed.is_some()
     }
 
-    /// Raises the seal generation and forgets what was opened under an older one. True if it rose.
-    /// When this returns no thread works with such a key any more.
+    /// Raises the seal generation and wipes keys unsealed under an older one. Returns true if the generation rose. When
+    /// this returns, no thread is still using a wiped key.
     pub(crate) fn raise(&self, generation: u64) -> bool {
         let raised = self.generation.raise(generation);
         self.held.write().opened.take_if(|opened| opened.seal_generation < generation);
         raised
     }
 
-    /// Whether the node can use keys.
+    /// Returns whether the node is unsealed.
     pub(crate) fn is_open(&self) -> bool {
         let now = self.generation.now();
         self.held.read().opened.as_ref().is_some_and(|opened| opened.seal_generation >= now)
     }
 
-    /// All wrapping keys, encoded for a hand-over, if the node is open under exactly this seal generation and keyspace.
+    /// Encodes all wrapping keys for a hand-over, if the node is unsealed under this seal generation and keyspace.
     pub(crate) fn encoded(
         &self,
         seal_generation: u64,
@@ -158,7 +158,7 @@ impl SealState {
         })
     }
 
-    /// Signs with the command key, if the node is open.
+    /// Signs `message` with the command key. Returns `None` if the node is sealed.
     pub(crate) fn sign(&self, seal: &SealRecord, message: &[u8]) -> Option<[u8; SIGNATURE_LEN]> {
         self.with_all(seal.generation, seal.keyspace, |opened| {
             let newest = seal.wrapping_generation();
@@ -168,15 +168,15 @@ impl SealState {
                 let unwrapped =
                     CommandSigner::unwrap(seal.command_key.as_ref()?, seal.keyspace.0, wrapping)
                         .ok()?;
-                // Another thread was faster: with the same key.
+                // If another thread set the signer first, it set the same key.
                 let _ = signer.set(unwrapped);
             }
             signer.get().map(|signer| signer.sign(message))
         })
     }
 
-    /// Works with the wrapping key of one generation, if the node is open under exactly this seal
-    /// generation and keyspace. Keys never leave the lock.
+    /// Runs `work` with the wrapping key of one generation, if the node is unsealed under exactly this seal generation
+    /// and keyspace. Keys are accessible only while the lock is held.
     pub(crate) fn with<R>(
         &self,
         seal_generation: u64,
@@ -187,7 +187,7 @@ impl SealState {
         self.with_all(seal_generation, keyspace, |opened| opened.key(wrapping_generation).map(work))
     }
 
-    /// The same with all of its keys.
+    /// Runs `work` with all wrapping keys, if the node is unsealed under exactly this seal generation and keyspace.
     pub(crate) fn with_all<R>(
         &self,
         seal_generation: u64,
@@ -213,7 +213,7 @@ mod tests {
 
     #[test]
     fn keys_of_an_older_generation_are_never_stored() {
-        // (generation applied, generation of the keys, opens)
+        // (applied seal generation, seal generation of the keys, whether the node unseals)
         for (applied, of_keys, opens) in [(0, 1, true), (1, 1, true), (1, 2, true), (2, 1, false)] {
             let state = SealState::default();
             state.raise(applied);

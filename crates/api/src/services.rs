@@ -1,4 +1,4 @@
-//! Putting the services together.
+//! Constructs the API services and background tasks of a node.
 
 use crate::access::AccessService;
 use crate::approvals::ApprovalsService;
@@ -42,7 +42,7 @@ use std::sync::Arc;
 use tonic::service::Routes;
 use tonic_health::pb::health_server::HealthServer;
 
-/// The parts of a node. They exist before replication, which begins with them.
+/// The components that a node's services share. Created before replication, which needs them to start.
 #[derive(Clone)]
 pub struct Shared {
     pub(crate) gate: Arc<Gate>,
@@ -57,7 +57,7 @@ pub struct Shared {
 }
 
 impl Shared {
-    /// A node without state, without keys and without a replica.
+    /// Creates the components for a sealed node that has no state and no replica yet.
     pub fn new(
         config: ApiConfig,
         clock: Arc<dyn Clock>,
@@ -91,13 +91,13 @@ impl Shared {
         }
     }
 
-    /// What replication tells of every applied entry.
+    /// Returns the observer that replication must notify of every applied entry.
     pub fn observer(&self) -> Arc<dyn Observer> {
         let Shared { gate, key_use, ceremonies, .. } = self.clone();
         Arc::new(Follower { gate, key_use, ceremonies })
     }
 
-    /// What answers the seal messages of other members.
+    /// Returns the handler for the seal messages of other members.
     pub fn peer_seal(&self) -> Arc<dyn PeerSeal> {
         Arc::new(PeerSide(self.ceremonies.clone()))
     }
@@ -153,30 +153,30 @@ impl Shared {
     }
 }
 
-/// The services of a node.
+/// The gRPC services and background tasks of a node.
 ///
-/// Its futures are boxed: the body of an `async fn` is compiled again in each crate that awaits it.
+/// The methods return boxed futures, because the body of an `async fn` is compiled again in each crate that awaits it.
 #[derive(Clone)]
 pub struct Services(Shared);
 
 impl Services {
-    /// The services over a replica that was started with the observer and peer side of `shared`.
+    /// Creates the services. `replica` must have been started with the observer and seal handler of `shared`.
     pub fn new(shared: Shared, replica: Arc<dyn Replica>) -> Services {
         shared.gate.attach(replica);
         Services(shared)
     }
 
-    /// A record for a sink, with the names of principals.
+    /// Renders an audit record for an audit sink, with principal ids resolved to names.
     pub fn audit_record(&self, record: &Record) -> v1::AuditRecord {
         render::audit::for_sink(&self.0.gate.view.load(), record)
     }
 
-    /// All gRPC services: Keys, Crypto, Access, Instances, Approvals, Audit, Events, Operator, health (open to everybody) and reflection
-    /// (for any authenticated caller); on a development node Bench, too. Each connection's
-    /// [`crate::PeerIdentity`] comes in the extensions of its requests.
+    /// Returns all gRPC services: Keys, Crypto, Access, Instances, Approvals, Audit, Events, Operator, health (no
+    /// credential needed), reflection (any authenticated caller) and, on a development node, Bench. Each request must
+    /// carry its connection's [`crate::PeerIdentity`] in its extensions.
     ///
-    /// The operations of Crypto are recorded in `journal`. Each runtime has routes and a journal of
-    /// its own: calls that are answered in one turn of it share a write.
+    /// Crypto operations are audited in `journal`. Each runtime has its own routes and audit log, and calls that
+    /// complete in the same scheduler pass share one write.
     pub fn routes(&self, journal: Arc<dyn UseJournal>) -> Routes {
         let gate = || self.0.gate.clone();
         let rounds = Arc::default();
@@ -214,43 +214,43 @@ impl Services {
         routes.prepare()
     }
 
-    /// Rotates keys whose schedule says so while this node is unsealed, for as long as it is polled.
+    /// Runs scheduled key rotations while this node is unsealed. The future never completes.
     pub fn keep_rotating(&self) -> BoxFuture<'_, ()> {
         Box::pin(async { self.0.rotations().keep_rotating().await })
     }
 
-    /// Tells the cluster every few seconds how often this node has used keys, for as long as it is polled.
+    /// Reports this node's key usage counts to the cluster every few seconds. The future never completes.
     pub fn keep_reporting_uses(&self) -> BoxFuture<'_, ()> {
         Box::pin(async { self.0.reporter.keep_reporting().await })
     }
 
-    /// The same once more, for a node that stops.
+    /// Reports all pending key usage counts, for use at shutdown. Returns whether all were committed.
     pub fn report_uses(&self) -> BoxFuture<'_, bool> {
         Box::pin(async { self.0.reporter.report_all().await })
     }
 
-    /// Tells recipients of events if that is this node's part, for as long as it is polled.
+    /// Delivers event notifications whenever this node is responsible for them. The future never completes.
     pub fn keep_telling(&self) -> BoxFuture<'_, ()> {
         Box::pin(async { self.0.teller().keep_telling().await })
     }
 
-    /// Gets the wrapping keys from another member whenever this node is sealed and its configuration permits it, for as
-    /// long as it is polled.
+    /// Requests the wrapping keys from another member whenever this node is sealed, if the configuration allows
+    /// peer-assisted unseal. The future never completes.
     pub fn keep_asking_back_in(&self) -> BoxFuture<'_, ()> {
         Box::pin(async { self.0.ceremonies.keep_asking_back_in().await })
     }
 
-    /// Carries renewals and recoveries on once custodians have acted, for as long as it is polled.
+    /// Advances renewals and recoveries after custodians have acted. The future never completes.
     pub fn keep_advancing_ceremonies(&self) -> BoxFuture<'_, ()> {
         Box::pin(async { self.0.ceremonies.keep_advancing().await })
     }
 
-    /// What the node writes into backups that it makes by itself.
+    /// Returns the source of the data for this node's scheduled backups.
     pub fn backups(&self) -> &Backups {
         &self.0.backups
     }
 
-    /// Looks for alarms, and logs those that come and go, for as long as it is polled.
+    /// Checks for alarms periodically, and logs those that are raised or cleared. The future never completes.
     pub fn keep_looking(&self) -> BoxFuture<'_, ()> {
         Box::pin(async { self.0.watch.keep_looking().await })
     }
@@ -260,17 +260,17 @@ impl Services {
         &self.0.ceremonies
     }
 
-    /// Whether this node cannot use keys now.
+    /// Returns whether this node is sealed and therefore cannot use keys.
     pub fn is_sealed(&self) -> bool {
         !self.0.key_use.seal.is_open()
     }
 
-    /// What can be measured of this node, in the text format of OpenMetrics.
+    /// Returns this node's metrics in the OpenMetrics text format.
     pub fn metrics(&self) -> BoxFuture<'_, String> {
         Box::pin(async { self.0.watch.metrics().await })
     }
 
-    /// Whether this node can serve, or why not.
+    /// Checks whether this node is ready to serve requests.
     ///
     /// # Errors
     /// See [`NotReady`].

@@ -1,4 +1,4 @@
-//! The state of the cluster as far as this node can see it. It answers with or without a quorum.
+//! The `Status` RPC: reports the cluster's state as this node sees it, with or without a quorum.
 
 mod seal;
 
@@ -21,8 +21,8 @@ use conclave_formats::Reason;
 use conclave_proto::v1;
 
 impl Watch {
-    /// The full form for whoever may see it, the short form for a caller who shows nothing or holds no
-    /// role. A credential that is not good is an error, not the short form.
+    /// Returns the full status to an authorized caller, and the short form to a caller without a credential or role. An
+    /// invalid credential is an error; it does not fall back to the short form.
     pub(crate) async fn status(
         &self,
         call: &Call,
@@ -40,7 +40,7 @@ impl Watch {
             at_index => self.gate.replica().report_all(at_index, call.deadline.remaining()).await,
         };
         let quorum = proven || self.is_quorum_near(call, &reports).await;
-        // A report for an index says how its node was then.
+        // Reports for a given log index may be out of date, so do not evaluate alarms from them.
         let alarms = match request.at_index {
             None => self.look(&reports),
             Some(_) => self.lookout.last(),
@@ -51,7 +51,7 @@ impl Watch {
         })
     }
 
-    /// Whether there is a quorum after all, if enough voters answer: an election may be under way.
+    /// Waits longer for a quorum if a majority of voters responds, because an election may be in progress.
     async fn is_quorum_near(&self, call: &Call, reports: &Reports) -> bool {
         let answering = answers(reports).filter(|(member, _)| member.voter).count();
         if answering < majority(reports) || !waits_for(reports).is_empty() {
@@ -67,7 +67,7 @@ impl Watch {
         quorum: bool,
         alarms: Vec<(u32, Alarm)>,
     ) -> v1::StatusAnswer {
-        // Without a majority this node is as right as any.
+        // Without a majority of clocks to compare, use this node's clock as the reference.
         let now_ms = majority_clock(reports).unwrap_or_else(|| self.gate.clock.wall_ms());
         let nodes =
             reports.iter().map(|(member, report)| node(member, report.as_ref().ok(), now_ms));
@@ -114,7 +114,7 @@ impl Watch {
     }
 }
 
-/// Whether a role lets the caller see more than everybody may.
+/// Returns whether the caller has a role that permits the full status.
 fn sees_all(point: &ReadPoint, call: &Call) -> Result<bool, ApiError> {
     match point.judge(call, Action::Status) {
         Ok(_) => Ok(true),
@@ -123,7 +123,7 @@ fn sees_all(point: &ReadPoint, call: &Call) -> Result<bool, ApiError> {
     }
 }
 
-/// Whether a barrier has shown that a leader reaches a majority; this node itself may be behind.
+/// Returns whether a read barrier's result shows a leader with a quorum, even if this node is still catching up.
 pub(crate) fn is_quorum<T>(barrier: &Result<T, Unavailable>) -> bool {
     matches!(barrier, Ok(_) | Err(Unavailable::CatchingUp))
 }

@@ -1,5 +1,5 @@
-//! How often keys are used. Each node counts where it records uses, and reports to the cluster every few seconds. A report
-//! whose answer is lost is given again under its number, so each use counts once.
+//! Key usage counters. Each node counts uses as it audits them, and reports to the cluster every few seconds. A report
+//! whose response is lost is resent with the same sequence number, so that each use counts once.
 
 use crate::gate::Gate;
 use crate::mutate::Mutations;
@@ -16,16 +16,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Pause between two reports …
+/// Interval between usage reports.
 const REPORT_EVERY: Duration = Duration::from_secs(5);
-/// … and after one that was full: keys that are many and used in turn must not keep the cluster busy with counting.
+/// Delay after a full report, so that a workload spread over many keys cannot flood the cluster with reports.
 const REPORT_AGAIN: Duration = Duration::from_secs(1);
-/// How long the cluster may take to accept one.
+/// Timeout for committing one usage report.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
-/// Counts that wait here: some 10 MB.
+/// Maximum number of unreported counters held in memory: about 10 MB.
 const MOST_WAITING: usize = 100_000;
 
-/// What is counted by itself.
+/// Identifies one usage counter: key version, operation, principal and hour.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Kind {
     key: KeyId,
@@ -35,7 +35,7 @@ struct Kind {
     hour: u32,
 }
 
-/// How often, and when last.
+/// The value of a usage counter: the number of uses and the time of the last one.
 #[derive(Clone, Copy, Debug, Default)]
 struct Counted {
     count: u64,
@@ -44,19 +44,19 @@ struct Counted {
 
 type Counts = BTreeMap<Kind, Counted>;
 
-/// Uses that the cluster does not know of yet.
+/// Counts the key uses that this node has not reported to the cluster yet.
 #[derive(Default)]
 pub(crate) struct Tally(Mutex<Waiting>);
 
 #[derive(Default)]
 struct Waiting {
-    /// Mostly the next use is like the last one.
+    /// The most recently used counter, kept outside the map because consecutive uses usually share a counter.
     newest: Option<(Kind, Counted)>,
     others: Counts,
 }
 
 impl Tally {
-    /// Counts the uses that were granted. Gives how many there was no room for.
+    /// Counts the successful uses. Returns the number of uses dropped because the counter table is full.
     pub(crate) fn add(&self, uses: &[Use]) -> u64 {
         let mut waiting = self.0.lock();
         let granted = uses.iter().filter(|used| used.verdict == Verdict::Ok);
@@ -87,7 +87,7 @@ impl Waiting {
         lost
     }
 
-    /// Gives how many uses there was no room for.
+    /// Merges the most recent counter into the map. Returns the number of uses dropped because the map is full.
     fn put_away(&mut self) -> u64 {
         let Some((kind, counted)) = self.newest.take() else { return 0 };
         if self.others.len() >= MOST_WAITING && !self.others.contains_key(&kind) {
@@ -100,7 +100,7 @@ impl Waiting {
     }
 }
 
-/// Tells the cluster.
+/// Reports this node's key usage counts to the cluster through the replicated log.
 pub(crate) struct Reporter {
     gate: Arc<Gate>,
     entropy: Arc<dyn Entropy>,
@@ -110,9 +110,9 @@ pub(crate) struct Reporter {
 
 #[derive(Default)]
 struct Work {
-    /// The last report, and whether its answer is still missing.
+    /// The last report, and whether it is still unacknowledged.
     last: Option<(CountUses, bool)>,
-    /// Those that did not fit into it.
+    /// The counts that did not fit into the last report.
     left: Counts,
 }
 
@@ -125,7 +125,7 @@ impl Reporter {
         Reporter { gate, entropy, mutations, work: tokio::sync::Mutex::default() }
     }
 
-    /// Reports for as long as it is polled.
+    /// Runs the periodic reporting loop. Never returns.
     pub(crate) async fn keep_reporting(&self) {
         loop {
             let is_done = self.report().await.unwrap_or(true);
@@ -133,7 +133,7 @@ impl Reporter {
         }
     }
 
-    /// Reports everything that was counted by now. What cannot be reported stays: gives whether nothing did.
+    /// Reports all pending counts. Returns false if a report fails, in which case its counts stay queued.
     pub(crate) async fn report_all(&self) -> bool {
         loop {
             match self.report().await {
@@ -144,7 +144,7 @@ impl Reporter {
         }
     }
 
-    /// Gives one report, and says whether it was the last one; `None`: the cluster does not take it now.
+    /// Proposes one report. Returns whether it was the last pending one, or `None` if it was not acknowledged.
     async fn report(&self) -> Option<bool> {
         let mut work = self.work.lock().await;
         let is_repeated = matches!(work.last, Some((_, true)));
@@ -158,7 +158,7 @@ impl Reporter {
         is_counted.then_some(work.left.is_empty() && !is_repeated)
     }
 
-    /// The report that has no answer yet, or the next one.
+    /// Returns the unacknowledged report if there is one, or else builds the next report.
     fn next(&self, work: &mut Work) -> Option<CountUses> {
         let last = work.last.as_ref();
         if let Some((report, true)) = last {

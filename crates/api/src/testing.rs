@@ -1,5 +1,5 @@
-//! Fakes for the tests of this crate: a clock and entropy that the test decides, and a cluster whose
-//! log is a vector. Everything above the [`conclave_core::replica::Replica`] is the real thing.
+//! Test fakes for this crate: a manual clock, seeded entropy, and a cluster whose log is a vector. Everything above
+//! [`conclave_core::replica::Replica`] is production code.
 
 mod actor;
 mod ceremonies;
@@ -23,12 +23,12 @@ use std::collections::BTreeMap;
 use tonic::{Code, Status};
 use tonic_types::StatusExt;
 
-/// Milliseconds.
+/// One hour in milliseconds.
 pub(crate) const HOUR: u64 = 3_600_000;
-/// Milliseconds.
+/// One day in milliseconds.
 pub(crate) const DAY: u64 = 24 * HOUR;
 
-/// The stable reason of a refusal on the wire.
+/// Returns the stable reason string from a gRPC error's `ErrorInfo`.
 pub(crate) fn reason(status: &Status) -> String {
     let info = status.get_details_error_info().unwrap_or_else(|| panic!("no details: {status:?}"));
     assert_eq!(info.domain, crate::error::DOMAIN);
@@ -36,13 +36,13 @@ pub(crate) fn reason(status: &Status) -> String {
     info.reason
 }
 
-/// A fact of a refusal on the wire.
+/// Returns the metadata entry `name` from a gRPC error's `ErrorInfo`, or an empty string.
 pub(crate) fn fact(status: &Status, name: &str) -> String {
     let info = status.get_details_error_info().unwrap();
     info.metadata.get(name).cloned().unwrap_or_default()
 }
 
-/// Everything that a caller learns from a refusal, with the name that it gave left out.
+/// Everything that an error reveals to a caller, with the name that the caller supplied removed.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Told {
     code: Code,
@@ -68,7 +68,7 @@ impl Told {
     }
 }
 
-/// A refusal as a line: its reason, its facts but the advice, what is wrong, and the advice.
+/// Formats an error as one line: reason, metadata, message and suggested next step.
 pub(crate) fn refusal(status: &Status) -> String {
     let Told { message, reason, mut facts, .. } = Told::of(status, "\0");
     let next = facts.remove(crate::error::NEXT).unwrap();
@@ -76,7 +76,7 @@ pub(crate) fn refusal(status: &Status) -> String {
     format!("{reason}{facts} | {message} | {next}")
 }
 
-/// A time of an answer as text.
+/// Formats a response timestamp as RFC 3339, or as `-` if it is absent.
 pub(crate) fn time(time: Option<Timestamp>) -> String {
     let Some(time) = time else { return "-".to_owned() };
     let ms = time.seconds * 1_000 + i64::from(time.nanos) / 1_000_000;

@@ -1,5 +1,5 @@
-//! The keyring: unwrapped key versions of an unsealed node. It never grants anything; it is asked
-//! only with a [`UsePermit`].
+//! The keyring: a cache of unwrapped key versions on an unsealed node. It makes no access decisions; every lookup
+//! requires a [`UsePermit`].
 
 use crate::hot::HotKey;
 use crate::limits::{KEYS_PER_SHARD, SHARDS};
@@ -12,8 +12,8 @@ use parking_lot::RwLock;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Key versions ready for use. Each carries the log index at which its version last changed and the
-/// seal generation under which it was unwrapped.
+/// A cache of unwrapped key versions. Each entry carries the log index at which its version last changed and the seal
+/// generation under which it was unwrapped.
 pub(crate) struct UnwrappedKeys {
     generation: Arc<SealGeneration>,
     shards: Vec<RwLock<Shard>>,
@@ -22,7 +22,7 @@ pub(crate) struct UnwrappedKeys {
 #[derive(Default)]
 struct Shard {
     keys: BTreeMap<KeyId, BTreeMap<u32, Unwrapped>>,
-    /// Highest log index at which something of this shard was evicted.
+    /// The highest log index at which an entry was evicted from this shard.
     evicted_at: u64,
 }
 
@@ -37,8 +37,8 @@ impl UnwrappedKeys {
         UnwrappedKeys { generation, shards: (0..SHARDS).map(|_| RwLock::default()).collect() }
     }
 
-    /// Works with the permitted key version. `Err` gives the work back: the version is not here.
-    /// Keys never leave the lock, so whoever evicts knows that nobody uses them any more.
+    /// Runs `work` with the permitted key version, or returns `work` as the error on a cache miss. Keys are used only
+    /// under the shard lock, so no thread is still using a key once its eviction returns.
     pub(crate) fn with<R, W: FnOnce(&DataKey) -> R>(
         &self,
         permit: &UsePermit,
@@ -57,8 +57,8 @@ impl UnwrappedKeys {
         }
     }
 
-    /// Keeps a key version that was unwrapped by a permit made from the view at `as_of`. Refused
-    /// (false, and wiped) if anything of the shard was evicted since, or the seal generation moved on.
+    /// Caches a key version that was unwrapped under a permit from the view at `as_of`. Returns false and wipes the key
+    /// if the shard has had an eviction since that index, or if the seal generation has changed.
     pub(crate) fn insert(
         &self,
         permit: &UsePermit,
@@ -67,7 +67,7 @@ impl UnwrappedKeys {
         key: DataKey,
     ) -> bool {
         let mut shard = self.shard(permit.key()).write();
-        // Both inside the lock: who evicts or seals raises its number first, then takes the lock.
+        // Check both under the lock, so that a concurrent eviction or seal is either seen here or removes the key.
         let evicted = shard.evicted_at > as_of && !Mutant::InsertAfterEvict.active();
         if evicted || self.generation.now() != seal_generation {
             return false;
@@ -80,15 +80,15 @@ impl UnwrappedKeys {
         true
     }
 
-    /// The entry at `index` has changed the key or one of its versions.
+    /// Evicts all versions of `key`, because the log entry at `index` changed the key or one of its versions.
     pub(crate) fn evict(&self, key: KeyId, index: u64) {
         let mut shard = self.shard(key).write();
         shard.keys.remove(&key);
         shard.evicted_at = shard.evicted_at.max(index);
     }
 
-    /// Forgets everything: a snapshot at `index` was installed, or the node was sealed at `index`
-    /// (after the seal generation was raised).
+    /// Wipes all cached keys, because a snapshot was installed or the node was sealed at `index`. When sealing, raise
+    /// the seal generation before calling this.
     pub(crate) fn clear(&self, index: u64) {
         for shard in &self.shards {
             let mut shard = shard.write();
@@ -97,7 +97,7 @@ impl UnwrappedKeys {
         }
     }
 
-    /// How many key versions are held.
+    /// Returns the number of cached key versions.
     #[cfg(test)]
     pub(crate) fn len(&self) -> usize {
         let count =

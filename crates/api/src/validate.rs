@@ -1,4 +1,4 @@
-//! Fields of requests: every wrong one is INVALID_ARGUMENT with its name and what is allowed.
+//! Validates request fields. An invalid field yields `INVALID_ARGUMENT` with its name and the allowed values.
 
 use crate::config::ApiConfig;
 use crate::error::ApiError;
@@ -29,7 +29,7 @@ pub(crate) use groups::{
 pub(crate) use notices::{mail, optional_mail, subscription, topics, webhook};
 pub(crate) use policy::{millis, policy_change};
 
-/// How a caller names a key.
+/// A caller's reference to a key, by id or alias.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum KeySelector {
     Id(KeyId),
@@ -37,7 +37,7 @@ pub(crate) enum KeySelector {
 }
 
 impl fmt::Display for KeySelector {
-    /// The canonical form: what request digests cover.
+    /// Writes the canonical form: the key id or the alias.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             KeySelector::Id(id) => id.fmt(f),
@@ -46,7 +46,7 @@ impl fmt::Display for KeySelector {
     }
 }
 
-/// How a caller names a principal.
+/// A caller's reference to a principal, by id or name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum PrincipalSelector {
     Id(PrincipalId),
@@ -63,7 +63,7 @@ impl fmt::Display for PrincipalSelector {
 }
 
 impl PrincipalSelector {
-    /// The principal in a state.
+    /// Returns the principal's id, looking a name up in `state`.
     pub(crate) fn resolve(&self, state: &State<'_>) -> Result<PrincipalId, ApiError> {
         let found = match self {
             PrincipalSelector::Id(id) => Some(*id),
@@ -74,7 +74,7 @@ impl PrincipalSelector {
 }
 
 pub(crate) fn request_id(text: &str) -> Result<RequestId, ApiError> {
-    // The one of zeros stands in records for no request at all.
+    // Reject the nil UUID, which records use to mean "no request".
     let id = Uuid::try_parse(text).ok().filter(|id| !id.is_nil());
     id.map(RequestId).ok_or_else(|| {
         ApiError::field(
@@ -96,7 +96,7 @@ pub(crate) fn key(text: &str) -> Result<KeySelector, ApiError> {
     }
 }
 
-/// An optional key: empty is none.
+/// Parses an optional key id or alias. An empty string yields `None`.
 pub(crate) fn optional_key(text: &str) -> Result<Option<KeySelector>, ApiError> {
     if text.is_empty() { Ok(None) } else { key(text).map(Some) }
 }
@@ -119,7 +119,7 @@ pub(crate) fn algorithm(text: &str) -> Result<Algorithm, ApiError> {
     })
 }
 
-/// An alias that is needed.
+/// Validates a required alias.
 pub(crate) fn some_alias(text: &str) -> Result<String, ApiError> {
     names::alias(text).map_err(|error| ApiError::field("alias", error))?;
     Ok(text.to_owned())
@@ -130,7 +130,7 @@ pub(crate) fn resource(text: &str) -> Result<String, ApiError> {
     Ok(text.to_owned())
 }
 
-/// A resource that may have been registered before hidden characters were refused: it can be unregistered.
+/// Validates a resource name for unregistering. Allows hidden characters, which older registrations may contain.
 pub(crate) fn registered_resource(text: &str) -> Result<String, ApiError> {
     match names::resource(text) {
         Err(NameError::Hidden(_)) => Ok(text.to_owned()),
@@ -142,7 +142,7 @@ pub(crate) fn description(text: &str) -> Result<(), ApiError> {
     names::description(text).map_err(|error| ApiError::field("description", error))
 }
 
-/// Labels in the order of their names.
+/// Validates a key's labels and returns them unchanged.
 pub(crate) fn labels(
     field: &str,
     labels: BTreeMap<String, String>,
@@ -152,7 +152,7 @@ pub(crate) fn labels(
     Ok(labels)
 }
 
-/// Names of labels to remove, each once.
+/// Validates and deduplicates the names of labels to remove.
 pub(crate) fn label_names(field: &str, given: Vec<String>) -> Result<Vec<String>, ApiError> {
     let unique: std::collections::BTreeSet<String> = given.into_iter().collect();
     names::labels(unique.iter().map(|name| (name.as_str(), "")))
@@ -176,7 +176,7 @@ pub(crate) fn principal(text: &str) -> Result<PrincipalSelector, ApiError> {
     }
 }
 
-/// Groups are named as principals are.
+/// Validates a group name. The rules are the same as for principal names.
 pub(crate) fn group(text: &str) -> Result<String, ApiError> {
     names::principal_name(text).map_err(|_| {
         ApiError::field(
@@ -187,7 +187,7 @@ pub(crate) fn group(text: &str) -> Result<String, ApiError> {
     Ok(text.to_owned())
 }
 
-/// SAN URI of a principal's certificates; empty is none.
+/// Validates the SAN URI of a principal's certificates. An empty string yields `None`.
 pub(crate) fn cert_san(text: &str, config: &ApiConfig) -> Result<Option<String>, ApiError> {
     if text.is_empty() {
         return Ok(None);
@@ -231,14 +231,14 @@ pub(crate) fn action(text: &str) -> Result<Action, ApiError> {
     text.parse().map_err(|error| ApiError::field("action", error))
 }
 
-/// A subject of a role binding, still by name.
+/// The principal or group of a role binding, before names are resolved.
 pub(crate) enum SubjectSelector {
     Principal(PrincipalSelector),
     Group(String),
 }
 
 impl SubjectSelector {
-    /// The subject in a state.
+    /// Resolves the subject against `state`.
     pub(crate) fn resolve(&self, state: &State<'_>) -> Result<Subject, ApiError> {
         match self {
             SubjectSelector::Principal(selector) => selector.resolve(state).map(Subject::Principal),
@@ -256,12 +256,12 @@ impl fmt::Display for SubjectSelector {
     }
 }
 
-/// The missing subject of a role binding.
+/// Returns the error for a role binding request that has no subject.
 pub(crate) fn no_subject() -> ApiError {
     ApiError::field("subject", "a principal or a group is needed")
 }
 
-/// Milliseconds since the Unix epoch.
+/// Converts an optional timestamp to milliseconds since the Unix epoch. Accepts the years 1970 to 9999.
 pub(crate) fn time(field: &str, given: Option<Timestamp>) -> Result<Option<u64>, ApiError> {
     let Some(given) = given else { return Ok(None) };
     let wrong = || {
@@ -274,10 +274,10 @@ pub(crate) fn time(field: &str, given: Option<Timestamp>) -> Result<Option<u64>,
     total.filter(|ms| *ms < LATEST_MS).map(Some).ok_or_else(wrong)
 }
 
-/// The year 10 000: nobody means a later time, and sums with it cannot overflow.
+/// The start of the year 10000, the upper bound for request times. Sums with earlier times cannot overflow.
 const LATEST_MS: u64 = 253_402_300_800_000;
 
-/// Entries of one page.
+/// Validates a page size. 0 selects the default.
 pub(crate) fn limit(given: u32) -> Result<usize, ApiError> {
     match given {
         0 => Ok(LIST_DEFAULT as usize),
@@ -289,7 +289,7 @@ pub(crate) fn limit(given: u32) -> Result<usize, ApiError> {
     }
 }
 
-/// A cursor is the last id of the page before; empty is the start.
+/// Parses a cursor that is the last id of the previous page. An empty string selects the first page.
 pub(crate) fn cursor(text: &str) -> Result<Option<Uuid>, ApiError> {
     if text.is_empty() {
         return Ok(None);
@@ -299,7 +299,7 @@ pub(crate) fn cursor(text: &str) -> Result<Option<Uuid>, ApiError> {
         .map_err(|_| ApiError::field("cursor", "give `next_cursor` of the page before unchanged"))
 }
 
-/// A cursor that is a position in hexadecimal; empty is the start.
+/// Parses a cursor that is a hex-encoded position. An empty string selects the first page.
 pub(crate) fn position(text: &str) -> Result<Vec<u8>, ApiError> {
     let byte = |at| u8::from_str_radix(text.get(at..at + 2)?, 16).ok();
     let bytes: Option<Vec<u8>> = (0..text.len()).step_by(2).map(byte).collect();
@@ -307,7 +307,7 @@ pub(crate) fn position(text: &str) -> Result<Vec<u8>, ApiError> {
         .ok_or_else(|| ApiError::field("cursor", "give `next_cursor` of the page before unchanged"))
 }
 
-/// A number with a default for 0 and bounds.
+/// Checks that a number is within `bounds`. 0 selects `default`.
 pub(crate) fn number<N>(
     field: &str,
     given: N,

@@ -1,5 +1,4 @@
-//! What a caller may see of instances and key rings: those where a role permits to look, or permits it
-//! on a part of them.
+//! Computes which instances and key rings a caller can see: those where a role permits reading the whole or some part.
 
 use conclave_core::access::Held;
 use conclave_core::command::Scope;
@@ -8,19 +7,19 @@ use conclave_core::roles::Action;
 use conclave_core::state::State;
 use std::collections::BTreeSet;
 
-/// Where a caller may look, for one action.
+/// The instances and key rings in which a caller's roles permit one read action, wholly or in part.
 #[derive(Default)]
 pub(crate) struct Visibility {
     everywhere: bool,
-    /// Instances as a whole.
+    /// The instances that are fully visible.
     whole: BTreeSet<InstanceId>,
-    /// Instances of which there is at least a part.
+    /// The instances that are at least partly visible.
     instances: BTreeSet<InstanceId>,
     rings: BTreeSet<(InstanceId, RingId)>,
 }
 
 impl Visibility {
-    /// By the roles that the caller holds.
+    /// Computes the visibility for `action` from the caller's roles.
     pub(crate) fn of(held: &Held, action: Action, state: &State<'_>) -> Visibility {
         let mut sight = Visibility::default();
         for scope in held.scopes(action) {
@@ -38,17 +37,17 @@ impl Visibility {
         sight
     }
 
-    /// Whether there is anything to see in an instance.
+    /// Returns whether at least part of the instance is visible.
     pub(crate) fn has_instance(&self, instance: InstanceId) -> bool {
         self.everywhere || self.instances.contains(&instance)
     }
 
-    /// Whether all of an instance can be seen.
+    /// Returns whether the whole instance is visible.
     pub(crate) fn has_whole(&self, instance: InstanceId) -> bool {
         self.everywhere || self.whole.contains(&instance)
     }
 
-    /// Whether there is anything to see in a key ring.
+    /// Returns whether at least part of the key ring is visible.
     pub(crate) fn has_ring(&self, instance: InstanceId, ring: RingId) -> bool {
         self.has_whole(instance) || self.rings.contains(&(instance, ring))
     }

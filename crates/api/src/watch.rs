@@ -1,4 +1,4 @@
-//! How the cluster is, as far as this node can see it.
+//! Monitors cluster health from this node's point of view, and detects cluster-wide alarm conditions.
 
 use crate::backup;
 use crate::gate::Gate;
@@ -18,27 +18,27 @@ use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A recipient that could not be told of events for so long is a matter for a person.
+/// How long deliveries to a recipient must fail before the `NoticesStuck` alarm is raised.
 const UNTOLD_MS: u64 = HOUR_MS;
-/// Nodes that have not moved a renewal on for so long need a person.
+/// How long a renewal may make no progress before the `RenewalStuck` alarm is raised.
 const STUCK_MS: u64 = 60_000;
-/// Checking the approval policies reads all principals, and anybody can ask for a status.
+/// How long the approval policy check is cached. It reads all principals, and any client can request a status.
 const POLICIES_CHECKED_MS: u64 = 2_000;
-/// So many of them are counted.
+/// Maximum number of failing notification recipients that the alarm counts.
 const UNTOLD_SHOWN: usize = 100;
-/// Held keys are counted up to this number.
+/// Maximum number of keys that the unconfirmed-restore alarm counts as having their deletion on hold.
 const HELD_COUNTED: usize = 1_000;
 
-/// One a node.
+/// Collects member reports and provides status, readiness, metrics and alarms. There is one per node.
 pub(crate) struct Watch {
     pub(crate) gate: Arc<Gate>,
     pub(crate) key_use: Arc<KeyUse>,
     pub(crate) lookout: Lookout,
-    /// What the members said last, and when they were asked, by the elapsed clock.
+    /// The monotonic time at which the members were last polled, and their reports.
     last_reports: tokio::sync::Mutex<Option<(u64, Reports)>>,
-    /// Those of all runtimes that serve clients.
+    /// The data-plane audit logs of all runtimes that serve clients.
     journals: Mutex<Vec<Arc<dyn UseJournal>>>,
-    /// When the approval policies were last checked, by the elapsed clock, and whether one had too few approvers.
+    /// The monotonic time of the last approval policy check, and whether any policy had too few approvers.
     policies_checked: Mutex<Option<(u64, bool)>>,
 }
 
@@ -54,7 +54,7 @@ impl Watch {
         }
     }
 
-    /// The way into a journal for the services of one runtime.
+    /// Registers one runtime's data-plane audit log for health checks, and returns a batching writer for it.
     pub(crate) fn journaled(&self, journal: Arc<dyn UseJournal>) -> Arc<Journaled> {
         self.journals.lock().push(journal.clone());
         let refusals = self.gate.config.audit.refusals.clone();
@@ -62,17 +62,17 @@ impl Watch {
         Arc::new(Journaled::new(journal, refusals, tally, metrics))
     }
 
-    /// Whether a journal cannot be written.
+    /// Returns whether any data-plane audit log cannot be written.
     pub(crate) fn is_audit_blocked(&self) -> bool {
         self.journals.lock().iter().any(|journal| journal.is_blocked())
     }
 
-    /// All alarms by these reports, with the ids of their nodes.
+    /// Evaluates all alarms from these member reports, and returns them with their node ids.
     pub(crate) fn look(&self, reports: &Reports) -> Vec<(u32, Alarm)> {
         self.lookout.look(reports, self.gate.clock.wall_ms(), self.of_cluster(reports))
     }
 
-    /// What the state says that a person should look after.
+    /// Returns the cluster-wide alarm conditions that follow from the replicated state.
     fn of_cluster(&self, reports: &Reports) -> Findings {
         let mut found = Findings::new();
         if let Some((_, ahead_ms)) = self.time_jump() {
@@ -103,7 +103,7 @@ impl Watch {
         found
     }
 
-    /// Every tenant can read alarms, so this one does not name the policy.
+    /// Returns an alarm if an approval policy has too few approvers. It names no policy, since all tenants see alarms.
     fn unsatisfiable_policy(&self) -> Option<(AlarmKind, String, String)> {
         let (mut checked, now_ms) = (self.policies_checked.lock(), self.gate.clock.elapsed_ms());
         checked.take_if(|(at_ms, _)| now_ms.saturating_sub(*at_ms) >= POLICIES_CHECKED_MS);
@@ -127,7 +127,7 @@ impl Watch {
         Some((AlarmKind::RestoreUnconfirmed, text, next.to_owned()))
     }
 
-    /// Shares that nobody has shown for long.
+    /// Returns an alarm if possession of some share has not been proven for 180 days.
     fn unproven(&self) -> Option<(AlarmKind, String, String)> {
         let since_ms = self.gate.clock.wall_ms().saturating_sub(PROVEN_WITHIN_MS);
         let unproven = self.gate.view.load().seal()?.unproven_since(since_ms);
@@ -167,13 +167,13 @@ impl Watch {
         is_stuck.then(|| (AlarmKind::RenewalStuck, text.to_owned(), next.to_owned()))
     }
 
-    /// Since when cluster time does not follow the clocks of most nodes, and how far these are ahead now.
+    /// Returns the start time and current size of an unconfirmed jump of the majority's clocks, in milliseconds.
     pub(crate) fn time_jump(&self) -> Option<(u64, u64)> {
         let held = State(&*self.gate.replica().state()).machine().held?;
         Some((held.since_ms, held.ahead_ms))
     }
 
-    /// Looks for alarms for as long as it is polled.
+    /// Runs the loop that periodically polls the members and evaluates alarms. Never returns.
     pub(crate) async fn keep_looking(&self) {
         loop {
             let reports = self.gate.replica().report_all(None, REPORT_TIMEOUT).await;
@@ -182,8 +182,8 @@ impl Watch {
         }
     }
 
-    /// What each member says now. Whoever asks while others wait shares the next round with them: a status
-    /// costs the caller nothing, and the members a question each.
+    /// Returns a fresh status report from each member. Concurrent callers share one round of requests, because a status
+    /// call is cheap for the client but costs a request to every member.
     pub(crate) async fn reports(&self, timeout: Duration) -> Reports {
         let asked_ms = self.gate.clock.elapsed_ms();
         let mut last = self.last_reports.lock().await;
@@ -211,7 +211,7 @@ mod tests {
         let mut running = watch.last_reports.lock().await;
         let mut waiting = std::pin::pin!(watch.reports(REPORT_TIMEOUT));
         assert!(futures::poll!(waiting.as_mut()).is_pending());
-        // Somebody else's round, which began after this one had asked.
+        // Simulate another caller's round of reports that started after this request arrived.
         *running = Some((watch.gate.clock.elapsed_ms() + 1, Vec::new()));
         drop(running);
         assert!(waiting.await.is_empty());

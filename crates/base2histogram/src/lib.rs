@@ -1,13 +1,13 @@
-//! Takes the place of the crate `base2histogram`, by which openraft counts the sizes of its batches. That crate makes
-//! tables for sixteen precisions, 26 MiB in each process, and openraft uses the coarsest one. Here a number is known to the
-//! next power of two, and there are no tables.
+//! Replaces the crate `base2histogram`, which openraft uses for statistics on batch sizes. The original builds lookup
+//! tables for sixteen precisions, 26 MiB per process, although openraft uses only the coarsest. This version rounds
+//! values to powers of two and needs no tables.
 //!
-//! It has what openraft calls, and no more; see `docs/adr/0066-no-tables-for-statistics.md`.
+//! It implements only the API that openraft calls; see `docs/adr/0066-no-tables-for-statistics.md`.
 
 use std::fmt;
 use std::marker::PhantomData;
 
-/// How often there was a value, by its number of bits.
+/// A histogram with one bucket for each bit length of a value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Histogram<T = ()> {
     by_bits: [u64; 65],
@@ -15,23 +15,23 @@ pub struct Histogram<T = ()> {
 }
 
 impl<T> Histogram<T> {
-    /// Nothing was counted yet.
+    /// Creates an empty histogram.
     #[allow(clippy::new_without_default)] // Nobody calls the default.
     pub fn new() -> Histogram<T> {
         Histogram { by_bits: [0; 65], of: PhantomData }
     }
 
-    /// Counts a value.
+    /// Records one occurrence of `value`.
     pub fn record(&mut self, value: u64) {
         self.record_n(value, 1);
     }
 
-    /// Counts a value so many times.
+    /// Records `times` occurrences of `value`.
     pub fn record_n(&mut self, value: u64, times: u64) {
         self.by_bits[bits(value)] += times;
     }
 
-    /// What so many of a hundred values are at most.
+    /// Returns the sample count and upper bounds for the common percentiles.
     pub fn percentile_stats(&self) -> PercentileStats {
         PercentileStats {
             samples: self.by_bits.iter().sum(),
@@ -58,12 +58,12 @@ fn bits(value: u64) -> usize {
     (u64::BITS - value.leading_zeros()) as usize
 }
 
-/// The largest value with so many bits.
+/// Returns the largest value that fits in `bits` bits.
 fn largest(bits: usize) -> u64 {
     u64::MAX.checked_shr(u64::BITS - bits as u32).unwrap_or(0)
 }
 
-/// How many values there were, and what most of them are at most.
+/// The sample count of a histogram and upper bounds for its percentiles.
 #[allow(missing_docs)] // The names say it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PercentileStats {
@@ -81,23 +81,23 @@ impl fmt::Display for PercentileStats {
     }
 }
 
-/// Several histograms, a line each.
+/// A text summary of several histograms, one per line.
 #[derive(Clone, Debug, Default)]
 pub struct AsciiChart(String);
 
 impl AsciiChart {
-    /// None yet.
+    /// Creates an empty chart.
     pub fn new() -> AsciiChart {
         AsciiChart::default()
     }
 
-    /// With another one.
+    /// Appends a line for `histogram`, labelled `name`.
     #[allow(clippy::should_implement_trait)] // openraft names it so.
     pub fn add(self, name: &str, histogram: Histogram) -> AsciiChart {
         AsciiChart(self.0 + &format!("{name}: {}\n", histogram.percentile_stats()))
     }
 
-    /// The text.
+    /// Returns the rendered chart.
     pub fn detailed(&self) -> &str {
         &self.0
     }

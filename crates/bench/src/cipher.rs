@@ -1,4 +1,4 @@
-//! What the cipher takes by itself.
+//! Cipher baseline: the cost of the bare AEAD operation, without a server.
 
 use aws_lc_rs::aead::{AES_256_GCM_SIV, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 
@@ -6,7 +6,7 @@ use conclave_client::{Error, Reason};
 
 use crate::conclave::PAYLOAD;
 
-/// Encrypts as many bytes as a measured Encrypt, with the algorithm of its key.
+/// Returns a closure that encrypts the same payload with the same algorithm as the Encrypt benchmark.
 pub(crate) fn cipher() -> impl FnMut() -> Result<(), Error> + Send + 'static {
     let failed = |_| {
         let text = "the cipher does not encrypt";

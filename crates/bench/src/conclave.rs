@@ -1,4 +1,4 @@
-//! Calls of the cluster that is measured.
+//! The requests sent to the Conclave cluster under test.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -22,26 +22,26 @@ use crate::load::Subject;
 use crate::plan::Where;
 use crate::target::Target;
 
-/// What is encrypted and echoed.
+/// The payload of Encrypt and Echo requests.
 pub(crate) const PAYLOAD: [u8; 64] = [0x61; 64];
 
-/// Connections to a node. The server hands each to one of its threads.
+/// Number of connections per node. The server assigns each connection to one of its threads.
 const CONNECTIONS: usize = 4;
 
-/// Keys that are being created at a time.
+/// Number of concurrent CreateKey requests while loading keys.
 const CREATING: usize = 128;
 
-/// Alias of the key that is used; it stays behind, and is used again.
+/// Alias of the benchmark key. The key is left in the cluster and reused by later runs.
 const KEY: &str = "conclave-bench";
 
-/// Longer than anything that is worth a figure.
+/// Request deadline, longer than any latency worth reporting.
 const DEADLINE: Duration = Duration::from_secs(10);
 
-/// Connections to a cluster.
+/// The gRPC connections and bearer token for the cluster under test.
 pub struct Wires {
     leader: Vec<Channel>,
     follower: Vec<Channel>,
-    /// One to each node: with more, each would have fewer calls at a time than one to a single node.
+    /// One connection per node. With more, each would carry fewer concurrent calls than in a single-node run.
     all: Vec<Channel>,
     bearer: AsciiMetadataValue,
 }
@@ -50,7 +50,7 @@ impl Wires {
     /// Connects to all nodes.
     ///
     /// # Errors
-    /// One cannot be reached, or a file of the target cannot be read.
+    /// A node is unreachable, or the CA certificate or token file cannot be read.
     pub async fn open(target: &Target) -> Result<Wires, Error> {
         let ca = Certificate::from_pem(read(&target.ca_cert)?);
         let bearer = format!("Bearer {}", read(&target.token_file)?.trim());
@@ -77,12 +77,12 @@ impl Wires {
         }
     }
 
-    /// Whether there is a node to ask.
+    /// Returns whether the cluster has a node of the kind that `place` selects.
     pub(crate) fn has(&self, place: Where) -> bool {
         !self.of(place).is_empty()
     }
 
-    /// The cluster has the service that is compared with.
+    /// Returns whether the cluster serves the Echo RPC that is used as a baseline.
     pub(crate) async fn have_echo(&self) -> bool {
         let echo = Echo { wires: self, depth: EchoDepth::Bare };
         echo.call(0).await.is_ok()
@@ -127,7 +127,7 @@ fn read(path: &Path) -> Result<String, Error> {
     })
 }
 
-/// A time on the wire.
+/// Converts a time to a protobuf timestamp.
 fn timestamp(time: jiff::Timestamp) -> prost_types::Timestamp {
     prost_types::Timestamp { seconds: time.as_second(), nanos: time.subsec_nanosecond() }
 }
@@ -136,7 +136,7 @@ fn refused(status: &tonic::Status) -> Error {
     Error::from_status(status, "the node")
 }
 
-/// Echo at the leader.
+/// Workload that sends Echo requests to the leader.
 pub(crate) struct Echo<'a> {
     pub(crate) wires: &'a Wires,
     pub(crate) depth: EchoDepth,
@@ -155,11 +155,11 @@ impl Subject for Echo<'_> {
     }
 }
 
-/// Encrypt.
+/// Workload that sends Encrypt requests over gRPC.
 pub struct Encrypt<'a> {
     /// Connections to the cluster.
     pub wires: &'a Wires,
-    /// Which node is asked.
+    /// The node or nodes that receive the requests.
     pub place: Where,
 }
 
@@ -176,7 +176,7 @@ impl Subject for Encrypt<'_> {
     }
 }
 
-/// Encrypt over the same connections, with JSON: what `curl` sends.
+/// Workload that sends Encrypt requests as JSON, as `curl` would, over the same connections as gRPC.
 pub struct EncryptJson<'a> {
     /// Connections to the cluster.
     pub wires: &'a Wires,
@@ -193,10 +193,10 @@ impl Subject for EncryptJson<'_> {
     }
 }
 
-/// Creates keys, and gives their ids.
+/// Creates `count` keys and returns their ids.
 ///
 /// # Errors
-/// A call was refused, or there was no answer.
+/// A request failed or got no response.
 pub async fn create_keys(
     wires: &Wires,
     count: u64,
@@ -217,10 +217,10 @@ pub async fn create_keys(
     stream::iter(0..count).map(create).buffer_unordered(CREATING).try_collect().await
 }
 
-/// Disabling and enabling keys in turn, each key by one call at a time.
+/// Workload that alternately disables and enables keys, with at most one request in flight per key.
 pub struct Lifecycle<'a> {
     wires: &'a Wires,
-    /// Those that no call is at, the one that has rested longest first.
+    /// The keys with no request in flight, least recently used first.
     keys: RefCell<VecDeque<Toggled>>,
 }
 
@@ -230,7 +230,7 @@ struct Toggled {
 }
 
 impl<'a> Lifecycle<'a> {
-    /// Makes sure that there are `count` keys, and what state they are in.
+    /// Looks up or creates `count` benchmark keys, and records whether each is enabled.
     pub(crate) async fn prepare(
         client: &Client,
         wires: &'a Wires,
@@ -245,7 +245,7 @@ impl<'a> Lifecycle<'a> {
         Ok(Lifecycle { wires, keys: RefCell::new(keys) })
     }
 
-    /// On these keys, which are enabled.
+    /// Creates the workload for existing keys, which must all be enabled.
     pub fn on(wires: &'a Wires, ids: impl IntoIterator<Item = String>) -> Lifecycle<'a> {
         let keys = ids.into_iter().map(|id| Toggled { id, enabled: true }).collect();
         Lifecycle { wires, keys: RefCell::new(keys) }
@@ -286,15 +286,15 @@ impl Subject for Lifecycle<'_> {
     }
 }
 
-/// Makes sure that there is the key that Encrypt uses.
+/// Creates the key that the Encrypt workloads use, unless it exists.
 ///
 /// # Errors
-/// It is not there and cannot be made.
+/// The key can be neither fetched nor created.
 pub async fn prepare_key(client: &Client) -> Result<(), Error> {
     key(client, KEY).await.map(drop)
 }
 
-/// The key of this alias, made if there is none.
+/// Returns the key with this alias, creating it if it does not exist.
 async fn key(client: &Client, alias: &str) -> Result<v1::Key, Error> {
     let found = match client.get_key(alias).await {
         Err(error) if error.reason == Reason::NotFound => {

@@ -3,39 +3,39 @@
 use procfs::process::Process;
 use procfs::{CurrentSI, KernelStats, ticks_per_second};
 
-/// A period that is being measured.
+/// Measures the CPU and memory use of a set of processes over an interval.
 pub(crate) struct Meter<'a> {
     pids: &'a [i32],
     begun: Option<Reading>,
 }
 
-/// What a period has cost.
+/// The CPU and memory used during a measured interval.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct Cost {
-    /// CPU seconds of all processes; absent if there is none that can be looked at.
+    /// Total CPU seconds of all processes, or `None` if they cannot be inspected.
     pub(crate) cpu_s: Option<f64>,
-    /// CPU seconds of the one that needed most.
+    /// CPU seconds of the busiest process.
     pub(crate) most_cpu_s: Option<f64>,
-    /// Resident memory of the one that has most, in bytes.
+    /// Resident memory of the largest process, in bytes.
     pub(crate) most_memory: Option<u64>,
-    /// Share of the machine's CPU time that nobody needed, in percent.
+    /// Percentage of the machine's CPU time that was idle.
     pub(crate) idle_percent: Option<f64>,
 }
 
 struct Reading {
-    /// Ticks, by process.
+    /// CPU time used by each process, in clock ticks.
     used: Option<Vec<u64>>,
     idle: u64,
     all: u64,
 }
 
 impl<'a> Meter<'a> {
-    /// Begins now.
+    /// Starts measuring the given processes.
     pub(crate) fn begin(pids: &'a [i32]) -> Meter<'a> {
         Meter { pids, begun: Reading::now(pids) }
     }
 
-    /// What it was until now.
+    /// Stops measuring, and returns the resources used since `begin`.
     pub(crate) fn end(self) -> Cost {
         let (Some(before), Some(now)) = (self.begun, Reading::now(self.pids)) else {
             return Cost::default();
@@ -55,7 +55,7 @@ impl<'a> Meter<'a> {
 }
 
 impl Reading {
-    /// None if the system shows no figures.
+    /// Reads the current CPU counters. Returns `None` if the kernel statistics are unavailable.
     fn now(pids: &[i32]) -> Option<Reading> {
         let machine = KernelStats::current().ok()?.total;
         let idle = machine.idle + machine.iowait.unwrap_or(0);

@@ -1,7 +1,7 @@
-//! Three nodes of etcd on loopback, for the time of a run: what others take for a replicated write.
+//! etcd baseline: runs a three-node etcd cluster on loopback during the benchmark, to measure replicated writes.
 //!
-//! Two calls of its API are needed, so their messages are written down here; the packaged clients want
-//! a `protoc` to build.
+//! Only two etcd RPCs are needed, so their messages are defined here. The published client crates require `protoc` to
+//! build.
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
@@ -21,27 +21,27 @@ use tonic_prost::ProstCodec;
 
 use crate::load::Subject;
 
-/// The program, as Debian's package `etcd-server` installs it.
+/// Name of the etcd executable, as installed by the Debian package `etcd-server`.
 const PROGRAM: &str = "etcd";
 const NODES: usize = 3;
-/// As many as for the cluster that is measured.
+/// Number of client connections, the same as to a Conclave node.
 const CONNECTIONS: usize = 4;
 const VALUE: [u8; 256] = [0x61; 256];
-/// From processes to a leader, on a busy machine.
+/// How long etcd may take to start and elect a leader on a busy machine.
 const START: Duration = Duration::from_secs(30);
 const ASK_EVERY: Duration = Duration::from_millis(100);
-/// How often somebody tries to store something while there is no leader.
+/// Interval between write attempts while waiting for etcd to fail over.
 const PROBE_EVERY: Duration = Duration::from_millis(10);
 
-/// A cluster; its processes and files are gone with it.
+/// A running etcd cluster. Dropping it kills its processes and deletes its files.
 pub struct Etcd {
     leader: Vec<Channel>,
-    /// Before the folder, so that nobody writes into it any more when it is removed.
+    /// Declared before `plan`, so that the processes are killed before their directory is removed.
     nodes: Vec<Child>,
     plan: Plan,
 }
 
-/// What its processes are started from.
+/// The executable, addresses and data directory with which the etcd nodes are started.
 struct Plan {
     program: PathBuf,
     clients: Vec<SocketAddr>,
@@ -77,7 +77,7 @@ struct ResponseHeader {
     member_id: u64,
 }
 
-/// The program, if it is installed.
+/// Returns the path of the etcd executable, if it is on `PATH`.
 pub fn program() -> Option<PathBuf> {
     found_in_path(PROGRAM)
 }
@@ -88,10 +88,10 @@ pub(crate) fn found_in_path(program: &str) -> Option<PathBuf> {
 }
 
 impl Etcd {
-    /// Starts three nodes with their data below `disk`, and waits for a leader.
+    /// Starts three nodes with their data under `disk`, and waits for a leader.
     ///
     /// # Errors
-    /// It cannot be started, or has no leader in time.
+    /// etcd cannot be started, or elects no leader in time.
     pub async fn start(program: &Path, disk: &Path) -> Result<Etcd, Error> {
         let folder = tempfile::Builder::new().prefix("bench-etcd-").tempdir_in(disk);
         let folder = folder.map_err(not_started)?;
@@ -107,11 +107,10 @@ impl Etcd {
         Ok(etcd)
     }
 
-    /// Kills the leader. How long it took until one of the others had stored something; then the node is started
-    /// again.
+    /// Kills the leader and returns the time until another node completes a write. Restarts the killed node afterwards.
     ///
     /// # Errors
-    /// Nobody stores anything in time, or the node cannot be started again.
+    /// No write succeeds in time, or the node cannot be restarted.
     pub async fn pause_after_death(&mut self) -> Result<Duration, Error> {
         let dead = self.leader().await?;
         let mut others = Vec::new();
@@ -120,7 +119,7 @@ impl Etcd {
         }
         self.nodes[dead].kill().await.map_err(not_started)?;
         let begun = Instant::now();
-        // Who has asked too early waits for seconds, so the next one does not wait for it.
+        // A write sent before the election blocks for seconds, so attempts run concurrently.
         let (mut attempts, mut next) = (FuturesUnordered::new(), interval(PROBE_EVERY));
         let mut nodes = others.iter().cycle();
         let stored = async {
@@ -137,7 +136,7 @@ impl Etcd {
         Ok(pause)
     }
 
-    /// The number of the node that leads.
+    /// Waits for a leader, and returns its index in the list of nodes.
     async fn leader(&self) -> Result<usize, Error> {
         let found = async {
             loop {
@@ -153,7 +152,7 @@ impl Etcd {
         timeout(START, found).await.map_err(late)
     }
 
-    /// Its processes.
+    /// Returns the process ids of the etcd nodes.
     pub(crate) fn pids(&self) -> Vec<i32> {
         self.nodes.iter().filter_map(Child::id).filter_map(|id| id.try_into().ok()).collect()
     }
@@ -181,7 +180,7 @@ async fn metrics(address: SocketAddr) -> std::io::Result<String> {
     Ok(text)
 }
 
-/// Each sync of its log, and two for each transaction of its database.
+/// Counts disk syncs from etcd's metrics: one per WAL fsync and two per backend commit.
 fn syncs(metrics: &str) -> Option<u64> {
     let count = |name: &str| {
         let line = metrics.lines().find_map(|line| line.strip_prefix(name))?;
@@ -224,7 +223,7 @@ impl Plan {
 }
 
 pub(crate) fn free_addresses(count: usize) -> std::io::Result<Vec<SocketAddr>> {
-    // All are held until the last was found, so that no two are one.
+    // Keep all listeners open until the last one is bound, so that the ports are distinct.
     let held: Result<Vec<_>, _> =
         (0..count).map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0))).collect();
     held?.iter().map(TcpListener::local_addr).collect()

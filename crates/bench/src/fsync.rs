@@ -1,4 +1,4 @@
-//! What the disk can do at best.
+//! fsync baseline: the latency of a durable append, which is the best that the disk can do.
 
 use std::fs::File;
 use std::io::Write;
@@ -6,11 +6,11 @@ use std::path::Path;
 
 use conclave_client::{Error, Reason};
 
-/// About what a command takes up in the log.
+/// A record of about the size of one command in the Raft log.
 const RECORD: [u8; 300] = [0x5a; 300];
 
-/// Appends a record to a file in `directory` and makes it durable, each time it is called. The file is
-/// gone with it.
+/// Returns a closure that appends a record to a temporary file in `directory` and syncs it. Dropping the closure
+/// deletes the file.
 pub(crate) fn probe(
     directory: &Path,
 ) -> Result<impl FnMut() -> Result<(), Error> + Send + 'static, Error> {

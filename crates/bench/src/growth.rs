@@ -1,10 +1,9 @@
-//! What grows with the number of keys, and what must not: the same commands and ticks with a thousand
-//! keys that have a deadline and with as many as one asks for, and ten thousand keys that are due at
-//! the same moment.
+//! Growth benchmark: checks that costs do not grow with the number of keys. It runs the same commands and timer ticks
+//! with 1,000 expiring keys and with the requested number, and lets 10,000 keys expire at the same moment.
 //!
-//! A cluster cannot have few keys again once it has many, so the two sides of a ratio are not measured
-//! in turn, as elsewhere, but one after the other; costs are CPU time, which says the same on a busier
-//! machine, and latencies stand beside the disk's of the same minute.
+//! A cluster cannot shrink back to few keys, so the two sides of a ratio are measured one after the other rather than
+//! interleaved. To compensate, costs are given in CPU time, which other load on the machine does not change, and
+//! latencies relative to the fsync latency of the same minute.
 
 use std::time::{Duration, Instant};
 
@@ -22,76 +21,76 @@ use crate::report::median;
 use crate::target::Target;
 use crate::{Options, ROUNDS, fsync};
 
-/// How many keys "few" are.
+/// Number of keys in the baseline ("few") measurement.
 const FEW: u64 = 1_000;
-/// Commands until the records that are bounded (audit, events) have reached their bounds: from then on
-/// each command drops old ones. So it is in a cluster that is in use, with few keys and with many.
+/// Number of warm-up commands needed to fill the bounded tables (audit records, events). After that each command also
+/// drops old records, as in a production cluster of any size.
 const WORN_AFTER: u64 = 100_000;
-/// Keys that commands are given to where they hardly ever come to the same one again: spread over all
-/// that were loaded. The other rows give commands to a thousand of these, as many as there are "few".
+/// Number of keys, sampled across all loaded ones, for the measurement that rarely hits a key twice. The other
+/// measurements use 1,000 of them, as many as the baseline has.
 const SPREAD: u64 = 20_000;
-/// Commands that are under way while their cost is measured.
+/// Number of concurrent commands while their CPU cost is measured.
 const IN_FLIGHT: usize = 64;
-/// Keys that are due at the same moment: while nothing else happens, to see what a tick costs (so many
-/// that their records are synced meanwhile, too), and while others work.
+/// Number of keys that expire at the same moment, on an idle cluster (to measure the cost of ticks) and under load.
+/// Large enough that the measurement includes a sync of their records.
 const DUE_AT_ONCE: u64 = 10_000;
-/// A deadline that does not come while this runs: ten years.
+/// An expiry far enough away (ten years) not to be reached during the benchmark.
 const FAR: Duration = Duration::from_secs(10 * 365 * 24 * 3_600);
-/// How often it is asked whether the last key that is due was ticked.
+/// How often to poll whether a tick has processed the last due key.
 const ASK_EVERY: Duration = Duration::from_millis(20);
-/// However many keys there are, ticks work them off sooner.
+/// Timeout for ticks to process all due keys, however many keys the cluster has.
 const TICKS_WITHIN: Duration = Duration::from_secs(120);
-/// What others may wait for ticks, beside thrice their time without: two turns of a 4 ms scheduler and
-/// the application of one tick.
+/// Extra p99 latency tolerated during ticks, as an alternative to three times the idle p99: two 4 ms scheduler time
+/// slices plus the time to apply one tick.
 const PATIENCE_US: f64 = 12_000.0;
 
-/// A report on growth, as `--json` writes it.
+/// The report of the growth benchmark, as `--json` writes it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Growth {
-    /// Where it was measured.
+    /// The machine that the benchmark ran on.
     pub machine: Machine,
-    /// Commit of the program, or "unknown".
+    /// Git commit that the benchmark was built from, or "unknown".
     pub commit: String,
     /// How many keys were loaded.
     pub keys: u64,
-    /// Keys a second while they were loaded, by real commands.
+    /// Keys created per second while loading them through the normal API.
     pub loaded_per_s: f64,
-    /// The figures.
+    /// One row per metric.
     pub rows: Vec<Grown>,
 }
 
-/// A figure with few keys and with many.
+/// One metric of the growth benchmark, measured with few keys and with many.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Grown {
-    /// Its name.
+    /// Name of the metric.
     pub name: String,
-    /// "us" or "keys/s".
+    /// Unit of `few` and `many`: "us" or "fsyncs".
     pub unit: String,
-    /// With a thousand keys, or without what disturbs.
+    /// The value with 1,000 keys or, for the p99 row, without concurrent ticks.
     pub few: f64,
-    /// With all of them, or with what disturbs.
+    /// The value with all keys or, for the p99 row, with concurrent ticks.
     pub many: f64,
-    /// The second by the first.
+    /// `many` divided by `few`.
     pub ratio: f64,
-    /// What the ratio should be at most; for the disturbed p99, or the difference at most 12 ms.
+    /// Target upper bound for `ratio`. The p99 row also passes if the difference is at most 12 ms.
     pub at_most: Option<f64>,
-    /// Whether it is.
+    /// Whether the target is met, or `None` if the row has no target.
     pub met: Option<bool>,
 }
 
-/// What one side of the ratios came to.
+/// The measurements taken at one key count (few or many).
 struct Side {
     fsync: Option<Sample>,
     one: Sample,
     all: Sample,
-    /// CPU of all nodes for a key whose timer ran, in microseconds.
+    /// CPU time of all nodes per key whose timer fired, in microseconds.
     tick_us: Option<f64>,
 }
 
-/// Measures growth up to `keys` keys. `progress` is told what is under way.
+/// Runs the growth benchmark up to `keys` keys. `progress` is called with a description of each step.
 ///
 /// # Errors
-/// As [`crate::measure`].
+/// The same as for [`crate::measure`].
 pub async fn run(options: &Options, keys: u64, progress: impl Fn(&str)) -> Result<Growth, Error> {
     let target = Target::find(options).await?;
     progress("getting ready");
@@ -154,10 +153,10 @@ impl<'a> Bench<'a> {
         conclave::create_keys(self.wires, count, Some(expires_at)).await
     }
 
-    /// Commands to these keys, in an order in which neighbours are far from each other.
+    /// Builds the disable/enable workload for these keys, shuffled so that consecutive keys are stored far apart.
     fn lifecycle(&self, ids: &[String]) -> Lifecycle<'a> {
         let mut ids = ids.to_vec();
-        // Ids begin with the time and end at random.
+        // Key ids start with a timestamp and end with random digits, so sorting them reversed shuffles them.
         ids.sort_by_cached_key(|id| id.chars().rev().collect::<String>());
         Lifecycle::on(self.wires, ids)
     }
@@ -170,7 +169,7 @@ impl<'a> Bench<'a> {
         Ok(())
     }
 
-    /// Commands at as high a rate as 64 at a time reach.
+    /// Measures the workload at the highest rate that 64 concurrent commands reach.
     async fn busy(&self, lifecycle: &Lifecycle<'_>, span: Duration) -> Result<Sample, Error> {
         load::measure(lifecycle, Pace::InFlight(IN_FLIGHT), span, &self.target.pids).await
     }
@@ -190,7 +189,7 @@ impl<'a> Bench<'a> {
         Ok(Side { fsync, one: sides[0], all: sides[1], tick_us })
     }
 
-    /// Lets keys become due at the same moment, while nothing else happens.
+    /// Lets many keys expire at once on an idle cluster, and returns the CPU microseconds per key.
     async fn tick(&self, loaded_per_s: f64) -> Result<Option<f64>, Error> {
         let due = due_after_loading(loaded_per_s);
         let last = last_of(self.load(DUE_AT_ONCE, due).await?);
@@ -200,8 +199,8 @@ impl<'a> Bench<'a> {
         Ok(meter.end().cpu_s.map(|cpu_s| 1e6 * cpu_s / DUE_AT_ONCE as f64))
     }
 
-    /// The p99 of commands at half of what the cluster can do: in quiet, and while ticks work off what is
-    /// due.
+    /// Returns the p99 command latency at half the maximum throughput, first without ticks and then while ticks process
+    /// due keys.
     async fn disturbed(
         &self,
         lifecycle: &Lifecycle<'_>,
@@ -220,7 +219,7 @@ impl<'a> Bench<'a> {
         Ok((calm.p99_us, disturbed?.p99_us))
     }
 
-    /// Waits until the history of a key shows that a tick has come to it.
+    /// Waits until the key's history shows that a tick has processed its expiry.
     async fn wait_ticked(&self, key: &str) -> Result<(), Error> {
         let ticked = async {
             loop {
@@ -238,7 +237,7 @@ impl<'a> Bench<'a> {
     }
 }
 
-/// To which of keys that are due at the same instant a tick comes last.
+/// Returns the key that ticks process last among keys due at the same instant: the one with the highest id.
 fn last_of(ids: Vec<String>) -> String {
     ids.into_iter().max().unwrap_or_default()
 }
@@ -251,7 +250,7 @@ fn per_s(count: u64, begun: Instant) -> f64 {
     count as f64 / begun.elapsed().as_secs_f64().max(1e-9)
 }
 
-/// Late enough that all that are due then are made before, even at half the speed seen so far.
+/// Returns an expiry time late enough to create all the keys first, even at half the load rate seen so far.
 fn due_after_loading(loaded_per_s: f64) -> Timestamp {
     after(Duration::from_secs_f64(3.0 + 2.0 * DUE_AT_ONCE as f64 / loaded_per_s.max(1.0)))
 }
@@ -265,7 +264,7 @@ fn compare(few: &Side, many: &Side, all_over: Option<&Sample>) -> Vec<Grown> {
     let cpu = |sample: &Sample| {
         sample.cost.cpu_s.filter(|_| sample.calls > 0).map(|s| 1e6 * s / sample.calls as f64)
     };
-    // A latency as a multiple of the disk's in the same minute.
+    // Express the latency as a multiple of the fsync latency measured in the same minute.
     let in_syncs = |side: &Side| side.fsync.map(|fsync| side.one.median_us / fsync.median_us);
     let rows = [
         ("lifecycle_64_cpu", "us", cpu(&few.all).zip(cpu(&many.all)), Some(1.3)),
@@ -286,7 +285,7 @@ fn grown(name: &str, unit: &str, few: f64, many: f64, at_most: Option<f64>) -> G
     Grown { name: name.to_owned(), unit: unit.to_owned(), few, many, ratio, at_most, met }
 }
 
-/// At most thrice as long, or 12 ms longer, whichever is more.
+/// Builds the row for p99 latency during ticks, which may be 3 times or 12 ms higher, whichever is more.
 fn beside(name: &str, calm_us: f64, disturbed_us: f64) -> Grown {
     let row = grown(name, "us", calm_us, disturbed_us, Some(3.0));
     let met = disturbed_us <= (3.0 * calm_us).max(calm_us + PATIENCE_US);

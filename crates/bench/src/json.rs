@@ -1,4 +1,4 @@
-//! Calls with JSON, over the connections that gRPC uses too.
+//! Sends JSON requests over the same HTTP/2 connections as gRPC.
 
 use conclave_client::{Error, Reason};
 use http::HeaderValue;
@@ -8,7 +8,7 @@ use tonic::codegen::Bytes;
 use tonic::transport::Channel;
 use tower::{Service, ServiceExt};
 
-/// Sends a body and gives that of the answer.
+/// POSTs a JSON body and returns the response body.
 pub(crate) async fn post(
     mut channel: Channel,
     path: &str,

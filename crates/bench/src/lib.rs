@@ -1,13 +1,12 @@
-//! `conclave bench` and `conclave-bench`: what calls cost, as ratios to baselines that are measured beside them.
+//! `conclave bench` and `conclave-bench`: measure the cost of requests relative to baselines on the same machine.
 //!
-//! Absolute times say as much about the machine as about the program. So every round measures each
-//! subject and its baseline one after the other, several rounds are made, and what is reported is the
-//! median of the rounds and of their ratios. The baselines: *echo*, a call of the same server behind
-//! the same TLS, runtime and boundary that does nothing; *fsync*, a record appended to a file on the
-//! same disk; *cipher*, the bare AEAD call; *etcd*, three nodes on loopback, if its program is found;
-//! *OpenBao*, one node on loopback, likewise.
+//! Absolute times depend as much on the machine as on the program. Each round therefore measures every workload next to
+//! its baseline, and the report gives the medians of the values and ratios over several rounds. The baselines are
+//! *echo* (a no-op call to the same server, through the same TLS, runtime and request handling), *fsync* (a durable
+//! append on the same disk), *cipher* (the bare AEAD call) and, if installed, *etcd* (three nodes on loopback) and
+//! *OpenBao* (one or three nodes on loopback).
 //!
-//! Reading order: [`plan`] (what is measured, against what), [`rounds`], [`report`]; then the subjects.
+//! Reading order: [`plan`] (the measurements and their baselines), [`rounds`], [`report`], then the workloads.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 
@@ -38,23 +37,23 @@ use conclave_client::Error;
 use futures::future::LocalBoxFuture;
 use serde_json::{Value, json};
 
-/// How often everything is measured.
+/// Number of rounds. Every measurement is repeated once per round.
 pub const ROUNDS: usize = 5;
 
-/// What is to be measured, and where.
+/// Selects the cluster to benchmark and the measurements to run.
 #[derive(Debug)]
 pub struct Options {
-    /// Addresses of nodes, `HOST:PORT`; any of them leads to the others. Not needed with `dev`.
+    /// Node addresses, `HOST:PORT`. The other nodes are discovered from any of them. Not needed with `dev`.
     pub addrs: Vec<String>,
     /// Folder of a development cluster on this machine.
     pub dev: Option<PathBuf>,
-    /// Certificate of the cluster's authority. Not needed with `dev`.
+    /// File with the cluster's CA certificate. Not needed with `dev`.
     pub ca_cert: Option<PathBuf>,
-    /// The token to show. Not needed with `dev`.
+    /// File with the API token to authenticate with. Not needed with `dev`.
     pub token_file: Option<PathBuf>,
-    /// How long each subject is measured in each round.
+    /// How long each workload is measured in each round.
     pub span: Duration,
-    /// Names of rows; empty: all.
+    /// Names of the report rows to measure. Empty means all rows.
     pub only: Vec<String>,
 }
 

@@ -1,4 +1,4 @@
-//! Making calls, and how long they take.
+//! The load generator: issues calls and records their latencies.
 
 use std::cell::{Cell, RefCell};
 use std::future::Future;
@@ -11,57 +11,57 @@ use tokio::time::sleep;
 
 use crate::cpu::{Cost, Meter};
 
-/// Before each measurement calls are made that do not count: connections are opened, caches filled.
+/// Duration of the unmeasured warm-up before each measurement, which opens connections and fills caches.
 const WARM_UP: Duration = Duration::from_millis(250);
 
-/// Calls under way at most while calls start at fixed times. If there are as many, the next ones wait,
-/// and their waiting counts.
+/// Maximum concurrent calls in fixed-rate mode. Further calls wait for a free slot, and the wait counts towards their
+/// latency.
 pub const MOST_IN_FLIGHT: usize = 256;
 
-/// Precision of the latencies: three digits, up to a minute.
+/// Precision of the latency histogram: three significant digits, for values up to a minute.
 const DIGITS: u8 = 3;
 const LONGEST_NS: u64 = 60_000_000_000;
 
-/// What a measurement came to in one round.
+/// The result of one measurement in one round.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Sample {
-    /// Calls that were answered.
+    /// Number of completed calls.
     pub calls: u64,
-    /// In how many seconds.
+    /// Duration of the measurement in seconds.
     pub seconds: f64,
-    /// Half of them took at most so many microseconds …
+    /// Median latency in microseconds.
     pub median_us: f64,
-    /// … and 99 of 100 so many.
+    /// 99th percentile latency in microseconds.
     pub p99_us: f64,
-    /// How often all nodes synced their disks meanwhile, if they tell.
+    /// Total disk syncs on all nodes during the measurement, if the nodes report them.
     pub syncs: Option<u64>,
     pub(crate) cost: Cost,
 }
 
-/// When calls are made.
+/// How the load generator schedules calls.
 #[derive(Clone, Copy, Debug)]
 pub enum Pace {
-    /// So many at a time.
+    /// Closed loop: keep this many calls in flight.
     InFlight(usize),
-    /// So many a second, whatever becomes of them.
+    /// Open loop: start this many calls per second, regardless of when earlier calls complete.
     Rate(f64),
 }
 
-/// Something that can be called again and again. A slot has one call under way at a time.
+/// A workload that the load generator calls repeatedly. Each slot has at most one call in flight.
 pub trait Subject {
     /// Makes one call.
     ///
     /// # Errors
-    /// It was refused, or there was no answer.
+    /// The call failed or got no response.
     fn call(&self, slot: usize) -> impl Future<Output = Result<(), Error>>;
 
-    /// How often all nodes that are called have synced their disks so far, if they tell.
+    /// Returns the total disk syncs so far on all nodes under test, if they report them.
     fn syncs(&self) -> impl Future<Output = Option<u64>> {
         std::future::ready(None)
     }
 }
 
-/// Calls for `span`, after a short warm-up. The first failure ends it.
+/// Measures `subject` for `span` after a short warm-up. Stops at the first failed call.
 pub async fn measure(
     subject: &impl Subject,
     pace: Pace,
@@ -77,10 +77,10 @@ pub async fn measure(
     Ok(Sample { syncs, ..sample })
 }
 
-/// Calls until `work` is done. The first failure ends it.
+/// Measures `subject` until `work` completes, and returns both results.
 ///
 /// # Errors
-/// A call failed.
+/// A call failed. The first failure stops the measurement.
 pub async fn measure_beside<T>(
     subject: &impl Subject,
     pace: Pace,
@@ -96,7 +96,7 @@ pub async fn measure_beside<T>(
     Ok((timed.sample(Cost::default()), result))
 }
 
-/// Does nothing for `span`.
+/// Measures the resource use of the processes while no calls are made for `span`.
 pub(crate) async fn rest(span: Duration, pids: &[i32]) -> Sample {
     let meter = Meter::begin(pids);
     let begun = Instant::now();
@@ -104,7 +104,7 @@ pub(crate) async fn rest(span: Duration, pids: &[i32]) -> Sample {
     Timed::new(begun).sample(meter.end())
 }
 
-/// Calls `work` for `span` on a thread that may block.
+/// Measures repeated calls of `work` for `span`, on a thread that may block.
 pub(crate) async fn measure_blocking(
     mut work: impl FnMut() -> Result<(), Error> + Send + 'static,
     span: Duration,
@@ -125,7 +125,7 @@ pub(crate) async fn measure_blocking(
     Ok(timed.sample(meter.end()))
 }
 
-/// When no more calls are made.
+/// When the load generator stops: after a duration, or once a flag is set.
 #[derive(Clone, Copy)]
 enum End<'a> {
     After(Duration),
@@ -172,8 +172,8 @@ async fn drive(subject: &impl Subject, pace: Pace, end: End<'_>) -> Result<Timed
     Ok(timed)
 }
 
-/// When a call counts as begun: when it was due, if nobody had time for it then. The timer is
-/// exact to a millisecond only; what it adds is not the call's.
+/// Waits until `due`, and returns the start time for the call's latency. An overdue call starts at `due`, so queueing
+/// counts; otherwise it starts on wakeup, so the timer's millisecond error does not.
 async fn wait_for(due: Instant) -> Instant {
     match due.checked_duration_since(Instant::now()) {
         None => due,
@@ -226,7 +226,7 @@ mod tests {
         Error::new(Reason::KeyState, "no", "")
     }
 
-    /// Takes a millisecond; counts what runs at the same time.
+    /// A workload that takes a millisecond per call and tracks its peak concurrency.
     #[derive(Default)]
     struct Slow {
         now: Cell<usize>,
@@ -267,7 +267,7 @@ mod tests {
         assert_eq!(timed.sample(Cost::default()).calls, 100);
     }
 
-    /// Who cannot keep up shows it in the latency, not in a lower rate.
+    /// A workload that cannot keep up must show as higher latency, not as a lower rate (no coordinated omission).
     #[tokio::test]
     async fn waiting_for_a_free_slot_counts() {
         struct One(tokio::sync::Mutex<()>);

@@ -1,22 +1,22 @@
-//! On what it was measured.
+//! Describes the machine and the build that a benchmark ran on.
 
 use procfs::{CpuInfo, Current, Meminfo};
 use serde::{Deserialize, Serialize};
 
-/// A machine, as far as it matters for figures.
+/// The hardware and kernel of the machine that a benchmark ran on.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Machine {
-    /// Model of its processors.
+    /// CPU model name.
     pub cpu: String,
-    /// How many of them there are.
+    /// Number of CPU cores.
     pub cores: usize,
     /// Memory in MiB.
     pub memory_mib: u64,
-    /// Kernel and its release.
+    /// Kernel name and release.
     pub kernel: String,
 }
 
-/// This machine.
+/// Describes the local machine.
 pub(crate) fn this() -> Machine {
     let cpus = CpuInfo::current().ok();
     let model = cpus.as_ref().and_then(|cpus| cpus.model_name(0).map(str::to_owned));
@@ -30,7 +30,7 @@ pub(crate) fn this() -> Machine {
     }
 }
 
-/// The commit of this program, as its build has found it.
+/// Returns the Git commit that the build script recorded for this binary.
 pub(crate) fn commit() -> &'static str {
     env!("CONCLAVE_COMMIT")
 }

@@ -1,4 +1,4 @@
-//! `conclave-bench`: measures a cluster beside its baselines.
+//! `conclave-bench`: benchmarks a Conclave cluster against baselines.
 
 use std::io::{IsTerminal, Write, stderr, stdout};
 use std::path::PathBuf;
@@ -45,7 +45,7 @@ async fn main() -> ExitCode {
         Err(error) => Err(error),
     };
     let Err(error) = said else { return ExitCode::SUCCESS };
-    // If the stream is closed, nobody is reading.
+    // Ignore the error: if stderr is closed, there is nowhere to report it.
     let _ = writeln!(stderr(), "error[{}]: {}\nnext: {}", error.reason, error.message, error.next);
     ExitCode::from(match error.reason {
         Reason::InvalidArgument | Reason::LocalFile => 2,

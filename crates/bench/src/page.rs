@@ -1,18 +1,18 @@
-//! The part of `docs/performance.md` that a run writes.
+//! Generates the results section of `docs/performance.md` from a benchmark report.
 
 use std::fmt::Write;
 
 use crate::plan::{Aim, ROWS};
 use crate::report::{Report, Reported};
 
-/// Between these lines everything is written by a run.
+/// Marker lines that enclose the generated section of the page.
 const BEGIN: &str = "<!-- measured: begin -->";
 const END: &str = "<!-- measured: end -->";
 
-/// The page with a new measured part.
+/// Returns `page` with its generated section replaced by the results in `report`.
 ///
 /// # Errors
-/// The page does not have the two lines that enclose the part.
+/// The page lacks the two marker lines that enclose the section.
 pub fn renewed(page: &str, report: &Report) -> Result<String, String> {
     let cut = page
         .split_once(BEGIN)
@@ -21,7 +21,7 @@ pub fn renewed(page: &str, report: &Report) -> Result<String, String> {
     Ok(format!("{before}{BEGIN}\n{}{END}{after}", part(report)))
 }
 
-/// A figure with as many digits as mean something.
+/// Formats a value with two decimals below 10, one below 100, and none above.
 pub fn figure(value: f64) -> String {
     match value.abs() {
         large if large >= 1_000.0 => grouped(value.round() as u64),
@@ -31,7 +31,7 @@ pub fn figure(value: f64) -> String {
     }
 }
 
-/// What a figure should be, in words; "" if nothing is said.
+/// Formats the target of the named row, such as `<= 1.5`. Returns an empty string if the row has none.
 pub fn aim(name: &str) -> String {
     match ROWS.iter().find(|row| row.name == name).and_then(|row| row.aim) {
         Some(Aim::AtMost(most)) => format!("<= {most}"),
@@ -40,7 +40,7 @@ pub fn aim(name: &str) -> String {
     }
 }
 
-/// Whether a figure is what it should be; none if nothing is said or it has no baseline here.
+/// Returns whether a row meets its target, or `None` if it has no target or its baseline was not measured.
 pub fn is_met(reported: &Reported) -> Option<bool> {
     let row = ROWS.iter().find(|row| row.name == reported.name)?;
     let judged = if row.baseline.is_some() { reported.ratio? } else { reported.value };
@@ -94,7 +94,7 @@ fn rows(text: &mut String, report: &Report) -> std::fmt::Result {
     Ok(())
 }
 
-/// Calls a second beside echo: what each step costs.
+/// Renders a Mermaid bar chart of calls per second, for echo and the rows that use it as their baseline.
 fn chart(report: &Report) -> String {
     let bars: Vec<_> = report.rows.iter().filter(|row| row.unit == "1/s").collect();
     let bars: Vec<_> = bars

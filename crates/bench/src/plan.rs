@@ -1,31 +1,31 @@
-//! What is measured, under which name, and against what: the one place where that is decided.
+//! The benchmark plan: the single definition of all measurements, report rows, baselines and targets.
 
 use std::collections::BTreeSet;
 
 use conclave_client::{Error, Reason};
 use conclave_proto::v1::EchoDepth;
 
-/// Something that is done again and again for a while.
+/// A named workload and the load at which it is measured.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Measurement {
-    /// Its name in the report.
+    /// Name of the measurement in the report.
     pub name: &'static str,
     pub(crate) work: Work,
     pub(crate) load: Load,
 }
 
-/// What is done.
+/// The operation that a measurement repeats.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Work {
-    /// Echo of 64 bytes, with as much of an Encrypt as the depth says.
+    /// Echo of 64 bytes. The depth selects how many stages of an Encrypt request the server also runs.
     Echo(EchoDepth),
     /// Encrypt of 64 bytes.
     Encrypt(Where),
-    /// The same with JSON, at the leader.
+    /// Encrypt of 64 bytes as a JSON request to the leader.
     EncryptJson,
     /// Encrypt of 64 bytes by OpenBao.
     BaoEncrypt,
-    /// A value of 256 bytes stored by three nodes of OpenBao.
+    /// A write of 256 bytes to a three-node OpenBao cluster.
     BaoPut,
     /// A key is disabled, then enabled, and so on.
     Lifecycle,
@@ -35,76 +35,76 @@ pub(crate) enum Work {
     Fsync,
     /// 64 bytes encrypted in this process.
     Cipher,
-    /// Nothing: what the nodes need when nobody calls.
+    /// No requests: measures the nodes' idle resource use.
     Idle,
 }
 
-/// Which node is asked.
+/// Selects the node or nodes that receive the requests.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Where {
     /// The leader.
     Leader,
-    /// One that follows.
+    /// One of the followers.
     Follower,
-    /// All in turn.
+    /// All nodes, with the requests spread evenly.
     All,
 }
 
-/// How hard.
+/// The load level of a measurement.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Load {
-    /// So many calls at a time, each followed by the next.
+    /// Closed loop with this many concurrent calls.
     InFlight(usize),
-    /// Calls at fixed times, half as many as the named measurement reached in the same round.
+    /// Open loop at half the rate that the named measurement reached in the same round.
     HalfOf(&'static str),
 }
 
-/// A figure of the report.
+/// Defines a report row: a metric of one measurement, with an optional baseline and target.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Row {
-    /// Its name.
+    /// Name of the row, as shown in the report and accepted by `--only`.
     pub name: &'static str,
-    /// Name of its measurement.
+    /// Name of the measurement that the row's value comes from.
     pub of: &'static str,
     pub(crate) figure: Figure,
-    /// Name of the measurement that the same figure is compared with.
+    /// Name of the baseline measurement, whose value for the same metric the row is compared with.
     pub baseline: Option<&'static str>,
-    /// What it should be, as `docs/performance.md` states it; a ratio if there is a baseline.
+    /// The target stated in `docs/performance.md`. Applies to the ratio if the row has a baseline.
     pub aim: Option<Aim>,
 }
 
-/// What is looked at.
+/// The metric that a report row extracts from a measurement.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Figure {
-    /// Calls a second.
+    /// Calls per second.
     Rate,
-    /// Half of the calls took at most that long, in microseconds.
+    /// Median latency in microseconds.
     Median,
-    /// 99 of 100 calls took at most that long, in microseconds.
+    /// 99th percentile latency in microseconds.
     P99,
-    /// CPU time of all nodes for each call, in microseconds.
+    /// CPU time of all nodes per call, in microseconds.
     Cpu,
-    /// Calls for each second of CPU time of all nodes.
+    /// Calls per second of CPU time, summed over all nodes.
     PerCpuSecond,
-    /// CPU of the node that needs most, in percent of a core.
+    /// CPU use of the busiest node, in percent of one core.
     CpuPercent,
-    /// Memory of the node that has most, in MiB.
+    /// Resident memory of the largest node, in MiB.
     Memory,
-    /// Syncs of the disks of all nodes for each call.
+    /// Disk syncs per call, summed over all nodes.
     Syncs,
 }
 
-/// The side on which a figure is good.
+/// A performance target: an upper or lower bound on a metric.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Aim {
-    /// At most this.
+    /// The value must not exceed this bound.
     AtMost(f64),
-    /// At least this.
+    /// The value must not fall below this bound.
     AtLeast(f64),
 }
 
 impl Aim {
-    /// Whether a figure is good enough.
+    /// Returns whether `figure` meets the target.
     pub fn is_met(self, figure: f64) -> bool {
         match self {
             Aim::AtMost(most) => figure <= most,
@@ -123,7 +123,7 @@ const ETCD_ONE: &str = "etcd_put_1";
 const ETCD: &str = "etcd_put_64";
 const FSYNC: &str = "fsync";
 
-/// Everything that is measured, in the order of a round: what is compared stands close together.
+/// All measurements in the order that a round runs them. Each is placed close to its baseline.
 pub const MEASUREMENTS: [Measurement; 23] = [
     measure("idle", Work::Idle, 0),
     measure("cipher", Work::Cipher, 1),
@@ -150,7 +150,7 @@ pub const MEASUREMENTS: [Measurement; 23] = [
     measure(BAO_PUT, Work::BaoPut, 64),
 ];
 
-/// Every figure of the report.
+/// All rows of the report.
 pub const ROWS: [Row; 32] = [
     row("echo", ECHO, Figure::Rate),
     row("echo_authenticated", "echo_authenticated", Figure::Rate).beside(ECHO),
@@ -211,16 +211,16 @@ impl Row {
         Row { aim: Some(Aim::AtLeast(least)), ..self }
     }
 
-    /// The measurements that it needs, directly.
+    /// Returns the names of the row's own measurement and of its baseline.
     fn needs(&self) -> impl Iterator<Item = &'static str> + use<> {
         [Some(self.of), self.baseline].into_iter().flatten()
     }
 }
 
-/// What has to be measured for the rows of these names; all rows, if there is no name.
+/// Returns the measurements needed for the rows named in `only`, or for all rows if `only` is empty.
 ///
 /// # Errors
-/// `INVALID_ARGUMENT` for a name that no row has.
+/// `INVALID_ARGUMENT` if a name matches no row.
 pub(crate) fn chosen(only: &[String]) -> Result<Vec<Measurement>, Error> {
     let known = |name: &String| ROWS.iter().any(|row| row.name == name.as_str());
     if let Some(unknown) = only.iter().find(|name| !known(name)) {
@@ -262,7 +262,7 @@ mod tests {
         assert_eq!(names(&[]).len(), MEASUREMENTS.len(), "nothing is measured in vain");
     }
 
-    /// What half of something is, is known only after it.
+    /// A half-rate measurement needs the result of the full-rate one, so it must run later.
     #[test]
     fn a_half_comes_after_its_whole() {
         for (place, measurement) in MEASUREMENTS.iter().enumerate() {

@@ -1,4 +1,4 @@
-//! What a run came to.
+//! The benchmark report: the raw results of each round and their medians.
 
 use std::collections::BTreeMap;
 
@@ -8,61 +8,61 @@ use crate::load::Sample;
 use crate::machine::Machine;
 use crate::plan::{Figure, MEASUREMENTS, ROWS, Row};
 
-/// What all measurements of one round came to, by name.
+/// The samples of one round, by measurement name.
 pub(crate) type Round = BTreeMap<&'static str, Sample>;
 
-/// A report, as `--json` writes it.
+/// The benchmark report, as `--json` writes it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Report {
-    /// Where it was measured.
+    /// The machine that the benchmark ran on.
     pub machine: Machine,
-    /// Commit of the program, or "unknown".
+    /// Git commit that the benchmark was built from, or "unknown".
     pub commit: String,
-    /// All that was measured.
+    /// The raw measurements of each round.
     pub rounds: Vec<Vec<Measured>>,
-    /// The figures: medians of the rounds.
+    /// The summary rows, each with the median over all rounds.
     pub rows: Vec<Reported>,
 }
 
-/// One measurement in one round.
+/// The result of one measurement in one round.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Measured {
-    /// Its name.
+    /// Name of the measurement.
     pub name: String,
-    /// Calls that were made.
+    /// Number of completed calls.
     pub calls: u64,
-    /// In how many seconds.
+    /// Duration of the measurement in seconds.
     pub seconds: f64,
-    /// Latency that half of them stayed within, in microseconds.
+    /// Median latency in microseconds.
     pub median_us: f64,
-    /// Latency that 99 of 100 stayed within, in microseconds.
+    /// 99th percentile latency in microseconds.
     pub p99_us: f64,
-    /// How often all nodes synced their disks; null if they do not tell.
+    /// Total disk syncs on all nodes; null if the nodes do not report them.
     pub syncs: Option<u64>,
-    /// CPU time of all nodes, in seconds; null if they do not run here.
+    /// Total CPU time of all nodes in seconds; null if they run on another machine.
     pub cpu_s: Option<f64>,
-    /// CPU time of the node that needed most.
+    /// CPU time of the busiest node, in seconds.
     pub most_cpu_s: Option<f64>,
-    /// Resident memory of the node that had most, in bytes.
+    /// Resident memory of the largest node, in bytes.
     pub most_memory: Option<u64>,
-    /// Share of the machine's CPU time that nobody needed, in percent.
+    /// Percentage of the machine's CPU time that was idle.
     pub idle_percent: Option<f64>,
 }
 
-/// One figure.
+/// One summary row of the report: a metric's median over all rounds, compared with its baseline.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Reported {
-    /// Its name.
+    /// Name of the row.
     pub name: String,
-    /// The median of the rounds.
+    /// The metric's median over all rounds.
     pub value: f64,
-    /// "1/s", "us", "1/cpu-s", "%", "MiB" or "syncs".
+    /// Unit of `value`: "1/s", "us", "1/cpu-s", "%", "MiB" or "syncs".
     pub unit: String,
-    /// The measurement that it is compared with.
+    /// Name of the baseline measurement, if the row has one.
     pub baseline: Option<String>,
-    /// The median of the ratios of the rounds: this figure by that of the baseline.
+    /// Median over all rounds of the metric divided by the baseline's value in the same round.
     pub ratio: Option<f64>,
-    /// CPU time of all nodes for each call, in microseconds.
+    /// CPU time of all nodes per call, in microseconds.
     pub cpu_us_per_call: Option<f64>,
     /// How idle the machine was meanwhile, in percent.
     pub idle_percent: Option<f64>,
@@ -78,7 +78,7 @@ impl Report {
         }
     }
 
-    /// The figure of this name.
+    /// Returns the summary row with this name.
     pub fn row(&self, name: &str) -> Option<&Reported> {
         self.rows.iter().find(|row| row.name == name)
     }
@@ -106,7 +106,7 @@ fn measured(name: &str, sample: &Sample) -> Measured {
     }
 }
 
-/// None for what was not measured.
+/// Summarizes a row over all rounds. Returns `None` if its metric was not measured.
 fn reported(row: &Row, rounds: &[Round]) -> Option<Reported> {
     let figure = |round: &Round, name: &str| row.figure.of(round.get(name)?);
     let median_of = |of: &dyn Fn(&Round) -> Option<f64>| median(rounds.iter().filter_map(of));
@@ -136,7 +136,7 @@ pub(crate) fn median(values: impl IntoIterator<Item = f64>) -> Option<f64> {
 }
 
 impl Sample {
-    /// Calls a second.
+    /// Returns the calls per second.
     pub(crate) fn rate(&self) -> f64 {
         self.calls as f64 / self.seconds
     }
@@ -184,7 +184,7 @@ mod tests {
         Report::new(Machine::default(), "0123456789ab", rounds)
     }
 
-    /// Three rounds, of which the second had a bad minute.
+    /// Returns three sample rounds, the second of which ran while the machine was slow.
     fn rounds() -> Vec<Round> {
         let round = |slow: u64| {
             let slower = slow as f64;

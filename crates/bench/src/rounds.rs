@@ -1,5 +1,5 @@
-//! The rounds: everything is measured once, then once again, and so on, so that a bad minute of the
-//! machine strikes a subject and its baseline alike.
+//! Runs all measurements in repeated rounds, so that a temporary slowdown of the machine affects a workload and its
+//! baseline alike.
 
 use std::time::Duration;
 
@@ -16,10 +16,10 @@ use crate::report::{Report, Round};
 use crate::target::Target;
 use crate::{ROUNDS, machine};
 
-/// Only what `Bench::can` says yes to is measured.
+/// `expect` message: only measurements for which `Bench::can` returned true are run.
 const POSSIBLE: &str = "it was found to be possible";
 
-/// What is measured, and everything that is needed for it.
+/// The cluster under test, and the workloads and baseline servers prepared for a run.
 struct Bench<'a> {
     target: &'a Target,
     wires: &'a Wires,
@@ -29,8 +29,8 @@ struct Bench<'a> {
     bao_cluster: Option<Bao>,
 }
 
-/// Measures all rounds. What cannot be measured here (no etcd, no follower, no development node) is
-/// left out, and its figures with it.
+/// Runs all rounds. Measurements that are impossible here (no etcd, no follower, no development node) are skipped,
+/// along with their report rows.
 pub(crate) async fn run(
     target: &Target,
     measured: &[Measurement],

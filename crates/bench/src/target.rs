@@ -1,4 +1,4 @@
-//! Where the cluster is, which node leads it, and how one gets in.
+//! Locates the cluster under test: its node addresses, its leader and the credentials to use.
 
 use std::path::{Path, PathBuf};
 
@@ -8,7 +8,7 @@ use serde::Deserialize;
 
 use crate::Options;
 
-/// A cluster that is measured.
+/// The cluster under test: its leader, followers and credentials.
 #[derive(Debug)]
 pub struct Target {
     pub(crate) leader: String,
@@ -19,11 +19,11 @@ pub struct Target {
     pub(crate) pids: Vec<i32>,
     /// A folder on the disk of the nodes, if they run on this machine.
     pub(crate) disk: Option<PathBuf>,
-    /// A client that knows all nodes.
+    /// A client configured with the given node addresses.
     pub client: Client,
 }
 
-/// What `conclave dev` writes down, as far as it is needed here.
+/// The fields that the benchmark needs from the `dev.json` file written by `conclave dev`.
 #[derive(Deserialize)]
 struct Dev {
     nodes: Vec<DevNode>,
@@ -38,10 +38,10 @@ struct DevNode {
 }
 
 impl Target {
-    /// Asks the cluster who leads.
+    /// Connects to the cluster and finds its leader and followers.
     ///
     /// # Errors
-    /// It cannot be reached, or nobody leads it.
+    /// A required file is missing, or the cluster is unreachable or has no leader.
     pub async fn find(options: &Options) -> Result<Target, Error> {
         match &options.dev {
             Some(folder) => {

@@ -1,4 +1,4 @@
-//! Reports as tables, for people.
+//! Formats benchmark reports as plain-text tables.
 
 use comfy_table::{Table, presets};
 
@@ -8,7 +8,7 @@ use crate::machine::Machine;
 use crate::page::{aim, figure, is_met};
 use crate::report::Report;
 
-/// What a run came to.
+/// Formats a benchmark report as a table of medians.
 pub fn of_report(report: &Report) -> String {
     let some = |value: Option<f64>| value.map(figure).unwrap_or_default();
     let rows = report.rows.iter().map(|row| {
@@ -28,7 +28,7 @@ pub fn of_report(report: &Report) -> String {
     format!("{head}; medians of {ROUNDS} rounds\n\n{}", table(header, rows))
 }
 
-/// What many keys came to.
+/// Formats a growth report as a table that compares few keys with many.
 pub fn of_growth(growth: &Growth) -> String {
     let rows = growth.rows.iter().map(|row| {
         let aim = row.at_most.map_or_else(String::new, |most| format!("<= {most}"));

@@ -1,4 +1,4 @@
-//! `conclave-bench` on a cluster for development: figures of everything that was asked for.
+//! Runs `conclave-bench` against a development cluster, and checks that every requested row is reported.
 
 use std::fs;
 use std::path::Path;
@@ -10,12 +10,12 @@ use serde_json::Value;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_conclave-bench");
 
-/// Runs the program in a directory.
+/// Runs `conclave-bench` with `here` as its working directory.
 fn bench(here: &Path, arguments: &[&str]) -> Result<Output> {
     Ok(Command::new(PROGRAM).current_dir(here).args(arguments).output()?)
 }
 
-/// It says what is wrong, and that the command line is.
+/// Asserts that the program exits with status 2 (usage error) and prints `reason` to stderr.
 fn refused(here: &Path, arguments: &[&str], reason: &str) -> Result<()> {
     let out = bench(here, arguments)?;
     let said = String::from_utf8_lossy(&out.stderr).into_owned();
@@ -26,7 +26,7 @@ fn refused(here: &Path, arguments: &[&str], reason: &str) -> Result<()> {
 fn a_run_reports_all_rounds_and_compares_within_them() -> Result<()> {
     let work = tempfile::tempdir()?;
     let here = work.path();
-    // The program that ships lies beside this one.
+    // The `conclave` binary is in the same directory as `conclave-bench`.
     let binary = Binary::new(Path::new(PROGRAM).with_file_name("conclave"))?;
     let mut dev = Dev::start(&binary, &here.join("d"))?;
 
@@ -58,7 +58,7 @@ fn a_run_reports_all_rounds_and_compares_within_them() -> Result<()> {
     };
     let cpu = row("encrypt_leader_64_cpu");
     ensure(cpu["baseline"] == "echo" && cpu["unit"] == "us", || report.to_string())?;
-    // Encrypt does all that echo does, and more.
+    // Encrypt does everything that echo does and more, so its CPU ratio must exceed 1.
     ensure(cpu["ratio"].as_f64() > Some(1.0), || report.to_string())?;
     ensure(row("idle_memory")["value"].as_f64() > Some(1.0), || report.to_string())?;
 

@@ -1,9 +1,9 @@
-//! What to do next, in the words of the command line.
+//! Translates the next-step advice in errors into command-line terms.
 //!
-//! Nodes and the SDK name what they mean in backticks, as programs know it: a call (`EnableKey`) or a setting (`timeout`).
-//! Here the command or the option stands in its place.
+//! Nodes and the SDK put API names in backticks: a call (`EnableKey`) or a setting (`timeout`). This module replaces
+//! each name with the equivalent command or option.
 
-/// Names of the API, each with the command or the option that does the same.
+/// API names, each with the equivalent command or option.
 const WORDS: [(&str, &str); 45] = [
     ("AcceptApprovers", "conclave policy accept SCOPE NAME"),
     ("AcceptTime", "conclave operator accept-time"),
@@ -52,7 +52,7 @@ const WORDS: [(&str, &str); 45] = [
     ("usage_limit", "conclave key policy KEY --max-uses N"),
 ];
 
-/// An advice of a node or of the SDK, for people at a command line.
+/// Replaces the API names in advice from a node or the SDK with the equivalent commands and options.
 pub fn worded(advice: &str) -> String {
     let mut parts = advice.split('`');
     let mut text = parts.next().unwrap_or_default().to_owned();

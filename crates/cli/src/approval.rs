@@ -1,4 +1,4 @@
-//! `conclave approval …`: what waits for others.
+//! `conclave approval …`: commands that are waiting for approval by other principals.
 
 mod bundle;
 
@@ -85,7 +85,7 @@ pub struct ListArgs {
     state: Option<String>,
 }
 
-/// The command of a request to use a key. It happens when whoever has asked repeats the call.
+/// Command name of an approval request for a key use. Once approved, the requester must repeat the call.
 const USE: &str = "UseKey";
 
 /// What a verb is about.
@@ -100,7 +100,7 @@ pub(crate) async fn run(verb: ApprovalVerb, globals: &Globals) -> Outcome {
     let decide = |arg: IdArg| v1::DecideRequest { request_id: globals.request_id(), id: arg.id };
     let is_approved = matches!(verb, ApprovalVerb::Approve(_));
     let answer = match verb {
-        // Alone needs no node.
+        // The only verb that works without a cluster.
         ApprovalVerb::Verify(args) => return bundle::verify(&args.bundle, &args.trust),
         ApprovalVerb::List(args) => {
             let state = args.state.unwrap_or_default();
@@ -147,7 +147,7 @@ pub(crate) async fn run(verb: ApprovalVerb, globals: &Globals) -> Outcome {
     Ok(Answer::new(json, detailed_text(&approval)).with_code(code))
 }
 
-/// Whether a request is to decrypt this file.
+/// Fails unless the approval request is for decrypting the file at `path`.
 async fn check_ciphertext(approval: &v1::Approval, path: &Path) -> Result<(), Failure> {
     let statement = bundle::statement(approval).ok_or_else(bundle::unsaid)?;
     let purpose = Purpose::decrypt(&crypto::envelope_of(path).await?);
@@ -161,7 +161,7 @@ async fn check_ciphertext(approval: &v1::Approval, path: &Path) -> Result<(), Fa
     }
 }
 
-/// What a command on a key or an instance would have printed. Nothing is said of what the caller may not see.
+/// Returns the key or instance `target` as JSON, as the approved command would have. Null if it cannot be read.
 async fn outcome(target: &str, client: &Client) -> Value {
     let shown = match target.split_once(':') {
         Some(("key", id)) => client.get_key(id).await.map(|answer| key::answer_json(&answer)),
@@ -173,7 +173,7 @@ async fn outcome(target: &str, client: &Client) -> Value {
     shown.unwrap_or(Value::Null)
 }
 
-/// Approves a request. On a terminal it first shows the request and asks.
+/// Approves a request. On a terminal, first shows the request and asks for confirmation.
 async fn approve(args: ApproveArgs, globals: &Globals) -> Result<v1::ApprovalAnswer, Failure> {
     let ApproveArgs { id, sign_key, yes } = args;
     let client = globals.client()?;
@@ -193,7 +193,7 @@ async fn approve(args: ApproveArgs, globals: &Globals) -> Result<v1::ApprovalAns
     Ok(client.approve(v1::ApproveRequest { request_id, id, signature }).await?)
 }
 
-/// Signs what a request asks for, as it is now.
+/// Fetches approval request `id`, asks for confirmation, and signs its statement with the private key in `key`.
 async fn sign(
     client: &Client,
     id: &str,
@@ -218,7 +218,7 @@ async fn sign(
     Ok(v1::Signature { key: signing::public_half(&pair), signature })
 }
 
-/// What a command that now waits ends with. `None`: the error is another one, or nothing more is known.
+/// Returns the output for a command that needs approval. `None` for other errors, or if the lookup fails.
 pub(crate) async fn waiting(error: &Error, globals: &Globals) -> Option<Answer> {
     if error.reason != Reason::ApprovalRequired {
         return None;
@@ -226,7 +226,7 @@ pub(crate) async fn waiting(error: &Error, globals: &Globals) -> Option<Answer> 
     show_waiting(error.metadata.get("approval")?, globals).await.ok()
 }
 
-/// A command that now waits, and what the next person does.
+/// Shows the pending approval request `id` and the command that the next approver must run.
 pub(crate) async fn show_waiting(id: &str, globals: &Globals) -> Outcome {
     let approval = globals.client()?.get_approval(id).await?.approval.unwrap_or_default();
     if globals.reason.as_deref().is_some_and(|given| given.trim() != approval.reason) {
@@ -297,7 +297,7 @@ fn detailed_text(approval: &v1::Approval) -> String {
 
 fn text(approval: &v1::Approval) -> String {
     let agreed = approval.agreements.iter().map(|agreement| agreement.principal.as_str());
-    // Where signatures are asked for, whoever has requested it must sign like everybody else.
+    // If the policy requires signatures, the requester counts only after signing like any other approver.
     let requester = (!approval.signed).then_some(approval.requested_by.as_str());
     let agreed: Vec<_> = requester.into_iter().chain(agreed).collect();
     let note = if votes(approval) < agreed.len() { " (not all of them count)" } else { "" };
@@ -334,7 +334,7 @@ fn text(approval: &v1::Approval) -> String {
     ])
 }
 
-/// How many of those who have agreed count. A node says so only for an open request.
+/// Returns the number of approvals that count. Only open requests report this; otherwise all are counted.
 fn votes(approval: &v1::Approval) -> usize {
     let given = approval.agreements.len() + usize::from(!approval.signed);
     approval.missing.map_or(given, |missing| approval.needed.saturating_sub(missing) as usize)

@@ -1,4 +1,4 @@
-//! `conclave policy …`: who must agree to what.
+//! `conclave policy …`: approval policies, which define who must approve which actions.
 
 mod acceptance;
 
@@ -96,7 +96,7 @@ async fn list(client: &Client) -> Outcome {
     let mut request = v1::ListKeyApprovalPoliciesRequest { limit: 1_000, cursor: String::new() };
     loop {
         let page = match client.list_key_approval_policies(request.clone()).await {
-            // A node of an earlier release cannot list them.
+            // Nodes of earlier releases cannot list the policies of keys.
             Err(error) if error.code_name() == "UNIMPLEMENTED" => break,
             page => page?,
         };

@@ -1,4 +1,4 @@
-//! `conclave audit …`: who did what.
+//! `conclave audit …`: lists, follows, exports and verifies the audit logs.
 
 mod export;
 mod tail;
@@ -19,7 +19,7 @@ use crate::output::{self, Answer, Outcome};
 use crate::table;
 use crate::values::{parse_seconds, parse_time, text_json, time_json, time_text};
 
-/// The most that a node gives at once.
+/// Maximum number of audit records that a node returns in one response.
 const PAGE: usize = 1_000;
 
 /// Verbs of `audit`.
@@ -66,7 +66,7 @@ struct Filter {
 }
 
 impl AuditVerb {
-    /// Whether it goes on until somebody ends it.
+    /// Whether the command runs until it is interrupted (`audit tail --follow`).
     pub(crate) fn goes_on(&self) -> bool {
         matches!(self, AuditVerb::Tail(args) if args.follow)
     }
@@ -97,7 +97,7 @@ pub struct ListArgs {
     limit: usize,
 }
 
-/// A time, or so long ago.
+/// The start of a time range: an absolute time, or a number of seconds ago.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Since {
     Ago(u64),
@@ -129,7 +129,7 @@ impl Since {
 pub(crate) async fn run(verb: AuditVerb, globals: &Globals, offline: Offline) -> Outcome {
     match verb {
         AuditVerb::Verify(VerifyArgs { folder, anchors }) => {
-            // Exit code 1 says that records are missing, not that there is no such folder.
+            // Exit code 1 means a broken audit log, so a missing folder is reported as a usage error instead.
             let done = offline(Work::VerifyAudit { folder, anchors }).await;
             let (json, text) = done.map_err(|error| Failure::usage(error.message, error.next))?;
             let code = if json["ok"] == true { exit::DONE } else { exit::REFUSED };
@@ -161,7 +161,7 @@ async fn list(args: ListArgs, globals: &Globals) -> Outcome {
         let back_to = page.looked_back_to.unwrap_or(from);
         let is_all = (back_to.seconds, back_to.nanos) <= (from.seconds, from.nanos);
         if is_all || records.len() >= args.limit || request.before == Some(back_to) {
-            // Of no interest if it is longer ago than was asked for.
+            // Report the retention limit only if it falls within the requested time range.
             break (back_to, page.kept_since.filter(|kept| kept.seconds > from.seconds));
         }
         request.before = Some(back_to);
@@ -181,7 +181,7 @@ async fn list(args: ListArgs, globals: &Globals) -> Outcome {
     Ok(Answer::new(json, text(&records, &back_to, kept_since.as_ref(), &missing)))
 }
 
-/// Records that were left out because they are damaged.
+/// Warns that damaged audit records on `nodes` were omitted from the output.
 fn warn_damaged(nodes: &[u32]) {
     if !nodes.is_empty() {
         let nodes = nodes_text(nodes);
@@ -191,7 +191,7 @@ fn warn_damaged(nodes: &[u32]) {
     }
 }
 
-/// A record as `audit tail` prints it for programs, and as it is sent elsewhere.
+/// Returns the JSON form of an audit record, used by `audit tail -o json` and for export to other systems.
 pub fn record_json(record: &v1::AuditRecord) -> Value {
     let of_a_use = record.node != 0;
     json!({
@@ -256,7 +256,7 @@ fn text(
     text
 }
 
-/// Time, principal, action, what it was about, outcome, node and source.
+/// Returns the table cells of an audit record: time, principal, action, subject, outcome, node and source.
 fn line(record: &v1::AuditRecord) -> [String; 7] {
     let mut outcome = match record.reason.as_str() {
         "" => verdict(record).to_owned(),

@@ -1,4 +1,4 @@
-//! A certificate in a file.
+//! Reads X.509 certificates from PEM files.
 
 use std::path::Path;
 
@@ -9,15 +9,15 @@ use x509_parser::pem::Pem;
 use crate::failure::Failure;
 use crate::files;
 
-/// What a verb needs of a certificate.
+/// The properties of an X.509 certificate that the CLI commands need.
 pub(crate) struct Certificate {
     /// SHA-256 of its DER form.
     pub(crate) sha256: Vec<u8>,
     /// SHA-256 of its public key.
     pub(crate) key_sha256: Vec<u8>,
-    /// When it expires, in seconds since 1970.
+    /// Expiry time, in seconds since the Unix epoch.
     pub(crate) ends_s: i64,
-    /// Whom it names, such as `conclave://prod/node/3`.
+    /// The URI subject alternative names, such as `conclave://prod/node/3`.
     pub(crate) names: Vec<String>,
 }
 

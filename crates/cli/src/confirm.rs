@@ -1,10 +1,10 @@
-//! The question before a command that takes something away.
+//! The confirmation prompt shown before a destructive command.
 
 use crate::failure::Failure;
 use crate::output;
 use crate::prompt;
 
-/// What must be known to ask.
+/// A confirmation prompt for one command, which `--yes` skips.
 pub(crate) struct Question<'a> {
     /// `--yes` was given.
     pub(crate) yes: bool,
@@ -13,13 +13,12 @@ pub(crate) struct Question<'a> {
 }
 
 impl Question<'_> {
-    /// Fails unless `--yes` was given or a terminal is there to ask. Called before anything is
-    /// sent.
+    /// Fails unless `--yes` was given or a terminal is available for the prompt. Call before sending any request.
     pub(crate) fn must_be_answerable(&self) -> Result<(), Failure> {
         self.answerable(output::can_ask())
     }
 
-    /// Shows `impact` and asks, unless `--yes` was given.
+    /// Shows `impact` and asks the user to confirm, unless `--yes` was given.
     pub(crate) async fn ask(&self, impact: &str) -> Result<(), Failure> {
         if self.yes {
             return Ok(());

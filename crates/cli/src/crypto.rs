@@ -26,14 +26,14 @@ use crate::failure::Failure;
 use crate::files::{Existing, OutFile};
 use crate::output;
 
-/// Where a result of bytes goes.
+/// The destination of a command's raw output: a file or stdout.
 enum Target {
     File(OutFile),
     Stdout,
 }
 
 impl Target {
-    /// Opens the file, if one is named. Done before the call to the cluster, so that its result can be saved.
+    /// Opens the output file, if any. Call before the request, so that a bad path fails before there is a result.
     fn open(path: Option<&std::path::Path>) -> Result<Self, Failure> {
         Ok(match path {
             Some(path) => Target::File(OutFile::create(path, Existing::Replace)?),
@@ -41,7 +41,7 @@ impl Target {
         })
     }
 
-    /// What a thread writes to.
+    /// Returns a writer to the destination that can be moved to another thread.
     fn writer(&self) -> Result<Box<dyn Write + Send>, Failure> {
         Ok(match self {
             Target::File(file) => Box::new(file.handle()?),
@@ -61,7 +61,7 @@ impl Target {
         self.finish()
     }
 
-    /// Gives a file its name.
+    /// Syncs the temporary file and renames it to its final path. Does nothing for stdout.
     fn finish(self) -> Result<(), Failure> {
         if let Target::File(file) = self {
             file.finish(Existing::Replace)?;

@@ -2,15 +2,15 @@
 
 use conclave_client::Error;
 
-/// Done.
+/// The command succeeded.
 pub const DONE: u8 = 0;
 /// Refused or failed; nothing was changed.
 pub const REFUSED: u8 = 1;
 /// Wrong usage or configuration; nothing was sent.
 pub const USAGE: u8 = 2;
-/// Sealed, no quorum, unreachable, deadline over, or outcome unknown.
+/// Sealed, no quorum, unreachable, deadline exceeded, or outcome unknown.
 pub const UNAVAILABLE: u8 = 3;
-/// Others must agree first.
+/// The command is waiting for approval by other principals.
 pub const WAITING: u8 = 4;
 /// Ctrl-C or SIGTERM.
 pub const INTERRUPTED: u8 = 130;

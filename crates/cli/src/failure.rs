@@ -1,4 +1,4 @@
-//! Why a verb did not do what was asked.
+//! The error type of CLI commands.
 
 use std::path::Path;
 
@@ -6,22 +6,22 @@ use conclave_client::{Error, Reason};
 
 use crate::exit;
 
-/// An error and whose fault it is.
+/// The error of a CLI command, classified as wrong usage or a failed operation.
 #[derive(Debug)]
 pub(crate) enum Failure {
     /// Wrong usage or configuration, found before anything was sent.
     Usage(Box<Error>),
-    /// A call, or a local file, failed.
+    /// An API call or a local file operation failed.
     Call(Box<Error>),
 }
 
 impl Failure {
-    /// Wrong usage: what is wrong, and how to correct it.
+    /// Creates a usage error: `message` says what is wrong, `next` how to correct it.
     pub(crate) fn usage(message: impl Into<String>, next: impl Into<Box<str>>) -> Self {
         Failure::Usage(Box::new(Error::new(Reason::InvalidArgument, message, next)))
     }
 
-    /// A local file that cannot be used.
+    /// Creates the error for a failed local file operation; `what` is a participle such as "read" or "written".
     pub(crate) fn file(path: &Path, what: &str, why: &dyn std::fmt::Display) -> Self {
         Error::new(
             Reason::LocalFile,

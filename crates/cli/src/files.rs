@@ -1,4 +1,4 @@
-//! Files that a verb writes: whole or not at all, and readable by their owner alone.
+//! Output files of CLI commands: written atomically and readable only by their owner.
 
 use std::fs::File;
 use std::io::Write;
@@ -8,8 +8,8 @@ use tempfile::NamedTempFile;
 
 use crate::failure::Failure;
 
-/// A file that is being written under a temporary name beside its own, mode 0600. Dropped before
-/// [`OutFile::finish`], it leaves nothing.
+/// An output file, written under a temporary name in the target directory with mode 0600. If dropped before
+/// [`OutFile::finish`], the temporary file is removed.
 pub(crate) struct OutFile {
     temporary: NamedTempFile,
     target: PathBuf,
@@ -18,14 +18,14 @@ pub(crate) struct OutFile {
 /// Whether an existing file may be replaced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Existing {
-    /// Replaced by the rename.
+    /// Replace an existing file atomically.
     Replace,
-    /// Refused.
+    /// Fail if the file exists.
     Keep,
 }
 
 impl OutFile {
-    /// Opens the temporary file, which shows that the directory can be written.
+    /// Creates the temporary file, which also checks that the directory is writable.
     pub(crate) fn create(target: &Path, existing: Existing) -> Result<Self, Failure> {
         match std::fs::metadata(target) {
             Ok(found) if !found.is_file() => {
@@ -45,7 +45,7 @@ impl OutFile {
         Ok(OutFile { temporary, target: target.to_owned() })
     }
 
-    /// Where it lies until it has its name.
+    /// Returns the path of the temporary file.
     pub(crate) fn path(&self) -> &Path {
         self.temporary.path()
     }
@@ -64,8 +64,8 @@ impl OutFile {
             .map_err(|error| Failure::file(&self.target, "written", &error))
     }
 
-    /// Makes the content durable and gives it its name. With [`Existing::Keep`], fails if the name
-    /// has been taken meanwhile.
+    /// Syncs the file and renames it to its final path. With [`Existing::Keep`], fails if that path has been created in
+    /// the meantime.
     pub(crate) fn finish(self, existing: Existing) -> Result<PathBuf, Failure> {
         let OutFile { temporary, target } = self;
         let failed = |error: &dyn std::fmt::Display| Failure::file(&target, "written", error);
@@ -84,7 +84,7 @@ impl OutFile {
     }
 }
 
-/// Makes a directory for secrets, mode 0700, if there is none.
+/// Creates a directory for secrets with mode 0700, unless it already exists.
 pub(crate) fn make_private_dir(path: &Path) -> Result<(), Failure> {
     use std::os::unix::fs::DirBuilderExt;
     std::fs::DirBuilder::new()
@@ -94,7 +94,7 @@ pub(crate) fn make_private_dir(path: &Path) -> Result<(), Failure> {
         .map_err(|error| Failure::file(path, "created", &error))
 }
 
-/// A whole file.
+/// Reads a whole file.
 pub(crate) fn read(path: &Path) -> Result<Vec<u8>, Failure> {
     std::fs::read(path).map_err(|error| Failure::file(path, "read", &error))
 }

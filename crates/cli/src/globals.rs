@@ -1,4 +1,4 @@
-//! Flags that every verb has, each with its environment variable. A flag wins over its variable.
+//! Global options shared by all commands. A flag takes precedence over its environment variable.
 
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
@@ -11,7 +11,7 @@ use crate::failure::Failure;
 use crate::output;
 use crate::values::parse_duration;
 
-/// Where a node listens by default.
+/// The default API address of a node.
 const DEFAULT_ADDR: &str = "127.0.0.1:7400";
 
 /// The form of results.
@@ -127,46 +127,46 @@ pub struct Globals {
 }
 
 impl Globals {
-    /// Whether results are JSON.
+    /// Whether the output format is JSON.
     pub(crate) fn json(&self) -> bool {
         self.output == Format::Json
     }
 
-    /// The request id for a mutation; empty: the client makes one.
+    /// Returns the request id (idempotency key) for a mutation. If it is empty, the client generates one.
     pub(crate) fn request_id(&self) -> String {
         self.request_id.map(|id| id.to_string()).unwrap_or_default()
     }
 
-    /// The request id, with the newest log index that the client knew before it first sent that id.
+    /// Returns `id` with the newest log index that the client had seen before first sending it, as a retry needs.
     pub(crate) fn sent(&self, id: RequestId) -> RequestId {
         let seen_index = self.made.get().and_then(Client::first_index);
         RequestId { seen_index: id.seen_index.or(seen_index), ..id }
     }
 
-    /// The addresses that were given, or the default one.
+    /// Returns the configured node addresses, or the default address if there are none.
     pub(crate) fn addrs(&self) -> Vec<String> {
         let given = self.addr.iter().map(|addr| addr.trim().to_owned());
         let given: Vec<_> = given.filter(|addr| !addr.is_empty()).collect();
         if given.is_empty() { vec![DEFAULT_ADDR.to_owned()] } else { given }
     }
 
-    /// A client as the flags describe it.
+    /// Returns the client configured by the global options.
     pub(crate) fn client(&self) -> Result<Client, Failure> {
         let client = self.client_to(self.addrs())?;
         Ok(self.made.get_or_init(|| client).clone())
     }
 
-    /// A client that lists keys and looks up names in this instance.
+    /// Returns a client that lists keys and resolves names in `instance`.
     pub(crate) fn client_in(&self, instance: &str) -> Result<Client, Failure> {
         Globals { instance: Some(instance.to_owned()), ..self.clone() }.client_to(self.addrs())
     }
 
-    /// A client for each address.
+    /// Returns a separate client for each configured node address.
     pub(crate) fn client_of_each(&self) -> Result<Vec<Client>, Failure> {
         self.addrs().into_iter().map(|addr| self.client_to(vec![addr])).collect()
     }
 
-    /// A client that shows no credential. Custodians need none, and one that has expired would be in their way.
+    /// Returns a client without credentials. Custodians need none, and an expired one would get them rejected.
     pub(crate) fn client_without_login(&self) -> Result<Client, Failure> {
         self.builder(self.addrs()).build().map_err(|error| Failure::Usage(Box::new(error)))
     }
@@ -187,7 +187,7 @@ impl Globals {
         if let Some(path) = given(&self.client_key) {
             builder = builder.client_key(path);
         }
-        // A variable set to nothing counts as not set.
+        // An empty environment variable counts as unset.
         if let Some(instance) = self.instance.as_deref().filter(|instance| !instance.is_empty()) {
             builder = builder.instance(instance);
         }
@@ -208,7 +208,7 @@ impl Globals {
 }
 
 impl Globals {
-    /// A certificate on the command line counts more than a token in the environment.
+    /// Whether a client certificate given on the command line overrides a token file from the environment.
     fn shows_a_certificate_instead(&self) -> bool {
         let from_environment = |value: &Option<PathBuf>, name| {
             value.as_deref().map(Path::as_os_str) == std::env::var_os(name).as_deref()
@@ -223,7 +223,7 @@ fn parse_request_id(text: &str) -> Result<RequestId, String> {
     text.parse().map_err(|error: Error| error.message)
 }
 
-/// A variable set to nothing counts as not set.
+/// Returns the path unless it is empty: an empty environment variable counts as unset.
 fn given(path: &Option<PathBuf>) -> Option<&Path> {
     path.as_deref().filter(|path| !path.as_os_str().is_empty())
 }

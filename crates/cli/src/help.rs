@@ -1,11 +1,11 @@
-//! What `--help` shows after the arguments: examples, and where the global options are explained.
+//! The footer of `--help`: usage examples and a pointer to the global options.
 
 use std::collections::BTreeSet;
 
 use clap::{Arg, Command, CommandFactory, FromArgMatches};
 
-/// Examples, in an order in which they work one after the other where `conclave dev` runs and
-/// `. conclave-dev/env` was given. An end-to-end test runs them so.
+/// Example commands, ordered so that they succeed in sequence against `conclave dev` after sourcing `conclave-dev/env`.
+/// An end-to-end test runs them in this order.
 pub const EXAMPLES: &[&str] = &[
     "conclave dev",
     "conclave server --config conclave-dev/node-1/conclave.toml --check-config",
@@ -85,10 +85,10 @@ pub const EXAMPLES: &[&str] = &[
     "conclave completions bash",
 ];
 
-/// Examples that the help of one command shows.
+/// Maximum number of examples in the help of one command.
 const SHOWN: usize = 2;
 
-/// How to begin, below the help of the program itself.
+/// Quick-start instructions, shown below the top-level help.
 const START: &str = "\
 Try it:
   conclave dev                a cluster on this machine
@@ -100,17 +100,16 @@ Each command has examples: conclave COMMAND --help";
 /// Parses the command line of the process.
 ///
 /// # Errors
-/// A wrong command line, or the help or version that was asked for: see [`crate::usage_error`].
+/// Returns an error for an invalid command line, and also for `--help` and `--version`: see [`crate::usage_error`].
 pub fn parse<C: CommandFactory + FromArgMatches>() -> Result<C, clap::Error> {
     let mut command = with_help(C::command());
     let mut matches = command.try_get_matches_from_mut(std::env::args_os())?;
     C::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))
 }
 
-/// The command line with examples. Global options are explained by the program's own help, and by that of
-/// no other command.
+/// Adds examples to the help of every subcommand, and hides the global options from all but the top-level help.
 pub(crate) fn with_help(command: Command) -> Command {
-    // An option that a command has already is not handed down to it.
+    // clap does not propagate a global option to a subcommand that already defines it, so add hidden copies.
     let globals = command.get_arguments().filter(|arg| arg.is_global_set());
     let hidden: Vec<Arg> = globals.map(|arg| arg.clone().hide(true)).collect();
     let name = command.get_name().to_owned();
@@ -131,7 +130,7 @@ fn with_examples(command: Command, parent: &str) -> Command {
     command.mut_subcommands(|sub| with_examples(sub, &path)).after_help(help)
 }
 
-/// Examples of a command, no two with the same next word: so those of a group show different commands.
+/// Returns examples for the command `path`. Each has a different next word, so a group shows distinct commands.
 fn examples_of(path: &str) -> impl Iterator<Item = &'static str> {
     let mut begun = BTreeSet::new();
     let is_new = move |example: &&'static str| {

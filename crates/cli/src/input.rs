@@ -1,4 +1,4 @@
-//! What a verb reads: a file or stdin, in a thread that may block.
+//! Command input from a file or stdin, read on a separate thread because reads may block.
 
 use std::fs::File;
 use std::io::{self, Cursor, Read};
@@ -13,20 +13,20 @@ use zeroize::Zeroizing;
 
 use crate::failure::Failure;
 
-/// A file, or stdin.
+/// The input of a command: a file or stdin.
 pub(crate) struct Input {
     source: Box<dyn Read + Send>,
-    /// Its name in messages.
+    /// The name of the input in error messages.
     name: String,
-    /// Its length, if it is a regular file.
+    /// The length in bytes, if the input is a regular file.
     length: Option<u64>,
 }
 
-/// The beginning of an input.
+/// The result of reading the beginning of an input, up to a size limit.
 pub(crate) enum Start {
-    /// All of it.
+    /// The entire input, which was within the limit.
     Whole(Zeroizing<Vec<u8>>),
-    /// There is more: its first bytes, and the input behind them.
+    /// The input exceeds the limit: the bytes read so far, and the unread remainder.
     Partial(Zeroizing<Vec<u8>>, Input),
 }
 
@@ -50,12 +50,12 @@ impl Input {
         Ok(Input { source: Box::new(file), name: path.display().to_string(), length })
     }
 
-    /// Nothing.
+    /// Returns an empty input.
     pub(crate) fn empty() -> Self {
         Input { source: Box::new(io::empty()), name: "nothing".to_owned(), length: None }
     }
 
-    /// Reads up to `limit` bytes and says whether there is more.
+    /// Reads the whole input if it has at most `limit` bytes; otherwise returns its first bytes and the remainder.
     pub(crate) async fn start(mut self, limit: usize) -> Result<Start, Failure> {
         blocking(move || {
             let mut bytes = Zeroizing::new(Vec::with_capacity(limit + 1));
@@ -70,8 +70,8 @@ impl Input {
         .await
     }
 
-    /// The input again with `bytes`, which were read from it, in front; shows progress on a
-    /// terminal, and fails once the returned guard is dropped.
+    /// Returns a reader that yields the already consumed `bytes` and then the rest of the input. The reader shows
+    /// progress on a terminal, and fails once the returned guard is dropped.
     pub(crate) fn stream(self, bytes: Zeroizing<Vec<u8>>) -> (Stream, Cancel) {
         let cancelled = Arc::new(AtomicBool::new(false));
         let cancel = Cancel(Arc::clone(&cancelled));
@@ -80,7 +80,7 @@ impl Input {
     }
 }
 
-/// An input that is read to its end.
+/// A cancellable reader over a command's input that updates a progress bar.
 pub(crate) struct Stream {
     source: Box<dyn Read + Send>,
     progress: ProgressBar,
@@ -104,7 +104,7 @@ impl Drop for Stream {
     }
 }
 
-/// Stops the thread that reads a [`Stream`] when the verb is dropped.
+/// A guard that stops the thread reading a [`Stream`] when the command's future is dropped.
 pub(crate) struct Cancel(Arc<AtomicBool>);
 
 impl Drop for Cancel {
@@ -125,7 +125,7 @@ pub(crate) struct AadArgs {
 }
 
 impl AadArgs {
-    /// The bytes; empty if none were given.
+    /// Returns the associated data from `--aad` or `--aad-file`; empty if neither was given.
     pub(crate) fn bytes(&self) -> Result<Vec<u8>, Failure> {
         let bytes = match (&self.aad, &self.aad_file) {
             (Some(text), _) => text.clone().into_bytes(),
@@ -147,12 +147,12 @@ impl AadArgs {
     }
 }
 
-/// Runs work that may block in a thread of its own. If the verb is dropped, nobody waits for that thread.
+/// Runs blocking work on its own thread. If the returned future is dropped, the thread is left detached.
 pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, Error> + Send + 'static,
 ) -> Result<T, Failure> {
     let (send, receive) = tokio::sync::oneshot::channel();
-    // A receiver that is gone means that the verb was dropped.
+    // The send fails only if the command was cancelled, in which case the result is not needed.
     std::thread::spawn(move || drop(send.send(work())));
     match receive.await {
         Ok(result) => result.map_err(Failure::from),
@@ -163,7 +163,7 @@ pub(crate) async fn blocking<T: Send + 'static>(
     }
 }
 
-/// A bar on stderr, hidden unless stderr is a terminal.
+/// Returns a progress bar on stderr, hidden unless stderr is a terminal.
 fn progress(length: Option<u64>) -> ProgressBar {
     let bar = ProgressBar::with_draw_target(length, ProgressDrawTarget::stderr_with_hz(5));
     let template = match length {

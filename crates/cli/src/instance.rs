@@ -139,7 +139,7 @@ pub(crate) fn answer_json(answer: &v1::InstanceAnswer) -> Value {
     })
 }
 
-/// What the deletion of an instance or a key ring ends with.
+/// Formats the result of deleting an instance or a key ring; `what` names the kind of object.
 pub(crate) fn deleted_answer(what: &str, answer: &v1::DeletedAnswer) -> Answer {
     let json = json!({
         "deleted": {"id": answer.id},

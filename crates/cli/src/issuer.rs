@@ -1,4 +1,4 @@
-//! `conclave issuer …`: whose JWTs the cluster trusts.
+//! `conclave issuer …`: manages the OpenID Connect issuers whose JWTs the cluster trusts.
 
 use std::path::PathBuf;
 

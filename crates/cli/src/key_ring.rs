@@ -1,4 +1,4 @@
-//! `conclave key-ring …`. Key rings are those of the instance that `--instance` names.
+//! `conclave key-ring …`: manages the key rings of the instance selected by `--instance`.
 
 use clap::{Args, Subcommand};
 use conclave_client::v1;

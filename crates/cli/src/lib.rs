@@ -1,7 +1,7 @@
-//! The verbs of the conclave command line, one module a noun. The binary adds `server` and `dev`.
+//! The commands of the `conclave` CLI, one module per command group. The binary adds `server` and `dev`.
 //!
-//! stdout carries the result alone; progress, warnings and errors go to stderr. With `-o json`
-//! exactly one JSON value is printed on stdout, for a refusal too.
+//! Only the result goes to stdout; progress, warnings and errors go to stderr. With `-o json`, exactly one JSON value
+//! is printed on stdout, even if the command fails.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 

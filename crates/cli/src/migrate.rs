@@ -44,7 +44,7 @@ pub(crate) async fn run(verb: MigrateVerb, offline: Offline) -> Outcome {
     Ok(Answer::new(json, text))
 }
 
-/// The error after Ctrl-C or SIGTERM.
+/// Returns the error reported when a migration is interrupted by Ctrl-C or SIGTERM.
 pub(crate) fn interruption() -> Error {
     Error::new(
         Reason::Interrupted,

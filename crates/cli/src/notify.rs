@@ -1,4 +1,4 @@
-//! `conclave notify …`: who is told of what happens.
+//! `conclave notify …`: manages webhook and email subscriptions to event notifications.
 
 use std::path::PathBuf;
 

@@ -1,5 +1,5 @@
-//! Work without a cluster: on backups, on the files of a node and on copies of them, and with shares. The binary does it: this
-//! crate knows no storage and no secrets of the cluster.
+//! Tasks that run without a cluster: on backups, on a node's files or copies of them, and with shares. The binary
+//! implements them, because this crate has no access to the storage layer or to the cluster's secrets.
 
 use std::future::Future;
 use std::path::PathBuf;
@@ -11,58 +11,58 @@ use conclave_formats::share_text::ShareText;
 use serde_json::Value;
 use uuid::Uuid;
 
-/// What is to be done.
+/// A task that the binary performs for the CLI without contacting a cluster.
 #[derive(Debug)]
 pub enum Work {
-    /// Say of what a file is a backup.
+    /// Describe a backup file: which cluster it is from, and when it was made.
     Inspect {
-        /// The backup.
+        /// Path of the backup file.
         file: PathBuf,
     },
-    /// Check all of a backup.
+    /// Verify the integrity of an entire backup file.
     Verify {
-        /// The backup.
+        /// Path of the backup file.
         file: PathBuf,
     },
-    /// Make a data directory from which a cluster begins anew.
+    /// Restore a backup into a data directory from which a new cluster starts.
     Restore {
-        /// The backup.
+        /// Path of the backup file.
         file: PathBuf,
-        /// The directory: none yet, or an empty one.
+        /// The data directory to create; it must be absent or empty.
         data_dir: PathBuf,
-        /// Ledgers of nodes of the old cluster.
+        /// Revocation logs (`ledger` files) from nodes of the old cluster.
         ledgers: Vec<PathBuf>,
-        /// Until when it is known what happened to keys, in seconds since the Unix epoch, if that is to do.
+        /// `--accept-ledger-as-of` in Unix seconds: the operator accepts that later changes to keys are unknown.
         accepted_s: Option<i64>,
     },
-    /// Say what is in a data directory, for a cluster that begins anew with it.
+    /// Describe a data directory, so the operator can review it before forcing a new cluster from it.
     Survey {
-        /// The directory.
+        /// The data directory of the surviving node.
         data_dir: PathBuf,
-        /// Ledgers of the lost nodes.
+        /// Revocation logs (`ledger` files) of the lost nodes.
         ledgers: Vec<PathBuf>,
     },
-    /// Check a copy of the journal of uses of a node.
+    /// Verify an audit export or a copy of a node's data-plane audit log.
     VerifyAudit {
-        /// Its folder.
+        /// The folder that holds the audit log or the export.
         folder: PathBuf,
-        /// Records that were kept elsewhere.
+        /// A file of audit records saved elsewhere, used to detect truncation of the log.
         anchors: Option<PathBuf>,
     },
-    /// Sign with a share; gives the signature in base64.
+    /// Sign a message with a share of the root key. Returns the signature as Base64.
     Sign {
-        /// The share.
+        /// The custodian's share of the root key.
         share: Rc<ShareText>,
-        /// The keyspace that it belongs to.
+        /// The keyspace that the share belongs to.
         keyspace: Uuid,
-        /// What it signs.
+        /// The message to sign.
         message: Vec<u8>,
     },
-    /// Let a cluster begin anew with this data directory.
+    /// Force a new cluster from this data directory after the quorum is permanently lost.
     RecoverQuorum {
-        /// The directory.
+        /// The data directory of the surviving node.
         data_dir: PathBuf,
-        /// Ledgers of the lost nodes.
+        /// Revocation logs (`ledger` files) of the lost nodes.
         ledgers: Vec<PathBuf>,
     },
     /// Convert a data directory of format 1.
@@ -76,8 +76,8 @@ pub enum Work {
     },
 }
 
-/// What came of it: in JSON, and for people.
+/// The result of an offline task, as JSON and as human-readable text.
 pub type Done = Result<(Value, String), Error>;
 
-/// Does the work.
+/// The function, supplied by the binary, that runs an offline task.
 pub type Offline = fn(Work) -> Pin<Box<dyn Future<Output = Done>>>;

@@ -84,7 +84,7 @@ pub(crate) async fn run(verb: OperatorVerb, globals: &Globals, offline: Offline)
     }
 }
 
-/// What to say when a verb is interrupted that must not simply be repeated with the same request id.
+/// Returns the Ctrl-C error for operator commands that cannot simply be retried with the same request id.
 pub(crate) fn interruption(verb: &OperatorVerb) -> Option<Error> {
     let (message, next) = match verb {
         OperatorVerb::Init(_) => (
@@ -120,13 +120,13 @@ pub(crate) fn interruption(verb: &OperatorVerb) -> Option<Error> {
     Some(Error::new(Reason::Interrupted, message, next))
 }
 
-/// A repeat of a request whose secret answer was given.
+/// Returns the error for a replayed request whose secret (`what`) was returned only in the first response.
 fn shown_once(what: &str) -> Error {
     let text = format!("this request has already made the {what}, which is shown only once");
     Error::new(Reason::AlreadyExists, text, "make another one: leave out --request-id")
 }
 
-/// Members and their seal, for people: `node 1 unsealed, node 2 unreachable`.
+/// Formats the seal state of each member as text: `node 1 unsealed, node 2 unreachable`.
 fn members_text(members: &[conclave_client::v1::MemberSeal]) -> String {
     let one = |member: &conclave_client::v1::MemberSeal| {
         let seal = match member.sealed {
@@ -139,7 +139,7 @@ fn members_text(members: &[conclave_client::v1::MemberSeal]) -> String {
     members.iter().map(one).collect::<Vec<_>>().join(", ")
 }
 
-/// Members and their seal in JSON; `sealed` is `null` for one that could not be reached.
+/// Formats the seal state of each member as JSON; `sealed` is `null` for an unreachable member.
 fn members_json(members: &[conclave_client::v1::MemberSeal]) -> Vec<serde_json::Value> {
     let one = |member: &conclave_client::v1::MemberSeal| serde_json::json!({"id": member.id, "sealed": member.sealed, "why": crate::values::text_json(&member.why)});
     members.iter().map(one).collect()

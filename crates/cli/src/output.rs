@@ -11,22 +11,22 @@ use crate::exit;
 use crate::failure::Failure;
 use crate::globals::Format;
 
-/// What a verb has to say when it is done.
+/// The output of a completed command, in JSON and text form, with its exit code.
 #[derive(Debug)]
 pub(crate) struct Answer {
-    /// For `-o json`. `None`: the verb has written its result itself.
+    /// The output for `-o json`. `None` if the command has already written its result itself.
     json: Option<Value>,
-    /// For people, with its final newline.
+    /// The human-readable output, including its final newline.
     text: String,
     /// The exit code.
     code: u8,
 }
 
-/// What a verb ends with.
+/// The result of running a CLI command.
 pub(crate) type Outcome = Result<Answer, Failure>;
 
 impl Answer {
-    /// A result in both forms.
+    /// Creates a successful result from its JSON and human-readable forms.
     pub(crate) fn new(json: Value, text: impl Into<String>) -> Self {
         let mut text = text.into();
         if !text.is_empty() && !text.ends_with('\n') {
@@ -35,12 +35,12 @@ impl Answer {
         Answer { json: Some(json), text, code: exit::DONE }
     }
 
-    /// The result has been written already.
+    /// Creates an empty result for a command that has already written its own output.
     pub(crate) fn written() -> Self {
         Answer { json: None, text: String::new(), code: exit::DONE }
     }
 
-    /// The same result, with another exit code than [`exit::DONE`].
+    /// Returns the same result with exit code `code` instead of [`exit::DONE`].
     pub(crate) fn with_code(self, code: u8) -> Self {
         Answer { code, ..self }
     }
@@ -50,7 +50,7 @@ impl Answer {
         self.code
     }
 
-    /// The text that goes to stdout.
+    /// Renders the result in `format` for stdout.
     pub(crate) fn render(&self, format: Format) -> String {
         match (format, &self.json) {
             (Format::Json, Some(json)) => format!("{json}\n"),
@@ -72,7 +72,7 @@ pub(crate) fn error_json(error: &Error) -> Value {
     }})
 }
 
-/// The form of an error for people.
+/// Formats an error as human-readable text.
 pub(crate) fn error_text(error: &Error) -> String {
     let mut text = format!("error[{}]: {}\n", error.reason, error.message);
     if !error.next.is_empty() {
@@ -81,10 +81,10 @@ pub(crate) fn error_text(error: &Error) -> String {
     text
 }
 
-/// Prints an error where its form belongs: JSON on stdout, text on stderr.
+/// Prints an error: as JSON on stdout, or as text on stderr.
 pub(crate) fn print_error(error: &Error, format: Format) {
     match format {
-        // If stdout is closed, nobody is reading.
+        // Ignore write errors: a closed stdout has no reader to report them to.
         Format::Json => drop(to_stdout(format!("{}\n", error_json(error)).as_bytes())),
         Format::Table => note_raw(&error_text(error)),
     }
@@ -97,24 +97,24 @@ pub(crate) fn to_stdout(bytes: &[u8]) -> io::Result<()> {
     stdout.flush()
 }
 
-/// A line for people on stderr.
+/// Prints a human-readable line on stderr.
 pub(crate) fn note(line: &str) {
     note_raw(&format!("{line}\n"));
 }
 
-/// A warning on stderr.
+/// Prints a warning on stderr.
 pub(crate) fn warn(line: &str) {
     note_raw(&format!("warning: {line}\n"));
 }
 
-/// Text for people on stderr, without a newline of its own.
+/// Prints human-readable text on stderr without appending a newline.
 pub(crate) fn note_raw(text: &str) {
     // A closed stderr must not stop a command.
     io::stderr().lock().write_all(lines_spelled_out(text).as_bytes()).ok();
 }
 
-/// A value as people may see it: a character that hides, or changes how the text around it reads, is
-/// written as its number. Nodes refuse such text, but it can be older than that, or come from elsewhere.
+/// Replaces control, invisible and text-reordering characters with Unicode escapes for safe display. Nodes reject such
+/// characters, but a value may predate that check or come from another source.
 pub(crate) fn spelled_out(value: &str) -> String {
     let mut text = String::with_capacity(value.len());
     for c in value.chars() {
@@ -126,17 +126,17 @@ pub(crate) fn spelled_out(value: &str) -> String {
     text
 }
 
-/// The same for a text of several lines.
+/// Like `spelled_out`, but preserves line breaks.
 fn lines_spelled_out(text: &str) -> String {
     text.split('\n').map(spelled_out).collect::<Vec<_>>().join("\n")
 }
 
-/// Whether a person sees stdout. Never in unit tests, wherever they are started from.
+/// Whether stdout is a terminal. Always false in unit tests, even if they are started from one.
 pub(crate) fn stdout_is_terminal() -> bool {
     !cfg!(test) && io::stdout().is_terminal()
 }
 
-/// Whether a person can be asked: stdin to answer, stderr to see the question.
+/// Whether the user can be prompted: both stdin and stderr are terminals. Always false in unit tests.
 pub(crate) fn can_ask() -> bool {
     !cfg!(test) && io::stdin().is_terminal() && io::stderr().is_terminal()
 }
@@ -177,7 +177,7 @@ mod tests {
         );
     }
 
-    /// What a terminal would obey, and what would reorder the line.
+    /// Covers terminal control sequences and characters that reorder a line.
     #[test]
     fn what_hides_in_a_text_is_spelled_out_for_people_and_exact_in_json() {
         let text = "a\u{202e}b\u{1b}[2Jc\td é می‌خواهم";

@@ -1,4 +1,4 @@
-//! The options of a list that is shown whole unless a page is asked for.
+//! Pagination options for lists that are shown in full by default.
 
 use clap::Args;
 use serde_json::{Value, json};
@@ -20,19 +20,19 @@ pub struct PageArgs {
 }
 
 impl PageArgs {
-    /// The limit and the cursor of the page; `None`: the whole list.
+    /// Returns the limit and cursor of the requested page, or `None` for the whole list.
     pub(crate) fn wanted(&self) -> Option<(u32, Option<u64>)> {
         let limit = self.limit.or(self.cursor.map(|_| DEFAULT_LIMIT))?;
         Some((limit, self.cursor))
     }
 }
 
-/// The output for the entries of a list, which stand under `name` in JSON.
+/// Builds the output of a list command. In JSON the entries are under the key `name`.
 pub(crate) fn answer(name: &str, entries: &[Value], mut text: String, next: Option<u64>) -> Answer {
     if let Some(next) = next {
         text.push_str(&format!("there are more {name}; next page: --cursor {next}\n"));
     }
-    // A string, because many JSON parsers round large numbers.
+    // The cursor is a JSON string because many parsers round large numbers.
     let next = next.map(|next| next.to_string());
     Answer::new(json!({ name: entries, "next_cursor": next }), text)
 }

@@ -1,7 +1,7 @@
-//! `conclave pki …`: the certificates of a cluster, made on the spot. ECDSA P-256; one authority a
-//! cluster; every certificate names its holder in a SAN of type URI.
+//! `conclave pki …`: creates a cluster's certificates locally. Keys are ECDSA P-256, each cluster has one CA, and every
+//! certificate identifies its holder in a URI SAN.
 //!
-//! An existing public key infrastructure works just as well: the nodes only require the SANs.
+//! An existing PKI works just as well: the nodes only require the SANs.
 
 mod authority;
 mod issue;
@@ -77,12 +77,12 @@ struct SubjectArgs {
     principal: Option<String>,
 }
 
-/// A certificate and its private key, both PEM.
+/// Paths of a certificate and its private key, both PEM files.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CertFiles {
-    /// The certificate.
+    /// Path of the certificate.
     pub cert: PathBuf,
-    /// The private key (PKCS #8), mode 0600.
+    /// Path of the private key (PKCS #8, mode 0600).
     pub key: PathBuf,
 }
 
@@ -133,7 +133,7 @@ fn text(files: &CertFiles) -> String {
     ])
 }
 
-/// Wrong input is wrong usage, anything else a failure.
+/// Classifies `INVALID_ARGUMENT` as a usage error and any other error as a failed operation.
 fn failure(error: Error) -> Failure {
     match error.reason {
         Reason::InvalidArgument => Failure::Usage(Box::new(error)),
@@ -164,7 +164,7 @@ fn write_pair(
     Ok(paths)
 }
 
-/// The certificate library refused: a mistake of ours, not of the caller.
+/// Converts an `rcgen` error into an internal error: it indicates a bug in Conclave, not bad input.
 fn internal(error: &rcgen::Error) -> Error {
     let reason = Reason::Other("INTERNAL".into());
     Error::new(reason, format!("cannot create the certificate: {error}"), "report this")

@@ -1,4 +1,4 @@
-//! Deletion policies: as flags, in JSON, and for people.
+//! Deletion policies: their command-line flags, and their JSON and text output.
 
 mod args;
 
@@ -9,7 +9,7 @@ pub(crate) use args::{DeletionPolicyArgs, POLICY_FLAGS, WINDOW_FLAGS, WindowArgs
 
 use crate::values::{seconds_text, text_json, yes_no};
 
-/// A policy in JSON, with the names of the protocol.
+/// Formats a deletion policy as JSON, using the field names of the API.
 pub(crate) fn policy_json(policy: &v1::DeletionPolicy) -> Value {
     json!({
         "preset": text_json(&policy.preset),
@@ -29,7 +29,7 @@ pub(crate) fn policy_json(policy: &v1::DeletionPolicy) -> Value {
     })
 }
 
-/// The windows of a policy in one line: `layered: grace 3d, restore window 30d, …`.
+/// Formats the time periods of a deletion policy on one line: `layered: grace 3d, restore window 30d, …`.
 pub(crate) fn windows_text(policy: &v1::DeletionPolicy) -> String {
     format!(
         "{}: grace {}, restore window {}, purge floor {}, auto purge {}",
@@ -41,7 +41,7 @@ pub(crate) fn windows_text(policy: &v1::DeletionPolicy) -> String {
     )
 }
 
-/// A whole policy as fields, by the names of the flags that set them.
+/// Returns all settings of a deletion policy as fields, labelled after the flags that set them.
 pub(crate) fn policy_fields(policy: &v1::DeletionPolicy) -> [(&'static str, String); 14] {
     let switch = |on| yes_no(on).to_owned();
     [
@@ -74,7 +74,7 @@ fn restore_to(policy: &v1::DeletionPolicy) -> Option<&'static str> {
 pub(crate) mod tests {
     use super::*;
 
-    /// The preset `layered`.
+    /// The `layered` deletion policy preset.
     pub(crate) fn layered() -> v1::DeletionPolicy {
         v1::DeletionPolicy {
             preset: "layered".to_owned(),
@@ -92,7 +92,7 @@ pub(crate) mod tests {
         }
     }
 
-    /// It in JSON.
+    /// The expected JSON form of the `layered` preset.
     pub(crate) fn layered_json() -> Value {
         json!({
             "preset": "layered", "grace_s": 259_200, "restore_window_s": 2_592_000,

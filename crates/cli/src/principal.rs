@@ -14,7 +14,7 @@ use crate::signing;
 use crate::table;
 use crate::values::{text_json, time_json, time_text};
 
-/// Principals in one page of a listing.
+/// Page size for listing principals.
 const PAGE: u32 = 1000;
 
 /// Verbs of `principal`. A principal is given by name or id.
@@ -184,7 +184,7 @@ fn credential_request(
     Ok(v1::AddCredentialRequest { request_id, principal: args.name, credential })
 }
 
-/// Revokes a credential of whatever kind; tokens are the ones whose id is a UUID.
+/// Revokes a credential of any kind. An id that is a UUID identifies a token.
 async fn revoke(
     client: &Client,
     request_id: String,
@@ -225,7 +225,7 @@ async fn list(client: &Client) -> Outcome {
     Ok(Answer::new(json, text))
 }
 
-/// All pages.
+/// Lists all principals, fetching every page.
 async fn all(client: &Client) -> Result<Vec<v1::Principal>, Error> {
     let mut principals = Vec::new();
     let mut cursor = String::new();

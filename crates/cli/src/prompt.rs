@@ -1,4 +1,4 @@
-//! Questions on a terminal: answers are read from stdin, questions go to stderr.
+//! Terminal prompts: the prompt is written to stderr and the reply is read from stdin.
 
 use std::io::{self, BufRead};
 
@@ -10,7 +10,7 @@ use crate::failure::Failure;
 use crate::input::blocking;
 use crate::output;
 
-/// Asks and reads one line; `None` at the end of input.
+/// Prints the prompt `question` and reads one line; `None` at the end of input.
 pub(crate) async fn line(question: &str) -> Result<Option<Zeroizing<String>>, Failure> {
     output::note_raw(question);
     let open = OpenLine;
@@ -19,8 +19,8 @@ pub(crate) async fn line(question: &str) -> Result<Option<Zeroizing<String>>, Fa
     line
 }
 
-/// A question without an answer yet. Dropped, it ends its line, so that what follows an
-/// interruption stands alone.
+/// A guard for a prompt that is awaiting its reply. Dropping it prints a newline, so that output after an interruption
+/// starts on its own line.
 struct OpenLine;
 
 impl Drop for OpenLine {
@@ -29,13 +29,13 @@ impl Drop for OpenLine {
     }
 }
 
-/// A terminal that does not show what is typed, until this is dropped: on Ctrl-C too.
+/// A guard that keeps terminal echo off until it is dropped, which also happens on Ctrl-C.
 pub(crate) struct Hidden {
     before: Option<Termios>,
 }
 
 impl Hidden {
-    /// Stops the echo of stdin, which must be a terminal.
+    /// Turns off echo on stdin, which must be a terminal.
     pub(crate) fn start() -> Result<Self, Failure> {
         let failed = |error: rustix::io::Errno| {
             let text = format!("cannot turn off the echo of the terminal: {error}");
@@ -53,8 +53,8 @@ impl Hidden {
 impl Drop for Hidden {
     fn drop(&mut self) {
         if let Some(before) = self.before.take() {
-            // If the terminal refuses its earlier settings, nothing more can be done.
-            // What was pasted and not read must not reach the shell.
+            // Flush unread input, so that a pasted secret does not reach the shell. If restoring the settings fails,
+            // nothing more can be done.
             tcsetattr(io::stdin(), OptionalActions::Flush, &before).ok();
         }
     }

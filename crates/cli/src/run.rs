@@ -1,4 +1,4 @@
-//! Runs one verb and turns what it says into output and an exit code.
+//! Runs one command and turns its result into output and an exit code.
 
 use std::pin::Pin;
 
@@ -14,14 +14,14 @@ use crate::{
     key_ring, migrate, notify, operator, pki, principal, role, status, token,
 };
 
-/// Runs `verb`, prints its result, and returns the exit code. `command` is the whole command line
-/// of the binary, for shell completions; `offline` does what needs the files of a node.
+/// Runs `verb`, prints its result, and returns the exit code. `command` is the binary's full clap definition, used for
+/// shell completions; `offline` runs the tasks that need a node's files.
 ///
-/// On Ctrl-C or SIGTERM the verb is dropped, which removes what it had half written, and the code is 130. A
-/// read of a terminal or a pipe may still hang then in a thread of its own: end the process with
-/// [`std::process::exit`] instead of waiting for the runtime.
+/// On Ctrl-C or SIGTERM the command is dropped, which removes its partly written files, and the exit code is 130. A
+/// thread may still be blocked reading a terminal or a pipe, so exit with [`std::process::exit`] instead of waiting for
+/// the runtime to shut down.
 ///
-/// The future is boxed so that the verbs are compiled in this crate, not in the one that awaits them.
+/// The future is boxed so that the commands are compiled in this crate, not in the one that awaits them.
 pub fn run(
     verb: Verb,
     globals: Globals,
@@ -37,7 +37,7 @@ async fn run_verb(
     command: clap::Command,
     offline: Offline,
 ) -> u8 {
-    // Made here, so that an interruption can name it.
+    // Generate the request id up front, so that the error after an interruption can include it.
     let id = *globals.request_id.get_or_insert_with(RequestId::fresh);
     let of_verb = match &verb {
         Verb::Operator(verb) => operator::interruption(verb),
@@ -57,8 +57,8 @@ async fn run_verb(
     finish(outcome, globals.output)
 }
 
-/// Prints an error of the command line itself, or the help or version that was asked for, and
-/// returns the exit code. With `-o json` (or `CONCLAVE_OUTPUT=json`) the error is JSON.
+/// Prints a command-line parsing error, or the requested help or version, and returns the exit code. With `-o json` (or
+/// `CONCLAVE_OUTPUT=json`) the error is printed as JSON.
 pub fn usage_error(error: &clap::Error) -> u8 {
     let wanted = matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion);
     let args = std::env::args().skip(1);
@@ -69,7 +69,7 @@ pub fn usage_error(error: &clap::Error) -> u8 {
         };
         output::print_error(&usage_json_error(&text), Format::Json);
     } else {
-        // If the stream is closed, nobody is reading.
+        // Ignore write errors: a closed stream has no reader to report them to.
         error.print().ok();
     }
     if wanted { exit::DONE } else { exit::USAGE }
@@ -109,7 +109,7 @@ pub(crate) async fn dispatch(
 
 fn finish(outcome: Outcome, format: Format) -> u8 {
     let failure = match outcome {
-        // Nothing was done: like an error, this never stands where the result is expected.
+        // The command is only waiting for approval, so print to stderr, as for an error: stdout is for results.
         Ok(answer) if answer.code() == exit::WAITING && format == Format::Table => {
             output::note_raw(&answer.render(format));
             return answer.code();
@@ -129,7 +129,7 @@ fn finish(outcome: Outcome, format: Format) -> u8 {
     failure.exit_code()
 }
 
-/// Ends on Ctrl-C or SIGTERM; never, if the signals cannot be watched.
+/// Completes on Ctrl-C or SIGTERM. Never completes if the signal handlers cannot be installed.
 async fn interrupted() {
     use tokio::signal::unix::{SignalKind, signal};
     match (signal(SignalKind::interrupt()), signal(SignalKind::terminate())) {
@@ -156,13 +156,13 @@ fn interruption(id: RequestId) -> Error {
 fn usage_json_error(text: &str) -> Error {
     let text = text.trim();
     let text = text.strip_prefix("error: ").unwrap_or(text);
-    // What follows the first empty line is usage.
+    // Drop the usage text, which clap puts after the first blank line.
     let lines = text.lines().take_while(|line| !line.trim().is_empty()).map(str::trim);
     let message = lines.collect::<Vec<_>>().join(" ");
     Error::new(Reason::InvalidArgument, message, "run the command with --help")
 }
 
-/// Whether the command line, which could not be parsed, asked for JSON.
+/// Whether JSON output was requested, determined from the raw arguments when clap could not parse them.
 fn wants_json(args: impl Iterator<Item = String>, variable: Option<&str>) -> bool {
     let mut wanted = variable == Some("json");
     let mut value_follows = false;

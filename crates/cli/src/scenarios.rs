@@ -1,5 +1,4 @@
-//! Command lines against a node over TLS: what comes out, with which exit code, and what files are
-//! left.
+//! Runs CLI commands against a fake node over TLS and checks their output, their exit code and the files they leave behind.
 
 mod access;
 mod crypto;
@@ -30,14 +29,14 @@ struct Line {
     verb: Verb,
 }
 
-/// A node, and a directory in which commands work.
+/// A test environment: a fake node and a temporary directory for the commands' files.
 struct World {
     fake: Fake,
     flags: Vec<String>,
     dir: tempfile::TempDir,
 }
 
-/// What a command did.
+/// The exit code, output and error of one command run by a test.
 struct Ran {
     code: u8,
     stdout: String,
@@ -61,7 +60,7 @@ impl World {
         World { fake, flags: flags.map(str::to_owned).to_vec(), dir }
     }
 
-    /// Runs a command; `@name` stands for a file of the world's directory.
+    /// Runs a command line. A word `@name` expands to the path of file `name` in the test directory.
     async fn run(&self, line: &str) -> Ran {
         let words = line.split_ascii_whitespace().map(|word| match word.strip_prefix('@') {
             Some(name) => self.path(name).display().to_string(),
@@ -99,7 +98,7 @@ impl World {
         std::fs::read(self.path(name)).unwrap()
     }
 
-    /// Everything in the directory but `pki`, sorted.
+    /// Returns the sorted names of all entries in the test directory except `pki`.
     fn files(&self) -> Vec<String> {
         let mut names: Vec<String> = std::fs::read_dir(self.dir.path())
             .unwrap()
@@ -146,7 +145,7 @@ async fn nothing_is_asked_if_the_result_could_not_be_kept() {
     assert!(!world.path("w").exists() && !world.path("t").exists());
 }
 
-/// An interruption drops the call, and with it the error that would have named the request id.
+/// An interruption drops the call and its error, so the request id for a retry must come from `Globals::sent`.
 #[tokio::test]
 async fn what_is_interrupted_is_repeated_with_what_was_seen_before_it() {
     let world = World::new().await;
@@ -179,7 +178,7 @@ async fn nobody_there_is_exit_3_and_wrong_configuration_exit_2() {
     assert!(!ran.message.contains("hunter2"));
 }
 
-/// These scenarios ask a cluster.
+/// An offline task runner that panics: these scenarios only use commands that call a cluster.
 fn no_files(
     work: crate::offline::Work,
 ) -> std::pin::Pin<Box<dyn Future<Output = crate::offline::Done>>> {

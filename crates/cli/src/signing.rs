@@ -1,4 +1,4 @@
-//! Ed25519 keys in files: those of OpenSSH, and PEM as `openssl genpkey -algorithm ed25519` writes it.
+//! Reads Ed25519 key files in OpenSSH format, or in PEM as written by `openssl genpkey -algorithm ed25519`.
 
 use std::path::Path;
 
@@ -15,10 +15,10 @@ use crate::files;
 use crate::output;
 use crate::prompt::{self, Hidden};
 
-/// What stands before the 32 bytes of an Ed25519 key in its DER form (RFC 8410).
+/// The DER `SubjectPublicKeyInfo` prefix that precedes the 32 bytes of an Ed25519 public key (RFC 8410).
 const SPKI: [u8; 12] = [0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00];
 
-/// The public key in a file.
+/// Reads an Ed25519 public key from an OpenSSH or PEM file.
 pub(crate) fn public_key(path: &Path) -> Result<[u8; 32], Failure> {
     let content = files::read(path)?;
     let text = String::from_utf8_lossy(&content);
@@ -35,19 +35,19 @@ pub(crate) fn public_key(path: &Path) -> Result<[u8; 32], Failure> {
     of_openssh(text.trim()).or_else(of_pem).ok_or_else(|| no_key(path))
 }
 
-/// The key of a line `ssh-ed25519 AAAA… comment`.
+/// Parses an OpenSSH public key line, `ssh-ed25519 AAAA… comment`.
 pub(crate) fn of_openssh(line: &str) -> Option<[u8; 32]> {
     let key = PublicKey::from_openssh(line).ok()?;
     key.key_data().ed25519().map(|key| key.0)
 }
 
-/// The same line of a key.
+/// Formats an Ed25519 public key as an OpenSSH public key line.
 pub(crate) fn to_openssh(key: &[u8; 32]) -> String {
     let key = PublicKey::from(Ed25519PublicKey(*key));
     key.to_openssh().unwrap_or_default()
 }
 
-/// The private key in a file; asks for its passphrase if it has one.
+/// Reads an Ed25519 private key from a file, prompting for the passphrase if the key is encrypted.
 pub(crate) async fn private_key(path: &Path) -> Result<Ed25519KeyPair, Failure> {
     let content = Zeroizing::new(files::read(path)?);
     let pem = Pem::iter_from_buffer(&content).next();
@@ -71,7 +71,7 @@ pub(crate) async fn private_key(path: &Path) -> Result<Ed25519KeyPair, Failure> 
     made.map_err(|_| no_key(path))
 }
 
-/// The public half.
+/// Returns the public key of `pair`.
 pub(crate) fn public_half(pair: &Ed25519KeyPair) -> Vec<u8> {
     pair.public_key().as_ref().to_vec()
 }

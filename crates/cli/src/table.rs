@@ -1,10 +1,10 @@
-//! Tables and lists of fields, for people.
+//! Formats human-readable tables and field lists.
 
 use comfy_table::{Table, presets};
 
 use crate::output::spelled_out;
 
-/// A table without lines: a header row and rows under it.
+/// Formats a borderless table with a header row.
 pub(crate) fn table<const N: usize>(
     header: [&str; N],
     rows: impl IntoIterator<Item = [String; N]>,
@@ -12,7 +12,7 @@ pub(crate) fn table<const N: usize>(
     let mut table = Table::new();
     table.load_style(presets::NOTHING).set_header(header);
     for row in rows {
-        // Before the width is measured, and line ends too: so a value stays in its column.
+        // Escape control characters, newlines included, before widths are measured, so values stay in their column.
         table.add_row(row.map(|cell| spelled_out(&cell)));
     }
     for column in table.column_iter_mut() {
@@ -21,7 +21,7 @@ pub(crate) fn table<const N: usize>(
     table.lines().map(|line| format!("{}\n", line.trim_end())).collect()
 }
 
-/// One field a line, the values below each other. A field without a value is left out.
+/// Formats one field per line with the values aligned. Fields with an empty value are omitted.
 pub(crate) fn fields(fields: &[(&str, String)]) -> String {
     let shown = || fields.iter().filter(|(_, value)| !value.is_empty());
     let width = shown().map(|(name, _)| name.len()).max().unwrap_or(0);

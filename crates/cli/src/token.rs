@@ -131,7 +131,7 @@ async fn create(args: CreateArgs, globals: &Globals, client: &Client) -> Outcome
     file.write(b"\n")?;
     let path = file.finish(Existing::Keep)?;
     if !answer.approval.is_empty() {
-        // The secret is nowhere else. It works once others have agreed.
+        // Tell the user to keep the file: it is the only copy of the token, which becomes valid once approved.
         output::note(&format!(
             "{} holds the token; it works once others have approved",
             path.display()

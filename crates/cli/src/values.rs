@@ -1,4 +1,4 @@
-//! Values on the command line and in JSON: durations, times, labels.
+//! Parses and formats the values used in arguments and output: durations, times and labels.
 
 use std::time::Duration;
 
@@ -6,10 +6,10 @@ use conclave_client::v1;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-/// Reads a duration such as `30s`, `15m`, `72h` or `30d`.
+/// Parses a non-zero duration such as `30s`, `15m`, `72h` or `30d`.
 ///
 /// # Errors
-/// A sentence that says what is allowed.
+/// Returns a message that describes the accepted format or range.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
     match parse_seconds(text)? {
         0 => Err(out_of_range(text)),
@@ -17,7 +17,7 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
     }
 }
 
-/// Reads a duration that may be zero (`0s`), in whole seconds.
+/// Parses a duration that may be zero (`0s`) into whole seconds.
 pub(crate) fn parse_seconds(text: &str) -> Result<u64, String> {
     let wrong =
         || format!("`{text}` is not a duration: write a number with s, m, h or d, such as 30s");
@@ -39,7 +39,7 @@ fn out_of_range(text: &str) -> String {
     format!("`{text}` is out of range: it must be more than 0s and fit into 64 bits")
 }
 
-/// A duration in the largest unit that writes it exactly: `90s`, `72h` as `3d`.
+/// Formats a duration in the largest unit that represents it exactly, such as `90s`, or `3d` for 72 hours.
 pub(crate) fn seconds_text(seconds: u64) -> String {
     let exact = |unit: &u64| seconds != 0 && seconds.is_multiple_of(*unit);
     let units = [(86_400, 'd'), (3_600, 'h'), (60, 'm')];
@@ -49,7 +49,7 @@ pub(crate) fn seconds_text(seconds: u64) -> String {
     }
 }
 
-/// `yes` or `no`.
+/// Formats a boolean as `yes` or `no`.
 pub(crate) fn yes_no(value: bool) -> &'static str {
     if value { "yes" } else { "no" }
 }
@@ -70,40 +70,40 @@ pub(crate) fn parse_label(text: &str) -> Result<(String, String), String> {
     }
 }
 
-/// A time as RFC 3339 in UTC; `None` for one that is absent or no time.
+/// Formats a timestamp as RFC 3339 in UTC; `None` if it is absent or invalid.
 pub(crate) fn time_text(time: Option<&prost_types::Timestamp>) -> Option<String> {
     let time = time?;
     Timestamp::new(time.seconds, time.nanos).ok().map(|time| time.to_string())
 }
 
-/// A time to the minute, for a table: `2026-11-24 10:00Z`.
+/// Formats a timestamp to the minute, for tables: `2026-11-24 10:00Z`.
 pub(crate) fn minute_text(time: &prost_types::Timestamp) -> Option<String> {
     let time = Timestamp::new(time.seconds, time.nanos).ok()?;
     Some(time.strftime("%Y-%m-%d %H:%MZ").to_string())
 }
 
-/// A time in JSON.
+/// Formats a timestamp as an RFC 3339 JSON string; `null` if it is absent or invalid.
 pub(crate) fn time_json(time: Option<&prost_types::Timestamp>) -> Value {
     time_text(time).map_or(Value::Null, Value::String)
 }
 
-/// A text in JSON where empty stands for absent.
+/// Converts a string to JSON, mapping the empty string to `null`.
 pub(crate) fn text_json(text: &str) -> Value {
     if text.is_empty() { Value::Null } else { Value::String(text.to_owned()) }
 }
 
-/// `1 failure`, `2 failures`.
+/// Formats a count with a singular or plural noun: `1 failure`, `2 failures`.
 pub(crate) fn counted(count: u64, what: &str) -> String {
     if count == 1 { format!("1 {what}") } else { format!("{count} {what}s") }
 }
 
-/// A backup that a node has made by itself.
+/// Formats the description of a node's scheduled backup as JSON.
 pub(crate) fn backup_json(backup: &v1::Backup) -> Value {
     let v1::Backup { node, file, until } = backup;
     json!({"node": node, "file": file, "until": time_json(until.as_ref())})
 }
 
-/// The same for people.
+/// Formats the description of a node's scheduled backup as human-readable text.
 pub(crate) fn backup_text(backup: &v1::Backup) -> String {
     let until = time_text(backup.until.as_ref()).unwrap_or_default();
     format!("{} on node {}, with all changes until {until}", backup.file, backup.node)

@@ -1,4 +1,4 @@
-//! All verbs of this crate.
+//! The top-level CLI commands that this crate implements.
 
 use clap::Subcommand;
 

@@ -1,5 +1,5 @@
 // conclave/crates/client/examples/encrypt.rs
-//! Encrypts and decrypts, and shows a refusal.
+//! Example: encrypts and decrypts a message, then prints the error reason for an unknown key.
 
 use conclave_client::Client;
 use std::env;

@@ -1,4 +1,4 @@
-//! Who may do what: principals, tokens, role bindings.
+//! Access control calls: principals, credentials, tokens and role bindings.
 
 use conclave_proto::{rpc, v1};
 
@@ -6,12 +6,12 @@ use crate::client::Client;
 use crate::error::Error;
 use crate::pages::PAGE;
 
-/// Calls of `conclave.v1.Access`. A principal is given by name or id everywhere.
+/// Calls of `conclave.v1.Access`. All of them accept a principal by name or by id.
 impl Client {
     /// Creates a principal.
     ///
     /// # Errors
-    /// `ALREADY_EXISTS`, `INVALID_ARGUMENT`; what every call may meet.
+    /// `ALREADY_EXISTS`, `INVALID_ARGUMENT`, or an error common to all calls.
     pub async fn create_principal(
         &self,
         request: v1::CreatePrincipalRequest,
@@ -19,10 +19,10 @@ impl Client {
         self.change::<rpc::CreatePrincipal>(request).await
     }
 
-    /// Shows a principal.
+    /// Returns a principal, looked up by name or id.
     ///
     /// # Errors
-    /// `NOT_FOUND`; what every call may meet.
+    /// `NOT_FOUND`, or an error common to all calls.
     pub async fn get_principal(&self, principal: &str) -> Result<v1::PrincipalAnswer, Error> {
         let request = v1::GetPrincipalRequest { principal: principal.to_owned() };
         self.call::<rpc::GetPrincipal>(request).await
@@ -31,7 +31,7 @@ impl Client {
     /// Lists one page of principals.
     ///
     /// # Errors
-    /// `INVALID_ARGUMENT` for a wrong limit or cursor; what every call may meet.
+    /// `INVALID_ARGUMENT` for an invalid limit or cursor, or an error common to all calls.
     pub async fn list_principals(
         &self,
         request: v1::ListPrincipalsRequest,
@@ -39,10 +39,10 @@ impl Client {
         self.call::<rpc::ListPrincipals>(request).await
     }
 
-    /// Gives a principal another mail address, or none.
+    /// Sets or clears the email address of a principal.
     ///
     /// # Errors
-    /// `NOT_FOUND`, `INVALID_ARGUMENT`; what every call may meet.
+    /// `NOT_FOUND`, `INVALID_ARGUMENT`, or an error common to all calls.
     pub async fn update_principal(
         &self,
         request: v1::UpdatePrincipalRequest,
@@ -50,10 +50,10 @@ impl Client {
         self.change::<rpc::UpdatePrincipal>(request).await
     }
 
-    /// Stops all credentials of a principal.
+    /// Disables a principal, so that all of its credentials are rejected.
     ///
     /// # Errors
-    /// `NOT_FOUND`; what every call may meet.
+    /// `NOT_FOUND`, or an error common to all calls.
     pub async fn disable_principal(
         &self,
         request: v1::PrincipalRequest,
@@ -61,10 +61,10 @@ impl Client {
         self.change::<rpc::DisablePrincipal>(request).await
     }
 
-    /// Puts a principal into a group.
+    /// Adds a principal to a group.
     ///
     /// # Errors
-    /// `NOT_FOUND`, `INVALID_ARGUMENT`; what every call may meet.
+    /// `NOT_FOUND`, `INVALID_ARGUMENT`, or an error common to all calls.
     pub async fn add_to_group(
         &self,
         request: v1::GroupRequest,
@@ -72,10 +72,10 @@ impl Client {
         self.change::<rpc::AddToGroup>(request).await
     }
 
-    /// Takes a principal out of a group.
+    /// Removes a principal from a group.
     ///
     /// # Errors
-    /// `NOT_FOUND`; what every call may meet.
+    /// `NOT_FOUND`, or an error common to all calls.
     pub async fn remove_from_group(
         &self,
         request: v1::GroupRequest,
@@ -83,11 +83,11 @@ impl Client {
         self.change::<rpc::RemoveFromGroup>(request).await
     }
 
-    /// Adds something that stands for a principal: certificates, the subject of an issuer's JWTs, or a key that signs
+    /// Adds a credential to a principal: a client certificate SAN, the subject of an issuer's JWTs, or a key that signs
     /// approvals.
     ///
     /// # Errors
-    /// `ALREADY_EXISTS`, `NOT_FOUND`, `FEATURE_LEVEL`, `INVALID_ARGUMENT`; what every call may meet.
+    /// `ALREADY_EXISTS`, `NOT_FOUND`, `FEATURE_LEVEL`, `INVALID_ARGUMENT`, or an error common to all calls.
     pub async fn add_credential(
         &self,
         request: v1::AddCredentialRequest,
@@ -95,10 +95,10 @@ impl Client {
         self.change::<rpc::AddCredential>(request).await
     }
 
-    /// Ends a credential at once; tokens are ended by [`Client::revoke_token`].
+    /// Revokes a credential immediately. For tokens, use [`Client::revoke_token`].
     ///
     /// # Errors
-    /// `NOT_FOUND`; what every call may meet.
+    /// `NOT_FOUND`, or an error common to all calls.
     pub async fn revoke_credential(
         &self,
         request: v1::RevokeCredentialRequest,
@@ -106,10 +106,10 @@ impl Client {
         self.change::<rpc::RevokeCredential>(request).await
     }
 
-    /// Believes the JWTs of an issuer; replaces the one with this name.
+    /// Trusts the JWTs of an issuer, replacing any issuer with the same name.
     ///
     /// # Errors
-    /// `ALREADY_EXISTS` for its URL, `FEATURE_LEVEL`, `INVALID_ARGUMENT`; what every call may meet.
+    /// `ALREADY_EXISTS` for a duplicate URL, `FEATURE_LEVEL`, `INVALID_ARGUMENT`, or an error common to all calls.
     pub async fn add_issuer(
         &self,
         request: v1::AddIssuerRequest,
@@ -117,18 +117,18 @@ impl Client {
         self.change::<rpc::AddIssuer>(request).await
     }
 
-    /// Lists the issuers whose JWTs are believed.
+    /// Lists the trusted JWT issuers.
     ///
     /// # Errors
-    /// What every call may meet.
+    /// Only the errors common to all calls.
     pub async fn list_issuers(&self) -> Result<v1::ListIssuersAnswer, Error> {
         self.call::<rpc::ListIssuers>(v1::ListIssuersRequest {}).await
     }
 
-    /// Believes the JWTs of an issuer no more.
+    /// Removes an issuer, so that its JWTs are no longer trusted.
     ///
     /// # Errors
-    /// `NOT_FOUND`; what every call may meet.
+    /// `NOT_FOUND`, or an error common to all calls.
     pub async fn remove_issuer(
         &self,
         request: v1::RemoveIssuerRequest,
@@ -136,10 +136,10 @@ impl Client {
         self.change::<rpc::RemoveIssuer>(request).await
     }
 
-    /// Makes a token. The answer holds the token once; a repeat of the request does not.
+    /// Creates a token. Only the first response contains the secret; a retry of the request does not.
     ///
     /// # Errors
-    /// `NOT_FOUND`, `INVALID_ARGUMENT`; what every call may meet.
+    /// `NOT_FOUND`, `INVALID_ARGUMENT`, or an error common to all calls.
     pub async fn create_token(
         &self,
         request: v1::CreateTokenRequest,
@@ -147,11 +147,11 @@ impl Client {
         self.change::<rpc::CreateToken>(request).await
     }
 
-    /// Gives the token that this client shows a new secret and a later end. The answer holds the secret once; the old one
-    /// works for another hour.
+    /// Renews this client's token with a new secret and a later expiry. Only the first response contains the secret.
+    /// The old secret stays valid for another hour.
     ///
     /// # Errors
-    /// `UNAUTHENTICATED` without a token, `FEATURE_LEVEL`, `INVALID_ARGUMENT`; what every call may meet.
+    /// `UNAUTHENTICATED` without a token, `FEATURE_LEVEL`, `INVALID_ARGUMENT`, or an error common to all calls.
     pub async fn renew_token(
         &self,
         request: v1::RenewTokenRequest,
@@ -159,10 +159,10 @@ impl Client {
         self.change::<rpc::RenewToken>(request).await
     }
 
-    /// Begins a session. The answer holds its token once.
+    /// Starts a session. Only the first response contains the session token.
     ///
     /// # Errors
-    /// `UNAUTHENTICATED` with a session, `FEATURE_LEVEL`; what every call may meet.
+    /// `UNAUTHENTICATED` if called with a session token, `FEATURE_LEVEL`, or an error common to all calls.
     pub async fn sign_in(
         &self,
         request: v1::SignInRequest,
@@ -170,27 +170,27 @@ impl Client {
         self.change::<rpc::SignIn>(request).await
     }
 
-    /// Ends a session of the caller.
+    /// Ends one of the caller's sessions.
     ///
     /// # Errors
-    /// `NOT_FOUND`; what every call may meet.
+    /// `NOT_FOUND`, or an error common to all calls.
     pub async fn sign_out(&self, request: v1::SignOutRequest) -> Result<v1::TokenAnswer, Error> {
         self.change::<rpc::SignOut>(request).await
     }
 
-    /// Says who the caller is, and what it may do in a scope such as `cluster` or `key:orders`.
+    /// Returns the caller's identity and its permissions in a scope such as `cluster` or `key:orders`.
     ///
     /// # Errors
-    /// `NOT_FOUND`, `INVALID_ARGUMENT`; what every call may meet.
+    /// `NOT_FOUND`, `INVALID_ARGUMENT`, or an error common to all calls.
     pub async fn list_permissions(&self, scope: &str) -> Result<v1::ListPermissionsAnswer, Error> {
         let request = v1::ListPermissionsRequest { scope: scope.to_owned() };
         self.call::<rpc::ListPermissions>(request).await
     }
 
-    /// Lists tokens, of one principal or of all.
+    /// Lists the tokens of `principal`, or all tokens if it is `None`.
     ///
     /// # Errors
-    /// `NOT_FOUND`; what every call may meet.
+    /// `NOT_FOUND`, or an error common to all calls.
     pub async fn list_tokens(&self, principal: Option<&str>) -> Result<Vec<v1::Token>, Error> {
         let principal = principal.unwrap_or_default();
         let request =
@@ -208,7 +208,7 @@ impl Client {
     /// Lists one page of tokens.
     ///
     /// # Errors
-    /// `NOT_FOUND`, `INVALID_ARGUMENT`; what every call may meet.
+    /// `NOT_FOUND`, `INVALID_ARGUMENT`, or an error common to all calls.
     pub async fn list_tokens_page(
         &self,
         request: v1::ListTokensRequest,
@@ -216,10 +216,10 @@ impl Client {
         self.call::<rpc::ListTokens>(request).await
     }
 
-    /// Ends a token at once.
+    /// Revokes a token immediately.
     ///
     /// # Errors
-    /// `NOT_FOUND`; what every call may meet.
+    /// `NOT_FOUND`, or an error common to all calls.
     pub async fn revoke_token(
         &self,
         request: v1::RevokeTokenRequest,
@@ -230,7 +230,7 @@ impl Client {
     /// Binds a role to a principal or a group.
     ///
     /// # Errors
-    /// `NOT_FOUND`, `INVALID_ARGUMENT`, `PERMISSION_DENIED`; what every call may meet.
+    /// `NOT_FOUND`, `INVALID_ARGUMENT`, `PERMISSION_DENIED`, or an error common to all calls.
     pub async fn bind_role(
         &self,
         request: v1::BindRoleRequest,
@@ -238,10 +238,10 @@ impl Client {
         self.change::<rpc::BindRole>(request).await
     }
 
-    /// Ends a role binding.
+    /// Removes a role binding.
     ///
     /// # Errors
-    /// `NOT_FOUND`, `PERMISSION_DENIED`; what every call may meet.
+    /// `NOT_FOUND`, `PERMISSION_DENIED`, or an error common to all calls.
     pub async fn unbind_role(
         &self,
         request: v1::UnbindRoleRequest,
@@ -252,7 +252,7 @@ impl Client {
     /// Lists all role bindings.
     ///
     /// # Errors
-    /// What every call may meet.
+    /// Only the errors common to all calls.
     pub async fn list_bindings(&self) -> Result<Vec<v1::Binding>, Error> {
         let request = |cursor| v1::ListBindingsRequest { limit: PAGE, cursor };
         let mut bindings = Vec::new();
@@ -262,7 +262,7 @@ impl Client {
         };
         self.each_page::<rpc::ListBindings>(request, take).await?;
         if bindings.len() > PAGE as usize {
-            // Keeps the bindings of a subject together, as they are within a page.
+            // Each page is grouped by subject; restore that grouping across pages.
             bindings.sort_by(|a, b| a.subject.cmp(&b.subject));
         }
         Ok(bindings)
@@ -271,7 +271,7 @@ impl Client {
     /// Lists one page of role bindings.
     ///
     /// # Errors
-    /// `INVALID_ARGUMENT`; what every call may meet.
+    /// `INVALID_ARGUMENT`, or an error common to all calls.
     pub async fn list_bindings_page(
         &self,
         request: v1::ListBindingsRequest,
@@ -279,10 +279,10 @@ impl Client {
         self.call::<rpc::ListBindings>(request).await
     }
 
-    /// Whether a principal may perform an action (for example `Encrypt`), and why or why not.
+    /// Checks whether a principal may perform an action (for example `Encrypt`), and returns the reason.
     ///
     /// # Errors
-    /// `NOT_FOUND`, `INVALID_ARGUMENT` for an unknown action; what every call may meet.
+    /// `NOT_FOUND`, `INVALID_ARGUMENT` for an unknown action, or an error common to all calls.
     pub async fn check_role(
         &self,
         request: v1::CheckRoleRequest,

@@ -1,26 +1,26 @@
-//! What several principals must agree to.
+//! Multi-party approval calls: approval policies and approval requests.
 
 use conclave_proto::{rpc, v1};
 
 use crate::client::Client;
 use crate::error::Error;
 
-/// Calls of `conclave.v1.Approvals`. A change that others must agree to first ends with `APPROVAL_REQUIRED`, whose
-/// metadata `approval` is the id under which it waits.
+/// Calls of `conclave.v1.Approvals`. A mutation that needs approval fails with `APPROVAL_REQUIRED`; the error's
+/// `approval` metadata holds the id of the pending approval request.
 impl Client {
-    /// The approval policies of the cluster and of the instances that the caller may read.
+    /// Lists the approval policies of the cluster and of the instances that the caller may read.
     ///
     /// # Errors
-    /// What every call may meet.
+    /// Only the errors common to all calls.
     pub async fn list_approval_policies(&self) -> Result<v1::ListApprovalPoliciesAnswer, Error> {
         let request = v1::ListApprovalPoliciesRequest {};
         self.call::<rpc::ListApprovalPolicies>(request).await
     }
 
-    /// Lists one page of the policies of keys, without those that equal the policy of the key's instance.
+    /// Lists one page of per-key approval policies, omitting those that equal the policy of the key's instance.
     ///
     /// # Errors
-    /// `INVALID_ARGUMENT`; what every call may meet.
+    /// `INVALID_ARGUMENT`, or an error common to all calls.
     pub async fn list_key_approval_policies(
         &self,
         request: v1::ListKeyApprovalPoliciesRequest,
@@ -28,10 +28,10 @@ impl Client {
         self.call::<rpc::ListKeyApprovalPolicies>(request).await
     }
 
-    /// Lists one page of the roles and credentials that the policies of an instance or a key have not accepted.
+    /// Lists one page of roles and credentials that an instance's or key's policy has not yet accepted for approving.
     ///
     /// # Errors
-    /// `NOT_FOUND`, `INVALID_ARGUMENT`; what every call may meet.
+    /// `NOT_FOUND`, `INVALID_ARGUMENT`, or an error common to all calls.
     pub async fn list_unaccepted_approvers(
         &self,
         request: v1::ListUnacceptedApproversRequest,
@@ -42,8 +42,8 @@ impl Client {
     /// Asks the approvers of an instance or a key to accept roles and credentials that are newer than their policy.
     ///
     /// # Errors
-    /// `APPROVAL_REQUIRED` when the request was made; `INVALID_ARGUMENT` if there is nothing to accept; what every call may
-    /// meet.
+    /// `APPROVAL_REQUIRED` once the approval request has been created; `INVALID_ARGUMENT` if there is nothing to
+    /// accept; or an error common to all calls.
     pub async fn accept_approvers(
         &self,
         request: v1::AcceptApproversRequest,
@@ -51,10 +51,10 @@ impl Client {
         self.change::<rpc::AcceptApprovers>(request).await
     }
 
-    /// The approval policy of the cluster, an instance or a key; `scope` is `cluster`, `instance:I` or `key:K`.
+    /// Returns the approval policy of `scope`, which is `cluster`, `instance:I` or `key:K`.
     ///
     /// # Errors
-    /// `NOT_FOUND`; what every call may meet.
+    /// `NOT_FOUND`, or an error common to all calls.
     pub async fn get_approval_policy(
         &self,
         scope: &str,
@@ -63,10 +63,10 @@ impl Client {
         self.call::<rpc::GetApprovalPolicy>(request).await
     }
 
-    /// Says who must agree to what. An instance's policy covers existing keys only with `existing_keys`.
+    /// Sets an approval policy. An instance's policy covers existing keys only if `existing_keys` is set.
     ///
     /// # Errors
-    /// `POLICY_INVALID` if too few could agree, `FEATURE_LEVEL`, `INVALID_ARGUMENT`; what every call may meet.
+    /// `POLICY_INVALID` for too few possible approvers, `FEATURE_LEVEL`, `INVALID_ARGUMENT`, or a common error.
     pub async fn set_approval_policy(
         &self,
         request: v1::SetApprovalPolicyRequest,
@@ -74,10 +74,10 @@ impl Client {
         self.change::<rpc::SetApprovalPolicy>(request).await
     }
 
-    /// Asks for no approvals any more; those who had to agree must agree to this.
+    /// Removes an approval policy. The removal itself must be approved by that policy's approvers.
     ///
     /// # Errors
-    /// `APPROVAL_REQUIRED`, `POLICY_INVALID` for a key, which keeps its policy; what every call may meet.
+    /// `APPROVAL_REQUIRED`, `POLICY_INVALID` for a key, whose policy is permanent, or an error common to all calls.
     pub async fn remove_approval_policy(
         &self,
         request: v1::RemoveApprovalPolicyRequest,
@@ -85,10 +85,10 @@ impl Client {
         self.change::<rpc::RemoveApprovalPolicy>(request).await
     }
 
-    /// Lists one page of what waits for others, or has waited, as far as it concerns the caller.
+    /// Lists one page of the pending and finished approval requests that concern the caller.
     ///
     /// # Errors
-    /// `INVALID_ARGUMENT`; what every call may meet.
+    /// `INVALID_ARGUMENT`, or an error common to all calls.
     pub async fn list_approvals(
         &self,
         request: v1::ListApprovalsRequest,
@@ -96,27 +96,27 @@ impl Client {
         self.call::<rpc::ListApprovals>(request).await
     }
 
-    /// Shows what waits for others, or has waited.
+    /// Returns a pending or finished approval request.
     ///
     /// # Errors
-    /// `NOT_FOUND`; what every call may meet.
+    /// `NOT_FOUND`, or an error common to all calls.
     pub async fn get_approval(&self, id: &str) -> Result<v1::ApprovalAnswer, Error> {
         let request = v1::GetApprovalRequest { id: id.to_owned() };
         self.call::<rpc::GetApproval>(request).await
     }
 
-    /// Agrees to what somebody else has asked for. If that is enough, it has been carried out.
+    /// Approves another principal's request. If this is the last approval needed, the command is executed.
     ///
     /// # Errors
-    /// `SAME_PRINCIPAL`, `APPROVAL_DENIED`, `NOT_FOUND`; what every call may meet.
+    /// `SAME_PRINCIPAL`, `APPROVAL_DENIED`, `NOT_FOUND`, or an error common to all calls.
     pub async fn approve(&self, request: v1::ApproveRequest) -> Result<v1::ApprovalAnswer, Error> {
         self.change::<rpc::Approve>(request).await
     }
 
-    /// Says no, for everybody.
+    /// Rejects an approval request. One rejection is final: the request can no longer be approved.
     ///
     /// # Errors
-    /// `APPROVAL_DENIED`, `NOT_FOUND`; what every call may meet.
+    /// `APPROVAL_DENIED`, `NOT_FOUND`, or an error common to all calls.
     pub async fn reject_approval(
         &self,
         request: v1::DecideRequest,
@@ -124,10 +124,10 @@ impl Client {
         self.change::<rpc::RejectApproval>(request).await
     }
 
-    /// Takes back what was asked for.
+    /// Withdraws an approval request.
     ///
     /// # Errors
-    /// `APPROVAL_DENIED`, `NOT_FOUND`; what every call may meet.
+    /// `APPROVAL_DENIED`, `NOT_FOUND`, or an error common to all calls.
     pub async fn withdraw_approval(
         &self,
         request: v1::DecideRequest,

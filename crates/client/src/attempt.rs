@@ -1,4 +1,4 @@
-//! One attempt at one node, and what it says about whether the call took effect.
+//! A single attempt of a call at one node, and whether that attempt may have taken effect.
 
 use std::error::Error as _;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -21,55 +21,55 @@ use crate::error::Error;
 use crate::node::{Node, Wire};
 use crate::reason::Reason;
 
-/// "At least this fresh", towards a node.
+/// Request header: the node must have applied at least this log index before it responds.
 const MIN_INDEX: &str = "x-conclave-min-index";
-/// The instance whose keys, aliases and key rings are meant, towards a node.
+/// Request header: the instance in which keys, aliases and key rings are resolved.
 const INSTANCE: &str = "x-conclave-instance";
-/// The applied log index of an answer.
+/// Response header: the log index that the node had applied.
 const INDEX: &str = "x-conclave-index";
-/// The standard health check of gRPC.
+/// Path of the standard gRPC health check.
 const HEALTH_CHECK: &str = "/grpc.health.v1.Health/Check";
-/// How much earlier than ours the node's deadline ends: at most this, so that its own answer (say,
-/// that it has no quorum) still arrives.
+/// Maximum margin by which the deadline sent to the node precedes the client's own, so that the node's error (for
+/// example, that it has no quorum) still arrives in time.
 const ANSWER_SLACK: Duration = Duration::from_millis(250);
 
-/// How long a node is listened to for the reason why it refused our certificate.
+/// How long to wait for the TLS alert that says why a node rejected the client certificate.
 const REFUSAL_WAIT: Duration = Duration::from_secs(1);
 
-/// What became of one attempt.
+/// The outcome of one attempt of a call at one node.
 pub(crate) enum Attempt {
-    /// The node did it.
+    /// The node executed the request and responded.
     Answered(AnyAnswer),
-    /// The node decided not to.
+    /// The node rejected the request with an error.
     Refused(Error),
-    /// The request never left: it certainly had no effect.
+    /// The request was never sent, so it certainly had no effect.
     NotSent(Error),
-    /// The request may have left and no answer came: it may have had an effect.
+    /// The request may have been sent but no response arrived, so it may have taken effect.
     Lost(Error),
 }
 
-/// How long an attempt may take, from its start.
+/// The timeouts of one attempt, both measured from its start.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Budget {
-    /// Until there is a connection.
+    /// Time allowed for establishing the connection.
     pub(crate) connection: Duration,
-    /// Until there is an answer; not less.
+    /// Time allowed for receiving the response; at least `connection`.
     pub(crate) answer: Duration,
 }
 
-/// What every attempt of a client shares.
+/// Sends single attempts. Holds the state they share: TLS configuration, headers and the log indexes seen.
 pub(crate) struct Caller {
     tls: Arc<ClientConfig>,
     bearer: Option<HeaderValue>,
     instance: Option<HeaderValue>,
-    /// The highest log index seen in an answer.
+    /// The highest log index seen in a response.
     index: AtomicU64,
-    /// What that was when a change was first sent.
+    /// The log index that had been seen when the client sent its first mutation.
     first_index: OnceLock<u64>,
 }
 
 impl Caller {
-    /// Shows `bearer`, and names `instance`, in every call.
+    /// Creates a sender that adds the `bearer` and `instance` headers to every request.
     pub(crate) fn new(
         tls: Arc<ClientConfig>,
         bearer: Option<HeaderValue>,
@@ -88,14 +88,14 @@ impl Caller {
         self.first_index.get().copied().filter(|index| *index > 0)
     }
 
-    /// A change is about to be sent, after this index was seen; 0: none.
+    /// Records the log index seen before a mutation is sent (0 if none). Only the first call has an effect.
     pub(crate) fn begins(&self, seen_index: u64) {
         self.first_index.get_or_init(|| seen_index);
     }
 
-    /// Asks a node for nothing but the log index that each answer carries.
+    /// Sends a health check to `node`, only to learn the log index that every response carries.
     pub(crate) async fn look(&self, node: &Node, budget: Budget) -> Result<(), Error> {
-        // Serves on sealed nodes too, and asks no other node.
+        // This health check also works on sealed nodes and involves no other node.
         let request = HealthCheckRequest { service: "conclave.v1.Operator".to_owned() };
         let call = EncodedCall::new::<_, HealthCheckResponse>(HEALTH_CHECK, &request);
         match self.attempt(node, &call, 0, budget).await {
@@ -104,8 +104,8 @@ impl Caller {
         }
     }
 
-    /// One attempt, asking for a state at or above `min_index`. If nothing left because a
-    /// connection from before had died, a new one is tried at once.
+    /// Makes one attempt, requiring the node's state to be at least at `min_index`. If the request was not sent because
+    /// a reused connection had died, retries immediately on a new connection.
     pub(crate) async fn attempt(
         &self,
         node: &Node,
@@ -145,8 +145,8 @@ impl Caller {
         }
     }
 
-    /// The same failure of a fresh connection, unless the cause is that the node refuses our
-    /// certificate: then no request was looked at.
+    /// Checks whether a new connection failed because the node rejects the client certificate. If so, returns a
+    /// refusal, since the node processed no request; otherwise returns `failed`.
     async fn explain(&self, node: &Node, end: Instant, failed: Attempt) -> Attempt {
         if !self.tls.client_auth_cert_resolver.has_certs() {
             return failed;
@@ -190,7 +190,7 @@ impl Caller {
         }
     }
 
-    /// The headers of every call. The bytes of token and instance are shared, not copied.
+    /// Builds the headers sent with every call. The token and instance values are shared, not copied.
     fn headers(&self, min_index: u64) -> HeaderMap {
         let mut headers = HeaderMap::with_capacity(4);
         if let Some(bearer) = &self.bearer {
@@ -211,7 +211,7 @@ impl Caller {
     }
 }
 
-/// Tells a node's decision from a failure of the transport.
+/// Distinguishes a rejection by the node from a transport failure.
 fn classify(node: &Node, status: &Status) -> Attempt {
     if let Some(refusal) = Error::from_refusal(status) {
         return Attempt::Refused(refusal);

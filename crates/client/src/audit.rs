@@ -1,4 +1,4 @@
-//! Who did what.
+//! Audit log calls.
 
 use conclave_proto::{rpc, v1};
 
@@ -8,11 +8,11 @@ use crate::error::Error;
 
 /// Calls of `conclave.v1.Audit`.
 impl Client {
-    /// The newest records of what was done or refused, from all nodes. For the next page, `before` is `looked_back_to` of
-    /// this one.
+    /// Lists the newest audit records from all nodes, including refused operations. For the next page, set `before` to
+    /// this response's `looked_back_to`.
     ///
     /// # Errors
-    /// `NOT_FOUND`, `INVALID_ARGUMENT`; what every call may meet.
+    /// `NOT_FOUND`, `INVALID_ARGUMENT`, or an error common to all calls.
     pub async fn list_audit(
         &self,
         request: v1::ListAuditRequest,
@@ -20,7 +20,7 @@ impl Client {
         self.call_as::<rpc::ListAudit>(Kind::LongRead, request).await
     }
 
-    /// Records in the order in which they were written. `after` is `next` of the answer before.
+    /// Reads audit records in the order they were written. To continue, set `after` to the last response's `next`.
     ///
     /// # Errors
     /// As for [`Client::list_audit`].

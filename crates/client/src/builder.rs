@@ -1,4 +1,4 @@
-//! How a client is made.
+//! The builder that configures and creates a client.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -12,10 +12,10 @@ use crate::reason::Reason;
 use crate::tls::{self, ClientIdentity};
 use crate::token;
 
-/// How long a call may take if nothing else is said.
+/// The default timeout of a call, covering all of its attempts.
 pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Collects what a [`Client`] needs. Made by [`Client::builder`].
+/// Configures a [`Client`]. Created by [`Client::builder`].
 #[derive(Debug, Clone)]
 pub struct ClientBuilder {
     addrs: Vec<String>,
@@ -40,7 +40,7 @@ impl ClientBuilder {
         }
     }
 
-    /// Adds a node, `HOST:PORT`. With exactly one node the client never goes to another.
+    /// Adds a node address, `HOST:PORT`. With exactly one address the client never fails over to another node.
     pub fn addr(mut self, addr: impl Into<String>) -> Self {
         self.addrs.push(addr.into());
         self
@@ -52,14 +52,13 @@ impl ClientBuilder {
         self
     }
 
-    /// The certificate (PEM) of the authority that issued the nodes' certificates. Required; no
-    /// other authority is trusted.
+    /// Sets the PEM certificate of the CA that issued the nodes' certificates. Required; no other CA is trusted.
     pub fn ca_cert(mut self, path: impl AsRef<Path>) -> Self {
         self.ca_cert = Some(path.as_ref().to_owned());
         self
     }
 
-    /// The certificate (PEM) that the client shows; needs [`ClientBuilder::client_key`] too.
+    /// Sets the PEM client certificate to authenticate with. Also requires [`ClientBuilder::client_key`].
     pub fn client_cert(mut self, path: impl AsRef<Path>) -> Self {
         self.client_cert = Some(path.as_ref().to_owned());
         self
@@ -71,14 +70,15 @@ impl ClientBuilder {
         self
     }
 
-    /// The file that holds the token to show: one of Conclave, or a JWT of an issuer that the cluster trusts. It is read once, by [`ClientBuilder::build`].
+    /// Sets the file that holds the bearer token: a Conclave token, or a JWT from an issuer that the cluster trusts.
+    /// The file is read once, by [`ClientBuilder::build`].
     pub fn token_file(mut self, path: impl AsRef<Path>) -> Self {
         self.token_file = Some(path.as_ref().to_owned());
         self
     }
 
-    /// The instance (id or name) in which keys, aliases and key rings are looked up, created and
-    /// listed. If none is named, nodes take `default`, and key ids of every instance.
+    /// Sets the instance (id or name) in which keys, aliases and key rings are looked up, created and listed. If unset,
+    /// nodes use the instance `default` and accept key ids from any instance.
     pub fn instance(mut self, instance: impl Into<String>) -> Self {
         self.instance = Some(instance.into());
         self
@@ -90,12 +90,11 @@ impl ClientBuilder {
         self
     }
 
-    /// Reads the files and makes the client. Nothing is connected yet.
+    /// Reads the configured files and creates the client. Does not connect yet.
     ///
     /// # Errors
-    /// `INVALID_ARGUMENT` for a wrong address or instance, a missing CA certificate, a certificate
-    /// without its key, or a file that does not hold what it should; `LOCAL_FILE` for one that
-    /// cannot be read.
+    /// `INVALID_ARGUMENT` for an invalid address or instance, a missing CA certificate, a certificate without its key,
+    /// or a file with invalid content; `LOCAL_FILE` for a file that cannot be read.
     pub fn build(self) -> Result<Client, Error> {
         if self.addrs.is_empty() {
             return Err(missing("no address of a node", "addrs"));

@@ -1,4 +1,4 @@
-//! One call over all nodes: order, repeats, one deadline, and what is known when it ends.
+//! Retries and failover for one call: node order, the overall deadline, and the error reported at the end.
 
 use std::pin::Pin;
 use std::time::Duration;
@@ -14,25 +14,25 @@ use crate::node::Node;
 use crate::reason::Reason;
 use crate::request_id::RequestId;
 
-/// Pause before the nodes are asked again: the first one, doubled up to the last.
+/// Backoff between rounds over all nodes: starts at `FIRST_PAUSE` and doubles up to `LAST_PAUSE`.
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
 const LAST_PAUSE: Duration = Duration::from_millis(500);
-/// How long other nodes have to give a better answer than the one that there is.
+/// After an unsatisfactory response, how long the other nodes are given to return a better one.
 const BETTER_WITHIN: Duration = Duration::from_secs(2);
-/// Below this an attempt is not worth starting.
+/// An attempt is not started if less than this remains until the deadline.
 const SHORTEST_ATTEMPT: Duration = Duration::from_millis(5);
 
-/// How a call may be repeated.
+/// The retry semantics of a call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// Changes nothing: may run any number of times.
+    /// Has no side effects, so it may be retried any number of times.
     Read,
-    /// Waits at the node until the deadline: one attempt gets all of the time.
+    /// A read that may wait at the node until the deadline, so one attempt gets all of the remaining time.
     LongRead,
     /// Runs at most once under this request id, however often it is sent.
     Mutation {
         id: RequestId,
-        /// Whether this call made the id, so that nobody can have sent it before.
+        /// Whether this call generated the id, in which case the id cannot have been sent before.
         is_new: bool,
     },
     /// Must not be sent twice.
@@ -47,20 +47,20 @@ impl Kind {
         }
     }
 
-    /// The client has seen this log index. What it had seen before it sent a change stays.
+    /// Records `index` as the log index seen before the mutation was sent, unless one is already recorded.
     fn saw(&mut self, index: u64) {
         if let Kind::Mutation { id: RequestId { seen_index: seen @ None, .. }, .. } = self {
             *seen = Some(index).filter(|index| *index > 0);
         }
     }
 
-    /// What had been seen before a change was sent; 0: not known.
+    /// Returns the log index seen before the mutation was first sent, or 0 if unknown.
     fn since(self) -> u64 {
         self.request_id().and_then(|id| id.seen_index).unwrap_or(0)
     }
 }
 
-/// The request with a request id: the caller's own, or a fresh one.
+/// Prepares a mutation: keeps the caller's request id (idempotency key), or generates one if it is empty.
 pub(crate) fn mutation<M: Change>(mut request: M) -> Result<(Kind, M), Error> {
     let text = request.request_id();
     let is_new = text.is_empty();
@@ -77,7 +77,7 @@ impl Client {
         self.call_as::<R>(kind, request).await
     }
 
-    /// Runs a change: under the caller's request id, or a fresh one.
+    /// Runs a mutation under the caller's request id, or under a newly generated one.
     pub(crate) async fn change<R>(&self, request: R::Request) -> Result<R::Answer, Error>
     where
         R: Rpc<Request: Change>,
@@ -94,7 +94,7 @@ impl Client {
         self.call_until::<R>(kind, request, |_| true).await
     }
 
-    /// As [`Client::call_as`]. An answer that is not good is given only if no other node has a better one soon.
+    /// Like [`Client::call_as`], but after a response that fails `is_good`, briefly tries other nodes for a better one.
     pub(crate) async fn call_until<R: Rpc>(
         &self,
         kind: Kind,
@@ -108,7 +108,7 @@ impl Client {
         Ok(*answer.downcast().expect("the call decodes its answer as this type"))
     }
 
-    /// Runs one call to an answer, a refusal, or the deadline. Boxed, so that it is compiled in this crate only.
+    /// Runs a call until it succeeds, is rejected or times out. Boxed, so that it is compiled in this crate only.
     fn run<'a>(
         &'a self,
         kind: Kind,
@@ -179,8 +179,8 @@ impl Client {
         }
     }
 
-    /// One attempt at one node. A change says what had been seen before it was sent for the first time; a
-    /// client that has seen nothing yet looks first.
+    /// Makes one attempt at one node. A mutation carries the log index seen before it was first sent; a client that has
+    /// seen no index yet first fetches one with a health check.
     async fn ask(
         &self,
         node: &Node,
@@ -201,8 +201,8 @@ impl Client {
         }
         caller.begins(kind.since());
         match caller.attempt(node, call, kind.since(), time.budget(*kind)).await {
-            // Others of the same principal have been busy since this client saw an answer. The change is
-            // new all the same.
+            // The client's index is stale: other clients of this principal have sent many mutations since its last
+            // response. This request id is new and cannot be a duplicate, so retry with the current index.
             Attempt::Refused(error)
                 if is_new && is_first && error.reason == Reason::RequestTooOld =>
             {
@@ -215,18 +215,18 @@ impl Client {
     }
 }
 
-/// The time of a call.
+/// The deadline of a call, to be divided among the nodes not yet tried.
 #[derive(Clone, Copy)]
 struct Time {
     end: Instant,
-    /// How many nodes share it, the next one included.
+    /// Number of nodes still to be tried in this round, including the next one.
     waiting: usize,
 }
 
 impl Time {
-    /// The part of the time left that the next attempt gets, so that a node which does not answer
-    /// leaves time for those after it. What cannot be repeated elsewhere, or is meant to wait, has all
-    /// of the time once it is sent.
+    /// Returns the next attempt's share of the remaining time, so that an unresponsive node leaves time for the others.
+    /// A call that cannot be retried elsewhere, or is meant to wait at the node, gets all of the remaining time once it
+    /// is sent.
     fn budget(self, kind: Kind) -> Budget {
         let left = self.end.saturating_duration_since(Instant::now());
         let share = left / u32::try_from(self.waiting).unwrap_or(1).max(1);
@@ -237,7 +237,7 @@ impl Time {
     }
 }
 
-/// Whether another node may well decide otherwise.
+/// Whether the error is specific to the responding node, so that another node might succeed.
 fn is_of_this_node(reason: &Reason) -> bool {
     matches!(
         reason,
@@ -245,21 +245,21 @@ fn is_of_this_node(reason: &Reason) -> bool {
             | Reason::NoQuorum
             | Reason::AuditBlocked
             | Reason::OutcomeUnknown
-            // It has lost its data, or is new.
+            // The node is new or has lost its data; other nodes may be initialized.
             | Reason::NotInitialized
     )
 }
 
-/// What the attempts so far have shown.
+/// A summary of the failed attempts of a call so far.
 #[derive(Default)]
 struct SoFar {
-    /// The most telling error.
+    /// The most informative error so far, as ranked by `weight`.
     best: Option<Error>,
     /// Some attempt may have taken effect.
     may_have_run: bool,
-    /// Some node had no quorum, which passes.
+    /// Some node reported that it had no quorum, which is usually transient.
     no_quorum: bool,
-    /// The longest wait that a node asked for.
+    /// The longest retry delay that a node requested.
     retry_after: Option<Duration>,
 }
 
@@ -274,8 +274,8 @@ impl SoFar {
         }
     }
 
-    /// Whether asking all nodes again may give more than they gave. A refusal of the one node that
-    /// was named is final, and so is a round in which nobody could be reached or all are sealed.
+    /// Whether another round over all nodes might succeed. A rejection by the only configured node is final, and so is
+    /// a round in which all nodes were unreachable or sealed.
     fn another_round(&self, nodes: usize) -> bool {
         self.may_have_run || (self.no_quorum && nodes > 1)
     }
@@ -307,7 +307,7 @@ fn outcome_unknown(last: &Error, next: String) -> Error {
     Error::new(Reason::OutcomeUnknown, message, next)
 }
 
-/// Which of several errors says most about the cluster.
+/// Ranks errors by how much they reveal about the cluster's state; the highest is reported to the caller.
 fn weight(reason: &Reason) -> u8 {
     match reason {
         Reason::NoQuorum => 5,

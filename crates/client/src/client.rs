@@ -1,4 +1,4 @@
-//! The client.
+//! The `Client` type and the state shared by its clones.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -25,17 +25,17 @@ struct Inner {
     nodes: Vec<Node>,
     caller: Caller,
     timeout: Duration,
-    /// Place of the node that answered last.
+    /// Index in `nodes` of the node that last responded successfully; it is tried first.
     preferred: AtomicUsize,
 }
 
 impl Client {
-    /// Starts the description of a client.
+    /// Returns a builder for configuring a client.
     pub fn builder() -> ClientBuilder {
         ClientBuilder::new()
     }
 
-    /// `nodes` has at least one element.
+    /// Creates a client. `nodes` must not be empty.
     pub(crate) fn new(nodes: Vec<Node>, caller: Caller, timeout: Duration) -> Self {
         let preferred = AtomicUsize::new(0);
         Client {
@@ -61,15 +61,15 @@ impl Client {
         self.approval_reason.clone()
     }
 
-    /// The highest log index that an answer carried. Later calls of this client ask for a state
-    /// that is at least this fresh, whichever node they go to.
+    /// Returns the highest log index seen in any response. Later calls by this client require a state at least this
+    /// recent, whichever node serves them.
     pub fn seen_index(&self) -> u64 {
         self.inner.caller.index()
     }
 
-    /// The log index that this client had seen before it first sent a change. In a
-    /// [`RequestId`](crate::RequestId) it makes a repeat of any of its changes safe, also of one whose
-    /// call was dropped. `None`: no change was sent, or nodes gave no index.
+    /// Returns the log index that this client had seen before it sent its first mutation. Putting it in a
+    /// [`RequestId`](crate::RequestId) makes it safe to retry any of this client's mutations, even one whose future was
+    /// dropped. `None` if no mutation was sent or the nodes reported no index.
     pub fn first_index(&self) -> Option<u64> {
         self.inner.caller.first_index()
     }
@@ -86,7 +86,7 @@ impl Client {
         self.inner.timeout
     }
 
-    /// The places of the nodes in the order in which they are asked.
+    /// Returns the indexes of the nodes in the order they are tried, starting with the preferred node.
     pub(crate) fn order(&self) -> impl Iterator<Item = usize> + use<> {
         let count = self.inner.nodes.len();
         let first = self.inner.preferred.load(Ordering::Relaxed);

@@ -1,4 +1,4 @@
-//! One HTTP/2 connection to one node, and the seam at which it is known whether a request left.
+//! An HTTP/2 connection to one node, which reports whether a failed request may have been sent.
 
 use std::fmt;
 use std::future::Future;
@@ -48,7 +48,7 @@ impl Connection {
             .handshake(TokioIo::new(stream))
             .await
             .map_err(|error| format!("HTTP/2: {}", chain(&error)))?;
-        // An error of the driver reaches each request that it concerns.
+        // The driver's result can be ignored: its errors also reach every affected request.
         tokio::spawn(async move { driver.await.ok() });
         Ok(Connection { send })
     }
@@ -59,9 +59,9 @@ impl Connection {
     }
 }
 
-/// Why the other side refuses our certificate, if it does. In TLS 1.3 that is said only after the
-/// handshake, when requests may be under way already, and their failure hides it: so this connects
-/// again, sends nothing and listens.
+/// Returns the TLS alert with which the peer rejects the client certificate, if any. In TLS 1.3 the alert arrives after
+/// the handshake, where failures of in-flight requests can hide it. So this opens a new connection, sends nothing and
+/// waits for the alert.
 pub(crate) async fn certificate_refusal(
     address: (&str, u16),
     name: ServerName<'static>,
@@ -89,7 +89,7 @@ impl Service<http::Request<Body>> for Connection {
     type Error = TransportError;
     type Future = Pin<Box<dyn Future<Output = Result<Self::Response, Self::Error>> + Send>>;
 
-    /// Always ready: a closed connection is reported by the call, which knows that nothing left.
+    /// Always ready: a closed connection is reported by `call`, which can tell that the request was not sent.
     fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
         Poll::Ready(Ok(()))
     }
@@ -99,7 +99,7 @@ impl Service<http::Request<Body>> for Connection {
         let answer = self.send.try_send_request(request);
         Box::pin(async move {
             answer.await.map_err(|failure| TransportError {
-                // The request comes back exactly when no byte of it was written.
+                // hyper returns the request if and only if none of it was written.
                 sent: failure.message().is_none(),
                 text: chain(failure.error()),
             })
@@ -107,7 +107,7 @@ impl Service<http::Request<Body>> for Connection {
     }
 }
 
-/// The connection failed under a request.
+/// A connection failure during a request.
 #[derive(Debug)]
 pub(crate) struct TransportError {
     /// Whether the node may have seen the request.
@@ -123,7 +123,7 @@ impl fmt::Display for TransportError {
 
 impl std::error::Error for TransportError {}
 
-/// An error with all of its causes in one line.
+/// Formats an error and its chain of sources on one line.
 fn chain(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();

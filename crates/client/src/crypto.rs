@@ -5,14 +5,13 @@ use conclave_proto::{rpc, v1};
 use crate::client::Client;
 use crate::error::Error;
 
-/// Calls of `conclave.v1.Crypto`. `key` is a key id or an alias everywhere.
+/// Calls of `conclave.v1.Crypto`. In all of them, `key` is a key id or an alias.
 impl Client {
-    /// Encrypts at most 64 KiB under the key's primary version. `associated_data` (at most 64 KiB)
-    /// is authenticated, not stored: decryption needs the same bytes. For more data see
-    /// [`crate::stream`].
+    /// Encrypts at most 64 KiB under the key's primary version. `associated_data` (at most 64 KiB) is authenticated but
+    /// not stored, so decryption needs the same bytes. For larger data see [`crate::stream`].
     ///
     /// # Errors
-    /// `NOT_FOUND`, `KEY_STATE`, `TOO_LARGE`; what every call may meet.
+    /// `NOT_FOUND`, `KEY_STATE`, `TOO_LARGE`, or an error common to all calls.
     pub async fn encrypt(
         &self,
         key: &str,
@@ -23,11 +22,11 @@ impl Client {
         self.call::<rpc::Encrypt>(request).await
     }
 
-    /// Decrypts a binary envelope. With `key`, a ciphertext of any other key is refused.
+    /// Decrypts a binary envelope. If `key` is given, a ciphertext of any other key is rejected.
     ///
     /// # Errors
-    /// `CIPHERTEXT_INVALID` for a changed ciphertext or other associated data,
-    /// `CIPHERTEXT_WRONG_KEY`, `NOT_FOUND`, `KEY_STATE`; what every call may meet.
+    /// `CIPHERTEXT_INVALID` for a modified ciphertext or mismatched associated data, `CIPHERTEXT_WRONG_KEY`,
+    /// `NOT_FOUND`, `KEY_STATE`, or an error common to all calls.
     pub async fn decrypt(
         &self,
         ciphertext: Vec<u8>,
@@ -39,10 +38,10 @@ impl Client {
         self.call::<rpc::Decrypt>(request).await
     }
 
-    /// Encrypts again, under the newest version of its key, what any version has encrypted.
+    /// Re-encrypts a ciphertext under the newest version of its key.
     ///
     /// # Errors
-    /// Those of [`Client::decrypt`].
+    /// As for [`Client::decrypt`].
     pub async fn rewrap(
         &self,
         ciphertext: Vec<u8>,
@@ -54,20 +53,20 @@ impl Client {
         self.call::<rpc::Rewrap>(request).await
     }
 
-    /// Gets the material of an exportable key. The caller wipes it.
+    /// Returns the material of an exportable key. The caller must zeroize it.
     ///
     /// # Errors
-    /// `NOT_FOUND`, `KEY_STATE`, `KEY_KIND` for a key that is not exportable; what every call may meet.
+    /// `NOT_FOUND`, `KEY_STATE`, `KEY_KIND` for a key that is not exportable, or an error common to all calls.
     pub async fn export_key(&self, key: &str) -> Result<v1::ExportKeyAnswer, Error> {
         let request = v1::ExportKeyRequest { key: key.to_owned(), version: 0 };
         self.call::<rpc::ExportKey>(request).await
     }
 
-    /// Encrypts up to 1000 plaintexts with one message of at most 1 MiB. Each has its own result, in the same order: one
-    /// that is refused spoils none of the others.
+    /// Encrypts up to 1000 plaintexts in one request of at most 1 MiB. Results are in input order, and a failed item
+    /// does not affect the others.
     ///
     /// # Errors
-    /// Those of [`Client::encrypt`] in the results; `INVALID_ARGUMENT`, and what every call may meet.
+    /// Per item, as for [`Client::encrypt`]; for the batch, `INVALID_ARGUMENT` or an error common to all calls.
     pub async fn batch_encrypt(
         &self,
         items: Vec<v1::EncryptRequest>,
@@ -83,10 +82,10 @@ impl Client {
         Ok(answer.results.into_iter().map(result).collect())
     }
 
-    /// Decrypts up to 1000 ciphertexts with one message of at most 1 MiB; as [`Client::batch_encrypt`].
+    /// Decrypts up to 1000 ciphertexts in one request of at most 1 MiB, with results as in [`Client::batch_encrypt`].
     ///
     /// # Errors
-    /// Those of [`Client::decrypt`] in the results; `INVALID_ARGUMENT`, and what every call may meet.
+    /// Per item, as for [`Client::decrypt`]; for the batch, `INVALID_ARGUMENT` or an error common to all calls.
     pub async fn batch_decrypt(
         &self,
         items: Vec<v1::DecryptRequest>,
@@ -102,11 +101,11 @@ impl Client {
         Ok(answer.results.into_iter().map(result).collect())
     }
 
-    /// Makes a data key of `bytes` bytes (16 to 64), returned plain and wrapped under the key. The
-    /// caller wipes the plain one.
+    /// Generates a data key of `bytes` bytes (16 to 64) and returns it both in plaintext and wrapped under `key`. The
+    /// caller must zeroize the plaintext.
     ///
     /// # Errors
-    /// `NOT_FOUND`, `KEY_STATE`, `INVALID_ARGUMENT`; what every call may meet.
+    /// `NOT_FOUND`, `KEY_STATE`, `INVALID_ARGUMENT`, or an error common to all calls.
     pub async fn generate_data_key(
         &self,
         key: &str,
@@ -117,10 +116,10 @@ impl Client {
         self.call::<rpc::GenerateDataKey>(request).await
     }
 
-    /// Random bytes (1 to 1024) from the cluster.
+    /// Returns `bytes` random bytes (1 to 1024) from the cluster.
     ///
     /// # Errors
-    /// `INVALID_ARGUMENT`; what every call may meet.
+    /// `INVALID_ARGUMENT`, or an error common to all calls.
     pub async fn random(&self, bytes: u32) -> Result<Vec<u8>, Error> {
         let request = v1::RandomRequest { bytes };
         let answer = self.call::<rpc::Random>(request).await?;

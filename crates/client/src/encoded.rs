@@ -1,4 +1,4 @@
-//! A call without its message types, so that retries and failover are compiled once and not once for each call.
+//! A type-erased call, so that retry and failover code is compiled once instead of once per RPC.
 
 use std::any::Any;
 
@@ -8,7 +8,7 @@ use prost::Message;
 use tonic::Status;
 use tonic::codegen::Bytes;
 
-/// The decoded answer to an [`EncodedCall`].
+/// The decoded, type-erased response to an [`EncodedCall`].
 pub(crate) type AnyAnswer = Box<dyn Any + Send>;
 
 /// A request, encoded once for all attempts.
@@ -21,7 +21,7 @@ pub(crate) struct EncodedCall {
 }
 
 impl EncodedCall {
-    /// A call whose answer is an `A`.
+    /// Encodes `request` as a call to `path` whose response is decoded as an `A`.
     pub(crate) fn new<Q, A>(path: &'static str, request: &Q) -> Self
     where
         Q: Message,

@@ -16,29 +16,29 @@ pub(crate) const DOMAIN: &str = "conclave";
 /// The metadata entry of `ErrorInfo` that says what to do next.
 const NEXT: &str = "next";
 
-/// A call that did not do what was asked: by whom it was stopped, why, and what to do next.
+/// The error of a failed call: a stable reason, a description, and advice on what to do next.
 ///
-/// Never holds a secret, a plaintext or a share.
+/// Never contains a secret, a plaintext or a share.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Error {
-    /// Stable reason.
+    /// The stable, machine-readable reason.
     pub reason: Reason,
-    /// What is wrong and what is allowed, for a person.
+    /// A human-readable description of the problem and of what is allowed.
     pub message: String,
-    /// What to do next, for a person; may be empty.
+    /// Human-readable advice on what to do next; may be empty.
     pub next: Box<str>,
     /// The gRPC code.
     pub code: Code,
-    /// Further facts, for example `state` and `allowed` of a `KEY_STATE`.
+    /// Additional details, for example `state` and `allowed` for a `KEY_STATE` error.
     pub metadata: BTreeMap<String, String>,
-    /// The request id of a mutation: repeating the call with it, as text, is safe.
+    /// The request id of a failed mutation. Retrying the call with its string form as `request_id` is safe.
     pub request_id: Option<Box<RequestId>>,
-    /// How long the node asks to wait before a repeat, milliseconds.
+    /// The delay that the node requests before a retry, in milliseconds.
     pub retry_after_ms: Option<u32>,
 }
 
 impl Error {
-    /// An error with a reason, what is wrong, and what to do next.
+    /// Creates an error from a reason, a description and advice on what to do next.
     pub fn new(reason: Reason, message: impl Into<String>, next: impl Into<Box<str>>) -> Self {
         let code = code_of(&reason);
         Error {
@@ -52,13 +52,13 @@ impl Error {
         }
     }
 
-    /// The same error with one more fact.
+    /// Returns the error with an additional metadata entry.
     pub fn with(mut self, name: &str, value: impl Into<String>) -> Self {
         self.metadata.insert(name.to_owned(), value.into());
         self
     }
 
-    /// The same error with the request id of its call.
+    /// Returns the error with the request id of its call attached.
     pub(crate) fn with_request_id(mut self, id: Option<RequestId>) -> Self {
         self.request_id = id.map(Box::new);
         self
@@ -69,20 +69,20 @@ impl Error {
         code_name(self.code)
     }
 
-    /// Whether the cause is the cluster or the way to it, not the request.
+    /// Whether the cause is the cluster or the network rather than the request.
     pub fn is_unavailable(&self) -> bool {
         self.reason.is_unavailable()
             || matches!(self.code, Code::Unavailable | Code::DeadlineExceeded)
     }
 
-    /// Reads the status of a call that was made by a generated client: a node's refusal, or what the
-    /// transport made of a failure. `addr` is the node's address.
+    /// Converts the status from a generated gRPC client, which is either a node's rejection or a transport failure.
+    /// `addr` is the node's address.
     pub fn from_status(status: &Status, addr: &str) -> Self {
         Error::from_refusal(status).unwrap_or_else(|| Error::from_bare_status(status, addr))
     }
 
-    /// Reads a node's refusal. `None`: the status carries no `ErrorInfo` of ours, so it was made by
-    /// the transport and not by a decision of the node.
+    /// Converts a node's rejection. Returns `None` if the status has no Conclave `ErrorInfo`, which means that it came
+    /// from the transport rather than from the node's own logic.
     pub(crate) fn from_refusal(status: &Status) -> Option<Self> {
         let details = status.check_error_details().ok()?;
         let info = details.error_info().filter(|info| info.domain == DOMAIN)?;
@@ -100,13 +100,13 @@ impl Error {
         })
     }
 
-    /// Why one item of a batch was not done.
+    /// Converts the rejection of one item in a batch.
     pub(crate) fn of_item(refusal: v1::ItemRefusal) -> Self {
         let v1::ItemRefusal { reason, message, next, metadata } = refusal;
         Error { metadata, ..Error::new(Reason::from(reason.as_str()), message, next) }
     }
 
-    /// Reads a status that carries no `ErrorInfo`: the reason follows from its code.
+    /// Converts a status that has no `ErrorInfo`, deriving the reason from its gRPC code.
     pub(crate) fn from_bare_status(status: &Status, addr: &str) -> Self {
         let (reason, next) = match status.code() {
             Code::Unauthenticated => (Reason::Unauthenticated, "show a token or a certificate"),
@@ -149,7 +149,7 @@ fn millis(delay: Duration) -> u32 {
     u32::try_from(delay.as_millis()).unwrap_or(u32::MAX)
 }
 
-/// The gRPC code that fits an error found on the client's side.
+/// Returns the gRPC code for an error that originates in the client.
 fn code_of(reason: &Reason) -> Code {
     match reason {
         Reason::Unreachable | Reason::NoQuorum | Reason::OutcomeUnknown => Code::Unavailable,
@@ -169,7 +169,7 @@ fn code_of(reason: &Reason) -> Code {
     }
 }
 
-/// The code as the protocol writes it.
+/// Returns the canonical name of a gRPC code, such as `NOT_FOUND`.
 fn code_name(code: Code) -> &'static str {
     match code {
         Code::Ok => "OK",

@@ -1,4 +1,4 @@
-//! Who is told of what happens.
+//! Calls that manage subscriptions to event notifications.
 
 use conclave_proto::{rpc, v1};
 
@@ -8,11 +8,11 @@ use crate::pages::PAGE;
 
 /// Calls of `conclave.v1.Events`.
 impl Client {
-    /// Has a webhook or a mail address told of events: of what the caller may know.
+    /// Subscribes a webhook or an email address to the events that the caller is allowed to see.
     ///
     /// # Errors
-    /// `ALREADY_EXISTS`, `INVALID_ARGUMENT` also for an address that the configuration of the nodes does not allow,
-    /// `SEALED`; what every call may meet.
+    /// `ALREADY_EXISTS`, `INVALID_ARGUMENT` (also for an address that the nodes' configuration does not allow),
+    /// `SEALED`, or an error common to all calls.
     pub async fn add_subscription(
         &self,
         request: v1::AddSubscriptionRequest,
@@ -20,10 +20,10 @@ impl Client {
         self.change::<rpc::AddSubscription>(request).await
     }
 
-    /// Lists the subscriptions of the caller; all, if it manages principals.
+    /// Lists the caller's subscriptions, or all subscriptions if the caller may manage principals.
     ///
     /// # Errors
-    /// What every call may meet.
+    /// Only the errors common to all calls.
     pub async fn list_subscriptions(&self) -> Result<v1::ListSubscriptionsAnswer, Error> {
         let request = |cursor| v1::ListSubscriptionsRequest { limit: PAGE, cursor };
         let mut all = v1::ListSubscriptionsAnswer::default();
@@ -37,10 +37,10 @@ impl Client {
         Ok(all)
     }
 
-    /// Ends a subscription.
+    /// Removes a subscription.
     ///
     /// # Errors
-    /// `NOT_FOUND`; what every call may meet.
+    /// `NOT_FOUND`, or an error common to all calls.
     pub async fn remove_subscription(
         &self,
         request: v1::RemoveSubscriptionRequest,
@@ -48,10 +48,10 @@ impl Client {
         self.change::<rpc::RemoveSubscription>(request).await
     }
 
-    /// Sends a message to a subscription now, and says what became of it.
+    /// Sends a test notification to a subscription and returns whether it was delivered.
     ///
     /// # Errors
-    /// `NOT_FOUND`, `RATE_LIMITED`, `SEALED`; what every call may meet.
+    /// `NOT_FOUND`, `RATE_LIMITED`, `SEALED`, or an error common to all calls.
     pub async fn test_subscription(&self, name: &str) -> Result<v1::TestSubscriptionAnswer, Error> {
         let request = v1::TestSubscriptionRequest { name: name.to_owned() };
         self.call::<rpc::TestSubscription>(request).await

@@ -1,15 +1,15 @@
-//! The value of `x-conclave-instance`.
+//! Validates and builds the value of the `x-conclave-instance` header.
 
 use http::HeaderValue;
 
 use crate::error::Error;
 use crate::reason::Reason;
 
-/// Bytes of an id or a name of an instance; a node refuses what is longer.
+/// Maximum length of an instance id or name in bytes; nodes reject longer ones.
 const MOST_BYTES: usize = 64;
 
-/// The header that names an instance. Only what no header can carry, or no instance can be called,
-/// is refused here; whether there is such an instance, the node says.
+/// Returns the header value that selects `instance`. Rejects only values that are invalid in a header or as an instance
+/// name; the node checks whether the instance exists.
 pub(crate) fn instance_header(instance: &str) -> Result<HeaderValue, Error> {
     let wrong = |what: &str| {
         Error::new(

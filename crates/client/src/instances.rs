@@ -5,13 +5,13 @@ use conclave_proto::{rpc, v1};
 use crate::client::Client;
 use crate::error::Error;
 
-/// Calls of `conclave.v1.Instances`. An instance is given by name or id everywhere; key rings are those
-/// of the instance that [`crate::ClientBuilder::instance`] names.
+/// Calls of `conclave.v1.Instances`. All of them accept an instance by name or id. Key ring calls apply to the instance
+/// set with [`crate::ClientBuilder::instance`].
 impl Client {
-    /// Creates an instance, with a change of the preset `layered` as its policy.
+    /// Creates an instance. Its deletion policy is the `layered` preset with the request's changes applied.
     ///
     /// # Errors
-    /// `ALREADY_EXISTS`, `POLICY_INVALID`, `INVALID_ARGUMENT`; what every call may meet.
+    /// `ALREADY_EXISTS`, `POLICY_INVALID`, `INVALID_ARGUMENT`, or an error common to all calls.
     pub async fn create_instance(
         &self,
         request: v1::CreateInstanceRequest,
@@ -19,29 +19,29 @@ impl Client {
         self.change::<rpc::CreateInstance>(request).await
     }
 
-    /// Shows an instance.
+    /// Returns an instance, looked up by name or id.
     ///
     /// # Errors
-    /// `NOT_FOUND`; what every call may meet.
+    /// `NOT_FOUND`, or an error common to all calls.
     pub async fn get_instance(&self, instance: &str) -> Result<v1::InstanceAnswer, Error> {
         let request = v1::GetInstanceRequest { instance: instance.to_owned() };
         self.call::<rpc::GetInstance>(request).await
     }
 
-    /// Lists the instances in which the caller has a role that reads. Of one that the caller sees only in part
-    /// there are id and name alone.
+    /// Lists the instances in which the caller has a role with read access. For an instance that is only partly visible
+    /// to the caller, only the id and name are returned.
     ///
     /// # Errors
-    /// What every call may meet.
+    /// Only the errors common to all calls.
     pub async fn list_instances(&self) -> Result<v1::ListInstancesAnswer, Error> {
         let request = v1::ListInstancesRequest::default();
         self.call::<rpc::ListInstances>(request).await
     }
 
-    /// Changes what new keys copy; keys that are there keep theirs.
+    /// Changes the deletion policy that new keys in the instance inherit. Existing keys keep theirs.
     ///
     /// # Errors
-    /// `NOT_FOUND`, `POLICY_INVALID`, `INVALID_ARGUMENT`; what every call may meet.
+    /// `NOT_FOUND`, `POLICY_INVALID`, `INVALID_ARGUMENT`, or an error common to all calls.
     pub async fn set_instance_policy(
         &self,
         request: v1::SetInstancePolicyRequest,
@@ -49,10 +49,10 @@ impl Client {
         self.change::<rpc::SetInstancePolicy>(request).await
     }
 
-    /// Says what an instance may take of the cluster.
+    /// Sets an instance's quota: its maximum number of keys and of calls per second.
     ///
     /// # Errors
-    /// `NOT_FOUND`, `INVALID_ARGUMENT`; what every call may meet.
+    /// `NOT_FOUND`, `INVALID_ARGUMENT`, or an error common to all calls.
     pub async fn set_quota(
         &self,
         request: v1::SetQuotaRequest,
@@ -60,11 +60,11 @@ impl Client {
         self.change::<rpc::SetQuota>(request).await
     }
 
-    /// Deletes an instance in which no key is left. With the role KeyPurge it is enough that all are
-    /// destroyed and past their purge floor.
+    /// Deletes an instance that has no keys left. With the KeyPurge role, it may also contain keys that are destroyed
+    /// and past their purge floor.
     ///
     /// # Errors
-    /// `NOT_FOUND`, `NOT_EMPTY`, `INVALID_ARGUMENT` for `default`; what every call may meet.
+    /// `NOT_FOUND`, `NOT_EMPTY`, `INVALID_ARGUMENT` for `default`, or an error common to all calls.
     pub async fn delete_instance(
         &self,
         request: v1::InstanceRequest,
@@ -72,11 +72,11 @@ impl Client {
         self.change::<rpc::DeleteInstance>(request).await
     }
 
-    /// Closes an instance, if a second principal agrees: no key in it can be used from then on, and once it can no longer
-    /// be reopened, all are purged.
+    /// Closes an instance once a second principal approves. Its keys become unusable, and all of them are purged when
+    /// the window for reopening it has passed.
     ///
     /// # Errors
-    /// `APPROVAL_REQUIRED`, `RETENTION`, `NOT_FOUND`, `FEATURE_LEVEL`; what every call may meet.
+    /// `APPROVAL_REQUIRED`, `RETENTION`, `NOT_FOUND`, `FEATURE_LEVEL`, or an error common to all calls.
     pub async fn close_instance(
         &self,
         request: v1::InstanceRequest,
@@ -84,10 +84,10 @@ impl Client {
         self.change::<rpc::CloseInstance>(request).await
     }
 
-    /// Takes the closing of an instance back.
+    /// Reopens a closed instance.
     ///
     /// # Errors
-    /// `WINDOW_OVER`, `NOT_FOUND`, `FEATURE_LEVEL`; what every call may meet.
+    /// `WINDOW_OVER`, `NOT_FOUND`, `FEATURE_LEVEL`, or an error common to all calls.
     pub async fn reopen_instance(
         &self,
         request: v1::InstanceRequest,
@@ -98,7 +98,7 @@ impl Client {
     /// Creates a key ring.
     ///
     /// # Errors
-    /// `ALREADY_EXISTS`, `NOT_FOUND` for the instance, `INVALID_ARGUMENT`; what every call may meet.
+    /// `ALREADY_EXISTS`, `NOT_FOUND` for the instance, `INVALID_ARGUMENT`, or an error common to all calls.
     pub async fn create_key_ring(
         &self,
         request: v1::KeyRingRequest,
@@ -106,19 +106,19 @@ impl Client {
         self.change::<rpc::CreateKeyRing>(request).await
     }
 
-    /// Lists the key rings of the instance.
+    /// Lists the key rings of the client's instance.
     ///
     /// # Errors
-    /// `NOT_FOUND` for the instance; what every call may meet.
+    /// `NOT_FOUND` for the instance, or an error common to all calls.
     pub async fn list_key_rings(&self) -> Result<v1::ListKeyRingsAnswer, Error> {
         let request = v1::ListKeyRingsRequest::default();
         self.call::<rpc::ListKeyRings>(request).await
     }
 
-    /// Deletes a key ring in which no live key is. With `force`, destroyed ones move to `default`.
+    /// Deletes a key ring that contains no live keys. With `force`, its destroyed keys move to the ring `default`.
     ///
     /// # Errors
-    /// `NOT_FOUND`, `NOT_EMPTY`, `INVALID_ARGUMENT` for `default`; what every call may meet.
+    /// `NOT_FOUND`, `NOT_EMPTY`, `INVALID_ARGUMENT` for `default`, or an error common to all calls.
     pub async fn delete_key_ring(
         &self,
         request: v1::DeleteKeyRingRequest,
@@ -126,11 +126,11 @@ impl Client {
         self.change::<rpc::DeleteKeyRing>(request).await
     }
 
-    /// Sets the least time from a request to delete a key until its material is out of reach, for every
-    /// policy that is set from now on.
+    /// Sets the deletion floor: the minimum time from a deletion request until the key can no longer be restored. It
+    /// applies to all deletion policies set afterwards.
     ///
     /// # Errors
-    /// `POLICY_INVALID`, `INVALID_ARGUMENT`; what every call may meet.
+    /// `POLICY_INVALID`, `INVALID_ARGUMENT`, or an error common to all calls.
     pub async fn set_deletion_floor(
         &self,
         request: v1::SetDeletionFloorRequest,
@@ -138,10 +138,10 @@ impl Client {
         self.change::<rpc::SetDeletionFloor>(request).await
     }
 
-    /// The deletion floor of the cluster.
+    /// Returns the cluster's deletion floor, the minimum time for which a deleted key stays recoverable.
     ///
     /// # Errors
-    /// What every call may meet.
+    /// Only the errors common to all calls.
     pub async fn get_deletion_floor(&self) -> Result<v1::DeletionFloorAnswer, Error> {
         let request = v1::GetDeletionFloorRequest {};
         self.call::<rpc::GetDeletionFloor>(request).await

@@ -1,4 +1,4 @@
-//! Keys: objects with a lifecycle.
+//! Calls that create keys and manage their lifecycle.
 
 mod deletion;
 mod resources;
@@ -8,30 +8,30 @@ use conclave_proto::{rpc, v1};
 use crate::client::Client;
 use crate::error::Error;
 
-/// Calls of `conclave.v1.Keys`. A mutation without a request id gets a fresh one; every error of a
-/// mutation names the id that was used.
+/// Calls of `conclave.v1.Keys`. A mutation without a request id gets a newly generated one, and every error of a
+/// mutation includes the id that was used.
 impl Client {
     /// Creates a key.
     ///
     /// # Errors
-    /// `ALREADY_EXISTS` for a taken alias, `NOT_FOUND` for the instance or the key ring,
-    /// `INVALID_ARGUMENT`; what every call may meet.
+    /// `ALREADY_EXISTS` if the alias is in use, `NOT_FOUND` for the instance or the key ring, `INVALID_ARGUMENT`, or an
+    /// error common to all calls.
     pub async fn create_key(&self, request: v1::CreateKeyRequest) -> Result<v1::KeyAnswer, Error> {
         self.change::<rpc::CreateKey>(request).await
     }
 
-    /// Creates a key with material from outside, or a new version of such a key.
+    /// Imports external key material as a new key, or as a new version of an imported key.
     ///
     /// # Errors
-    /// Those of [`Client::create_key`]; with `into` also `KEY_STATE`, and `KEY_KIND` for a key that was not imported.
+    /// As for [`Client::create_key`]; with `into` also `KEY_STATE`, and `KEY_KIND` if that key was not imported.
     pub async fn import_key(&self, request: v1::ImportKeyRequest) -> Result<v1::KeyAnswer, Error> {
         self.change::<rpc::ImportKey>(request).await
     }
 
-    /// Makes a public key under which material is wrapped that is to be imported.
+    /// Creates import parameters: a public key with which to wrap key material for import.
     ///
     /// # Errors
-    /// `NOT_FOUND` for the instance, `INVALID_ARGUMENT`; what every call may meet.
+    /// `NOT_FOUND` for the instance, `INVALID_ARGUMENT`, or an error common to all calls.
     pub async fn create_import_params(
         &self,
         request: v1::CreateImportParamsRequest,
@@ -39,10 +39,10 @@ impl Client {
         self.change::<rpc::CreateImportParams>(request).await
     }
 
-    /// The newest parameters for imports into the instance. If they can be looked at only so often, this counts.
+    /// Returns the instance's newest import parameters. Counts against their retrieval limit, if they have one.
     ///
     /// # Errors
-    /// `NOT_FOUND` if there are none that are still good; what every call may meet.
+    /// `NOT_FOUND` if no import parameters are still valid, or an error common to all calls.
     pub async fn get_import_params(
         &self,
         request: v1::GetImportParamsRequest,
@@ -50,27 +50,27 @@ impl Client {
         self.change::<rpc::GetImportParams>(request).await
     }
 
-    /// Shows a key; `key` is its id or an alias.
+    /// Returns the metadata of a key; `key` is its id or an alias.
     ///
     /// # Errors
-    /// `NOT_FOUND`; what every call may meet.
+    /// `NOT_FOUND`, or an error common to all calls.
     pub async fn get_key(&self, key: &str) -> Result<v1::KeyAnswer, Error> {
         let request = v1::GetKeyRequest { key: key.to_owned() };
         self.call::<rpc::GetKey>(request).await
     }
 
-    /// Shows how often a key was used on each of the last 90 days, by whom and for what.
+    /// Returns a key's daily usage counts for the last 90 days, by principal and operation.
     ///
     /// # Errors
-    /// `NOT_FOUND`; what every call may meet.
+    /// `NOT_FOUND`, or an error common to all calls.
     pub async fn get_usage(&self, key: &str) -> Result<v1::UsageAnswer, Error> {
         self.call::<rpc::GetUsage>(v1::GetKeyRequest { key: key.to_owned() }).await
     }
 
-    /// Lists one page of the keys of the instance; Destroyed ones only if they are asked for.
+    /// Lists one page of the instance's keys. Destroyed keys are included only if requested.
     ///
     /// # Errors
-    /// `INVALID_ARGUMENT` for a wrong limit or cursor; what every call may meet.
+    /// `INVALID_ARGUMENT` for an invalid limit or cursor, or an error common to all calls.
     pub async fn list_keys(
         &self,
         request: v1::ListKeysRequest,
@@ -78,52 +78,52 @@ impl Client {
         self.call::<rpc::ListKeys>(request).await
     }
 
-    /// Lists the keys that time will change next, of all instances.
+    /// Lists the keys of all instances that are next due for destruction, purge, rotation or expiry.
     ///
     /// # Errors
-    /// `INVALID_ARGUMENT` for a wrong limit; what every call may meet.
+    /// `INVALID_ARGUMENT` for an invalid limit, or an error common to all calls.
     pub async fn list_upcoming(&self, limit: u32) -> Result<v1::ListUpcomingAnswer, Error> {
         self.call::<rpc::ListUpcoming>(v1::ListUpcomingRequest { limit }).await
     }
 
-    /// Makes a new primary version; older versions still decrypt.
+    /// Rotates a key by creating a new primary version; older versions still decrypt.
     ///
     /// # Errors
-    /// `NOT_FOUND`, `KEY_STATE`, `TOO_EARLY` for a cool-down of the policy, `VERSION_LIMIT`; what
-    /// every call may meet.
+    /// `NOT_FOUND`, `KEY_STATE`, `TOO_EARLY` during the policy's cooldown, `VERSION_LIMIT`, or an error common to all
+    /// calls.
     pub async fn rotate_key(&self, request: v1::KeyRequest) -> Result<v1::KeyAnswer, Error> {
         self.change::<rpc::RotateKey>(request).await
     }
 
-    /// Lets the key be used again; an expired one becomes Deactivated.
+    /// Enables a disabled key. If the key has expired, it becomes Deactivated instead.
     ///
     /// # Errors
-    /// `NOT_FOUND`, `KEY_STATE`, `TOO_EARLY` for a cool-down of the policy; what every call may meet.
+    /// `NOT_FOUND`, `KEY_STATE`, `TOO_EARLY` during the policy's cooldown, or an error common to all calls.
     pub async fn enable_key(&self, request: v1::KeyRequest) -> Result<v1::KeyAnswer, Error> {
         self.change::<rpc::EnableKey>(request).await
     }
 
-    /// Stops all use of the key: when this has returned, no node serves it any more.
+    /// Disables a key. Once this call has returned, no node uses the key any more.
     ///
     /// # Errors
-    /// `NOT_FOUND`, `KEY_STATE`; what every call may meet.
+    /// `NOT_FOUND`, `KEY_STATE`, or an error common to all calls.
     pub async fn disable_key(&self, request: v1::KeyRequest) -> Result<v1::KeyAnswer, Error> {
         self.change::<rpc::DisableKey>(request).await
     }
 
-    /// Changes description, labels and key ring.
+    /// Changes a key's description, labels and key ring.
     ///
     /// # Errors
-    /// `NOT_FOUND` for the key or the ring, `KEY_STATE`, `INVALID_ARGUMENT`; what every call may meet.
+    /// `NOT_FOUND` for the key or the ring, `KEY_STATE`, `INVALID_ARGUMENT`, or an error common to all calls.
     pub async fn update_key(&self, request: v1::UpdateKeyRequest) -> Result<v1::KeyAnswer, Error> {
         self.change::<rpc::UpdateKey>(request).await
     }
 
-    /// Switches one version on or off. It is usable if the key is, too.
+    /// Enables or disables one key version. An enabled version is usable only while the key itself is.
     ///
     /// # Errors
-    /// `NOT_FOUND`, `KEY_STATE`, `VERSION_STATE` for the newest version, or one that is in this state already; what
-    /// every call may meet.
+    /// `NOT_FOUND`, `KEY_STATE`, `VERSION_STATE` for the newest version or one that is already in the requested state,
+    /// or an error common to all calls.
     pub async fn set_version_enabled(
         &self,
         request: v1::SetVersionEnabledRequest,
@@ -131,27 +131,27 @@ impl Client {
         self.change::<rpc::SetVersionEnabled>(request).await
     }
 
-    /// Gives the key one more alias.
+    /// Adds an alias to a key.
     ///
     /// # Errors
-    /// `NOT_FOUND`, `KEY_STATE`, `ALREADY_EXISTS`, `INVALID_ARGUMENT`; what every call may meet.
+    /// `NOT_FOUND`, `KEY_STATE`, `ALREADY_EXISTS`, `INVALID_ARGUMENT`, or an error common to all calls.
     pub async fn add_alias(&self, request: v1::AliasRequest) -> Result<v1::KeyAnswer, Error> {
         self.change::<rpc::AddAlias>(request).await
     }
 
-    /// Takes an alias from the key; it is free then.
+    /// Removes an alias from a key, which frees the alias for reuse.
     ///
     /// # Errors
-    /// `NOT_FOUND`, `KEY_STATE`; what every call may meet.
+    /// `NOT_FOUND`, `KEY_STATE`, or an error common to all calls.
     pub async fn remove_alias(&self, request: v1::AliasRequest) -> Result<v1::KeyAnswer, Error> {
         self.change::<rpc::RemoveAlias>(request).await
     }
 
-    /// Changes the rotation schedule, or lengthens the windows of the key.
+    /// Changes a key's rotation schedule, or lengthens the periods of its deletion policy.
     ///
     /// # Errors
-    /// `NOT_FOUND`, `KEY_STATE`, `POLICY_INVALID` for a window that would be shorter, `VERSION_LIMIT` for a
-    /// schedule without room for versions, `INVALID_ARGUMENT`; what every call may meet.
+    /// `NOT_FOUND`, `KEY_STATE`, `POLICY_INVALID` if a period would be shortened, `VERSION_LIMIT` if the schedule has
+    /// no room for more versions, `INVALID_ARGUMENT`, or an error common to all calls.
     pub async fn set_key_policy(
         &self,
         request: v1::SetKeyPolicyRequest,

@@ -1,9 +1,9 @@
 //! `conclave-client`: the Rust SDK of Conclave.
 //!
-//! A [`Client`] talks to the nodes of one cluster over TLS 1.3 with a client certificate, a token,
-//! or both. It connects when it is first used, goes on to the next node when one cannot serve,
-//! repeats a mutation under *one* request id so that it runs at most once, and keeps to one
-//! deadline a call. Every refusal is an [`Error`] with a stable [`Reason`].
+//! A [`Client`] talks to the nodes of one cluster over TLS 1.3 with a client certificate, a token, or both. It connects
+//! on first use, fails over to the next node when one is unavailable, retries a mutation under the *same* request id so
+//! that it runs at most once, and applies one deadline per call. Every failure is an [`Error`] with a stable
+//! [`Reason`].
 //!
 //! ```no_run
 //! # async fn example() -> Result<(), conclave_client::Error> {

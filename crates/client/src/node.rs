@@ -11,7 +11,7 @@ use crate::connection::{self, Connection};
 use crate::error::Error;
 use crate::reason::Reason;
 
-/// A node's API address.
+/// A node's API address and the cached connection to it, if any.
 pub(crate) struct Node {
     addr: String,
     host: String,
@@ -21,16 +21,16 @@ pub(crate) struct Node {
     open: Mutex<Option<Connection>>,
 }
 
-/// What a generated client needs for one call.
+/// The connection and origin URI needed to send one gRPC call to a node.
 pub(crate) struct Wire {
     pub(crate) connection: Connection,
     pub(crate) origin: Uri,
-    /// The connection was open before this call.
+    /// Whether the connection was already open before this call.
     pub(crate) reused: bool,
 }
 
 impl Node {
-    /// `addr` is `HOST:PORT`; an IPv6 host stands in brackets.
+    /// Parses `addr` as `HOST:PORT`. An IPv6 host must be in brackets.
     pub(crate) fn new(addr: &str) -> Result<Self, Error> {
         Self::parse(addr).ok_or_else(|| {
             Error::new(
@@ -64,7 +64,7 @@ impl Node {
         &self.addr
     }
 
-    /// The open connection, or a new one.
+    /// Returns the cached connection, or opens a new one if there is none or it has closed.
     pub(crate) async fn wire(&self, tls: &Arc<ClientConfig>) -> Result<Wire, String> {
         let mut open = self.open.lock().await;
         let (connection, reused) = match open.as_ref().filter(|open| !open.is_closed()) {
@@ -78,7 +78,7 @@ impl Node {
         Ok(Wire { connection, origin: self.origin.clone(), reused })
     }
 
-    /// Why the node refuses our certificate, if it does.
+    /// Returns the TLS alert with which the node rejects the client certificate, if it does.
     pub(crate) async fn certificate_refusal(&self, tls: &Arc<ClientConfig>) -> Option<String> {
         connection::certificate_refusal(self.address(), self.name.clone(), Arc::clone(tls)).await
     }
@@ -87,7 +87,7 @@ impl Node {
         (&self.host, self.port)
     }
 
-    /// Drops a connection on which no answer came, so that the next call makes a new one.
+    /// Drops the cached connection after a failed request, so that the next call reconnects.
     pub(crate) async fn forget(&self) {
         *self.open.lock().await = None;
     }

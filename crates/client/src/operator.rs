@@ -1,4 +1,4 @@
-//! Seal, unseal, and the state of the cluster.
+//! Operator calls: seal and unseal, ceremonies, membership, backups and cluster status.
 
 use conclave_proto::{rpc, v1};
 
@@ -8,29 +8,28 @@ use crate::error::Error;
 
 /// Calls of `conclave.v1.Operator`.
 impl Client {
-    /// Makes the root key and deals its shares. Needs the operator certificate that the node's
-    /// configuration names. Sent once; if the answer is lost it may be run again until the first
-    /// unseal has confirmed it.
+    /// Generates the root key and splits it into shares. Requires the operator certificate named in the node's
+    /// configuration. Not retried automatically; if the response is lost, it may be run again until the first unseal
+    /// has confirmed the shares.
     ///
     /// # Errors
-    /// `ALREADY_INITIALIZED`, `INVALID_ARGUMENT`; `OUTCOME_UNKNOWN` if the answer was lost.
+    /// `ALREADY_INITIALIZED`, `INVALID_ARGUMENT`; `OUTCOME_UNKNOWN` if the response was lost.
     pub async fn init(&self, request: v1::InitRequest) -> Result<v1::InitAnswer, Error> {
         self.call::<rpc::Init>(request).await
     }
 
-    /// Hands one share (its text, all lines) to the running ceremony. Needs no login. Sent once: a
-    /// share whose answer was lost is either accepted or can be given again.
+    /// Submits one share (its full text) to the running ceremony. Needs no credentials. Not retried automatically: if
+    /// the response is lost, the share was either accepted or can be submitted again.
     ///
     /// # Errors
-    /// `SHARE_DAMAGED`, `SHARE_WRONG`, `SHARE_REPEATED`, `SHARE_OLD_EPOCH`,
-    /// `SHARE_OTHER_KEYSPACE`, `CEREMONY_EXPIRED`, `RATE_LIMITED`; `OUTCOME_UNKNOWN` if the answer
-    /// was lost.
+    /// `SHARE_DAMAGED`, `SHARE_WRONG`, `SHARE_REPEATED`, `SHARE_OLD_EPOCH`, `SHARE_OTHER_KEYSPACE`, `CEREMONY_EXPIRED`,
+    /// `RATE_LIMITED`; `OUTCOME_UNKNOWN` if the response was lost.
     pub async fn submit_share(&self, share: String) -> Result<v1::SubmitShareAnswer, Error> {
         let request = v1::SubmitShareRequest { share, renewal: String::new() };
         self.call::<rpc::SubmitShare>(request).await
     }
 
-    /// What a share is to sign in a drill; `header` is its first line. Needs no login.
+    /// Returns the challenge that a share must sign in a drill; `header` is its first line. Needs no credentials.
     ///
     /// # Errors
     /// `SHARE_OLD_EPOCH`, `SHARE_OTHER_KEYSPACE`, `SHARE_DAMAGED`.
@@ -38,19 +37,19 @@ impl Client {
         self.call::<rpc::GetChallenge>(v1::GetChallengeRequest { header }).await
     }
 
-    /// Shows that a share is there, by what it has signed. Needs no login.
+    /// Proves possession of a share by submitting its signature over a challenge. Needs no credentials.
     ///
     /// # Errors
-    /// `SHARE_WRONG`, `SHARE_OLD_EPOCH`, `RATE_LIMITED`; `CEREMONY_EXPIRED` if the challenge is too old, or of another node.
+    /// `SHARE_WRONG`, `SHARE_OLD_EPOCH`, `RATE_LIMITED`; `CEREMONY_EXPIRED` for an old or another node's challenge.
     pub async fn drill(&self, request: v1::DrillRequest) -> Result<v1::DrillAnswer, Error> {
         self.call::<rpc::Drill>(request).await
     }
 
-    /// Hands one share to a rekey, or to a rotation of the wrapping key. The answer to the last one of a rekey has the
-    /// new shares.
+    /// Submits one share to the rekey or wrapping-key rotation with id `renewal`. In a rekey, the response to the last
+    /// share contains the new shares.
     ///
     /// # Errors
-    /// As [`Client::submit_share`]; `NOT_FOUND` if the renewal is over.
+    /// As for [`Client::submit_share`]; `NOT_FOUND` if the rekey or rotation has ended.
     pub async fn submit_share_for(
         &self,
         renewal: String,
@@ -59,10 +58,10 @@ impl Client {
         self.call::<rpc::SubmitShare>(v1::SubmitShareRequest { share, renewal }).await
     }
 
-    /// Gives a decision that a share has signed. Needs no login.
+    /// Submits a custodian's decision, such as cancelling a ceremony, signed with a share. Needs no credentials.
     ///
     /// # Errors
-    /// As [`Client::drill`]; `SHARE_REPEATED`; `NOT_FOUND` if the ceremony is over.
+    /// As for [`Client::drill`]; `SHARE_REPEATED`; `NOT_FOUND` if the ceremony has ended.
     pub async fn submit_proof(
         &self,
         request: v1::SubmitProofRequest,
@@ -70,10 +69,10 @@ impl Client {
         self.call::<rpc::SubmitProof>(request).await
     }
 
-    /// Starts a rekey.
+    /// Starts a rekey, which replaces the root key and its shares.
     ///
     /// # Errors
-    /// `INVALID_ARGUMENT`; `ALREADY_EXISTS` while another renewal is under way.
+    /// `INVALID_ARGUMENT`; `ALREADY_EXISTS` while another rekey or wrapping-key rotation is in progress.
     pub async fn rekey(&self, request: v1::RekeyRequest) -> Result<v1::CeremonyAnswer, Error> {
         self.change::<rpc::Rekey>(request).await
     }
@@ -81,7 +80,7 @@ impl Client {
     /// Starts a rotation of the wrapping key.
     ///
     /// # Errors
-    /// `ALREADY_EXISTS` while another renewal is under way.
+    /// `ALREADY_EXISTS` while another rekey or wrapping-key rotation is in progress.
     pub async fn rotate_wrapping_key(
         &self,
         request: v1::RotateWrappingKeyRequest,
@@ -89,10 +88,10 @@ impl Client {
         self.change::<rpc::RotateWrappingKey>(request).await
     }
 
-    /// Cancels a renewal without a share, or finishes a rekey without all proofs.
+    /// Cancels a rekey or wrapping-key rotation without a share, or finishes a rekey with unproven new shares.
     ///
     /// # Errors
-    /// `APPROVAL_REQUIRED`: others must agree.
+    /// `APPROVAL_REQUIRED` until other principals have approved.
     pub async fn end_renewal(
         &self,
         request: v1::EndRenewalRequest,
@@ -100,10 +99,10 @@ impl Client {
         self.change::<rpc::EndRenewal>(request).await
     }
 
-    /// Stops a recovery of authority.
+    /// Stops a recovery, in which custodians substitute for a missing Administrator or missing approvers.
     ///
     /// # Errors
-    /// `NOT_FOUND` if it is over; `PERMISSION_DENIED` unless the caller is a Manager of what it concerns.
+    /// `NOT_FOUND` if the recovery has ended; `PERMISSION_DENIED` unless the caller is a Manager of its target.
     pub async fn stop_recovery(
         &self,
         request: v1::StopRecoveryRequest,
@@ -111,18 +110,18 @@ impl Client {
         self.change::<rpc::StopRecovery>(request).await
     }
 
-    /// Makes every node forget its keys; returns when each reachable node has.
+    /// Seals the cluster: every node removes the keys from memory. Returns once each reachable node has done so.
     ///
     /// # Errors
-    /// What every call may meet.
+    /// Only the errors common to all calls.
     pub async fn seal(&self, request: v1::SealRequest) -> Result<v1::SealAnswer, Error> {
         self.change::<rpc::Seal>(request).await
     }
 
-    /// Lets a node take part that waits with an empty data directory.
+    /// Admits a node that is waiting with an empty data directory as a cluster member.
     ///
     /// # Errors
-    /// `NOT_FOUND` if none waits, `ALREADY_EXISTS` if the node takes part.
+    /// `NOT_FOUND` if no such node is waiting, `ALREADY_EXISTS` if the node is already a member.
     pub async fn add_member(
         &self,
         request: v1::AddMemberRequest,
@@ -130,10 +129,10 @@ impl Client {
         self.change::<rpc::AddMember>(request).await
     }
 
-    /// Makes a join token for a new node.
+    /// Creates a join token for a new node.
     ///
     /// # Errors
-    /// `ALREADY_EXISTS` if the node takes part, `INVALID_ARGUMENT` if it was removed.
+    /// `ALREADY_EXISTS` if the node is already a member, `INVALID_ARGUMENT` if it was removed.
     pub async fn invite_member(
         &self,
         request: v1::InviteMemberRequest,
@@ -141,10 +140,10 @@ impl Client {
         self.change::<rpc::InviteMember>(request).await
     }
 
-    /// Gives a node a vote, lets it lead, or removes it for good.
+    /// Promotes a node to voter, transfers leadership to it, or removes it permanently.
     ///
     /// # Errors
-    /// `NOT_FOUND`; `INVALID_ARGUMENT` if the cluster could not go on so.
+    /// `NOT_FOUND`; `INVALID_ARGUMENT` if the change would leave the cluster unable to operate.
     pub async fn change_member(
         &self,
         request: v1::ChangeMemberRequest,
@@ -152,18 +151,18 @@ impl Client {
         self.change::<rpc::ChangeMember>(request).await
     }
 
-    /// Where the nodes are. Needs the certificate of a node.
+    /// Returns the addresses of the cluster's nodes. Requires a node certificate.
     ///
     /// # Errors
-    /// `PERMISSION_DENIED` without one.
+    /// `PERMISSION_DENIED` without a node certificate.
     pub async fn find_members(&self) -> Result<v1::FindMembersAnswer, Error> {
         self.call::<rpc::FindMembers>(v1::FindMembersRequest {}).await
     }
 
-    /// From now on nobody is known by this certificate.
+    /// Revokes a certificate, so that it can no longer be used to authenticate.
     ///
     /// # Errors
-    /// What every call may meet.
+    /// Only the errors common to all calls.
     pub async fn revoke_certificate(
         &self,
         request: v1::RevokeCertificateRequest,
@@ -171,10 +170,10 @@ impl Client {
         self.change::<rpc::RevokeCertificate>(request).await
     }
 
-    /// Says that the clocks of most nodes are right, though cluster time does not follow them.
+    /// Confirms that the clocks of most nodes are correct, so that cluster time jumps forward to match them.
     ///
     /// # Errors
-    /// `APPROVAL_REQUIRED`: others must agree.
+    /// `APPROVAL_REQUIRED` until other principals have approved.
     pub async fn accept_time(
         &self,
         request: v1::AcceptTimeRequest,
@@ -182,7 +181,7 @@ impl Client {
         self.change::<rpc::AcceptTime>(request).await
     }
 
-    /// Restarts the deletion timers that a restore holds, each with its full window.
+    /// Restarts the deletion timers that were put on hold by a restore from backup, each with its full window.
     ///
     /// # Errors
     /// `PERMISSION_DENIED`; `APPROVAL_REQUIRED` under a cluster policy that covers `SetDeletionFloor`.
@@ -193,10 +192,10 @@ impl Client {
         self.change::<rpc::ConfirmRestore>(request).await
     }
 
-    /// A part of a backup. All parts have to come from one node: use a client that knows only that.
+    /// Reads one chunk of a backup. All chunks must come from the same node, so use a client with one address.
     ///
     /// # Errors
-    /// `SEALED`; `NOT_FOUND` if the node does not have it any more.
+    /// `SEALED`; `NOT_FOUND` if the node no longer has the backup.
     pub async fn read_backup(
         &self,
         request: v1::ReadBackupRequest,
@@ -204,10 +203,10 @@ impl Client {
         self.call_as::<rpc::ReadBackup>(Kind::LongRead, request).await
     }
 
-    /// Says how often each unsealed node makes a backup by itself, and where to.
+    /// Sets how often each unsealed node creates a backup automatically, and in which folder.
     ///
     /// # Errors
-    /// `INVALID_ARGUMENT`; what every call may meet.
+    /// `INVALID_ARGUMENT`, or an error common to all calls.
     pub async fn schedule_backups(
         &self,
         request: v1::ScheduleBackupsRequest,
@@ -215,18 +214,18 @@ impl Client {
         self.change::<rpc::ScheduleBackups>(request).await
     }
 
-    /// The same as it is now, and the newest of these backups on the node that answers.
+    /// Returns the backup schedule and the newest scheduled backup on the responding node.
     ///
     /// # Errors
-    /// What every call may meet.
+    /// Only the errors common to all calls.
     pub async fn get_backup_schedule(&self) -> Result<v1::BackupScheduleAnswer, Error> {
         self.call::<rpc::GetBackupSchedule>(v1::GetBackupScheduleRequest {}).await
     }
 
-    /// Which of its backup files the node that answers would delete if this schedule were set now.
+    /// Returns the backup files that the responding node would delete if this schedule were set now.
     ///
     /// # Errors
-    /// `INVALID_ARGUMENT` for a wrong schedule or a folder that the node cannot list; what every call may meet.
+    /// `INVALID_ARGUMENT` for an invalid schedule or a folder the node cannot list, or an error common to all calls.
     pub async fn preview_backup_schedule(
         &self,
         schedule: v1::BackupSchedule,
@@ -235,32 +234,32 @@ impl Client {
         self.call::<rpc::PreviewBackupSchedule>(request).await
     }
 
-    /// What the node that answers finds on its machine and about the other nodes.
+    /// Returns the responding node's diagnostic findings about its own machine and the other nodes.
     ///
     /// # Errors
-    /// What every call may meet.
+    /// Only the errors common to all calls.
     pub async fn diagnose(&self) -> Result<v1::DiagnoseAnswer, Error> {
         self.call_as::<rpc::Diagnose>(Kind::LongRead, v1::DiagnoseRequest {}).await
     }
 
-    /// The node that answers reads its certificate and the trusted authorities again.
+    /// Makes the responding node reload its certificate and its trusted CAs.
     ///
     /// # Errors
-    /// `INVALID_ARGUMENT` if they cannot be used; the node goes on with what it had.
+    /// `INVALID_ARGUMENT` if the new files are unusable; the node then keeps its current ones.
     pub async fn reload(&self) -> Result<v1::ReloadAnswer, Error> {
         self.call::<rpc::Reload>(v1::ReloadRequest {}).await
     }
 
-    /// The state of the cluster and its nodes. With `at_index`, each node's digest of the state
-    /// after exactly that index; nodes are waited for until the deadline. Without credentials only
-    /// the short form.
+    /// Returns the status of the cluster and its nodes. With `at_index`, waits until the deadline for each node to
+    /// apply that index and returns its state digest at exactly that index. Unauthenticated callers get only the short
+    /// form.
     ///
     /// # Errors
-    /// What every call may meet.
+    /// Only the errors common to all calls.
     pub async fn status(&self, at_index: Option<u64>) -> Result<v1::StatusAnswer, Error> {
         let kind = if at_index.is_some() { Kind::LongRead } else { Kind::Read };
         let request = v1::StatusRequest { at_index };
-        // A node that is cut off or was removed does not know how the others are.
+        // Prefer a node with a quorum: a partitioned or removed node does not know the state of the others.
         let has_quorum = |answer: &v1::StatusAnswer| {
             answer.cluster.as_ref().is_some_and(|cluster| cluster.quorum)
         };

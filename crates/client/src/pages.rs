@@ -5,12 +5,12 @@ use conclave_proto::rpc::Rpc;
 use crate::client::Client;
 use crate::error::Error;
 
-/// The largest page that a node gives.
+/// The maximum page size that a node returns.
 pub(crate) const PAGE: u32 = 1_000;
 
 impl Client {
-    /// Fetches all pages of a list. `request` makes the request for a cursor, and `take` consumes an answer and returns
-    /// its `next_cursor`.
+    /// Fetches all pages of a list. `request` builds the request for a cursor, and `take` consumes a response and
+    /// returns its `next_cursor`.
     pub(crate) async fn each_page<R: Rpc>(
         &self,
         request: impl Fn(Option<u64>) -> R::Request,

@@ -1,20 +1,20 @@
-//! The closed list of reasons why a call did not do what was asked.
+//! The stable, machine-readable reasons for which a call can fail.
 
 use std::fmt;
 
 macro_rules! define {
     ($($(#[$doc:meta])* $variant:ident = $text:literal,)*) => {
-        /// Why a call did not do what was asked. The texts are stable: scripts may compare them.
+        /// The reason why a call failed. The string forms are stable, so scripts may compare them.
         #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Reason {
             $($(#[$doc])* $variant,)*
-            /// Found here, not by a node: no node could be reached, nothing was sent.
+            /// Client-side error: no node could be reached, and nothing was sent.
             Unreachable,
-            /// Found here, not by a node: the deadline passed without an answer.
+            /// Client-side error: the deadline passed without a response.
             DeadlineExceeded,
-            /// Found here, not by a node: a local file could not be read or written.
+            /// Client-side error: a local file could not be read or written.
             LocalFile,
-            /// Found here, not by a node: Ctrl-C.
+            /// Client-side error: the call was interrupted, for example by Ctrl-C.
             Interrupted,
             /// A reason that this release of the SDK does not know.
             Other(Box<str>),
@@ -30,7 +30,7 @@ macro_rules! define {
                 Reason::Interrupted,
             ];
 
-            /// The stable text, for example `KEY_STATE`.
+            /// Returns the stable string form, for example `KEY_STATE`.
             pub fn as_str(&self) -> &str {
                 match self {
                     $(Reason::$variant => $text,)*
@@ -61,8 +61,8 @@ macro_rules! define {
 conclave_formats::reasons!(define);
 
 impl Reason {
-    /// Whether another node, or the same one later, may well answer: the cluster or the way to it
-    /// is the cause, not the request.
+    /// Whether the cause is the cluster or the network rather than the request, so that another node or a later retry
+    /// may succeed.
     pub fn is_unavailable(&self) -> bool {
         matches!(
             self,

@@ -1,4 +1,4 @@
-//! The id of a change, and how a request gets one.
+//! Request ids, the idempotency keys of mutations.
 
 use std::fmt;
 use std::str::FromStr;
@@ -8,21 +8,21 @@ use uuid::Uuid;
 use crate::error::Error;
 use crate::reason::Reason;
 
-/// The id of a change, and how far the log had come before the change was first sent: all that a repeat
-/// needs to run at most once. Nodes remember ids for a day at most; by the index they see that a repeat is
-/// older than that, and refuse it.
+/// The idempotency key of a mutation, with the log index seen before the mutation was first sent. Together they let a
+/// retry run at most once. Nodes remember ids for at most a day, and use the index to detect and reject a retry that is
+/// older than that.
 ///
-/// As text it is `UUID@INDEX`, or `UUID` for a change that was never sent.
+/// The string form is `UUID@INDEX`, or `UUID` for a mutation that was never sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RequestId {
-    /// The id.
+    /// The UUID that identifies the mutation.
     pub id: Uuid,
-    /// The highest log index that the client had seen then; `None`: not known.
+    /// The highest log index that the client had seen before first sending the mutation; `None` if unknown.
     pub seen_index: Option<u64>,
 }
 
 impl RequestId {
-    /// A new id. It begins with the time, so that what a node remembers of one client lies together.
+    /// Generates a new id. It is a time-ordered UUID (v7), so that nodes store one client's ids close together.
     pub fn fresh() -> RequestId {
         RequestId { id: Uuid::now_v7(), seen_index: None }
     }

@@ -1,9 +1,9 @@
 //! Envelope encryption of streams of any length, with bounded memory.
 //!
-//! A data key is made by the cluster and wrapped under the caller's key; the chunks are encrypted
-//! here with AES-256-GCM-SIV. The framing is that of [`conclave_formats::stream`]: header and
-//! caller's associated data are bound to each chunk, and chunks cannot be changed, moved, dropped,
-//! repeated, added or cut off without [`decrypt`] noticing.
+//! The cluster generates a data key and wraps it under the caller's key; the client encrypts the chunks locally with
+//! AES-256-GCM-SIV. The framing is defined in [`conclave_formats::stream`]. The header and the caller's associated data
+//! are bound to each chunk, and [`decrypt`] detects chunks that were modified, reordered, dropped, duplicated, added or
+//! truncated.
 
 use std::io::{Read, Write};
 
@@ -19,34 +19,33 @@ use crate::client::Client;
 use crate::error::Error;
 use crate::reason::Reason;
 
-/// What a finished stream operation tells.
+/// The result of encrypting or decrypting a whole stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Summary {
     /// The key that wraps the data key.
     pub key_id: Uuid,
-    /// The version of that key.
+    /// The version of the key `key_id` that wraps the data key.
     pub version: u32,
-    /// Plain bytes that went through.
+    /// Number of plaintext bytes processed.
     pub plain_bytes: u64,
 }
 
-/// A data key: plain, wiped on drop, and wrapped as it goes into the header.
+/// A data key (DEK), both in plaintext (zeroized on drop) and in the wrapped form stored in the stream header.
 pub struct DataKey {
-    /// 32 bytes.
+    /// The plaintext data key, 32 bytes.
     pub plain: Zeroizing<Vec<u8>>,
     /// The ciphertext envelope of `plain`.
     pub wrapped: Vec<u8>,
-    /// The key that wraps it.
+    /// The id of the key that wraps the data key.
     pub key_id: Uuid,
 }
 
 impl Client {
-    /// Encrypts all of `reader` to `writer` under a fresh data key of `key`. Reading, encrypting
-    /// and writing happen on tokio's pool for blocking work; dropping the future does not stop
-    /// them. Returns `writer`, flushed.
+    /// Encrypts all of `reader` to `writer` with a new data key wrapped under `key`. Reading, encrypting and writing
+    /// run on tokio's blocking pool; dropping the future does not stop them. Returns `writer`, flushed.
     ///
     /// # Errors
-    /// Those of [`Client::generate_data_key`]; `LOCAL_FILE` if `reader` or `writer` fails.
+    /// As for [`Client::generate_data_key`]; `LOCAL_FILE` if `reader` or `writer` fails.
     pub async fn encrypt_stream<R, W>(
         &self,
         key: &str,
@@ -73,13 +72,13 @@ impl Client {
         .await
     }
 
-    /// Decrypts a whole stream from `reader` to `writer`. With `key`, a stream of any other key is
-    /// refused. **What was written must be thrown away if this fails**: each chunk is written once
-    /// it is authentic, and only the last one shows that the stream is whole.
+    /// Decrypts a whole stream from `reader` to `writer`. If `key` is given, a stream of any other key is rejected.
+    /// **Discard all output if this fails**: each chunk is written as soon as it is authenticated, and only the last
+    /// chunk proves that the stream is complete.
     ///
     /// # Errors
-    /// `CIPHERTEXT_INVALID` for a changed, cut or lengthened stream or other associated data;
-    /// those of [`Client::decrypt`]; `LOCAL_FILE` if `reader` or `writer` fails.
+    /// `CIPHERTEXT_INVALID` for a modified, truncated or extended stream or mismatched associated data; the errors of
+    /// [`Client::decrypt`]; `LOCAL_FILE` if `reader` or `writer` fails.
     pub async fn decrypt_stream<R, W>(
         &self,
         key: Option<&str>,
@@ -111,8 +110,8 @@ impl Client {
     }
 }
 
-/// Encrypts all of `reader` under `data_key`: header, then chunks. Returns how many plain bytes
-/// there were.
+/// Encrypts all of `reader` under `data_key`, writing the header and then the chunks. Returns the number of plaintext
+/// bytes.
 ///
 /// # Errors
 /// `LOCAL_FILE` if `reader` or `writer` fails; `TOO_LARGE` for a stream of more than 2^32 chunks.
@@ -159,12 +158,12 @@ fn encrypt_chunked(
     Ok(total)
 }
 
-/// Decrypts the chunks after `header` and returns how many plain bytes there were. Each chunk is
-/// written once it is authentic; **if this fails, what was written must be thrown away**.
+/// Decrypts the chunks that follow `header` and returns the number of plaintext bytes. Each chunk is written as soon as
+/// it is authenticated; **if this fails, discard all output**.
 ///
 /// # Errors
-/// `CIPHERTEXT_INVALID` for anything that is not exactly what was encrypted; `LOCAL_FILE` if
-/// `reader` or `writer` fails.
+/// `CIPHERTEXT_INVALID` if the stream or the associated data was modified in any way; `LOCAL_FILE` if `reader` or
+/// `writer` fails.
 pub fn decrypt(
     header: &StreamHeader,
     data_key: &[u8],

@@ -1,4 +1,4 @@
-//! TLS 1.3 towards the nodes: own certificate authority, optional client certificate.
+//! TLS 1.3 configuration for connecting to nodes: the cluster's own CA and an optional client certificate.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -11,17 +11,17 @@ use zeroize::Zeroizing;
 use crate::error::Error;
 use crate::reason::Reason;
 
-/// The application protocol of gRPC.
+/// The ALPN identifier of HTTP/2, which gRPC requires.
 pub(crate) const ALPN_H2: &[u8] = b"h2";
 
-/// The certificate and private key that the client shows.
+/// Paths of the certificate and private key with which the client authenticates.
 pub(crate) struct ClientIdentity<'a> {
     pub(crate) cert: &'a Path,
     pub(crate) key: &'a Path,
 }
 
-/// A configuration that trusts `ca` alone, speaks TLS 1.3 alone, and shows `identity` if there is
-/// one.
+/// Builds a configuration that trusts only `ca`, allows only TLS 1.3, and presents `identity`, if any, as the client
+/// certificate.
 pub(crate) fn client_config(
     ca: &Path,
     identity: Option<ClientIdentity<'_>>,

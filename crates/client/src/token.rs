@@ -1,4 +1,4 @@
-//! The caller's token, one of Conclave or a JWT: read from a file, kept in memory that is wiped.
+//! Loads the bearer token (a Conclave token or a JWT) from a file into memory that is zeroized on drop.
 
 use std::path::Path;
 
@@ -10,9 +10,8 @@ use zeroize::Zeroizing;
 use crate::error::Error;
 use crate::reason::Reason;
 
-/// Reads the token in `path` as the value of an `authorization` header. The bytes of the value are
-/// wiped when the last use of it is dropped, and the value is marked as sensitive, so that it is
-/// neither shown by `Debug` nor kept in a header table of HTTP/2.
+/// Reads the token in `path` as an `authorization` header value. The bytes are zeroized when the last clone is dropped.
+/// The value is marked sensitive, so it is neither printed by `Debug` nor stored in HTTP/2's HPACK table.
 pub(crate) fn bearer_from_file(path: &Path) -> Result<HeaderValue, Error> {
     let content = std::fs::read(path).map(Zeroizing::new).map_err(|error| {
         Error::new(
@@ -35,8 +34,8 @@ pub(crate) fn bearer_from_file(path: &Path) -> Result<HeaderValue, Error> {
     bearer(text.trim_ascii().as_bytes())
 }
 
-/// Whether this has the form of a signed JWT: three parts, of which the first is JSON in base64. The nodes judge the
-/// rest.
+/// Whether `text` looks like a signed JWT: three parts, of which the first is Base64-encoded JSON. The nodes do the
+/// actual validation.
 fn is_jwt(text: &str) -> bool {
     let symbol = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
     text.starts_with("eyJ") && text.split('.').count() == 3 && text.chars().all(symbol)

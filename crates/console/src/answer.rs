@@ -1,4 +1,4 @@
-//! Answers to a browser, with what keeps pages safe.
+//! HTTP responses of the console, with their security headers.
 
 use askama::Template;
 use http::header::{
@@ -10,24 +10,24 @@ use http_body_util::Full;
 use tonic::body::Body;
 
 const HTML: HeaderValue = HeaderValue::from_static("text/html; charset=utf-8");
-/// A page loads nothing but what the node itself serves, runs no script that stands in it, and is shown in no other page.
+/// The Content Security Policy: only same-origin resources, no inline scripts, and no framing by other pages.
 const POLICY: HeaderValue = HeaderValue::from_static(
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
      form-action 'self'; base-uri 'none'; frame-ancestors 'none'",
 );
 
-/// What a browser gets.
+/// An HTTP response to the browser, with the console's security headers.
 pub(crate) struct Answer(Response<Body>);
 
 impl Answer {
-    /// A page.
+    /// Renders a template as an HTML response.
     pub(crate) fn page(page: &impl Template) -> Answer {
         // Writing into a String cannot fail.
         let text = page.render().unwrap_or_default();
         Answer::new(HTML, Body::new(Full::from(text)))
     }
 
-    /// To another page.
+    /// Returns a redirect (303 See Other) to the URL `to`.
     pub(crate) fn go(to: String) -> Answer {
         let mut answer = Answer::new(HTML, Body::empty());
         *answer.0.status_mut() = StatusCode::SEE_OTHER;
@@ -36,7 +36,7 @@ impl Answer {
         answer
     }
 
-    /// A file to keep.
+    /// Returns a file download with this file name and content type.
     pub(crate) fn file(name: &str, kind: &'static str, body: Body) -> Answer {
         let mut answer = Answer::new(HeaderValue::from_static(kind), body);
         let name = HeaderValue::try_from(format!("attachment; filename=\"{name}\""));

@@ -1,4 +1,4 @@
-//! The files that pages need, out of the binary.
+//! Static assets (CSS, JavaScript, icon), embedded in the binary.
 
 use crate::visit::ROOT;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
@@ -7,10 +7,10 @@ use http::{HeaderValue, Response};
 use http_body_util::Full;
 use tonic::body::Body;
 
-/// Changes with every release, so that no browser keeps old files for new pages.
+/// Cache-busting suffix for asset URLs. Changes with every release, so new pages never use stale assets.
 pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// Name, type, content.
+/// The static assets, as (file name, content type, content).
 const FILES: [(&str, &str, &str); 4] = [
     ("console.css", "text/css; charset=utf-8", include_str!("../assets/console.css")),
     ("console.js", "text/javascript; charset=utf-8", include_str!("../assets/console.js")),
@@ -18,7 +18,7 @@ const FILES: [(&str, &str, &str); 4] = [
     ("icon.svg", "image/svg+xml", include_str!("../assets/icon.svg")),
 ];
 
-/// The file that a request names. Everybody gets it.
+/// Returns the static asset that the request is for, if any. Assets need no authentication.
 pub(crate) fn find(asked: &Parts) -> Option<Response<Body>> {
     let name = asked.uri.path().strip_prefix(ROOT)?.strip_prefix("/assets/")?;
     let (_, kind, content) = FILES.iter().find(|(known, ..)| *known == name)?;

@@ -1,4 +1,4 @@
-//! What stands around every page.
+//! The layout data shared by all pages: current section, signed-in user, messages and hidden form fields.
 
 use crate::trouble::{Refused, Trouble};
 use crate::visit::Visit;
@@ -9,11 +9,11 @@ use std::fmt;
 use uuid::Uuid;
 
 pub(crate) struct Frame {
-    /// The part of the console that the page belongs to.
+    /// The navigation section that the page belongs to.
     pub(crate) place: &'static str,
-    /// Who has signed in.
+    /// The name of the signed-in principal.
     pub(crate) person: String,
-    /// What they may do in the cluster.
+    /// The signed-in principal's permissions at cluster scope.
     pub(crate) may: Permissions,
     pub(crate) said: Option<Said>,
     pub(crate) refused: Option<Refused>,
@@ -26,7 +26,7 @@ impl Frame {
         Ok(Frame { place, person, may, said: Said::of(visit), ..Frame::empty(visit) })
     }
 
-    /// For those of whom nothing is known.
+    /// Returns a layout without user or permissions, for when the caller's identity cannot be determined.
     pub(crate) fn empty(visit: &Visit) -> Frame {
         let hidden = Hidden { session: visit.session, request_id: visit.request_id };
         Frame {
@@ -40,7 +40,7 @@ impl Frame {
     }
 }
 
-/// What somebody may do in one place, each with how many principals must agree.
+/// The actions that the user may perform in one scope, each with the number of approvers it requires.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Permissions(BTreeMap<String, u32>);
 
@@ -54,7 +54,7 @@ impl Permissions {
     }
 }
 
-/// Who asks, what they may do there, and what the state of a key allows.
+/// Returns the caller's name, its permissions in `scope` and, for a key, the actions that its state allows.
 pub(crate) async fn permissions(
     visit: &Visit,
     scope: &str,
@@ -65,7 +65,7 @@ pub(crate) async fn permissions(
     Ok((answer.principal, Permissions(each.collect()), answer.allowed))
 }
 
-/// Fields that every form has.
+/// The hidden fields of every form: the session id (a CSRF check) and the request id (idempotency key).
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Hidden {
     session: Option<Uuid>,
@@ -81,10 +81,10 @@ impl fmt::Display for Hidden {
     }
 }
 
-/// Two ids are all that it writes.
+/// Safe without escaping: the only variable output is two UUIDs.
 impl HtmlSafe for Hidden {}
 
-/// What has just been done. The address names it, so that no page has to be remembered.
+/// A status message about the previous action. The `said` query parameter selects it, so no state is stored.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Said(&'static str);
 
@@ -114,10 +114,10 @@ impl Said {
         ("session-over", "Your session is over. Sign in again."),
     ];
 
-    /// Somebody has gone back to a form, and sent it once more.
+    /// The message code for a form that was submitted again after it had already taken effect.
     const BEFORE: &'static str = "before";
 
-    /// What the next page says: the code of what was done, unless that was done before.
+    /// Returns the message code for the next page: `code`, or `BEFORE` if the request was a replay.
     pub(crate) fn done(code: &'static str, replayed: bool) -> &'static str {
         if replayed { Said::BEFORE } else { code }
     }

@@ -1,8 +1,8 @@
-//! The web console: pages for people, at `/console`. `docs/console.md` shows them.
+//! The web console, served at `/console` and described in `docs/console.md`.
 //!
-//! It is a front end: what a page shows and does are calls of `conclave.v1`, made as the caller, in this process. So roles,
-//! limits, approvals and records are those of every other call. Nothing is kept here: a session is a token of the cluster, so
-//! it is good on every node.
+//! The console is a front end: each page makes in-process `conclave.v1` calls with the user's credentials, so the usual
+//! roles, limits, approvals and auditing apply. It stores no state: a session is a cluster token, which is valid on
+//! every node.
 
 mod answer;
 mod assets;
@@ -30,19 +30,19 @@ use tower::Service;
 use trouble::Trouble;
 use visit::Visit;
 
-/// Bytes of a form: the longest has a description and a few names.
+/// Maximum size of a form body in bytes. The largest form has a description and a few names.
 const FORM_BYTES: usize = 64 * 1024;
 
 /// How browsers reach the console.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Transport {
-    /// As everybody reaches a node.
+    /// Over TLS, like all other API traffic.
     Tls,
     /// On the same machine, without TLS: for development.
     Loopback,
 }
 
-/// Serves the console, and hands everything else on.
+/// A middleware that serves the web console and passes all other requests to the inner service.
 #[derive(Clone)]
 pub struct Console<S> {
     services: S,
@@ -52,7 +52,7 @@ pub struct Console<S> {
 }
 
 impl<S> Console<S> {
-    /// In front of these services.
+    /// Creates a console that wraps the API `services`.
     pub fn new(
         services: S,
         transport: Transport,
@@ -64,7 +64,7 @@ impl<S> Console<S> {
 }
 
 impl Console<Services> {
-    /// Not generic, so that it is compiled in this crate.
+    /// Serves one console request. Not generic, so that it is compiled in this crate.
     fn serve(
         self,
         request: Request<Body>,
@@ -83,7 +83,7 @@ impl Console<Services> {
         };
         let mut visit = Visit::new(self, parts, &body);
         let answered = pages::answer(&visit).await;
-        // What could not be done is said on the page with the form.
+        // If a form submission is rejected, show the form's page again with the error.
         let answered = match answered {
             Err(Trouble::Refused(refused)) if visit.is_change() => {
                 visit.refused(refused.clone());
@@ -123,7 +123,7 @@ where
         }
         let is_ours =
             path.strip_prefix(visit::ROOT).is_some_and(|it| it.is_empty() || it.starts_with('/'));
-        // What says that it is gRPC is counted as such while it arrives.
+        // Requests with a gRPC content type are metered as gRPC while they arrive, so never treat them as forms.
         let kind = request.headers().get(CONTENT_TYPE).map_or(&[][..], HeaderValue::as_bytes);
         if is_ours && !kind.starts_with(b"application/grpc") {
             let Console { services, transport, clock, entropy } = self.clone();
@@ -134,7 +134,7 @@ where
     }
 }
 
-/// Somebody has typed the address of a node into a browser.
+/// Whether the request is a browser navigating to `/`, which is redirected to the console.
 fn is_browser_at_root(request: &Request<Body>) -> bool {
     let accepts = request.headers().get(ACCEPT).and_then(|value| value.to_str().ok());
     request.method() == Method::GET

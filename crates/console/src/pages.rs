@@ -1,4 +1,4 @@
-//! The pages, one file each, and which address leads to which.
+//! The console's pages, one module each, and the routing of URLs to them.
 
 mod access;
 mod approvals;
@@ -26,7 +26,7 @@ pub(crate) async fn answer(visit: &Visit) -> Result<Answer, Trouble> {
     match (visit.is_change(), &path[..]) {
         (false, ["sign-in"]) => return session::page(visit).await,
         (true, ["sign-in"]) => return session::sign_in(visit).await,
-        // A client certificate alone opens no page: any site could have a browser show it.
+        // A client certificate alone is not enough: any site could make the browser present it (CSRF).
         _ if visit.session.is_none() => return Err(Trouble::Session),
         (true, _) => visit.check_session()?,
         _ => {}
@@ -56,7 +56,7 @@ pub(crate) async fn answer(visit: &Visit) -> Result<Answer, Trouble> {
     }
 }
 
-/// What somebody may not see is left out of a page that shows other things, too.
+/// Maps "forbidden" and "not found" to a default value, so a page omits the parts that the user may not see.
 fn if_permitted<T: Default>(found: Result<T, Trouble>) -> Result<T, Trouble> {
     match found {
         Err(Trouble::Refused(refused)) if refused.hides() => Ok(T::default()),

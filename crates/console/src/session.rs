@@ -1,4 +1,4 @@
-//! Sessions: a token of the cluster in a cookie that no script reads, and that no other site can use.
+//! Console sessions: a cluster token stored in an `HttpOnly`, `SameSite=Strict` cookie.
 
 use crate::Transport;
 use crate::answer::Answer;
@@ -14,30 +14,30 @@ use http::header::COOKIE;
 use http::{HeaderMap, HeaderValue};
 use uuid::Uuid;
 
-/// The name says that only this host may have set it, and only over TLS.
+/// The session cookie's name. With the `__Host-` prefix, only this host can set it, and only over TLS.
 const COOKIE_NAME: &str = "__Host-conclave";
 const COOKIE_NAME_ON_LOOPBACK: &str = "conclave";
 
 #[derive(Template)]
 #[template(path = "sign-in.html")]
 struct SignIn {
-    /// Whom the client certificate of the browser names.
+    /// The principal that the browser's client certificate identifies, if any.
     certificate: Option<String>,
-    /// Where to go then.
+    /// The URL to redirect to after sign-in.
     to: String,
     said: Option<Said>,
     refused: Option<Refused>,
     request_id: Uuid,
 }
 
-/// Somebody has followed a link on another site, or in a mail. Only a link on this page brings their session along.
+/// Shown after a cross-site or email link, which omits the session cookie. A link on this page includes it.
 #[derive(Template)]
 #[template(path = "again.html")]
 struct Again {
     to: String,
 }
 
-/// The secret of the session that a browser shows.
+/// Returns the session secret from the request's cookie, if present.
 pub(crate) fn shown(headers: &HeaderMap, transport: Transport) -> Option<String> {
     let name = name(transport);
     let cookies = headers.get_all(COOKIE).iter().filter_map(|value| value.to_str().ok());
@@ -53,7 +53,7 @@ pub(crate) fn id_of(secret: &str) -> Option<Uuid> {
     Token::parse(secret).ok().map(|token| token.token_id())
 }
 
-/// A secret as calls show it.
+/// Builds the `Authorization` header value for a token secret.
 pub(crate) fn bearer(secret: &str) -> HeaderValue {
     let value = HeaderValue::try_from(format!("Bearer {secret}"));
     let mut value = value.unwrap_or(HeaderValue::from_static("Bearer"));
@@ -61,7 +61,7 @@ pub(crate) fn bearer(secret: &str) -> HeaderValue {
     value
 }
 
-/// The page to sign in; or what the cluster waits for, if nobody can.
+/// Shows the sign-in page or, if the cluster is not ready for sign-in, a page that says why.
 pub(crate) async fn page(visit: &Visit) -> Result<Answer, Trouble> {
     let to = match visit.query("to") {
         to if to.starts_with(ROOT) => to,
@@ -73,7 +73,7 @@ pub(crate) async fn page(visit: &Visit) -> Result<Answer, Trouble> {
         Door::Open { has_certificate: true } => {
             let request = v1::ListPermissionsRequest { scope: "cluster".to_owned() };
             let named = visit.without_session.call::<rpc::ListPermissions>(request).await;
-            // Operators have certificates, too, and are no principals.
+            // An operator certificate is accepted but identifies no principal, so it cannot be used to sign in.
             named.ok().map(|answer| answer.principal).filter(|name| !name.is_empty())
         }
     };
@@ -93,7 +93,7 @@ pub(crate) async fn sign_in(visit: &Visit) -> Result<Answer, Trouble> {
     };
     let request = v1::SignInRequest { request_id: visit.form("request_id").to_owned() };
     let answer = caller.call::<rpc::SignIn>(request).await.map_err(|status| {
-        // Here a wrong credential is a mistake in the form.
+        // Show an invalid credential as an error on the form, not as a missing session.
         Trouble::Refused(Refused::from(&status))
     })?;
     let to = match visit.form("to") {
@@ -101,7 +101,7 @@ pub(crate) async fn sign_in(visit: &Visit) -> Result<Answer, Trouble> {
         _ => ROOT,
     };
     if answer.secret.is_empty() {
-        // The form was sent twice, and the first answer had the session.
+        // The form was submitted twice; only the first response carried the session secret.
         return Ok(Answer::go(to.to_owned()));
     }
     Ok(Answer::go(to.to_owned()).with_cookie(cookie(visit.transport, &answer.secret)))
@@ -119,7 +119,7 @@ pub(crate) async fn sign_out(visit: &Visit) -> Result<Answer, Trouble> {
     }
 }
 
-/// Nobody has signed in, or the session is over.
+/// Responds to a request with a missing or expired session, usually by redirecting to the sign-in page.
 pub(crate) fn missing(visit: &Visit) -> Answer {
     if visit.is_from_elsewhere && !visit.is_change() && visit.session.is_none() {
         return Answer::page(&Again { to: visit.address.clone() });
@@ -144,7 +144,7 @@ fn name(transport: Transport) -> &'static str {
     }
 }
 
-/// It goes when the browser is closed; the cluster ends it sooner.
+/// Builds the session cookie. It lasts until the browser closes, but the cluster may expire the session sooner.
 fn cookie(transport: Transport, secret: &str) -> HeaderValue {
     let secure = if transport == Transport::Tls { "; Secure" } else { "" };
     let name = name(transport);

@@ -1,4 +1,4 @@
-//! Times, spans and states, for people.
+//! Formats times, durations and key states for display.
 
 use crate::trouble::sentence;
 use askama::filters::{Html, HtmlSafe};
@@ -11,7 +11,7 @@ const MINUTE: u64 = 60;
 const HOUR: u64 = 60 * MINUTE;
 const DAY: u64 = 24 * HOUR;
 
-/// An instant in UTC. A script in the page shows it in the zone of the reader.
+/// A timestamp rendered in UTC. A script in the page converts it to the user's time zone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Time(jiff::Timestamp);
 
@@ -27,7 +27,7 @@ impl Time {
             .map(Time)
     }
 
-    /// "in 3 days", "2 hours ago".
+    /// Formats the time relative to `now_ms`, such as "in 3 days" or "2 hours ago".
     pub(crate) fn from(self, now_ms: u64) -> String {
         let now_s = i64::try_from(now_ms / 1_000).unwrap_or(i64::MAX);
         let far_s = self.0.as_second().saturating_sub(now_s);
@@ -52,19 +52,19 @@ impl fmt::Display for Time {
     }
 }
 
-/// Digits are all that it writes.
+/// Safe without escaping: the output is fixed markup and digits.
 impl HtmlSafe for Time {}
 
 pub(crate) fn time(at: Option<&Timestamp>) -> Option<Time> {
     at.and_then(Time::of)
 }
 
-/// 1 key, 2 keys.
+/// Formats a count with a singular or plural unit: "1 key", "2 keys".
 pub(crate) fn counted(count: u64, unit: &str) -> String {
     format!("{count} {unit}{}", if count == 1 { "" } else { "s" })
 }
 
-/// A sentence of the API in which instants become times for the reader.
+/// A description from the API, rendered as HTML with its timestamps shown in the user's time zone.
 #[derive(Clone, Debug)]
 pub(crate) struct Described(String);
 
@@ -92,7 +92,7 @@ impl fmt::Display for Described {
     }
 }
 
-/// Every word is escaped.
+/// Safe without further escaping: `fmt` escapes every word.
 impl HtmlSafe for Described {}
 
 fn rough(seconds: u64) -> String {
@@ -103,7 +103,7 @@ fn rough(seconds: u64) -> String {
     }
 }
 
-/// A length of time as it was set: 72 hours, 30 days.
+/// Formats a configured duration exactly, such as "72 hours" or "30 days".
 pub(crate) fn span(seconds: u64) -> String {
     match seconds {
         0 => "none".to_owned(),
@@ -114,12 +114,12 @@ pub(crate) fn span(seconds: u64) -> String {
     }
 }
 
-/// The state of a key.
+/// A key state, with its label and explanation for display.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct State(pub(crate) KeyState);
 
 impl State {
-    /// Those that people choose from.
+    /// All key states that users can filter by.
     pub(crate) const ALL: [State; 5] = [
         State(KeyState::Enabled),
         State(KeyState::Disabled),
@@ -132,7 +132,7 @@ impl State {
         State(key.state())
     }
 
-    /// In addresses, and for the style.
+    /// Returns the state's identifier for URLs and CSS classes.
     pub(crate) fn code(self) -> &'static str {
         match self.0 {
             KeyState::Unspecified => "unknown",
@@ -174,12 +174,12 @@ impl fmt::Display for State {
     }
 }
 
-/// How people call a key: by its first alias, or else by its id.
+/// Returns a key's display name: its first alias, or its id if it has none.
 pub(crate) fn name_of(key: &Key) -> &str {
     key.aliases.first().unwrap_or(&key.id)
 }
 
-/// A text as a value in an address.
+/// Encodes a string for use as a value in a URL query.
 pub(crate) fn urlencoded(text: &str) -> String {
     form_urlencoded::byte_serialize(text.as_bytes()).collect()
 }

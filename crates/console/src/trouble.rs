@@ -1,4 +1,4 @@
-//! Why there is no page, or no change.
+//! Errors that prevent the console from showing a page or making a change.
 
 use crate::answer::Answer;
 use crate::frame::Frame;
@@ -12,19 +12,19 @@ use tonic::{Code, Status};
 use tonic_types::{ErrorInfo, StatusExt};
 
 pub(crate) enum Trouble {
-    /// Nobody has signed in, or the session is over, or nobody can have one now.
+    /// There is no valid session: none was started, it has expired, or the cluster is sealed or uninitialized.
     Session,
-    /// Others must agree first, under this id.
+    /// The change requires approval; holds the id of the approval request.
     Waits(String),
     Refused(Refused),
 }
 
-/// What could not be done, for the reader.
+/// An error to show to the user, with its HTTP status.
 #[derive(Clone, Debug)]
 pub(crate) struct Refused {
     pub(crate) status: StatusCode,
     pub(crate) message: String,
-    /// What to do.
+    /// Advice on what to do next; may be empty.
     pub(crate) next: String,
 }
 
@@ -39,7 +39,7 @@ impl Refused {
         Refused { status, message: message.to_owned(), next: next.to_owned() }
     }
 
-    /// Whether the reader may not see it. What cannot be said now is no such case.
+    /// Whether the error means that the user may not see the resource (403 or 404), as opposed to an outage.
     pub(crate) fn hides(&self) -> bool {
         matches!(self.status, StatusCode::FORBIDDEN | StatusCode::NOT_FOUND)
     }
@@ -131,13 +131,13 @@ impl Trouble {
     }
 }
 
-/// Advice names calls of the API in backticks: `EnableKey` is "Enable key" here.
+/// Replaces backticked API names in advice with readable labels: `EnableKey` becomes "Enable key".
 pub(crate) fn in_words(advice: &str) -> String {
     let parts = advice.split('`').enumerate();
     parts.map(|(at, part)| if at % 2 == 0 { part.to_owned() } else { words(part) }).collect()
 }
 
-/// `DisableKey` is "Disable key".
+/// Converts an API name to a readable label: `DisableKey` becomes "Disable key".
 pub(crate) fn words(name: &str) -> String {
     let mut words = String::new();
     for letter in name.chars() {
@@ -151,7 +151,7 @@ pub(crate) fn words(name: &str) -> String {
     words
 }
 
-/// Messages of the API begin small and have no full stop.
+/// Capitalizes an API message and adds a full stop, since API messages have neither.
 pub(crate) fn sentence(text: &str) -> String {
     let mut letters = text.chars();
     let Some(first) = letters.next() else { return String::new() };

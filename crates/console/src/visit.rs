@@ -1,4 +1,4 @@
-//! What a browser asks.
+//! Parses browser requests and makes API calls on the user's behalf.
 
 use crate::session;
 use crate::trouble::{Refused, Trouble};
@@ -14,35 +14,35 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// Where the console is.
+/// The URL path prefix of the console.
 pub(crate) const ROOT: &str = "/console";
-/// What browsers say of where a request comes from.
+/// The header in which browsers report whether a request is same-origin or cross-site.
 const SITE: &str = "sec-fetch-site";
 
-/// A request, taken apart.
+/// A parsed browser request, with the means to make API calls as its user.
 pub(crate) struct Visit {
     method: Method,
-    /// Parts of the path after [`ROOT`].
+    /// The path segments after [`ROOT`].
     pub(crate) path: Vec<String>,
-    /// The path and the query as they were asked.
+    /// The original path and query string of the request.
     pub(crate) address: String,
     query: Fields,
     form: Fields,
-    /// Makes calls for whoever asks.
+    /// Makes API calls with the user's session.
     pub(crate) caller: Caller,
-    /// Makes calls without their session: their client certificate counts.
+    /// Makes API calls without the session, authenticated only by the browser's client certificate, if any.
     pub(crate) without_session: Caller,
-    /// The id of their session, if they show one.
+    /// The id of the session in the request's cookie, if any.
     pub(crate) session: Option<Uuid>,
     pub(crate) transport: Transport,
-    /// Whether a form comes from a page of this console.
+    /// Whether the request is same-origin, that is, sent by a page of this console.
     is_from_here: bool,
-    /// Whether somebody has come by a link on another site. Then the browser keeps the session to itself.
+    /// Whether the request is cross-site, in which case the browser withholds the session cookie.
     pub(crate) is_from_elsewhere: bool,
-    /// What could not be done: then the page with the form is shown again.
+    /// The error from a rejected form submission, set when the form's page is rendered again.
     pub(crate) refused: Option<Refused>,
     pub(crate) clock: Arc<dyn Clock>,
-    /// For the next change.
+    /// A new request id (idempotency key), embedded in the forms of the response for the next change.
     pub(crate) request_id: Uuid,
 }
 
@@ -79,50 +79,50 @@ impl Visit {
         }
     }
 
-    /// Whether it wants to change something.
+    /// Whether the request is a form submission (`POST`).
     pub(crate) fn is_change(&self) -> bool {
         self.method == Method::POST
     }
 
-    /// The page is shown again, with what could not be done.
+    /// Turns a rejected `POST` into a `GET`, so that the form's page is shown again with the error.
     pub(crate) fn refused(&mut self, refused: Refused) {
         self.method = Method::GET;
         self.refused = Some(refused);
     }
 
-    /// A field of the query; an empty one was not given.
+    /// Returns a query parameter, or an empty string if it is absent.
     pub(crate) fn query(&self, name: &str) -> &str {
         self.query.get(name).map_or("", String::as_str)
     }
 
-    /// A field of the form.
+    /// Returns a trimmed form field, or an empty string if it is absent.
     pub(crate) fn form(&self, name: &str) -> &str {
         self.form.get(name).map_or("", |value| value.trim())
     }
 
-    /// Whether a box of the form was ticked.
+    /// Whether the form's checkbox `name` was ticked.
     pub(crate) fn ticked(&self, name: &str) -> bool {
         !self.form(name).is_empty()
     }
 
-    /// Refuses a form of another site.
+    /// Rejects a form submitted from another origin (CSRF protection).
     pub(crate) fn check_origin(&self) -> Result<(), Trouble> {
         if self.is_from_here { Ok(()) } else { Err(Refused::foreign().into()) }
     }
 
-    /// Refuses a form that was made for another session: whoever has signed in since has not seen it.
+    /// Rejects a form that was rendered for another session: the user now signed in may never have seen it.
     pub(crate) fn check_session(&self) -> Result<(), Trouble> {
         let made_for = Uuid::try_parse(self.form("session")).ok();
         if made_for == self.session { Ok(()) } else { Err(Refused::other_session().into()) }
     }
 
-    /// A call that changes nothing.
+    /// Makes a read-only API call as the user.
     pub(crate) async fn call<R: Rpc>(&self, request: R::Request) -> Result<R::Answer, Trouble> {
         Ok(self.caller.call::<R>(request).await?)
     }
 
-    /// A change. Its id was made with the form, so a form that is sent twice has one effect. The field `reason` of the
-    /// form goes to the approvers, if the change needs any.
+    /// Runs a mutation as the user. The request id comes from the form, so submitting it twice has only one effect. The
+    /// form's `reason` field is passed to the approvers if the mutation needs approval.
     pub(crate) async fn change<R: Rpc<Request: Change>>(
         &self,
         mut request: R::Request,
@@ -131,7 +131,7 @@ impl Visit {
         Ok(self.with_reason(&self.caller)?.call::<R>(request).await?)
     }
 
-    /// A caller that sends the field `reason` of the form with its calls.
+    /// Returns a copy of `caller` that sends the form's `reason` field as the approval reason.
     pub(crate) fn with_reason(&self, caller: &Caller) -> Result<Caller, Trouble> {
         let value = approval_reason::encode(self.form("reason"));
         let value =
@@ -140,7 +140,7 @@ impl Visit {
         Ok(caller.with(approval_reason::HEADER, value))
     }
 
-    /// The same caller in an instance.
+    /// Returns a caller whose calls are scoped to `instance`.
     pub(crate) fn within(&self, instance: &str) -> Result<Caller, Trouble> {
         let value = HeaderValue::from_str(instance).map_err(|_| Refused::nothing_here())?;
         Ok(self.caller.with("x-conclave-instance", value))
@@ -151,7 +151,7 @@ fn fields(encoded: &[u8]) -> Fields {
     form_urlencoded::parse(encoded).into_owned().filter(|(_, value)| !value.is_empty()).collect()
 }
 
-/// Browsers say where a request comes from, and no page can change that. Old ones say it only by the origin.
+/// Whether the request is same-origin, per the unforgeable `Sec-Fetch-Site` or, in old browsers, `Origin`.
 fn is_from_here(headers: &HeaderMap, uri: &Uri) -> bool {
     if let Some(site) = headers.get(SITE) {
         return site == "same-origin";
@@ -164,7 +164,7 @@ fn is_from_here(headers: &HeaderMap, uri: &Uri) -> bool {
 }
 
 fn decoded(part: &str) -> String {
-    // Only in a form do these mean something else.
+    // These characters are special to the form decoder but literal in a path, so escape them first.
     let part = part.replace('+', "%2B").replace('&', "%26").replace('=', "%3D");
     form_urlencoded::parse(part.as_bytes()).map(|(name, _)| name.into_owned()).collect()
 }

@@ -1,5 +1,5 @@
-//! Who may do what: the one place where credentials and roles are judged. Apply judges by the
-//! records at its point of the log, the data plane by a view at or above its read barrier.
+//! Authentication and authorization: the only place where credentials and roles are checked. `apply` checks against the
+//! state at its log index, the data plane against a view at or after its read barrier.
 
 use crate::caller::{Caller, CredentialRef};
 use crate::credentials::Credential;
@@ -12,21 +12,21 @@ use crate::roles::{Action, Role};
 use crate::state::State;
 use std::collections::BTreeSet;
 
-/// What the judgement needs to know. Answers come from one state.
+/// The lookups that authentication and authorization need. All results come from one consistent state.
 pub trait AccessFacts {
-    /// A principal.
+    /// Looks up a principal by id.
     fn principal(&self, id: PrincipalId) -> Option<PrincipalRecord>;
-    /// A token.
+    /// Looks up an API token by id.
     fn token(&self, id: TokenId) -> Option<TokenRecord>;
-    /// The principal for which a credential with this id stands, see [`Credential::id`].
+    /// Returns the principal that owns the credential with this id, see [`Credential::id`].
     fn owner_of(&self, credential: &str) -> Option<PrincipalId>;
-    /// Whether there is an issuer with this name.
+    /// Whether a JWT issuer with this name exists.
     fn has_issuer(&self, name: &str) -> bool;
-    /// The generation of the seal.
+    /// The seal generation, a counter that increases each time the cluster is sealed.
     fn generation(&self) -> u64;
-    /// Whether certificates with this public key, by its SHA-256, are refused.
+    /// Whether certificates whose public key has this SHA-256 hash are revoked.
     fn is_revoked(&self, key: &[u8; 32]) -> bool;
-    /// Shows the bindings of one subject.
+    /// Calls `see` for each role binding of `subject`.
     fn each_binding(&self, subject: &Subject, see: &mut dyn FnMut(&BindingRecord));
 }
 
@@ -60,11 +60,11 @@ impl AccessFacts for State<'_> {
     }
 }
 
-/// A caller whose credential is valid: only [`authenticate`] makes one.
+/// A caller whose credential has been verified by [`authenticate`].
 #[derive(Clone, Debug)]
 pub struct Authenticated {
     caller: Caller,
-    /// What the session hangs on, if one was shown.
+    /// The console session, if the caller presented a session token.
     session: Option<Box<Session>>,
     groups: BTreeSet<String>,
 }
@@ -75,7 +75,7 @@ impl Authenticated {
         &self.caller
     }
 
-    /// What stands for a principal beyond this call: a session soon ends, so what that was begun with.
+    /// The caller's long-lived credential. For a session, this is the credential that was used to sign in.
     pub(crate) fn credential(&self) -> Option<&CredentialRef> {
         match &self.caller {
             Caller::Principal { credential, .. } => {
@@ -85,18 +85,18 @@ impl Authenticated {
         }
     }
 
-    /// Whether it has shown a session.
+    /// Whether the caller presented a session token.
     pub(crate) fn is_in_session(&self) -> bool {
         self.session.is_some()
     }
 
-    /// The groups through which it has roles: those kept in the cluster, and those that its credential asserts.
+    /// The caller's groups: those stored in the cluster and those that its JWT asserts.
     pub(crate) fn groups(&self) -> &BTreeSet<String> {
         &self.groups
     }
 }
 
-/// On what something is done.
+/// The target of an action, for authorization.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Resource {
     /// The cluster itself.
@@ -105,19 +105,19 @@ pub enum Resource {
     Instance(InstanceId),
     /// A key ring.
     Ring(InstanceId, RingId),
-    /// A key, where it lies.
+    /// A key, with the instance and key ring that contain it.
     Key(InstanceId, RingId, KeyId),
     /// A key that does not exist.
     UnknownKey,
 }
 
 impl Resource {
-    /// A key, where it lies.
+    /// Returns the resource for a key, including its instance and key ring.
     pub fn of_key(key: &KeyRecord) -> Resource {
         Resource::Key(key.instance, key.ring, key.id)
     }
 
-    /// The instance in which it is.
+    /// The instance that contains this resource, if any.
     pub fn instance(self) -> Option<InstanceId> {
         match self {
             Resource::Cluster | Resource::UnknownKey => None,
@@ -127,13 +127,13 @@ impl Resource {
         }
     }
 
-    /// What a scope stands for.
+    /// Returns the resource that a scope names.
     pub fn of_scope(state: &State<'_>, scope: Scope) -> Resource {
         let key = if let Scope::Key(key) = scope { state.key(key) } else { None };
         Resource::in_scope(scope, key.as_ref())
     }
 
-    /// The same, by the record of the key that the scope may name.
+    /// Like `of_scope`, but takes the key record of a key scope instead of reading it from the state.
     pub(crate) fn in_scope(scope: Scope, key: Option<&KeyRecord>) -> Resource {
         match scope {
             Scope::Cluster => Resource::Cluster,
@@ -143,7 +143,7 @@ impl Resource {
         }
     }
 
-    /// Whether what is bound in `scope` holds here.
+    /// Whether this resource lies within `scope`, so that roles bound in `scope` apply to it.
     pub fn is_in(self, scope: Scope) -> bool {
         let (instance, ring, key) = match self {
             Resource::Cluster | Resource::UnknownKey => (None, None, None),
@@ -159,7 +159,7 @@ impl Resource {
         }
     }
 
-    /// As what it is missing to those who may not see it.
+    /// The object kind to report as not found to callers who may not see this resource.
     fn thing(self) -> ObjectKind {
         match self {
             Resource::Cluster | Resource::Instance(_) => ObjectKind::Instance,
@@ -178,17 +178,17 @@ pub struct Authorized {
 }
 
 impl Authorized {
-    /// What is permitted.
+    /// The permitted action.
     pub fn action(self) -> Action {
         self.action
     }
 
-    /// On what.
+    /// The resource on which the action is permitted.
     pub fn on(self) -> Resource {
         self.on
     }
 
-    /// The first role that permits it; `None`: any authenticated caller may.
+    /// The first role that permits the action; `None` if any authenticated caller may perform it.
     pub fn by(self) -> Option<Role> {
         self.by
     }
@@ -224,15 +224,15 @@ pub fn authenticate(
     Ok(who)
 }
 
-/// Whether a principal still has a credential that it has shown once. That it ended since is no matter.
+/// Whether a credential that a principal presented earlier is still unrevoked. Expiry is ignored.
 pub(crate) fn still_has(state: &State<'_>, who: PrincipalId, credential: &CredentialRef) -> bool {
     check_credential(state, who, credential, 0).is_ok()
 }
 
-/// The principal whose command others have agreed to, with what it may do now, in these groups beside its own.
+/// Authenticates the requester of an approved command, with its current groups plus the `asserted` ones.
 ///
 /// # Errors
-/// [`Refusal::CredentialInvalid`]: it is disabled.
+/// [`Refusal::CredentialInvalid`] if the principal is disabled.
 pub(crate) fn on_behalf(
     state: &State<'_>,
     principal: PrincipalId,
@@ -246,7 +246,7 @@ pub(crate) fn on_behalf(
     Ok(Authenticated { caller, session: None, groups })
 }
 
-/// If it is a session, gives what that hangs on.
+/// Checks that a credential is valid for `principal`. Returns the session if it is a session token.
 fn check_credential(
     facts: &dyn AccessFacts,
     principal: PrincipalId,
@@ -259,7 +259,7 @@ fn check_credential(
             if token.revoked || token.principal != principal {
                 return Err(Refusal::CredentialInvalid);
             }
-            // A right that ends is over at its end, not after it.
+            // A token is already invalid at the instant of its expiry.
             if token.expires_at_ms.is_some_and(|end| now_ms >= end) {
                 return Err(Refusal::CredentialExpired);
             }
@@ -295,11 +295,10 @@ fn check_owner(
     if is_owner { Ok(()) } else { Err(Refusal::CredentialInvalid) }
 }
 
-/// Checks that a role of the caller permits `action` on a resource at `now_ms`. Default is deny.
+/// Checks that a role of the caller permits `action` on a resource at `now_ms`. The default is to deny.
 ///
-/// What lies outside of all that the caller's roles are bound to answers as if it did not exist; but that
-/// there is a cluster is no secret. Who holds no role at all learns nothing of what exists, and is told
-/// so.
+/// A resource outside all scopes of the caller's roles is reported as not found, to hide its existence. The cluster
+/// itself is not hidden. A caller without any role always gets "permission denied", which reveals nothing either.
 ///
 /// # Errors
 /// [`Refusal::PermissionDenied`] or [`Refusal::NotFound`].
@@ -313,7 +312,7 @@ pub fn authorize(
     let denied = Refusal::PermissionDenied { action };
     let principal = match &who.caller {
         Caller::Principal { principal, .. } => *principal,
-        // The holder of an operator certificate sees how the cluster is; nothing more by role.
+        // An operator certificate permits reading the cluster status and no other role-based action.
         Caller::Operator { .. } if action == Action::Status => {
             return Ok(Authorized { action, on, by: Some(Role::Operator) });
         }
@@ -327,7 +326,7 @@ pub fn authorize(
     judgement.verdict()
 }
 
-/// Whether roles permit an action on a resource: the one place where that is decided.
+/// Accumulates a caller's roles and decides whether they permit an action on a resource.
 struct Judgement {
     action: Action,
     on: Resource,
@@ -342,7 +341,7 @@ impl Judgement {
     }
 
     fn see(&mut self, role: Role, scope: Scope) {
-        // Whoever has a role anywhere sees how the cluster is.
+        // A role in any scope is enough to read the cluster status.
         let here = self.on.is_in(scope) || self.action == Action::Status;
         self.holds_any = true;
         self.holds_here |= here;
@@ -363,7 +362,7 @@ impl Judgement {
     }
 }
 
-/// Shows the roles that a principal holds at `now_ms`, by itself and through its groups, and where.
+/// Calls `see` with each role and scope that a principal holds at `now_ms`, directly or through its groups.
 fn each_role(
     facts: &dyn AccessFacts,
     principal: PrincipalId,
@@ -382,7 +381,7 @@ fn each_role(
     }
 }
 
-/// The roles that a principal holds at one moment, by itself and through its groups.
+/// The roles that a principal holds at one moment, directly or through its groups.
 #[derive(Clone, Debug)]
 pub struct Held(BTreeSet<(Role, Scope)>);
 
@@ -406,7 +405,7 @@ impl Held {
         Held::by(facts, who.caller.principal(), &who.groups, now_ms)
     }
 
-    /// Whether a role permits `action` on a resource, see [`authorize`].
+    /// Checks that one of the roles permits `action` on a resource, see [`authorize`].
     ///
     /// # Errors
     /// [`Refusal::PermissionDenied`] or [`Refusal::NotFound`].
@@ -416,17 +415,17 @@ impl Held {
         judgement.verdict()
     }
 
-    /// Whether there are none.
+    /// Whether the principal holds no role.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// The roles that hold on a resource.
+    /// The roles that apply to a resource.
     pub fn on(&self, on: Resource) -> impl Iterator<Item = Role> {
         self.0.iter().filter(move |(_, scope)| on.is_in(*scope)).map(|(role, _)| *role)
     }
 
-    /// Where a role permits `action`.
+    /// The scopes in which one of the roles permits `action`.
     pub fn scopes(&self, action: Action) -> impl Iterator<Item = Scope> {
         self.0.iter().filter(move |(role, _)| role.permits(action)).map(|(_, scope)| *scope)
     }

@@ -1,21 +1,20 @@
-//! Alarms: what is wrong with a node so that a person should look after it, and what to do.
+//! Alarms: problems on a node that need an operator's attention, each with a suggested action.
 //!
-//! There is one list, `cluster.alarms` of a status. Any part of a node feeds it: it gets the node's
-//! [`Alarms`], raises an alarm when it finds something, and clears it when it is over. The node's report
-//! carries the alarms to all nodes; each shows them in its status and logs them. A new kind needs a name
-//! here and a line in `docs/operations.md`.
+//! All alarms appear in one list, `cluster.alarms` in the status. Any component can use the node's [`Alarms`] to raise
+//! an alarm and to clear it once the problem is resolved. Node reports carry the alarms to all other nodes, which log
+//! them and show them in their status. A new kind needs a name here and a line in `docs/operations.md`.
 
 use minicbor::{Decode, Encode};
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// How far clocks may differ before it is an alarm: synchronised ones are within milliseconds, and the reports that are
-/// compared may be two seconds apart.
+/// The clock skew between nodes that raises an alarm. Synchronised clocks agree within milliseconds, but the reports
+/// being compared may have been taken two seconds apart.
 pub const CLOCK_DIFFERENCE: Duration = Duration::from_secs(5);
 
-/// What an alarm is about. New kinds come last. Nodes of an earlier release cannot read the report of a node that
-/// raises one, and show it as unreachable.
+/// The kind of an alarm. Add new kinds at the end. Nodes of an older release cannot decode a report that contains a new
+/// kind, and show its sender as unreachable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
 pub enum AlarmKind {
@@ -25,76 +24,76 @@ pub enum AlarmKind {
     /// The certificate of the node expires soon.
     #[n(1)]
     CertificateExpires,
-    /// The disk takes long to make the log durable.
+    /// Syncing the Raft log to disk is slow.
     #[n(2)]
     DiskSlow,
     /// The file system of the data directory is nearly full.
     #[n(3)]
     DiskNearlyFull,
-    /// The node does not answer.
+    /// The node does not respond.
     #[n(4)]
     NodeUnreachable,
     /// The node is sealed while others serve.
     #[n(5)]
     NodeSealed,
-    /// The node does not keep up with the others.
+    /// The node lags behind the other nodes.
     #[n(6)]
     NodeLags,
     /// The clock of the node differs from those of the others.
     #[n(7)]
     ClockDiffers,
-    /// The disk does not finish a write.
+    /// A disk write hangs.
     #[n(8)]
     DiskHangs,
-    /// There is no room for writes.
+    /// The disk is full.
     #[n(9)]
     DiskFull,
-    /// Cluster time does not follow the clocks of most nodes. No node reports it: it is in the state.
+    /// Cluster time has not followed a forward jump of most wall clocks. Derived from the state, not reported.
     #[n(10)]
     TimeHeld,
-    /// Another node has seen more of the node than that knows itself: it does not take part.
+    /// The node's data was rolled back: a peer has seen newer data from it. The node stays out of the cluster.
     #[n(11)]
     OldData,
-    /// Another node does what an honest and healthy one does not.
+    /// A peer behaves in a way that no correct, healthy node would.
     #[n(12)]
     PeerSuspect,
-    /// The node cannot write the backups that it is to make by itself.
+    /// The node cannot write its scheduled backups.
     #[n(13)]
     BackupFails,
     /// The node cannot write its audit records.
     #[n(14)]
     AuditBlocked,
-    /// A file of audit records is gone or has changed.
+    /// An audit file is missing or was modified.
     #[n(15)]
     AuditChanged,
-    /// Audit records cannot be sent to where they are to go.
+    /// Audit records cannot be delivered to an audit sink.
     #[n(16)]
     SinkStuck,
-    /// Somebody cannot be told of events. No node reports it: it is in the state.
+    /// Notifications cannot be delivered to a recipient. Derived from the state, not reported by a node.
     #[n(17)]
     NoticesStuck,
-    /// Nobody has shown a share for half a year. No node reports it: it is in the state.
+    /// A root key share has not been proven for half a year. Derived from the state, not reported by a node.
     #[n(18)]
     ShareUnproven,
-    /// The public delay of a recovery runs. No node reports it: it is in the state.
+    /// A custodian recovery is in its public delay period. Derived from the state, not reported by a node.
     #[n(19)]
     Recovery,
-    /// The move to a new wrapping key makes no progress. No node reports it: it is in the state.
+    /// The migration to a new wrapping key has stalled. Derived from the state, not reported by a node.
     #[n(20)]
     RenewalStuck,
-    /// An approval policy has too few approvers. No node reports it: it is in the state.
+    /// An approval policy has too few approvers. Derived from the state, not reported by a node.
     #[n(21)]
     PolicyUnsatisfiable,
-    /// A restore holds deletions until it is confirmed. No node reports it: it is in the state.
+    /// Deletions are paused until a restore is confirmed. Derived from the state, not reported by a node.
     #[n(22)]
     RestoreUnconfirmed,
-    /// The cluster has keys and no recent backup. No node reports it: it follows from the state and all reports.
+    /// The cluster has keys but no recent backup. Derived from the state and the reports of all nodes.
     #[n(23)]
     BackupMissing,
 }
 
 impl AlarmKind {
-    /// The name, as it stands on the wire.
+    /// The name of this kind on the wire.
     pub const fn as_str(self) -> &'static str {
         match self {
             AlarmKind::CertificateExpired => "certificate_expired",
@@ -125,19 +124,19 @@ impl AlarmKind {
     }
 }
 
-/// Something that is wrong with one node.
+/// A problem on one node that needs an operator's attention.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Alarm {
-    /// What it is about.
+    /// The kind of problem.
     #[n(0)]
     pub kind: AlarmKind,
-    /// When it was found, in milliseconds since the Unix epoch.
+    /// When the problem was first detected, in milliseconds since the Unix epoch.
     #[n(1)]
     pub since_ms: u64,
-    /// What is wrong, as a sentence about "the node" without a full stop.
+    /// A description of the problem: a sentence about "the node" without a full stop.
     #[n(2)]
     pub text: String,
-    /// What to do.
+    /// The action that the operator should take.
     #[n(3)]
     pub next: String,
 }
@@ -147,7 +146,7 @@ pub struct Alarm {
 pub struct Alarms(Mutex<BTreeMap<AlarmKind, Alarm>>);
 
 impl Alarms {
-    /// Something is wrong. If it was before, only the words change.
+    /// Raises an alarm. If this kind is already active, updates its messages and keeps its start time.
     pub fn raise(
         &self,
         kind: AlarmKind,
@@ -160,12 +159,12 @@ impl Alarms {
         alarms.insert(kind, Alarm { kind, since_ms, text: text.into(), next: next.into() });
     }
 
-    /// It is over.
+    /// Clears the alarm of this kind.
     pub fn clear(&self, kind: AlarmKind) {
         self.lock().remove(&kind);
     }
 
-    /// What is wrong now.
+    /// Returns the active alarms.
     pub fn list(&self) -> Vec<Alarm> {
         self.lock().values().cloned().collect()
     }

@@ -1,6 +1,6 @@
-//! A cluster begins anew from a state that may not be the newest: from a backup, or from the only copy that is left.
+//! Forces a new cluster from a possibly stale state: a backup, or the last surviving replica.
 //!
-//! No entry of a log does this. It happens to the files of one node while nobody else has them; all others get the result.
+//! This bypasses the Raft log. It modifies the files of one offline node, and the other nodes receive the result.
 
 use crate::audit::{self, NewRecord};
 use crate::digest::{StateDigest, Tracked};
@@ -11,27 +11,27 @@ use crate::records::Records;
 use crate::state::StateMut;
 use crate::step::Step;
 
-/// How a cluster begins anew.
+/// The parameters for forcing a new cluster from an existing state.
 #[derive(Clone, Copy, Debug)]
 pub struct Anew {
-    /// Name in audit records and histories.
+    /// The action name to use in audit records and key histories.
     pub action: &'static str,
-    /// Index of the entry that would have done it: none has this index.
+    /// The log index to record for the operation. No real log entry has this index.
     pub index: u64,
-    /// A random number: what was signed before is worth nothing.
+    /// A random id of the new cluster history. It invalidates command signatures from the old cluster.
     pub lineage: [u8; 16],
 }
 
 impl Anew {
-    /// Nobody takes part any more, no ceremony runs, and the audit chain says what was done.
+    /// Clears the membership, aborts running ceremonies, seals the cluster and appends an audit record.
     pub fn finish(self, records: &mut dyn Records, digest: &mut StateDigest) {
         self.step(records, digest, |step| {
-            // Who was removed may not come back: the certificate may be anywhere.
+            // Keep removed nodes and revoked certificates: the certificates may be in anyone's hands.
             let MembersRecord { removed, revoked, .. } = step.read().members();
             step.state.put_members(&MembersRecord { removed, revoked, ..MembersRecord::default() });
             if let Some(mut seal) = step.read().seal() {
                 seal.ceremony = None;
-                // Somebody may have cancelled or stopped them since.
+                // Pending renewals and recoveries may have been cancelled after this state was saved.
                 seal.renewal.take_if(|renewal| renewal.waits_for_custodians());
                 seal.recoveries = None;
                 seal.generation += 1;

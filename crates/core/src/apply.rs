@@ -23,21 +23,21 @@ use crate::state::{MEMBERSHIP, StateMut};
 use crate::step::Step;
 use conclave_formats::Reason;
 
-/// What an entry changes beside its outcome.
+/// The side effects of applying an entry, apart from its outcome.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Changes {
-    /// Records that were written or removed, in order; a record may stand here more than once.
+    /// The records that were written or removed, in order. A record may appear more than once.
     pub touched: Vec<Touched>,
 }
 
-/// Applies an entry at `index` of the log.
+/// Applies the log entry at `index`.
 ///
-/// Equal records and equal entries give equal records, digest and answer on every replica. A
-/// deterministic failure is an answer; nothing else can fail here.
+/// The same records and entry produce the same records, digest and outcome on every replica. A deterministic failure is
+/// returned as an outcome; nothing else can fail here.
 ///
-/// The order of judgement is that of [`Refusal`]: credential, request memory, permission, then the
-/// command itself. Before it is judged, timers of its key that are due run. A refused command changes
-/// nothing but the history of its key, audit and request memory.
+/// Checks run in the order of [`Refusal`]: credential, idempotency table, permission, then the command itself. Due
+/// timers of the command's key run before the command is checked. A refused command changes only the history of its
+/// key, the audit log and the idempotency table.
 pub fn apply(
     records: &mut dyn Records,
     digest: &mut StateDigest,
@@ -56,7 +56,7 @@ pub fn apply(
         let noticed = HeldTime { since_ms, last_ms, ahead_ms, noted: false };
         match machine.held.unwrap_or(noticed) {
             held if ahead_ms.abs_diff(held.ahead_ms) <= limits::TIME_STEP_MS => held,
-            // They must agree for a while before they are believed.
+            // The offset has changed, so restart the period for which the clocks must agree to be trusted.
             held => HeldTime { ahead_ms, since_ms, ..held },
         }
     });
@@ -80,8 +80,8 @@ pub fn apply(
     (applied, changes)
 }
 
-/// Writes down which membership consensus has from here on, by its hash. So the digest covers it, and nobody can show this
-/// state with another membership.
+/// Stores the hash of the new Raft membership. The state digest then covers the membership, so a peer cannot present
+/// this state with a different one.
 pub fn note_membership(
     records: &mut dyn Records,
     digest: &mut StateDigest,
@@ -92,7 +92,7 @@ pub fn note_membership(
     changes
 }
 
-/// Nobody knows who gave this command. The audit chain says that it was tried, in nobody's name.
+/// Audits a command without a valid command signature. The claimed caller is untrusted and is not recorded.
 fn unproven(step: &mut Step<'_, '_>, entry: &Entry, refusal: Refusal) -> Applied {
     let outcome = Outcome::Refused(refusal);
     let draft = NewRecord {
@@ -104,15 +104,15 @@ fn unproven(step: &mut Step<'_, '_>, entry: &Entry, refusal: Refusal) -> Applied
     Applied { index: step.index, replayed: false, outcome }
 }
 
-/// What the cluster does by itself: no credential to judge, no repeat to remember. A tick leaves the
-/// records of the timers that it runs, and none of its own.
+/// Applies a command that the cluster issued itself, which needs no credential and no idempotency record. A tick is not
+/// audited, but the timers that it runs are.
 fn by_itself(step: &mut Step<'_, '_>, entry: &Entry) -> Applied {
     let outcome =
         authenticate(step, entry).and_then(|who| execute(step, &who, &entry.proposal.command));
     let outcome = outcome.map_or_else(Outcome::Refused, Outcome::Done);
     let is_void = match &outcome {
         Outcome::Done(effect) => matches!(effect, Effect::Ticked { .. }),
-        // Another node was faster: nothing was asked of the key that had not been done.
+        // Another node's command came first and did the work, so there is nothing to audit.
         Outcome::Refused(refusal) => !refusal.is_remembered(),
     };
     if !is_void {
@@ -160,15 +160,15 @@ fn authenticate(step: &Step<'_, '_>, entry: &Entry) -> Result<Authenticated, Ref
     access::authenticate(&step.read(), &entry.proposal.caller, step.time.rights_ms())
 }
 
-/// Does what a command says, if this caller may give it and others have agreed where they must. The only way to
-/// do a command: it brings the key up to date and judges the permission.
+/// Executes a command if the caller is authorized and any required approvals are present. Every proposed command passes
+/// through here, so its key's due timers always run and its permission is always checked.
 fn execute(
     step: &mut Step<'_, '_>,
     who: &Authenticated,
     command: &Command,
 ) -> Result<Effect, Refusal> {
     let rules = command.rules();
-    // What is due by the time of the entry has happened before it.
+    // Timers that are due at the time of the entry take effect before the command.
     step.key = rules.about().acts_on.present_key().and_then(|id| step.settle(id));
     let permitted = permit(step, who, rules);
     if let Some(approval) = wait(step, who, command, &permitted)? {
@@ -181,7 +181,7 @@ fn execute(
     }
 }
 
-/// If others must agree first, the command waits for them; gives under which id.
+/// If the command needs approvals, creates an approval request for it and returns the request's id.
 fn wait(
     step: &mut Step<'_, '_>,
     who: &Authenticated,
@@ -215,7 +215,7 @@ fn wait(
     }
     let asked = would_work.and_then(|()| approvals::ask(step, who, name, guarded, &needs, encoded));
     let is_noted = asked.as_ref().map_or_else(Refusal::is_remembered, |_| true);
-    // A history is short, and whoever waits for a use may ask often: its entry comes when others agree.
+    // Key history is bounded and requests to use a key can be frequent, so those are recorded only once approved.
     if command.key().is_some()
         && !action.is_use()
         && is_noted
@@ -227,8 +227,8 @@ fn wait(
     asked.map(Some)
 }
 
-/// Carries out what all have agreed to, on behalf of whoever has asked, as if it were given now. It has a record of
-/// its own in the audit chain, before that of the last approval.
+/// Executes a fully approved command on behalf of its requester, as if it were submitted now. The command gets its own
+/// audit record, before that of the final approval.
 fn carry_out(step: &mut Step<'_, '_>, id: ApprovalId) -> Result<Effect, Refusal> {
     let record = step.read().approval(id);
     let record = record.ok_or(Refusal::NotFound { what: ObjectKind::Approval })?;
@@ -253,7 +253,7 @@ fn carry_out(step: &mut Step<'_, '_>, id: ApprovalId) -> Result<Effect, Refusal>
     }
     audit::append_with(step.state, step.machine, draft, None, about);
     let state = match done {
-        // A node does it, and uses this up first.
+        // The key use happens on a node, which must consume this grant first.
         Ok(Effect::MayUse { .. }) => ApprovalState::Granted,
         Ok(_) => ApprovalState::Executed { index: step.index },
         Err(refusal) => ApprovalState::Failed { reason: refusal.reason().as_str().to_owned() },
@@ -276,20 +276,20 @@ fn carry_out_as(
     let on = Resource::in_scope(record.scope, step.key.as_ref());
     approvals::may_ask(&step.read(), &who, record.action, on, step.time.rights_ms())?;
     if rules.stake(step) != record.stake {
-        // It would do more now than those who have agreed were asked about.
+        // The command's privilege impact has changed since the approvers saw it.
         return Err(Refusal::ApprovalOver { state: ApprovalState::Void.name().to_owned() });
     }
     let agreed = record.approvals.iter().map(|approval| approval.principal);
-    // Where approvals are signed, whoever has asked signs too.
+    // With signed approvals the requester signs too, but is not listed as an approver.
     step.approved_by = agreed.filter(|who| *who != record.requested_by).collect();
-    // Custodians are no principal.
+    // Custodians have no principal, so a recovery is recorded as an approval by `NOBODY`.
     step.approved_by.extend(record.recovered_at_ms.map(|_| PrincipalId::NOBODY));
     let effect = rules.apply(step, &who)?;
     approvals::acceptance::accept_newcomer(step, record);
     Ok(effect)
 }
 
-/// Whether this caller may give this command at all.
+/// Checks that the caller is authorized to submit this command.
 fn permit(step: &Step<'_, '_>, who: &Authenticated, command: &dyn Rules) -> Result<(), Refusal> {
     let About { given_by, acts_on, .. } = command.about();
     if command.gives_credentials() && who.is_in_session() {
@@ -314,7 +314,7 @@ fn write_down(step: &mut Step<'_, '_>, entry: &Entry, outcome: &Outcome) {
     audit::append_with(step.state, step.machine, draft, None, about);
 }
 
-/// The facts of a command that every member at the current feature level records.
+/// The audit attributes of a command; empty until the feature level at which all members record them.
 fn facts(step: &Step<'_, '_>, command: &Command) -> Facts {
     let rules = command.rules();
     if step.machine.feature_level() >= rules.facts_since() {
@@ -324,7 +324,7 @@ fn facts(step: &Step<'_, '_>, command: &Command) -> Facts {
     }
 }
 
-/// What the audit chain says of a command and what it came to.
+/// Builds the audit record for a command and its outcome.
 fn audited<'a>(entry: &'a Entry, index: u64, outcome: &Outcome) -> NewRecord<'a> {
     let proposal = &entry.proposal;
     NewRecord {

@@ -1,16 +1,15 @@
-//! Approvals: commands that are carried out only when several principals agree.
+//! Multi-party approval: commands that execute only after several principals have approved them.
 //!
-//! A command that falls under a policy becomes an [`ApprovalRecord`]. Everybody who agrees gives a command of
-//! their own; the one that completes the quorum carries the first command out, in its own log entry and after
-//! everything was judged again. The check lies in `apply`, below every front end.
+//! A command that a policy covers is stored as an [`ApprovalRecord`]. Each approver submits a separate command. The one
+//! that completes the quorum executes the original command in the same log entry, after repeating all checks. `apply`
+//! enforces this, so no front end can bypass it.
 //!
-//! **Which policies are in force.** That of the cluster is in force everywhere. That of an instance guards the
-//! instance itself; new keys copy it, and it is in force on them from then on, whatever becomes of it in the
-//! instance.
+//! **Which policies apply.** The cluster's policy applies everywhere. An instance's policy guards the instance itself.
+//! New keys copy that policy and keep it, even if the instance's policy changes later.
 //!
-//! **Nobody makes an approver alone.** A command that would make one needs the approvals of the policy itself: that is
-//! its [`Stake`]. A policy of an instance or a key cannot delay commands outside its instance, so it guards the vote
-//! instead: see [`acceptance`].
+//! **No single principal can create an approver.** A command that would create one needs the approvals of the policy
+//! itself: that is its [`Stake`]. A policy of an instance or a key cannot delay commands outside its instance, so it
+//! restricts whose votes count instead: see [`acceptance`].
 
 pub mod acceptance;
 pub mod description;
@@ -51,10 +50,10 @@ use crate::step::Step;
 use needs::{in_force, key_of, needs};
 use policy::Quorum;
 
-/// The feature level that has approvals.
+/// The feature level that introduced approvals.
 pub(crate) const SINCE: u32 = 2;
 
-/// A command, as far as approvals are concerned.
+/// The properties of a command that determine which approvals it needs.
 #[derive(Clone, Copy)]
 pub(crate) struct Guarded<'a> {
     pub(crate) action: Action,
@@ -63,19 +62,19 @@ pub(crate) struct Guarded<'a> {
 }
 
 impl ApprovalRecord {
-    /// What it is at a time, whether or not an entry has said so yet.
+    /// The effective state of the request at `now_ms`, even if no log entry has recorded that state yet.
     pub fn state_at(&self, state: &State<'_>, now_ms: u64) -> ApprovalState {
         match &self.state {
             over if over.is_over() => over.clone(),
             _ if now_ms >= self.ends_at_ms() => ApprovalState::Expired,
             _ if basis(state, self.scope) != self.basis => ApprovalState::Void,
-            // Nobody could decide on it any more.
+            // No policy applies any more, so no principal could approve or reject the request.
             _ if self.needs(state).is_empty() => ApprovalState::Void,
             open => open.clone(),
         }
     }
 
-    /// Whether approvers can still add their votes. A recovery keeps a request beyond that time.
+    /// Whether approvers can still vote. A custodian recovery can keep a request open after voting has closed.
     pub(crate) fn takes_votes(&self, state: &State<'_>, now_ms: u64) -> bool {
         now_ms < self.expires_at_ms && self.state_at(state, now_ms) == ApprovalState::Open
     }
@@ -84,14 +83,14 @@ impl ApprovalRecord {
         Guarded { action: self.action, scope: self.scope, stake: &self.stake }
     }
 
-    /// Who must agree, as it is now.
+    /// The policies that the request must currently satisfy.
     pub fn needs(&self, state: &State<'_>) -> Vec<Need> {
         needs(state, self.guarded())
     }
 }
 
-/// What a request rests on: the state and the retention of its key, the policies in force, and that the instance has
-/// neither closed nor reopened since. Rotations, labels and use change nothing of it.
+/// Hashes the preconditions of a request: its key's state and retention, the applicable policies, and when its instance
+/// last closed or reopened. Rotations, labels and key usage do not affect the hash.
 fn basis(state: &State<'_>, scope: Scope) -> [u8; 32] {
     let mut form = Canonical::new("conclave approval basis v1");
     let key = key_of(state, scope);
@@ -113,19 +112,19 @@ fn basis(state: &State<'_>, scope: Scope) -> [u8; 32] {
     form.finish()
 }
 
-/// Who must agree to a command of this step first; empty: nobody.
+/// Returns the policies that the command must satisfy before it executes; empty if it needs no approval.
 pub(crate) fn needed(step: &Step<'_, '_>, guarded: Guarded<'_>) -> Vec<Need> {
-    // Older members would do something else.
+    // Members of older releases would execute the command directly, and the replicas would diverge.
     let is_known = step.machine.feature_level() >= SINCE;
     let is_free = |key: &KeyRecord| key.approvals.is_none();
-    // Nearly all commands: nothing more is read for them.
+    // Fast path for nearly all commands: it needs no further reads.
     let is_plain = step.machine.approvals.is_none()
         && *guarded.stake == Stake::Nothing
         && step.key.as_ref().is_some_and(is_free);
     if is_known && !is_plain { needs(&step.read(), guarded) } else { Vec::new() }
 }
 
-/// Has a command wait until others agree; gives under which id. The same one of the same principal waits only once.
+/// Creates an approval request and returns its id. Reuses the principal's open request for the same command.
 pub(crate) fn ask(
     step: &mut Step<'_, '_>,
     who: &Authenticated,
@@ -134,7 +133,7 @@ pub(crate) fn ask(
     needs: &[Need],
     command: Vec<u8>,
 ) -> Result<ApprovalId, Refusal> {
-    // Nobody else asks: the other callers have commands of their own.
+    // Only principals can request approvals; the other kinds of caller have their own commands.
     let credential = who.credential().ok_or(Refusal::WrongCaller)?;
     let state = step.read();
     votes::check_session(&state, who)?;
@@ -181,7 +180,7 @@ pub(crate) fn ask(
     Ok(record.id)
 }
 
-/// An entry makes at most one. It begins with the time, so that the oldest stand first.
+/// Derives a request id. An entry creates at most one. The id starts with the time, so the oldest sort first.
 fn new_id(step: &Step<'_, '_>) -> ApprovalId {
     let mut form = Canonical::new("conclave approval id v1");
     let hash = form.number(step.index).bytes(step.request.bytes()).finish();
@@ -190,7 +189,7 @@ fn new_id(step: &Step<'_, '_>) -> ApprovalId {
     ApprovalId(uuid::Builder::from_unix_timestamp_millis(step.now_ms, &rest).into_uuid())
 }
 
-/// Uses up what all have agreed to, if it is exactly this command of this caller and they still agree.
+/// Consumes the caller's granted request for exactly this command, if one exists and its votes are still valid.
 pub(crate) fn use_up(step: &mut Step<'_, '_>, command: &[u8]) -> bool {
     let state = step.read();
     let is_granted = |record: &ApprovalRecord| {
@@ -208,7 +207,7 @@ pub(crate) fn use_up(step: &mut Step<'_, '_>, command: &[u8]) -> bool {
     true
 }
 
-/// The request that a decision names, if something can still become of it and the caller sees it.
+/// Looks up an approval request, which must still be open or granted and be visible to the caller.
 pub(crate) fn open(
     step: &mut Step<'_, '_>,
     who: &Authenticated,
@@ -217,7 +216,7 @@ pub(crate) fn open(
     let missing = || Refusal::NotFound { what: ObjectKind::Approval };
     let record = step.read().approval(id).ok_or_else(missing)?;
     if let Scope::Key(key) = record.scope {
-        // What is due by now has happened before.
+        // Run the key's due timers first: they can void the request.
         step.settle(key);
     }
     let state = step.read();
@@ -231,7 +230,7 @@ pub(crate) fn open(
     }
 }
 
-/// Whether a caller sees a request: who has asked does, who has a role on what it is about, and who could approve.
+/// Whether the caller may see a request: as its requester, with a role on its target, or as a possible approver.
 pub fn is_seen(
     state: &State<'_>,
     who: &Authenticated,
@@ -246,9 +245,9 @@ pub fn is_seen(
         || record.needs(state).into_iter().any(approves)
 }
 
-/// All have agreed, or it is over; what is left of it then goes some time later.
+/// Moves a request to the granted state or a final state. A finished request is deleted after a retention period.
 pub(crate) fn end(step: &mut Step<'_, '_>, mut record: ApprovalRecord, state: ApprovalState) {
-    // Whoever has believed the clocks still sees what became of it, though they were a month ahead.
+    // If the request made cluster time jump, count from the new time, or its record could be deleted at once.
     let ends_after_jump = step.machine.feature_level() >= features::LATE_ENDS;
     let now_ms = if ends_after_jump { step.machine.cluster_time_ms } else { step.now_ms };
     record.over_ms = state.is_over().then_some(now_ms);
@@ -256,7 +255,7 @@ pub(crate) fn end(step: &mut Step<'_, '_>, mut record: ApprovalRecord, state: Ap
     step.state.put_approval(&record);
 }
 
-/// Works off requests whose time is over: a bounded number. Gives how many.
+/// Expires or deletes a bounded number of approval requests that are due. Returns how many.
 pub(crate) fn lapse(step: &mut Step<'_, '_>) -> u32 {
     let due = step.read().due(Table::ApprovalEnds, step.now_ms, limits::APPROVALS_PER_TICK);
     let mut lapsed = 0;
@@ -274,8 +273,8 @@ pub(crate) fn lapse(step: &mut Step<'_, '_>) -> u32 {
     lapsed
 }
 
-/// Whether a caller may ask for a command that others must agree to. A Writer may ask for the deletion of a key,
-/// though not delete it.
+/// Checks that the caller may request approval for an action. A Writer may request the deletion of a key, although it
+/// cannot delete the key directly.
 ///
 /// # Errors
 /// As [`access::authorize`].

@@ -1,5 +1,5 @@
-//! The control-plane audit chain: one record per applied command, refused ones included. Every
-//! replica computes the same chain. Records name keys by id only and never hold contents.
+//! The control-plane audit log: a hash chain with one record per applied command, including refused ones. Every replica
+//! computes the same chain. Records refer to keys by id only and never contain payloads.
 
 use crate::canonical::Canonical;
 use crate::codec::Stored;
@@ -13,16 +13,16 @@ use crate::records::Table;
 use crate::state::StateMut;
 use minicbor::{Decode, Encode};
 
-/// The action of records that say how far journals of uses had come.
+/// The action name of anchor records, which store the chain heads of the data-plane audit logs.
 pub const ANCHOR: &str = "AnchorAudit";
 
-/// A record of the chain.
+/// A record in the control-plane audit log.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct AuditRecord {
     /// Position in the chain, from 0.
     #[n(0)]
     pub seq: u64,
-    /// Hash of the record before; zeros for the first.
+    /// The hash of the previous record; all zeros for the first record.
     #[cbor(n(1), with = "minicbor::bytes")]
     pub prev: [u8; 32],
     /// Time of the entry, in milliseconds since the Unix epoch.
@@ -31,56 +31,56 @@ pub struct AuditRecord {
     /// Log index of the entry.
     #[n(3)]
     pub index: u64,
-    /// On whose behalf; [`PrincipalId::NOBODY`] for custodians, operator certificates and timers.
+    /// The acting principal; [`PrincipalId::NOBODY`] for custodians, operator certificates and timers.
     #[n(4)]
     pub principal: PrincipalId,
     /// Name of the command or of the timer.
     #[n(5)]
     pub action: String,
-    /// The key it was about.
+    /// The key that the command or timer acted on.
     #[n(6)]
     pub key: Option<KeyId>,
-    /// Reason of a refusal; `None`: done.
+    /// The reason code if the command was refused; `None` on success.
     #[n(7)]
     pub refused: Option<String>,
     /// The caller's request id.
     #[n(8)]
     pub request: RequestId,
-    /// How far journals of uses had come. So nobody can change what was in them before.
+    /// The chain heads of data-plane audit logs. Anchoring them here makes earlier records tamper-evident.
     #[n(9)]
     pub journals: Option<Vec<JournalEnd>>,
-    /// What it was about beside a key; `None`: nothing, or the record is of an earlier release.
+    /// Further attributes of the command; `None` if it has none or an older release wrote the record.
     #[n(10)]
     pub about: Option<Facts>,
 }
 
-/// What a node has durably in files of its own.
+/// How much audit data a node has durably written to its own files.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct AuditFiles {
-    /// All records of changes before this number.
+    /// The files contain all control-plane audit records before this sequence number.
     #[n(0)]
     pub changes: u64,
-    /// Its journals of uses.
+    /// The durable heads of the node's data-plane audit logs.
     #[n(1)]
     pub journals: Vec<JournalEnd>,
 }
 
-/// How far one journal of uses is durable.
+/// The durable head of one worker thread's data-plane audit log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct JournalEnd {
-    /// The member that writes it …
+    /// The id of the member that writes the log.
     #[n(0)]
     pub member: u64,
-    /// … which is this node …
+    /// The node id of that member.
     #[n(1)]
     pub node: u32,
-    /// … and which of its threads.
+    /// The number of the worker thread that writes the log.
     #[n(2)]
     pub worker: u32,
-    /// How many records it has had.
+    /// The total number of records written to the log.
     #[n(3)]
     pub records: u64,
-    /// The first half of the link of the last one.
+    /// The first 16 bytes of the last record's chain hash.
     #[cbor(n(4), with = "minicbor::bytes")]
     pub link: [u8; 16],
 }
@@ -102,7 +102,7 @@ impl AuditRecord {
             .optional(self.key.as_ref().map(|key| &key.bytes()[..]))
             .optional(self.refused.as_deref().map(str::as_bytes))
             .bytes(self.request.bytes());
-        // Nothing comes after this, so a record without journals has the form that it has always had.
+        // Optional fields come last, so a record without them hashes as it does in older releases.
         for end in self.journals.iter().flatten() {
             form.number(end.member)
                 .number(end.node.into())
@@ -117,7 +117,7 @@ impl AuditRecord {
     }
 }
 
-/// What a record says beside its place in the chain.
+/// The content of a new audit record, without its position in the hash chain.
 pub(crate) struct NewRecord<'a> {
     pub(crate) index: u64,
     pub(crate) principal: PrincipalId,
@@ -127,12 +127,12 @@ pub(crate) struct NewRecord<'a> {
     pub(crate) request: RequestId,
 }
 
-/// Appends a record, and lets go of old ones that are kept elsewhere.
+/// Appends an audit record, and prunes old records from the replicated state.
 pub(crate) fn append(state: &mut StateMut<'_>, machine: &mut MachineRecord, draft: NewRecord<'_>) {
     append_with(state, machine, draft, None, Facts::default());
 }
 
-/// The same with the ends of journals, or with what it was about.
+/// Like `append`, but also records data-plane audit log heads or further attributes of the command.
 pub(crate) fn append_with(
     state: &mut StateMut<'_>,
     machine: &mut MachineRecord,
@@ -140,7 +140,7 @@ pub(crate) fn append_with(
     journals: Option<Vec<JournalEnd>>,
     about: Facts,
 ) {
-    // Members of an earlier release have no place for it.
+    // Members of older releases do not store the attributes.
     let is_kept = machine.feature_level() >= AUDIT_FILES && !about.0.is_empty();
     let record = AuditRecord {
         seq: machine.next_audit,
@@ -160,13 +160,13 @@ pub(crate) fn append_with(
     state.insert(Table::Audit, &record.seq.to_be_bytes(), &record);
     let enough = machine.next_audit.saturating_sub(limits::AUDIT_RECORDS);
     match &mut machine.kept_audit {
-        // Members have no files for it yet, so this is all that there is room for.
+        // Members do not keep audit files yet, so drop the oldest record to stay within the bound.
         None => {
             if let Some(fallen) = enough.checked_sub(1) {
                 state.0.delete(Table::Audit, &fallen.to_be_bytes());
             }
         }
-        // Two for one: so it catches up after a member was away, and no entry takes long.
+        // Prune up to two records per append: this clears a backlog after a member's outage, yet keeps entries fast.
         Some(kept) => {
             let end = (kept.first + 2).min(kept.floor).min(enough);
             while kept.first < end {
@@ -177,7 +177,7 @@ pub(crate) fn append_with(
     }
 }
 
-/// Records before `floor` are in files of the members.
+/// Notes that members have written the audit records before `floor` to files, so the state may prune them.
 pub(crate) fn kept_elsewhere(machine: &mut MachineRecord, floor: u64) {
     let first = machine.audit_begins();
     let kept = machine.kept_audit.get_or_insert(KeptAudit { first, floor: first });

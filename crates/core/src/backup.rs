@@ -1,9 +1,9 @@
-//! What stands around the state in a backup. Before it: of what it is, and the signature of the cluster. After it, in one
-//! that a node goes on with: points, each with what has happened since the one before.
+//! The backup file format: a signed header, the state, and optionally incremental points, each of which contains the
+//! log entries since the previous one.
 //!
-//! The state in a backup is that of a snapshot: key material in it is wrapped. Whoever changes anything in it cannot sign
-//! it again: the private half of the command key opens only with the shares, and a node that is unsealed on a restored
-//! state checks that the two halves belong together.
+//! The state is a snapshot, so its key material is wrapped. A modified backup cannot be signed again: unwrapping the
+//! private command key requires the shares, and a node that is unsealed on a restored state checks that the public and
+//! private command keys match.
 
 use crate::canonical::Canonical;
 use crate::codec::{self, Stored};
@@ -12,89 +12,89 @@ use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 use uuid::Uuid;
 
-/// How a backup begins.
+/// The magic bytes at the start of a backup file.
 pub const MAGIC: &[u8; 8] = b"CNCLBACK";
 
-/// More than any header has.
+/// An upper bound on the size of a header, in bytes.
 const LONGEST_HEADER: usize = 64 * 1024;
 
-/// Of what a backup is.
+/// The signed header of a backup, which identifies the cluster and the state that follows.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Header {
-    /// The cluster.
+    /// The id of the cluster.
     #[cbor(n(0), with = "crate::codec::uuid")]
     pub cluster: Uuid,
-    /// Its name.
+    /// The name of the cluster.
     #[n(1)]
     pub cluster_name: String,
     /// The keyspace, to which the shares belong.
     #[cbor(n(2), with = "crate::codec::uuid")]
     pub keyspace: Uuid,
-    /// The node that has made it.
+    /// The id of the node that wrote the backup.
     #[n(3)]
     pub node: u32,
-    /// When, by its clock, in milliseconds since the Unix epoch.
+    /// When the backup was written, by that node's clock, in milliseconds since the Unix epoch.
     #[n(4)]
     pub at_ms: u64,
     /// Index of the last entry in the state.
     #[n(5)]
     pub index: u64,
-    /// Generation of the shares that open it.
+    /// The epoch of the shares that can unseal the backup.
     #[n(6)]
     pub epoch: u32,
-    /// How many shares there are.
+    /// The total number of shares.
     #[n(7)]
     pub shares: u8,
-    /// How many are needed.
+    /// The number of shares needed to unseal.
     #[n(8)]
     pub threshold: u8,
-    /// What the state vouches for itself with.
+    /// The integrity digest of the state snapshot.
     #[cbor(n(9), with = "minicbor::bytes")]
     pub digest: [u8; 32],
-    /// The public half of the command key, under which the header is signed.
+    /// The public command key, which verifies the header's signature.
     #[cbor(n(10), with = "minicbor::bytes")]
     pub command_key: [u8; 32],
-    /// How many bytes the state takes.
+    /// The size of the state snapshot in bytes.
     #[n(11)]
     pub state_bytes: u64,
 }
 
 impl Stored for Header {}
 
-/// Why bytes do not begin like a backup.
+/// An error in reading the header or an incremental point of a backup.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HeaderError {
-    /// They begin like something else.
+    /// The magic bytes do not match.
     #[error("it does not begin like a backup")]
     NoBackup,
-    /// It is of another release.
+    /// The data cannot be decoded, for example because another release wrote it.
     #[error("{0}")]
     Unreadable(#[from] codec::DecodeError),
-    /// Something has changed.
+    /// The header is corrupt: its length or signature is invalid.
     #[error("its header is damaged: the signature does not match")]
     Damaged,
-    /// Something after the state has changed.
+    /// An incremental point after the state is corrupt.
     #[error("what it has after the state is damaged")]
     PointDamaged,
 }
 
 impl Header {
-    /// What is signed.
+    /// The bytes that the header's signature covers.
     pub fn message(&self) -> Vec<u8> {
         message(&[], &codec::encode(self))
     }
 
-    /// All that stands before the state.
+    /// Serializes everything that precedes the state: magic bytes, length, header and signature.
     pub fn sealed(&self, signature: &Signature) -> Vec<u8> {
         let header = codec::encode(self);
         let length = u32::try_from(header.len()).unwrap_or(u32::MAX);
         [MAGIC, &length.to_le_bytes()[..], &header, signature].concat()
     }
 
-    /// Reads it; `take` gives the next bytes. Gives its signature, too.
+    /// Reads and verifies a header, and returns it with its signature. `take(n)` supplies the next `n` bytes.
     ///
     /// # Errors
-    /// See [`HeaderError`], or what `take` says.
+    /// A [`HeaderError`], or an error from `take`.
     pub fn read<E: From<HeaderError>>(
         mut take: impl FnMut(usize) -> Result<Vec<u8>, E>,
     ) -> Result<(Header, Signature), E> {
@@ -120,20 +120,20 @@ impl Header {
 pub type Signature = [u8; SIGNATURE];
 const SIGNATURE: usize = 64;
 
-/// Its length stands before a point, and again with all bits turned: a length that was changed must not look like a point
-/// that was cut off.
+/// The size of a point's prefix: its length, followed by the same length with all bits inverted. The copy distinguishes
+/// a corrupt length from a truncated point.
 const POINT_HEAD: usize = 8;
 
-/// What has happened since the point before, or since the header.
+/// An increment of a backup: the log entries since the previous point, or since the snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Point {
-    /// When it was made, by the clock of the node, in milliseconds since the Unix epoch.
+    /// When the point was written, by the node's clock, in milliseconds since the Unix epoch.
     #[n(0)]
     pub at_ms: u64,
-    /// Index of the first entry in it.
+    /// The log index of the point's first entry.
     #[n(1)]
     pub first: u64,
-    /// Entries of the log, as they stand there.
+    /// The log entries, encoded as in the Raft log.
     #[n(2)]
     pub entries: Vec<ByteVec>,
 }
@@ -141,13 +141,13 @@ pub struct Point {
 impl Stored for Point {}
 
 impl Point {
-    /// Index of the last entry in it.
+    /// The log index of the point's last entry.
     pub fn last(&self) -> u64 {
         (self.first + self.entries.len() as u64).saturating_sub(1)
     }
 
-    /// The bytes of a point that goes on after what was signed with `before`, with its own signature. `None`: `sign` has
-    /// none to give.
+    /// Serializes and signs the point, chained to the previous signature `before`. Returns the bytes and the new
+    /// signature, or `None` if `sign` cannot sign.
     pub fn sealed(
         &self,
         before: &Signature,
@@ -160,11 +160,11 @@ impl Point {
         Some(([&head[..], &point, &signature].concat(), signature))
     }
 
-    /// Reads the next one of `left` bytes, after what was signed with `before` under `key`. `None`: that was all. The last
-    /// one may be cut off, as a crash leaves it.
+    /// Reads the next point from the `left` remaining bytes and verifies it with `key` and the previous signature
+    /// `before`. Returns `None` at the end of the file, or if a crash truncated the last point.
     ///
     /// # Errors
-    /// See [`HeaderError`], or what `take` says.
+    /// A [`HeaderError`], or an error from `take`.
     pub fn read<E: From<HeaderError>>(
         key: &[u8; 32],
         before: &Signature,
@@ -189,11 +189,11 @@ impl Point {
     }
 }
 
-/// More than any point has, and so more than an interrupted write can leave.
+/// An upper bound on the size of a point, and thus on the bytes that an interrupted write can leave.
 pub const LONGEST_TAIL: u64 = 64 << 20;
-/// A disk writes this many bytes completely or not at all.
+/// The disk sector size: a write of one sector is atomic.
 const SECTOR: usize = 512;
-/// A signature does not end in this many zeros by chance.
+/// Trailing zeros that indicate an incomplete write: a signature is very unlikely to end in them.
 const UNWRITTEN: [u8; 4] = [0; 4];
 
 /// Whether `tail`, the unreadable rest of a file from `offset` on, is what an interrupted write left after the point
@@ -232,14 +232,14 @@ pub fn is_torn_tail(key: &[u8; 32], before: &Signature, offset: u64, tail: &[u8]
         || rest.chunks(SECTOR).any(is_zero)
 }
 
-/// The signature, if it is good.
+/// Verifies the signature over `bytes`, chained to `before`, and returns it if it is valid.
 fn signed(key: &[u8; 32], before: &[u8], bytes: &[u8], signature: &[u8]) -> Option<Signature> {
     let key = UnparsedPublicKey::new(&ED25519, key);
     key.verify(&message(before, bytes), signature).ok()?;
     signature.try_into().ok()
 }
 
-/// What is signed: each part with the signature before it, so that none can be left out.
+/// The bytes to sign for one part of a backup. They cover the previous signature, so no part can be dropped.
 fn message(before: &[u8], part: &[u8]) -> Vec<u8> {
     let hash = Canonical::new("conclave backup v1").bytes(before).bytes(part).finish();
     [b"conclave backup v1\n", &hash[..]].concat()
@@ -250,7 +250,7 @@ mod tests {
     use super::*;
     use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
 
-    /// Reads all points; gives the first index of each.
+    /// Reads all points and returns the first log index of each.
     fn read(key: &Ed25519KeyPair, mut bytes: &[u8]) -> Result<Vec<u64>, HeaderError> {
         let (public, mut before) = (key.public_key().as_ref().try_into().unwrap(), [7; SIGNATURE]);
         let mut found = Vec::new();

@@ -18,12 +18,12 @@ pub(crate) fn check_room(step: &Step<'_, '_>, grant: &Grant) -> Result<(), Refus
     }
     let mut of_subject = state.bindings_of(&grant.subject);
     if step.machine.feature_level() >= features::TENANT_BOUNDS {
-        // On the cluster a subject can hold each role only once.
+        // The cluster scope needs no bound: a subject can hold each role there only once.
         let Some(instance) = state.instance_containing(grant.scope) else { return Ok(()) };
         let in_instance = usize::try_from(state.bindings_in(instance)).unwrap_or(usize::MAX);
         Bounded::InstanceBindings
             .check(in_instance.saturating_add(1), limits::BINDINGS_PER_INSTANCE)?;
-        // The lookups can change the result only at the bound.
+        // Skip the per-binding lookups below the bound, where they cannot change the result.
         if of_subject.len() >= limits::BINDINGS_PER_SUBJECT {
             of_subject.retain(|other| state.binding_counts_in(&other.grant) == Some(instance));
         }
@@ -39,7 +39,7 @@ pub(crate) fn orphan(step: &mut Step<'_, '_>, object: Uuid) {
     }
 }
 
-/// Removes a bounded number of orphaned bindings whose time is over, and returns how many.
+/// Removes a bounded number of orphaned bindings whose retention period has passed, and returns how many.
 pub(crate) fn remove_orphans(step: &mut Step<'_, '_>) -> u32 {
     let mut left = limits::BINDINGS_PER_TICK;
     for (at_ms, object) in step.read().due(Table::BindingEnds, step.time.unscaled_ms, left) {

@@ -1,35 +1,34 @@
-//! On whose behalf a command runs.
+//! The identity on whose behalf a command runs.
 
 use crate::ids::{ApprovalId, PrincipalId, TokenId};
 use minicbor::{Decode, Encode};
 use std::collections::BTreeSet;
 
-/// On whose behalf a command runs. The node has checked the proof of the credential; apply checks
-/// that it is still worth something at this point of the log.
+/// The identity on whose behalf a command runs. The proposing node has verified the credential; `apply` checks that it
+/// is still valid at the command's log index.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Caller {
     /// A principal with one of its credentials.
     #[n(0)]
     Principal {
-        /// Who.
+        /// The id of the principal.
         #[n(0)]
         principal: PrincipalId,
-        /// Shown how.
+        /// The credential that the principal presented.
         #[n(1)]
         credential: CredentialRef,
     },
-    /// The holder of an operator certificate of the cluster's own authority; exists before any
-    /// principal does.
+    /// The holder of an operator certificate from the cluster's CA. This caller works before any principal exists.
     #[n(1)]
     Operator {
         /// Name in the certificate.
         #[n(0)]
         name: String,
     },
-    /// A custodian: whoever holds a good share. Needs no login.
+    /// A custodian, identified only by holding a valid root key share.
     #[n(2)]
     Custodian,
-    /// The cluster itself: what is due by time. No call from outside becomes this.
+    /// The cluster itself, for timers and housekeeping. External calls never get this identity.
     #[n(3)]
     Cluster,
 }
@@ -37,7 +36,7 @@ pub enum Caller {
 impl crate::codec::Stored for Caller {}
 
 impl Caller {
-    /// The principal under which requests are remembered and audited.
+    /// The principal id used in the idempotency table and the audit log.
     pub fn principal(&self) -> PrincipalId {
         match self {
             Caller::Principal { principal, .. } => *principal,
@@ -46,7 +45,7 @@ impl Caller {
     }
 }
 
-/// A credential as apply can check it again.
+/// A reference to a credential, with enough data for `apply` to check it again.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum CredentialRef {
     /// An API token.
@@ -55,30 +54,30 @@ pub enum CredentialRef {
     /// A client certificate: its SAN URI, and the SHA-256 of its public key.
     #[n(1)]
     Certificate(#[n(0)] String, #[cbor(n(1), with = "minicbor::bytes")] Option<[u8; 32]>),
-    /// None: others have agreed to what it has asked for. Only the state machine makes this one.
+    /// An approved request, in place of a credential. Only the state machine creates this variant.
     #[n(2)]
     Approval(#[n(0)] ApprovalId),
     /// A JWT.
     #[n(3)]
     Subject {
-        /// Name of its issuer.
+        /// The name of the JWT's issuer.
         #[n(0)]
         issuer: String,
-        /// Its subject.
+        /// The JWT's subject.
         #[n(1)]
         subject: String,
-        /// When it ends, in milliseconds since the Unix epoch.
+        /// When the JWT expires, in milliseconds since the Unix epoch.
         #[n(2)]
         expires_at_ms: u64,
-        /// Groups that it asserts, as `ISSUER:GROUP`: as far as they have roles. They let their holder ask, and never
-        /// approve.
+        /// The groups that the JWT asserts, as `ISSUER:GROUP`, limited to groups with roles. They allow the holder to
+        /// request approvals, but never to approve.
         #[n(3)]
         groups: BTreeSet<String>,
     },
 }
 
 impl CredentialRef {
-    /// The groups that it asserts.
+    /// The groups that a JWT asserts; empty for other credentials.
     pub(crate) fn asserted(&self) -> BTreeSet<String> {
         match self {
             CredentialRef::Subject { groups, .. } => groups.clone(),

@@ -1,16 +1,16 @@
-//! The canonical form of what is hashed: a domain, then fields in a fixed order, each with its
-//! length, nothing omitted. It never changes with a library.
+//! Canonical encoding for hashing: a domain separator, then every field in a fixed order with a length prefix. The
+//! encoding does not depend on a serialization library, so it is stable.
 
-/// Bytes that are gathered and hashed at once: most forms are short, and each part would cost as much as a
-/// block.
+/// The size of the input buffer. Most inputs are short, and hashing each part separately would cost as much as a full
+/// block per part.
 const GATHERED: usize = 512;
 
-/// The BLAKE3 hash of bytes that come in parts.
+/// A BLAKE3 hasher that buffers small inputs and hashes them at once.
 #[derive(Debug)]
 pub struct Gathered {
     gathered: [u8; GATHERED],
     len: usize,
-    /// What did not fit. A hasher takes 2 KiB, which every form would carry without the box.
+    /// Hashes input that overflows the buffer. Boxed, because a hasher occupies 2 KiB and is rarely needed.
     before: Option<Box<blake3::Hasher>>,
 }
 
@@ -51,12 +51,12 @@ impl Gathered {
     }
 }
 
-/// Writes a canonical form into a BLAKE3 hash.
+/// A BLAKE3 hasher over a canonical encoding: a domain separator and length-prefixed fields.
 #[derive(Debug)]
 pub struct Canonical(Gathered);
 
 impl Canonical {
-    /// Starts a form; `domain` keeps forms of different purposes apart.
+    /// Starts a hash. `domain` separates hashes that serve different purposes.
     #[inline]
     pub fn new(domain: &str) -> Self {
         let mut form = Canonical(Gathered::default());
@@ -64,14 +64,14 @@ impl Canonical {
         form
     }
 
-    /// Adds a field of bytes. Inlined, because most fields have a fixed length, and copying those takes no call.
+    /// Adds a byte field. Inlined, because most fields have a fixed length and can then be copied without a call.
     #[inline(always)]
     pub fn bytes(&mut self, field: &[u8]) -> &mut Self {
         self.0.add(&(field.len() as u64).to_be_bytes()).add(field);
         self
     }
 
-    /// Adds a text field.
+    /// Adds a string field.
     pub fn text(&mut self, field: &str) -> &mut Self {
         self.bytes(field.as_bytes())
     }
@@ -82,7 +82,7 @@ impl Canonical {
         self.bytes(&field.to_be_bytes())
     }
 
-    /// Adds an optional field: a presence byte, then the field.
+    /// Adds an optional field: a presence flag, then the field.
     pub fn optional(&mut self, field: Option<&[u8]>) -> &mut Self {
         self.number(u64::from(field.is_some()));
         self.bytes(field.unwrap_or_default())
@@ -94,7 +94,7 @@ impl Canonical {
         uuid::Builder::from_custom_bytes(std::array::from_fn(|at| hash[at])).into_uuid()
     }
 
-    /// The 32 byte hash of all that was added.
+    /// Returns the 32-byte hash of all fields added so far.
     pub fn finish(&self) -> [u8; 32] {
         self.0.finish()
     }

@@ -1,15 +1,15 @@
-//! How everything is written that is stored or sent between members: the version of its type, then CBOR in
-//! which each field and each variant has a number of its own, `#[n(…)]`.
+//! The encoding of everything that is stored or sent between members: a version byte for the type, then CBOR in which
+//! each field and variant has an explicit number, `#[n(…)]`.
 //!
-//! A number is never used again. A new field is an `Option`, and the last one: old bytes do not have it. Older
-//! members skip it in records, and refuse log entries that have it. Bytes change with the order of nothing. A change that numbers cannot carry
-//! raises the version of the type.
+//! Numbers are never reused. A new field must come last and be an `Option`, because old data lacks it. Older members
+//! ignore such a field in records, but refuse log entries that contain it. Declaration order does not affect the
+//! encoding. A change that numbering cannot express must raise the version of the type.
 
 use minicbor::{Decode, Decoder, Encode, Encoder};
 
-/// A type that is stored or sent by itself.
+/// A top-level type that is stored or sent with its own version byte.
 pub trait Stored: Encode<()> + for<'b> Decode<'b, ()> {
-    /// Rises with a change that older releases would misread.
+    /// The encoding version. Raise it for any change that older releases would misread.
     const VERSION: u8 = 1;
 }
 
@@ -18,28 +18,28 @@ impl Stored for u64 {}
 /// Why bytes could not be decoded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
-    /// The version is missing or of another release.
+    /// The version byte is missing or unsupported.
     #[error(
         "version {} is not known here (this release reads version {known}); use the release that wrote it",
         found.map_or_else(|| "none".to_owned(), |found| found.to_string())
     )]
     Version {
-        /// What the bytes say.
+        /// The version in the input.
         found: Option<u8>,
-        /// What can be read.
+        /// The version that this release reads.
         known: u8,
     },
-    /// The bytes do not hold what they should.
+    /// The input is not a valid encoding of the type.
     #[error("the bytes cannot be read: {0}")]
     Damaged(String),
 }
 
-/// Room for nearly all records.
+/// The initial buffer capacity, which fits nearly all records.
 const USUAL_BYTES: usize = 256;
 
 /// Encodes a value with its version.
 pub fn encode<T: Stored>(value: &T) -> Vec<u8> {
-    // Most records fit: a vector that grows costs more than what is written into it.
+    // Preallocate: growing the vector would cost more than encoding the record.
     let mut bytes = Vec::with_capacity(USUAL_BYTES);
     bytes.push(T::VERSION);
     append(value, bytes)
@@ -52,7 +52,7 @@ pub fn append(value: &impl Encode<()>, bytes: Vec<u8>) -> Vec<u8> {
     bytes.0
 }
 
-/// The library's writer for vectors is not inlined, and most of what is written is a byte or two.
+/// An inlinable CBOR writer. The library's `Vec` writer is not inlined, and most writes are one or two bytes.
 struct Appending(Vec<u8>);
 
 impl minicbor::encode::Write for Appending {
@@ -80,11 +80,11 @@ pub fn decode<T: Stored>(bytes: &[u8]) -> Result<T, DecodeError> {
     Ok(value)
 }
 
-/// Decodes a type of many parts that other types contain. What the derive makes is generic: each crate that reads
-/// any of them would compile all of it again. This is compiled once.
+/// Defines a non-generic decoder for a large type that other types embed. The derived decoder is generic, so every
+/// crate that uses it would compile it again; this one is compiled once.
 macro_rules! decoded_here {
     ($name:ident -> $type:ty) => {
-        /// See [`crate::codec`].
+        /// A non-generic decoder that is compiled only once. See [`crate::codec`].
         pub(crate) fn $name<C>(
             from: &mut minicbor::Decoder<'_>,
             _: &mut C,
@@ -99,7 +99,7 @@ macro_rules! decoded_here {
 }
 pub(crate) use decoded_here;
 
-/// What follows the version.
+/// Checks the version byte and returns the bytes after it.
 ///
 /// # Errors
 /// [`DecodeError::Version`].
@@ -116,41 +116,41 @@ pub fn body<T: Stored>(bytes: &[u8]) -> Result<&[u8], DecodeError> {
 type Encoded<W> = Result<(), minicbor::encode::Error<<W as minicbor::encode::Write>::Error>>;
 type Decoded<T> = Result<T, minicbor::decode::Error>;
 
-/// UUIDs, as 16 bytes.
+/// Encodes a UUID as 16 bytes.
 pub mod uuid {
     use super::{Decoded, Decoder, Encoded, Encoder};
     use ::uuid::Uuid;
     use minicbor::encode::Write;
 
-    /// Writes one.
+    /// Encodes a UUID.
     ///
     /// # Errors
-    /// Those of the writer.
+    /// The writer fails.
     pub fn encode<C, W: Write>(id: &Uuid, to: &mut Encoder<W>, _: &mut C) -> Encoded<W> {
         to.bytes(id.as_bytes())?;
         Ok(())
     }
 
-    /// Reads one.
+    /// Decodes a UUID.
     ///
     /// # Errors
-    /// Other bytes.
+    /// The input is not a 16-byte string.
     pub fn decode<C>(from: &mut Decoder<'_>, _: &mut C) -> Decoded<Uuid> {
         Uuid::from_slice(from.bytes()?).map_err(minicbor::decode::Error::custom)
     }
 }
 
-/// UUIDs that may be missing.
+/// Encodes an optional UUID as 16 bytes or null.
 pub mod optional_uuid {
     use super::{Decoded, Decoder, Encoded, Encoder};
     use ::uuid::Uuid;
     use minicbor::data::Type;
     use minicbor::encode::Write;
 
-    /// Writes one.
+    /// Encodes an optional UUID.
     ///
     /// # Errors
-    /// Those of the writer.
+    /// The writer fails.
     pub fn encode<C, W: Write>(id: &Option<Uuid>, to: &mut Encoder<W>, ctx: &mut C) -> Encoded<W> {
         match id {
             Some(id) => super::uuid::encode(id, to, ctx),
@@ -158,10 +158,10 @@ pub mod optional_uuid {
         }
     }
 
-    /// Reads one.
+    /// Decodes an optional UUID.
     ///
     /// # Errors
-    /// Other bytes.
+    /// The input is neither null nor a 16-byte string.
     pub fn decode<C>(from: &mut Decoder<'_>, ctx: &mut C) -> Decoded<Option<Uuid>> {
         if from.datatype()? == Type::Null {
             return from.null().map(|()| None);
@@ -169,22 +169,22 @@ pub mod optional_uuid {
         super::uuid::decode(from, ctx).map(Some)
     }
 
-    /// What a missing field stands for.
+    /// The value to use when the field is absent.
     pub fn nil() -> Option<Option<Uuid>> {
         Some(None)
     }
 }
 
-/// Algorithms, as the number that stands for them everywhere.
+/// Encodes a key algorithm as its stable number.
 pub mod algorithm {
     use super::{Decoded, Decoder, Encoded, Encoder};
     use conclave_formats::Algorithm;
     use minicbor::encode::Write;
 
-    /// Writes one.
+    /// Encodes an algorithm.
     ///
     /// # Errors
-    /// Those of the writer.
+    /// The writer fails.
     pub fn encode<C, W: Write>(
         algorithm: &Algorithm,
         to: &mut Encoder<W>,
@@ -193,10 +193,10 @@ pub mod algorithm {
         to.u8(algorithm.number()).map(|_| ())
     }
 
-    /// Reads one.
+    /// Decodes an algorithm.
     ///
     /// # Errors
-    /// A number that stands for none.
+    /// The number is not that of a known algorithm.
     pub fn decode<C>(from: &mut Decoder<'_>, _: &mut C) -> Decoded<Algorithm> {
         let number = from.u8()?;
         Algorithm::from_number(number)
@@ -204,16 +204,16 @@ pub mod algorithm {
     }
 }
 
-/// Lists of 32 bytes each.
+/// Encodes a list of 32-byte values.
 pub mod hashes {
     use super::{Decoded, Decoder, Encoded, Encoder};
     use minicbor::bytes::ByteArray;
     use minicbor::encode::Write;
 
-    /// Writes one.
+    /// Encodes a list of hashes.
     ///
     /// # Errors
-    /// Those of the writer.
+    /// The writer fails.
     pub fn encode<C, W: Write>(hashes: &[[u8; 32]], to: &mut Encoder<W>, _: &mut C) -> Encoded<W> {
         to.array(hashes.len() as u64)?;
         for hash in hashes {
@@ -222,10 +222,10 @@ pub mod hashes {
         Ok(())
     }
 
-    /// Reads one.
+    /// Decodes a list of hashes.
     ///
     /// # Errors
-    /// Other bytes.
+    /// The input is not an array of 32-byte strings.
     pub fn decode<C>(from: &mut Decoder<'_>, _: &mut C) -> Decoded<Vec<[u8; 32]>> {
         from.array_iter::<ByteArray<32>>()?.map(|hash| hash.map(Into::into)).collect()
     }

@@ -1,5 +1,5 @@
-//! Commands: everything that changes replicated state, each in a file of its own. Time, ids and wrapped
-//! material are inside.
+//! The commands that change replicated state, one per file. Ids and wrapped key material arrive inside the command, so
+//! applying it is deterministic.
 
 mod accept_approvers;
 mod accept_time;
@@ -93,13 +93,13 @@ pub use conclave_formats::Algorithm;
 use minicbor::{Decode, Encode};
 use std::fmt;
 
-/// The list of commands, each with its number in the log. Numbers are never used again. `since` is the feature
-/// level of the release that adds a command; 1 if it is left out.
+/// Defines the commands, each with its number in the log. Numbers are never reused. `since` is the feature level that
+/// introduced a command, and defaults to 1.
 macro_rules! commands {
     ($($number:tt = $file:ident::$name:ident $(since $level:literal)?,)*) => {
         $(pub use $file::*;)*
 
-        /// Everything that changes replicated state.
+        /// A command that changes replicated state.
         #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
         #[allow(missing_docs, reason = "each is described where it is defined")]
         pub enum Command {
@@ -113,7 +113,7 @@ macro_rules! commands {
                 }
             }
 
-            /// The feature level that a cluster must have before anybody gives it.
+            /// The feature level that the cluster must have before this command is proposed.
             pub fn since(&self) -> u32 {
                 let own = match self {
                     $(Command::$name(_) => 1_u32$(.max($level))?,)*
@@ -213,12 +213,12 @@ impl Stored for Command {}
 decoded_here!(decode -> Command);
 
 impl Command {
-    /// The name under which it appears in audit records.
+    /// The command's name in audit records.
     pub fn name(&self) -> &'static str {
         self.rules().about().name
     }
 
-    /// What a principal must be permitted to do; `None` for commands that no principal gives.
+    /// The action that the caller's roles must permit; `None` for commands that are not authorized by role.
     pub fn action(&self) -> Option<Action> {
         match self.rules().about().given_by {
             GivenBy::Principal(action) => Some(action),
@@ -226,7 +226,7 @@ impl Command {
         }
     }
 
-    /// The key it is about.
+    /// The key that the command acts on, if any.
     pub fn key(&self) -> Option<KeyId> {
         match self.rules().about().acts_on {
             ActsOn::Key(key) | ActsOn::NewKey(key, _) => Some(key),
@@ -236,7 +236,7 @@ impl Command {
 }
 
 impl fmt::Display for Command {
-    /// Only the name: contents do not belong into log lines.
+    /// Prints only the name, to keep the command's contents out of logs.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(self.name())
     }

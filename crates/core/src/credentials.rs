@@ -1,10 +1,10 @@
-//! What stands for a principal beside its tokens.
+//! Credentials other than API tokens.
 
 use crate::model::PrincipalRecord;
 use minicbor::{Decode, Encode};
 use std::collections::BTreeSet;
 
-/// What stands for a principal.
+/// A principal's credential other than an API token.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Credential {
     /// Client certificates with this SAN URI.
@@ -20,13 +20,13 @@ pub enum Credential {
         #[n(1)]
         subject: String,
     },
-    /// An Ed25519 key that signs approvals, its public half. It opens nothing.
+    /// An Ed25519 public key for signing approvals. It cannot be used to log in.
     #[n(2)]
     SigningKey(#[cbor(n(0), with = "minicbor::bytes")] [u8; 32]),
 }
 
 impl Credential {
-    /// Its id. It stands for one principal only.
+    /// The credential's id, which belongs to at most one principal.
     pub fn id(&self) -> String {
         match self {
             Credential::Certificate(uri) => uri.clone(),
@@ -41,26 +41,26 @@ impl Credential {
 /// A credential of a principal.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct CredentialRecord {
-    /// What it is.
+    /// The credential.
     #[n(0)]
     pub credential: Credential,
-    /// Log index at which it was added.
+    /// The log index at which the credential was added.
     #[n(1)]
     pub since: u64,
-    /// If its holder created it: see [`crate::approvals::acceptance::Entitlement::index`].
+    /// The log indexes inherited if its holder created it, see [`crate::approvals::acceptance::Entitlement::index`].
     #[n(2)]
     pub inherited: Option<BTreeSet<u64>>,
 }
 
 impl PrincipalRecord {
-    /// What stands for it beside its tokens: what it was made with, then what was added, the oldest first.
+    /// The principal's credentials other than tokens, oldest first, starting with its initial certificate.
     pub fn credentials(&self) -> impl Iterator<Item = Credential> {
         let first = self.certificate.iter().cloned().map(Credential::Certificate);
         let added = self.credentials.iter().flatten().map(|added| added.credential.clone());
         first.chain(added)
     }
 
-    /// Log index at which a credential was added; `None`: it is as old as the principal, or not one of its own.
+    /// The log index at which a credential was added; `None` for the initial certificate or an unknown credential.
     pub(crate) fn added_at(&self, id: &str) -> Option<u64> {
         let mut added = self.credentials.iter().flatten();
         added.find(|added| added.credential.id() == id).map(|added| added.since)

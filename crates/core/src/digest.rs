@@ -24,7 +24,7 @@ impl StateDigest {
         });
     }
 
-    /// Takes the contribution of a record away.
+    /// Removes the contribution of a record.
     pub fn subtract(&mut self, table: Table, key: &[u8], value: &[u8]) {
         self.combine(contribution(table, key, value), |a, b, borrow| {
             let (rest, under) = a.overflowing_sub(b);
@@ -33,7 +33,7 @@ impl StateDigest {
         });
     }
 
-    /// The digest of all records of a state, computed from nothing.
+    /// Computes the digest from scratch over all records of a state.
     pub fn of(records: &dyn RecordsRead) -> StateDigest {
         const PAGE: usize = 1_000;
         let mut digest = StateDigest::default();
@@ -82,14 +82,14 @@ fn contribution(table: Table, key: &[u8], value: &[u8]) -> [u64; 4] {
     limbs
 }
 
-/// Records that keep a digest up to date and note what was touched.
+/// A wrapper around records that updates the state digest and collects the keys of changed records.
 pub struct Tracked<'a> {
     records: &'a mut dyn Records,
     digest: &'a mut StateDigest,
     touched: &'a mut Vec<Touched>,
 }
 
-/// A record that an entry changed: what the caches above must drop.
+/// Identifies a record that an entry changed, so that caches can evict it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Touched {
     /// Table of the record.

@@ -1,4 +1,4 @@
-//! Entries of the log: who wants what, and when.
+//! Raft log entries: a command, its caller and the leader's timestamp.
 
 pub use crate::caller::{Caller, CredentialRef};
 use crate::command::Command;
@@ -9,38 +9,38 @@ pub use crate::stamp::{Stamp, reached_by_majority};
 use minicbor::{Decode, Encode};
 use std::net::IpAddr;
 
-/// An entry of the log: a proposal with the leader's stamp.
+/// A log entry: a proposal with the leader's timestamp.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Entry {
-    /// When, by the leader.
+    /// The timestamp that the leader assigned.
     #[n(0)]
     pub stamp: Stamp,
-    /// What.
+    /// The command and its caller.
     #[n(1)]
     pub proposal: Proposal,
 }
 
-/// A caller's request as a node hands it to the leader: complete but for the stamp.
+/// A caller's request as a node forwards it to the leader: a log entry without the timestamp.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Proposal {
-    /// On whose behalf.
+    /// The identity on whose behalf the command runs.
     #[n(0)]
     pub caller: Caller,
-    /// Id under which the outcome is remembered.
+    /// The request id (idempotency key) under which the outcome is stored.
     #[n(1)]
     pub request: RequestId,
-    /// Digest of the caller's request in canonical form: what a repeat must match. Does not cover
-    /// what the node added (ids, wrapped material).
+    /// The digest of the caller's request in canonical form, which a retry must match. It excludes the fields that the
+    /// node added (ids, wrapped material).
     #[cbor(n(2), with = "minicbor::bytes")]
     pub request_digest: [u8; 32],
-    /// Applied index that the client had seen when it made the request id; below the memory's floor
-    /// the request is refused rather than perhaps run twice.
+    /// The applied index that the client had seen when it created the request id. If the idempotency table has evicted
+    /// later requests, this one is refused because it might otherwise run twice.
     #[n(3)]
     pub seen_index: Option<u64>,
-    /// What to do.
+    /// The command to apply.
     #[cbor(n(4), decode_with = "crate::command::decode")]
     pub command: Command,
-    /// That an unsealed member stands behind it. Not known below feature level 4.
+    /// An unsealed member's signature over the proposal. Absent below feature level 4.
     #[n(5)]
     pub proof: Option<Proof>,
     /// The caller's address, for the audit chain. Absent below [`crate::features::AUDIT_SOURCES`].
@@ -52,7 +52,7 @@ pub struct Proposal {
 }
 
 impl Proposal {
-    /// What the request memory needs of it.
+    /// The fields that the idempotency table uses to recognize a retry.
     pub(crate) fn asked(&self) -> Asked {
         Asked {
             principal: self.caller.principal(),

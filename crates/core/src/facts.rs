@@ -1,4 +1,4 @@
-//! What a command is about beside a key, as the audit chain keeps it: ids, and names of what has none.
+//! Audit attributes of a command other than its key: object ids, or names for objects without an id.
 
 use crate::grant::{Grant, Scope, Subject};
 use crate::ids::PrincipalId;
@@ -7,18 +7,18 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
 
-/// Facts by their names.
+/// The named attributes of an audit record.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(transparent)]
 pub struct Facts(#[n(0)] pub BTreeMap<String, String>);
 
 impl Facts {
-    /// The name of the fact that holds the caller's IP address.
+    /// The name of the attribute that holds the caller's IP address.
     pub const SOURCE: &str = "source";
-    /// The name of the fact that holds the ids of the approvers, separated by commas.
+    /// The name of the attribute that holds the approvers' ids, separated by commas.
     pub const APPROVED_BY: &str = "approved_by";
 
-    /// Who approved the command; [`PrincipalId::NOBODY`] stands for the custodians.
+    /// The principals that approved the command; [`PrincipalId::NOBODY`] represents the custodians.
     pub fn approvers(&self) -> impl Iterator<Item = PrincipalId> {
         let ids = self.0.get(Facts::APPROVED_BY).into_iter().flat_map(|ids| ids.split(','));
         ids.filter_map(|id| id.parse().ok().map(PrincipalId))
@@ -61,7 +61,7 @@ impl Grant {
 }
 
 impl fmt::Display for Scope {
-    /// With ids, which stay when names change.
+    /// Formats the scope with ids, which are stable when names change.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Scope::Cluster => f.write_str("cluster"),

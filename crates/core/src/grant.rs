@@ -1,4 +1,4 @@
-//! What a role binding says.
+//! The contents of a role binding: role, subject and scope.
 
 use crate::ids::{InstanceId, KeyId, PrincipalId, RingId};
 use crate::roles::Role;
@@ -7,18 +7,18 @@ use minicbor::{Decode, Encode};
 /// A role for a subject in a scope.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub struct Grant {
-    /// Which role.
+    /// The role that is granted.
     #[n(0)]
     pub role: Role,
-    /// To whom.
+    /// The principal or group that receives the role.
     #[n(1)]
     pub subject: Subject,
-    /// Where.
+    /// The scope in which the role applies.
     #[n(2)]
     pub scope: Scope,
 }
 
-/// To whom a role is bound.
+/// The principal or group to which a role is bound.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub enum Subject {
     /// One principal.
@@ -29,19 +29,19 @@ pub enum Subject {
     Group(#[n(0)] String),
 }
 
-/// Where a role holds.
+/// The part of the cluster to which a role or policy applies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub enum Scope {
-    /// Everywhere.
+    /// The whole cluster.
     #[n(0)]
     Cluster,
-    /// In an instance.
+    /// One instance.
     #[n(1)]
     Instance(#[n(0)] InstanceId),
-    /// In a key ring.
+    /// One key ring.
     #[n(2)]
     Ring(#[n(0)] InstanceId, #[n(1)] RingId),
-    /// On one key.
+    /// One key.
     #[n(3)]
     Key(#[n(0)] KeyId),
 }

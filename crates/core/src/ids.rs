@@ -1,4 +1,4 @@
-//! Identifiers. All of them are made outside of `core` and arrive inside commands.
+//! Identifiers. They are generated outside of `core` and arrive inside commands.
 
 use crate::codec::Stored;
 use minicbor::{Decode, Encode};
@@ -30,71 +30,71 @@ macro_rules! uuid_id {
 }
 
 uuid_id!(
-    /// A key. Never reused (invariant 7).
+    /// Identifies a key. Never reused (invariant 7).
     KeyId
 );
 uuid_id!(
-    /// A principal: a person or workload, whatever credential it shows.
+    /// Identifies a principal: a person or workload, regardless of which credential it presents.
     PrincipalId
 );
 uuid_id!(
-    /// Parameters for imports.
+    /// Identifies a set of key import parameters.
     ImportId
 );
 uuid_id!(
-    /// An API token.
+    /// Identifies an API token.
     TokenId
 );
 uuid_id!(
-    /// A caller's request: the same id with the same body has one effect and one answer.
+    /// A caller's idempotency key: requests with the same id and body have one effect and one response.
     RequestId
 );
 uuid_id!(
-    /// The keyspace: made once at init, survives restore; wrapping and shares are bound to it.
+    /// Identifies the keyspace, to which wrapped keys and shares are bound. Created at init; survives restores.
     KeyspaceId
 );
 uuid_id!(
-    /// A ceremony: one attempt of a quorum of custodians to unseal.
+    /// Identifies a custodian ceremony: an unseal attempt, a renewal or a recovery.
     CeremonyId
 );
 
 uuid_id!(
-    /// An instance: the administrative boundary around keys. Never reused.
+    /// Identifies an instance (tenant), the administrative boundary around keys. Never reused.
     InstanceId
 );
 uuid_id!(
-    /// A key ring: a named group of keys inside an instance. Never reused, unlike its name.
+    /// Identifies a key ring, a named group of keys in an instance. Never reused, unlike the name.
     RingId
 );
 
 uuid_id!(
-    /// A request for approvals.
+    /// Identifies an approval request.
     ApprovalId
 );
 uuid_id!(
-    /// Somebody who is told of events: a subscription, or the principal with this id, by mail.
+    /// Identifies a notification recipient: a subscription, or a principal (same id) with a mail address.
     RecipientId
 );
 
 impl InstanceId {
-    /// The id of the ring `default` of this instance, which is made with it.
+    /// The id of this instance's key ring `default`, which is created with the instance.
     pub fn default_ring(self) -> RingId {
         RingId(self.0)
     }
 }
 
 impl RequestId {
-    /// Stands in records for "no request": what the cluster does by itself.
+    /// The placeholder for "no request", in records of actions that the cluster takes by itself.
     pub const NONE: RequestId = RequestId(Uuid::nil());
 }
 
 impl PrincipalId {
-    /// Stands in records for "no principal": custodians and the cluster itself.
+    /// The placeholder for "no principal", in records of actions by custodians or the cluster itself.
     pub const NOBODY: PrincipalId = PrincipalId(Uuid::nil());
 }
 
-/// A member of the Raft cluster: a random number made with the data directory, never reused. The
-/// node id of the configuration is only its label.
+/// Identifies a Raft member: a random number generated with the data directory and never reused. The node id in the
+/// configuration is only a label.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 #[cbor(transparent)]
 pub struct MemberId(#[n(0)] pub u64);

@@ -1,4 +1,4 @@
-//! What commands on instances and key rings share.
+//! Helpers shared by the commands on instances and key rings.
 
 use crate::approvals::policy::ApprovalPolicy;
 use crate::audit::{self, NewRecord};
@@ -14,10 +14,10 @@ use crate::seal;
 use crate::state::StateMut;
 use crate::step::Step;
 
-/// Name of the instance that init makes, and of the key ring that every instance has.
+/// The name of the instance that init creates, and of the key ring that every instance has.
 pub const DEFAULT: &str = "default";
 
-/// The instance that is there from the beginning.
+/// Creates the instance `default` during initialization.
 pub(crate) fn create_default(step: &mut Step<'_, '_>, id: InstanceId, by: PrincipalId) {
     add(step.state, step.now_ms, id, DEFAULT, DeletionPolicy::default(), by);
 }
@@ -55,11 +55,11 @@ pub(crate) fn add(
     });
 }
 
-/// Those of the keys that are still there, brought up to date; `None`: one of them is not destroyed.
+/// Runs the keys' due timers and returns the keys that still exist; `None` if any of them is not destroyed.
 pub(crate) fn all_destroyed(step: &mut Step<'_, '_>, ids: Vec<KeyId>) -> Option<Vec<KeyRecord>> {
     let mut keys = Vec::with_capacity(ids.len());
     for id in ids {
-        // One that is purged just now is no key any more.
+        // Skip a key that a due timer has just purged.
         if let Some(key) = step.settle(id) {
             (key.state == KeyState::Destroyed).then(|| keys.push(key))?;
         }
@@ -72,14 +72,14 @@ pub(crate) fn find(step: &Step<'_, '_>, id: InstanceId) -> Result<InstanceRecord
     step.read().instance(id).ok_or(Refusal::NotFound { what: ObjectKind::Instance })
 }
 
-/// The same, if it is not closing.
+/// Looks up an instance, and refuses if it is closing.
 pub(crate) fn find_open(step: &Step<'_, '_>, id: InstanceId) -> Result<InstanceRecord, Refusal> {
     let instance = find(step, id)?;
     is_open(instance.closing)?;
     Ok(instance)
 }
 
-/// Nothing is done in an instance that closes.
+/// Refuses any operation in an instance that is closing.
 pub(crate) fn is_open(closing: Option<Closing>) -> Result<(), Refusal> {
     match closing {
         Some(Closing { ends_at_ms, .. }) => Err(Refusal::InstanceClosing { ends_at_ms }),
@@ -105,7 +105,7 @@ pub(crate) fn has_room(step: &Step<'_, '_>, instance: &InstanceRecord) -> Result
     }
 }
 
-/// Refuses to change a key of an instance that closes. Nearly always there is none, and nothing is read.
+/// Refuses to change a key of a closing instance. Skips the lookup in the usual case that no instance is closing.
 pub(crate) fn check_open(step: &Step<'_, '_>, id: InstanceId) -> Result<(), Refusal> {
     match step.machine.closing {
         None | Some(0) => Ok(()),
@@ -113,7 +113,7 @@ pub(crate) fn check_open(step: &Step<'_, '_>, id: InstanceId) -> Result<(), Refu
     }
 }
 
-/// Removes an instance without keys; its id never comes back.
+/// Removes an empty instance and leaves a tombstone, so that its id is never reused.
 pub(crate) fn remove(step: &mut Step<'_, '_>, instance: &InstanceRecord) {
     for ring in step.read().rings(instance.id) {
         step.state.delete_ring(&ring);
@@ -130,7 +130,7 @@ pub(crate) fn remove(step: &mut Step<'_, '_>, instance: &InstanceRecord) {
     step.state.put_tombstone(instance.id.0, &tombstone);
 }
 
-/// Purges keys of closed instances, a bounded number, and each instance after its last key. Gives how many keys.
+/// Purges a bounded number of a closed instance's keys, then the instance once empty. Returns the key count.
 pub(crate) fn purge_closed(step: &mut Step<'_, '_>) -> u32 {
     if step.machine.closing.unwrap_or_default() == 0 {
         return 0;
@@ -171,7 +171,7 @@ pub(crate) fn reopen_until_ms(step: &Step<'_, '_>) -> u64 {
     step.now_ms.saturating_add(limits::REOPEN_MS.max(step.machine.deletion_floor_ms))
 }
 
-/// Writes an instance that closes, or does so no more.
+/// Marks an instance as closing or open, and updates the count of closing instances.
 pub(crate) fn set_closing(
     step: &mut Step<'_, '_>,
     instance: &InstanceRecord,

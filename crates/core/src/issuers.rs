@@ -1,4 +1,4 @@
-//! Who makes JWTs that stand for principals.
+//! Trusted issuers of the JWTs that authenticate principals.
 
 use crate::codec::Stored;
 use minicbor::{Decode, Encode};
@@ -6,35 +6,35 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 
-/// An issuer: what its tokens must say, and by what they are checked. Nothing of that is taken from a token.
+/// A trusted JWT issuer: the required claims and the verification settings, none of which come from a token.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct IssuerRecord {
-    /// Its unique name here.
+    /// The issuer's unique name in this cluster.
     #[n(0)]
     pub name: String,
-    /// Its name in tokens: the claim `iss`. Its keys are found there if it has none here.
+    /// The expected `iss` claim. The issuer's keys are fetched from this URL if `keys` is `None`.
     #[n(1)]
     pub url: String,
-    /// For whom its tokens must be made: the claim `aud`.
+    /// The expected `aud` claim.
     #[n(2)]
     pub audience: String,
-    /// By which algorithms they may be signed.
+    /// The allowed signature algorithms.
     #[n(3)]
     pub algorithms: BTreeSet<JwtAlgorithm>,
-    /// Its public keys: a JSON Web Key Set.
+    /// The issuer's public keys, as a JSON Web Key Set.
     #[n(4)]
     pub keys: Option<String>,
-    /// It is trusted no more. Its name stays its own, since credentials and roles of groups still have it.
+    /// Whether the issuer was removed. Its name stays reserved, because credentials and group names still use it.
     #[n(5)]
     pub removed: bool,
-    /// Log index at which it was added or last changed, set by `apply`; older releases did not record it.
+    /// The log index of the issuer's last change, set by `apply`. Older releases did not record it.
     #[n(6)]
     pub changed_at: Option<u64>,
 }
 
 impl Stored for IssuerRecord {}
 
-/// An algorithm that signs JWTs: only those where whoever checks cannot sign.
+/// A JWT signature algorithm. Only asymmetric ones are supported, so a verifier cannot forge tokens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
 #[allow(missing_docs, reason = "the names of RFC 7518 and RFC 8037")]
@@ -60,7 +60,7 @@ pub enum JwtAlgorithm {
 }
 
 impl JwtAlgorithm {
-    /// All of them.
+    /// All supported algorithms.
     pub const ALL: [JwtAlgorithm; 9] = [
         JwtAlgorithm::EdDSA,
         JwtAlgorithm::ES256,

@@ -1,9 +1,9 @@
-//! The journal of uses: one record per data-plane operation of a node, chained by hashes. Refused
-//! operations are recorded too; payloads and keys never are.
+//! The data-plane audit log (journal): one hash-chained record per data-plane operation of a node. Refused operations
+//! are recorded too; payloads and key material never are.
 //!
-//! This is the form of a record and of the chain, and the seam behind which the files hang. Every
-//! link covers the 32 bytes before its frame, which are the link before; so whoever reads the bytes
-//! in order needs nothing else to check them. `docs/formats.md` describes the files.
+//! This module defines the record format, the hash chain and the trait for writing the files. Each chain hash (link)
+//! covers its record and the 32 bytes before it, which are the previous link, so a sequential reader needs nothing else
+//! to verify them. `docs/formats.md` describes the files.
 
 mod details;
 pub mod files;
@@ -21,61 +21,61 @@ pub use frame::{
     Frame, FrameError, LEAST_FRAME_BYTES, MOST_FRAME_BYTES, append_frame, parse_frame, read_frame,
 };
 
-/// Bytes of a link of the chain.
+/// The size of a chain hash (link), in bytes.
 pub const LINK_BYTES: usize = 32;
 
-/// What a link of the chain is made with, so that it equals no other digest of the product.
+/// The BLAKE3 key for chain hashes, which separates them from all other hashes in Conclave.
 const LINK_KEY: &[u8; 32] = b"conclave journal of uses link v1";
 
-/// What became of an operation.
+/// The outcome of an audited operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Verdict {
-    /// Done: the caller has the answer, or it was on its way.
+    /// The operation succeeded. The caller received the response, or it was about to be sent.
     #[n(1)]
     Ok,
-    /// Understood and denied.
+    /// The request was understood and denied.
     #[n(2)]
     Refused,
-    /// The node could not do it: sealed, without a quorum, or with a broken invariant.
+    /// The node could not perform the operation: it was sealed, had no quorum or hit a broken invariant.
     #[n(3)]
     Failed,
 }
 
-/// One operation, as it is recorded.
+/// The audit record of one data-plane operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Use {
     /// The node's wall clock when the operation ended, in milliseconds since the Unix epoch.
     pub at_ms: u64,
-    /// Log index of the view that it was judged from.
+    /// The log index of the state against which the operation was authorized.
     pub index: u64,
-    /// On whose behalf; [`PrincipalId::NOBODY`] if the caller could not be told.
+    /// The caller; [`PrincipalId::NOBODY`] if the caller could not be identified.
     pub principal: PrincipalId,
-    /// What was asked for.
+    /// The requested operation.
     pub operation: Operation,
-    /// The key, if it came so far.
+    /// The key, if the request got as far as resolving it.
     pub key: Option<KeyId>,
-    /// Its version, if it came so far.
+    /// The key version, if the request got as far as resolving it.
     pub version: Option<u32>,
-    /// What became of it.
+    /// The outcome of the operation.
     pub verdict: Verdict,
-    /// Why not; `None`: it was done.
+    /// The reason for a refusal or failure; `None` on success.
     pub reason: Option<Cow<'static, str>>,
     /// The caller's request id, if it gave one.
     pub request: Option<RequestId>,
-    /// Size in bytes of what was given (plaintext of Encrypt, ciphertext of Decrypt) or asked for
-    /// (data key, random bytes).
+    /// The size in bytes of the input (plaintext of Encrypt, ciphertext of Decrypt) or of the requested output (data
+    /// key, random bytes).
     pub bytes: u64,
     /// Fields that only some records have.
     pub details: Details,
 }
 
-/// Where a chain goes on.
+/// The position at which an audit hash chain continues.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Position {
-    /// Number of the next record.
+    /// The sequence number of the next record.
     pub next_seq: u64,
-    /// The last link.
+    /// The chain hash of the last record.
     pub head: [u8; LINK_BYTES],
 }
 
@@ -84,38 +84,38 @@ impl Position {
     pub const START: Position = Position { next_seq: 0, head: [0; LINK_BYTES] };
 }
 
-/// The files of one runtime of a node.
+/// Writes the data-plane audit log of one worker runtime of a node.
 pub trait UseJournal: Send + Sync + 'static {
-    /// Appends the records of these uses, all of them or none, with one write. On return they have
-    /// left the process: only a crash of the machine can still lose them.
+    /// Appends all of these records, or none, in one write. On return the operating system has them, so only a machine
+    /// crash can lose them.
     ///
     /// # Errors
-    /// The file cannot be written. Nobody may be told of what these uses came to.
+    /// The file cannot be written. The results of these operations must then not be returned to callers.
     fn append(&self, uses: &[Use]) -> Result<(), JournalBlocked>;
 
     /// Whether the last attempt to write has failed.
     fn is_blocked(&self) -> bool;
 
-    /// Waits until a crash of the machine cannot lose what was appended before; `None`: nobody has to wait for that.
+    /// Returns a future that completes when earlier appends are durable; `None` if callers need not wait.
     fn durable(&self) -> Option<BoxFuture<'_, ()>> {
         None
     }
 }
 
-/// The journal cannot be written.
+/// The data-plane audit log cannot be written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct JournalBlocked;
 
-/// The link over `chained`: the link before, then what this link covers.
+/// Computes the chain hash over `chained`, which is the previous chain hash followed by the record.
 pub fn link(chained: &[u8]) -> [u8; LINK_BYTES] {
     *blake3::keyed_hash(LINK_KEY, chained).as_bytes()
 }
 
-/// Between the name of a call and why it was refused.
+/// Separates the RPC name from the reason code in the reason field of a refused call.
 const AFTER_NAME: &str = ": ";
 
 impl Use {
-    /// The record of a copy of the state at log index `index`, with its size in bytes.
+    /// Creates the record for a backup or snapshot of the state at log index `index`, with its size in bytes.
     pub fn of_copy(operation: Operation, at_ms: u64, index: u64, bytes: u64) -> Use {
         Use {
             at_ms,
@@ -132,12 +132,12 @@ impl Use {
         }
     }
 
-    /// The reason of a call that was refused.
+    /// Builds the reason field for a refused call from the RPC name and the reason code.
     pub fn reason_of(call: &str, why: &str) -> String {
         [call, why].join(AFTER_NAME)
     }
 
-    /// What was asked for, and why it was not done.
+    /// Returns the name of the operation or refused RPC, and the reason if it did not succeed.
     pub fn names(&self) -> (&str, Option<&str>) {
         let reason = self.reason.as_deref();
         match (self.operation, reason.and_then(|reason| reason.split_once(AFTER_NAME))) {
@@ -151,7 +151,7 @@ impl Verdict {
     /// All verdicts.
     pub const ALL: [Verdict; 3] = [Verdict::Ok, Verdict::Refused, Verdict::Failed];
 
-    /// Its name in a record that is shown.
+    /// The verdict's name in displayed audit records.
     pub const fn as_str(self) -> &'static str {
         match self {
             Verdict::Ok => "ok",

@@ -1,5 +1,5 @@
-//! What commands on keys share. All that change an existing key go through [`on_key`]: it keeps the
-//! history of the key and writes what follows from the change.
+//! Helpers shared by the commands on keys. Every command that changes an existing key goes through [`on_key`], which
+//! maintains the key's history and derived records.
 
 pub(crate) mod due;
 pub(crate) mod rotation;
@@ -22,8 +22,8 @@ use crate::wrapped::WrappedMaterial;
 use conclave_formats::Reason;
 use std::collections::BTreeMap;
 
-/// Does the work of a command on its key: `work` checks everything before it writes anything, and says
-/// where the key goes. A refusal leaves an entry in the key's history, and nothing else.
+/// Runs a command on its key. `work` must finish all checks before it writes, and returns the key's next state. A
+/// refusal only adds an entry to the key's history.
 pub(crate) fn on_key(
     step: &mut Step<'_, '_>,
     command: &dyn Rules,
@@ -31,7 +31,7 @@ pub(crate) fn on_key(
 ) -> Result<Effect, Refusal> {
     let before = step.key.take().ok_or(Refusal::NotFound { what: ObjectKind::Key })?;
     let mut after = before.clone();
-    // A rotation by schedule makes nothing worse, and would be tried again and again.
+    // Allow automatic rotations in a closing instance: they are harmless, and a refused one would be retried forever.
     let is_free = command.about().given_by == GivenBy::Cluster;
     let open = if is_free { Ok(()) } else { instances::check_open(step, before.instance) };
     let next = match open.and_then(|()| work(step, &mut after)) {
@@ -51,7 +51,7 @@ pub(crate) fn on_key(
     Ok(changed(step, &before, after, command.about().name))
 }
 
-/// Gives a key a policy on behalf of a command on its instance.
+/// Sets a key's approval policy as part of a command on its instance.
 pub(crate) fn set_approval_policy(
     step: &mut Step<'_, '_>,
     key: &KeyRecord,
@@ -83,7 +83,7 @@ pub(crate) fn changed(
     effect(&after)
 }
 
-/// Writes a new key with version 1, and what follows from it.
+/// Stores a new key with its first version, history entry, indexes and creation event.
 pub(crate) fn add(
     step: &mut Step<'_, '_>,
     mut key: KeyRecord,
@@ -100,12 +100,12 @@ pub(crate) fn add(
     effect(&key)
 }
 
-/// Leaves an entry in the history of a key for what was not done, and why.
+/// Records a refused command and the reason in the key's history.
 pub(crate) fn note_refusal(step: &mut Step<'_, '_>, before: KeyRecord, name: &str, why: Reason) {
     note_unchanged(step, before, name, Some(why));
 }
 
-/// Leaves an entry in the history of a key for something that does not change it.
+/// Adds a history entry for a command that leaves the key unchanged.
 pub(crate) fn note_unchanged(
     step: &mut Step<'_, '_>,
     before: KeyRecord,
@@ -121,7 +121,7 @@ pub(crate) fn note_unchanged(
     store::put(step.state, Some(&before), &noted);
 }
 
-/// Asks the lifecycle table.
+/// Looks up the key's next state in the lifecycle table, or refuses the action.
 pub(crate) fn decide(key: &KeyRecord, action: KeyAction, now_ms: u64) -> Result<Next, Refusal> {
     let at = key.situation(now_ms);
     lifecycle::transition(&key.policy, at, action).map_err(|denied| match denied {
@@ -132,7 +132,7 @@ pub(crate) fn decide(key: &KeyRecord, action: KeyAction, now_ms: u64) -> Result<
     })
 }
 
-/// Refuses what comes sooner than `cooldown_ms` after `last_ms`; at exactly its end it is allowed.
+/// Refuses an action until `cooldown_ms` have passed since `last_ms`. At exactly that time it is allowed.
 pub(crate) fn not_before(
     action: KeyAction,
     last_ms: Option<u64>,
@@ -145,14 +145,14 @@ pub(crate) fn not_before(
     }
 }
 
-/// Whether the purge floor of a destroyed key is passed.
+/// Checks that a destroyed key has passed its purge floor, the minimum delay before a purge.
 pub(crate) fn may_purge(key: &KeyRecord, now_ms: u64) -> Result<(), Refusal> {
     let destroyed_at_ms = key.deletion.as_ref().and_then(|deletion| deletion.destroyed_at_ms);
     let floor_ms = if Mutant::PurgeEarly.active() { 0 } else { key.policy.purge_floor_ms };
     not_before(KeyAction::Purge, destroyed_at_ms, floor_ms, now_ms)
 }
 
-/// The front ends check texts as well, with rules on characters; these bounds hold below all of them.
+/// Checks the sizes of alias, description and labels. Front ends validate them too; this check covers all of them.
 pub(crate) fn check_texts(
     alias: Option<&str>,
     description: &str,

@@ -1,12 +1,11 @@
 //! The replicated state machine of Conclave: pure, deterministic, without I/O.
 //!
-//! One function, [`apply::apply`], mutates replicated state. Its inputs are the records of the state
-//! (behind the trait [`records::Records`]) and an entry of the log; its outputs are changed records,
-//! an [`outcome::Applied`] answer and the list of touched records.
+//! One function, [`apply::apply`], mutates replicated state. Its inputs are the records of the state (behind the trait
+//! [`records::Records`]) and a log entry. Its outputs are the changed records, an [`outcome::Applied`] result and the
+//! list of touched records.
 //!
-//! Deliberately absent: clocks, entropy, hash maps, ciphers, I/O of any kind. Of cryptography there are hashes and the check
-//! of signatures. Time, ids and wrapped
-//! material arrive inside commands.
+//! Deliberately absent: clocks, entropy, hash maps, ciphers and I/O of any kind. The only cryptography is hashing and
+//! signature verification. Time, ids and wrapped material arrive inside log entries.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 

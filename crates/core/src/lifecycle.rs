@@ -1,5 +1,5 @@
-//! The lifecycle of a key: the one table that decides transitions, and what each state allows. By
-//! preset it is that of NAVER Cloud KMS or of IBM Key Protect; see `docs/lifecycle.md`.
+//! The key lifecycle: the single table that decides state transitions and the actions that each state allows. Presets
+//! reproduce the lifecycles of NAVER Cloud KMS and IBM Key Protect; see `docs/lifecycle.md`.
 
 mod allowed;
 mod policy;
@@ -12,23 +12,23 @@ use crate::mutants::{self, TableCell};
 use minicbor::{Decode, Encode};
 use std::fmt;
 
-/// State of a key. A purged key has none: there is nothing left of it but a tombstone.
+/// The lifecycle state of a key. A purged key has no state, only a tombstone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
 pub enum KeyState {
-    /// Every operation.
+    /// All operations are allowed.
     #[n(0)]
     Enabled = 0,
-    /// No cryptographic operation; reversible.
+    /// No cryptographic operations are allowed. The key can be enabled again.
     #[n(1)]
     Disabled = 1,
-    /// Past its expiry date: only what was protected can be read, never back to Enabled.
+    /// The key has expired. It can decrypt but not encrypt, and never becomes Enabled again.
     #[n(2)]
     Deactivated = 2,
-    /// Deletion was requested; waits out the grace period and can be cancelled.
+    /// Deletion was requested and can be cancelled until the grace period ends.
     #[n(3)]
     PendingDeletion = 3,
-    /// Deleted; readable, and restorable inside the restore window.
+    /// The key is deleted. Its metadata is readable, and it can be restored within the restore window.
     #[n(4)]
     Destroyed = 4,
 }
@@ -43,7 +43,7 @@ impl KeyState {
         KeyState::Destroyed,
     ];
 
-    /// Whether anything at all can be decrypted: what a version inherits from its key.
+    /// Whether a key in this state can decrypt. This applies to all of the key's versions.
     pub fn is_usable(self) -> bool {
         matches!(self, KeyState::Enabled | KeyState::Deactivated)
     }
@@ -55,27 +55,27 @@ impl fmt::Display for KeyState {
     }
 }
 
-/// What can be asked of a key.
+/// An action on a key, as the lifecycle table distinguishes them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
 #[repr(u8)]
 pub enum KeyAction {
-    /// Encrypt, also under a data key.
+    /// Encrypt data or generate a data key.
     #[n(0)]
     Encrypt = 0,
     /// Decrypt.
     #[n(1)]
     Decrypt = 1,
-    /// Make a new primary version by hand.
+    /// Create a new primary version manually.
     #[n(2)]
     Rotate = 2,
-    /// Make a new primary version because the schedule says so.
+    /// Create a new primary version automatically.
     #[n(3)]
     ScheduledRotation = 3,
-    /// Allow use again.
+    /// Enable a disabled key.
     #[n(4)]
     Enable = 4,
-    /// Stop every use.
+    /// Disable all cryptographic operations.
     #[n(5)]
     Disable = 5,
     /// Change description and labels.
@@ -84,13 +84,13 @@ pub enum KeyAction {
     /// Add or remove an alias.
     #[n(7)]
     Alias = 7,
-    /// Change the rotation schedule or lengthen the key's own windows.
+    /// Change the rotation schedule or lengthen the key's deletion windows.
     #[n(8)]
     SetPolicy = 8,
     /// Move to another key ring.
     #[n(9)]
     Move = 9,
-    /// Switch one version on or off.
+    /// Enable or disable one version.
     #[n(10)]
     SwitchVersion = 10,
     /// Register a resource that the key protects.
@@ -102,13 +102,13 @@ pub enum KeyAction {
     /// Request deletion.
     #[n(13)]
     Delete = 13,
-    /// Take the request back.
+    /// Cancel a pending deletion.
     #[n(14)]
     CancelDeletion = 14,
     /// Skip the rest of the grace period.
     #[n(15)]
     DeleteNow = 15,
-    /// Bring a destroyed key back.
+    /// Restore a destroyed key.
     #[n(16)]
     Restore = 16,
     /// Remove everything but a tombstone.
@@ -117,10 +117,10 @@ pub enum KeyAction {
     /// Read metadata, history and registrations.
     #[n(18)]
     Read = 18,
-    /// Encrypt under the newest version what an older one has encrypted.
+    /// Re-encrypt a ciphertext under the newest version.
     #[n(19)]
     Rewrap = 19,
-    /// Give out the material.
+    /// Export the key material.
     #[n(20)]
     Export = 20,
 }
@@ -158,7 +158,7 @@ impl fmt::Display for KeyAction {
     }
 }
 
-/// What time does to a key. In the order in which those of one instant run.
+/// A time-triggered change to a key. Timers that are due at the same instant run in declaration order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Timer {
@@ -181,7 +181,7 @@ impl Timer {
     pub const ALL: [Timer; 4] =
         [Timer::ExpiryReached, Timer::GraceOver, Timer::RestoreWindowOver, Timer::AutoPurge];
 
-    /// The name under which it stands in audit records and in the history.
+    /// The timer's name in audit records and key histories.
     pub const fn name(self) -> &'static str {
         match self {
             Timer::ExpiryReached => "ExpiryReached",
@@ -198,36 +198,36 @@ impl fmt::Display for Timer {
     }
 }
 
-/// What the table judges by, beside the policy of the key.
+/// The properties of a key, other than its policy, that determine a lifecycle transition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Situation {
     /// The state.
     pub state: KeyState,
     /// Whether the expiry date is reached.
     pub expired: bool,
-    /// The state that deletion was asked from; without a deletion it does not matter.
+    /// The key's state when deletion was requested. Ignored if there is no deletion.
     pub asked_from: KeyState,
 }
 
-/// Where an allowed action leads.
+/// The result of an allowed lifecycle transition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Next {
-    /// To this state, perhaps the one that it was in.
+    /// The key moves to this state, which may be its current one.
     State(KeyState),
-    /// Nothing is left but a tombstone.
+    /// The key is purged, leaving only a tombstone.
     Purged,
 }
 
-/// Why the table refuses.
+/// Why the lifecycle table refuses an action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Denied {
-    /// The state, or the policy in this state, does not allow it.
+    /// The key's state, or its policy in this state, does not allow the action.
     State,
-    /// The key has expired, and what has expired is not restored.
+    /// The key has expired and therefore cannot be restored.
     Expired,
 }
 
-/// The lifecycle table: where `action` leads in a situation, under a policy.
+/// The lifecycle table: returns the result of `action` for a key with this policy and status.
 ///
 /// # Errors
 /// [`Denied`].
@@ -277,8 +277,8 @@ fn table(policy: &DeletionPolicy, at: Situation, action: KeyAction) -> Result<Ne
     Ok(Next::State(next))
 }
 
-/// What a timer does in a situation; `None`: nothing. At the end of the restore window the state stays
-/// and the material goes.
+/// Returns the transition that a timer causes, if any. At the end of the restore window the state is unchanged, but the
+/// material is erased.
 pub fn on_timer(policy: &DeletionPolicy, at: Situation, timer: Timer) -> Option<Next> {
     #[cfg(debug_assertions)]
     if mutants::is_flipped(TableCell::Timer(at.state, timer)) {
@@ -293,12 +293,12 @@ pub fn on_timer(policy: &DeletionPolicy, at: Situation, timer: Timer) -> Option<
     }
 }
 
-/// Where a key goes whose deletion is taken back, or forbidden at the last moment.
+/// The state of a key whose deletion is cancelled, or blocked by a retention when the grace period ends.
 pub fn back_from_deletion(at: Situation) -> KeyState {
     if at.expired { KeyState::Deactivated } else { KeyState::Disabled }
 }
 
-/// A step that takes no time leads straight on to the next.
+/// The state after a deletion request. Stages with a duration of zero are skipped.
 fn after_request(policy: &DeletionPolicy) -> Next {
     match policy.grace_ms {
         0 => destroyed(policy),
@@ -313,8 +313,8 @@ fn destroyed(policy: &DeletionPolicy) -> Next {
     }
 }
 
-/// The actions that a situation allows. Refusals are remembered with them, the same on all members, so the actions
-/// that older releases do not know are not among them.
+/// The actions that are currently allowed. The result is stored in refusals and must be the same on all members, so it
+/// omits actions that older releases do not know.
 pub fn allowed(policy: &DeletionPolicy, at: Situation) -> Allowed {
     let known = KeyAction::ALL.into_iter().filter(|action| *action <= KeyAction::Read);
     known.filter(|action| transition(policy, at, *action).is_ok()).collect()

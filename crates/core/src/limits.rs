@@ -1,204 +1,203 @@
-//! Bounds of the replicated state, each with its reason. Crossing one is an error, never a panic.
+//! The limits of the replicated state, each with its reason. Exceeding one is an error, never a panic.
 //!
-//! What people give is bounded in [`conclave_formats::limits`], where the front ends check it; the same bounds hold here,
-//! in bytes, below all of them.
+//! Front ends check user input against [`conclave_formats::limits`]. The state machine enforces the same limits here,
+//! in bytes, so that no front end can bypass them.
 
 use conclave_formats::limits as texts;
 
-/// Bytes of a character of any script, at most.
+/// The maximum size of a UTF-8 character, in bytes.
 const BYTES_PER_CHARACTER: usize = 4;
 
-/// Versions of a key: what both reference services allow.
+/// Maximum versions per key, as in NAVER Cloud KMS and IBM Key Protect.
 pub const VERSIONS_PER_KEY: u32 = 100;
-/// Events warn from this version on that the end is near.
+/// The version count from which each rotation raises a warning that the limit is near.
 pub const VERSIONS_WARNED: u32 = 90;
-/// Aliases of a key.
+/// Maximum aliases per key.
 pub const ALIASES_PER_KEY: usize = texts::MAX_ALIASES_PER_KEY;
-/// Registrations of a key: they are listed before a deletion and removed with it.
+/// Maximum registered resources per key. They are all listed before a deletion and removed with it.
 pub const REGISTRATIONS_PER_KEY: usize = 1_000;
-/// Bytes of the name of a registered resource: it is part of a key of a table.
+/// Maximum size of a registered resource's name, in bytes. The name is part of a table key.
 pub const RESOURCE_BYTES: usize = texts::MAX_RESOURCE;
-/// Entries in the history of a key; the oldest go first.
+/// Maximum entries in a key's history. The oldest are dropped first.
 pub const HISTORY_PER_KEY: u64 = 1_000;
-/// Instances of a cluster: each is an administrative boundary, and requests name them.
+/// Maximum instances (tenants) per cluster. Each is an administrative boundary that requests refer to.
 pub const INSTANCES: u32 = 1_000;
-/// How long an instance that closes can be reopened, unless the deletion floor of the cluster is longer: as long as the
+/// How long a closed instance can be reopened, unless the cluster's deletion floor is longer. Equal to the default
 /// grace period of a key.
 pub const REOPEN_MS: u64 = 72 * 3_600 * 1_000;
-/// Parameters for imports into an instance: enough for those who bring something on the same day.
+/// Maximum sets of import parameters per instance: enough for all imports on one day.
 pub const IMPORT_PARAMS_PER_INSTANCE: usize = 10;
-/// Keys of an instance that has no quota: twice the number that was measured for a whole cluster.
+/// Maximum keys in an instance without a quota: twice the number that was benchmarked for a whole cluster.
 pub const KEYS_PER_INSTANCE: u64 = 2_000_000;
 /// An instance may purge this many times [`KEYS_PER_INSTANCE`], or its quota if that is higher: each purged key leaves
 /// a permanent tombstone.
 pub const TOMBSTONES_PER_KEY: u64 = 10;
-/// Key rings of an instance.
+/// Maximum key rings per instance.
 pub const RINGS_PER_INSTANCE: u32 = 1_000;
-/// Keys that one entry may move or purge when a ring or an instance is deleted.
+/// Maximum keys that one log entry may move or purge when a key ring or an instance is deleted.
 pub const KEYS_PER_BULK: usize = 256;
-/// The longest window of a deletion policy: ten years. Longer is a mistake in the unit.
+/// Maximum duration in a deletion policy: ten years. A longer one indicates a wrong unit.
 pub const LONGEST_WINDOW_MS: u64 = 3_650 * 24 * 3_600 * 1_000;
 /// The shortest and the longest period of a rotation schedule: 1 and 730 days.
 pub const ROTATION_MS: std::ops::RangeInclusive<u64> =
     24 * 3_600 * 1_000..=730 * 24 * 3_600 * 1_000;
-/// How far the wall clocks of a majority may be ahead of cluster time before it stops following them: what hides longer
-/// than that is no drift, and no short loss of power.
+/// How far a majority of wall clocks may jump ahead before cluster time stops following them. Clock drift or a brief
+/// power loss cannot explain a larger jump.
 pub const TIME_STEP_MS: u64 = 3_600 * 1_000;
-/// Keys whose timers run in one tick …
+/// Maximum keys whose timers run in one tick.
 pub const KEYS_PER_TICK: usize = 64;
-/// … and records that it removes, after which it leaves the rest to the next one.
+/// The number of removed records after which a tick leaves the remaining work to the next tick.
 pub const RECORDS_PER_TICK: usize = 512;
-/// Records of its past that go with a key when it is purged; ticks remove the others.
+/// Maximum history and usage records that a purge removes at once. Later ticks remove the rest.
 pub const HISTORY_PER_PURGE: usize = 32;
-/// Events kept for recipients.
+/// Maximum events in the notification queue.
 pub const EVENTS: u64 = 10_000;
-/// After so many events recipients are given a new place in the queue, though none was for them: well before the old place
-/// falls out.
+/// A recipient's queue position is saved after it skips this many irrelevant events, well before its old position drops
+/// out of the queue.
 pub const EVENTS_PASSED: u64 = EVENTS / 10;
-/// How long a recipient that cannot be told is waited for.
+/// How long delivery of an event to an unreachable recipient is retried.
 pub const EVENT_KEPT_MS: u64 = 7 * DAY_MS;
-/// How long before a key expires people are told of it; sooner for a key with a short life.
+/// How long before a key's expiry the warning is sent. Keys with a short lifetime get less notice.
 pub const EXPIRY_WARNED_MS: u64 = 14 * DAY_MS;
-/// Keys of which a tick tells that they expire soon.
+/// Maximum key expiry warnings that one tick raises.
 pub const WARNINGS_PER_TICK: usize = 64;
-/// Keys of older releases that one tick plans warnings for.
+/// Maximum keys from older releases for which one tick schedules expiry warnings.
 pub const KEYS_PLANNED_PER_TICK: usize = 256;
-/// Subscriptions of a principal: one for each program that it looks after.
+/// Maximum subscriptions per principal: one for each application that it maintains.
 pub const SUBSCRIPTIONS_PER_PRINCIPAL: usize = 10;
-/// Subscriptions of a cluster, only below [`crate::features::TENANT_BOUNDS`].
+/// Maximum subscriptions per cluster. Applies only below [`crate::features::TENANT_BOUNDS`].
 pub const SUBSCRIPTIONS: usize = 1_000;
-/// Bytes of a mail address: what SMTP carries.
+/// Maximum size of a mail address in bytes, as limited by SMTP.
 pub const MAIL_BYTES: usize = texts::MAX_MAIL;
-/// Bytes of the address of a webhook.
+/// Maximum size of a webhook URL, in bytes.
 pub const URL_BYTES: usize = 2_048;
-/// Alarms that recipients are told of at once: nodes times kinds.
+/// Maximum active alarms that one command reports for notification: enough for every kind on every node.
 pub const ALARMS_TOLD: usize = 256;
-/// Recipients whose place in the queue one entry notes.
+/// Maximum recipients whose delivery progress one log entry records.
 pub const PLACES_PER_ENTRY: usize = 1_000;
-/// Records of old usage that go when a new day begins for a key: twice as many as a day can add.
+/// Maximum old usage records deleted on a key's first use of a day: twice as many as one day can add.
 pub const USAGE_PER_DAY: usize = 2 * VERSIONS_PER_KEY as usize;
-/// Bytes of a text from outside that explains something.
+/// Maximum size of a stored error message from an external system, in bytes.
 pub const WHY_BYTES: usize = 500;
-/// Days for which it is kept how a key was used.
+/// The number of days for which key usage statistics are kept.
 pub const USAGE_DAYS: u32 = 90;
-/// Principals whose uses of a version on one day are told apart.
+/// Maximum principals counted separately in the usage of one key version on one day.
 pub const PRINCIPALS_PER_DAY: usize = 100;
-/// Counts of uses in one entry.
+/// Maximum usage counts in one log entry.
 pub const COUNTS_PER_ENTRY: usize = 1_000;
-/// Members whose reports of uses are told apart.
+/// Maximum members whose last usage report is tracked for deduplication.
 pub const REPORTING_MEMBERS: usize = 64;
-/// Labels of a key.
+/// Maximum labels per key.
 pub const LABELS_PER_KEY: usize = texts::MAX_LABELS;
-/// Bytes of a label name.
+/// Maximum size of a label name, in bytes.
 pub const LABEL_NAME_BYTES: usize = texts::MAX_LABEL_KEY;
-/// Bytes of a label value.
+/// Maximum size of a label value, in bytes.
 pub const LABEL_VALUE_BYTES: usize = texts::MAX_LABEL_VALUE * BYTES_PER_CHARACTER;
-/// Bytes of a key's description.
+/// Maximum size of a key's description, in bytes.
 pub const DESCRIPTION_BYTES: usize = texts::MAX_DESCRIPTION * BYTES_PER_CHARACTER;
-/// Bytes of an alias, of the name of a principal or of a group: they are keys of tables. An alias may be the longest.
+/// Maximum bytes in an alias, principal name or group name, which are table keys. Aliases are the longest.
 pub const NAME_BYTES: usize = texts::MAX_ALIAS;
-/// Bytes of the SAN URI of a certificate: it is a key of a table; browsers stop at the same size.
+/// Maximum size of a certificate's SAN URI, in bytes. It is a table key, and browsers have the same limit.
 pub const CERTIFICATE_URI_BYTES: usize = 2_048;
-/// Shares of a root key.
+/// Maximum shares of a root key.
 pub const SHARES: usize = texts::MAX_SHARES as usize;
-/// Groups of a principal.
+/// Maximum groups per principal.
 pub const GROUPS_PER_PRINCIPAL: usize = 64;
-/// Tokens of a principal that are neither revoked nor expired: a script that makes tokens in a loop is
-/// stopped here.
+/// Maximum live (unrevoked, unexpired) tokens per principal. This stops a script that creates tokens in a loop.
 pub const TOKENS_PER_PRINCIPAL: usize = 1_000;
-/// Credentials of a principal beside its tokens: a certificate, a signing key and a login for each device.
+/// Maximum non-token credentials per principal: a certificate, a signing key and a login for each device.
 pub const CREDENTIALS_PER_PRINCIPAL: usize = 32;
-/// Nodes that are to take part and do not yet: more at once would be another cluster.
+/// Maximum nodes waiting to join. Adding more at once would amount to a different cluster.
 pub const MEMBERS_COMING: usize = 8;
-/// After so many more entries no leader begins to carry out a wish that was taken back: it reads the wishes anew for each
-/// step, and fewer are on their way at any time.
+/// For how many log entries a withdrawn membership change may still take effect. The leader rereads the desired
+/// membership before each step, and fewer entries than this are ever in flight.
 pub const PAST_WISH_ENTRIES: u64 = 10_000;
-/// Wishes that are remembered for that long, each once: more different ones do not end between two steps.
+/// Maximum distinct past membership changes to remember. No more can end between two steps of the leader.
 pub const PAST_WISHES: usize = 64;
-/// Certificates that are refused and have not expired yet.
+/// Maximum revoked certificates that have not expired yet.
 pub const REVOKED_CERTIFICATES: usize = 1_000;
-/// How long a join token lets a node come: it is made on the day on which the machine is set up.
+/// The lifetime of a join token, which is created on the day that the machine is set up.
 pub const JOIN_TOKEN_MS: u64 = DAY_MS;
-/// An hour.
+/// One hour in milliseconds.
 pub const HOUR_MS: u64 = 3_600 * 1_000;
-/// A day.
+/// One day in milliseconds.
 pub const DAY_MS: u64 = 24 * HOUR_MS;
-/// Issuers of JWTs: most have one.
+/// Maximum JWT issuers per cluster. Most clusters have one.
 pub const ISSUERS: usize = 32;
-/// Bytes of the public keys of an issuer: large providers publish a dozen keys in 16 KiB.
+/// Maximum size of an issuer's key set, in bytes. Large providers publish a dozen keys in 16 KiB.
 pub const ISSUER_KEYS_BYTES: usize = 64 * 1024;
-/// How long after its start a token can be renewed: then somebody has to say again that its holder belongs here.
+/// How long after its creation renewals can extend a token. After that, its holder must be issued a new one.
 pub const TOKEN_LIFE_MS: u64 = 365 * 24 * 3_600 * 1_000;
-/// How long a renewed token still works with the secret that it had: until all that use it have the new one.
+/// How long a renewed token's previous secret still works, so that all its users can switch to the new one.
 pub const FORMER_SECRET_MS: u64 = 3_600 * 1_000;
-/// How long the former secret renews a token, too: for callers who never got the answer.
+/// How long the previous secret can still renew a token, for callers that never received the response.
 pub const RENEW_AGAIN_MS: u64 = 60 * 1_000;
-/// Role bindings of one subject in one instance: each call of the subject looks at all of them.
+/// Maximum role bindings per subject in one instance. Every request by the subject scans all of them.
 pub const BINDINGS_PER_SUBJECT: usize = 1_000;
-/// Role bindings on an instance, its key rings and its keys: every node keeps them in memory.
+/// Maximum role bindings on an instance, its key rings and its keys. Every node keeps them in memory.
 pub const BINDINGS_PER_INSTANCE: usize = 10_000;
-/// How long the role bindings on a purged key, or on a deleted key ring or instance, remain: their holders are still
-/// notified of the purge, and a retry still gets the first answer.
+/// How long the role bindings on a purged key, or on a deleted key ring or instance, remain, so that their holders are
+/// still notified of the purge and a retry still gets the original response.
 pub const ORPHANED_BINDING_MS: u64 = DAY_MS;
-/// Orphaned role bindings that one tick removes.
+/// Maximum orphaned role bindings that one tick removes.
 pub const BINDINGS_PER_TICK: usize = 256;
-/// How long a dead token leaves a trace, so that its holder is told that it has expired, and not that
-/// nobody knows it: who comes back after a long weekend still learns why.
+/// How long the record of an expired or revoked token is kept, so that its holder gets "expired" instead of "unknown
+/// token", even after a long weekend.
 pub const DEAD_TOKEN_MS: u64 = 7 * 24 * 3_600 * 1_000;
-/// Tokens that end or go in one tick.
+/// Maximum tokens that one tick expires or deletes.
 pub const TOKENS_PER_TICK: usize = 256;
-/// What one principal may have asked others to approve: the oldest that is over goes first.
+/// Maximum stored approval requests per principal. At the limit, the oldest finished one is deleted.
 pub const APPROVALS_PER_PRINCIPAL: usize = 100;
-/// Principals that are looked at for approvers when a policy is set, …
+/// Maximum principals scanned for approvers when an approval policy is set.
 pub const PRINCIPALS_LOOKED_AT: usize = 10_000;
-/// … so many at once.
+/// The page size for scanning principals in search of approvers.
 pub const PRINCIPALS_PER_LOOK: usize = 100;
-/// Entitlements that one command accepts: approvers must be able to read them all.
+/// Maximum entitlements that one command accepts: approvers must be able to review them all.
 pub const ENTITLEMENTS_PER_COMMAND: usize = 100;
-/// How long a request for approvals is kept when it is over: what was agreed to is asked about later.
+/// How long a finished approval request is kept for later review.
 pub const APPROVAL_KEPT_MS: u64 = 30 * 24 * 3_600 * 1_000;
-/// Requests for approvals that lapse or go in one tick.
+/// Maximum approval requests that one tick expires or deletes.
 pub const APPROVALS_PER_TICK: usize = 64;
-/// The shortest and the longest life of a request for approvals: an hour, and 90 days.
+/// The allowed lifetime of an approval request: from one hour to 90 days.
 pub const APPROVAL_LIFE_MS: std::ops::RangeInclusive<u64> = 3_600 * 1_000..=90 * 24 * 3_600 * 1_000;
-/// How long a request is remembered: a client that retries for more than a day has other problems.
+/// How long the idempotency table keeps a request. Clients are not expected to retry for more than a day.
 pub const REQUEST_MEMORY_MS: u64 = 24 * 3_600 * 1_000;
-/// Remembered requests of a principal, more than one change a second for a whole day. More push out the
-/// oldest of the same principal, never those of another.
+/// Maximum idempotency records per principal: over one change per second for a whole day. Further requests evict the
+/// same principal's oldest records, never those of another principal.
 pub const REQUESTS_PER_PRINCIPAL: u64 = 100_000;
-/// Remembered requests of all principals, about 200 MB. While there are more, each principal keeps only
-/// its newest [`REQUESTS_ALWAYS`].
+/// Maximum idempotency records of all principals, about 200 MB. Above this, each principal keeps only its newest
+/// [`REQUESTS_ALWAYS`].
 pub const REQUESTS: u64 = 1_000_000;
-/// Requests of a principal that are remembered however many others there are: all that its clients can
-/// have under way.
+/// The idempotency records that a principal keeps even when the table is full: enough for all requests that its clients
+/// can have in flight.
 pub const REQUESTS_ALWAYS: u64 = 1_000;
-/// Remembered requests dropped in one entry, so that no entry pays for a backlog.
+/// Maximum idempotency records evicted by one command, so that a backlog does not slow down any log entry.
 pub const REQUESTS_DROPPED_PER_ENTRY: usize = 8;
-/// Remembered requests dropped in one tick.
+/// Maximum idempotency records evicted by one tick.
 pub const REQUESTS_DROPPED_PER_TICK: usize = 256;
-/// Bytes of the path of a folder: what Linux takes.
+/// Maximum size of a directory path in bytes, as limited by Linux.
 pub const FOLDER_BYTES: usize = 4_096;
-/// Audit records kept in the state.
+/// The number of recent audit records kept in the replicated state.
 pub const AUDIT_RECORDS: u64 = 100_000;
-/// How long a member may take to have a command applied that it has proven.
+/// How long a command signature is valid: the command must be applied within this time.
 pub const PROOF_MS: u64 = 10 * 60 * 1_000;
-/// Life of an unseal ceremony: custodians may have to be woken up.
+/// The lifetime of an unseal ceremony. It allows time to wake up custodians.
 pub const CEREMONY_MS: u64 = 3_600 * 1_000;
-/// How long a share has to sign a challenge, and the node to have that applied.
+/// How long a challenge is valid: the share must sign it and the proof must be applied within this time.
 pub const CHALLENGE_MS: u64 = 5 * 60 * 1_000;
-/// A share that nobody has shown for so long may be lost without anybody knowing.
+/// How often each share should be proven. A share unused for longer may have been lost unnoticed.
 pub const PROVEN_WITHIN_MS: u64 = 180 * 24 * HOUR_MS;
-/// Time from the start of a rekey to its last proof: new shares may have to travel.
+/// The time allowed from the start of a rekey to its last share proof. New shares may need to be shipped.
 pub const RENEWAL_MS: u64 = 7 * DAY_MS;
-/// Ceremonies that one share can cancel in a day: its thief must not prevent the rekey that makes it worthless.
+/// Maximum ceremonies that a share can cancel per day, so a stolen share cannot block the rekey that revokes it.
 pub const CANCELS_PER_DAY: usize = 3;
-/// Records that one entry rewraps: every read waits while an entry is applied.
+/// Maximum records that one log entry rewraps. All reads wait while an entry is applied.
 pub const REWRAPPED_PER_ENTRY: usize = 64;
 /// Time in which enough custodians must sign a recovery.
 pub const RECOVERY_SIGNED_MS: u64 = DAY_MS;
-/// The public delay of a recovery: people in every time zone can stop it.
+/// The public delay before a custodian recovery takes effect, so that people in every time zone can stop it.
 pub const RECOVERY_DELAY_MS: u64 = DAY_MS;
-/// How long after the public delay a request is kept for its recovery: a sealed cluster cannot complete one.
+/// How long a recovery keeps its approval request open after the public delay, in case the cluster is sealed.
 pub const RECOVERY_HELD_MS: u64 = 30 * DAY_MS;
-/// Life of the Administrator that a recovery makes: enough to appoint one that stays.
+/// The lifetime of the Administrator that a recovery creates: long enough to appoint a permanent one.
 pub const RECOVERED_ADMIN_MS: u64 = HOUR_MS;

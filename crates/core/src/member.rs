@@ -1,4 +1,4 @@
-//! Who takes part in the cluster, and what is to become of them.
+//! Cluster members, the desired membership, join tokens and revoked certificates.
 
 use crate::canonical::Canonical;
 use crate::codec::Stored;
@@ -12,143 +12,143 @@ use std::collections::{BTreeMap, BTreeSet};
 /// A member of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Member {
-    /// Its member id.
+    /// The Raft member id.
     #[n(0)]
     pub member: u64,
-    /// The label from its configuration.
+    /// The node id from the member's configuration.
     #[n(1)]
     pub node_id: u32,
-    /// Address of its API, `host:port`.
+    /// The address of the member's client API, `host:port`.
     #[n(2)]
     pub api: String,
-    /// Address for its peers, `host:port`.
+    /// The address for connections from peers, `host:port`.
     #[n(3)]
     pub peer: String,
     /// Ed25519 public key of the node.
     #[cbor(n(4), with = "minicbor::bytes")]
     pub node_key: [u8; 32],
-    /// Whether it votes.
+    /// Whether the member is a voter rather than a learner.
     #[n(5)]
     pub voter: bool,
 }
 
-/// What is to become of the members, and who may not come any more. Who takes part now is known to consensus; the
-/// leader changes that step by step until it is as wished here.
+/// The desired membership, and the nodes and certificates that are banned. Raft holds the actual membership, which the
+/// leader changes one step at a time to match this record.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct MembersRecord {
-    /// They are to take part; those marked as voters are to vote, whatever they were before.
+    /// Members to add. Those marked as voters are to be promoted, whatever their current role.
     #[n(0)]
     pub coming: Vec<Member>,
-    /// They are to leave.
+    /// Members to remove.
     #[n(1)]
     pub leaving: Vec<Member>,
-    /// The member that is to lead.
+    /// The member to transfer leadership to.
     #[n(2)]
     pub successor: Option<u64>,
-    /// Nodes that may come with a join token.
+    /// The outstanding join tokens.
     #[n(3)]
     pub invited: Vec<Invitation>,
-    /// Numbers of nodes that have left. Nobody comes as one of them again: their certificates may be anywhere.
+    /// The ids of removed nodes. They can never rejoin, because their certificates may be in anyone's hands.
     #[n(4)]
     pub removed: BTreeSet<u32>,
-    /// Certificates that are refused.
+    /// Revoked certificates.
     #[n(5)]
     pub revoked: Vec<RevokedCertificate>,
-    /// Members that got the wrapping keys back after a restart, by member id.
+    /// Peer-assisted unseals after restarts, by the id of the member that received the wrapping keys.
     #[n(6)]
     pub readmitted: BTreeMap<u64, Readmissions>,
-    /// What was wished until lately, the newest last: a leader may have begun to carry it out before it was taken back.
-    /// `None`: nothing.
+    /// Recently completed or withdrawn membership changes, newest last; `None` if there are none. A leader may have
+    /// started a change before it was withdrawn.
     #[n(7)]
     pub lately: Option<Vec<PastWish>>,
 }
 
 impl Stored for MembersRecord {}
 
-/// What was wished for a node until another wish took its place, or it came true.
+/// A desired membership change that was completed or replaced by another.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct PastWish {
-    /// For whom.
+    /// The member that the change concerned.
     #[n(0)]
     pub member: Member,
-    /// Whether it was to leave; else it was to come, or to vote.
+    /// Whether the change was a removal; otherwise it was a join or a promotion.
     #[n(1)]
     pub leaves: bool,
-    /// Index of the entry that ended it.
+    /// The index of the log entry that completed or replaced the change.
     #[n(2)]
     pub until: u64,
 }
 
-/// A node that may come with a join token.
+/// An outstanding join token for a new node.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Invitation {
-    /// The number of the node.
+    /// The id of the node that may join.
     #[n(0)]
     pub node_id: u32,
     /// SHA-256 of the secret in the token.
     #[cbor(n(1), with = "minicbor::bytes")]
     pub hash: [u8; 32],
-    /// Until when, in milliseconds since the Unix epoch.
+    /// When the token expires, in milliseconds since the Unix epoch.
     #[n(2)]
     pub until_ms: u64,
 }
 
-/// Certificates with this public key are refused wherever they are shown. The bytes of a certificate do not do: whoever
-/// has one can give its signature another form.
+/// Revokes all certificates with one public key. A hash of the certificate would not work, because its holder can
+/// re-encode the signature.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RevokedCertificate {
     /// SHA-256 of the public key (SubjectPublicKeyInfo).
     #[cbor(n(0), with = "minicbor::bytes")]
     pub sha256: [u8; 32],
-    /// When the certificate expires; then nobody accepts it anyway. In milliseconds since the Unix epoch.
+    /// When the certificate expires and this entry is no longer needed, in milliseconds since the Unix epoch.
     #[n(1)]
     pub over_ms: u64,
 }
 
-/// How often a member got the wrapping keys from another one.
+/// A member's recent readmissions (peer-assisted unseals), for rate limiting and replay protection.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Readmissions {
-    /// The newest start for which it did.
+    /// The member's start count at its latest readmission.
     #[n(0)]
     pub start: u64,
-    /// The key to which they were encrypted then.
+    /// The public key to which the wrapping keys were encrypted in the latest readmission.
     #[cbor(n(2), with = "minicbor::bytes")]
     pub key: [u8; 32],
-    /// When, within the last day, in milliseconds since the Unix epoch.
+    /// The times of the readmissions within the last day, in milliseconds since the Unix epoch.
     #[n(1)]
     pub at_ms: Vec<u64>,
 }
 
 impl PastWish {
-    /// Whether a leader that knew it may have written the entry at `index`.
+    /// Whether a leader that was still acting on this change could have written the entry at `index`.
     fn is_recent(&self, index: u64) -> bool {
         index <= self.until.saturating_add(limits::PAST_WISH_ENTRIES)
     }
 }
 
-/// What the cluster keeps of the secret in a join token.
+/// Hashes the secret of a join token. The cluster stores only this hash.
 pub fn token_hash(secret: &[u8; 32]) -> [u8; 32] {
     Canonical::new("conclave join token v1").bytes(secret).finish()
 }
 
 impl MembersRecord {
-    /// Whether a node with this number is awaited.
+    /// Whether this node is waiting to be added or has a join token.
     pub fn expects(&self, node_id: u32) -> bool {
         self.coming.iter().any(|member| member.node_id == node_id)
             || self.invited.iter().any(|invited| invited.node_id == node_id)
     }
 
-    /// Whether certificates with this public key are refused.
+    /// Whether certificates with this public key hash are revoked.
     pub fn is_revoked(&self, sha256: &[u8; 32]) -> bool {
         self.revoked.iter().any(|revoked| revoked.sha256 == *sha256)
     }
 
-    /// Whether nobody is known by this node number and public key any more.
+    /// Whether this node id was removed or this public key was revoked.
     pub fn refuses(&self, node_id: u32, key_sha256: &[u8; 32]) -> bool {
         self.removed.contains(&node_id) || self.is_revoked(key_sha256)
     }
 
-    /// Refuses a number that a node has had that was removed.
+    /// Refuses the id of a node that was removed.
     pub(crate) fn check_number(&self, node_id: u32) -> Result<(), Refusal> {
         match self.removed.contains(&node_id) {
             true => Err(Refusal::NodeRemoved { node_id }),
@@ -156,14 +156,14 @@ impl MembersRecord {
         }
     }
 
-    /// Those who are to come or to vote, or were until lately, as a change of the membership at this place of the log may
-    /// show.
+    /// The members that a Raft membership change at log index `index` may add or promote: those currently desired, and
+    /// those desired until recently.
     pub fn comes_by(&self, index: u64) -> impl Iterator<Item = &Member> {
         let lately = self.lately_by(index, false);
         self.coming.iter().chain(lately).filter(|it| !self.removed.contains(&it.node_id))
     }
 
-    /// Whether the members of a node may go with a change at this place of the log.
+    /// Whether a Raft membership change at log index `index` may remove the members with this node id.
     pub fn leaves_by(&self, index: u64, node_id: u32) -> bool {
         let mut wished = self.leaving.iter().chain(self.lately_by(index, true));
         self.removed.contains(&node_id) || wished.any(|it| it.node_id == node_id)
@@ -174,7 +174,7 @@ impl MembersRecord {
         lately.filter(move |it| it.leaves == leaves && it.is_recent(index)).map(|it| &it.member)
     }
 
-    /// Whatever was wished for this node is replaced, by the entry at `index`.
+    /// Moves all pending changes for this node to the recent changes, as of the entry at `index`.
     pub(crate) fn forget_wishes(&mut self, member: &Member, index: u64) {
         let is_it = |wished: &mut Member| wished.node_id == member.node_id;
         let past = |leaves| move |member| PastWish { member, leaves, until: index };
@@ -192,7 +192,7 @@ impl MembersRecord {
         self.lately = Some(lately).filter(|all| !all.is_empty());
     }
 
-    /// Wishes that a node takes part, or votes, by the entry at `index`.
+    /// Records a desired join or promotion as of the entry at `index`, replacing the node's pending changes.
     pub(crate) fn awaits(&mut self, member: Member, index: u64) -> Result<(), Refusal> {
         self.check_number(member.node_id)?;
         self.forget_wishes(&member, index);
@@ -201,15 +201,15 @@ impl MembersRecord {
         Ok(())
     }
 
-    /// Counts a readmission: one for each start, and not too many within a day. Whoever did not get the answer asks
-    /// again, for the same key.
+    /// Records a readmission (peer-assisted unseal): one per node start, and a limited number per day. A retry with the
+    /// same start count and key succeeds without being counted again.
     ///
     /// # Errors
     /// [`Refusal::NotReadmitted`].
     pub fn readmit(&mut self, asked: &ReadmitMember, now_ms: u64) -> Result<(), Refusal> {
         let ReadmitMember { member: MemberId(member), start, key, per_day, .. } = *asked;
         let is_recent = |at_ms: &u64| at_ms + limits::DAY_MS > now_ms;
-        // Of members that are gone, nothing is left after a day without one.
+        // Drop members without a readmission in the last day, so that removed members do not accumulate.
         self.readmitted.retain(|id, of| *id == member || of.at_ms.iter().any(is_recent));
         let known = self.readmitted.entry(member).or_default();
         if (known.start, known.key) == (start, key) {

@@ -1,4 +1,4 @@
-//! The records of the state: what the tables hold.
+//! The record types stored in the tables of the replicated state.
 
 mod access;
 mod instances;

@@ -1,26 +1,26 @@
-//! Named mutants: known bugs, built into debug builds on purpose and chosen by name at
-//! run time, never in a release. Each must be caught by an ordinary test.
+//! Mutants: deliberate bugs that exist only in debug builds and are enabled by name at run time. They test the test
+//! suite: an ordinary test must catch each one.
 
-/// A known bug that can be switched on.
+/// A deliberate bug that can be enabled in debug builds, to check that tests catch it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mutant {
     /// Cryptographic operations do not wait for a read barrier.
     NoReadBarrier,
     /// A request joins a barrier round that has already been sent.
     JoinSentRound,
-    /// A member confirms a leadership that it has helped to end.
+    /// A member confirms a leader although it has since voted for a newer one.
     ConfirmBlindly,
-    /// A leader gives the read index that it gave first, whatever was committed since.
+    /// A leader keeps returning its first read index and ignores later commits.
     ClaimLagsBehind,
-    /// A leader keeps its claim when it votes for another member, or when the membership changes.
+    /// A leader keeps its cached leader state after it votes for another member or the membership changes.
     ClaimNeverEnds,
-    /// A request is authorized from the view it finds on arrival, before its barrier.
+    /// A request is authorized against the state at its arrival, before its read barrier.
     AuthorizeBeforeBarrier,
-    /// The request memory forgets: a repeat has a second effect.
+    /// The idempotency table is ignored, so a retry takes effect twice.
     ForgetRequests,
-    /// Whether a request is too old is judged by the request memory of another principal.
+    /// The check for too-old requests uses another principal's idempotency records.
     ForeignFloor,
-    /// Tokens that have expired count for ever.
+    /// Expired tokens count towards their principal's token limit forever.
     DeadTokensCount,
     /// Apply does not check that the credential is still valid.
     TrustCredential,
@@ -28,99 +28,99 @@ pub enum Mutant {
     SelfGrant,
     /// A disabled key is used as if it were enabled.
     IgnoreDisabled,
-    /// The audit chain does not cover the record before.
+    /// An audit record's hash does not cover the previous record.
     UnchainedAudit,
-    /// The applied index is published before the caches are told.
+    /// The applied index is published before the caches are invalidated.
     PublishBeforeEvict,
-    /// What was read before an eviction is kept in the caches after it.
+    /// A value that was read before a cache eviction is inserted after it.
     InsertAfterEvict,
     /// The caches outlive the installation of a snapshot.
     KeepCacheOnInstall,
-    /// The log acknowledges what it has not committed yet.
+    /// The log acknowledges entries before they are synced to disk.
     AckBeforeSync,
-    /// The log takes a frame that was cut off for a whole one.
+    /// The log accepts a torn frame as complete.
     TornFrame,
-    /// The applied record is not in the transaction of the records that it speaks of.
+    /// The applied index is not written in the same transaction as the records that it covers.
     AppliedOutsideTransaction,
-    /// The log drops committed entries without asking whether the state holds them durably.
+    /// The log purges committed entries without checking that the state holds them durably.
     PurgeAhead,
-    /// Consensus waits until the state is durable before it lets entries go.
+    /// Raft blocks until the state is durable before it purges log entries.
     WaitForState,
     /// A starting member counts learners towards the majority that it waits for.
     LearnerCountsAsVoter,
-    /// A snapshot leaves the request memory out.
+    /// A snapshot omits the idempotency table.
     MemoryLostInSnapshot,
-    /// An operation of the data plane is answered before its record is written.
+    /// A data-plane operation returns its response before its audit record is written.
     AnswerBeforeJournal,
     /// No timer of a key ever runs.
     TimersSleep,
-    /// At the end of the restore window the material stays.
+    /// Key material is not erased at the end of the restore window.
     KeepMaterial,
-    /// What prevents deletion does not.
+    /// A retention does not prevent the deletion of a key.
     ForceRetention,
     /// A destroyed key can be purged before its purge floor.
     PurgeEarly,
-    /// A record that is written before the first one of its table is not seen by ranges over all.
+    /// Range scans miss a record that was inserted before the first record of its table.
     StaleFront,
-    /// What a sync that runs is writing is not read.
+    /// Reads miss the records that a running sync is writing to disk.
     BlindToSync,
-    /// When two runs of changes are merged, the older change of a key stays.
+    /// When two runs of changes are merged, the older change of a key wins.
     OlderRunWins,
     /// A sync that removes many records also removes those between them.
     RemoveBetween,
-    /// Nobody has to agree to anything.
+    /// No command requires approval.
     NobodyIsAsked,
-    /// Whoever agrees twice counts twice.
+    /// A principal that approves twice is counted twice.
     SamePrincipal,
-    /// What was agreed to is done again with each further approval.
+    /// An approved command is executed again with each further approval.
     DoneAgain,
-    /// A member that has lost its state takes one that is older than its log.
+    /// A member that lost its state accepts a snapshot older than the start of its log.
     StateOfAnyAge,
-    /// A member that has lost its log goes on as if it had never voted.
+    /// A member that lost its log continues as if it had never voted.
     ForgetsItsWord,
-    /// A member that has restarted gets the wrapping keys, and nobody puts it down.
+    /// A restarted member receives the wrapping keys without a record in the log.
     ReadmitsInSecret,
-    /// The time is what the member's own wall clock shows.
+    /// A member uses its own wall clock as cluster time.
     OwnClock,
-    /// A voter that does not show its clock is not missed.
+    /// A voter that reports no clock reading is assumed to agree with the latest reading.
     SilentClocksAgree,
-    /// The time is that of the middle clock of those that are shown.
+    /// Cluster time is the median of the reported clocks, ignoring voters that reported none.
     MiddleClock,
-    /// Wall clocks that are believed twice move the time twice.
+    /// Accepting the same clock jump twice advances cluster time twice.
     AcceptedTwice,
-    /// Readers are told what time has done to a key before the log says so.
+    /// Reads show the effect of a key's timer before the log has recorded it.
     ToldAhead,
-    /// Commands count without a proof of an unsealed member.
+    /// Commands are accepted without an unsealed member's signature.
     ProofsOptional,
-    /// A command that was proven once counts for ever.
+    /// A command signature never expires.
     OldProofsCount,
     /// A member can open a ceremony without a share.
     SharesUnsigned,
-    /// A leader may stamp any time.
+    /// Any timestamp that the leader assigns is accepted.
     AnyTimeCounts,
-    /// A leader alone says whose state is wrong.
+    /// A member trusts the leader's claim that its state has diverged, without asking a majority.
     DigestsBelieved,
-    /// A member takes any state that another one sends.
+    /// A member installs any snapshot that a peer sends, without verifying it.
     AnyStateCounts,
-    /// A sealed member takes any wrapping keys that another one hands over.
+    /// A sealed member accepts any wrapping keys that a peer sends, without verifying them.
     AnyKeysOpen,
-    /// A leader may say who the members are.
+    /// Any membership change from the leader is accepted without validation.
     AnyMembershipCounts,
-    /// A restore does not hear of purges.
+    /// A restore ignores recorded purges, so purged keys come back.
     PurgedComesBack,
-    /// A report of uses that arrives twice counts twice.
+    /// A duplicate usage report is counted twice.
     ReportsCountTwice,
-    /// It is written down that a recipient was told before it is told.
+    /// A notification is recorded as delivered before it is sent.
     NotedBeforeTold,
-    /// A rekey switches before every new share is proven.
+    /// A rekey switches to the new shares before all of them are proven.
     SwitchesEarly,
-    /// A rewrap leaves out what comes after the first page.
+    /// A rewrap skips all records after the first page of a table.
     RewrapsOnePage,
-    /// What a share has signed in a drill serves for anything.
+    /// A share's signature does not cover the intent, so a drill signature authorizes any action.
     IntentUnsigned,
     /// A recovery does not wait for its public delay.
     RecoversAtOnce,
-    /// A block of uses counts as one use.
+    /// A reserved block of key uses is counted as one use.
     BlocksCountOnce,
 }
 
@@ -188,7 +188,7 @@ impl Mutant {
         Mutant::BlocksCountOnce,
     ];
 
-    /// The name by which it is chosen.
+    /// The name by which the mutant is selected.
     pub const fn name(self) -> &'static str {
         match self {
             Mutant::NoReadBarrier => "no_read_barrier",
@@ -253,10 +253,10 @@ impl Mutant {
         }
     }
 
-    /// The mutant with this name.
+    /// Returns the mutant with this name.
     ///
     /// # Errors
-    /// There is none; the known names are listed.
+    /// The name is unknown. The error lists the valid names.
     pub fn named(name: &str) -> Result<Mutant, String> {
         Mutant::ALL.into_iter().find(|mutant| mutant.name() == name).ok_or_else(|| {
             let names: Vec<_> = Mutant::ALL.iter().map(|mutant| mutant.name()).collect();
@@ -264,7 +264,7 @@ impl Mutant {
         })
     }
 
-    /// Whether this mutant is switched on; always false in a release.
+    /// Whether this mutant is enabled; always false in release builds.
     #[inline]
     pub fn active(self) -> bool {
         #[cfg(debug_assertions)]
@@ -309,7 +309,7 @@ mod selection {
         f()
     }
 
-    /// Switches off when it goes, also when the test between has panicked.
+    /// A guard that disables the thread's mutant on drop, even if the test panics.
     struct SwitchOff;
 
     impl Drop for SwitchOff {
@@ -332,8 +332,8 @@ pub use table::{TableCell, with_flipped};
 #[cfg(debug_assertions)]
 pub(crate) use table::is_flipped;
 
-/// A mutant of each cell of the lifecycle table: what is allowed becomes refused, what is refused leads
-/// to where the key is, and a timer that does something does nothing.
+/// Mutants for each cell of the lifecycle table: an allowed action is refused, a refused action succeeds without
+/// changing the state, and a timer has no effect.
 #[cfg(debug_assertions)]
 mod table {
     use crate::lifecycle::{KeyAction, KeyState, Timer};
@@ -342,9 +342,9 @@ mod table {
     /// A cell of the lifecycle table.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub enum TableCell {
-        /// What an action does in a state.
+        /// The result of an action in a state.
         Action(KeyState, KeyAction),
-        /// What a timer does in a state.
+        /// The result of a timer in a state.
         Timer(KeyState, Timer),
     }
 
@@ -352,14 +352,14 @@ mod table {
         static FLIPPED: Cell<Option<TableCell>> = const { Cell::new(None) };
     }
 
-    /// Runs `f` with a cell flipped for this thread.
+    /// Runs `f` with the result of one lifecycle table cell inverted for this thread.
     pub fn with_flipped<T>(cell: TableCell, f: impl FnOnce() -> T) -> T {
         let _back_at_the_end = FlipBack;
         FLIPPED.set(Some(cell));
         f()
     }
 
-    /// Flips back when it goes, also when the test between has panicked.
+    /// A guard that restores the inverted table cell on drop, even if the test panics.
     struct FlipBack;
 
     impl Drop for FlipBack {

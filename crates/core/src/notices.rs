@@ -1,7 +1,7 @@
-//! Notices: who is told of which event. A recipient is told of what its owner may know, as it is when the notice goes out.
+//! Decides which recipients are notified of which events, by their owners' permissions at delivery time.
 //!
-//! Events lie in one queue. Each recipient has a place in it, so a dead one holds nobody up, and costs nothing but what it
-//! misses.
+//! All events are in one queue, in which each recipient has its own position. An unreachable recipient therefore delays
+//! no other recipient and needs no extra storage.
 
 use crate::access::{Held, Resource};
 use crate::approvals;
@@ -18,7 +18,7 @@ use crate::topic::Topic;
 use std::collections::BTreeSet;
 
 impl EventKind {
-    /// What it is about.
+    /// The subscription topic of this event.
     pub fn topic(&self) -> Topic {
         match self {
             EventKind::StateChanged { .. } => Topic::StateChanged,
@@ -40,37 +40,37 @@ impl EventKind {
     }
 }
 
-/// Somebody who is told of events.
+/// A notification recipient: a subscription, or a principal with a mail address.
 #[derive(Clone, Debug)]
 pub struct Recipient {
     /// The id of the subscription, or of the principal that has an address.
     pub id: RecipientId,
-    /// Its name, for people.
+    /// The display name of the subscription or principal.
     pub name: String,
-    /// Where they go.
+    /// The webhook or mail address that receives the notifications.
     pub to: Destination,
     topics: BTreeSet<Topic>,
     owner: PrincipalRecord,
     held: Held,
 }
 
-/// Whether somebody has a role of their own. Those that a token brings are unknown when nobody calls.
+/// Whether `owner` holds a stored role. Roles from JWT groups do not count: they are known only during a request.
 pub fn has_own_role(state: &State<'_>, owner: PrincipalId, now: Stamp) -> bool {
     let held = |it: PrincipalRecord| Held::by(state, owner, &it.groups, now.rights_ms());
     state.principal(owner).is_some_and(|it| !held(it).is_empty())
 }
 
-/// Whether a role of their own, wherever it is bound, lets somebody know of a topic.
+/// Whether a stored role of `owner`, in any scope, permits notifications on `topic`.
 pub fn may_know_of(state: &State<'_>, owner: PrincipalId, topic: Topic, now: Stamp) -> bool {
     let held = |it: PrincipalRecord| Held::by(state, owner, &it.groups, now.rights_ms());
     let Some(held) = state.principal(owner).map(held) else { return false };
-    // Who may approve something is judged when it waits.
+    // Approval topics list no action: eligibility to approve is checked for each request.
     let told_to = topic.told_to();
     told_to.is_empty() || told_to.iter().any(|action| held.scopes(*action).next().is_some())
 }
 
 impl Recipient {
-    /// All recipients at a time.
+    /// Returns all recipients, with their owners' roles as of `now`.
     pub fn all(state: &State<'_>, now: Stamp) -> Vec<Recipient> {
         let subscriptions = state.subscriptions();
         let subscribed = subscriptions.into_iter().filter_map(|it| Recipient::of(state, it, now));
@@ -83,7 +83,7 @@ impl Recipient {
         subscribed.chain(addressed).collect()
     }
 
-    /// Whoever has made a subscription, unless nobody knows them any more.
+    /// Returns the recipient for a subscription; `None` if its owner no longer exists.
     pub fn of(state: &State<'_>, record: SubscriptionRecord, now: Stamp) -> Option<Recipient> {
         let owner = state.principal(record.owner)?;
         let SubscriptionRecord { id, name, to, topics, .. } = record;
@@ -102,28 +102,28 @@ impl Recipient {
         Recipient { id, name, to, topics, owner, held }
     }
 
-    /// Whether it gets mail, and no messages to a program.
+    /// Whether the recipient is a mail address rather than a webhook.
     pub fn is_told_by_mail(&self) -> bool {
         matches!(self.to, Destination::Mail(_))
     }
 
-    /// Whose it is.
+    /// The principal that owns the recipient.
     pub fn owner(&self) -> PrincipalId {
         self.owner.id
     }
 
-    /// Whether it is a principal with an address, and no subscription.
+    /// Whether the recipient is a principal's own mail address rather than a subscription.
     pub fn is_principal(&self) -> bool {
         self.id.0 == self.owner.id.0
     }
 
-    /// Whether its owner has rights. Without them it is told of nothing, and later not of what happened meanwhile.
+    /// Whether the owner is enabled, permanent and has a role. Otherwise events are skipped and never delivered.
     pub fn has_rights(&self) -> bool {
-        // The Administrator of a recovery would go on listening after its hour.
+        // A recovery's temporary Administrator must not keep receiving notifications after it expires.
         !self.owner.disabled && self.owner.until_ms.is_none() && !self.held.is_empty()
     }
 
-    /// Whether it is told of an event.
+    /// Whether the recipient should be notified of `event`.
     pub fn is_told(&self, state: &State<'_>, event: &EventRecord, now: Stamp) -> bool {
         let topic = event.kind.topic();
         let wants = self.topics.is_empty() || self.topics.contains(&topic);
@@ -135,7 +135,7 @@ impl Recipient {
             let waiting = state.approval(approval);
             return waiting.is_some_and(|it| approvals::awaits(state, &self.owner, &it, now));
         }
-        // Where the key lay then: a look at each key for each recipient would cost more than telling them.
+        // Use the key's location at event time: a lookup per key and recipient would cost more than the delivery.
         let on = match (event.key, event.instance) {
             (Some(key), Some(instance)) => {
                 Resource::Key(instance, event.ring.unwrap_or_else(|| instance.default_ring()), key)
@@ -147,17 +147,17 @@ impl Recipient {
     }
 }
 
-/// What has changed since recipients were told of alarms.
+/// The alarms that were raised or cleared since recipients were last notified.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct AlarmNews {
-    /// New ones.
+    /// Newly raised alarms.
     pub raised: Vec<StandingAlarm>,
-    /// Those that are over.
+    /// Newly cleared alarms.
     pub over: Vec<StandingAlarm>,
 }
 
 impl ToldAlarms {
-    /// What is new if these alarms stand now. One that comes and goes is told once an hour.
+    /// Compares the active alarms with those already notified. A flapping alarm is reported at most once an hour.
     pub fn news(&self, standing: &[StandingAlarm], now_ms: u64) -> AlarmNews {
         let is_new = |alarm: &&StandingAlarm| {
             self.0.get(alarm).is_none_or(|told| told.over && told.is_old(now_ms))
@@ -183,7 +183,7 @@ impl ToldAlarms {
 }
 
 impl AlarmNews {
-    /// Whether there is nothing to tell.
+    /// Whether no alarm was raised or cleared.
     pub fn is_empty(&self) -> bool {
         self.raised.is_empty() && self.over.is_empty()
     }

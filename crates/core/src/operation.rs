@@ -1,8 +1,8 @@
-//! What callers do with keys.
+//! The operations that the data-plane audit log and the usage statistics distinguish.
 
 use minicbor::{Decode, Encode};
 
-/// What a caller asked for. The numbers are part of formats: they are only added.
+/// A data-plane operation. The numbers are part of stored formats and must never change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Operation {
@@ -12,16 +12,16 @@ pub enum Operation {
     /// Decryption under the version that a ciphertext names.
     #[n(2)]
     Decrypt = 2,
-    /// A fresh data key, plain and wrapped.
+    /// Generation of a data key, returned in plaintext and wrapped form.
     #[n(3)]
     GenerateDataKey = 3,
-    /// Random bytes.
+    /// Generation of random bytes.
     #[n(4)]
     Random = 4,
-    /// Encryption under the newest version of what an older one has encrypted.
+    /// Re-encryption of a ciphertext under the newest key version.
     #[n(5)]
     Rewrap = 5,
-    /// Material that was given out.
+    /// Export of key material.
     #[n(6)]
     ExportKey = 6,
     /// Any other call that a node refused. The reason begins with the name of the call, see
@@ -40,7 +40,7 @@ pub enum Operation {
 }
 
 impl Operation {
-    /// All that use a key, or could.
+    /// The cryptographic operations, excluding refused calls, backups and snapshots.
     pub const ALL: [Operation; 6] = [
         Operation::Encrypt,
         Operation::Decrypt,
@@ -50,13 +50,13 @@ impl Operation {
         Operation::ExportKey,
     ];
 
-    /// All that a journal can hold.
+    /// All operations that can appear in a data-plane audit log.
     pub(crate) fn recorded() -> impl Iterator<Item = Operation> {
         use Operation::{Call, ReadBackup, SendSnapshot, WriteBackup};
         Operation::ALL.into_iter().chain([Call, ReadBackup, WriteBackup, SendSnapshot])
     }
 
-    /// Its name in a record that is shown.
+    /// The operation's name in displayed audit records.
     pub const fn as_str(self) -> &'static str {
         match self {
             Operation::Encrypt => "Encrypt",

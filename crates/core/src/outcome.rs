@@ -1,4 +1,4 @@
-//! What a command came to: closed enums, the same on every replica.
+//! The outcomes of commands. They are closed enums and identical on every replica.
 
 mod ceremony;
 mod refusal;
@@ -20,27 +20,27 @@ use minicbor::{Decode, Encode};
 use std::collections::BTreeSet;
 use uuid::Uuid;
 
-/// The answer of the state machine to a command.
+/// The state machine's response to a command.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Applied {
-    /// Log index of the entry that had the effect (of the first one for a repeat).
+    /// The log index at which the command took effect; for a retry, that of the first attempt.
     #[n(0)]
     pub index: u64,
-    /// Whether this is the remembered answer of an earlier request with the same id.
+    /// Whether this is the stored response to an earlier request with the same id.
     #[n(1)]
     pub replayed: bool,
-    /// What it came to.
+    /// The effect of the command, or its refusal.
     #[n(2)]
     pub outcome: Outcome,
 }
 
-/// Done, or refused.
+/// The outcome of a command: an effect or a refusal.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Outcome {
-    /// It has happened.
+    /// The command succeeded.
     #[n(0)]
     Done(#[cbor(n(0), decode_with = "decode_effect")] Effect),
-    /// It was understood and denied; this attempt has changed nothing.
+    /// The command was understood and denied. This attempt changed nothing.
     #[n(1)]
     Refused(#[cbor(n(0), decode_with = "decode_refusal")] Refusal),
 }
@@ -48,22 +48,22 @@ pub enum Outcome {
 decoded_here!(decode_effect -> Effect);
 decoded_here!(decode_refusal -> Refusal);
 
-/// What has happened, as compactly as a repeat of the request needs it.
+/// The effect of a successful command, with just enough detail to respond to a retry.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Effect {
     /// A key was created or changed.
     #[n(0)]
     Key {
-        /// Which.
+        /// The id of the key.
         #[n(0)]
         key: KeyId,
-        /// Its state then.
+        /// The key's state after the command.
         #[n(1)]
         state: KeyState,
-        /// Its primary version then.
+        /// The key's primary version after the command.
         #[n(2)]
         primary_version: u32,
-        /// Its revision then.
+        /// The key's revision after the command.
         #[n(3)]
         revision: u64,
     },
@@ -73,10 +73,10 @@ pub enum Effect {
     /// A token was created or revoked.
     #[n(2)]
     Token {
-        /// Which.
+        /// The id of the token.
         #[n(0)]
         token: TokenId,
-        /// When it ends, in milliseconds since the Unix epoch.
+        /// When the token expires, in milliseconds since the Unix epoch.
         #[n(1)]
         expires_at_ms: Option<u64>,
     },
@@ -86,48 +86,48 @@ pub enum Effect {
     /// The seal was initialized.
     #[n(4)]
     SealInitialized {
-        /// When the first credential ends, in milliseconds since the Unix epoch.
+        /// When the first administrator's token expires, in milliseconds since the Unix epoch.
         #[n(0)]
         admin_expires_at_ms: Option<u64>,
     },
     /// A share was recorded.
     #[n(5)]
     ShareRecorded {
-        /// Its ceremony.
+        /// The ceremony that the share was recorded in.
         #[n(0)]
         ceremony: CeremonyId,
-        /// Indexes recorded so far.
+        /// The indexes of the shares recorded so far.
         #[n(1)]
         accepted: BTreeSet<u8>,
-        /// How many are needed.
+        /// The number of shares needed.
         #[n(2)]
         needed: u8,
     },
-    /// The fact of an unseal was recorded.
+    /// A completed unseal was recorded.
     #[n(6)]
     UnsealRecorded,
-    /// The seal generation was raised.
+    /// The cluster was sealed, which incremented the seal generation.
     #[n(7)]
     Sealed {
-        /// To this.
+        /// The new seal generation.
         #[n(0)]
         generation: u64,
     },
     /// A key was purged.
     #[n(8)]
     Purged {
-        /// Which.
+        /// The id of the purged key.
         #[n(0)]
         key: KeyId,
     },
-    /// What was due by time alone was done.
+    /// A tick or another housekeeping command ran.
     #[n(9)]
     Ticked {
-        /// The timers of so many keys have run.
+        /// The number of keys whose timers ran.
         #[n(0)]
         keys: u32,
-        /// So many tokens have ended or were removed, and principals had old requests forgotten, counted
-        /// together.
+        /// The total number of other items processed, such as expired tokens and principals whose old idempotency
+        /// records were evicted.
         #[n(1)]
         lapsed: u32,
     },
@@ -137,136 +137,136 @@ pub enum Effect {
     /// A key ring was created or deleted.
     #[n(11)]
     Ring {
-        /// Where.
+        /// The instance of the key ring.
         #[n(0)]
         instance: InstanceId,
-        /// Which.
+        /// The id of the key ring.
         #[n(1)]
         ring: RingId,
     },
     /// The deletion floor of the cluster was set.
     #[n(12)]
     DeletionFloor {
-        /// To this, in milliseconds.
+        /// The new deletion floor, in milliseconds.
         #[n(0)]
         floor_ms: u64,
     },
-    /// Others must agree first.
+    /// The command needs approvals and has not executed yet.
     #[n(14)]
     Waits {
-        /// It waits as this.
+        /// The id of the approval request.
         #[n(0)]
         approval: ApprovalId,
     },
-    /// Somebody has decided on a request for approvals.
+    /// An approval request was approved, rejected or withdrawn.
     #[n(15)]
     Approval {
-        /// On which.
+        /// The id of the approval request.
         #[n(0)]
         approval: ApprovalId,
-        /// Whether all have agreed now.
+        /// Whether the request has reached its quorum.
         #[n(1)]
         complete: bool,
     },
-    /// Who must agree to what has changed.
+    /// An approval policy or its accepted approvers changed.
     #[n(16)]
     ApprovalPolicy {
-        /// Here.
+        /// The scope of the policy.
         #[n(0)]
         scope: Scope,
     },
     /// An issuer of JWTs was added or removed.
     #[n(17)]
     Issuer,
-    /// A key may be used once: nobody else has to agree, or all have.
+    /// The caller may use a key once, because no approval is needed or the use was approved.
     #[n(18)]
     MayUse {
-        /// Which.
+        /// The key that may be used.
         #[n(0)]
         key: KeyId,
-        /// For this.
+        /// The permitted action.
         #[n(1)]
         action: Action,
     },
-    /// A node is to take part, or does so now.
+    /// A membership change was requested or completed.
     #[n(19)]
     Member {
-        /// Which.
+        /// The node that the change concerns.
         #[n(0)]
         node_id: u32,
     },
-    /// A member is to lead, or does so now.
+    /// A requested leadership transfer has ended.
     #[n(20)]
     Leader {
-        /// Its member id.
+        /// The member id of the transfer's target.
         #[n(0)]
         member: u64,
     },
-    /// A certificate is refused from now on.
+    /// A certificate was revoked.
     #[n(21)]
     Certificate,
-    /// A member may get the wrapping keys from another one.
+    /// A restarted member may receive the wrapping keys from a peer.
     #[n(22)]
     Readmitted {
-        /// Which.
+        /// The restarted member.
         #[n(0)]
         member: MemberId,
     },
-    /// Cluster time follows the wall clocks.
+    /// Cluster time follows the wall clocks again after a clock jump.
     #[n(23)]
     Time {
-        /// From here on, in milliseconds since the Unix epoch.
+        /// The new cluster time, in milliseconds since the Unix epoch.
         #[n(0)]
         at_ms: u64,
     },
-    /// Parameters for imports were made or taken.
+    /// Key import parameters were created or retrieved.
     #[n(24)]
     ImportParams {
-        /// Where.
+        /// The instance that owns the parameters.
         #[n(0)]
         instance: InstanceId,
-        /// Which.
+        /// The id of the parameters.
         #[n(1)]
         id: ImportId,
     },
-    /// It was said how often nodes make backups.
+    /// The backup schedule was set or removed.
     #[n(25)]
     BackupsScheduled,
     /// A subscription was made or removed.
     #[n(26)]
     Subscription(#[n(0)] RecipientId),
-    /// A custodian has shown that a share is there.
+    /// A custodian proved possession of a share.
     #[n(27)]
     ShareProven {
-        /// When, in milliseconds since the Unix epoch.
+        /// The time of the proof, in milliseconds since the Unix epoch.
         #[n(0)]
         at_ms: u64,
     },
-    /// A renewal or a recovery has begun, moved on or ended.
+    /// A rekey, wrapping-key rotation or custodian recovery started, advanced or ended.
     #[n(28)]
     Ceremony(#[n(0)] CeremonyId),
-    /// The node that has asked may encrypt.
+    /// The proposing node has reserved a block of encryptions under a key's usage limit.
     #[n(29)]
     UsesReserved {
-        /// So often.
+        /// The number of encryptions reserved.
         #[n(0)]
         uses: u64,
     },
-    /// The timers that a restore held run again.
+    /// The deletion timers that a restore paused are running again.
     #[n(30)]
     RestoreConfirmed,
     /// The feature level of the cluster was raised.
     #[n(13)]
     FeatureLevel {
-        /// To this.
+        /// The new feature level.
         #[n(0)]
         level: u32,
     },
 }
 
 impl Outcome {
-    /// Whether this is the outcome of the request, however often it was sent, and not only of the attempt
-    /// that was answered. See [`Refusal::speaks_for_earlier_attempts`].
+    /// Whether this outcome holds for all attempts with the same request id, not only for this attempt. See
+    /// [`Refusal::speaks_for_earlier_attempts`].
     pub fn speaks_for_earlier_attempts(&self) -> bool {
         match self {
             Outcome::Done(_) => true,

@@ -1,4 +1,4 @@
-//! What commands on principals and tokens share, and the end of tokens.
+//! Helpers shared by the commands on principals and tokens, and token expiry.
 
 use crate::ids::{PrincipalId, TokenId};
 use crate::limits;
@@ -13,7 +13,7 @@ pub(crate) fn find(state: &StateMut<'_>, id: PrincipalId) -> Result<PrincipalRec
     state.read().principal(id).ok_or(Refusal::NotFound { what: ObjectKind::Principal })
 }
 
-/// Ends tokens whose time is over and removes those that ended long ago: a bounded number. Gives how many.
+/// Marks expired tokens and deletes long-expired ones, up to a bound. Returns how many were processed.
 pub(crate) fn end_tokens(step: &mut Step<'_, '_>) -> u32 {
     if Mutant::DeadTokensCount.active() {
         return 0;
@@ -31,7 +31,7 @@ pub(crate) fn end_tokens(step: &mut Step<'_, '_>) -> u32 {
     ended
 }
 
-/// A token is over: from now on it does not count among those of its principal.
+/// Marks a token as expired or revoked, so that it no longer counts towards its principal's token limit.
 pub(crate) fn end(state: &mut StateMut<'_>, mut token: TokenRecord, at_ms: u64) {
     if token.over_ms.is_none() {
         token.over_ms = Some(at_ms);
@@ -43,7 +43,7 @@ pub(crate) fn end(state: &mut StateMut<'_>, mut token: TokenRecord, at_ms: u64) 
     state.put_token(&token);
 }
 
-/// Takes the credential with this id from its owner, whom the caller then writes.
+/// Removes the credential with this id from `owner`. The caller must then store `owner`.
 pub(crate) fn remove_credential(state: &mut StateMut<'_>, owner: &mut PrincipalRecord, id: &str) {
     owner.certificate.take_if(|uri| uri == id);
     if let Some(added) = &mut owner.credentials {

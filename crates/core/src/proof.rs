@@ -1,9 +1,9 @@
-//! Proof that an unsealed member stands behind a command: without it, whoever has the disk or the certificate of a member
-//! could command in anybody's name.
+//! Command signatures, which prove that an unsealed member proposed a command. Without them, anyone with a member's
+//! disk or certificate could submit commands in any principal's name.
 //!
-//! All unsealed members have the command key; its public half lies in the state, so every member can check, sealed or
-//! not. One signature serves all proposals that a member gives at the same time: it is over the root of a hash tree, and
-//! each proposal carries its way to the root.
+//! All unsealed members hold the private command key. The public key is in the state, so sealed members can verify too.
+//! One signature covers a batch of proposals: it signs the root of a Merkle tree, and each proposal carries its path to
+//! the root.
 
 use crate::canonical::Canonical;
 use crate::codec::{self, Stored};
@@ -19,47 +19,47 @@ use aws_lc_rs::signature::{ED25519, UnparsedPublicKey};
 use minicbor::{Decode, Encode};
 use std::cell::RefCell;
 
-/// The key that proves commands, as the state has it.
+/// The key pair that signs commands, as stored in the replicated state.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct CommandKey {
-    /// Ed25519.
+    /// The Ed25519 public key.
     #[cbor(n(0), with = "minicbor::bytes")]
     pub public: [u8; 32],
-    /// The private half, wrapped by each wrapping key, ascending by generation. A wrapping key that opens its copy is
-    /// one of the cluster's.
+    /// The private key, wrapped by each wrapping key in ascending order of generation. Unwrapping a copy also proves
+    /// that a wrapping key belongs to this cluster.
     #[n(1)]
     pub wrapped: Vec<WrappedMaterial>,
 }
 
 impl CommandKey {
-    /// Whether an unsealed member has signed this.
+    /// Whether `signature` over `message` was made with this key, and thus by an unsealed member.
     pub fn has_signed(&self, message: &[u8], signature: &[u8; 64]) -> bool {
         is_signed(&self.public, message, signature)
     }
 }
 
-/// What a proposal carries.
+/// A proposal's command signature, with the Merkle path from the proposal to the signed root.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Proof {
-    /// Cluster time when it was made, on the clock that no development clock rate speeds up.
+    /// When the batch was signed, in unscaled cluster time (unaffected by the development clock rate).
     #[n(0)]
     pub at_ms: u64,
-    /// Place of the proposal among those that were signed together …
+    /// The index of the proposal in the signed batch.
     #[n(1)]
     pub place: u32,
-    /// … which were so many.
+    /// The number of proposals in the signed batch.
     #[n(2)]
     pub of: u32,
-    /// The other halves on the way to the root.
+    /// The sibling hashes on the path to the Merkle root.
     #[cbor(n(3), with = "crate::codec::hashes")]
     pub path: Vec<[u8; 32]>,
-    /// Under [`message`].
+    /// The command key's signature over [`message`].
     #[cbor(n(4), with = "minicbor::bytes")]
     pub signature: [u8; 64],
 }
 
 impl Proof {
-    /// The root, if this leaf lies at its place.
+    /// Computes the Merkle root from `leaf` and the path; `None` if the path does not fit the leaf's position.
     fn root(&self, leaf: [u8; 32]) -> Option<[u8; 32]> {
         let (mut hash, mut place, mut of) = (leaf, self.place, self.of);
         let mut path = self.path.iter();
@@ -74,7 +74,7 @@ impl Proof {
     }
 }
 
-/// Stands for all of a proposal but its proof.
+/// Hashes all fields of a proposal except its signature.
 pub fn digest(proposal: &Proposal) -> [u8; 32] {
     let Proposal { caller, request, request_digest, seen_index, command, proof: _, source, reason } =
         proposal;
@@ -94,7 +94,7 @@ pub fn digest(proposal: &Proposal) -> [u8; 32] {
     form.finish()
 }
 
-/// The root over these digests, and the way of each to it.
+/// Builds a Merkle tree over `digests`. Returns the root and each digest's path to it.
 pub fn tree(digests: &[[u8; 32]]) -> ([u8; 32], Vec<Vec<[u8; 32]>>) {
     let mut paths = vec![Vec::new(); digests.len()];
     let mut row = digests.to_vec();
@@ -114,7 +114,7 @@ fn pair(left: [u8; 32], right: [u8; 32]) -> [u8; 32] {
     Canonical::new("conclave pair v1").bytes(&left).bytes(&right).finish()
 }
 
-/// What is signed: a hash, with words in front that no other protocol signs.
+/// The bytes to sign for a batch: a domain separation prefix and a hash of the time, root and lineage.
 pub fn message(lineage: Option<&[u8; 16]>, at_ms: u64, root: &[u8; 32]) -> Vec<u8> {
     let mut form = Canonical::new("conclave commands v1");
     form.number(at_ms).bytes(root);
@@ -125,20 +125,20 @@ pub fn message(lineage: Option<&[u8; 16]>, at_ms: u64, root: &[u8; 32]) -> Vec<u
 }
 
 impl Proposal {
-    /// Whether it takes an unsealed member to give it, once there is a command key.
+    /// Whether the proposal must be signed by an unsealed member, once the cluster has a command key.
     pub fn needs_proof(&self) -> bool {
         let is_of_a_principal = matches!(self.caller, Caller::Principal { .. });
         match self.command.rules().about().given_by {
             GivenBy::Principal(_) | GivenBy::AnyPrincipal => true,
-            // Time passes for a sealed cluster, too.
+            // Ticks need no signature, because timers must also run in a sealed cluster.
             GivenBy::Cluster => is_of_a_principal || !matches!(self.command, Command::Tick(_)),
-            // Shares prove these.
+            // Custodian commands are signed by shares instead.
             GivenBy::Custodian => is_of_a_principal,
         }
     }
 }
 
-/// Checks what a proposal carries.
+/// Verifies a proposal's command signature, and that it has one if required.
 pub(crate) fn check(step: &Step<'_, '_>, proposal: &Proposal) -> Result<(), Refusal> {
     let Some(key) = step.machine.command_key else { return Ok(()) };
     let is_free = || !proposal.needs_proof() || Mutant::ProofsOptional.active();
@@ -153,12 +153,12 @@ pub(crate) fn check(step: &Step<'_, '_>, proposal: &Proposal) -> Result<(), Refu
     ) {
         return Err(Refusal::NotProven);
     }
-    // Whoever holds a command back, or gives it again when the request memory has forgotten it, has no use of it.
+    // Signatures expire, so a command cannot be delayed, or replayed after its idempotency record is evicted.
     let is_old = step.time.unscaled_ms > proof.at_ms.saturating_add(limits::PROOF_MS);
     if is_old && !Mutant::OldProofsCount.active() { Err(Refusal::NotProven) } else { Ok(()) }
 }
 
-/// Whether this key has signed. Proposals that were signed together mostly follow each other, and are checked once.
+/// Verifies a signature. Caches the last valid one, since consecutive proposals often share a batch signature.
 fn is_signed(key: &[u8; 32], message: &[u8], signature: &[u8; 64]) -> bool {
     thread_local! {
         static LAST: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };

@@ -1,8 +1,8 @@
-//! The view that the state machine has of its state: named tables of byte records.
+//! The state machine's storage interface: named tables of byte records.
 //!
-//! `core` never learns where records live. `storage` implements these traits over a redb write
-//! transaction, tests over a `BTreeMap`. None of the methods can fail: a backend that cannot read or
-//! write ends the process (invariant 5), because a replica that guesses is worse than one that is gone.
+//! `core` does not know where records are stored. `storage` implements these traits over a redb write transaction,
+//! tests over a `BTreeMap`. The methods cannot fail: a backend that cannot read or write terminates the process
+//! (invariant 5), because a diverging replica is worse than a stopped one.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -24,15 +24,15 @@ pub enum Table {
     Principals = 4,
     /// Principal name (UTF-8) -> principal id.
     PrincipalNames = 5,
-    /// Id of a credential that is no token (UTF-8) -> principal id.
+    /// Id of a credential other than a token (UTF-8) -> principal id.
     CertificateNames = 6,
     /// Token id (16 bytes) -> token record (hash, expiry; never the token).
     Tokens = 7,
     /// Subject, scope and role -> role binding record.
     Bindings = 8,
-    /// Principal id (16 bytes), request id (16 bytes) -> remembered request.
+    /// Principal id (16 bytes), request id (16 bytes) -> idempotency record.
     Requests = 9,
-    /// Principal id (16 bytes), log index (u64 big endian) -> request id, to forget the oldest first.
+    /// Principal id (16 bytes), log index (u64 big endian) -> request id, to evict the oldest first.
     RequestOrder = 10,
     /// Audit sequence number (u64 big endian) -> audit record.
     Audit = 11,
@@ -62,36 +62,36 @@ pub enum Table {
     Rotations = 23,
     /// Event number (u64 big endian) -> event record.
     Events = 24,
-    /// Principal id (16 bytes) -> how far back its requests are remembered.
+    /// Principal id (16 bytes) -> the count and age of the principal's idempotency records.
     Memories = 25,
-    /// Instant in ms (u64 big endian), principal id (16 bytes) -> nothing: when requests are too old.
+    /// Time in ms (u64 big endian), principal id (16 bytes) -> nothing: when idempotency records expire.
     MemoryEnds = 26,
-    /// Instant in ms (u64 big endian), token id (16 bytes) -> nothing: when a token ends, then goes.
+    /// Time in ms (u64 big endian), token id (16 bytes) -> nothing: when a token expires or is deleted.
     TokenEnds = 27,
-    /// Approval id (16 bytes) -> request for approvals.
+    /// Approval id (16 bytes) -> approval request.
     Approvals = 28,
-    /// Principal id (16 bytes), approval id (16 bytes) -> nothing: what somebody has asked for.
+    /// Principal id (16 bytes), approval id (16 bytes) -> nothing: approval requests by requester.
     ApprovalsOf = 29,
-    /// Instant in ms (u64 big endian), approval id (16 bytes) -> nothing: when a request lapses, then goes.
+    /// Time in ms (u64 big endian), approval id (16 bytes) -> nothing: when a request expires or is deleted.
     ApprovalEnds = 30,
     /// Name of an issuer (UTF-8) -> issuer record.
     Issuers = 31,
-    /// Instance id (16 bytes), id (16 bytes) -> parameters for imports.
+    /// Instance id (16 bytes), import id (16 bytes) -> key import parameters.
     ImportParams = 32,
     /// Key id (16 bytes), day and version (u32 big endian each) -> how the version was used on that day.
     Usage = 33,
-    /// Key id (16 bytes) -> when it was used last, and the data keys that it gave out.
+    /// Key id (16 bytes) -> the time of the key's last use, and counts of the data keys that it generated.
     LastUses = 34,
-    /// Instant in ms (u64 big endian), key id (16 bytes) -> nothing: when people are told that a key expires.
+    /// Time in ms (u64 big endian), key id (16 bytes) -> nothing: when a key's expiry warning is due.
     Warnings = 35,
     /// Name of a subscription (UTF-8), and if that key was taken a zero byte and its id -> subscription record.
     Subscriptions = 36,
-    /// Recipient id (16 bytes) -> how far it has been told of events.
+    /// Recipient id (16 bytes) -> the recipient's position in the event queue.
     Deliveries = 37,
     /// Instance id (16 bytes), class of the policy (4), log index at which it was set (u64 big endian), key id
     /// (16 bytes) -> the key's approval policy.
     KeyPolicies = 38,
-    /// Instance or key id (16 bytes), principal id (16 bytes) -> what approvers have accepted of the principal.
+    /// Instance or key id (16 bytes), principal id (16 bytes) -> the principal's accepted entitlements.
     Accepted = 39,
     /// Id of an instance, key ring or key (16 bytes), then the key of a role binding on it -> the binding's instance and
     /// grant. Instance id alone -> the number of role bindings in the instance.
@@ -153,7 +153,7 @@ impl Table {
         Table::ALL.get(usize::from(number)).copied()
     }
 
-    /// The number that stands for the table in digests and snapshots.
+    /// The number that identifies the table in digests and snapshots.
     pub const fn number(self) -> u8 {
         self as u8
     }
@@ -230,7 +230,7 @@ pub trait Records: RecordsRead {
     /// Stores `value` under `key`, replacing what was there.
     fn put(&mut self, table: Table, key: &[u8], value: Vec<u8>);
 
-    /// Stores `value` under `key`, where there is nothing, as the caller knows without looking.
+    /// Stores `value` under `key`, which the caller guarantees to be absent, so no lookup is needed.
     fn insert(&mut self, table: Table, key: &[u8], value: Vec<u8>) {
         self.put(table, key, value);
     }

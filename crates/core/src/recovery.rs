@@ -1,4 +1,4 @@
-//! What custodians do in a recovery of authority. Each function changes the seal; its caller writes that.
+//! Custodian recovery of an Administrator or of missing approvals. Callers must store the modified seal record.
 
 use crate::approvals::{ApprovalRecord, ApprovalState};
 use crate::features;
@@ -10,7 +10,7 @@ use crate::seal;
 use crate::step::Step;
 use std::collections::BTreeSet;
 
-/// A share starts a recovery. Each share has a place of its own for that, so one custodian cannot keep the others out.
+/// Starts a recovery signed by share `index`. Each share can start one, so no custodian can block the others.
 pub(crate) fn start(
     step: &mut Step<'_, '_>,
     seal: &mut SealRecord,
@@ -39,7 +39,7 @@ pub(crate) fn start(
     sign(step, seal, goal.id(), index)
 }
 
-/// A share signs for a recovery. The one that meets the threshold begins the public delay.
+/// Adds a share's vote for a recovery. Reaching the threshold starts the public delay.
 pub(crate) fn sign(
     step: &mut Step<'_, '_>,
     seal: &mut SealRecord,
@@ -75,7 +75,7 @@ pub(crate) fn sign(
     Ok(())
 }
 
-/// A share signs against a recovery. The one that meets the threshold stops it.
+/// Adds a share's vote against a recovery. Reaching the threshold stops the recovery.
 pub(crate) fn object(
     step: &mut Step<'_, '_>,
     seal: &mut SealRecord,
@@ -89,7 +89,7 @@ pub(crate) fn object(
     Ok(())
 }
 
-/// Ends recoveries. Whoever was told that one has begun is told that it is over.
+/// Stops the recoveries that match `which`, and raises an event if the start of one had been announced.
 pub(crate) fn stop(
     step: &mut Step<'_, '_>,
     seal: &mut SealRecord,
@@ -110,7 +110,7 @@ pub(crate) fn stop(
     }
 }
 
-/// Keeps a request from expiring for so long from now on, so that its policy's lifetime cannot prevent a recovery.
+/// Keeps an approval request open for `held_ms` from now, so that its expiry cannot prevent a recovery.
 pub(crate) fn hold(step: &mut Step<'_, '_>, mut request: ApprovalRecord, held_ms: u64) {
     if holds_requests(step) {
         request.held_until_ms = Some(step.time.approvals_ms().saturating_add(held_ms));
@@ -133,7 +133,7 @@ pub(crate) fn find(
     found.ok_or(CeremonyProblem::NotRunning.into())
 }
 
-/// A request that still waits for approvals.
+/// Looks up an approval request that is still waiting for approvals.
 pub(crate) fn open_request(step: &Step<'_, '_>, id: ApprovalId) -> Result<ApprovalRecord, Refusal> {
     let state = step.read();
     let request = state.approval(id).ok_or(Refusal::NotFound { what: ObjectKind::Approval })?;

@@ -1,4 +1,4 @@
-//! What the commands of a renewal share. The stages are in [`Stage`].
+//! Helpers shared by the commands of a renewal (rekey or wrapping-key rotation). [`Stage`] lists the stages.
 
 use crate::audit::{self, NewRecord};
 use crate::facts::Facts;
@@ -9,10 +9,10 @@ use crate::recovery;
 use crate::step::Step;
 
 impl SealRecord {
-    /// The renewal with this id, while it waits for custodians.
+    /// Returns the renewal with this id if it is still waiting for custodians.
     ///
     /// # Errors
-    /// It is over, or the custodians are done.
+    /// The renewal is not running, or the custodians have finished their part.
     pub fn open_renewal(&self, id: CeremonyId, now_ms: u64) -> Result<&Renewal, Refusal> {
         match self.renewal_at(now_ms).filter(|renewal| renewal.id == id) {
             Some(renewal) if renewal.waits_for_custodians() => Ok(renewal),
@@ -29,13 +29,13 @@ impl SealRecord {
         }
     }
 
-    /// There is no renewal any more, and the collector forgets the shares that were given for it.
+    /// Clears the renewal and its ceremony, so that the collector discards the shares submitted for it.
     pub(crate) fn end_renewal(&mut self) {
         self.renewal = None;
         self.ceremony.take_if(|ceremony| ceremony.renewal.is_some());
     }
 
-    /// The renewal makes progress.
+    /// Moves the renewal to `stage` and records the time of this progress.
     pub(crate) fn enter(&mut self, stage: Stage, now_ms: u64) {
         if let Some(renewal) = &mut self.renewal {
             (renewal.stage, renewal.moved_ms) = (stage, now_ms);
@@ -43,7 +43,7 @@ impl SealRecord {
     }
 }
 
-/// The new shares of a rekey take the place of the old ones. It is one change of one record: a crash leaves either set.
+/// Replaces the old shares with the rekey's new ones. One record changes, so a crash leaves exactly one set valid.
 pub(crate) fn switch(step: &mut Step<'_, '_>, seal: &mut SealRecord) -> Result<(), Refusal> {
     let Some(Renewal { shares: Some(plan), stage: Stage::Proving { epoch, key, proven }, .. }) =
         seal.renewal.clone()
@@ -60,7 +60,7 @@ pub(crate) fn switch(step: &mut Step<'_, '_>, seal: &mut SealRecord) -> Result<(
     seal.last_proven_ms =
         (1..=plan.shares).map(|at| proven.contains(&at).then_some(now_ms)).collect();
     seal.drills = Some(Drills::since(now_ms));
-    // What old shares have begun ends with them.
+    // Abort the ceremonies and recoveries that the old shares started.
     seal.ceremony = None;
     recovery::stop(step, seal, |_| true);
     seal.enter(Stage::Distributing(key), now_ms);

@@ -1,5 +1,5 @@
-//! The seam between the API and replication: what the one asks of the other. The two crates do not
-//! know each other; `server` hands an implementation over.
+//! The traits that connect the API layer and the Raft layer. The two crates do not depend on each other; `server` wires
+//! them together.
 
 use crate::alarms::{Alarm, AlarmKind};
 use crate::audit::AuditFiles;
@@ -20,21 +20,21 @@ pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// This node as the API sees it: a replica of the state machine.
 pub trait Replica: Send + Sync + 'static {
-    /// Hands a proposal to the leader (this node or another) and waits for its answer.
+    /// Sends a proposal to the leader (this node or another) and waits for the result.
     fn propose(
         &self,
         proposal: Proposal,
         timeout: Duration,
     ) -> BoxFuture<'_, Result<Applied, ProposeError>>;
 
-    /// A linearizable read point: when it returns, this node has applied at least
-    /// [`Barrier::index`], which covers everything that was acknowledged before the call.
+    /// Performs a linearizable read barrier. On return, this node has applied at least [`Barrier::index`], which covers
+    /// everything that was acknowledged before the call.
     ///
-    /// The round is sent from the runtime of the caller, which needs timers and the network.
+    /// The leadership check runs on the caller's runtime, which must have timers and networking enabled.
     fn read_barrier(&self, timeout: Duration) -> BoxFuture<'_, Result<Barrier, Unavailable>>;
 
-    /// Cluster time as far as this node knows it without asking: what was judged by it is judged again by the time of a
-    /// barrier, or of an entry.
+    /// This node's local estimate of cluster time. Decisions based on it must be checked again with the time of a read
+    /// barrier or log entry.
     fn time(&self) -> Stamp;
 
     /// The newest applied state. Short-lived: drop it within the request.
@@ -43,30 +43,30 @@ pub trait Replica: Send + Sync + 'static {
     /// The members of the cluster as this node knows them, ascending by node id; itself included.
     fn members(&self) -> Vec<Member>;
 
-    /// Those that want to take part as this node, and that the membership does not know: normally one.
+    /// The nodes that have asked to join with this node id and are not members yet; normally one.
     fn applicants(&self, node_id: u32) -> Vec<Member>;
 
     /// This node's own member id.
     fn member_id(&self) -> MemberId;
 
-    /// What this node says of itself. With `at_index`: the digest of the state after exactly that
-    /// index, waiting for it at most `timeout`.
+    /// Returns this node's status report. With `at_index`, the report has the state digest at exactly that index,
+    /// waiting at most `timeout` for it.
     fn report(&self, at_index: Option<u64>, timeout: Duration) -> BoxFuture<'_, NodeReport>;
 
-    /// What each member says of itself (this node included), asked in parallel.
+    /// Collects the status reports of all members, including this node, in parallel.
     fn report_all(
         &self,
         at_index: Option<u64>,
         timeout: Duration,
     ) -> BoxFuture<'_, Vec<(Member, Result<NodeReport, Unavailable>)>>;
 
-    /// Copies the newest state, beside all other work. A replica that lives in memory has no files to copy to.
+    /// Writes a snapshot of the newest state without blocking other work. In-memory replicas do not support this.
     fn copy_state(&self) -> BoxFuture<'_, std::io::Result<Arc<dyn StateCopy>>> {
         Box::pin(async { Err(std::io::ErrorKind::Unsupported.into()) })
     }
 
-    /// Entries of the log that this node has applied after `index`, in order and without a gap: as many as fit into
-    /// `max_bytes`, but at least one if there is one. `None`: it does not have the next one any more.
+    /// Returns consecutive applied log entries after `index`: as many as fit into `max_bytes`, but at least one if any
+    /// exists. Returns `None` if the next entry is no longer in the log.
     fn entries_after(
         &self,
         _index: u64,
@@ -75,7 +75,7 @@ pub trait Replica: Send + Sync + 'static {
         Box::pin(async { None })
     }
 
-    /// Sends a message of the seal protocol to another member; its [`PeerSeal`] answers.
+    /// Sends a seal protocol message to another member, and returns the response of its [`PeerSeal`].
     fn send_seal_message(
         &self,
         to: MemberId,
@@ -84,24 +84,24 @@ pub trait Replica: Send + Sync + 'static {
     ) -> BoxFuture<'_, Result<Vec<u8>, Unavailable>>;
 }
 
-/// An entry of the log as it stands there, with its index.
+/// A log index and the encoded entry at that index.
 pub type LogBytes = (u64, Arc<[u8]>);
 
-/// A copy of one applied state in the form of a snapshot, in a file that goes with it.
+/// A snapshot of one applied state, in a temporary file that is deleted on drop.
 pub trait StateCopy: Send + Sync {
-    /// Index of the last entry in it.
+    /// The index of the last log entry in the snapshot.
     fn index(&self) -> u64;
 
-    /// Its length in bytes.
+    /// The size of the snapshot in bytes.
     fn length(&self) -> u64;
 
-    /// What it vouches for itself with.
+    /// The integrity digest of the snapshot.
     fn digest(&self) -> [u8; 32];
 
-    /// At most `max` bytes from `offset`, from the disk.
+    /// Reads at most `max` bytes of the snapshot, starting at `offset`.
     ///
     /// # Errors
-    /// Whatever the disk answers.
+    /// Reading the file fails.
     fn read(&self, offset: u64, max: usize) -> std::io::Result<Vec<u8>>;
 }
 
@@ -111,42 +111,41 @@ pub trait StateRead: RecordsRead + Send + Sync {
     fn applied_index(&self) -> u64;
 }
 
-/// What replication tells the caches above it. Called by the applier, in log order, **before** the
-/// applied index is published to read barriers.
+/// Notifies caches of state changes. The applier calls it in log order, **before** it publishes the applied index to
+/// read barriers.
 pub trait Observer: Send + Sync + 'static {
     /// Entries up to `index` were applied; `records` is the state after them.
     fn applied(&self, records: &dyn RecordsRead, index: u64, touched: &[Touched]);
 
-    /// A snapshot replaced the state; everything cached is worthless. Also called once at start.
+    /// A snapshot replaced the state, so all cached data is stale. Also called once at startup.
     fn installed(&self, records: &dyn RecordsRead, index: u64);
 
-    /// All that was applied is on the disk, and nothing more comes for the moment.
+    /// The applier is idle: all applied entries are on disk and none are pending.
     fn rests(&self) {}
 }
 
-/// The node's side of the seal protocol: answers messages of other members.
+/// The node's seal logic as the Raft layer uses it: handles peers' seal messages and signs proposals.
 pub trait PeerSeal: Send + Sync + 'static {
-    /// Answers a message of a member whose certificate was checked.
+    /// Handles a seal protocol message from a member whose certificate was verified.
     fn answer(&self, from: Started, message: Vec<u8>) -> BoxFuture<'_, Vec<u8>>;
 
-    /// Whether this node can use keys now.
+    /// Whether this node is sealed and therefore cannot use keys.
     fn is_sealed(&self) -> bool;
 
-    /// Adds the proof that an unsealed member stands behind a proposal, where the cluster asks for one; `None`: this one
-    /// is sealed.
+    /// Adds a command signature to a proposal if the cluster requires one. Returns `None` if this node is sealed.
     fn prove(&self, proposal: Proposal) -> BoxFuture<'_, Option<Proposal>>;
 
-    /// Whether nobody is known any more by a certificate with this public key (its SHA-256), or as this node. Asked for
-    /// each message.
+    /// Whether this node id was removed or the public key with this SHA-256 hash was revoked. Called for every peer
+    /// message.
     fn refuses(&self, node_id: u32, key: &[u8; 32]) -> bool;
 }
 
-/// A member, and how often its data directory was started.
+/// One incarnation of a member: its id and how often it has started on its data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Started {
-    /// Its member id.
+    /// The member id.
     pub member: MemberId,
-    /// Counted from 1, this time included.
+    /// The start count, including the current start; 1 for the first.
     pub start: u64,
 }
 
@@ -156,46 +155,46 @@ pub struct Barrier {
     /// This node has applied at least this log index.
     #[n(0)]
     pub index: u64,
-    /// The leader's time when it gave the read index.
+    /// The leader's time when it issued the read index.
     #[n(1)]
     pub time: Stamp,
 }
 
-/// Whether a node leads or follows.
+/// A node's Raft role.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
 pub enum NodeRole {
-    /// It leads.
+    /// The node is the leader.
     #[n(0)]
     Leader,
-    /// It follows.
+    /// The node is a follower.
     #[n(1)]
     Follower,
-    /// It asks for votes, or waits for enough members to take part.
+    /// The node is requesting votes, or waiting for enough members to join.
     #[default]
     #[n(2)]
     Candidate,
-    /// It replicates without a vote.
+    /// The node replicates the log but does not vote.
     #[n(3)]
     Learner,
 }
 
-/// What a node says of itself.
+/// A node's report of its own status.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct NodeReport {
-    /// The cluster it belongs to; `None`: none yet.
+    /// The id of the node's cluster; `None` if it has not joined one yet.
     #[cbor(n(0), with = "crate::codec::optional_uuid")]
     pub cluster_id: Option<uuid::Uuid>,
-    /// Whether it leads or follows.
+    /// The node's Raft role.
     #[n(1)]
     pub role: NodeRole,
-    /// The leader it knows of: its node id.
+    /// The node id of the leader, if known.
     #[n(2)]
     pub leader: Option<u32>,
-    /// Its term.
+    /// The node's current Raft term.
     #[n(3)]
     pub term: u64,
-    /// Whether it can use keys.
+    /// Whether the node is sealed and therefore cannot use keys.
     #[n(4)]
     pub sealed: bool,
     /// Version of the software.
@@ -207,83 +206,83 @@ pub struct NodeReport {
     /// Highest index known to be committed.
     #[n(7)]
     pub commit_index: u64,
-    /// Index of the last applied entry, or the index that was asked for.
+    /// The index of the last applied entry, or the requested index.
     #[n(8)]
     pub applied_index: u64,
-    /// Hex digest of the state after exactly `applied_index`; `None`: not kept any more, or not
-    /// reached in time.
+    /// The state digest at exactly `applied_index`, in hex; `None` if it is no longer kept or the index was not reached
+    /// in time.
     #[n(9)]
     pub state_digest: Option<String>,
-    /// Its wall clock, in milliseconds since the Unix epoch.
+    /// The node's wall clock, in milliseconds since the Unix epoch.
     #[n(10)]
     pub wall_ms: u64,
-    /// What is wrong with it.
+    /// The node's active alarms.
     #[n(11)]
     pub alarms: Vec<Alarm>,
-    /// The feature level that it supports.
+    /// The highest feature level that the node supports.
     #[n(12)]
     pub feature_level: Option<u32>,
-    /// When its certificate expires, in milliseconds since the Unix epoch.
+    /// When the node's certificate expires, in milliseconds since the Unix epoch.
     #[n(13)]
     pub certificate_over_ms: Option<u64>,
-    /// What it knows of cluster time; `None` below feature level 3.
+    /// The node's view of cluster time; `None` below feature level 3.
     #[n(14)]
     pub time: Option<KnownTime>,
-    /// What its files of audit records have; `None` below feature level 7.
+    /// How far the node has written its audit files; `None` below feature level 7.
     #[n(15)]
     pub audit: Option<AuditFiles>,
 }
 
 impl NodeReport {
-    /// Whether it waits because somebody has seen more of it: it answers, but takes no part.
+    /// Whether the node's data was rolled back, according to a peer. Such a node responds but stays out of Raft.
     pub fn has_old_data(&self) -> bool {
         self.alarms.iter().any(|alarm| alarm.kind == AlarmKind::OldData)
     }
 }
 
-/// What a node knows of cluster time.
+/// A node's view of cluster time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct KnownTime {
-    /// The latest that it knows.
+    /// The latest cluster time that the node knows.
     #[n(0)]
     pub latest: Stamp,
-    /// The latest that it knew when its machine was started, in milliseconds since the Unix epoch: nobody counted there
-    /// how long it was off.
+    /// The latest cluster time that the node knew when its machine booted, in milliseconds since the Unix epoch. The
+    /// machine could not measure its downtime after that.
     #[n(1)]
     pub started_after_ms: u64,
 }
 
-/// The cluster cannot serve now; nothing has happened.
+/// Why the cluster cannot serve a request now. The request had no effect.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unavailable {
-    /// No leader that reaches a majority of the voters answered in time.
+    /// No leader with a quorum responded in time.
     #[error("no majority of the voters can be reached from this node")]
     NoQuorum,
-    /// There is a quorum, but this node has not applied in time what the others have.
+    /// A quorum exists, but this node did not catch up with the committed log in time.
     #[error("this node is behind the others and catches up")]
     CatchingUp,
     /// The disk of this node hangs or is full, and no other node leads.
     #[error("the disk of this node hangs or is full")]
     Disk,
-    /// The member that was asked does not answer.
+    /// The addressed member does not respond.
     #[error("the member does not answer: {0}")]
     Unreachable(String),
     /// The node is stopping.
     #[error("the node is stopping")]
     Stopping,
-    /// The node was sealed meanwhile.
+    /// The node was sealed while the request was in progress.
     #[error("this node is sealed: it cannot give commands to the cluster")]
     Sealed,
 }
 
-/// A proposal has no answer.
+/// Why a proposal produced no outcome.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
-    /// It did not enter the log.
+    /// The proposal did not enter the log.
     #[error(transparent)]
     Unavailable(#[from] Unavailable),
-    /// It may or may not take effect, or have taken effect before a later attempt was refused; the same
-    /// request id is safe to repeat.
+    /// The proposal may or may not take effect, or may have taken effect before a later attempt was refused. Retrying
+    /// with the same request id is safe.
     #[error("the outcome is not known: the answer did not come in time")]
     Unknown,
 }

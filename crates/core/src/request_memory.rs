@@ -1,5 +1,5 @@
-//! The request memory: the same request id has one effect and one answer, also across leader
-//! change, snapshot and restart.
+//! The idempotency table: requests with the same id have one effect and one response, even across leader changes,
+//! snapshots and restarts.
 
 use crate::codec::Stored;
 use crate::ids::{PrincipalId, RequestId};
@@ -12,7 +12,7 @@ use crate::state::{State, StateMut};
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// What is remembered of a request.
+/// The stored outcome of a request, which is returned to retries.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 struct Remembered {
     #[cbor(n(0), with = "minicbor::bytes")]
@@ -27,7 +27,7 @@ struct Remembered {
 
 impl Stored for Remembered {}
 
-/// The first answer to a request with this id and body, if it is remembered.
+/// Returns the stored response to the request with this id and body digest, if there is one.
 pub fn first_answer(
     state: &State<'_>,
     principal: PrincipalId,
@@ -42,15 +42,15 @@ pub fn first_answer(
 /// A request id that another release has already processed.
 #[derive(Clone, Copy, Debug)]
 pub struct UsedRequestId {
-    /// Who sent the request.
+    /// The principal that sent the request.
     pub principal: PrincipalId,
-    /// Its id.
+    /// The request id.
     pub request: RequestId,
-    /// The digest of its body.
+    /// The digest of the request body.
     pub digest: [u8; 32],
-    /// The log index at which it was applied.
+    /// The log index at which the request was applied.
     pub index: u64,
-    /// When, on the unscaled clock.
+    /// When the request was applied, in unscaled cluster time.
     pub at_ms: u64,
 }
 
@@ -68,18 +68,18 @@ pub fn mark_used(state: &mut StateMut<'_>, used: &UsedRequestId) {
     state.put_memory(principal, &before, &memory);
 }
 
-/// How a request is known again.
+/// The fields by which the idempotency table recognizes a retried request.
 #[derive(Clone, Copy)]
 pub(crate) struct Asked {
     pub(crate) principal: PrincipalId,
     pub(crate) request: RequestId,
-    /// What a repeat must match.
+    /// The digest of the request body, which a retry must match.
     pub(crate) digest: [u8; 32],
-    /// How far the log had come, as the client knew, when it was made.
+    /// The applied index that the client had seen when it created the request id.
     pub(crate) seen_index: Option<u64>,
 }
 
-/// Looks a request up: its first answer, a refusal, or `None` when it is new.
+/// Looks up a request. Returns its stored response, a refusal, or `None` if the request is new.
 pub(crate) fn recall(state: &StateMut<'_>, asked: Asked) -> Option<Result<Applied, Refusal>> {
     if Mutant::ForgetRequests.active() {
         return None;
@@ -101,7 +101,7 @@ pub(crate) fn recall(state: &StateMut<'_>, asked: Asked) -> Option<Result<Applie
     }
 }
 
-/// Remembers an answer. A principal that has too many, or old ones, forgets a bounded number of its own.
+/// Stores a request's outcome, and evicts a bounded number of the same principal's old or excess records.
 pub(crate) fn remember(step: &mut Step<'_, '_>, asked: Asked, outcome: &Outcome) {
     let Asked { principal, request, digest, .. } = asked;
     let remembered = Remembered {
@@ -110,7 +110,7 @@ pub(crate) fn remember(step: &mut Step<'_, '_>, asked: Asked, outcome: &Outcome)
         at_ms: step.time.unscaled_ms,
         outcome: outcome.clone(),
     };
-    // Neither is there: the request was looked up before, and an index is remembered once.
+    // Plain inserts are safe: the lookup found no such request, and each log index is stored only once.
     match Mutant::ForgetRequests.active() {
         true => step.state.put(Table::Requests, &memory_key(principal, request), &remembered),
         false => step.state.insert(Table::Requests, &memory_key(principal, request), &remembered),
@@ -127,8 +127,7 @@ pub(crate) fn remember(step: &mut Step<'_, '_>, asked: Asked, outcome: &Outcome)
     step.state.put_memory(principal, &before, &memory);
 }
 
-/// Forgets old requests of principals that have sent nothing since: a bounded number. Gives how many
-/// principals.
+/// Evicts a bounded number of expired idempotency records of idle principals. Returns the number of principals processed.
 pub(crate) fn forget_old(step: &mut Step<'_, '_>) -> u32 {
     let mut left = limits::REQUESTS_DROPPED_PER_TICK;
     let mut principals = 0;
@@ -146,8 +145,8 @@ pub(crate) fn forget_old(step: &mut Step<'_, '_>) -> u32 {
     principals
 }
 
-/// Forgets at most `most` of the oldest requests of a principal. Nothing is read while none is too old
-/// and there are not too many. Gives how many were forgotten.
+/// Evicts up to `most` of a principal's oldest records, and returns how many. Reads nothing unless a record has expired
+/// or the principal is over its limit.
 fn forget(
     step: &mut Step<'_, '_>,
     principal: PrincipalId,
@@ -161,7 +160,7 @@ fn forget(
         if !are_too_many && !is_too_old(memory.oldest_ms) {
             return forgotten;
         }
-        // From the floor on, so that the search does not step over those removed before.
+        // Start at the eviction floor, so that the scan does not pass over already deleted records.
         let Some((index, request)) = step.read().request_after(principal, memory.floor) else {
             return forgotten;
         };
@@ -180,8 +179,8 @@ fn forget(
     most
 }
 
-/// How many requests of each principal are remembered. Those of others push out only what a principal has
-/// beyond [`limits::REQUESTS_ALWAYS`].
+/// The current per-principal limit on idempotency records. Load from other principals never lowers it below
+/// [`limits::REQUESTS_ALWAYS`].
 fn room(machine: &MachineRecord) -> u64 {
     match machine.remembered > limits::REQUESTS {
         true => limits::REQUESTS_ALWAYS,

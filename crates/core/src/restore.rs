@@ -1,10 +1,9 @@
-//! Restoring a state that may not be the newest: a backup, or the last copy after the quorum was lost.
+//! Restores a possibly stale state: a backup, or the last replica after the quorum was lost.
 //!
-//! Both follow one rule; [`rule`] says what it means for each command:
+//! Both cases follow the same rules; [`rule`] lists their consequence for each command:
 //!
-//! * A right that a ledger knows as revoked stays revoked, and a protection that it knows is added. Ledgers are not
-//!   signed, so nothing that they grant is taken over, except that a cancelled deletion stays cancelled and an enabled key
-//!   stays enabled.
+//! * Revocations and protections recorded in a ledger (revocation log) are reapplied. Ledgers are not signed, so their
+//!   grants are ignored, except that a cancelled deletion stays cancelled and an enabled key stays enabled.
 //! * No timer destroys anything until an Administrator has confirmed the restore ([`hold`]).
 
 mod access;
@@ -52,10 +51,10 @@ const PASSES: [(Table, Pass); 10] = [
     (Table::Instances, instances::instance),
 ];
 
-/// What to assume about keys for the time that no ledger covers.
+/// What a restore assumes about keys for the period that no ledger (revocation log) covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unknown {
-    /// Nothing happened.
+    /// No key changed.
     Unchanged,
     /// Any key may have been disabled or rotated.
     DisableKeys,
@@ -71,7 +70,7 @@ pub struct Restore<'a> {
 }
 
 impl<'a> Restore<'a> {
-    /// Prepares the restore of `state` with what `ledgers` know about the time after it.
+    /// Prepares the restore of `state`, using the later changes that `ledgers` recorded.
     pub fn new(anew: Anew, state: &State<'_>, ledgers: &'a Ledgers, unknown: Unknown) -> Self {
         let merge = Merge::new(anew.action, state, ledgers, unknown == Unknown::DisableKeys);
         Restore { anew, merge, pass: None, after: None }
@@ -86,13 +85,13 @@ impl<'a> Restore<'a> {
         self.pass < Some(PASSES.len())
     }
 
-    /// What the restore has done.
+    /// Returns a summary of the changes that the restore made.
     pub fn report(self) -> Report {
         self.merge.report
     }
 
     fn begin(&mut self, step: &mut Step<'_, '_>) {
-        // A release that does not know holds must not open the result. The old members are gone, so none is left behind.
+        // Keep releases without restore holds from opening the result. No old members remain, so this is safe.
         raise_level(step, features::RESTORE_HOLDS);
         step.machine.releases_holds = None;
         access::cluster(step, &mut self.merge);
@@ -117,7 +116,7 @@ impl<'a> Restore<'a> {
     }
 }
 
-/// An open or granted request may have been rejected, withdrawn or used since.
+/// Voids an open or granted approval request, which may since have been rejected, withdrawn or used.
 fn void_request(step: &mut Step<'_, '_>, merge: &mut Merge<'_>, _: &[u8], value: &[u8]) {
     let request: ApprovalRecord = decode_record(value);
     if !request.state.is_over() {

@@ -1,5 +1,5 @@
-//! Everything that is kept under a wrapping key, page by page. A node reads a page to rewrap it; the state machine reads the
-//! same page again, so nothing is left out whatever has changed in between.
+//! Pages through all secrets stored under a wrapping key. A node reads a page to rewrap it, and the state machine reads
+//! the same page again, so that records changed in between are not missed.
 
 use crate::approvals::ApprovalRecord;
 use crate::command::Command;
@@ -15,12 +15,12 @@ pub use crate::wrapped::{Cursor, Holders};
 use conclave_formats::Algorithm;
 use std::ops::Bound;
 
-/// What a wrapped secret is bound to.
+/// The object that a wrapped secret is cryptographically bound to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
-    /// This version of a key.
+    /// A key version.
     Version(KeyId, u32, Algorithm),
-    /// Parameters for imports into an instance.
+    /// A set of import parameters of an instance.
     Import(InstanceId, ImportId),
     /// The webhook of a subscription.
     Webhook(RecipientId),
@@ -28,7 +28,7 @@ pub enum Place {
 
 /// A record that may hold a wrapped secret.
 pub struct Holder {
-    /// Its key in its table.
+    /// The record's key in its table.
     pub key: Vec<u8>,
     record: Record,
 }
@@ -40,7 +40,7 @@ enum Record {
     Version(VersionRecord),
 }
 
-/// The next records after a cursor, and where it goes on after them; `None`: they are the last.
+/// Returns the page of records after `cursor`, and the cursor for the next page; `None` after the last page.
 pub fn page(state: &State<'_>, cursor: &Cursor) -> (Vec<Holder>, Option<Cursor>) {
     let (table, then, read): (_, _, fn(&[u8]) -> Record) = match cursor.among {
         Holders::Approvals => (Table::Approvals, Some(Holders::Subscriptions), |it| {
@@ -64,7 +64,7 @@ pub fn page(state: &State<'_>, cursor: &Cursor) -> (Vec<Holder>, Option<Cursor>)
 }
 
 impl Holder {
-    /// Its secret, if that is still needed and under a wrapping key older than `generation`.
+    /// Returns the record's secret if it is still needed and wrapped under a key older than `generation`.
     pub fn stale(&self, state: &State<'_>, generation: u32) -> Option<(Place, WrappedMaterial)> {
         let secret = match &self.record {
             Record::Approval(request) => in_request(state, request),
@@ -82,7 +82,7 @@ impl Holder {
         secret.filter(|(_, wrapped)| wrapped.generation < generation)
     }
 
-    /// Writes it with the same secret under another wrapping key.
+    /// Stores the record with its secret replaced by `wrapped`, the same secret under another wrapping key.
     pub(crate) fn put(self, step: &mut Step<'_, '_>, wrapped: WrappedMaterial) {
         match self.record {
             Record::Approval(request) => {
@@ -113,7 +113,7 @@ impl Holder {
     }
 }
 
-/// The secret in a command that waits for approvals.
+/// Returns the wrapped secret in the command of an unfinished approval request.
 pub(crate) fn in_request(
     state: &State<'_>,
     request: &ApprovalRecord,
@@ -125,7 +125,7 @@ pub(crate) fn in_request(
         .map(|(place, wrapped)| (place, wrapped.clone()))
 }
 
-/// The command of a request, with its secret under the newest wrapping key that it has.
+/// Returns an approval request's command, with its secret replaced by the rewrapped copy if there is one.
 pub(crate) fn command_of(state: &State<'_>, request: &ApprovalRecord) -> Command {
     let mut command = request.command();
     if let Some(rewrapped) = &request.rewrapped

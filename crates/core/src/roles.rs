@@ -1,4 +1,4 @@
-//! Roles and the actions they permit: the one permission matrix.
+//! Roles and the actions they permit: the single permission matrix.
 
 use crate::features;
 use minicbor::{Decode, Encode};
@@ -9,28 +9,28 @@ use std::str::FromStr;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Role {
-    /// Uses keys, reads metadata.
+    /// Uses keys and reads their metadata.
     #[n(0)]
     Reader = 0,
-    /// Reader, and export of exportable material.
+    /// Has the permissions of Reader, and can export the material of exportable keys.
     #[n(1)]
     ReaderPlus = 1,
-    /// ReaderPlus, and creates and rotates.
+    /// Has the permissions of ReaderPlus, and can create and rotate keys.
     #[n(2)]
     Writer = 2,
-    /// Writer, and enables, disables and grants inside the scope.
+    /// Has the permissions of Writer, and can enable and disable keys and grant roles within its scope.
     #[n(3)]
     Manager = 3,
-    /// Purges; implied by no other role.
+    /// Purges destroyed keys. No other role includes this permission.
     #[n(4)]
     KeyPurge = 4,
-    /// Reads audit log, history and usage, instances and key rings; nothing else.
+    /// Reads the audit log, key history and usage, instances and key rings. Cannot use or change anything.
     #[n(5)]
     Auditor = 5,
-    /// Membership, configuration, backups, metrics; no key use.
+    /// Manages membership, configuration, backups and metrics. Cannot use keys.
     #[n(6)]
     Operator = 6,
-    /// Principals, cluster policies, seal; no key use.
+    /// Manages principals, cluster policies and the seal. Cannot use keys.
     #[n(7)]
     Administrator = 7,
 }
@@ -48,7 +48,7 @@ impl Role {
         Role::Administrator,
     ];
 
-    /// The permission matrix.
+    /// Whether this role permits `action`. This function is the permission matrix.
     pub fn permits(self, action: Action) -> bool {
         use Action as A;
         let reader = matches!(
@@ -112,32 +112,32 @@ impl Role {
                     | A::DeleteInstance
                     | A::SetDeletionFloor
                     | A::SetApprovalPolicy
-                    // It can make Auditors.
+                    // An Administrator could grant the Auditor role anyway.
                     | A::ReadAudit
             ),
         }
     }
 
-    /// Whether the role means anything in a part of the cluster.
+    /// Whether the role is meaningful only at cluster scope, and not on an instance, key ring or key.
     pub fn is_for_the_cluster_only(self) -> bool {
         matches!(self, Role::Operator | Role::Administrator)
     }
 
-    /// Whether its holder may do all that a holder of the other one may.
+    /// Whether this role has all the permissions of `other`.
     pub fn includes(self, other: Role) -> bool {
         let chain = [Role::Reader, Role::ReaderPlus, Role::Writer, Role::Manager];
         let place = |role: Role| chain.iter().position(|it| *it == role);
         self == other || matches!((place(self), place(other)), (Some(own), Some(of)) if own > of)
     }
 
-    /// Whether a holder can change anything: then a command of theirs may wait for others, and count as one of those who
-    /// agree.
+    /// Whether the role permits any mutation. If so, its holder can submit a command that waits for approvals, and
+    /// counts as one of the approvers.
     pub fn changes(self) -> bool {
         Action::ALL.into_iter().any(|action| action.is_change() && self.permits(action))
     }
 
-    /// Which roles a holder of this role may bind to others. Nobody grants a role they do not hold;
-    /// the Administrator, who manages principals, is the exception that starts the chain.
+    /// Whether a holder of this role may bind `granted` to others. Principals can grant only roles that they hold,
+    /// except for the Administrator, who manages principals and makes the first grants.
     pub fn may_grant(self, granted: Role) -> bool {
         match self {
             Role::Administrator => true,
@@ -161,7 +161,7 @@ impl fmt::Display for Role {
     }
 }
 
-/// A name that stands for no role.
+/// The error for a string that is not the name of a role.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "there is no role {0:?}; the roles are Reader, ReaderPlus, Writer, Manager, KeyPurge, Auditor, Operator, Administrator"
@@ -179,17 +179,17 @@ impl FromStr for Role {
     }
 }
 
-/// What a call does, as the permission matrix sees it.
+/// A permission that an API call requires. Roles are sets of actions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Action {
-    /// Encrypt, also data keys.
+    /// Encrypt data or generate a data key.
     #[n(0)]
     Encrypt,
     /// Decrypt.
     #[n(1)]
     Decrypt,
-    /// Random bytes.
+    /// Generate random bytes.
     #[n(2)]
     Random,
     /// Read a key's metadata.
@@ -210,7 +210,7 @@ pub enum Action {
     /// Disable a key.
     #[n(8)]
     DisableKey,
-    /// Change description and labels.
+    /// Change a key's description and labels.
     #[n(9)]
     UpdateKey,
     /// Create and disable principals, groups, tokens.
@@ -231,10 +231,10 @@ pub enum Action {
     /// Request the deletion of a key, or skip the rest of its grace period.
     #[n(15)]
     DeleteKey,
-    /// Take a requested deletion back.
+    /// Cancel a pending key deletion.
     #[n(16)]
     CancelDeletion,
-    /// Bring a destroyed key back.
+    /// Restore a destroyed key.
     #[n(17)]
     RestoreKey,
     /// Purge a destroyed key.
@@ -264,25 +264,25 @@ pub enum Action {
     /// Delete an instance.
     #[n(26)]
     DeleteInstance,
-    /// Set the deletion floor of the cluster, and say that wall clocks are right by which keys are destroyed.
+    /// Set the cluster's minimum key deletion delay, and confirm a jump of the wall clocks that drive deletions.
     #[n(27)]
     SetDeletionFloor,
     /// Create and delete key rings.
     #[n(28)]
     ManageRings,
-    /// Say who must agree to what.
+    /// Set an approval policy, which defines the actions that need several approvers.
     #[n(29)]
     SetApprovalPolicy,
     /// Add members to the cluster.
     #[n(30)]
     ManageMembers,
-    /// Encrypt under the newest version of a key what an older one has encrypted.
+    /// Re-encrypt a ciphertext of an older key version under the newest version.
     #[n(31)]
     Rewrap,
-    /// Get the material of an exportable key.
+    /// Export the material of an exportable key.
     #[n(32)]
     ExportKey,
-    /// Read who did what.
+    /// Read the audit logs.
     #[n(33)]
     ReadAudit,
 }
@@ -326,12 +326,12 @@ impl Action {
         Action::ReadAudit,
     ];
 
-    /// All that members of a cluster at this feature level know.
+    /// Returns the actions that exist at feature level `level`.
     pub fn known_at(level: u32) -> impl Iterator<Item = Action> {
         Action::ALL.into_iter().filter(move |action| action.since() <= level)
     }
 
-    /// The feature level that has it.
+    /// Returns the feature level that introduced this action.
     pub fn since(self) -> u32 {
         match self {
             Action::Rewrap | Action::ExportKey => features::IMPORTS,
@@ -340,12 +340,12 @@ impl Action {
         }
     }
 
-    /// Whether it uses a key: that happens on a node, outside of the state.
+    /// Whether the action is a cryptographic use of a key, which runs on a node outside the state machine.
     pub fn is_use(self) -> bool {
         matches!(self, Action::Encrypt | Action::Decrypt | Action::Rewrap | Action::ExportKey)
     }
 
-    /// Whether it changes something.
+    /// Whether the action mutates the replicated state.
     pub fn is_change(self) -> bool {
         use Action as A;
         !self.is_use()
@@ -362,7 +362,7 @@ impl Action {
             )
     }
 
-    /// The roles that permit it; of those that imply each other the smallest first.
+    /// Returns the roles that permit this action. A role comes before the roles that include it.
     pub fn permitted_by(self) -> impl Iterator<Item = Role> {
         Role::ALL.into_iter().filter(move |role| role.permits(self))
     }
@@ -374,7 +374,7 @@ impl fmt::Display for Action {
     }
 }
 
-/// A name that stands for no action.
+/// The error for a string that is not the name of an action.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("there is no action {0:?}; the actions are {list}", list = action_list())]
 pub struct UnknownAction(pub String);

@@ -1,4 +1,4 @@
-//! What each command says of itself, and how it is done.
+//! The trait that every command implements: its metadata and its effect on the state.
 
 use crate::access::Authenticated;
 use crate::approvals::Stake;
@@ -9,103 +9,103 @@ use crate::outcome::{Effect, Refusal};
 use crate::roles::Action;
 use crate::step::Step;
 
-/// What the state machine asks of each command.
+/// The interface through which the state machine authorizes, audits and applies a command.
 pub(crate) trait Rules {
-    /// What is known of it before it is done.
+    /// Returns the command's name, its permitted callers and its target.
     fn about(&self) -> About;
 
-    /// What it means for those who may approve: then it needs approvals although no policy names its action.
+    /// Returns the command's privilege impact, which can require approvals even if no policy covers its action.
     fn stake(&self, _: &Step<'_, '_>) -> Stake {
         Stake::Nothing
     }
 
-    /// Whether it gives somebody a credential. A session gives none: whoever has copied one would keep what it opens.
+    /// Whether the command issues a credential. Sessions may not, or a stolen session would yield lasting access.
     fn gives_credentials(&self) -> bool {
         false
     }
 
-    /// The feature level that what it says needs, beside that of the command itself.
+    /// Returns the feature level that the command's field values need, in addition to that of the command type.
     fn since(&self) -> u32 {
         1
     }
 
-    /// What it is about, for the audit chain: no descriptions, labels or secrets.
+    /// Returns the details for the command's audit record. They never include descriptions, labels or secrets.
     fn facts(&self) -> Facts {
         Facts::default()
     }
 
-    /// The feature level from which audit records have these facts. All members must write the same record.
+    /// Returns the feature level from which audit records include `facts`. All members must write the same record.
     fn facts_since(&self) -> u32 {
         1
     }
 
-    /// What it does for a caller who may give it. It checks everything, in the order of [`Refusal`], before
-    /// it changes anything.
+    /// Applies the command for an authorized caller. Runs every check, in the precedence order of [`Refusal`], before
+    /// changing any state.
     ///
     /// # Errors
-    /// A refusal, the same on every replica.
+    /// Returns a refusal, which is the same on every replica.
     fn apply(&self, step: &mut Step<'_, '_>, who: &Authenticated) -> Result<Effect, Refusal>;
 }
 
-/// What is known of a command before it is done.
+/// The metadata of a command that is needed before applying it: name, permitted callers and target.
 pub(crate) struct About {
-    /// How audit records and the history of its key call it.
+    /// The command's name in audit records and key histories.
     pub(crate) name: &'static str,
     pub(crate) given_by: GivenBy,
-    /// There the permission is judged.
+    /// The resource on which the caller's permission is checked.
     pub(crate) acts_on: ActsOn,
 }
 
 impl About {
-    /// Of a command that a principal gives, on a key.
+    /// Describes a command that a principal submits on a key.
     pub(crate) fn of_key(name: &'static str, action: Action, key: KeyId) -> About {
         About { name, given_by: GivenBy::Principal(action), acts_on: ActsOn::Key(key) }
     }
 
-    /// Of a command that shares stand behind.
+    /// Describes a command that custodians authorize with their shares.
     pub(crate) fn of_custodian(name: &'static str) -> About {
         About { name, given_by: GivenBy::Custodian, acts_on: ActsOn::Place(Scope::Cluster) }
     }
 
-    /// Of a command that the cluster gives itself, on no key.
+    /// Describes a command that the cluster proposes itself and that targets no key.
     pub(crate) fn of_cluster(name: &'static str) -> About {
         About { name, given_by: GivenBy::Cluster, acts_on: ActsOn::Place(Scope::Cluster) }
     }
 
-    /// Of a command that a principal gives, in a part of the cluster.
+    /// Describes a command that a principal submits on the scope `place`.
     pub(crate) fn of_place(name: &'static str, action: Action, place: Scope) -> About {
         About { name, given_by: GivenBy::Principal(action), acts_on: ActsOn::Place(place) }
     }
 }
 
-/// Who gives a command.
+/// The kind of caller that may submit a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum GivenBy {
-    /// A principal with a role that permits this.
+    /// A principal with a role that permits this action.
     Principal(Action),
-    /// A principal; the command itself says whether it may.
+    /// Any principal. The command performs its own authorization.
     AnyPrincipal,
     /// A custodian, or the holder of an operator certificate.
     Custodian,
-    /// The cluster itself. No call from outside becomes this.
+    /// The cluster itself. No external request can act as this caller.
     Cluster,
 }
 
-/// On what a command acts.
+/// The target of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ActsOn {
-    /// A key. Its timers that are due run before the command is judged.
+    /// An existing key. Its due timers run before the command is checked.
     Key(KeyId),
-    /// A key that it creates, in a part of the cluster.
+    /// A key that the command creates in the given scope.
     NewKey(KeyId, Scope),
-    /// A part of the cluster.
+    /// A scope: the cluster, an instance, a key ring or a key.
     Place(Scope),
-    /// What somebody has asked for.
+    /// An approval request.
     Approval(ApprovalId),
 }
 
 impl ActsOn {
-    /// The key that must be brought up to date first.
+    /// Returns the existing key whose due timers must run before the command, if there is one.
     pub(crate) fn present_key(self) -> Option<KeyId> {
         match self {
             ActsOn::Key(key) | ActsOn::Place(Scope::Key(key)) => Some(key),
@@ -113,7 +113,7 @@ impl ActsOn {
         }
     }
 
-    /// Where it acts.
+    /// Returns the scope in which the command acts.
     pub(crate) fn scope(self) -> Scope {
         match self {
             ActsOn::Key(id) => Scope::Key(id),

@@ -1,5 +1,5 @@
-//! What the commands of the seal share. Shares themselves never come here; what they have signed is checked against the
-//! commitments.
+//! Helpers common to the seal commands. Shares never reach the state machine; their signatures are verified against the
+//! share commitments.
 
 use crate::canonical::Canonical;
 use crate::features;
@@ -17,18 +17,18 @@ use std::collections::BTreeSet;
 /// Name of the first principal.
 pub const ADMIN: &str = "admin";
 
-/// The different ones among `indexes` that are indexes of dealt shares.
+/// Returns the distinct values in `indexes` that are valid share indexes.
 pub(crate) fn shares_of(seal: &SealRecord, indexes: &[u8]) -> BTreeSet<u8> {
     indexes.iter().copied().filter(|index| (1..=seal.shares()).contains(index)).collect()
 }
 
-/// The seal, once a first unseal has confirmed it. Before, init may still run again and replace the
-/// first credential; whatever that credential had made would outlive it, so it makes nothing.
+/// Returns the seal record if a first unseal has confirmed it. Until then init can run again and replace the first
+/// credential, so that credential must not create anything that would outlive it.
 pub(crate) fn confirmed(state: &StateMut<'_>) -> Result<SealRecord, Refusal> {
     state.read().seal().filter(|seal| seal.confirmed).ok_or(Refusal::NotInitialized)
 }
 
-/// The seal, for a share of this epoch.
+/// Returns the seal record, or refuses if `epoch` is not the epoch of the current shares.
 pub(crate) fn current(state: &StateMut<'_>, epoch: u32) -> Result<SealRecord, Refusal> {
     let seal = state.read().seal().ok_or(Refusal::NotInitialized)?;
     if seal.epoch != epoch {
@@ -37,12 +37,12 @@ pub(crate) fn current(state: &StateMut<'_>, epoch: u32) -> Result<SealRecord, Re
     Ok(seal)
 }
 
-/// Whether shares sign what they do in a ceremony: all members can check it.
+/// Whether ceremony commands must carry share signatures, which requires that all members can verify them.
 pub(crate) fn is_signed(step: &Step<'_, '_>, seal: &SealRecord) -> bool {
     seal.command_key.is_some() || step.machine.feature_level() >= features::PROOFS
 }
 
-/// What begins everything that shares sign in a ceremony.
+/// Returns the common prefix of all messages that shares sign in a ceremony.
 pub(crate) fn signed(words: &str, seal: &SealRecord, ceremony: CeremonyId) -> Canonical {
     let mut form = Canonical::new(words);
     form.bytes(seal.keyspace.bytes()).number(seal.epoch.into()).number(seal.generation);
@@ -50,7 +50,7 @@ pub(crate) fn signed(words: &str, seal: &SealRecord, ceremony: CeremonyId) -> Ca
     form
 }
 
-/// Whether the share with this index has signed.
+/// Verifies that the share with this index signed `message`.
 pub(crate) fn check_signature(
     commitments: &[[u8; 32]],
     index: u8,
@@ -67,7 +67,7 @@ pub(crate) fn check_signature(
     if is_good || Mutant::SharesUnsigned.active() { Ok(()) } else { Err(Refusal::NotProven) }
 }
 
-/// Whether all of these shares have signed, in their order.
+/// Verifies that each share in `indexes` signed `message`. `signatures` must be in the same order.
 pub(crate) fn check_signatures(
     seal: &SealRecord,
     indexes: &[u8],
@@ -79,7 +79,7 @@ pub(crate) fn check_signatures(
     })
 }
 
-/// Ends the ceremony in which these shares were recombined, if they are enough.
+/// Completes the ceremony in which these shares were combined, or refuses if they are below the threshold.
 pub(crate) fn complete(seal: &mut SealRecord, indexes: &[u8], now_ms: u64) -> Result<(), Refusal> {
     let proven = shares_of(seal, indexes);
     if proven.len() < usize::from(seal.threshold) {
@@ -93,7 +93,7 @@ pub(crate) fn complete(seal: &mut SealRecord, indexes: &[u8], now_ms: u64) -> Re
     Ok(())
 }
 
-/// Counts a share once; says whether there are as many as are needed now.
+/// Records a share and returns whether `needed` shares have been accepted. Refuses a duplicate.
 pub(crate) fn count(accepted: &mut BTreeSet<u8>, index: u8, needed: u8) -> Result<bool, Refusal> {
     match accepted.insert(index) {
         true => Ok(accepted.len() >= needed.into()),
@@ -101,7 +101,7 @@ pub(crate) fn count(accepted: &mut BTreeSet<u8>, index: u8, needed: u8) -> Resul
     }
 }
 
-/// A threshold that no shares can reach would leave a cluster that nobody opens; one of zero, a cluster that anybody does.
+/// Validates the share count and threshold, so that unsealing is possible but needs at least one share.
 pub(crate) fn check_plan(shares: usize, threshold: u8) -> Result<(), Refusal> {
     if shares == 0 {
         return Err(Refusal::Limit { what: Bounded::Shares, limit: limits::SHARES as u64 });

@@ -1,35 +1,35 @@
-//! The time of an entry.
+//! The timestamp of a log entry.
 
 use crate::limits;
 use minicbor::{Decode, Encode};
 
-/// The time of an entry. Set by the leader just before the entry enters the log. Apply never lets it
-/// go back.
+/// The timestamp of a log entry, set by the leader just before it appends the entry. The state machine never lets time
+/// go backwards.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Stamp {
-    /// Cluster time, by which keys are judged: milliseconds since the Unix epoch.
+    /// Cluster time, which drives key lifecycles, in milliseconds since the Unix epoch.
     #[n(0)]
     pub at_ms: u64,
-    /// The same on the clock that no development clock rate speeds up, by which rights that end and
-    /// the request memory are judged.
+    /// Cluster time without the development clock speed-up. Drives the expiry of credentials, role bindings and
+    /// idempotency records.
     #[n(1)]
     pub unscaled_ms: u64,
-    /// How fast cluster time passes against it; 1 but in development.
+    /// The speed of cluster time relative to unscaled time. Always 1 outside development.
     #[n(2)]
     pub rate: u32,
-    /// So far ahead of the second the wall clocks of a majority are, if they are. Members of releases below feature
-    /// level 3 do not write it.
+    /// How far the wall clocks of a majority are ahead of `unscaled_ms`, if at all. Releases below feature level 3 do
+    /// not write this field.
     #[n(3)]
     pub ahead_ms: Option<u64>,
 }
 
 impl Stamp {
-    /// A time at which both clocks show the same.
+    /// Returns a timestamp whose cluster time and unscaled time are both `at_ms`.
     pub const fn at(at_ms: u64) -> Stamp {
         Stamp { at_ms, unscaled_ms: at_ms, rate: 1, ahead_ms: None }
     }
 
-    /// The later of each of the two times, at the rate of `self`, and with the wall clocks as `self` has seen them.
+    /// Returns the later value of each of the two times, keeping the rate and the wall clock reading of `self`.
     #[must_use]
     pub fn max(self, other: Stamp) -> Stamp {
         let later = Stamp {
@@ -41,42 +41,42 @@ impl Stamp {
         later.seen_at(self.rights_ms())
     }
 
-    /// The same when the wall clocks of a majority show `wall_ms`.
+    /// Returns this timestamp with `ahead_ms` set for a majority wall clock reading of `wall_ms`.
     #[must_use]
     pub fn seen_at(self, wall_ms: u64) -> Stamp {
         let ahead_ms = wall_ms.checked_sub(self.unscaled_ms).filter(|ahead_ms| *ahead_ms > 0);
         Stamp { ahead_ms, ..self }
     }
 
-    /// When rights that end are judged: they are over as soon as cluster time or the wall clocks of a majority say so.
+    /// Returns the time for expiring credentials and roles: the later of unscaled time and the majority's wall clock.
     pub fn rights_ms(self) -> u64 {
         self.unscaled_ms.saturating_add(self.ahead_ms.unwrap_or(0))
     }
 
-    /// The same for requests for approvals, which a development clock rate speeds up.
+    /// Returns the time for expiring approval requests: like `rights_ms`, but scaled by the development clock rate.
     pub fn approvals_ms(self) -> u64 {
         let ahead_ms = self.ahead_ms.unwrap_or(0).saturating_mul(self.rate.into());
         self.at_ms.saturating_add(ahead_ms)
     }
 
-    /// Whether the wall clocks of a majority are further ahead than anything explains: somebody has to say whether they
-    /// are right.
+    /// Whether the wall clocks of a majority have jumped further ahead than drift can explain, so that an Administrator
+    /// must confirm the jump.
     pub fn is_held(self) -> bool {
         self.ahead_ms.is_some_and(|ahead_ms| ahead_ms > limits::TIME_STEP_MS)
     }
 
-    /// So much later at once.
+    /// Returns this timestamp moved forward by `ms` of unscaled time, with the same wall clock reading.
     #[must_use]
     pub fn skip(self, ms: u64) -> Stamp {
         let wall_ms = self.rights_ms();
         self.later(self.unscaled_ms.saturating_add(ms), self.rate).seen_at(wall_ms)
     }
 
-    /// What it is when the unscaled time has come to `unscaled_ms`, at `rate` from here on.
+    /// Advances unscaled time to `unscaled_ms`, and cluster time by the same amount multiplied by `rate`.
     #[must_use]
     pub fn later(self, unscaled_ms: u64, rate: u32) -> Stamp {
         if self.unscaled_ms == 0 {
-            // Nothing was stamped yet: both clocks start here.
+            // This is the first timestamp, so both clocks start at the same value.
             return Stamp { rate, ..Stamp::at(unscaled_ms) };
         }
         let passed = unscaled_ms.saturating_sub(self.unscaled_ms);
@@ -89,7 +89,7 @@ impl Stamp {
     }
 }
 
-/// The latest time that the clocks of a majority of so many voters have reached, by those that were shown.
+/// Returns the latest time that a majority of `voters` has reached, or `None` if `clocks` has too few readings.
 pub fn reached_by_majority<T: Ord + Copy>(
     clocks: impl IntoIterator<Item = T>,
     voters: usize,

@@ -1,4 +1,4 @@
-//! Typed access to the records.
+//! Typed access to the records of the replicated state.
 
 mod approvals;
 mod bindings;
@@ -37,13 +37,13 @@ pub const MACHINE: &[u8] = b"machine";
 
 /// Key of the [`MembersRecord`] in [`Table::Meta`].
 pub const MEMBERS: &[u8] = b"members";
-/// Key in [`Table::Meta`] of the hash of the membership that consensus has, see [`crate::apply::note_membership`].
+/// Key in [`Table::Meta`] of the hash of the current Raft membership; see [`crate::apply::note_membership`].
 pub const MEMBERSHIP: &[u8] = b"membership";
 
-/// Typed reading.
+/// Typed read access to the replicated state.
 pub struct State<'a>(pub &'a dyn RecordsRead);
 
-/// An alias as it is stored: whoever searches reads only some of them.
+/// An undecoded alias record. Decoding is lazy because a search needs only some of the entries.
 pub struct AliasEntry {
     key: Vec<u8>,
     value: Vec<u8>,
@@ -55,29 +55,29 @@ impl AliasEntry {
         self.key.get(16..).and_then(|name| std::str::from_utf8(name).ok()).unwrap_or_default()
     }
 
-    /// Its key.
+    /// Returns the id of the key that the alias refers to.
     pub fn key(&self) -> KeyId {
         decode_record(&self.value)
     }
 }
 
 impl State<'_> {
-    /// The seal, once the cluster was initialized.
+    /// Returns the seal record, or `None` if the cluster is not initialized.
     pub fn seal(&self) -> Option<SealRecord> {
         self.read(Table::Meta, SEAL)
     }
 
-    /// Counters of the machine.
+    /// Returns the state machine's cluster-wide counters and settings.
     pub fn machine(&self) -> MachineRecord {
         self.read(Table::Meta, MACHINE).unwrap_or_default()
     }
 
-    /// What is to become of the members, and who may not come.
+    /// Returns the desired membership and the nodes that are barred from joining.
     pub fn members(&self) -> MembersRecord {
         self.read(Table::Meta, MEMBERS).unwrap_or_default()
     }
 
-    /// A key.
+    /// Returns the key with this id.
     pub fn key(&self, id: KeyId) -> Option<KeyRecord> {
         self.read(Table::Keys, id.bytes())
     }
@@ -88,7 +88,7 @@ impl State<'_> {
         self.page(Table::Keys, from, Bound::Unbounded, limit)
     }
 
-    /// The key that an alias names in an instance.
+    /// Returns the id of the key that has this alias in the instance.
     pub fn alias(&self, instance: InstanceId, alias: &str) -> Option<KeyId> {
         self.read(Table::Aliases, &name_key(instance, alias))
     }
@@ -101,7 +101,7 @@ impl State<'_> {
         limit: usize,
     ) -> impl ExactSizeIterator<Item = AliasEntry> + use<> {
         let from = name_key(instance, after);
-        // No alias has a byte that is as great as this.
+        // No alias contains the byte 0xff, so this bound is above all aliases of the instance.
         let to = [&instance.bytes()[..], &[0xff]].concat();
         let found =
             self.0.range(Table::Aliases, Bound::Excluded(&from), Bound::Excluded(&to), limit);
@@ -135,12 +135,12 @@ impl State<'_> {
         found.iter().filter_map(|(key, _)| key_id_of(key.get(16..)?)).collect()
     }
 
-    /// An instance.
+    /// Returns the instance with this id.
     pub fn instance(&self, id: InstanceId) -> Option<InstanceRecord> {
         self.read(Table::Instances, id.bytes())
     }
 
-    /// The instance with a name.
+    /// Returns the id of the instance with this name.
     pub fn instance_named(&self, name: &str) -> Option<InstanceId> {
         self.read(Table::InstanceNames, name.as_bytes())
     }
@@ -156,12 +156,12 @@ impl State<'_> {
         self.read(Table::InstanceCounts, id.bytes()).unwrap_or_default()
     }
 
-    /// A key ring.
+    /// Returns the key ring with this id in the instance.
     pub fn ring(&self, instance: InstanceId, id: RingId) -> Option<RingRecord> {
         self.read(Table::Rings, &pair_key(instance.bytes(), id.bytes()))
     }
 
-    /// The key ring with a name.
+    /// Returns the id of the key ring with this name in the instance.
     pub fn ring_named(&self, instance: InstanceId, name: &str) -> Option<RingId> {
         self.read(Table::RingNames, &name_key(instance, name))
     }
@@ -174,12 +174,12 @@ impl State<'_> {
         self.page(Table::Rings, Bound::Included(&from), Bound::Included(&to), limit)
     }
 
-    /// Parameters for imports.
+    /// Returns the key import parameters with this id in the instance.
     pub fn import_params(&self, instance: InstanceId, id: ImportId) -> Option<ImportParams> {
         self.read(Table::ImportParams, &pair_key(instance.bytes(), id.bytes()))
     }
 
-    /// All parameters for imports into an instance, the oldest first.
+    /// Returns all key import parameters of an instance, oldest first.
     pub fn import_params_of(&self, instance: InstanceId) -> Vec<ImportParams> {
         let from = pair_key(instance.bytes(), &[0; 16]);
         let to = pair_key(instance.bytes(), &[0xff; 16]);
@@ -187,7 +187,7 @@ impl State<'_> {
         self.page(Table::ImportParams, Bound::Included(&from), Bound::Included(&to), limit)
     }
 
-    /// A registration.
+    /// Returns the record that registers `resource` as protected by `key`.
     pub fn registration(&self, key: KeyId, resource: &str) -> Option<RegistrationRecord> {
         self.read(Table::Registrations, &resource_key(key, resource))
     }
@@ -195,7 +195,7 @@ impl State<'_> {
     /// All registrations of a key, in order of their resources.
     pub fn registrations(&self, key: KeyId) -> Vec<RegistrationRecord> {
         let limit = crate::limits::REGISTRATIONS_PER_KEY;
-        // No byte of UTF-8 is as high.
+        // The byte 0xff never occurs in UTF-8, so this bound is above all resource names.
         let to = [&key.bytes()[..], &[0xff]].concat();
         let (from, to) = (Bound::Included(&key.bytes()[..]), Bound::Excluded(&to[..]));
         self.page(Table::Registrations, from, to, limit)
@@ -208,7 +208,7 @@ impl State<'_> {
         self.page(Table::History, Bound::Included(&from), Bound::Included(&to), limit)
     }
 
-    /// Places of what is kept of the past of a key, at most `limit`, the oldest first.
+    /// Returns the table keys of up to `limit` history and usage records of a key, oldest first in each table.
     pub(crate) fn past_of(&self, key: KeyId, limit: usize) -> Vec<(Table, Vec<u8>)> {
         let (from, to) = (numbered_key(key.bytes(), 0), numbered_key(key.bytes(), u64::MAX));
         let (from, to) = (Bound::Included(&from[..]), Bound::Included(&to[..]));
@@ -220,29 +220,29 @@ impl State<'_> {
         found
     }
 
-    /// What is left of a purged key or a deleted instance.
+    /// Returns the tombstone of a purged key or a deleted instance.
     pub fn tombstone(&self, id: Uuid) -> Option<Tombstone> {
         self.read(Table::Tombstones, id.as_bytes())
     }
 
-    /// At most `limit` events from number `from` on.
+    /// Returns up to `limit` events, starting at sequence number `from`.
     pub fn events(&self, from: u64, limit: usize) -> Vec<EventRecord> {
         let from = from.to_be_bytes();
         self.page(Table::Events, Bound::Included(&from), Bound::Unbounded, limit)
     }
 
-    /// Records of the audit chain from a number on.
+    /// Returns up to `limit` control-plane audit records, starting at sequence number `from`.
     pub fn audit(&self, from: u64, limit: usize) -> Vec<AuditRecord> {
         let from = from.to_be_bytes();
         self.page(Table::Audit, Bound::Included(&from), Bound::Unbounded, limit)
     }
 
-    /// When the first timer of any key runs, in milliseconds since the Unix epoch.
+    /// Returns the earliest deadline of any key timer, in milliseconds since the Unix epoch.
     pub fn next_deadline_ms(&self) -> Option<u64> {
         self.due(Table::Deadlines, HELD - 1, 1).first().map(|(at_ms, _)| *at_ms)
     }
 
-    /// Whether a tick at this time finds something to do.
+    /// Whether a `Tick` command at time `now` would have work to do.
     pub fn has_due(&self, now: Stamp) -> bool {
         let is_due = |table, now_ms| !self.due(table, now_ms, 1).is_empty();
         is_due(Table::Deadlines, now.at_ms)
@@ -263,12 +263,12 @@ impl State<'_> {
         any && self.instances().iter().any(|instance| instance.is_over(now_ms))
     }
 
-    /// At most `limit` keys whose timers run by `now_ms`, the earliest first, with the instants.
+    /// Returns up to `limit` keys with a timer due by `now_ms`, with their deadlines, earliest first.
     pub fn due_timers(&self, now_ms: u64, limit: usize) -> Vec<(u64, KeyId)> {
         keys(self.due(Table::Deadlines, now_ms, limit))
     }
 
-    /// At most `limit` keys whose timers a restore holds.
+    /// Returns up to `limit` keys whose timers are paused by a restore from backup.
     pub(crate) fn held_keys(&self, limit: usize) -> Vec<KeyId> {
         let from = instant_key(HELD, Uuid::nil());
         let found = self.0.range(Table::Deadlines, Bound::Included(&from), Bound::Unbounded, limit);
@@ -281,7 +281,7 @@ impl State<'_> {
         keys(self.due(Table::Rotations, now_ms, limit))
     }
 
-    /// At most `limit` ids out of a table of instants by `now_ms`, the earliest first, with the instants.
+    /// Returns up to `limit` entries of a deadline table that are due by `now_ms`, earliest first.
     pub(crate) fn due(&self, table: Table, now_ms: u64, limit: usize) -> Vec<(u64, Uuid)> {
         let to = instant_key(now_ms, Uuid::max());
         let found = self.0.range(table, Bound::Unbounded, Bound::Included(&to), limit);
@@ -300,7 +300,7 @@ impl State<'_> {
         self.page(Table::Versions, Bound::Included(&from), Bound::Included(&to), limit)
     }
 
-    /// The versions of a key up to this one, ascending. Few are faster found one by one.
+    /// Returns the versions of a key up to `last`, ascending. For a few versions, point lookups beat a range scan.
     pub fn versions_to(&self, key: KeyId, last: u32) -> Vec<VersionRecord> {
         const FEW: u32 = 4;
         if last <= FEW {
@@ -311,7 +311,7 @@ impl State<'_> {
         versions
     }
 
-    /// A principal.
+    /// Returns the principal with this id.
     pub fn principal(&self, id: PrincipalId) -> Option<PrincipalRecord> {
         self.read(Table::Principals, id.bytes())
     }
@@ -322,22 +322,22 @@ impl State<'_> {
         self.page(Table::Principals, from, Bound::Unbounded, limit)
     }
 
-    /// The principal with a name.
+    /// Returns the id of the principal with this name.
     pub fn principal_named(&self, name: &str) -> Option<PrincipalId> {
         self.read(Table::PrincipalNames, name.as_bytes())
     }
 
-    /// The principal that a credential with this id stands for; tokens are found by [`State::token`].
+    /// Returns the principal that owns the credential with this id. For tokens, use [`State::token`].
     pub fn owner_of(&self, credential: &str) -> Option<PrincipalId> {
         self.read(Table::CertificateNames, credential.as_bytes())
     }
 
-    /// An issuer of JWTs.
+    /// Returns the JWT issuer with this name, unless it was removed.
     pub fn issuer(&self, name: &str) -> Option<IssuerRecord> {
         self.issuer_ever(name).filter(|issuer| !issuer.removed)
     }
 
-    /// The issuer that has this name or had it.
+    /// Returns the JWT issuer with this name, even if it was removed.
     pub(crate) fn issuer_ever(&self, name: &str) -> Option<IssuerRecord> {
         self.read(Table::Issuers, name.as_bytes())
     }
@@ -348,7 +348,7 @@ impl State<'_> {
         ever.into_iter().filter(|issuer: &IssuerRecord| !issuer.removed).collect()
     }
 
-    /// A token.
+    /// Returns the token with this id.
     pub fn token(&self, id: TokenId) -> Option<TokenRecord> {
         self.read(Table::Tokens, id.bytes())
     }
@@ -359,12 +359,12 @@ impl State<'_> {
         self.page(Table::Tokens, from, Bound::Unbounded, limit)
     }
 
-    /// What is remembered of the requests of a principal.
+    /// Returns the summary of a principal's entries in the idempotency table.
     pub fn memory(&self, principal: PrincipalId) -> MemoryRecord {
         self.read(Table::Memories, principal.bytes()).unwrap_or_default()
     }
 
-    /// The first remembered request of a principal above a log index, with its own index.
+    /// Returns the log index and request id of a principal's first idempotency record after log index `index`.
     pub(crate) fn request_after(
         &self,
         principal: PrincipalId,
@@ -378,23 +378,23 @@ impl State<'_> {
         Some((index, RequestId(Uuid::from_slice(&request).ok()?)))
     }
 
-    /// Who must agree to what, in the whole cluster.
+    /// Returns the cluster-wide approval policy.
     pub fn approval_policy(&self) -> Option<ApprovalPolicy> {
         self.machine().approvals
     }
 
-    /// A request for approvals.
+    /// Returns the approval request with this id.
     pub fn approval(&self, id: ApprovalId) -> Option<ApprovalRecord> {
         self.read(Table::Approvals, id.bytes())
     }
 
-    /// At most `limit` requests for approvals with ids above `after`: the oldest first.
+    /// Returns up to `limit` approval requests with ids above `after`, oldest first.
     pub fn approvals(&self, after: Option<ApprovalId>, limit: usize) -> Vec<ApprovalRecord> {
         let from = after.as_ref().map_or(Bound::Unbounded, |id| Bound::Excluded(&id.bytes()[..]));
         self.page(Table::Approvals, from, Bound::Unbounded, limit)
     }
 
-    /// What a principal has asked others to approve, the oldest first.
+    /// Returns the approval requests that a principal has made, oldest first.
     pub fn approvals_of(&self, principal: PrincipalId) -> Vec<ApprovalRecord> {
         let (from, to) =
             (pair_key(principal.bytes(), &[0; 16]), pair_key(principal.bytes(), &[0xff; 16]));
@@ -421,11 +421,11 @@ impl State<'_> {
     }
 }
 
-/// Typed writing.
+/// Typed write access to the replicated state.
 pub struct StateMut<'a>(pub &'a mut dyn Records);
 
 impl StateMut<'_> {
-    /// Reading on the same records.
+    /// Returns read access to the same records.
     pub fn read(&self) -> State<'_> {
         State(&*self.0)
     }
@@ -435,12 +435,12 @@ impl StateMut<'_> {
         self.put(Table::Meta, SEAL, seal);
     }
 
-    /// Writes the counters of the machine.
+    /// Writes the state machine's cluster-wide counters and settings.
     pub fn put_machine(&mut self, machine: &MachineRecord) {
         self.put(Table::Meta, MACHINE, machine);
     }
 
-    /// Writes what is to become of the members.
+    /// Writes the desired membership.
     pub fn put_members(&mut self, members: &MembersRecord) {
         self.put(Table::Meta, MEMBERS, members);
     }
@@ -485,13 +485,13 @@ impl StateMut<'_> {
         self.0.delete(Table::RingNames, &name_key(ring.instance, &ring.name));
     }
 
-    /// Writes parameters for imports.
+    /// Writes key import parameters.
     pub fn put_import_params(&mut self, instance: InstanceId, params: &ImportParams) {
         let place = pair_key(instance.bytes(), params.id.bytes());
         self.put(Table::ImportParams, &place, params);
     }
 
-    /// Removes parameters for imports.
+    /// Removes key import parameters.
     pub fn delete_import_params(&mut self, instance: InstanceId, id: ImportId) {
         self.0.delete(Table::ImportParams, &pair_key(instance.bytes(), id.bytes()));
     }
@@ -507,7 +507,7 @@ impl StateMut<'_> {
         self.0.delete(Table::Registrations, &resource_key(key, resource));
     }
 
-    /// Adds an entry to a key's history, under a number that it never had.
+    /// Adds an entry to a key's history. `number` must not have been used for this key before.
     pub fn add_history(&mut self, key: KeyId, number: u64, entry: &HistoryRecord) {
         self.insert(Table::History, &numbered_key(key.bytes(), number), entry);
     }
@@ -517,12 +517,12 @@ impl StateMut<'_> {
         self.0.delete(Table::History, &numbered_key(key.bytes(), number));
     }
 
-    /// Writes what is left of a purged key or a deleted instance.
+    /// Writes the tombstone of a purged key or a deleted instance.
     pub fn put_tombstone(&mut self, id: Uuid, tombstone: &Tombstone) {
         self.put(Table::Tombstones, id.as_bytes(), tombstone);
     }
 
-    /// Adds an event, under a number that there never was.
+    /// Adds an event. Its sequence number must not have been used before.
     pub fn add_event(&mut self, event: &EventRecord) {
         self.insert(Table::Events, &event.seq.to_be_bytes(), event);
     }
@@ -532,7 +532,7 @@ impl StateMut<'_> {
         self.0.delete(Table::Events, &seq.to_be_bytes());
     }
 
-    /// Moves something in a table of instants.
+    /// Moves `id` from deadline `before` to deadline `after` in a deadline table. `None` means no entry.
     pub(crate) fn move_instant(
         &mut self,
         table: Table,
@@ -556,7 +556,7 @@ impl StateMut<'_> {
         self.0.delete(Table::Versions, &version_key(key, version));
     }
 
-    /// Adds a key to a group of keys, or removes it.
+    /// Adds a key to, or removes it from, the key index of an instance or key ring (`group`).
     pub(crate) fn set_member(&mut self, table: Table, group: &[u8; 16], key: KeyId, member: bool) {
         let place = pair_key(group, key.bytes());
         match member {
@@ -579,7 +579,7 @@ impl StateMut<'_> {
         }
     }
 
-    /// A credential stands for nobody any more.
+    /// Removes the mapping from a credential to its principal.
     pub(crate) fn delete_credential(&mut self, id: &str) {
         self.0.delete(Table::CertificateNames, id.as_bytes());
     }
@@ -598,7 +598,7 @@ impl StateMut<'_> {
         }
     }
 
-    /// Writes a token and when it ends.
+    /// Writes a token and updates its entry in the expiry index.
     pub fn put_token(&mut self, token: &TokenRecord) {
         self.move_token(token.id, token.next_ms());
         self.put(Table::Tokens, token.id.bytes(), token);
@@ -615,7 +615,7 @@ impl StateMut<'_> {
         self.move_instant(Table::TokenEnds, token.0, before, after);
     }
 
-    /// Writes what is remembered of the requests of a principal, which was `before` until now.
+    /// Replaces a principal's idempotency table summary, `before`, with `memory`, and updates the expiry index.
     pub(crate) fn put_memory(
         &mut self,
         principal: PrincipalId,
@@ -626,25 +626,25 @@ impl StateMut<'_> {
         self.put(Table::Memories, principal.bytes(), memory);
     }
 
-    /// Adds a request to the order in which those of a principal are forgotten.
+    /// Adds a request to the principal's eviction queue for idempotency records.
     pub(crate) fn add_to_order(&mut self, principal: PrincipalId, index: u64, request: RequestId) {
         let place = numbered_key(principal.bytes(), index);
         self.0.insert(Table::RequestOrder, &place, request.bytes().to_vec());
     }
 
-    /// Takes a request out of that order.
+    /// Removes a request from the principal's eviction queue for idempotency records.
     pub(crate) fn delete_from_order(&mut self, principal: PrincipalId, index: u64) {
         self.0.delete(Table::RequestOrder, &numbered_key(principal.bytes(), index));
     }
 
-    /// Writes a request for approvals, and when time changes something about it.
+    /// Writes an approval request and updates the indexes by deadline and by requester.
     pub fn put_approval(&mut self, record: &ApprovalRecord) {
         self.move_approval(record, Some(record.next_ms()));
         self.put(Table::Approvals, record.id.bytes(), record);
         self.0.put(Table::ApprovalsOf, &asked_key(record), Vec::new());
     }
 
-    /// Removes a request for approvals.
+    /// Removes an approval request and its index entries.
     pub fn delete_approval(&mut self, record: &ApprovalRecord) {
         self.move_approval(record, None);
         self.0.delete(Table::Approvals, record.id.bytes());
@@ -660,7 +660,7 @@ impl StateMut<'_> {
         self.0.put(table, key, codec::encode(value));
     }
 
-    /// Writes a record that is not there, as the caller knows without looking.
+    /// Writes a new record. The caller guarantees that `key` is not in the table yet.
     pub(crate) fn insert<T: Stored>(&mut self, table: Table, key: &[u8], value: &T) {
         self.0.insert(table, key, codec::encode(value));
     }

@@ -1,4 +1,4 @@
-//! One entry at work: the state, the counters of the machine, and where and when it is applied.
+//! The context in which one log entry is applied: the state, the counters, the log index and the time.
 
 use crate::approvals;
 use crate::features;
@@ -9,20 +9,20 @@ use crate::outcome::Refusal;
 use crate::stamp::Stamp;
 use crate::state::{State, StateMut};
 
-/// An entry at work: where and when it is applied, and for whom.
+/// The context for applying one log entry: the state, the entry's index and time, and the caller.
 pub(crate) struct Step<'s, 'r> {
     pub(crate) state: &'s mut StateMut<'r>,
     pub(crate) machine: &'s mut MachineRecord,
     pub(crate) index: u64,
-    /// Cluster time, by which keys are judged.
+    /// Cluster time, which drives key lifecycles.
     pub(crate) now_ms: u64,
-    /// The whole stamp: rights and requests go by other clocks.
+    /// The full timestamp. Credentials, role bindings and requests expire by clocks other than `now_ms`.
     pub(crate) time: Stamp,
     pub(crate) principal: PrincipalId,
     pub(crate) request: RequestId,
-    /// The key that the command acts on, brought up to the time of the step.
+    /// The command's target key, with all timers that are due by this entry's time applied.
     pub(crate) key: Option<KeyRecord>,
-    /// Who has agreed to the command beside whoever has asked; empty: nobody had to.
+    /// The principals other than the requester who approved the command. Empty if no approval was needed.
     pub(crate) approved_by: Vec<PrincipalId>,
 }
 
@@ -31,40 +31,40 @@ impl Step<'_, '_> {
         self.state.read()
     }
 
-    /// What is made in this step says so. Members of the release before approvals would not write it.
+    /// Returns the log index to store in new records, or `None` at feature levels that predate approvals.
     pub(crate) fn since(&self) -> Option<u64> {
         (self.machine.feature_level() >= approvals::SINCE).then_some(self.index)
     }
 
-    /// When this step changes a key, as the key says it. Members of older releases would not write it.
+    /// Returns the modification time to store in a changed key, or `None` at feature levels that predate the field.
     pub(crate) fn says_when(&self) -> Option<u64> {
         (self.machine.feature_level() >= features::IMPORTS).then_some(self.now_ms)
     }
 
-    /// The end of a right that begins now. While nobody can tell the time, nobody can tell when it would end.
+    /// Returns the expiry time of a credential or role that starts now. Refuses while a clock jump is unconfirmed.
     pub(crate) fn end_of_right(&self, life_ms: u64) -> Result<u64, Refusal> {
         self.can_count()?;
         Ok(self.time.rights_ms().saturating_add(life_ms))
     }
 
-    /// Refuses what counts from now on: when cluster time follows the wall clocks, it would be over at once.
+    /// Refuses to start a time period during an unconfirmed clock jump, because confirming the jump would expire it.
     pub(crate) fn can_count(&self) -> Result<(), Refusal> {
         if self.time.is_held() { Err(Refusal::TimeHeld) } else { Ok(()) }
     }
 
-    /// Tells of something that has happened to a key.
+    /// Queues an event about a key.
     pub(crate) fn raise(&mut self, key: &KeyRecord, at_ms: u64, kind: EventKind) {
         self.add_event(Some(key), at_ms, kind);
     }
 
-    /// Tells of something else. Members of older releases would not write it.
+    /// Queues an event only from the feature level that has notifications, because older releases would not write it.
     pub(crate) fn announce(&mut self, about: Option<&KeyRecord>, kind: EventKind) {
         if self.machine.feature_level() >= features::NOTICES {
             self.add_event(about, self.now_ms, kind);
         }
     }
 
-    /// The oldest events fall out of the bound.
+    /// Appends an event to the queue, and drops the oldest event if the queue is full.
     fn add_event(&mut self, about: Option<&KeyRecord>, at_ms: u64, kind: EventKind) {
         let seq = self.machine.next_event;
         let says_all = self.machine.feature_level() >= features::NOTICES;
@@ -85,8 +85,8 @@ impl Step<'_, '_> {
         }
     }
 
-    /// Adds an entry to the history of a key; the oldest fall out of the bound. The key itself still
-    /// has to be written.
+    /// Appends an entry to a key's history, and drops the oldest entry if the history is full. The caller must still
+    /// write the key record.
     pub(crate) fn note(&mut self, key: &mut KeyRecord, entry: &HistoryRecord) {
         self.state.add_history(key.id, key.history, entry);
         if let Some(fallen) = key.history.checked_sub(limits::HISTORY_PER_KEY) {
@@ -95,7 +95,7 @@ impl Step<'_, '_> {
         key.history += 1;
     }
 
-    /// An entry of a history for what this step does on behalf of its caller.
+    /// Builds a key history entry for `action`, attributed to this entry's caller.
     pub(crate) fn history(&self, action: &str) -> HistoryRecord {
         HistoryRecord {
             at_ms: self.now_ms,

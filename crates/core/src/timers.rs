@@ -1,35 +1,34 @@
-//! What time does to a key. Pure: the effects of all timers that are due are worked out on a copy of
-//! the record, by the entries that bring a key up to date and by whoever reads it in between.
+//! Time-driven key lifecycle transitions. The functions are pure: they compute the effects of due timers on a copy of
+//! the key record, both for log entries that update the key and for reads in between.
 //!
-//! A timer takes effect at its own instant, however late it is noticed: what is counted from it is
-//! counted from there. So the state of a key depends on commands and their times alone, and not on when
-//! somebody looked.
+//! A timer takes effect at its deadline, however late it is processed, and subsequent periods count from that deadline.
+//! A key's state therefore depends only on the commands and their times, not on when the key was read.
 
 use crate::lifecycle::{self, KeyAction, KeyState, Next, Timer};
 use crate::limits;
 use crate::model::{Deletion, KeyRecord};
 use crate::mutants::Mutant;
 
-/// The instant of a timer that a restore holds. It never comes.
+/// The sentinel deadline of a timer that is paused by a restore from backup. It is never reached.
 pub const HELD: u64 = u64::MAX;
 
-/// A timer that has run.
+/// The result of running one key timer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fired {
-    /// Which.
+    /// The timer that fired.
     pub timer: Timer,
-    /// At which instant, in milliseconds since the Unix epoch.
+    /// The timer's deadline, in milliseconds since the Unix epoch.
     pub at_ms: u64,
-    /// State before.
+    /// The key's state before the timer fired.
     pub from: KeyState,
-    /// Where it led.
+    /// The resulting lifecycle transition.
     pub next: Next,
-    /// Whether the deletion was called off because something protects the key.
+    /// Whether the deletion was cancelled because a registered resource protects the key.
     pub held: bool,
 }
 
-/// The next timer of a key and the first instant at which it has run. Permissions include their
-/// boundary: what destroys, runs strictly after it.
+/// Returns the key's next timer and the first instant at which it is due. Destructive timers fire strictly after their
+/// deadline, so a cancel or restore at the deadline itself still succeeds.
 pub fn next(key: &KeyRecord) -> Option<(u64, Timer)> {
     let timers = Timer::ALL.into_iter();
     timers.filter_map(|timer| Some((instant(key, timer)?, timer))).min()
@@ -42,7 +41,7 @@ fn instant(key: &KeyRecord, timer: Timer) -> Option<u64> {
     }
     let boundary = boundary(key, timer)?;
     let strictly_after = u64::from(timer != Timer::ExpiryReached);
-    // An instant beyond the end of time never comes.
+    // A deadline that overflows `u64` is never reached.
     boundary.checked_add(strictly_after).filter(|_| !Mutant::TimersSleep.active())
 }
 
@@ -59,8 +58,7 @@ fn boundary(key: &KeyRecord, timer: Timer) -> Option<u64> {
     }
 }
 
-/// Runs the next timer, if it is due by `now_ms`. After one that purges, nothing of the record means
-/// anything.
+/// Runs the key's next timer if it is due by `now_ms`. If the timer purges the key, the caller must discard the record.
 pub fn run_next(key: &mut KeyRecord, now_ms: u64) -> Option<Fired> {
     let (_, timer) = next(key).filter(|(instant, _)| *instant <= now_ms)?;
     let at_ms = boundary(key, timer)?;
@@ -85,14 +83,14 @@ fn fire(key: &mut KeyRecord, timer: Timer, at_ms: u64) -> Fired {
     Fired { timer, at_ms, from, next, held }
 }
 
-/// Checked again before a key is destroyed: what forbids its deletion. Without retention, registrations
-/// hold a deletion up unless it was forced.
+/// Whether registered resources block the key's deletion; checked again before the key is destroyed. Retentions always
+/// block it, and other registrations do unless the deletion was forced.
 pub fn is_protected(key: &KeyRecord) -> bool {
     let forced = key.deletion.as_ref().is_some_and(|deletion| deletion.force);
     key.protecting > 0 || (key.registrations > 0 && !forced)
 }
 
-/// Moves a key to where the table has sent it.
+/// Applies a transition from the lifecycle table to the key record.
 pub(crate) fn enter(key: &mut KeyRecord, next: Next, at_ms: u64) {
     let Next::State(state) = next else { return };
     key.state = state;
@@ -103,15 +101,15 @@ pub(crate) fn enter(key: &mut KeyRecord, next: Next, at_ms: u64) {
             if let Some(deletion) = &mut key.deletion {
                 (deletion.destroyed_at_ms, deletion.erased) = (Some(at_ms), erased);
             }
-            // What it protected has been let go, by force or before.
+            // The key's registrations were either removed earlier or overridden by a forced deletion.
             (key.registrations, key.protecting) = (0, 0);
         }
-        // Taken back or restored: a second deletion restarts every clock.
+        // The deletion was cancelled or the key restored. A later deletion starts all its periods from scratch.
         KeyState::Enabled | KeyState::Disabled | KeyState::Deactivated => key.deletion = None,
     }
 }
 
-/// The key as time has left it by `now_ms`; `None`: purged.
+/// Returns the key with all timers due by `now_ms` applied, or `None` if they purge it.
 pub fn as_of(key: &KeyRecord, now_ms: u64) -> Option<KeyRecord> {
     let mut key = key.clone();
     while let Some(fired) = run_next(&mut key, now_ms) {
@@ -122,12 +120,12 @@ pub fn as_of(key: &KeyRecord, now_ms: u64) -> Option<KeyRecord> {
     Some(key)
 }
 
-/// Whether a timer of the key has run by `now_ms` that its record does not show yet.
+/// Whether the key has a timer that is due by `now_ms` but not yet applied to its record.
 pub fn is_behind(key: &KeyRecord, now_ms: u64) -> bool {
     next(key).is_some_and(|(instant, _)| instant <= now_ms)
 }
 
-/// When the next rotation by schedule is due, if the state lets it run.
+/// Returns when the next scheduled rotation is due, or `None` if there is none or the key's state forbids it.
 pub fn rotation_due_ms(key: &KeyRecord) -> Option<u64> {
     let rotation = key.rotation.filter(|rotation| rotation.on)?;
     let at = key.situation(0);
@@ -135,8 +133,8 @@ pub fn rotation_due_ms(key: &KeyRecord) -> Option<u64> {
     runs.then_some(rotation.next_at_ms)
 }
 
-/// When people are told that a key expires, if it does, and if they have not been: after nine tenths of its life, or two
-/// weeks before.
+/// Returns when to send the key's expiry warning: after 90% of its lifetime, but at most two weeks before expiry.
+/// Returns `None` if the key does not expire or the warning was already raised.
 pub fn warning_ms(key: &KeyRecord) -> Option<u64> {
     let (expires_at_ms, _) = next(key).filter(|(_, timer)| *timer == Timer::ExpiryReached)?;
     if key.told_end_ms == Some(expires_at_ms) {
@@ -146,21 +144,21 @@ pub fn warning_ms(key: &KeyRecord) -> Option<u64> {
     Some(expires_at_ms - (life_ms / 10).min(limits::EXPIRY_WARNED_MS))
 }
 
-/// When a deletion leads where, in milliseconds since the Unix epoch.
+/// The deadlines of a key deletion, in milliseconds since the Unix epoch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DeletionTimes {
-    /// When the grace period is over.
+    /// The end of the grace period, when the key is destroyed.
     pub destroys_at_ms: Option<u64>,
-    /// Until when the key can be restored.
+    /// The last instant at which the key can be restored.
     pub restore_until_ms: Option<u64>,
-    /// From when on it can be purged.
+    /// The first instant at which the key can be purged manually.
     pub purge_from_ms: Option<u64>,
-    /// When it purges itself.
+    /// The time at which the key is purged automatically.
     pub purge_at_ms: Option<u64>,
 }
 
 impl DeletionTimes {
-    /// The times of a key in a deletion.
+    /// Computes the deadlines of `deletion` from the key's deletion policy.
     pub fn of(key: &KeyRecord, deletion: &Deletion) -> DeletionTimes {
         let policy = &key.policy;
         let pending = key.state == KeyState::PendingDeletion;

@@ -1,29 +1,29 @@
-//! What events are about.
+//! Event topics, which subscriptions use as filters.
 
 use crate::features;
 use crate::roles::Action;
 use minicbor::{Decode, Encode};
 
-/// What an event is about: recipients choose by it.
+/// The category of an event. Recipients select the events they want by topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Topic {
     /// The state of a key has changed.
     #[n(0)]
     StateChanged,
-    /// A version was disabled.
+    /// A key version was disabled.
     #[n(1)]
     VersionDisabled,
-    /// The material of a key is gone.
+    /// The material of a key was erased.
     #[n(2)]
     MaterialErased,
-    /// A deletion was called off, since something protects the key.
+    /// A deletion was cancelled because a registered resource protects the key.
     #[n(3)]
     DeletionHeld,
-    /// A key has nearly as many versions as it can have.
+    /// A key is close to its maximum number of versions.
     #[n(4)]
     VersionsNearLimit,
-    /// The schedule of rotations has ended.
+    /// A key's scheduled rotation has stopped.
     #[n(5)]
     RotationStopped,
     /// A key expires soon.
@@ -38,16 +38,16 @@ pub enum Topic {
     /// The cluster was unsealed.
     #[n(9)]
     Unsealed,
-    /// There is an alarm.
+    /// An alarm was raised.
     #[n(10)]
     AlarmRaised,
-    /// An alarm is over.
+    /// An alarm was cleared.
     #[n(11)]
     AlarmOver,
-    /// A version of a key is nearly used up, or used up.
+    /// A key version is close to its usage limit or has reached it.
     #[n(12)]
     UsageLimit,
-    /// Custodians recover authority. Every recipient is told, whatever it has chosen.
+    /// Custodians are running a break-glass recovery. Every recipient is notified, regardless of its topic filter.
     #[n(13)]
     Recovery,
     /// The shares are being replaced.
@@ -75,7 +75,7 @@ impl Topic {
         Topic::Rekey,
     ];
 
-    /// Its name.
+    /// Returns the topic's public name, such as `key.state_changed`.
     pub const fn name(self) -> &'static str {
         match self {
             Topic::StateChanged => "key.state_changed",
@@ -96,12 +96,12 @@ impl Topic {
         }
     }
 
-    /// Whether events about it say something of a key.
+    /// Whether events with this topic concern a key.
     pub fn is_about_a_key(self) -> bool {
         self.name().starts_with("key.")
     }
 
-    /// The feature level that has it.
+    /// Returns the feature level that introduced this topic.
     pub(crate) fn since(self) -> u32 {
         match self {
             Topic::UsageLimit | Topic::Recovery | Topic::Rekey => features::CEREMONIES,
@@ -114,21 +114,21 @@ impl Topic {
         Topic::ALL.into_iter().find(|topic| topic.name() == name)
     }
 
-    /// What somebody must be permitted to do, one of these, to be told of it.
+    /// Returns the actions of which a principal must be permitted at least one to be notified about this topic.
     pub(crate) fn told_to(self) -> &'static [Action] {
         match self {
             Topic::StateChanged | Topic::VersionDisabled | Topic::MaterialErased => {
                 &[Action::GetKey, Action::GetHistory, Action::PurgeKey]
             }
-            // Whoever only uses a key can do nothing about these.
+            // A principal that can only use the key cannot act on these events.
             Topic::DeletionHeld
             | Topic::VersionsNearLimit
             | Topic::RotationStopped
             | Topic::UsageLimit
             | Topic::ExpiresSoon => &[Action::RotateKey],
-            // Every role permits this, wherever it is bound.
+            // Every role permits `Status`, in any scope.
             Topic::Recovery => &[Action::Status],
-            // See `approvals::awaits`.
+            // The recipients depend on the approval request; see `approvals::awaits`.
             Topic::ApprovalWaits => &[],
             Topic::Rekey
             | Topic::Sealed

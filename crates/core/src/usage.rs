@@ -1,4 +1,4 @@
-//! Whether a key may be used: decided from one view of the state, shown by a [`UsePermit`].
+//! Decides from one view of the state whether a key may be used. A [`UsePermit`] represents a positive decision.
 
 use crate::access::{Authorized, Resource};
 use crate::approvals::policy::ApprovalPolicy;
@@ -10,8 +10,8 @@ use crate::mutants::Mutant;
 use crate::outcome::{Effect, KindProblem, Refusal};
 use crate::roles::Action;
 
-/// Proof that a caller may use one version of a key for one operation, as of one view. The store of
-/// unwrapped keys is asked only with such a permit. Only [`permit_use`] makes one.
+/// Proof that a caller may use one key version for one operation, according to one view of the state. The store of
+/// unwrapped keys requires a permit for every access. Only [`permit_use`] creates one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct UsePermit {
     key: KeyId,
@@ -36,7 +36,7 @@ impl UsePermit {
     }
 }
 
-/// Proof that nobody else has to agree to a use of a key, or that all have agreed to this one.
+/// Proof that a key operation needs no approvals, or has received all the approvals that it needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Consent {
     key: KeyId,
@@ -44,7 +44,7 @@ pub struct Consent {
 }
 
 impl Consent {
-    /// If no policy names the use: neither that of the cluster nor that of the key.
+    /// Returns the proof if neither the cluster's approval policy nor the key's covers `action`.
     pub fn free(
         of_cluster: Option<&ApprovalPolicy>,
         key: &KeyRecord,
@@ -56,7 +56,7 @@ impl Consent {
         is_free.then_some(Consent { key: key.id, action })
     }
 
-    /// If the state machine has just said so. It says it once for each time that all have agreed.
+    /// Returns the proof if `effect` grants an approved use. The state machine grants each approved use only once.
     pub fn given(effect: &Effect) -> Option<Consent> {
         match effect {
             Effect::MayUse { key, action } => Some(Consent { key: *key, action: *action }),
@@ -65,10 +65,10 @@ impl Consent {
     }
 }
 
-/// Decides whether `version` of `key` may be used at `now_ms`, in milliseconds since the Unix epoch. The
-/// record is one that shows all timers that have run by then, see [`crate::timers::as_of`]. The
-/// caller's permission comes as proof, and so does the consent of others; only those for a use of this
-/// key will do. `closing` is that of its instance.
+/// Decides whether `version` of `key` may be used at `now_ms`, in milliseconds since the Unix epoch. `key` must have
+/// all timers due by then applied; see [`crate::timers::as_of`]. `authorized` proves the caller's permission and
+/// `consent` the required approvals; both must be for a use of this key. `closing` is the closing state of the key's
+/// instance.
 ///
 /// # Errors
 /// [`Refusal::PermissionDenied`], [`Refusal::KeyState`], [`Refusal::KeyKind`], [`Refusal::InstanceClosing`] or
@@ -86,14 +86,14 @@ pub fn permit_use(
         return Err(Refusal::PermissionDenied { action });
     }
     check_key(key, closing, action, now_ms)?;
-    // Inheritance is computed, never stored: usable = key usable and own switch on.
+    // A version does not store the key's state: it is usable if the key is usable and the version is enabled.
     if !version.enabled {
         return Err(Refusal::VersionDisabled { version: version.version });
     }
     Ok(UsePermit { key: key.id, version: version.version, changed_at: version.changed_at })
 }
 
-/// Whether a key is in a state for this.
+/// Checks that the key's state and kind allow `action`, and that its instance is not closing.
 pub(crate) fn check_key(
     key: &KeyRecord,
     closing: Option<Closing>,
@@ -105,7 +105,7 @@ pub(crate) fn check_key(
         Action::Decrypt => KeyAction::Decrypt,
         Action::Rewrap => KeyAction::Rewrap,
         Action::ExportKey => KeyAction::Export,
-        // Permission for something else says nothing about the use of a key.
+        // Authorization for any other action does not permit using a key.
         _ => return Err(Refusal::PermissionDenied { action: Action::Encrypt }),
     };
     let at = key.situation(now_ms);

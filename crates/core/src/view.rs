@@ -1,5 +1,5 @@
-//! The small global state as one immutable value: who may do what, and the seal. The applier swaps
-//! it before it publishes an applied index; requests decide from it without a lock.
+//! An immutable snapshot of the small global state: access control and the seal. The applier replaces it before
+//! publishing an applied index, so request handlers can read it without a lock.
 
 use crate::access::AccessFacts;
 use crate::approvals::policy::ApprovalPolicy;
@@ -17,7 +17,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// A map of which a clone costs next to nothing, and a change of the clone one path in the tree.
+/// A persistent map: cloning is cheap, and modifying a clone copies only one path of the tree.
 type Map<K, V> = RedBlackTreeMapSync<K, V>;
 
 /// Principals, tokens, bindings, instances and seal as of one applied index.
@@ -50,7 +50,7 @@ struct Access {
 }
 
 impl View {
-    /// Reads everything, as of `index`.
+    /// Builds the view from all records, as of log index `index`.
     pub fn load(records: &dyn RecordsRead, index: u64) -> View {
         let state = State(records);
         let machine = state.machine();
@@ -66,7 +66,7 @@ impl View {
         }
     }
 
-    /// The view after the entries up to `index`, which touched these records.
+    /// Returns the view after applying the entries up to `index`, which modified the `touched` records.
     #[must_use]
     pub fn advance(&self, records: &dyn RecordsRead, index: u64, touched: &[Touched]) -> View {
         let state = State(records);
@@ -76,7 +76,7 @@ impl View {
         next.time = machine.time();
         next.feature_level = machine.feature_level();
         next.approvals = machine.approvals.map(Arc::new);
-        // Only what was touched is read, however much there is beside it.
+        // Only modified records are read, so the cost does not depend on the size of the state.
         for Touched { table, key } in touched {
             match table {
                 Table::Meta if key == state::SEAL => next.seal = state.seal().map(Arc::new),
@@ -96,7 +96,7 @@ impl View {
         next
     }
 
-    /// Log index up to which this view is true.
+    /// Returns the applied log index that this view reflects.
     pub fn index(&self) -> u64 {
         self.index
     }
@@ -121,12 +121,12 @@ impl View {
         self.access.tokens.values().map(Arc::as_ref)
     }
 
-    /// An instance.
+    /// Returns the instance with this id.
     pub fn instance(&self, id: InstanceId) -> Option<&Arc<InstanceRecord>> {
         self.instances.by_id.get(&id)
     }
 
-    /// The instance with a name.
+    /// Returns the id of the instance with this name.
     pub fn instance_named(&self, name: &str) -> Option<InstanceId> {
         self.instances.names.get(name).copied()
     }
@@ -136,17 +136,17 @@ impl View {
         self.instances.by_id.values()
     }
 
-    /// The seal, once the cluster was initialized.
+    /// Returns the seal record, or `None` if the cluster is not initialized.
     pub fn seal(&self) -> Option<&Arc<SealRecord>> {
         self.seal.as_ref()
     }
 
-    /// What is to become of the members, and who may not come.
+    /// Returns the desired membership and the nodes that are barred from joining.
     pub fn members(&self) -> &MembersRecord {
         &self.members
     }
 
-    /// The approval policy that is in force everywhere.
+    /// Returns the cluster-wide approval policy.
     pub fn approval_policy(&self) -> Option<&ApprovalPolicy> {
         self.approvals.as_deref()
     }
@@ -215,7 +215,7 @@ impl Access {
         access
     }
 
-    /// Takes over what became of a record.
+    /// Reloads one modified or deleted record from `state`.
     fn follow(&mut self, state: &State<'_>, table: Table, key: &[u8]) {
         match table {
             Table::Principals => {
@@ -258,7 +258,7 @@ impl Instances {
         instances
     }
 
-    /// Takes over what became of a record.
+    /// Reloads one modified or deleted record from `state`.
     fn follow(&mut self, state: &State<'_>, table: Table, key: &[u8]) {
         match table {
             Table::Instances => {
@@ -291,7 +291,7 @@ fn set<K: Ord, V>(map: &mut Map<K, V>, key: K, value: Option<V>) {
     }
 }
 
-/// Records of nothing: what a node has before its first entry.
+/// An empty record store: the state of a node before its first log entry.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NoRecords;
 

@@ -1,12 +1,12 @@
-//! Keys in their only replicated form: wrapped.
+//! Wrapped (encrypted) keys, the only form in which keys are replicated.
 
 use minicbor::{Decode, Encode};
 use std::fmt;
 
-/// A wrapping key under the root key.
+/// A wrapping key (KEK), encrypted under the root key.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct WrappedWrappingKey {
-    /// Number of the generation, from 1.
+    /// The generation of this wrapping key, starting at 1.
     #[n(0)]
     pub generation: u32,
     /// AES-SIV output.
@@ -14,7 +14,7 @@ pub struct WrappedWrappingKey {
     pub wrapped: Vec<u8>,
 }
 
-/// Key material under a wrapping key.
+/// Key material encrypted under a wrapping key.
 #[derive(Clone, PartialEq, Eq, Encode, Decode)]
 pub struct WrappedMaterial {
     /// Generation of the wrapping key.
@@ -31,18 +31,18 @@ impl fmt::Debug for WrappedMaterial {
     }
 }
 
-/// The records that hold something under a wrapping key, in the order in which they are rewrapped.
+/// The kinds of records that contain wrapped secrets, in the order in which they are rewrapped.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Holders {
-    /// Open requests for approvals. They come first: nobody can approve one until it is rewrapped.
+    /// Open approval requests. They are rewrapped first because they cannot be approved until then.
     #[default]
     #[n(0)]
     Approvals,
     /// Subscriptions with a webhook.
     #[n(1)]
     Subscriptions,
-    /// Parameters for imports.
+    /// Key import parameters.
     #[n(2)]
     ImportParams,
     /// Key versions.
@@ -50,13 +50,13 @@ pub enum Holders {
     Versions,
 }
 
-/// A place among all those records.
+/// The position of a rewrap among the records that contain wrapped secrets.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Cursor {
-    /// Among which.
+    /// The kind of record that is being rewrapped.
     #[n(0)]
     pub among: Holders,
-    /// After the record with this key; empty: before the first.
+    /// The table key after which the rewrap continues. Empty to start at the first record.
     #[cbor(n(1), with = "minicbor::bytes")]
     pub after: Vec<u8>,
 }

@@ -8,12 +8,12 @@ use uuid::Uuid;
 pub(crate) struct Canonical(Vec<u8>);
 
 impl Canonical {
-    /// Begins with the label that separates this use from all others.
+    /// Starts an encoding with a domain separation label.
     pub(crate) fn new(label: &str) -> Canonical {
         Canonical(Vec::new()).bytes(label.as_bytes())
     }
 
-    /// Adds a field of any length. Callers bound what comes from outside far below 4 GiB.
+    /// Adds a variable-length field. Callers must limit external input to far below 4 GiB.
     pub(crate) fn bytes(mut self, field: &[u8]) -> Canonical {
         let len =
             u32::try_from(field.len()).expect("authenticated fields are bounded by limits.rs");
@@ -28,7 +28,7 @@ impl Canonical {
         self.bytes(field.as_bytes())
     }
 
-    /// Adds a small number.
+    /// Adds a one-byte integer field.
     pub(crate) fn u8(self, field: u8) -> Canonical {
         self.bytes(&[field])
     }
@@ -43,7 +43,7 @@ impl Canonical {
         self.bytes(&field.to_be_bytes())
     }
 
-    /// The encoding.
+    /// Returns the encoded bytes.
     pub(crate) fn finish(self) -> Vec<u8> {
         self.0
     }

@@ -1,4 +1,4 @@
-//! The key that proves commands: every unsealed member has it, nobody else.
+//! The Ed25519 key that signs Raft commands. Only unsealed members can unwrap it.
 
 use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
 use conclave_core::command::WrappedMaterial;
@@ -14,11 +14,11 @@ use crate::wrap::{WrapError, command_key_context};
 
 const SEED_LEN: usize = 32;
 
-/// The private half, ready to sign.
+/// The unwrapped private command key, ready to sign.
 pub struct CommandSigner(Ed25519KeyPair);
 
 impl CommandSigner {
-    /// The private half, if this is a wrapping key of the cluster.
+    /// Unwraps the private command key. Fails if `wrapping` is not one of the keys that wrapped it.
     pub fn unwrap(
         key: &CommandKey,
         keyspace_id: Uuid,
@@ -34,14 +34,14 @@ impl CommandSigner {
             .map_err(|_| WrapError::NotAuthentic)
     }
 
-    /// Signs.
+    /// Returns the Ed25519 signature of `message`.
     pub fn sign(&self, message: &[u8]) -> [u8; SIGNATURE_LEN] {
         let signature = wiping_stack(|| self.0.sign(message));
         signature.as_ref().try_into().expect("an Ed25519 signature has 64 bytes")
     }
 }
 
-/// A fresh key, its private half under each of these wrapping keys.
+/// Generates a command key and wraps its private key under each of `keys`.
 pub fn generate(entropy: &dyn Entropy, keyspace_id: Uuid, keys: &[WrappingKey]) -> CommandKey {
     let seed = SecretBytes::generate(entropy, SEED_LEN);
     let pair = wiping_stack(|| Ed25519KeyPair::from_seed_unchecked(seed.expose()))

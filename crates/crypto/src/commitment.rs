@@ -1,6 +1,5 @@
-//! What a share is checked against: the Ed25519 public key that follows from it. The replicated
-//! state holds one per share. A share of the root key has 256 bits of entropy, so the commitment
-//! tells nothing of it.
+//! Share commitments: a share is verified against an Ed25519 public key derived from it. The replicated state holds one
+//! commitment per share. A share of the root key has 256 bits of entropy, so the commitment reveals nothing about it.
 
 use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
 use conclave_formats::wiping_stack;
@@ -16,10 +15,10 @@ use crate::share::Share;
 /// Length of a commitment, bytes.
 pub const COMMITMENT_LEN: usize = 32;
 
-/// What a share is checked against.
+/// The Ed25519 public key derived from a share, against which the share is verified.
 pub type Commitment = [u8; COMMITMENT_LEN];
 
-/// Why a share is not one of those that were dealt.
+/// The error for a share that does not match the commitments of its epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CommitmentError {
     /// There is no share with this index.
@@ -27,10 +26,10 @@ pub enum CommitmentError {
     NoSuchIndex {
         /// The index of the share.
         index: u8,
-        /// How many shares were dealt.
+        /// The total number of shares.
         shares: usize,
     },
-    /// The share is not the one that was dealt with this index.
+    /// The share does not match the commitment for its index.
     #[error(
         "share {index} is not the one that was dealt in this epoch; this copy is outdated or damaged"
     )]
@@ -46,7 +45,7 @@ pub fn commitment(keyspace_id: Uuid, epoch: u32, share: &Share) -> Commitment {
     pair.public_key().as_ref().try_into().expect("an Ed25519 public key has 32 bytes")
 }
 
-/// Signs with a share: whoever has its commitment can check that somebody who has the share says this.
+/// Signs `message` with the key derived from a share. The share's commitment verifies the signature.
 pub fn sign(keyspace_id: Uuid, epoch: u32, share: &Share, message: &[u8]) -> [u8; SIGNATURE_LEN] {
     let signature = wiping_stack(|| proof_key(keyspace_id, epoch, share).sign(message));
     signature.as_ref().try_into().expect("an Ed25519 signature has 64 bytes")
@@ -63,8 +62,8 @@ fn proof_key(keyspace_id: Uuid, epoch: u32, share: &Share) -> Ed25519KeyPair {
     Ed25519KeyPair::from_seed_unchecked(&seed[..]).expect("an Ed25519 seed has 32 bytes")
 }
 
-/// Checks a share against the commitments of its epoch, which are in the order of the indexes from
-/// 1; gives the index.
+/// Verifies a share against the commitments of its epoch, which are ordered by index starting at 1. Returns the share's
+/// index.
 pub fn check_share(
     keyspace_id: Uuid,
     epoch: u32,

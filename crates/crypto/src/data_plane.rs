@@ -1,8 +1,7 @@
-//! Encrypting and decrypting for clients: AES-256-GCM-SIV with the cipher state kept ready.
+//! Encryption and decryption of client data with AES-256-GCM-SIV, using a precomputed cipher state.
 //!
-//! The associated data of the cipher is the canonical encoding of the envelope's header and the
-//! caller's own associated data: what the header says is authentic, and no byte can be moved from
-//! one part to the other.
+//! The AEAD's associated data is the canonical encoding of the envelope header and the caller's associated data. This
+//! authenticates the header, and prevents moving bytes from one part to the other.
 
 use aws_lc_rs::aead::{AES_256_GCM_SIV, Aad, LessSafeKey, Nonce, UnboundKey};
 use conclave_core::seams::Entropy;
@@ -19,33 +18,33 @@ use crate::kdf;
 
 const AES_256_LEN: usize = 32;
 
-/// One key version, ready for use: wiped when dropped (aws-lc cleanses its key on free).
+/// An AEAD key for one key version, ready for use. aws-lc zeroizes the key on drop.
 pub struct DataKey {
     algorithm: Algorithm,
     cipher: LessSafeKey,
 }
 
-/// Why something is not encrypted.
+/// An error from encrypting client data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EncryptError {
-    /// Too much to encrypt in one call.
+    /// The plaintext exceeds the limit for one call.
     #[error(
         "{found} bytes are to be encrypted, one call takes {MAX_PLAINTEXT}; encrypt larger data under a data key"
     )]
     PlaintextTooLarge {
-        /// How many bytes were given.
+        /// The length of the plaintext, in bytes.
         found: usize,
     },
-    /// Too much associated data.
+    /// The associated data exceeds the limit for one call.
     #[error("the associated data has {found} bytes, allowed are {MAX_ASSOCIATED_DATA}")]
     AssociatedDataTooLarge {
-        /// How many bytes were given.
+        /// The length of the associated data, in bytes.
         found: usize,
     },
 }
 
-/// The ciphertext is not authentic. One error for a tampered ciphertext, wrong associated data and
-/// a wrong key, so that a caller learns nothing by trying.
+/// The ciphertext failed authentication. A tampered ciphertext, wrong associated data and a wrong key all yield this
+/// one error, so that it cannot serve as an oracle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "the ciphertext or its associated data is not what was encrypted; check that both are complete and unchanged"
@@ -53,7 +52,7 @@ pub enum EncryptError {
 pub struct DecryptError;
 
 impl DataKey {
-    /// Prepares key material for use; `None`: it is for something else.
+    /// Prepares key material for use. Returns `None` if its algorithm is not a cipher.
     pub fn new(material: &KeyMaterial) -> Option<DataKey> {
         let algorithm = material.algorithm();
         let suite = match algorithm {
@@ -64,7 +63,7 @@ impl DataKey {
         let mut expanded = Zeroizing::new([0; AES_256_LEN]);
         let key = match given.len() {
             AES_256_LEN => given,
-            // A shorter AES key, from outside. It stays as strong as it was.
+            // Expand an imported 128- or 192-bit AES key to 256 bits. Its strength does not change.
             _ => {
                 let context = Canonical::new("conclave/aes-256-gcm-siv/v1").finish();
                 kdf::derive("conclave/short-aes-key/v1", given, &context, &mut expanded[..]);
@@ -76,7 +75,7 @@ impl DataKey {
         Some(DataKey { algorithm, cipher: LessSafeKey::new(key) })
     }
 
-    /// Encrypts under a fresh random nonce; gives the encoded envelope.
+    /// Encrypts with a fresh random nonce and returns the encoded envelope.
     pub fn encrypt(
         &self,
         entropy: &dyn Entropy,
@@ -109,7 +108,7 @@ impl DataKey {
         Ok(envelope)
     }
 
-    /// Decrypts an envelope. The caller has found the key by the envelope's key id and version.
+    /// Decrypts an envelope. The caller must have selected this key by the envelope's key id and version.
     pub fn decrypt(
         &self,
         envelope: &Envelope,

@@ -1,4 +1,4 @@
-//! Making a root key with its shares, and getting it back.
+//! Generating a root key and splitting it into shares, and reconstructing it from shares.
 
 use conclave_core::seams::Entropy;
 use conclave_formats::share_text::{ShareHeader, ShareText};
@@ -10,7 +10,7 @@ use crate::secret::SecretBytes;
 use crate::shamir::{CombineError, SharePlan, combine, split};
 use crate::share::Share;
 
-/// A fresh root key, its shares, and what the replicated state keeps of them.
+/// A new root key with its shares and the public values that the replicated state stores for them.
 #[derive(Debug)]
 pub struct Dealing {
     /// The root key; drop it as soon as the wrapping key is wrapped.
@@ -23,20 +23,20 @@ pub struct Dealing {
     pub check_value: [u8; CHECK_VALUE_LEN],
 }
 
-/// A share with what it belongs to.
+/// A newly generated share with its header: keyspace, epoch, index, share count and threshold.
 #[derive(Debug)]
 pub struct DealtShare {
     header: ShareHeader,
     share: Share,
 }
 
-/// Why the root key cannot be recovered.
+/// An error from reconstructing the root key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RecoverError {
-    /// The shares do not combine.
+    /// The shares cannot be combined.
     #[error(transparent)]
     Combine(#[from] CombineError),
-    /// They combine to something that is not the root key.
+    /// The combined secret does not match the root key's check value.
     #[error(
         "the shares combine, but not to the root key of this epoch; at least one of them is wrong"
     )]
@@ -54,13 +54,13 @@ impl DealtShare {
         &self.share
     }
 
-    /// The text for its custodian.
+    /// Returns the share in the text format that its custodian receives.
     pub fn to_text(&self) -> ShareText {
         self.share.to_text(self.header).expect("the header was made for this share")
     }
 }
 
-/// Makes a root key and deals its shares for this keyspace and epoch.
+/// Generates a root key and splits it into shares for this keyspace and epoch.
 pub fn deal(entropy: &dyn Entropy, keyspace_id: Uuid, epoch: u32, plan: SharePlan) -> Dealing {
     let root = RootKey::generate(entropy);
     let secret = SecretBytes::copy_from(root.expose());
@@ -74,7 +74,7 @@ pub fn deal(entropy: &dyn Entropy, keyspace_id: Uuid, epoch: u32, plan: SharePla
     Dealing { root, shares, commitments, check_value }
 }
 
-/// Combines shares to the root key of this keyspace and epoch, and checks it.
+/// Reconstructs the root key of this keyspace and epoch from shares, and verifies its check value.
 pub fn recover(
     keyspace_id: Uuid,
     epoch: u32,

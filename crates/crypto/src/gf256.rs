@@ -1,8 +1,8 @@
-//! Arithmetic in GF(2^8) with the polynomial x^8 + x^4 + x^3 + x^2 + 1 (0x11d), that of `sharks`.
+//! Arithmetic in GF(2^8) with the polynomial x^8 + x^4 + x^3 + x^2 + 1 (0x11d), the same as in the `sharks` crate.
 //!
-//! No table is indexed by and no branch depends on an operand: the running time and the addresses
-//! touched are the same for all values. `black_box` keeps the compiler from seeing that a mask is
-//! one of two values and turning it back into a branch. See docs/adr/0003-shamir-arithmetic.md.
+//! The code is constant-time: no table index or branch depends on an operand, so timing and memory accesses are the
+//! same for all values. `black_box` keeps the compiler from noticing that a mask has only two values and turning it
+//! back into a branch. See docs/adr/0003-shamir-arithmetic.md.
 
 use std::hint::black_box;
 
@@ -16,8 +16,8 @@ pub(crate) fn mul(a: u8, b: u8) -> u8 {
     product
 }
 
-/// The inverse of an element: its 254th power, since each non-zero element to the 255th is 1.
-/// The inverse of zero comes out as zero; callers make sure that it is not asked for.
+/// Returns the inverse of `a`, computed as a^254 because a^255 = 1 for every non-zero element. Returns zero for zero,
+/// so callers must not pass it.
 pub(crate) fn invert(a: u8) -> u8 {
     let mut power = a;
     for _ in 0..6 {
@@ -34,8 +34,8 @@ pub(crate) fn evaluate(coefficients: &[u8], constant: u8, x: u8) -> u8 {
     mul(sum, x) ^ constant
 }
 
-/// The weight of the share at `xs[at]` when the polynomial through all of `xs` is read at zero.
-/// The indexes are distinct and not zero; they are public.
+/// Returns the Lagrange coefficient of the share at `xs[at]` for interpolating at zero. The indexes in `xs` must be
+/// distinct and non-zero. They are public.
 pub(crate) fn weight(xs: &[u8], at: usize) -> u8 {
     let own = xs[at];
     xs.iter()
@@ -44,7 +44,7 @@ pub(crate) fn weight(xs: &[u8], at: usize) -> u8 {
         .fold(1, |weight, (_, x)| mul(weight, mul(*x, invert(x ^ own))))
 }
 
-/// All ones for 1, zero for 0.
+/// Returns 0xff if `bit` is 1, and 0 if it is 0.
 fn mask(bit: u8) -> u8 {
     black_box(bit).wrapping_neg()
 }
@@ -53,7 +53,7 @@ fn mask(bit: u8) -> u8 {
 mod tests {
     use super::*;
 
-    /// Schoolbook: product of polynomials, then division by 0x11d.
+    /// Reference multiplication: the polynomial product, reduced modulo 0x11d.
     fn slow_mul(a: u8, b: u8) -> u8 {
         let mut product = 0u16;
         for bit in 0..8 {

@@ -1,5 +1,5 @@
-//! What is stored or replicated is golden in readable form: these vectors change only with a new
-//! format version. `tests/vectors/reference.py`, an implementation of its own, wrote the files.
+//! Golden test vectors for everything that is stored or replicated. They change only with a new format version. An
+//! independent implementation, `tests/vectors/reference.py`, generated the files.
 
 use std::fmt::Write;
 
@@ -100,7 +100,7 @@ fn tokens_and_signatures_are_golden() {
     seen.compare(include_str!("../tests/vectors/token-and-signature.txt"));
 }
 
-/// Sealing draws an ephemeral key of its own, so a recorded message is opened.
+/// HPKE encryption uses a random ephemeral key, so this test decrypts a recorded message instead.
 #[test]
 fn a_recorded_handover_opens() {
     let recorded = include_str!("../tests/vectors/handover.txt");
@@ -136,7 +136,7 @@ fn material() -> KeyMaterial {
     KeyMaterial::from_secret(Algorithm::Aes256GcmSiv, bytes).unwrap()
 }
 
-/// Lines of `name: value`.
+/// Test vectors as lines of `name: value`.
 #[derive(Default)]
 struct Vectors(String);
 

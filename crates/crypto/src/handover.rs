@@ -1,6 +1,6 @@
-//! Handing secrets from one node to another: HPKE (RFC 9180, base mode, DHKEM X25519 with
-//! HKDF-SHA256, AES-256-GCM) to a key that the receiver made for this one ceremony and signed with
-//! its node key. Everything is bound to ceremony, member and seal generation.
+//! Transfers secrets between nodes with HPKE (RFC 9180, base mode, DHKEM X25519 with HKDF-SHA256, AES-256-GCM). The
+//! receiver generates a key pair for one ceremony and signs the public key with its node key. Every message is bound to
+//! the ceremony, the member and the seal generation.
 
 use aws_lc_rs::agreement::{PrivateKey, X25519};
 use conclave_core::seams::Entropy;
@@ -14,46 +14,46 @@ use crate::canonical::Canonical;
 use crate::node_key::{self, NodeKey, SIGNATURE_LEN};
 use crate::secret::SecretBytes;
 
-/// Length of the public half of a hand-over key, bytes.
+/// Length of a hand-over public key, in bytes.
 pub const PUBLIC_KEY_LEN: usize = 32;
 
-/// First byte of a sealed message.
+/// The format version, which is the first byte of an encrypted hand-over message.
 const FORMAT_VERSION: u8 = 1;
 const ENCAPSULATED_LEN: usize = 32;
 const OFFER_DOMAIN: &str = "conclave/handover-offer/v1";
 
-/// What is handed over: a message for one purpose never opens as one for the other.
+/// The kind of secret in a hand-over. A message encrypted for one purpose cannot be decrypted for another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Purpose {
-    /// The wrapping keys, to a sealed member.
+    /// The wrapping keys, sent to a sealed member at the end of an unseal.
     WrappingKeys = 1,
-    /// A share, to the collector of a ceremony.
+    /// A share, sent to the member that collects the shares of a ceremony.
     Share = 2,
-    /// The wrapping keys, to a member that has restarted.
+    /// The wrapping keys, sent to a restarted member in a peer-assisted unseal.
     Readmission = 3,
-    /// The next wrapping key, to an unsealed member.
+    /// The new wrapping key of a renewal, sent to an unsealed member.
     NextWrappingKey = 4,
-    /// The new shares of a rekey, to the member that took the last old one.
+    /// The new shares of a rekey, sent to the member that received the last old share.
     NewShares = 5,
 }
 
-/// What a hand-over is bound to. Sender and receiver each know it on their own.
+/// The context that a hand-over is cryptographically bound to. Sender and receiver derive it independently.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HandoverContext {
-    /// What is handed over.
+    /// The kind of secret that is transferred.
     pub purpose: Purpose,
     /// The keyspace.
     pub keyspace_id: Uuid,
     /// The ceremony.
     pub ceremony_id: Uuid,
-    /// The member that receives.
+    /// The id of the receiving member.
     pub member_id: u64,
-    /// The seal generation within which the hand-over is good.
+    /// The seal generation in which the hand-over is valid.
     pub seal_generation: u64,
 }
 
-/// The receiver's key pair, made for one ceremony; wiped on drop.
+/// The receiver's ephemeral HPKE key pair for one ceremony. Zeroized on drop.
 pub struct HandoverKey {
     private: HpkePrivateKey,
     public: [u8; PUBLIC_KEY_LEN],
@@ -62,16 +62,16 @@ pub struct HandoverKey {
 /// The receiver's public key, signed by its node key for one context.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HandoverOffer {
-    /// The public half of the hand-over key.
+    /// The receiver's ephemeral HPKE public key.
     pub public_key: [u8; PUBLIC_KEY_LEN],
     /// The node's signature over context and public key.
     pub signature: [u8; SIGNATURE_LEN],
 }
 
-/// Why a hand-over fails.
+/// An error from transferring a secret between nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HandoverError {
-    /// The signature is not that of the node for this context.
+    /// The offer does not have a valid signature of the node for this context.
     #[error(
         "the hand-over key is not signed by the node it is said to belong to, for this ceremony and seal generation"
     )]
@@ -79,18 +79,18 @@ pub enum HandoverError {
     /// The receiver's public key is not usable.
     #[error("the hand-over key is not a valid X25519 public key")]
     PublicKey,
-    /// The message does not open.
+    /// The message failed authenticated decryption.
     #[error(
         "the sealed message does not open; it was damaged, or made for another key, ceremony, member, purpose or seal generation"
     )]
     NotAuthentic,
-    /// The message opened, but holds something else than expected.
+    /// The message was decrypted, but its content has an unexpected format.
     #[error("the sealed message does not hold what was expected; the sender runs another version")]
     Content,
 }
 
 impl HandoverKey {
-    /// A fresh key pair.
+    /// Generates a random key pair.
     pub fn generate(entropy: &dyn Entropy) -> HandoverKey {
         let secret = SecretBytes::generate(entropy, 32);
         let public = wiping_stack(|| {
@@ -104,18 +104,18 @@ impl HandoverKey {
         }
     }
 
-    /// The public half.
+    /// Returns the public key.
     pub fn public_key(&self) -> &[u8; PUBLIC_KEY_LEN] {
         &self.public
     }
 
-    /// The public half, signed by the node for this context.
+    /// Returns the public key, signed with `node_key` for this context.
     pub fn offer(&self, node_key: &NodeKey, context: &HandoverContext) -> HandoverOffer {
         let signature = node_key.sign(OFFER_DOMAIN, &context.offer_message(&self.public));
         HandoverOffer { public_key: self.public, signature }
     }
 
-    /// Opens a message that was sealed to this key for this context.
+    /// Decrypts a message that was encrypted to this key for this context.
     pub fn open(
         &self,
         context: &HandoverContext,
@@ -152,7 +152,7 @@ impl HandoverOffer {
     }
 }
 
-/// Seals `payload` to a public key for one context. Whose key it is was checked before by
+/// Encrypts `payload` to a public key for one context. The caller must first authenticate the key with
 /// [`HandoverOffer::verify`].
 pub fn seal_to(
     public_key: &[u8; PUBLIC_KEY_LEN],
@@ -171,7 +171,7 @@ pub fn seal_to(
 }
 
 impl HandoverContext {
-    /// The HPKE info.
+    /// Returns the HPKE `info` parameter.
     fn encode(&self) -> Vec<u8> {
         self.fields("conclave/handover/v1").finish()
     }

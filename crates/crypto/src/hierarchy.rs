@@ -1,4 +1,4 @@
-//! The three kinds of keys: root key, wrapping key, key material.
+//! The three levels of the key hierarchy: root key, wrapping key and key material.
 
 use conclave_core::seams::Entropy;
 use conclave_formats::Algorithm;
@@ -15,46 +15,46 @@ pub const WRAPPING_KEY_LEN: usize = 32;
 /// Length of a key check value, bytes.
 pub const CHECK_VALUE_LEN: usize = 32;
 
-/// The top of the hierarchy: exists whole only while a ceremony's collector holds it.
+/// The top of the key hierarchy. It exists unsplit only in the memory of the collecting node during a ceremony.
 #[derive(Debug)]
 pub struct RootKey(SecretBytes);
 
-/// Wraps key material; replicated only wrapped by the root key.
+/// A key encryption key (KEK) that wraps key material. It is replicated only when wrapped by the root key.
 #[derive(Debug)]
 pub struct WrappingKey {
     generation: u32,
     bytes: SecretBytes,
 }
 
-/// The secret bits of one key version; replicated only wrapped by a wrapping key.
+/// The secret bytes of one key version. They are replicated only when wrapped by a wrapping key.
 #[derive(Debug)]
 pub struct KeyMaterial {
     algorithm: Algorithm,
     bytes: SecretBytes,
 }
 
-/// Bytes of another length than the key has.
+/// The error for key bytes of the wrong length.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("a key of {expected} bytes was expected, {found} were given")]
 pub struct KeyLengthError {
-    /// How many bytes the key has.
+    /// The expected length, in bytes.
     pub expected: usize,
-    /// How many were given.
+    /// The actual length, in bytes.
     pub found: usize,
 }
 
 impl RootKey {
-    /// A fresh root key.
+    /// Generates a random root key.
     pub fn generate(entropy: &dyn Entropy) -> RootKey {
         RootKey(SecretBytes::generate(entropy, ROOT_KEY_LEN))
     }
 
-    /// The root key that a recovery yielded.
+    /// Creates the root key from bytes that were reconstructed from shares.
     pub fn from_secret(bytes: SecretBytes) -> Result<RootKey, KeyLengthError> {
         check_len(&bytes, ROOT_KEY_LEN).map(|()| RootKey(bytes))
     }
 
-    /// The key check value: shows that a recovered root key is the right one, tells nothing else.
+    /// Returns the key check value, which verifies a reconstructed root key and reveals nothing else about it.
     pub fn check_value(&self, keyspace_id: Uuid, epoch: u32) -> [u8; CHECK_VALUE_LEN] {
         let context = Canonical::new("conclave/root-key/check-value/v1")
             .uuid(keyspace_id)
@@ -76,17 +76,17 @@ impl RootKey {
 }
 
 impl WrappingKey {
-    /// A fresh wrapping key of this generation (from 1).
+    /// Generates a random wrapping key. Generations start at 1.
     pub fn generate(entropy: &dyn Entropy, generation: u32) -> WrappingKey {
         WrappingKey { generation, bytes: SecretBytes::generate(entropy, WRAPPING_KEY_LEN) }
     }
 
-    /// A wrapping key that was unwrapped or handed over.
+    /// Creates a wrapping key from bytes that were unwrapped or received from another node.
     pub fn from_secret(generation: u32, bytes: SecretBytes) -> Result<WrappingKey, KeyLengthError> {
         check_len(&bytes, WRAPPING_KEY_LEN).map(|()| WrappingKey { generation, bytes })
     }
 
-    /// Its generation.
+    /// Returns the wrapping key's generation.
     pub fn generation(&self) -> u32 {
         self.generation
     }
@@ -97,12 +97,12 @@ impl WrappingKey {
 }
 
 impl KeyMaterial {
-    /// Fresh material for this algorithm.
+    /// Generates random key material for `algorithm`.
     pub fn generate(entropy: &dyn Entropy, algorithm: Algorithm) -> KeyMaterial {
         KeyMaterial { algorithm, bytes: SecretBytes::generate(entropy, algorithm.key_len()) }
     }
 
-    /// Material that was unwrapped, or comes from outside.
+    /// Creates key material from unwrapped or imported bytes.
     pub fn from_secret(
         algorithm: Algorithm,
         bytes: SecretBytes,
@@ -114,7 +114,7 @@ impl KeyMaterial {
         }
     }
 
-    /// The bytes themselves, for whoever may have them.
+    /// Returns the raw key bytes. The caller must have authorized the export.
     pub fn export(self) -> SecretBytes {
         self.bytes
     }

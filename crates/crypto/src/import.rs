@@ -1,5 +1,5 @@
-//! Material from outside comes wrapped under a public key of the cluster: then only an unsealed node sees it, whoever
-//! carries it there.
+//! Key import: clients wrap their material under a public key of the cluster, so that only an unsealed node can read
+//! it, whatever the transport.
 
 use aws_lc_rs::aead::{AES_128_GCM, AES_192_GCM, AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 use aws_lc_rs::encoding::AsDer;
@@ -17,49 +17,49 @@ use crate::canonical::Canonical;
 use crate::secret::SecretBytes;
 use crate::wrap::{SecretPlace, WrapError};
 
-/// Bytes that RSA-4096 encrypts to.
+/// Length of an RSA-4096 ciphertext, in bytes.
 const RSA_BYTES: usize = 512;
-/// Bytes that AES key wrap adds at most: its check value, and what fills up the last block.
+/// The maximum overhead of AES key wrap with padding, in bytes: the integrity check value and the padding.
 const KWP_OVERHEAD: usize = 15;
 
-/// How material is wrapped.
+/// The scheme with which a client wraps material for import.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scheme {
     /// RSA-OAEP with SHA-256.
     RsaOaep,
-    /// AES key wrap with padding (RFC 5649) under an AES-256 key, in front of it that key with RSA-OAEP and SHA-256.
+    /// An AES-256 key encrypted with RSA-OAEP and SHA-256, followed by the material wrapped under it (RFC 5649).
     AesKwp,
 }
 
-/// Where the private half of a key for imports belongs.
+/// The associated data that binds a wrapped import private key to its record.
 #[derive(Clone, Copy, Debug)]
 pub struct ImportContext {
     /// The keyspace (one per init).
     pub keyspace_id: Uuid,
     /// The instance.
     pub instance: Uuid,
-    /// The parameters that it is part of.
+    /// The id of the import parameters that contain the key.
     pub id: Uuid,
 }
 
-/// It does not open: made with another public key or scheme, or damaged.
+/// Unwrapping failed: the material is corrupt, or was wrapped with another public key or scheme.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the wrapped key does not open")]
 pub struct NotWrapped;
 
-/// A private key that opens what others have wrapped.
+/// An RSA private key that unwraps imported key material.
 pub struct Unwrapper(OaepPrivateDecryptingKey);
 
-/// An RSA-4096 key, both halves as DER.
+/// An RSA-4096 key pair for key imports, with both keys in DER.
 pub struct Pair {
-    /// Its SubjectPublicKeyInfo.
+    /// The public key as a SubjectPublicKeyInfo.
     pub public: Vec<u8>,
-    /// PKCS #8.
+    /// The private key in PKCS #8 format.
     pub private: SecretBytes,
 }
 
 impl Pair {
-    /// A fresh one. Takes about a second.
+    /// Generates a key pair, which takes about a second.
     pub fn generate() -> Result<Pair, Unspecified> {
         wiping_stack(|| {
             let pair = PrivateDecryptingKey::generate(KeySize::Rsa4096)?;
@@ -70,14 +70,14 @@ impl Pair {
 }
 
 impl Unwrapper {
-    /// From the private half.
+    /// Loads a private key in PKCS #8 format.
     pub fn new(private: &SecretBytes) -> Result<Unwrapper, WrapError> {
         let key = wiping_stack(|| PrivateDecryptingKey::from_pkcs8(private.expose()));
         let key = key.map_err(|_| WrapError::NotAuthentic)?;
         OaepPrivateDecryptingKey::new(key).map(Unwrapper).map_err(|_| WrapError::NotAuthentic)
     }
 
-    /// Opens what somebody has wrapped.
+    /// Unwraps key material that a client wrapped with `scheme`.
     pub fn unwrap(&self, scheme: Scheme, wrapped: &[u8]) -> Result<SecretBytes, NotWrapped> {
         wiping_stack(|| match scheme {
             Scheme::RsaOaep => self.decrypt(wrapped),
@@ -113,7 +113,7 @@ impl SecretPlace for ImportContext {
     }
 }
 
-/// Whether somebody who has this AES key has encrypted the nonce under it, with AES-GCM.
+/// Verifies proof of possession: whether `encrypted` is the AES-GCM encryption of `nonce` under `key`.
 pub fn is_confirmed(key: &SecretBytes, iv: &[u8], encrypted: &[u8], nonce: &[u8]) -> bool {
     let cipher = match key.len() {
         16 => &AES_128_GCM,

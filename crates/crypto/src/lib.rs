@@ -1,9 +1,9 @@
-//! The only crate of the server that names a cipher: secrets, hierarchy, shares, data plane.
+//! The server's cryptography: secret types, the key hierarchy, shares and data encryption. No other server crate uses a
+//! cipher directly.
 //!
-//! All randomness that is kept or replicated comes through [`conclave_core::seams::Entropy`], so a
-//! simulation decides it. Two libraries draw their own, for values that live for one message: the
-//! ephemeral key of a hand-over (HPKE in rustls on aws-lc) and of an age file. Deliberately absent:
-//! clocks, files, sockets, state.
+//! All randomness that is stored or replicated comes from [`conclave_core::seams::Entropy`], so a simulation can
+//! control it. Two libraries generate their own, for the single-message ephemeral keys of a hand-over (HPKE in rustls
+//! on aws-lc) and of an age file. The crate deliberately has no clocks, files, sockets or state.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 

@@ -1,5 +1,5 @@
-//! The node's own Ed25519 key: signs what others must be able to check later (receipts, anchors,
-//! hand-over keys). Each use has a domain, so that a signature for one never serves another.
+//! The node's Ed25519 key, which signs receipts, audit anchors and hand-over keys for others to verify. Each use has
+//! its own domain separation label, so a signature for one use is invalid for any other.
 
 use aws_lc_rs::signature::{ED25519, Ed25519KeyPair, KeyPair, UnparsedPublicKey};
 use conclave_core::seams::Entropy;
@@ -14,40 +14,39 @@ pub const PUBLIC_KEY_LEN: usize = 32;
 /// Length of a signature, bytes.
 pub const SIGNATURE_LEN: usize = 64;
 const SEED_LEN: usize = 32;
-/// Length of what the data directory keeps, bytes: the seed, then the public key, which tells a damaged
-/// seed.
+/// Length of the stored key, in bytes: the seed, followed by the public key, which detects a corrupt seed.
 const STORED_LEN: usize = SEED_LEN + PUBLIC_KEY_LEN;
 
-/// A node key; its seed is wiped on drop.
+/// A node's Ed25519 signing key. The seed is zeroized on drop.
 pub struct NodeKey {
     seed: SecretBytes,
     pair: Ed25519KeyPair,
 }
 
-/// Why a node key or a signature is refused.
+/// An error from loading a node key or verifying its signature.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NodeKeyError {
-    /// The stored bytes are too many or too few.
+    /// The stored key has the wrong length.
     #[error("a node key has {STORED_LEN} bytes, {found} were found")]
     Length {
-        /// How many bytes there are.
+        /// The actual length, in bytes.
         found: usize,
     },
-    /// The stored bytes have changed.
+    /// The stored key is corrupt: its seed does not match its public key.
     #[error("its private key and its public key do not match")]
     Damaged,
-    /// The signature is not that of the key over the message.
+    /// The signature is not valid for this key and message.
     #[error("the signature is not that of this node over this message")]
     Signature,
 }
 
 impl NodeKey {
-    /// A fresh key.
+    /// Generates a random node key.
     pub fn generate(entropy: &dyn Entropy) -> NodeKey {
         NodeKey::from_secret(SecretBytes::generate(entropy, SEED_LEN))
     }
 
-    /// The key in these bytes, as read from the data directory.
+    /// Loads a node key from the bytes stored in the data directory.
     pub fn from_stored(stored: &[u8]) -> Result<NodeKey, NodeKeyError> {
         if stored.len() != STORED_LEN {
             return Err(NodeKeyError::Length { found: stored.len() });
@@ -57,7 +56,7 @@ impl NodeKey {
         if key.public_key() == public_key { Ok(key) } else { Err(NodeKeyError::Damaged) }
     }
 
-    /// What is written to the data directory, with mode 0600.
+    /// Returns the bytes to store in the data directory, in a file with mode 0600.
     pub fn to_stored(&self) -> SecretBytes {
         SecretBytes::copy_from(&Zeroizing::new([self.seed.expose(), &self.public_key()].concat()))
     }
@@ -67,13 +66,13 @@ impl NodeKey {
         self.pair.public_key().as_ref().try_into().expect("an Ed25519 public key has 32 bytes")
     }
 
-    /// Signs a message for one domain.
+    /// Signs `message` under the domain separation label `domain`.
     pub fn sign(&self, domain: &str, message: &[u8]) -> [u8; SIGNATURE_LEN] {
         let signature = wiping_stack(|| self.pair.sign(&to_be_signed(domain, message)));
         signature.as_ref().try_into().expect("an Ed25519 signature has 64 bytes")
     }
 
-    /// The seed has its length.
+    /// Creates the key from `seed`, which must have `SEED_LEN` bytes.
     fn from_secret(seed: SecretBytes) -> NodeKey {
         let pair = wiping_stack(|| Ed25519KeyPair::from_seed_unchecked(seed.expose()));
         NodeKey { seed, pair: pair.expect("any 32 bytes are a seed") }
@@ -86,7 +85,7 @@ impl std::fmt::Debug for NodeKey {
     }
 }
 
-/// Checks a signature over a message for one domain.
+/// Verifies a signature over `message` under the domain separation label `domain`.
 pub fn verify(
     public_key: &[u8],
     domain: &str,
@@ -120,7 +119,7 @@ mod tests {
         assert_eq!(verify(&other.public_key(), "a", b"message", &signature), refused);
         assert_eq!(verify(&public, "a", b"message", &signature[..63]), refused);
         assert_eq!(verify(b"", "a", b"message", &signature), refused);
-        // Domain and message cannot flow into each other.
+        // Moving bytes between the domain and the message invalidates the signature.
         assert_eq!(verify(&public, "am", b"essage", &signature), refused);
     }
 

@@ -1,4 +1,4 @@
-//! The cryptography of a renewal: new keys, and moving secrets to them.
+//! The cryptography of a rekey or wrapping-key rotation: generating new keys and rewrapping secrets under them.
 
 use conclave_core::command::{WrappedMaterial, WrappedWrappingKey};
 use conclave_core::model::NextWrappingKey;
@@ -14,18 +14,18 @@ use crate::secret::SecretBytes;
 use crate::webhook::WebhookContext;
 use crate::wrap::{MaterialContext, SecretPlace, WrapError, WrappingKeyContext};
 
-/// A root key in its place.
+/// A root key with the keyspace and epoch that its wrapped keys are bound to.
 pub struct Root {
-    /// The key.
+    /// The root key.
     pub key: RootKey,
-    /// Its keyspace.
+    /// The keyspace that the root key belongs to.
     pub keyspace_id: Uuid,
-    /// The epoch of its shares.
+    /// The epoch of the root key's shares.
     pub epoch: u32,
 }
 
 impl Root {
-    /// A wrapping key as the state keeps it.
+    /// Wraps a wrapping key for storage in the replicated state.
     pub fn wrap(&self, key: &WrappingKey) -> WrappedWrappingKey {
         let generation = key.generation();
         let wrapped = self.key.wrap_wrapping_key(&self.context(generation), key);
@@ -35,12 +35,12 @@ impl Root {
         }
     }
 
-    /// The way back.
+    /// Unwraps a wrapping key from the replicated state.
     pub fn open(&self, key: &WrappedWrappingKey) -> Result<WrappingKey, WrapError> {
         self.key.unwrap_wrapping_key(&self.context(key.generation), &key.wrapped)
     }
 
-    /// A fresh wrapping key, and what the state keeps of it and of its command key.
+    /// Generates a wrapping key. Returns it with its wrapped form and a new command key for the replicated state.
     pub fn generate(
         &self,
         entropy: &dyn Entropy,
@@ -58,7 +58,7 @@ impl Root {
     }
 }
 
-/// The same secret under another wrapping key.
+/// Unwraps `secret` with `old` and wraps it with `new`.
 pub fn rewrap(
     keyspace_id: Uuid,
     place: Place,
@@ -68,17 +68,17 @@ pub fn rewrap(
 ) -> Result<WrappedMaterial, WrapError> {
     let place = Kept(keyspace_id, place);
     let moved = place.seal(new, &place.open(old, secret)?);
-    // This replaces the only copy on every node.
+    // Verify the result, because it replaces the only copy on every node.
     place.open(new, &moved).map(|_| moved)
 }
 
-/// The next wrapping key for another member, under the present one: a member that is sealed can do nothing with it. It
-/// travels inside a hand-over and is never stored, or old shares would lead to it.
+/// Wraps the next wrapping key under the current one for another member, so a sealed member cannot use it. The result
+/// is sent only inside a hand-over and never stored, because the old shares could otherwise recover the key.
 pub fn pack(keyspace_id: Uuid, present: &WrappingKey, next: &WrappingKey) -> Vec<u8> {
     Passed(keyspace_id).seal(present, &SecretBytes::copy_from(next.expose())).wrapped
 }
 
-/// The way back, if it is the key that the state names.
+/// Unwraps the output of `pack`, and verifies that it is the key that `expected` describes.
 pub fn unpack(
     keyspace_id: Uuid,
     present: &WrappingKey,

@@ -20,29 +20,29 @@ use zeroize::Zeroizing;
 pub struct SecretBytes(Zeroizing<Box<[u8]>>);
 
 impl SecretBytes {
-    /// Fresh random bytes.
+    /// Generates `len` random bytes.
     pub fn generate(entropy: &dyn Entropy, len: usize) -> SecretBytes {
         let mut secret = SecretBytes::zeroed(len);
         entropy.fill(secret.expose_mut());
         secret
     }
 
-    /// A copy of `bytes`; wiping the original is the caller's part.
+    /// Copies `bytes`. The caller is responsible for zeroizing the original.
     pub fn copy_from(bytes: &[u8]) -> SecretBytes {
         SecretBytes(Zeroizing::new(Box::from(bytes)))
     }
 
-    /// The bytes. Named so that each place that looks at a secret can be found.
+    /// Returns the secret bytes. The name makes every access to a secret easy to search for.
     pub fn expose(&self) -> &[u8] {
         &self.0
     }
 
-    /// How many bytes there are; this is not secret.
+    /// Returns the length in bytes, which is not secret.
     pub fn len(&self) -> usize {
         self.0.len()
     }
 
-    /// Whether there are none.
+    /// Whether the secret has no bytes.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

@@ -16,7 +16,7 @@ use rustls::crypto::hpke::{EncapsulatedSecret, Hpke, HpkePrivateKey};
 use crate::share::Share;
 use crate::{gf256, kdf, shamir};
 
-/// A primitive gave another answer than the standard says.
+/// The error for a primitive whose output does not match its test vector.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the self-test of {primitive} failed; do not use this build on this machine")]
 pub struct SelfTestFailure {
@@ -34,7 +34,7 @@ pub fn run() -> Result<(), SelfTestFailure> {
     Ok(())
 }
 
-/// Where the library's generator (TLS, signatures) gets its seed: `getrandom` or `cpu-jitter`.
+/// Returns the seed source of aws-lc's RNG, which TLS and signatures use: `getrandom` or `cpu-jitter`.
 pub fn entropy_source() -> &'static str {
     match aws_lc_rs::try_fips_cpu_jitter_entropy() {
         Ok(()) => "cpu-jitter",
@@ -42,7 +42,7 @@ pub fn entropy_source() -> &'static str {
     }
 }
 
-/// `Some(true)` if all is well.
+/// A known-answer test. Returns `Some(true)` if it passes.
 type Test = fn() -> Option<bool>;
 
 const TESTS: [(&str, Test); 7] = [
@@ -117,7 +117,7 @@ fn sha256() -> Option<bool> {
 }
 
 fn hkdf_sha256() -> Option<bool> {
-    // The salt of RFC 5869 A.1 is 00 01 … 0c, which is ASCII and so a label.
+    // The salt of RFC 5869 A.1 is 00 01 … 0c, which is ASCII and can therefore be passed as a label.
     let mut output = [0u8; 42];
     let label = "\u{0}\u{1}\u{2}\u{3}\u{4}\u{5}\u{6}\u{7}\u{8}\u{9}\u{a}\u{b}\u{c}";
     kdf::derive(label, &[0x0b; 22], &hex::<10>("f0f1f2f3f4f5f6f7f8f9"), &mut output);
@@ -183,7 +183,7 @@ fn shamir_shares() -> Option<bool> {
     Some(evaluated && combined.expose() == secret)
 }
 
-/// Hex digits to bytes while compiling.
+/// Decodes a hex string. Usable at compile time.
 const fn hex<const N: usize>(text: &str) -> [u8; N] {
     assert!(text.len() == 2 * N, "two digits for each byte");
     let digits = text.as_bytes();

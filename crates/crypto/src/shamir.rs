@@ -7,60 +7,60 @@ use crate::gf256;
 use crate::secret::SecretBytes;
 use crate::share::Share;
 
-/// How many shares are dealt and how many are needed. Only a checked plan exists.
+/// A validated share count and threshold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SharePlan {
     shares: u8,
     threshold: u8,
 }
 
-/// Why a plan is refused.
+/// An invalid combination of share count and threshold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PlanError {
-    /// No shares at all.
+    /// The number of shares is zero.
     #[error("there must be 1 to 255 shares")]
     NoShares,
-    /// More shares needed than dealt, or none.
+    /// The threshold is zero or greater than the number of shares.
     #[error(
         "{threshold} of {shares} shares cannot be needed; the threshold lies between 2 and the number of shares"
     )]
     Threshold {
-        /// The threshold that was asked for.
+        /// The requested threshold.
         threshold: u8,
-        /// The number of shares that was asked for.
+        /// The requested number of shares.
         shares: u8,
     },
-    /// One share would be the whole key.
+    /// The threshold is 1, so a single share would reveal the whole key.
     #[error(
         "with a threshold of 1 each share alone opens the cluster; ask for at least 2, or allow a single share explicitly"
     )]
     SingleShare,
 }
 
-/// Why shares do not combine. When several apply, the first in this order is given.
+/// An error from combining shares. If several variants apply, the first one is returned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CombineError {
     /// Fewer shares than the threshold.
     #[error("{have} shares were given, {needed} are needed")]
     TooFew {
-        /// How many there are.
+        /// The number of shares provided.
         have: usize,
-        /// How many are needed.
+        /// The threshold.
         needed: u8,
     },
-    /// Shares of secrets of different lengths.
+    /// The shares have different lengths.
     #[error("the shares have different lengths; they do not belong together")]
     Lengths,
-    /// The same index twice.
+    /// Two shares have the same index.
     #[error("share {index} was given twice; give another one")]
     Repeated {
-        /// The index that repeats.
+        /// The duplicate index.
         index: u8,
     },
 }
 
 impl SharePlan {
-    /// A plan with 2 <= threshold <= shares.
+    /// Creates a plan that satisfies `2 <= threshold <= shares`.
     pub fn new(shares: u8, threshold: u8) -> Result<SharePlan, PlanError> {
         match SharePlan::allowing_single_share(shares, threshold)? {
             SharePlan { threshold: 1, .. } => Err(PlanError::SingleShare),
@@ -68,7 +68,7 @@ impl SharePlan {
         }
     }
 
-    /// A plan that may have threshold 1: each share alone is then the whole key.
+    /// Creates a plan that may have threshold 1, in which case each share alone reveals the whole key.
     pub fn allowing_single_share(shares: u8, threshold: u8) -> Result<SharePlan, PlanError> {
         if shares == 0 {
             return Err(PlanError::NoShares);
@@ -79,19 +79,19 @@ impl SharePlan {
         Ok(SharePlan { shares, threshold })
     }
 
-    /// How many shares are dealt.
+    /// Returns the total number of shares.
     pub fn shares(&self) -> u8 {
         self.shares
     }
 
-    /// How many shares are needed.
+    /// Returns the number of shares needed to reconstruct the secret.
     pub fn threshold(&self) -> u8 {
         self.threshold
     }
 }
 
-/// Deals shares of a secret of at least one byte, with indexes from 1. Each byte has a polynomial of
-/// its own; its coefficients are uniform, zero included.
+/// Splits a non-empty secret into shares with indexes starting at 1. Each byte has its own polynomial, whose
+/// coefficients are uniformly random and may be zero.
 pub fn split(entropy: &dyn Entropy, plan: SharePlan, secret: &SecretBytes) -> Vec<Share> {
     let degree = usize::from(plan.threshold() - 1);
     let coefficients = SecretBytes::generate(entropy, degree * secret.len());
@@ -108,9 +108,8 @@ pub fn split(entropy: &dyn Entropy, plan: SharePlan, secret: &SecretBytes) -> Ve
         .collect()
 }
 
-/// Combines shares. All that are given are used; a wrong one among them gives a wrong secret
-/// without a word, so callers check each share against its commitment and the result against
-/// the key check value.
+/// Reconstructs a secret from all of `shares`. A wrong share silently yields a wrong secret, so callers must verify
+/// each share against its commitment and the result against the key check value.
 pub fn combine(threshold: u8, shares: &[Share]) -> Result<SecretBytes, CombineError> {
     let len = check(threshold, shares)?;
     let xs: Vec<u8> = shares.iter().map(Share::index).collect();
@@ -124,7 +123,7 @@ pub fn combine(threshold: u8, shares: &[Share]) -> Result<SecretBytes, CombineEr
     Ok(secret)
 }
 
-/// The length of the secret, if the shares can be combined.
+/// Checks that the shares can be combined, and returns the length of the secret.
 fn check(threshold: u8, shares: &[Share]) -> Result<usize, CombineError> {
     let (have, needed) = (shares.len(), threshold.max(1));
     if have < usize::from(needed) {

@@ -1,4 +1,4 @@
-//! One share of a secret: the type and bytes of `sharks`, behind checks.
+//! One Shamir share: a validating wrapper around the share type and byte format of the `sharks` crate.
 
 use std::fmt;
 
@@ -14,13 +14,13 @@ use zeroize::Zeroizing;
 /// ```
 pub struct Share(sharks::Share);
 
-/// Why bytes are not a share.
+/// An error from parsing a share from bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ShareError {
     /// Fewer than two bytes.
     #[error("a share has an index and at least one byte")]
     TooShort,
-    /// The index is zero, where the secret itself lies.
+    /// The index is zero, the point at which the polynomial equals the secret.
     #[error(
         "the index of a share lies between 1 and 255, this one is 0; it was not dealt by Conclave"
     )]
@@ -28,7 +28,7 @@ pub enum ShareError {
 }
 
 impl Share {
-    /// A share from its bytes, x first.
+    /// Parses a share from its bytes: the index x, followed by the y values.
     pub fn from_bytes(bytes: &[u8]) -> Result<Share, ShareError> {
         if bytes.first() == Some(&0) {
             return Err(ShareError::IndexZero);
@@ -36,17 +36,17 @@ impl Share {
         sharks::Share::try_from(bytes).map(Share).map_err(|_| ShareError::TooShort)
     }
 
-    /// The share in a text that was read.
+    /// Extracts the share from its parsed text format.
     pub fn from_text(text: &ShareText) -> Result<Share, ShareError> {
         Share::from_bytes(text.bytes())
     }
 
-    /// The text for a share of the root key; `None` if the header does not fit the share.
+    /// Converts a share of the root key to its text format. Returns `None` if `header` does not match the share.
     pub fn to_text(&self, header: ShareHeader) -> Option<ShareText> {
         ShareText::new(header, &self.to_bytes())
     }
 
-    /// The bytes, x first.
+    /// Returns the share's bytes: the index x, followed by the y values.
     pub fn to_bytes(&self) -> Zeroizing<Vec<u8>> {
         Zeroizing::new(Vec::from(&self.0))
     }
@@ -56,7 +56,7 @@ impl Share {
         self.0.x.0
     }
 
-    /// How many bytes of the secret it shares; this is not secret.
+    /// Returns the length of the shared secret in bytes, which is not secret.
     pub fn secret_len(&self) -> usize {
         self.0.y.len()
     }

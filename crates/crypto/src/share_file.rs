@@ -4,25 +4,25 @@ use age::x25519::Recipient;
 use conclave_formats::share_text::ShareText;
 use conclave_formats::wiping_stack;
 
-/// Why a share cannot be encrypted.
+/// An error from encrypting a share to an age recipient.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ShareFileError {
-    /// Not an X25519 recipient of age.
+    /// The string is not an age X25519 recipient.
     #[error(
         "this is not an age recipient that Conclave takes; it begins with `age1` and comes from `age-keygen` (plugin, SSH and passphrase recipients are not taken)"
     )]
     Recipient,
-    /// The age library refused.
+    /// The age library returned an error.
     #[error("age could not encrypt the share; try again")]
     Encrypt,
 }
 
-/// Checks a recipient, so that a typing error is found before the root key is made.
+/// Validates an age recipient, so that a typo is detected before the root key is generated.
 pub fn check_recipient(recipient: &str) -> Result<(), ShareFileError> {
     parse(recipient).map(|_| ())
 }
 
-/// Encrypts the text of a share to an `age1…` recipient; gives an armored age file.
+/// Encrypts a share's text format to an `age1…` recipient, and returns an ASCII-armored age file.
 pub fn encrypt_share_to(recipient: &str, share: &ShareText) -> Result<String, ShareFileError> {
     let recipient = parse(recipient)?;
     wiping_stack(|| age::encrypt_and_armor(&recipient, share.encode().as_bytes()))

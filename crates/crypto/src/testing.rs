@@ -7,7 +7,7 @@ use conclave_core::seams::Entropy;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
-/// Entropy from a seed.
+/// A deterministic entropy source based on a seeded RNG.
 pub(crate) struct SeededEntropy(Mutex<StdRng>);
 
 impl SeededEntropy {
@@ -22,8 +22,7 @@ impl Entropy for SeededEntropy {
     }
 }
 
-/// Entropy that hands out the given bytes, over and over: for golden vectors and for tests that choose
-/// each random byte.
+/// An entropy source that repeats a fixed byte sequence, for golden vectors and for tests that choose each random byte.
 pub(crate) struct FixedEntropy {
     bytes: Vec<u8>,
     next: AtomicUsize,
@@ -34,7 +33,7 @@ impl FixedEntropy {
         FixedEntropy { bytes: bytes.to_vec(), next: AtomicUsize::new(0) }
     }
 
-    /// Bytes that count up from 0.
+    /// Returns a source that yields the bytes 0, 1, 2, and so on.
     pub(crate) fn counting() -> FixedEntropy {
         FixedEntropy::new(&(0..=255).collect::<Vec<u8>>())
     }

@@ -1,4 +1,4 @@
-//! Issuing and checking API tokens. The cluster keeps the SHA-256 of a token's 256 random bits.
+//! Issuing and verifying API tokens. The cluster stores only the SHA-256 of a token's 256-bit random secret.
 
 use aws_lc_rs::digest::{SHA256, digest};
 use conclave_core::seams::{Entropy, random_uuid};
@@ -7,43 +7,43 @@ use subtle::ConstantTimeEq;
 use uuid::Uuid;
 use zeroize::Zeroizing;
 
-/// Length of what the cluster keeps of a token's secret, bytes.
+/// Length of the stored hash of a token's secret, in bytes.
 pub const TOKEN_HASH_LEN: usize = 32;
 
-/// A fresh token with a random id and secret. [`Token::encode`] gives the text, shown once;
-/// [`hash`] gives what the cluster keeps.
+/// Generates a token with a random id and secret. [`Token::encode`] returns the string that is shown once, and [`hash`]
+/// returns the value that the cluster stores.
 pub fn issue(entropy: &dyn Entropy) -> Token {
     renew(random_uuid(entropy), entropy)
 }
 
-/// The token with this id, with a fresh secret.
+/// Generates a token with an existing id and a new random secret.
 pub fn renew(token_id: Uuid, entropy: &dyn Entropy) -> Token {
     let mut secret = Box::new(Zeroizing::new([0u8; SECRET_LEN]));
     entropy.fill(&mut secret[..]);
     Token::new(token_id, secret)
 }
 
-/// What the cluster keeps of a token: SHA-256 of its secret.
+/// Returns the SHA-256 of the token's secret, which is what the cluster stores.
 pub fn hash(token: &Token) -> [u8; TOKEN_HASH_LEN] {
     digest(&SHA256, token.secret()).as_ref().try_into().expect("SHA-256 has 32 bytes")
 }
 
-/// A token that somebody has shown, without its secret.
+/// The id and secret hash of a token that a client has presented. Does not contain the secret.
 #[derive(Clone, Copy)]
 pub struct Shown {
-    /// The id under which the cluster keeps the token.
+    /// The id under which the cluster stores the token.
     pub token_id: Uuid,
-    /// See [`hash`].
+    /// The SHA-256 of the token's secret; see [`hash`].
     pub hash: [u8; TOKEN_HASH_LEN],
 }
 
 impl Shown {
-    /// What is needed to judge this token.
+    /// Extracts the id and secret hash that are needed to authenticate `token`.
     pub fn of(token: &Token) -> Shown {
         Shown { token_id: token.token_id(), hash: hash(token) }
     }
 
-    /// Whether it is the token of which the hash was kept; takes the same time either way.
+    /// Compares the token's hash with `stored_hash` in constant time.
     pub fn matches(&self, stored_hash: &[u8]) -> bool {
         self.hash[..].ct_eq(stored_hash).into()
     }

@@ -1,4 +1,4 @@
-//! Webhooks: where messages go, and how they are signed, as Standard Webhooks has it.
+//! Webhook endpoints and message signatures, following the Standard Webhooks specification.
 
 use aws_lc_rs::hmac::{self, HMAC_SHA256};
 use conclave_formats::wiping_stack;
@@ -8,15 +8,15 @@ use crate::canonical::Canonical;
 use crate::secret::SecretBytes;
 use crate::wrap::SecretPlace;
 
-/// Bytes that a secret may have.
+/// The allowed lengths of a webhook signing secret, in bytes.
 pub const SECRET_BYTES: std::ops::RangeInclusive<usize> = 24..=64;
 
-/// Where a wrapped webhook belongs.
+/// The associated data that binds a wrapped webhook to its subscription.
 #[derive(Clone, Copy, Debug)]
 pub struct WebhookContext {
     /// The keyspace (one per init).
     pub keyspace_id: Uuid,
-    /// The subscription.
+    /// The id of the subscription.
     pub id: Uuid,
 }
 
@@ -30,19 +30,19 @@ impl SecretPlace for WebhookContext {
     }
 }
 
-/// An address, which may be secret as well, and what messages to it are signed with.
+/// A webhook's URL, which may itself be secret, and the secret that signs messages to it.
 pub struct Webhook {
     secret: SecretBytes,
     url: SecretBytes,
 }
 
 impl Webhook {
-    /// From its parts.
+    /// Creates a webhook from its URL and signing secret.
     pub fn new(url: &str, secret: SecretBytes) -> Webhook {
         Webhook { secret, url: SecretBytes::copy_from(url.as_bytes()) }
     }
 
-    /// As one secret: the length of what signs, then that, then the address.
+    /// Serializes the webhook for wrapping: one length byte, the signing secret, then the URL.
     pub fn join(&self) -> SecretBytes {
         let mut joined = SecretBytes::zeroed(1 + self.secret.len() + self.url.len());
         let (length, rest) = joined.expose_mut().split_at_mut(1);
@@ -53,7 +53,7 @@ impl Webhook {
         joined
     }
 
-    /// Takes it apart again; `None`: it is none.
+    /// Parses the output of `join`. Returns `None` if it is malformed.
     pub fn split(joined: &SecretBytes) -> Option<Webhook> {
         let (length, rest) = joined.expose().split_first()?;
         let (secret, url) = rest.split_at_checked((*length).into())?;
@@ -62,7 +62,7 @@ impl Webhook {
         Some(Webhook { secret, url })
     }
 
-    /// The address.
+    /// Returns the webhook's URL.
     pub fn url(&self) -> &str {
         std::str::from_utf8(self.url.expose()).unwrap_or_default()
     }
@@ -102,7 +102,7 @@ mod tests {
         assert!(Webhook::split(&SecretBytes::copy_from(&[9, 1])).is_none());
     }
 
-    /// The example of the specification: message and secret are published there.
+    /// Uses the example message and secret that the Standard Webhooks specification publishes.
     #[test]
     fn messages_are_signed_as_standard_webhooks_has_it() {
         // MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw, in base64.

@@ -1,8 +1,8 @@
-//! Wrapping with AES-256-SIV (RFC 5297). The associated data is the whole context of what is
-//! wrapped, so that no wrapped key can be moved to another place; the 64-byte SIV keys are derived
-//! from the 32-byte keys of the hierarchy, separately for each use.
+//! Key wrapping with AES-256-SIV (RFC 5297). The associated data is the full context of the wrapped key, so a wrapped
+//! key cannot be moved to another record. The 64-byte SIV keys are derived from the 32-byte keys of the hierarchy,
+//! separately for each use.
 //!
-//! SIV is deterministic: equal keys under equal contexts have equal wrappings. Wrapped keys are
+//! SIV is deterministic: the same key in the same context always yields the same ciphertext. The wrapped keys are
 //! random, so this reveals nothing.
 
 use aes_siv::siv::Aes256Siv;
@@ -17,10 +17,10 @@ use crate::hierarchy::{KeyMaterial, RootKey, WrappingKey};
 use crate::kdf;
 use crate::secret::SecretBytes;
 
-/// Bytes that wrapping adds: the synthetic IV in front.
+/// The number of bytes that wrapping adds: the leading synthetic IV.
 pub const WRAP_OVERHEAD: usize = 16;
 
-/// Where wrapped key material belongs.
+/// The associated data that binds wrapped key material to its key version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MaterialContext {
     /// The keyspace (one per init).
@@ -35,7 +35,7 @@ pub struct MaterialContext {
     pub generation: u32,
 }
 
-/// Where a wrapped wrapping key belongs.
+/// The associated data that binds a wrapped wrapping key to its keyspace, epoch and generation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WrappingKeyContext {
     /// The keyspace (one per init).
@@ -46,7 +46,7 @@ pub struct WrappingKeyContext {
     pub generation: u32,
 }
 
-/// Why something cannot be wrapped or unwrapped.
+/// An error from wrapping or unwrapping a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WrapError {
     /// Key and context name different generations of the wrapping key.
@@ -101,9 +101,9 @@ pub fn unwrap_material(
     KeyMaterial::from_secret(context.algorithm, bytes).map_err(|_| WrapError::NotAuthentic)
 }
 
-/// Where a secret belongs that is no key of a user.
+/// The storage location of a wrapped secret, which is bound to the ciphertext as associated data.
 pub trait SecretPlace {
-    /// The place, under this generation of the wrapping key.
+    /// Returns the associated data for this location and wrapping key generation.
     fn encode(&self, generation: u32) -> Vec<u8>;
 
     /// Wraps the secret.
@@ -113,7 +113,7 @@ pub trait SecretPlace {
         WrappedMaterial { generation, wrapped }
     }
 
-    /// Unwraps it.
+    /// Unwraps the secret.
     fn open(
         &self,
         wrapping: &WrappingKey,
@@ -177,7 +177,7 @@ impl WrappingKeyContext {
     }
 }
 
-/// Where the private half of the command key belongs.
+/// Returns the associated data for wrapping the private command key.
 pub(crate) fn command_key_context(keyspace_id: Uuid, generation: u32) -> Vec<u8> {
     Canonical::new("conclave/wrapped-command-key/v1").uuid(keyspace_id).u32(generation).finish()
 }
@@ -194,7 +194,7 @@ pub(crate) struct Cipher<'a> {
 }
 
 impl Cipher<'_> {
-    /// Synthetic IV, then the encrypted bytes.
+    /// Encrypts `plain`, and returns the synthetic IV followed by the ciphertext.
     pub(crate) fn seal(&self, context: &[u8], plain: &[u8]) -> Vec<u8> {
         self.with(|siv| siv.encrypt([context], plain))
             .expect("SIV takes up to 126 headers, this is one")

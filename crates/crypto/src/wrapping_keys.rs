@@ -1,6 +1,6 @@
-//! The set of wrapping keys as a sealed member receives it: version byte, count, then for each key
-//! its generation (u32, big endian) and its 32 bytes, in ascending order of the generations.
-//! Plain, so it only ever travels inside a hand-over.
+//! The encoding of the wrapping keys that a sealed member receives: a version byte, a count, then for each key its
+//! generation (u32, big endian) and its 32 bytes, in ascending order of generation. The keys are in plaintext, so this
+//! is only ever sent inside an encrypted hand-over.
 
 use zeroize::Zeroizing;
 
@@ -8,14 +8,14 @@ use crate::handover::HandoverError;
 use crate::hierarchy::{WRAPPING_KEY_LEN, WrappingKey};
 use crate::secret::SecretBytes;
 
-/// Most generations in one hand-over: two are normal, during a rotation of the wrapping key.
+/// The maximum number of generations in one hand-over. Two are normal during a wrapping-key rotation.
 pub const MAX_GENERATIONS: usize = 255;
 
 const FORMAT_VERSION: u8 = 1;
 const ENTRY_LEN: usize = 4 + WRAPPING_KEY_LEN;
 
-/// Encodes wrapping keys, which are in ascending order of their generations. `None` if they are
-/// not, or if there are none or more than [`MAX_GENERATIONS`].
+/// Encodes wrapping keys. Returns `None` unless there are between 1 and [`MAX_GENERATIONS`] keys, in ascending order of
+/// generation.
 pub fn encode(keys: &[&WrappingKey]) -> Option<Zeroizing<Vec<u8>>> {
     let count = u8::try_from(keys.len()).ok().filter(|count| *count > 0)?;
     if !keys.is_sorted_by(|a, b| a.generation() < b.generation()) {
@@ -30,7 +30,7 @@ pub fn encode(keys: &[&WrappingKey]) -> Option<Zeroizing<Vec<u8>>> {
     Some(bytes)
 }
 
-/// Reads wrapping keys.
+/// Decodes a set of wrapping keys that `encode` produced.
 pub fn decode(bytes: &[u8]) -> Result<Vec<WrappingKey>, HandoverError> {
     let [FORMAT_VERSION, count, entries @ ..] = bytes else {
         return Err(HandoverError::Content);

@@ -1,15 +1,15 @@
 use crate::limits::MAX_SECRET;
 use std::fmt;
 
-/// An algorithm of key material. The number is what ciphertexts, wrapped material and the
-/// replicated state carry, so a number is never reused; the name is what people type and read.
+/// The algorithm of a key. Its number is stored in ciphertexts, wrapped material and the replicated state, so numbers
+/// are never reused. Its name is for user input and output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
 pub enum Algorithm {
-    /// AES-256-GCM-SIV (RFC 8452): the default for symmetric keys, because it survives a repeated
-    /// nonce, and three nodes draw nonces under one key.
+    /// AES-256-GCM-SIV (RFC 8452). The default for symmetric keys because it tolerates a repeated nonce, and several
+    /// nodes generate nonces independently for one key.
     Aes256GcmSiv = 1,
-    /// Bytes that Conclave only keeps, and gives out to whoever may export them: a password, a key of another system.
+    /// Opaque bytes, such as a password or another system's key, that Conclave only stores and exports.
     Secret = 2,
 }
 
@@ -17,7 +17,7 @@ impl Algorithm {
     /// All algorithms, in ascending order of their number.
     pub const ALL: [Algorithm; 2] = [Algorithm::Aes256GcmSiv, Algorithm::Secret];
 
-    /// The number that stands for the algorithm in every encoding.
+    /// Returns the number that identifies the algorithm in every encoding.
     pub const fn number(self) -> u8 {
         self as u8
     }
@@ -40,14 +40,14 @@ impl Algorithm {
         Algorithm::ALL.into_iter().find(|algorithm| algorithm.name() == name)
     }
 
-    /// Length in bytes of the key material that Conclave makes.
+    /// Returns the length, in bytes, of the key material that Conclave generates.
     pub const fn key_len(self) -> usize {
         match self {
             Algorithm::Aes256GcmSiv | Algorithm::Secret => 32,
         }
     }
 
-    /// Whether key material from outside may have this length in bytes: for AES that of any AES key.
+    /// Whether imported key material may have this length in bytes. For AES, any AES key length is allowed.
     pub const fn takes(self, len: usize) -> bool {
         match self {
             Algorithm::Aes256GcmSiv => matches!(len, 16 | 24 | 32),
@@ -55,7 +55,7 @@ impl Algorithm {
         }
     }
 
-    /// Whether it encrypts and decrypts.
+    /// Whether keys of this algorithm can encrypt and decrypt.
     pub const fn is_cipher(self) -> bool {
         match self {
             Algorithm::Aes256GcmSiv => true,

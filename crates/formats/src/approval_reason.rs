@@ -8,13 +8,13 @@ use crate::names::is_hidden;
 /// The HTTP header, or gRPC metadata key, that carries the reason as percent-encoded UTF-8.
 pub const HEADER: &str = "x-conclave-reason";
 
-/// Why a reason is refused.
+/// An error from validating the reason that a requester gives to approvers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ApprovalReasonError {
-    /// The text has more than [`MAX_APPROVAL_REASON`] bytes.
+    /// The reason is longer than [`MAX_APPROVAL_REASON`] bytes.
     #[error("a reason has at most {MAX_APPROVAL_REASON} bytes of UTF-8, and this one has {0}")]
     TooLong(usize),
-    /// The text has a line break or another character for which [`is_hidden`] is true.
+    /// The reason contains a line break or another character for which [`is_hidden`] is true.
     #[error(
         "a reason is one line of visible text, so U+{code:04X} is not allowed", code = u32::from(*.0)
     )]
@@ -65,7 +65,7 @@ pub fn decode(value: &[u8]) -> Result<Option<String>, ApprovalReasonError> {
     Ok((!reason.is_empty()).then(|| reason.to_owned()))
 }
 
-/// Returns the reason without the white space around it.
+/// Validates the reason and returns it without surrounding whitespace.
 fn check(reason: &str) -> Result<&str, ApprovalReasonError> {
     let reason = reason.trim();
     let length = reason.len();

@@ -1,10 +1,10 @@
-//! Base32 (RFC 4648 alphabet, no padding characters) without tables and without branches on the
-//! data, because shares and token secrets pass through it. What is public (lengths, whether and
-//! where a character is foreign) may decide the flow.
+//! Constant-time base32 (RFC 4648 alphabet, no padding). Shares and token secrets pass through it, so it has no lookup
+//! tables and no branches on the data. Control flow may depend on public values: lengths, and the presence and position
+//! of an invalid character.
 
 use zeroize::Zeroizing;
 
-/// The number of characters that stand for `bytes` bytes.
+/// Returns the number of characters that encode `bytes` bytes.
 pub(crate) const fn chars_for(bytes: usize) -> usize {
     (bytes * 8).div_ceil(5)
 }
@@ -27,8 +27,8 @@ pub(crate) fn to_symbols(bytes: &[u8]) -> Zeroizing<Vec<u8>> {
     symbols
 }
 
-/// Joins symbols to bytes. `None` if the rest bits after the last whole byte are not zero: then
-/// two texts would stand for the same bytes.
+/// Joins 5-bit symbols into bytes. Returns `None` if the trailing bits after the last whole byte are not zero, because
+/// two strings would then decode to the same bytes.
 pub(crate) fn from_symbols(symbols: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
     let mut bytes = Zeroizing::new(Vec::with_capacity(symbols.len() * 5 / 8));
     let (mut held, mut bits) = (0u32, 0u32);
@@ -44,16 +44,16 @@ pub(crate) fn from_symbols(symbols: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
     (bits < 5 && rest == 0).then_some(bytes)
 }
 
-/// Why a text does not stand for bytes.
+/// An error from decoding base32.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Unreadable {
     /// A character outside the alphabet.
     Character,
-    /// No bytes have so many characters, or the bits after the last whole byte are not zero.
+    /// The length is not valid for base32, or the trailing bits after the last whole byte are not zero.
     Rest,
 }
 
-/// The bytes that a text of either case stands for, eight characters at a time.
+/// Decodes a base32 string of either case, eight characters at a time.
 pub(crate) fn from_text(text: &[u8]) -> Result<Zeroizing<Vec<u8>>, Unreadable> {
     let mut bytes = Zeroizing::new(Vec::with_capacity(text.len() * 5 / 8));
     let mut values = Zeroizing::new([0u8; 8]);
@@ -94,7 +94,7 @@ pub(crate) fn symbol(character: u8) -> Option<u8> {
     (is_known != 0).then_some(value)
 }
 
-/// The symbol and all ones; zero and zero for a character outside the alphabet.
+/// Returns the character's symbol and the mask 0xff, or `(0, 0)` for a character outside the alphabet.
 fn symbol_or_zero(character: u8) -> (u8, u8) {
     let upper = within(character, b'A', b'Z');
     let lower = within(character, b'a', b'z');
@@ -105,7 +105,7 @@ fn symbol_or_zero(character: u8) -> (u8, u8) {
     (value, upper | lower | digit)
 }
 
-/// `first` + symbol for the 26 letters, then the digits from '2'.
+/// Maps symbols 0 to 25 to the letters starting at `first`, and 26 to 31 to the digits '2' to '7'.
 fn character(symbol: u8, first: u8) -> u8 {
     let symbol = symbol & 31;
     let is_digit = ((25i16 - i16::from(symbol)) >> 8) as u8;

@@ -28,14 +28,14 @@ pub const TEXT_PREFIX: &str = "conclave:v1:";
 /// The format version that this crate writes and reads.
 pub const FORMAT_VERSION: u8 = 1;
 
-/// A ciphertext with all that is needed to find its key.
+/// A ciphertext with the header that identifies its key version.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Envelope {
-    /// The key under which the ciphertext was made.
+    /// The id of the key that encrypted the data.
     pub key_id: Uuid,
-    /// The version of that key.
+    /// The key version that encrypted the data.
     pub version: u32,
-    /// The algorithm of that version.
+    /// The algorithm of the key version.
     pub algorithm: Algorithm,
     /// The nonce of this message.
     pub nonce: [u8; NONCE_LEN],
@@ -43,18 +43,18 @@ pub struct Envelope {
     pub body_and_tag: Vec<u8>,
 }
 
-/// Why bytes or a text are not a ciphertext of ours.
+/// An error from parsing a ciphertext envelope.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EnvelopeError {
-    /// It does not begin as a ciphertext does.
+    /// The input does not start with the magic bytes or the text prefix.
     #[error(
         "this is not a Conclave ciphertext; the text form begins with `conclave:v1:`, the binary form with `CNCL`"
     )]
     NotACiphertext,
-    /// It begins as one, but ends too soon.
+    /// The envelope is truncated.
     #[error("the ciphertext is cut off; copy it whole")]
     CutOff,
-    /// It is longer than any ciphertext of one call.
+    /// The input is longer than any envelope that one `Encrypt` call can produce.
     #[error(
         "the ciphertext is longer than {MAX_ENVELOPE} bytes, the most that one call takes; larger data is encrypted as a stream"
     )]
@@ -88,7 +88,7 @@ impl Envelope {
         header_bytes(self.key_id, self.version, self.algorithm, &self.nonce)
     }
 
-    /// The binary form.
+    /// Returns the envelope in its binary form.
     pub fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(HEADER_LEN + self.body_and_tag.len());
         bytes.extend_from_slice(&self.header_bytes());
@@ -96,7 +96,7 @@ impl Envelope {
         bytes
     }
 
-    /// Reads the binary form.
+    /// Parses the binary form of an envelope.
     pub fn decode(bytes: &[u8]) -> Result<Envelope, EnvelopeError> {
         if !bytes.starts_with(&MAGIC) {
             return Err(EnvelopeError::NotACiphertext);
@@ -128,18 +128,18 @@ impl Envelope {
         })
     }
 
-    /// The text form, without a newline.
+    /// Returns the envelope in its text form, without a trailing newline.
     pub fn to_text(&self) -> String {
         text_of(&self.encode())
     }
 
-    /// Reads the text form; blanks and newlines around it are ignored.
+    /// Parses the text form of an envelope, ignoring surrounding whitespace.
     pub fn from_text(text: &str) -> Result<Envelope, EnvelopeError> {
         Envelope::decode(&bytes_of_text(text)?)
     }
 }
 
-/// The header of an envelope.
+/// Encodes the header of an envelope.
 pub fn header_bytes(
     key_id: Uuid,
     version: u32,
@@ -157,7 +157,7 @@ pub fn header_bytes(
     header
 }
 
-/// The text form of an encoded envelope.
+/// Converts a binary envelope to its text form.
 pub fn text_of(encoded: &[u8]) -> String {
     let mut text = String::with_capacity(TEXT_PREFIX.len() + encoded.len().div_ceil(3) * 4);
     text.push_str(TEXT_PREFIX);
@@ -165,7 +165,7 @@ pub fn text_of(encoded: &[u8]) -> String {
     text
 }
 
-/// The encoded envelope in a text form. The content is not looked at.
+/// Converts the text form of an envelope to its binary form, without validating the content.
 pub fn bytes_of_text(text: &str) -> Result<Vec<u8>, EnvelopeError> {
     let text = text.trim_ascii();
     let body = text.strip_prefix(TEXT_PREFIX).ok_or(EnvelopeError::NotACiphertext)?;

@@ -1,8 +1,8 @@
-//! Which of our forms a file has, told from its first bytes.
+//! Detects the format of encrypted data from its first bytes.
 
 use crate::{ciphertext, stream};
 
-/// The form of encrypted data.
+/// The format of encrypted data: a text envelope, a binary envelope or a stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Form {
     /// `conclave:v1:…`, see [`crate::ciphertext`].
@@ -13,12 +13,12 @@ pub enum Form {
     Stream,
 }
 
-/// How many first bytes [`Form::of`] wants to see (fewer if the data is shorter).
+/// The number of leading bytes to pass to [`Form::of`], or all of the data if it is shorter.
 pub const PREFIX_LEN: usize = 64;
 
 impl Form {
-    /// The form of data that begins with `start`; `None` if it is none of ours. Blanks before the
-    /// text form are ignored.
+    /// Detects the format of data that begins with `start`, or returns `None` if it is not a Conclave format.
+    /// Whitespace before the text form is ignored.
     pub fn of(start: &[u8]) -> Option<Form> {
         if start.starts_with(&ciphertext::MAGIC) {
             Some(Form::Binary)

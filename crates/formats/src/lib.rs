@@ -1,8 +1,8 @@
 //! Text and byte formats shared by server and clients: shares, tokens, ciphertexts, streams, names.
 //!
-//! Every decoder is total: any bytes give a value or one of a closed list of errors, never a panic.
-//! Deliberately absent: ciphers, entropy, clocks, I/O other than reading from a given [`std::io::Read`].
-//! What is secret (share bytes, token secrets) goes through the table-free codec of `base32.rs` only.
+//! No decoder panics: any input yields a value or one of a closed set of errors. The crate deliberately has no ciphers,
+//! entropy, clocks, or I/O other than reading from a caller's [`std::io::Read`]. Secrets (share bytes, token secrets)
+//! are encoded only by the constant-time codec in the `base32` module.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 

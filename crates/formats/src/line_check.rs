@@ -1,9 +1,9 @@
-//! Two check characters per line of a share: a shortened Reed-Solomon code over GF(32) with
-//! distance 3. Any one or two wrong characters in a line, so every single typing error and every
-//! exchange of two characters, adjacent or not, are noticed with certainty; any other damage of
-//! a line is missed once in 1024 times, and then the check over the whole share is still to pass.
+//! Two check characters per line of a share: a shortened Reed-Solomon code over GF(32) with distance 3. It always
+//! detects one or two wrong characters in a line, which covers every single typo and every transposition, adjacent or
+//! not. Other corruption of a line is missed with probability 1/1024, and must then still pass the checksum over the
+//! whole share.
 
-/// Most symbols that one line may have, check symbols included: beyond it the distance falls.
+/// Maximum number of symbols in one line, including check symbols. Longer lines would reduce the code's distance.
 pub(crate) const MAX_SYMBOLS: usize = 31;
 
 /// The two check symbols for `symbols` (values 0 to 31, at most [`MAX_SYMBOLS`] - 2).
@@ -23,7 +23,7 @@ pub(crate) fn check_symbols(symbols: &[u8]) -> [u8; 2] {
 
 /// a + a^2: the coefficient of x in the generator.
 const LINEAR: u8 = 2 ^ 4;
-/// a^3: the constant of the generator.
+/// a^3: the constant term of the generator polynomial.
 const CONSTANT: u8 = 8;
 
 /// Product in GF(32) without tables or branches on the data.
@@ -42,8 +42,8 @@ const fn mul(a: u8, b: u8) -> u8 {
 mod tests {
     use super::*;
 
-    /// Since the code is linear, an error pattern goes unnoticed exactly if it is itself a code
-    /// word, so trying all patterns on the zero line tries them on every line.
+    /// The code is linear, so an error pattern is undetected exactly if it is itself a code word. Testing all patterns
+    /// on the all-zero line therefore covers every line.
     #[test]
     fn no_error_of_one_or_two_symbols_is_a_code_word() {
         let passes = |line: &[u8]| check_symbols(&line[..29]) == line[29..];

@@ -1,4 +1,4 @@
-//! What names may look like: keys, principals, clusters, labels; and the names in certificates.
+//! Validation of names for keys, principals, clusters and labels, and parsing of the names in certificates.
 
 use std::fmt;
 
@@ -9,10 +9,10 @@ use crate::limits::{
     MAX_MAIL, MAX_PRINCIPAL_NAME, MAX_RESOURCE, MIN_ALIAS,
 };
 
-/// Why a name is refused. Each sentence says what is allowed.
+/// An error from validating a name. Each message states what is allowed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NameError {
-    /// An alias with other characters or another length.
+    /// The alias has an invalid character or length.
     #[error("an alias has {MIN_ALIAS} to {MAX_ALIAS} characters out of A-Z a-z 0-9 _ -")]
     Alias,
     /// An alias that is a UUID.
@@ -20,17 +20,17 @@ pub enum NameError {
         "an alias must not read as a UUID, since it would be taken for a key id; choose another"
     )]
     AliasIsUuid,
-    /// A principal's name with other characters or another length.
+    /// The principal name has an invalid character or length.
     #[error(
         "the name of a principal has 1 to {MAX_PRINCIPAL_NAME} characters out of a-z 0-9 . _ @ - (lower case only, so that no second spelling exists)"
     )]
     PrincipalName,
-    /// A cluster's name with other characters or another length.
+    /// The cluster name has an invalid character or length.
     #[error(
         "the name of a cluster has 1 to {MAX_CLUSTER_NAME} characters out of a-z 0-9 - and begins with a letter or digit"
     )]
     ClusterName,
-    /// A name of an instance or key ring with other characters or another length.
+    /// The instance or key ring name has an invalid character or length, or is a UUID.
     #[error(
         "the name of an instance or key ring has {MIN_ALIAS} to {MAX_CLUSTER_NAME} characters out of a-z 0-9 -, begins with a letter or digit and is no UUID"
     )]
@@ -44,30 +44,30 @@ pub enum NameError {
     /// Too many labels.
     #[error("a key has at most {MAX_LABELS} labels; remove one first")]
     LabelCount,
-    /// A label key with other characters or another length.
+    /// The label key has an invalid character or length.
     #[error("the key of a label has 1 to {MAX_LABEL_KEY} characters out of A-Z a-z 0-9 . _ / -")]
     LabelKey,
     /// A label value that is too long.
     #[error("the value of a label has at most {MAX_LABEL_VALUE} characters")]
     LabelValue,
-    /// A character in a free text that people do not see, see [`is_hidden`].
+    /// A free-form string contains an invisible character; see [`is_hidden`].
     #[error(
         "U+{code:04X} cannot be seen, or changes how the text around it reads; leave it out", code = u32::from(*.0)
     )]
     Hidden(char),
-    /// A mail address of another form.
+    /// The email address is malformed.
     #[error(
         "a mail address looks like name@example.org, without spaces or other special characters; it has at most {MAX_MAIL} characters"
     )]
     Mail,
-    /// A certificate name of another form.
+    /// The certificate's SAN URI is malformed.
     #[error(
         "a certificate names its holder as `conclave://CLUSTER/node/N`, `conclave://CLUSTER/operator/NAME` or `conclave://CLUSTER/principal/NAME`"
     )]
     CertName,
 }
 
-/// Checks an alias of a key. It never reads as a UUID in any of its spellings.
+/// Validates a key alias. An alias must not parse as a UUID in any notation.
 pub fn alias(name: &str) -> Result<(), NameError> {
     let allowed = |c: u8| c.is_ascii_alphanumeric() || c == b'_' || c == b'-';
     if !(MIN_ALIAS..=MAX_ALIAS).contains(&name.len()) || !name.bytes().all(allowed) {
@@ -94,7 +94,7 @@ pub fn cluster_name(name: &str) -> Result<(), NameError> {
     if fits { Ok(()) } else { Err(NameError::ClusterName) }
 }
 
-/// Checks the name of an instance or of a key ring. It never reads as a UUID.
+/// Validates the name of an instance or a key ring. The name must not parse as a UUID.
 pub fn group_name(name: &str) -> Result<(), NameError> {
     let allowed = |c: u8| c.is_ascii_lowercase() || c.is_ascii_digit() || c == b'-';
     let fits = (MIN_ALIAS..=MAX_CLUSTER_NAME).contains(&name.len())
@@ -103,7 +103,7 @@ pub fn group_name(name: &str) -> Result<(), NameError> {
     if fits && Uuid::try_parse(name).is_err() { Ok(()) } else { Err(NameError::GroupName) }
 }
 
-/// Checks a mail address. It stands in commands to a mail server: whatever could end one, or begin another, is not allowed.
+/// Validates an email address. It is inserted into SMTP commands, so characters that could inject one are rejected.
 pub fn mail(address: &str) -> Result<(), NameError> {
     let parts = address.rsplit_once('@').filter(|_| address.len() <= MAX_MAIL);
     let (name, domain) = parts.ok_or(NameError::Mail)?;
@@ -159,28 +159,28 @@ fn all_seen(text: &str) -> Result<(), NameError> {
     text.chars().find(|c| is_hidden(*c)).map_or(Ok(()), |c| Err(NameError::Hidden(c)))
 }
 
-/// Whether a character can make a text read as another one than it is: control characters, changes of the
-/// writing direction, line ends, and what takes no room. Joiners and the selectors of a glyph are not among
-/// them: Persian, Hindi and many symbols are written with them.
+/// Whether a character can disguise the meaning of a string: control characters, bidirectional controls, line breaks
+/// and zero-width characters. Joiners and variation selectors are allowed, because Persian, Hindi and many symbols need
+/// them.
 pub fn is_hidden(c: char) -> bool {
     c.is_control()
         || matches!(c,
-            // Soft hyphen, grapheme joiner, marks of direction, fillers, vowels without a sound.
+            // Soft hyphen, grapheme joiner, directional marks, fillers and Khmer inherent vowels.
             '\u{ad}' | '\u{34f}' | '\u{61c}' | '\u{115f}' | '\u{1160}' | '\u{17b4}' | '\u{17b5}'
             | '\u{180e}' | '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{3164}' | '\u{feff}' | '\u{ffa0}'
-            // Ends of line and paragraph; embedding and override of a direction.
+            // Line and paragraph separators; bidirectional embeddings and overrides.
             | '\u{2028}'..='\u{202e}'
-            // Word joiner, invisible operators, isolation of a direction, old switches of shape.
+            // Word joiner, invisible operators, bidirectional isolates and deprecated format characters.
             | '\u{2060}'..='\u{206f}'
-            // Anchors of annotations, and code points that are kept for more of the kind.
+            // Interlinear annotation characters, and code points reserved for similar ones.
             | '\u{fff0}'..='\u{fffb}'
             // Shorthand and musical formatting.
             | '\u{1bca0}'..='\u{1bca3}' | '\u{1d173}'..='\u{1d17a}'
-            // Tags: a whole text can be hidden in them.
+            // Tag characters, which can hide an entire string.
             | '\u{e0000}'..='\u{e0fff}')
 }
 
-/// Whom a certificate names, in its one SAN of type URI.
+/// The identity in a certificate's single URI subject alternative name (SAN).
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum CertName {
     /// `conclave://CLUSTER/node/N`: the node with this id, from 1.
@@ -207,7 +207,7 @@ pub enum CertName {
 }
 
 impl CertName {
-    /// Reads a SAN URI. There is exactly one spelling of each name.
+    /// Parses a SAN URI. Each identity has exactly one valid spelling.
     pub fn parse(uri: &str) -> Result<CertName, NameError> {
         let rest = uri.strip_prefix("conclave://").ok_or(NameError::CertName)?;
         let mut parts = rest.split('/');
@@ -255,7 +255,7 @@ impl fmt::Display for CertName {
     }
 }
 
-/// A decimal number from 1 without sign or leading zero.
+/// Parses a positive decimal number without a sign or leading zeros.
 fn node_id(text: &str) -> Option<u64> {
     let plain = text.bytes().all(|c| c.is_ascii_digit()) && !text.starts_with('0');
     plain.then(|| text.parse().ok()).flatten()

@@ -1,10 +1,10 @@
-//! What somebody meant who has mistyped a name.
+//! "Did you mean" suggestions for mistyped names.
 
-/// Nobody mistypes a longer one; comparing it would take long.
+/// The longest name that gets a suggestion. Longer input is unlikely to be a typo and is slow to compare.
 const LONGEST: usize = 200;
 
-/// The known name that was probably meant: few typing errors away, or the same name in another
-/// section.
+/// Returns the known name that `name` probably meant: one within a few typos, or one with the same last component in
+/// another dotted section.
 pub fn nearest<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
     let last = |name: &str| name.rsplit('.').next().unwrap_or_default().to_owned();
     let distance = |candidate: &str| {

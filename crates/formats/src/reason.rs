@@ -1,13 +1,13 @@
-//! The stable reasons of errors, as they stand on the wire and in `docs/errors/`.
+//! The stable reason codes of errors, as they appear on the wire and in `docs/errors/`.
 
 use std::fmt;
 
-/// Gives the list of reasons to a macro: the one list for servers and clients.
+/// Invokes the macro `$each` with the list of all reason codes, so that servers and clients share one list.
 #[macro_export]
 macro_rules! reasons {
     ($each:ident) => {
         $each! {
-            /// No such object, or none that the caller may see.
+            /// The object does not exist, or the caller may not see it.
             NotFound = "NOT_FOUND",
             /// The name is taken.
             AlreadyExists = "ALREADY_EXISTS",
@@ -15,77 +15,77 @@ macro_rules! reasons {
             KeyState = "KEY_STATE",
             /// The key version's state does not permit the action.
             VersionState = "VERSION_STATE",
-            /// The key is of another kind: a secret does not encrypt, and not every key can be exported.
+            /// The key's kind does not support the operation: a secret cannot encrypt, and not every key is exportable.
             KeyKind = "KEY_KIND",
-            /// The key has as many versions as it may have.
+            /// The key has the maximum number of versions.
             VersionLimit = "VERSION_LIMIT",
-            /// The primary version of the key has encrypted as often as it may.
+            /// The key's primary version has reached its limit of encryptions.
             UsageLimit = "USAGE_LIMIT",
-            /// The policy of the key does not allow it yet, or nobody can tell the time now.
+            /// The key's policy does not allow the action yet, or a clock jump is waiting for confirmation.
             TooEarly = "TOO_EARLY",
             /// The restore window is over.
             WindowOver = "WINDOW_OVER",
             /// The key has expired.
             Expired = "EXPIRED",
-            /// A registration prevents deletion; force does not help.
+            /// A registered resource prevents the deletion, even with `force`.
             Retention = "RETENTION",
-            /// Resources are registered that the key protects; force passes.
+            /// The key protects registered resources. Deleting it requires `force`.
             Registered = "REGISTERED",
-            /// There are keys in it.
+            /// The instance or key ring still contains keys.
             NotEmpty = "NOT_EMPTY",
-            /// The policy cannot be set as written.
+            /// The requested policy is invalid.
             PolicyInvalid = "POLICY_INVALID",
-            /// The principal has no role that permits it.
+            /// The principal has no role that permits the action.
             PermissionDenied = "PERMISSION_DENIED",
-            /// The same principal cannot agree twice.
+            /// The same principal cannot approve a request twice.
             SamePrincipal = "SAME_PRINCIPAL",
-            /// No valid credential was shown.
+            /// The request has no valid credential.
             Unauthenticated = "UNAUTHENTICATED",
-            /// The token's life is over.
+            /// The token has expired.
             TokenExpired = "TOKEN_EXPIRED",
             /// The node is sealed.
             Sealed = "SEALED",
             /// The cluster has no root key yet.
             NotInitialized = "NOT_INITIALIZED",
-            /// The cluster has a confirmed root key.
+            /// The cluster is already initialized, and a first unseal has confirmed its root key.
             AlreadyInitialized = "ALREADY_INITIALIZED",
-            /// Too few nodes can be reached to decide anything.
+            /// The node cannot reach a quorum of the cluster.
             NoQuorum = "NO_QUORUM",
-            /// The call may or may not have taken effect; repeat it with the same request id.
+            /// The call may or may not have taken effect. Retry it with the same request id.
             OutcomeUnknown = "OUTCOME_UNKNOWN",
             /// The request id was used with another body.
             RequestIdReused = "REQUEST_ID_REUSED",
-            /// The request is older than what the cluster remembers.
+            /// The request is older than the cluster's idempotency records, so a duplicate could not be detected.
             RequestTooOld = "REQUEST_TOO_OLD",
-            /// The ciphertext or its associated data is not what was encrypted.
+            /// The ciphertext failed authentication: it or its associated data was modified.
             CiphertextInvalid = "CIPHERTEXT_INVALID",
-            /// The ciphertext is of another key than the one asked for.
+            /// The ciphertext was encrypted with a different key from the one in the request.
             CiphertextWrongKey = "CIPHERTEXT_WRONG_KEY",
             /// A line of the share text is mistyped.
             ShareDamaged = "SHARE_DAMAGED",
-            /// The share is well formed and not one of this cluster's.
+            /// The share is well-formed but does not match this cluster's share commitments.
             ShareWrong = "SHARE_WRONG",
-            /// The share was given before.
+            /// The share was already submitted.
             ShareRepeated = "SHARE_REPEATED",
-            /// The share is of an older seal epoch.
+            /// The share belongs to an older epoch, which has been replaced.
             ShareOldEpoch = "SHARE_OLD_EPOCH",
-            /// The share is of another keyspace.
+            /// The share belongs to another keyspace.
             ShareOtherKeyspace = "SHARE_OTHER_KEYSPACE",
-            /// The ceremony's time is over.
+            /// The ceremony has expired.
             CeremonyExpired = "CEREMONY_EXPIRED",
-            /// More bytes than the limit.
+            /// The request exceeds a size limit.
             TooLarge = "TOO_LARGE",
             /// A field of the request is not acceptable.
             InvalidArgument = "INVALID_ARGUMENT",
-            /// Too many calls; wait.
+            /// The caller has exceeded a rate limit and should retry later.
             RateLimited = "RATE_LIMITED",
-            /// Others must agree first.
+            /// The action needs approvals from other principals first.
             ApprovalRequired = "APPROVAL_REQUIRED",
-            /// The caller cannot decide on this request for approvals, or it is over.
+            /// The caller may not decide on this approval request, or the request is no longer open.
             ApprovalDenied = "APPROVAL_DENIED",
-            /// Not every node runs a release that knows this yet.
+            /// Not every node runs a release that supports this feature yet.
             FeatureLevel = "FEATURE_LEVEL",
-            /// The node cannot write its audit log and does not serve.
+            /// The node cannot write its audit log and therefore refuses requests.
             AuditBlocked = "AUDIT_BLOCKED",
         }
     };
@@ -93,7 +93,7 @@ macro_rules! reasons {
 
 macro_rules! define {
     ($($(#[$doc:meta])* $name:ident = $text:literal,)*) => {
-        /// A stable reason, as a server gives it. Reasons are only added.
+        /// The stable reason code of a server error. Codes may be added but are never removed.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum Reason {
             $($(#[$doc])* $name,)*
@@ -103,7 +103,7 @@ macro_rules! define {
             /// All reasons.
             pub const ALL: &'static [Reason] = &[$(Reason::$name,)*];
 
-            /// The reason as it stands on the wire.
+            /// Returns the reason code as it appears on the wire.
             pub const fn as_str(self) -> &'static str {
                 match self {
                     $(Reason::$name => $text,)*

@@ -1,21 +1,21 @@
-//! The first line of a share text: what the share belongs to. Nothing in it is secret.
+//! The header line of a share's text format, which identifies the share. It contains nothing secret.
 
 use uuid::Uuid;
 
 use crate::share_text::ShareTextError;
 
-/// What a share says of itself in its first line.
+/// The metadata in the first line of a share: keyspace, epoch, index, share count and threshold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ShareHeader {
     /// The first four bytes of the keyspace id, written as 8 hex digits.
     pub keyspace8: [u8; 4],
-    /// The seal epoch in which the share was dealt.
+    /// The seal epoch in which the share was generated.
     pub epoch: u32,
     /// The index of the share, from 1: its x coordinate.
     pub index: u8,
-    /// How many shares were dealt.
+    /// The total number of shares.
     pub shares: u8,
-    /// How many shares are needed.
+    /// The number of shares needed to reconstruct the root key.
     pub threshold: u8,
 }
 
@@ -23,13 +23,13 @@ const WORD: &str = "conclave-share-v1";
 const FAMILY: &str = "conclave-share-";
 
 impl ShareHeader {
-    /// The short form of a keyspace id as shares carry it.
+    /// Returns the four-byte prefix of a keyspace id that share headers contain.
     pub fn short_keyspace(keyspace_id: Uuid) -> [u8; 4] {
         let [a, b, c, d, ..] = *keyspace_id.as_bytes();
         [a, b, c, d]
     }
 
-    /// The line as it is written.
+    /// Formats the header line.
     pub fn line(&self) -> String {
         let [a, b, c, d] = self.keyspace8;
         format!(
@@ -38,10 +38,10 @@ impl ShareHeader {
         )
     }
 
-    /// Reads the line; case and amount of blanks do not matter.
+    /// Parses a header line, ignoring case and extra whitespace.
     ///
     /// # Errors
-    /// It has another form or version, or its numbers contradict each other.
+    /// The line is malformed, has an unknown version, or has inconsistent numbers.
     pub fn parse(line: &str) -> Result<ShareHeader, ShareTextError> {
         let line = line.to_ascii_lowercase();
         let words: Vec<&str> = line.split_ascii_whitespace().collect();
@@ -68,18 +68,18 @@ impl ShareHeader {
         if header.is_consistent() { Ok(header) } else { Err(ShareTextError::HeaderNumbers) }
     }
 
-    /// 1 <= index <= shares and 1 <= threshold <= shares.
+    /// Whether `1 <= index <= shares` and `1 <= threshold <= shares`.
     pub(crate) fn is_consistent(&self) -> bool {
         (1..=self.shares).contains(&self.index) && (1..=self.shares).contains(&self.threshold)
     }
 }
 
-/// A decimal number without a sign.
+/// Parses an unsigned decimal number.
 fn number(text: &str) -> Option<u32> {
     text.bytes().all(|c| c.is_ascii_digit()).then(|| text.parse().ok()).flatten()
 }
 
-/// Exactly eight lower-case hex digits.
+/// Parses exactly eight hex digits into four bytes.
 fn hex4(text: &str) -> Option<[u8; 4]> {
     if text.len() != 8 || !text.bytes().all(|c| c.is_ascii_hexdigit()) {
         return None;

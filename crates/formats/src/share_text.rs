@@ -1,5 +1,4 @@
-//! The text of a share that a person can carry: one line that says what it belongs to, three lines
-//! of base32.
+//! The text format of a share, which a person can write down: a header line and three lines of base32.
 //!
 //! ```text
 //! conclave-share-v1 5f0c1a2b epoch 1 index 2 of 5 need 3
@@ -8,11 +7,11 @@
 //! 03 WK44B R6O2X OOHPR OP6EQ B7
 //! ```
 //!
-//! (The one of `tests/vectors/share-text.txt`; it opens nothing.) The lines hold the 33 bytes of the
-//! share (x, then y) and four bytes of a BLAKE3 digest over first line and share: 37 bytes in exactly
-//! 60 characters. The last two characters of a line check it, its number and ten bits of a digest of
-//! the first line, see `line_check.rs` for what they catch: one or two wrong characters, exchanged
-//! characters and exchanged lines with certainty; a wrong first line is missed once in 2^32 times.
+//! The example is the test vector in `tests/vectors/share-text.txt` and unseals nothing. The numbered lines hold the 33
+//! bytes of the share (x, then y) and four bytes of a BLAKE3 digest over the header and the share: 37 bytes in exactly
+//! 60 characters. The last two characters of each line are a checksum over the line, its number and ten bits of a
+//! digest of the header (see the `line_check` module). They always detect one or two wrong characters, transposed
+//! characters and swapped lines. A wrong header is missed with probability 2^-32.
 
 use std::fmt;
 
@@ -23,20 +22,20 @@ use crate::{base32, line_check, wiping_stack};
 
 pub use crate::share_header::ShareHeader;
 
-/// A share as a person carries it. Wiped on drop; not to be cloned, compared or printed but by
-/// [`ShareText::encode`].
+/// A share with its header, for the text format that custodians keep. Zeroized on drop. It cannot be cloned or
+/// compared, and only [`ShareText::encode`] reveals it as a string.
 pub struct ShareText {
     header: ShareHeader,
     bytes: Zeroizing<Vec<u8>>,
 }
 
-/// Why a text is not a share.
+/// An error from parsing the text format of a share.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ShareTextError {
-    /// More characters than any share has.
+    /// The input is longer than any valid share.
     #[error("the text is longer than {MAX_SHARE_TEXT} characters; a share has four lines")]
     TooLong,
-    /// The first line has another form.
+    /// The header line is malformed.
     #[error(
         "the first line is not that of a share; it reads `conclave-share-v1 <8 hex digits> epoch <e> index <i> of <n> need <t>`"
     )]
@@ -46,18 +45,18 @@ pub enum ShareTextError {
         "the share is not of version v1; use the release of Conclave that wrote it, or a newer one"
     )]
     Version,
-    /// The numbers of the first line contradict each other.
+    /// The numbers in the header line are inconsistent.
     #[error(
         "the numbers of the first line do not fit each other; index and need lie between 1 and the number of shares"
     )]
     HeaderNumbers,
-    /// Another number of lines than three.
+    /// The number of lines after the header is not three.
     #[error("{found} numbered lines follow the first line; a share has exactly {LINES}")]
     LineCount {
-        /// How many there are.
+        /// The number of lines found after the header.
         found: usize,
     },
-    /// A line does not carry the number of its place.
+    /// A line's number does not match its position.
     #[error(
         "line {line:02} is missing, repeated or out of order; numbered lines run from 01 to 03"
     )]
@@ -73,7 +72,7 @@ pub enum ShareTextError {
         /// The number of the line, from 1.
         line: u8,
     },
-    /// A character that base32 does not have.
+    /// A line contains a character outside the base32 alphabet.
     #[error(
         "line {line:02} has an invalid character in group {group}; allowed are A to Z and 2 to 7"
     )]
@@ -83,26 +82,26 @@ pub enum ShareTextError {
         /// The group in the line, from 1; 5 is the check characters.
         group: u8,
     },
-    /// The check characters of one line do not fit.
+    /// The check characters of a line do not match its content.
     #[error("line {line:02} has a typing error; compare it with the original")]
     LineCheck {
-        /// The number of the first such line, from 1.
+        /// The number of the first line with a wrong checksum, starting at 1.
         line: u8,
     },
-    /// No line fits the first line.
+    /// The checksums of all lines fail, which suggests a wrong header line.
     #[error(
         "no line fits the first line; check the first line, then whether the lines belong to it"
     )]
     HeaderCheck,
-    /// Each line fits, but together they are not one share.
+    /// Each line has a valid checksum, but the digest over the whole share does not match.
     #[error("the lines do not belong together; they seem to come from different shares")]
     Whole,
-    /// The share bytes carry another index than the first line.
+    /// The index in the share's bytes differs from the index in the header line.
     #[error("the index in the first line is not that of the share; check the first line")]
     Index,
 }
 
-/// Why one of several shares cannot be read.
+/// An error from parsing a string that contains several shares.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SharesTextError {
     /// There is no share in the text.
@@ -114,16 +113,16 @@ pub enum SharesTextError {
     /// One share is damaged.
     #[error("share {position} of the text: {error}")]
     Share {
-        /// Which one, counted from 1 in the order of the text.
+        /// The position of the damaged share in the input, starting at 1.
         position: usize,
-        /// What is wrong with it.
+        /// The error from parsing that share.
         error: ShareTextError,
     },
 }
 
 /// Base32 characters of a line without its check characters.
 const LINE_SYMBOLS: usize = 20;
-/// Numbered lines of a share.
+/// The number of base32 lines in a share.
 const LINES: usize = 3;
 /// Bytes of the digest over the whole share.
 const DIGEST_LEN: usize = 4;
@@ -131,8 +130,8 @@ const DIGEST_LEN: usize = 4;
 const _: () = assert!(base32::chars_for(SHARE_LEN + DIGEST_LEN) == LINES * LINE_SYMBOLS);
 
 impl ShareText {
-    /// A share text for the bytes of a share (x, then y). `None` unless there are
-    /// [`SHARE_LEN`] bytes, the numbers fit each other, and x is the index.
+    /// Creates a share from its header and bytes (x, then y). Returns `None` unless there are [`SHARE_LEN`] bytes, the
+    /// header is consistent, and x equals the header's index.
     pub fn new(header: ShareHeader, bytes: &[u8]) -> Option<ShareText> {
         let fits = bytes.len() == SHARE_LEN
             && header.is_consistent()
@@ -140,7 +139,7 @@ impl ShareText {
         fits.then(|| ShareText { header, bytes: Zeroizing::new(bytes.to_vec()) })
     }
 
-    /// What the share belongs to.
+    /// Returns the share's header.
     pub fn header(&self) -> &ShareHeader {
         &self.header
     }
@@ -150,7 +149,7 @@ impl ShareText {
         &self.bytes
     }
 
-    /// The text: four lines, each with a newline.
+    /// Returns the share's text format: four newline-terminated lines.
     pub fn encode(&self) -> Zeroizing<String> {
         let first_line = self.header.line();
         let mut content = Zeroizing::new(Vec::with_capacity(SHARE_LEN + DIGEST_LEN));
@@ -175,7 +174,7 @@ impl ShareText {
         text
     }
 
-    /// Reads one share. Lower case, additional blanks and empty lines are accepted.
+    /// Parses one share. Lower case, extra whitespace and empty lines are accepted.
     pub fn parse(text: &str) -> Result<ShareText, ShareTextError> {
         let (header, lines) = header_and_lines(text)?;
         if lines.len() != LINES {
@@ -190,14 +189,14 @@ impl ShareText {
         ShareText::new(header, bytes).ok_or(ShareTextError::Index)
     }
 
-    /// Checks the first lines of a share whose other lines are still to come.
+    /// Validates the lines entered so far of an incomplete share.
     pub fn check_start(text: &str) -> Result<(), ShareTextError> {
         let (header, lines) = header_and_lines(text)?;
         read_lines(&header.line(), &lines).map(drop)
     }
 
-    /// Reads several shares in one text. Each begins with its first line; blank lines between and
-    /// inside them do not matter.
+    /// Parses several shares from one string. Each starts with its header line; empty lines between and inside shares
+    /// are ignored.
     pub fn parse_many(text: &str) -> Result<Vec<ShareText>, SharesTextError> {
         let mut shares = Vec::new();
         for part in split_shares(text) {
@@ -228,7 +227,7 @@ fn header_and_lines(text: &str) -> Result<(ShareHeader, Vec<&str>), ShareTextErr
     Ok((header, lines.collect()))
 }
 
-/// The parts of a text that each begin with a line that is not numbered.
+/// Splits the input into one part per share, starting a new part at each unnumbered (header) line.
 fn split_shares(text: &str) -> Vec<&str> {
     let mut starts = Vec::new();
     let mut position = 0;
@@ -241,11 +240,11 @@ fn split_shares(text: &str) -> Vec<&str> {
         position += line.len();
     }
     let ends = starts.iter().skip(1).copied().chain([text.len()]);
-    // Starts and ends lie after a newline or at the end of the text: character boundaries.
+    // Each offset follows a newline or is at an end of the string, so it is a character boundary.
     starts.iter().zip(ends).filter_map(|(start, end)| text.get(*start..end)).collect()
 }
 
-/// The symbols of all lines, without check symbols.
+/// Verifies the checksum of each line, and returns the data symbols of all lines.
 fn read_lines(first_line: &str, lines: &[&str]) -> Result<Zeroizing<Vec<u8>>, ShareTextError> {
     let mut symbols = Zeroizing::new(Vec::with_capacity(LINES * LINE_SYMBOLS));
     let mut wrong = Vec::new();
@@ -264,7 +263,7 @@ fn read_lines(first_line: &str, lines: &[&str]) -> Result<Zeroizing<Vec<u8>>, Sh
     }
 }
 
-/// The 22 symbols of one line. Blanks may stand anywhere after the number.
+/// Parses the 22 symbols of one line. Whitespace is allowed anywhere after the line number.
 fn read_line(line: u8, text: &str) -> Result<Zeroizing<Vec<u8>>, ShareTextError> {
     let (number, rest) = text.split_once(|c: char| c.is_ascii_whitespace()).unwrap_or((text, ""));
     if !number.bytes().all(|c| c.is_ascii_digit()) || number.parse() != Ok(line) {
@@ -285,7 +284,7 @@ fn read_line(line: u8, text: &str) -> Result<Zeroizing<Vec<u8>>, ShareTextError>
     }
 }
 
-/// The check symbols of a line: over its number, ten bits of the first line's digest, its data.
+/// Computes a line's check symbols over its number, ten bits of the header's digest, and its data.
 fn line_check_symbols(line: u8, first_line: &str, data: &[u8]) -> [u8; 2] {
     let digest = blake3::derive_key("conclave share text v1: first line", first_line.as_bytes());
     let mut symbols = Zeroizing::new(Vec::with_capacity(3 + LINE_SYMBOLS));

@@ -1,10 +1,10 @@
-//! Libraries copy what they work on to the stack and leave it there. From there it travels on, as the padding of
-//! values that move to the heap.
+//! Zeroizes the stack after work on secrets. Libraries leave copies of their inputs on the stack, from where they can
+//! reach the heap in the padding of moved values.
 
-/// Deeper than any hash, cipher or key agreement goes. `tests/memory.rs` finds what is left beyond it.
+/// Bytes of stack to zeroize: more than any hash, cipher or key agreement uses, as the `memory` test checks.
 const WIPED: usize = 32 * 1024;
 
-/// Does work on a secret, and then overwrites the stack that the work has used.
+/// Runs `work`, which handles a secret, and then zeroizes the stack that it used.
 pub fn wiping_stack<T>(work: impl FnOnce() -> T) -> T {
     let done = in_its_own_frame(work);
     zeroize::zeroize_stack::<WIPED>();

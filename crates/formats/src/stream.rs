@@ -1,13 +1,13 @@
-//! The binary stream form for data larger than one call takes: a header, then chunks encrypted
-//! under a data key, in the STREAM construction of Hoang, Reyhanitabar, Rogaway and Vizár as age
-//! uses it. Only the framing lies here; who holds the data key brings the cipher.
+//! The binary stream format for data that is too large for one call: a header, then chunks encrypted under a data key.
+//! It uses the STREAM construction of Hoang, Reyhanitabar, Rogaway and Vizár, as age does. This module has only the
+//! framing; the holder of the data key provides the cipher.
 //!
 //! ```text
 //! offset  length  field
 //!      0       4  magic "CNCS"
 //!      4       1  format version, 1
 //!      5       1  algorithm number of the chunks
-//!      6       4  plain bytes of each chunk but the last, big endian
+//!      6       4  plaintext bytes of each chunk but the last, big endian
 //!     10      16  id of the key that wraps the data key
 //!     26       7  nonce prefix, random for each stream
 //!     33       2  length w of the wrapped data key, big endian
@@ -15,9 +15,9 @@
 //!   35+w          chunks, each followed by its tag; see [`crate::stream_chunks`]
 //! ```
 //!
-//! The nonce of chunk i is prefix || i (u32, big endian) || 1 for the last chunk, else 0: chunks
-//! cannot be moved, dropped, repeated or cut off at the end. [`StreamHeader::associated_data`]
-//! binds header and caller's associated data to each chunk.
+//! The nonce of chunk i is prefix || i (u32, big endian) || 1 for the last chunk, else 0. Chunks therefore cannot be
+//! reordered, dropped, repeated or truncated at the end. [`StreamHeader::associated_data`] binds the header and the
+//! caller's associated data to each chunk.
 
 use std::io::{self, Read};
 
@@ -33,15 +33,15 @@ pub const FORMAT_VERSION: u8 = 1;
 /// Length of the random part of a chunk's nonce, bytes.
 pub const NONCE_PREFIX_LEN: usize = 7;
 
-/// Bytes before the wrapped data key.
+/// Length of the fixed part of the header, which precedes the wrapped data key, in bytes.
 const FIXED_LEN: usize = 4 + 1 + 1 + 4 + 16 + NONCE_PREFIX_LEN + 2;
 
-/// What stands before the chunks. All of it is authenticated with each chunk.
+/// The header of an encrypted stream. All of it is authenticated with each chunk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StreamHeader {
     /// The algorithm of the chunks and of the data key.
     pub algorithm: Algorithm,
-    /// Plain bytes of each chunk but the last.
+    /// The number of plaintext bytes in each chunk except the last.
     pub chunk_size: u32,
     /// The key that wraps the data key.
     pub key_id: Uuid,
@@ -51,13 +51,13 @@ pub struct StreamHeader {
     pub wrapped_data_key: Vec<u8>,
 }
 
-/// Why bytes are not a stream of ours.
+/// An error from reading or writing the stream format.
 #[derive(Debug, thiserror::Error)]
 pub enum StreamError {
-    /// It does not begin as a stream does.
+    /// The input does not start with the stream's magic bytes.
     #[error("this is not a Conclave stream; a stream begins with `CNCS`")]
     NotAStream,
-    /// It ends inside the header or inside the tag of a chunk.
+    /// The stream is truncated inside the header or inside a chunk's tag.
     #[error("the stream is cut off; copy it whole")]
     CutOff,
     /// A format version that this program does not know.
@@ -92,7 +92,7 @@ pub enum StreamError {
         /// The length in the stream or in the header that is to be written.
         found: usize,
     },
-    /// More chunks than the counter can number.
+    /// The stream has more chunks than the 32-bit chunk counter allows.
     #[error("the stream has more chunks than can be numbered; split the file")]
     TooLong,
     /// The reader failed.
@@ -101,8 +101,7 @@ pub enum StreamError {
 }
 
 impl StreamHeader {
-    /// The bytes before the first chunk. Fails if a field is out of the bounds that a reader
-    /// accepts.
+    /// Encodes the header. Fails if a field is outside the limits that a reader accepts.
     pub fn encode(&self) -> Result<Vec<u8>, StreamError> {
         self.check_bounds()?;
         let wrapped_len = u16::try_from(self.wrapped_data_key.len())

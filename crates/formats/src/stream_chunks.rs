@@ -1,7 +1,6 @@
-//! Cuts a reader into the chunks of a stream and says which one is the last. The same splitter
-//! serves both directions: with the chunk size for plain bytes, with chunk size and tag for
-//! encrypted ones. Each chunk but the last is full; the last is full too or shorter, and empty only
-//! if the whole stream is (an encrypted chunk is never shorter than its tag).
+//! Splits a reader into the chunks of a stream and marks the last one. The same splitter serves both directions: it
+//! uses the chunk size for plaintext, and the chunk size plus the tag for ciphertext. All chunks but the last are full.
+//! The last may be shorter, and is empty only if the whole stream is (an encrypted chunk always has its tag).
 
 use std::io::{self, Read};
 
@@ -10,14 +9,14 @@ use zeroize::Zeroizing;
 use crate::limits::TAG_LEN;
 use crate::stream::{StreamError, StreamHeader};
 
-/// One chunk. The bytes are wiped on drop, because they may be plain.
+/// One chunk of a stream. Its bytes are zeroized on drop, because they may be plaintext.
 pub struct Chunk {
     /// The number of the chunk, from 0.
     pub counter: u32,
-    /// Whether it is the last one.
+    /// Whether this is the last chunk of the stream.
     pub last: bool,
-    /// Its bytes: plain, or encrypted with the tag behind them. The capacity always has room for
-    /// a tag, so that encrypting in place does not move them.
+    /// The plaintext, or the ciphertext followed by its tag. The capacity always has room for a tag, so that encrypting
+    /// in place does not reallocate.
     pub bytes: Zeroizing<Vec<u8>>,
 }
 
@@ -31,12 +30,12 @@ pub struct Chunks<R> {
 }
 
 impl<R: Read> Chunks<R> {
-    /// Chunks of plain bytes, to be encrypted.
+    /// Splits plaintext from `reader` into chunks to be encrypted.
     pub fn plain(header: &StreamHeader, reader: R) -> Chunks<R> {
         Chunks::new(reader, header.chunk_size as usize, 0)
     }
 
-    /// Chunks of encrypted bytes with their tags, after [`StreamHeader::read_from`].
+    /// Splits ciphertext into chunks with their tags. Call [`StreamHeader::read_from`] on `reader` first.
     pub fn encrypted(header: &StreamHeader, reader: R) -> Chunks<R> {
         Chunks::new(reader, header.chunk_size as usize + TAG_LEN, TAG_LEN)
     }
@@ -67,7 +66,7 @@ impl<R: Read> Chunks<R> {
         Ok(Some(Chunk { counter, last, bytes }))
     }
 
-    /// Up to one chunk; fewer bytes mean the end of the reader.
+    /// Reads up to one chunk. A short result means that the reader has reached its end.
     fn read_one(&mut self) -> Result<Zeroizing<Vec<u8>>, StreamError> {
         let mut bytes = Zeroizing::new(Vec::with_capacity(self.chunk_len + TAG_LEN));
         bytes.resize(self.chunk_len, 0);
@@ -102,7 +101,7 @@ mod tests {
         }
     }
 
-    /// A reader that hands out few bytes at a time, as pipes do.
+    /// A reader that returns only a few bytes per call, as pipes do.
     struct Trickle<'a>(&'a [u8], usize);
 
     impl Read for Trickle<'_> {

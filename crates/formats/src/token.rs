@@ -1,6 +1,6 @@
-//! API tokens: `cnclv_` and 84 characters of lower-case base32 over the token id (16 bytes), the
-//! secret (32 bytes) and four bytes of a BLAKE3 digest of both, so that a mistyped or cut token is
-//! told from a revoked one, and a leaked one is found by searching for its prefix.
+//! API tokens: `cnclv_` followed by 84 characters of lower-case base32 that encode the token id (16 bytes), the secret
+//! (32 bytes) and four bytes of a BLAKE3 digest of both. The checksum distinguishes a mistyped or truncated token from
+//! a revoked one, and the prefix lets scanners find leaked tokens.
 
 use std::fmt;
 use std::sync::LazyLock;
@@ -19,31 +19,30 @@ const ID_LEN: usize = 16;
 const DIGEST_LEN: usize = 4;
 const CHARACTERS: usize = base32::chars_for(ID_LEN + SECRET_LEN + DIGEST_LEN);
 
-/// A token: its id is public, its secret is wiped on drop and never printed but by
-/// [`Token::encode`].
+/// An API token. Its id is public; its secret is zeroized on drop and only [`Token::encode`] prints it.
 pub struct Token {
     token_id: Uuid,
     secret: Box<Zeroizing<[u8; SECRET_LEN]>>,
 }
 
-/// Why a text is not a token.
+/// An error from parsing an API token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TokenError {
-    /// It does not begin as a token does.
+    /// The string does not start with the token prefix.
     #[error("this is not a Conclave token; a token begins with `cnclv_`")]
     Prefix,
-    /// Another length than a token has.
+    /// The token has the wrong length.
     #[error(
         "the token has {found} characters after `cnclv_`, a token has {CHARACTERS}; copy it whole"
     )]
     Length {
-        /// How many there are.
+        /// The number of characters after the prefix.
         found: usize,
     },
-    /// A character that tokens do not have.
+    /// The token contains a character outside the base32 alphabet.
     #[error("the token has a character that is not used; allowed are a to z and 2 to 7")]
     Character,
-    /// The check value does not fit.
+    /// The token's checksum does not match.
     #[error("the token is damaged; copy it again from where it was issued")]
     Check,
 }
@@ -64,7 +63,7 @@ impl Token {
         &self.secret
     }
 
-    /// The text, without a newline.
+    /// Returns the token as a string, without a trailing newline.
     pub fn encode(&self) -> Zeroizing<String> {
         let mut content = Zeroizing::new(Vec::with_capacity(ID_LEN + SECRET_LEN + DIGEST_LEN));
         content.extend_from_slice(self.token_id.as_bytes());
@@ -77,7 +76,7 @@ impl Token {
         text
     }
 
-    /// Reads a token; blanks and newlines around it are ignored.
+    /// Parses a token, ignoring surrounding whitespace.
     pub fn parse(text: &str) -> Result<Token, TokenError> {
         let body = text.trim_ascii().strip_prefix(PREFIX).ok_or(TokenError::Prefix)?;
         if body.len() != CHARACTERS {
@@ -105,7 +104,7 @@ impl fmt::Debug for Token {
 }
 
 fn digest(content: &[u8]) -> [u8; DIGEST_LEN] {
-    // Every call that shows a token comes here: the context is hashed once.
+    // This runs for every request with a token, so the BLAKE3 context is hashed only once.
     static KEYED: LazyLock<blake3::Hasher> =
         LazyLock::new(|| blake3::Hasher::new_derive_key("conclave token v1: check"));
     let hash = KEYED.clone().update(content).finalize();

@@ -1,4 +1,4 @@
-//! Answers in the forms of Key Protect.
+//! HTTP responses in Key Protect's format.
 
 use http::header::CONTENT_TYPE;
 use http::{HeaderValue, Response, StatusCode};
@@ -6,7 +6,7 @@ use http_body_util::Full;
 use serde_json::{Value, json};
 use tonic::body::Body;
 
-/// Types of content. Some clients look at them.
+/// Key Protect's content types, which some clients check.
 pub(crate) const KEY: &str = "application/vnd.ibm.kms.key+json";
 pub(crate) const VERSION: &str = "application/vnd.ibm.kms.key.version+json";
 pub(crate) const POLICY: &str = "application/vnd.ibm.kms.policy+json";
@@ -28,22 +28,22 @@ impl Answer {
         Answer { status, kind, body: Some(body), total: None }
     }
 
-    /// Done, and nothing to say.
+    /// Returns a response without a body.
     pub(crate) fn nothing(status: StatusCode) -> Answer {
         Answer { status, kind: KEY, body: None, total: None }
     }
 
-    /// Only how many there are.
+    /// Returns a response that carries only a count, in the `key-total` header.
     pub(crate) fn count(total: usize) -> Answer {
         Answer { total: Some(total), ..Answer::nothing(StatusCode::OK) }
     }
 
-    /// One thing, in a collection.
+    /// Returns a response with a single resource wrapped in a collection.
     pub(crate) fn one(status: StatusCode, kind: &'static str, resource: Value) -> Answer {
         Answer::new(status, kind, collection(kind, &[resource], None))
     }
 
-    /// Many.
+    /// Returns a response with a collection of resources. `of` is the total across all pages, if requested.
     pub(crate) fn all(kind: &'static str, resources: &[Value], of: Option<usize>) -> Answer {
         Answer::new(StatusCode::OK, kind, collection(kind, resources, of))
     }
@@ -69,7 +69,7 @@ impl Answer {
     }
 }
 
-/// An empty one has no list of resources. `of`: how many there are beyond this page.
+/// Builds a collection, omitting `resources` if there are none. `of` is the total across all pages.
 pub(crate) fn collection(kind: &str, resources: &[Value], of: Option<usize>) -> Value {
     let mut collection =
         json!({ "metadata": { "collectionType": kind, "collectionTotal": resources.len() } });

@@ -1,4 +1,4 @@
-//! What somebody asks.
+//! Parses Key Protect requests: path, query, headers and JSON body.
 
 use crate::caller::Caller;
 use crate::refused::Refused;
@@ -12,36 +12,36 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tonic::codegen::Bytes;
 
-/// The most that one page can have, as there.
+/// The maximum page size, the same as in Key Protect.
 pub(crate) const MOST: usize = 5_000;
-/// The most values in a body. Each takes a hundred times the memory that it takes in the body.
+/// Maximum number of JSON values in a body. A parsed value can take a hundred times its size in memory.
 const VALUES: usize = 1_000;
 
-/// A request, taken apart.
+/// A parsed Key Protect request, with the means to make API calls as its sender.
 pub(crate) struct Asked {
     pub(crate) method: Method,
-    /// Without `/api/v2`.
+    /// The path segments, without the `/api/v2` prefix.
     pub(crate) path: Vec<String>,
     query: BTreeMap<String, String>,
     pub(crate) headers: HeaderMap,
     pub(crate) body: Bytes,
-    /// Makes calls for whoever asks.
+    /// Makes Conclave API calls with the request's credentials.
     pub(crate) caller: Caller,
     pub(crate) clock: Arc<dyn Clock>,
 }
 
-/// The part of a list that somebody wants to see.
+/// Collects the requested page (`offset`, `limit`) of a list as its items are added.
 pub(crate) struct Page<T> {
     offset: usize,
     limit: usize,
-    /// Whether they want to know how many there are.
+    /// Whether the client requested the total number of items (`totalCount`).
     counts: bool,
     seen: usize,
     pub(crate) items: Vec<T>,
 }
 
 impl<T> Page<T> {
-    /// The next one of the list.
+    /// Counts the next item of the list, and keeps it if it falls within the page.
     pub(crate) fn add(&mut self, item: T) {
         if self.seen >= self.offset && self.items.len() < self.limit {
             self.items.push(item);
@@ -54,7 +54,7 @@ impl<T> Page<T> {
         self
     }
 
-    /// Whether the rest of the list changes nothing.
+    /// Whether iteration can stop: the page is full and no total count was requested.
     pub(crate) fn is_full(&self) -> bool {
         !self.counts && self.items.len() >= self.limit
     }
@@ -71,7 +71,7 @@ impl Asked {
         let path = uri.path().strip_prefix("/api/v2").unwrap_or(uri.path());
         let path = path.split('/').filter(|part| !part.is_empty()).map(decoded).collect();
         let query = form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes());
-        // An empty one is one that was not given.
+        // Treat a query parameter with an empty value as absent.
         let query = query.into_owned().filter(|(_, value)| !value.is_empty()).collect();
         let mut as_caller = HeaderMap::new();
         let reason = conclave_formats::approval_reason::HEADER;
@@ -89,13 +89,13 @@ impl Asked {
         Asked { method, path, query, headers, body, caller, clock }
     }
 
-    /// A key that the caller names.
+    /// Fetches a key by id or alias, with the request's credentials.
     pub(crate) async fn key(&self, key: &str) -> Result<v1::Key, Refused> {
         let request = v1::GetKeyRequest { key: key.to_owned() };
         Ok(self.caller.call::<rpc::GetKey>(request).await?.key.unwrap_or_default())
     }
 
-    /// An empty page, as the query wants it: of so many unless it says more or less.
+    /// Returns an empty page configured from the query. `default` is the page size if `limit` is absent.
     pub(crate) fn page<T>(&self, default: usize) -> Result<Page<T>, Refused> {
         Ok(Page {
             offset: self.number("offset", 0, usize::MAX)?,
@@ -110,7 +110,7 @@ impl Asked {
         self.query.get(name).map(String::as_str)
     }
 
-    /// A flag of the query.
+    /// Parses a boolean query parameter; `false` if it is absent.
     pub(crate) fn is_set(&self, name: &str) -> Result<bool, Refused> {
         match self.query(name) {
             None | Some("false") => Ok(false),
@@ -119,7 +119,7 @@ impl Asked {
         }
     }
 
-    /// A number of the query, at most `most`.
+    /// Parses a numeric query parameter of at most `most`; `default` if it is absent.
     pub(crate) fn number(&self, name: &str, default: usize, most: usize) -> Result<usize, Refused> {
         let Some(given) = self.query(name) else { return Ok(default) };
         let given = given.parse().ok().filter(|number| *number <= most);
@@ -130,12 +130,12 @@ impl Asked {
         self.headers.get(name).and_then(|value| value.to_str().ok())
     }
 
-    /// The ring that the caller speaks of.
+    /// Returns the key ring named in the `x-kms-key-ring` header, if any.
     pub(crate) fn ring(&self) -> Option<&str> {
         self.header("x-kms-key-ring")
     }
 
-    /// The body as an object; none, or `null`, is an empty one.
+    /// Parses the body as a JSON object. An empty body or `null` counts as an empty object.
     pub(crate) fn object(&self) -> Result<Object, Refused> {
         if self.body.is_empty() {
             return Ok(Object(Map::new()));
@@ -148,12 +148,12 @@ impl Asked {
         match serde_json::from_slice(&self.body) {
             Ok(Value::Null) => Ok(Object(Map::new())),
             Ok(Value::Object(object)) => Ok(Object(object)),
-            // The error of the library would repeat what it has read.
+            // Do not pass on the parser's error: it could echo parts of the body.
             _ => Err(Refused::bad("BAD_BODY_ERR", "the body must be a JSON object")),
         }
     }
 
-    /// The one resource of a collection in the body.
+    /// Returns the single resource of the collection in the body; fails unless there is exactly one.
     pub(crate) fn resource(&self) -> Result<Object, Refused> {
         let mut all = self.resources()?;
         match (all.pop(), all.is_empty()) {
@@ -186,7 +186,7 @@ impl Asked {
     }
 }
 
-/// An object of JSON. Some clients write names with other capital letters.
+/// A JSON object with case-insensitive field lookup, because clients differ in how they capitalize names.
 pub(crate) struct Object(pub(crate) Map<String, Value>);
 
 impl Object {
@@ -229,7 +229,7 @@ impl Object {
         }
     }
 
-    /// Bytes in base64. The error does not repeat them.
+    /// Decodes a Base64 field. The error does not echo the field's content.
     pub(crate) fn bytes(&self, name: &str) -> Result<Option<Vec<u8>>, Refused> {
         let Some(text) = self.text(name)? else { return Ok(None) };
         data_encoding::BASE64.decode(text.as_bytes()).map(Some).map_err(|error| {
@@ -239,13 +239,13 @@ impl Object {
     }
 }
 
-/// The number by which the caller finds the request again.
+/// Returns the request's correlation id, which is echoed in the response.
 pub(crate) fn correlation(headers: &HeaderMap) -> Option<HeaderValue> {
     ["correlation-id", "x-correlation-id"].iter().find_map(|name| headers.get(*name)).cloned()
 }
 
 fn decoded(part: &str) -> String {
-    // Only in a form do these mean something else.
+    // These characters are special to the form decoder but literal in a path, so escape them first.
     let part = part.replace('+', "%2B").replace('&', "%26").replace('=', "%3D");
     form_urlencoded::parse(part.as_bytes()).map(|(name, _)| name.into_owned()).collect()
 }

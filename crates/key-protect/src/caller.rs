@@ -1,4 +1,4 @@
-//! Calls of `conclave.v1`, made as whoever asks.
+//! Makes `conclave.v1` calls with the credentials of the Key Protect client.
 
 use conclave_core::seams::{Entropy, random_uuid};
 use conclave_proto::rpc::{Change, Rpc};
@@ -6,7 +6,7 @@ use http::HeaderValue;
 use std::sync::Arc;
 use tonic::Status;
 
-/// Makes calls, and gives changes their ids.
+/// Makes Conclave API calls as the client, generating a request id for each mutation.
 #[derive(Clone)]
 pub(crate) struct Caller {
     pub(crate) caller: conclave_proto::Caller,
@@ -14,17 +14,17 @@ pub(crate) struct Caller {
 }
 
 impl Caller {
-    /// The same with another credential.
+    /// Returns a copy of this caller that authenticates with `credential`.
     pub(crate) fn showing(&self, credential: HeaderValue) -> Caller {
         Caller { caller: self.caller.showing(credential), ..self.clone() }
     }
 
-    /// A call that changes nothing.
+    /// Makes a call that needs no request id.
     pub(crate) async fn call<R: Rpc>(&self, request: R::Request) -> Result<R::Answer, Status> {
         self.caller.call::<R>(request).await
     }
 
-    /// A change. Each has a request id of its own: a client that repeats a request asks for one more, as it does there.
+    /// Runs a mutation under a new request id. As in Key Protect, a repeated request is executed again.
     pub(crate) async fn change<R: Rpc<Request: Change>>(
         &self,
         mut request: R::Request,

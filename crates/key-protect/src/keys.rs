@@ -1,4 +1,4 @@
-//! Keys, from their creation to their purge.
+//! Key endpoints: create, read, list, update, delete, restore and purge.
 
 use crate::answer::{Answer, KEY, VERSION};
 use crate::asked::{Asked, MOST, Object};
@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 const PAGE: usize = 200;
-/// Keys in one page of Conclave.
+/// Page size for Conclave's `ListKeys` calls.
 const STEP: u32 = 200;
 
 pub(crate) async fn create(asked: &Asked, overrides: bool) -> Result<Answer, Refused> {
@@ -89,7 +89,7 @@ pub(crate) async fn create(asked: &Asked, overrides: bool) -> Result<Answer, Ref
     Ok(Answer::one(StatusCode::CREATED, KEY, shown))
 }
 
-/// In Key Protect a deletion destroys at once.
+/// Rejects an instance with a deletion grace period, because in Key Protect deletion destroys a key immediately.
 async fn check_instance(asked: &Asked) -> Result<(), Refused> {
     let instance = asked.header("bluemix-instance").unwrap_or_default().to_owned();
     let found = asked.caller.call::<rpc::GetInstance>(v1::GetInstanceRequest { instance }).await?;
@@ -101,13 +101,13 @@ async fn check_instance(asked: &Asked) -> Result<(), Refused> {
     Ok(())
 }
 
-/// All there is to see of a key.
+/// Returns the full JSON representation of a key, including its dual-authorization status.
 pub(crate) async fn full(asked: &Asked, key: &v1::Key) -> Result<Value, Refused> {
     let authorized = if key.dual_auth { authorized(asked).await? } else { Vec::new() };
     Ok(show::full(key, &authorized, asked.clock.wall_ms()))
 }
 
-/// Keys to whose deletion somebody has agreed.
+/// Returns the keys whose deletion has its first authorization and is waiting for the second.
 async fn authorized(asked: &Asked) -> Result<Vec<Authorized>, Refused> {
     let open = policies::open_deletions(asked).await?.into_iter();
     let of_key = |approval: v1::Approval| {
@@ -122,7 +122,7 @@ pub(crate) async fn metadata(asked: &Asked, key: &str) -> Result<Answer, Refused
     Ok(Answer::one(StatusCode::OK, KEY, full(asked, &key).await?))
 }
 
-/// With the payload, if the key has one to give.
+/// Returns a key, including its payload (the key material) if it is exportable and active or deactivated.
 pub(crate) async fn get(asked: &Asked, key: &str) -> Result<Answer, Refused> {
     let key = asked.key(key).await?;
     let mut shown = full(asked, &key).await?;
@@ -134,7 +134,7 @@ pub(crate) async fn get(asked: &Asked, key: &str) -> Result<Answer, Refused> {
     Ok(Answer::one(StatusCode::OK, KEY, shown))
 }
 
-/// Goes through the keys of the instance in these states, in the order of their ids, while `see` wants more.
+/// Passes pages of the instance's keys in Key Protect `states` to `see`, in id order, until it returns `false`.
 pub(crate) async fn each(
     asked: &Asked,
     states: &[u8],
@@ -196,7 +196,7 @@ pub(crate) async fn list(asked: &Asked) -> Result<Answer, Refused> {
     Ok(Answer::all(KEY, &shown, page.total()))
 }
 
-/// In another order than that of their ids; for that, all of them must be here.
+/// Returns the matching keys in the requested order. Sorting needs all of them in memory, so the count is capped.
 async fn ordered(asked: &Asked, wanted: &list::Wanted) -> Result<Vec<v1::Key>, Refused> {
     let mut found = Vec::new();
     each(asked, &wanted.states, |keys| {
@@ -223,7 +223,7 @@ pub(crate) async fn change(asked: &Asked, key: &str) -> Result<Answer, Refused> 
     Ok(Answer::one(StatusCode::OK, KEY, full(asked, &changed).await?))
 }
 
-/// Nothing, or what has become of the key if the caller wants to see it.
+/// Responds to a delete or purge: with the key for `Prefer: return=representation`, otherwise with no content.
 async fn gone(asked: &Asked, key: Option<&v1::Key>) -> Result<Answer, Refused> {
     match (asked.header("prefer"), key) {
         (Some("return=representation"), Some(key)) => {
@@ -241,7 +241,7 @@ pub(crate) async fn delete(asked: &Asked, key: &str) -> Result<Answer, Refused> 
         return Err(Refused::conflict("KEY_ACTION_INVALID_STATE_ERR", message));
     }
     if key.dual_auth && show::state(&key) != 5 {
-        // Whoever asked first may have wanted it in spite of them.
+        // Check registrations here: the first authorizer may have set `force`, but this caller has not.
         if !force && !key.registrations.is_empty() {
             let message = "the key protects resources";
             return Err(Refused::conflict("PROTECTED_RESOURCE_ERR", message));
@@ -261,7 +261,7 @@ pub(crate) async fn restore(asked: &Asked, key: &str) -> Result<Answer, Refused>
 }
 
 pub(crate) async fn purge(asked: &Asked, key: &str) -> Result<Answer, Refused> {
-    // Whoever may only purge cannot see it.
+    // A caller with only the purge permission cannot read the key, so tolerate a failed read.
     let before = asked.key(key).await.ok();
     let request = v1::KeyRequest { key: key.to_owned(), ..Default::default() };
     asked.caller.change::<rpc::PurgeKey>(request).await?;
@@ -278,7 +278,7 @@ pub(crate) async fn versions(asked: &Asked, key: &str) -> Result<Answer, Refused
     Ok(Answer::all(VERSION, &page.items, page.total()))
 }
 
-/// What a caller brings, as it is or wrapped.
+/// Extracts the key material to import, plain or wrapped. `None` if the request has no payload.
 pub(crate) fn imported(new: &Object) -> Result<Option<Material>, Refused> {
     let Some(payload) = new.bytes("payload")? else { return Ok(None) };
     let Some(nonce) = new.bytes("encryptedNonce")? else {

@@ -1,7 +1,7 @@
-//! IBM Key Protect's REST interface, for its clients as they are. `docs/key-protect.md` says what is different.
+//! IBM Key Protect's REST API, for unmodified Key Protect clients. `docs/key-protect.md` lists the differences.
 //!
-//! It is a front end: a request becomes calls of `conclave.v1`, made as the caller, in this process. So credentials,
-//! roles, limits, approvals and records are those of Conclave, and nothing is kept here.
+//! This is a stateless front end: each request becomes in-process `conclave.v1` calls with the client's credentials, so
+//! Conclave's authentication, roles, limits, approvals and auditing apply.
 
 mod answer;
 mod asked;
@@ -35,10 +35,10 @@ use tonic::codegen::{Bytes, StdError};
 use tower::Service;
 use tower::util::BoxCloneSyncService;
 
-/// Where a client says of which instance it speaks.
+/// The request header that selects the instance.
 const INSTANCE: &str = "bluemix-instance";
 
-/// Answers what is asked in the way of Key Protect, and hands everything else on.
+/// A middleware that serves Key Protect API requests and passes all others to the inner service.
 #[derive(Clone)]
 pub struct KeyProtect<S> {
     services: S,
@@ -47,14 +47,14 @@ pub struct KeyProtect<S> {
 }
 
 impl<S> KeyProtect<S> {
-    /// In front of these services.
+    /// Creates a Key Protect front end that wraps the API `services`.
     pub fn new(services: S, clock: Arc<dyn Clock>, entropy: Arc<dyn Entropy>) -> KeyProtect<S> {
         KeyProtect { services, clock, entropy }
     }
 }
 
 impl KeyProtect<Services> {
-    /// Not generic, so that it is compiled in this crate.
+    /// Serves one Key Protect request. Not generic, so that it is compiled in this crate.
     fn serve(
         self,
         request: Request<Body>,
@@ -100,7 +100,7 @@ where
     fn call(&mut self, request: Request<B>) -> Self::Future {
         let request = request.map(Body::new);
         let path = request.uri().path();
-        // What says that it is gRPC is counted as such while it arrives.
+        // Requests with a gRPC content type are metered as gRPC while they arrive, so never treat them as REST.
         let kind = request.headers().get(CONTENT_TYPE).map_or(&[][..], HeaderValue::as_bytes);
         let is_ours = path.starts_with("/api/v2/") || login::PATHS.contains(&path);
         if is_ours && !kind.starts_with(b"application/grpc") {
@@ -112,11 +112,11 @@ where
     }
 }
 
-/// One line for each thing that can be asked.
+/// Dispatches a request to its handler by method and path.
 async fn route(asked: &Asked) -> Result<Answer, Refused> {
     let path: Vec<&str> = asked.path.iter().map(String::as_str).collect();
     let method = asked.method.as_str();
-    // A key in another ring than the caller speaks of is not there.
+    // If the request names a key ring, a key in any other ring is reported as not found.
     if let ["keys", key, ..] = path[..]
         && key != "registrations"
         && let Some(ring) = asked.ring()
@@ -124,7 +124,7 @@ async fn route(asked: &Asked) -> Result<Answer, Refused> {
         match asked.key(key).await {
             Ok(found) if found.ring == ring => {}
             Ok(_) => return Err(Refused::no_key()),
-            // Whoever may only purge cannot see it.
+            // A caller with only the purge permission cannot read the key, so tolerate a failed read.
             Err(_) if path.last() == Some(&"purge") => {}
             Err(refused) => return Err(refused),
         }
@@ -144,7 +144,7 @@ async fn route(asked: &Asked) -> Result<Answer, Refused> {
         ("POST", ["keys", key, "restore"]) => keys::restore(asked, key).await,
         ("GET", ["keys", key, "versions"]) => keys::versions(asked, key).await,
         ("POST", ["keys", key, "actions", action]) => use_keys::act(asked, key, action).await,
-        // The older form of the same.
+        // The legacy form of the action endpoints, with the action in the query string.
         ("POST", ["keys", key]) => match asked.query("action").unwrap_or_default() {
             "restore" => keys::restore(asked, key).await,
             action => use_keys::act(asked, key, action).await,
@@ -171,7 +171,7 @@ async fn route(asked: &Asked) -> Result<Answer, Refused> {
     }
 }
 
-/// What a refusal says first.
+/// Returns the summary that starts an error message, such as "Key could not be deleted".
 fn about(method: &Method, path: &str) -> &'static str {
     let is_key = path.contains("/keys");
     match method.as_str() {

@@ -1,4 +1,4 @@
-//! Which keys a list shows, and in which order.
+//! Filtering, searching and sorting for the key list endpoint.
 
 use crate::asked::Asked;
 use crate::refused::Refused;
@@ -8,10 +8,10 @@ use prost_types::Timestamp;
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
 
-/// What a list shows unless it is asked for more: all but destroyed keys.
+/// The Key Protect states listed by default: all except destroyed.
 const LIVE: [u8; 3] = [1, 2, 3];
 
-/// What the query asks for.
+/// The filters, search and sort order of a key list request.
 #[derive(Debug, Default)]
 pub(crate) struct Wanted {
     pub(crate) states: Vec<u8>,
@@ -20,7 +20,7 @@ pub(crate) struct Wanted {
     sort: Vec<(bool, Property)>,
 }
 
-/// What keys are compared by.
+/// A key property that lists can be sorted or filtered by.
 #[derive(Clone, Copy, Debug)]
 enum Property {
     Id,
@@ -33,7 +33,7 @@ enum Property {
 #[derive(Clone, Debug)]
 enum Test {
     Extractable(bool),
-    /// `None`: there is no such date.
+    /// Compares a date property with a time in milliseconds. `None` matches keys that lack the date.
     Date(fn(&v1::Key) -> Option<&Timestamp>, Option<(Compare, u64)>),
 }
 
@@ -167,12 +167,12 @@ impl Wanted {
             && self.search.as_ref().is_none_or(|search| search.finds(key))
     }
 
-    /// Whether it wants another order than that of the ids.
+    /// Whether the query needs an order other than by key id.
     pub(crate) fn is_ordered(&self) -> bool {
         !self.sort.is_empty() || self.search.is_some()
     }
 
-    /// Puts keys in order that come in that of their ids.
+    /// Sorts `keys` as the query requests. They must arrive in id order, which breaks ties.
     pub(crate) fn order(&self, keys: &mut [v1::Key]) {
         keys.sort_by(|a, b| {
             let each = self.sort.iter().map(|(down, property)| {
@@ -182,7 +182,7 @@ impl Wanted {
             each.fold(Ordering::Equal, Ordering::then)
         });
         if let Some(search) = &self.search {
-            // Whoever gives a whole id or alias wants that one.
+            // Put keys whose id or alias matches the search exactly first.
             keys.sort_by_key(|key| !search.names(key));
         }
     }
@@ -207,7 +207,7 @@ impl Test {
 }
 
 impl Search {
-    /// Prefixes in any order, then the text. One client puts a comma behind it.
+    /// Parses a search: prefixes in any order, then the search string. Ignores the trailing comma one client adds.
     fn parse(given: &str) -> Search {
         let (mut search, mut rest) = (Search::default(), given.trim_end_matches(','));
         loop {
@@ -228,7 +228,7 @@ impl Search {
                     search.in_name = true;
                     after
                 }
-                // What follows is text, whatever it looks like.
+                // Everything after `escape:` is the literal search string, even if it looks like a prefix.
                 Some(("escape", after)) => {
                     search.text = after.to_lowercase();
                     return search;
@@ -263,7 +263,7 @@ impl Search {
 mod tests {
     use super::*;
 
-    /// Keys `a` to `d`: made one second after the other; `c` is a secret, `d` is destroyed.
+    /// Returns keys `a` to `d`, created one second apart; `c` is a secret and `d` is destroyed.
     fn keys() -> Vec<v1::Key> {
         let at = |seconds| Some(Timestamp { seconds, nanos: 0 });
         let key = |(number, id): (i64, &str)| v1::Key {

@@ -1,5 +1,5 @@
-//! An API key becomes what its clients send with each request: a JWT with the token of Conclave in it. So every node can
-//! check it, nobody has to keep it, and it ends with the token.
+//! Exchanges an API key (a Conclave token) for the JWT that clients send with each request. The JWT embeds the token,
+//! so any node can check it without stored state, and it becomes invalid with the token.
 
 use crate::answer::Answer;
 use crate::asked::Asked;
@@ -11,13 +11,13 @@ use http::{HeaderMap, HeaderValue, StatusCode};
 use serde_json::{Value, json};
 use tonic::Code;
 
-/// Where clients bring their API key.
+/// The endpoints at which clients exchange an API key for an access token.
 pub(crate) const PATHS: [&str; 2] = ["/identity/token", "/oidc/token"];
-/// After so long a client comes again. The token in it may live longer.
+/// The JWT's stated lifetime in seconds, after which clients log in again. The embedded token may last longer.
 const LIFE_S: u64 = 3_600;
-/// Bytes of a token: more do not fit into the headers of a request.
+/// Maximum length of a token in bytes; a longer one would not fit into the request headers.
 const LONGEST: usize = 4_096;
-/// The claim that holds the token.
+/// The JWT claim that holds the Conclave token.
 const CLAIM: &str = "conclave";
 
 pub(crate) async fn login(asked: &Asked) -> Result<Answer, Refused> {
@@ -25,7 +25,7 @@ pub(crate) async fn login(asked: &Asked) -> Result<Answer, Refused> {
     let token = form.find(|(name, _)| name == "apikey").map(|(_, token)| token.into_owned());
     let token = token.filter(|it| (1..=LONGEST).contains(&it.len())).ok_or_else(unknown)?;
     let header = HeaderValue::try_from(format!("Bearer {token}")).map_err(|_| unknown())?;
-    // Every principal may ask this.
+    // Validate the token with a call that every principal is allowed to make.
     let request = v1::ListApprovalsRequest { limit: 1, ..Default::default() };
     let known = asked.caller.showing(header).call::<rpc::ListApprovals>(request).await;
     if let Err(status) = known {
@@ -40,7 +40,7 @@ pub(crate) async fn login(asked: &Asked) -> Result<Answer, Refused> {
         CLAIM: token,
     });
     let part = |value: Value| BASE64URL_NOPAD.encode(value.to_string().as_bytes());
-    // Nobody checks a signature: the token says who it is. But clients look for three parts.
+    // The JWT is unsigned because the embedded token authenticates, but clients expect three parts.
     let head = part(json!({ "alg": "none", "typ": "JWT" }));
     let jwt = format!("{head}.{}.{}", part(claims), BASE64URL_NOPAD.encode(b"none"));
     let body = json!({
@@ -61,7 +61,7 @@ fn unknown() -> Refused {
     )
 }
 
-/// Takes the token out of a JWT that was made here. What comes from elsewhere stays: an issuer may stand behind it.
+/// Replaces a JWT from `login` with its embedded token. Other JWTs are kept: a trusted issuer may have signed them.
 pub(crate) fn unpack(headers: &mut HeaderMap) {
     let given = headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok());
     let claims = given.and_then(|given| given.split('.').nth(1));

@@ -1,4 +1,4 @@
-//! What stands around keys: aliases, key rings, registrations, import tokens.
+//! Endpoints for aliases, key rings, registrations and import tokens.
 
 use crate::answer::{ALIAS, Answer, IMPORT_TOKEN, REGISTRATION, RING};
 use crate::asked::Asked;
@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 const IMPORT_LIFE_S: u64 = 600;
 const PAGE: usize = 200;
-/// Rings of an instance there.
+/// Default page size for key rings: the number of rings that a Key Protect instance can have.
 const RINGS: usize = 51;
 
 pub(crate) async fn add_alias(asked: &Asked, key: &str, alias: &str) -> Result<Answer, Refused> {
@@ -63,7 +63,7 @@ pub(crate) async fn remove_ring(asked: &Asked, ring: &str) -> Result<Answer, Ref
     Ok(Answer::nothing(StatusCode::NO_CONTENT))
 }
 
-/// Of one key, or of all.
+/// Lists the resource registrations of `key`, or of all keys in the instance if it is `None`.
 pub(crate) async fn registrations(asked: &Asked, key: Option<&str>) -> Result<Answer, Refused> {
     let preventing = asked.query("preventKeyDeletion").is_some();
     let preventing = preventing.then(|| asked.is_set("preventKeyDeletion")).transpose()?;
@@ -87,7 +87,7 @@ pub(crate) async fn registrations(asked: &Asked, key: Option<&str>) -> Result<An
     Ok(Answer::all(REGISTRATION, &page.items, page.total()))
 }
 
-/// A star stands for any text.
+/// Whether `text` matches `pattern`, in which `*` matches any string.
 fn fits_pattern(pattern: &str, text: &str) -> bool {
     let mut parts = pattern.split('*');
     let begun = parts.next().and_then(|first| text.strip_prefix(first));
@@ -152,7 +152,7 @@ fn token(params: &v1::ImportParamsAnswer) -> Value {
     })
 }
 
-/// As PEM has it.
+/// Wraps `text` into lines of 64 characters, as PEM requires.
 fn lines(text: &str) -> String {
     let chunks = text.as_bytes().chunks(64);
     chunks.map(|line| format!("{}\n", String::from_utf8_lossy(line))).collect()

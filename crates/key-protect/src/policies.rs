@@ -1,4 +1,4 @@
-//! Policies: of keys and of the instance. Two people who must agree to a deletion are approvals of Conclave.
+//! Key and instance policy endpoints. Dual-authorization deletion is implemented with Conclave approvals.
 
 use crate::INSTANCE;
 use crate::answer::{Answer, POLICY};
@@ -9,17 +9,17 @@ use conclave_proto::{rpc, v1};
 use http::StatusCode;
 use serde_json::{Value, json};
 
-/// A month there.
+/// The length of a month in Key Protect rotation policies (30 days), in seconds.
 const MONTH_S: u64 = 30 * 24 * 3_600;
 const MONTHS: std::ops::RangeInclusive<u64> = 1..=12;
 const DUAL: &str = "dual-delete";
-/// Policies of a key.
+/// The names of Key Protect's per-key policies.
 const KINDS: [&str; 2] = ["rotation", "dualAuthDelete"];
 
-/// What a request says of the policies of a key.
+/// The key policy settings in a request; `None` for a setting that the request omits.
 #[derive(Default)]
 pub(crate) struct KeyPolicies {
-    /// 0: none.
+    /// The rotation interval in seconds; 0 turns rotation off.
     pub(crate) rotate_every_s: Option<u64>,
     pub(crate) dual_auth: Option<bool>,
 }
@@ -49,7 +49,7 @@ pub(crate) async fn of_key(asked: &Asked, key: &str) -> Result<Answer, Refused> 
     Ok(Answer::all(POLICY, &rows(&key, asked.query("policy"), false), None))
 }
 
-/// The policies of a key that are asked for. `all`: also those that are off.
+/// Returns a key's policies as JSON, limited to `only` if given. With `all`, disabled policies are included.
 fn rows(key: &v1::Key, only: Option<&str>, all: bool) -> Vec<Value> {
     let rotation = key.rotation.as_ref();
     let months = rotation.map_or(0, |rotation| rotation.every_s / MONTH_S);
@@ -118,7 +118,7 @@ pub(crate) async fn set_for_key(asked: &Asked, key: &str) -> Result<Answer, Refu
     Ok(Answer::all(POLICY, &shown, None))
 }
 
-/// From now on two must agree to a deletion here.
+/// Sets the `dual-delete` approval policy on `scope`, so that deleting a key requires two principals.
 pub(crate) async fn need_two(asked: &Asked, scope: String) -> Result<(), Refused> {
     let preset = DUAL.to_owned();
     let request = v1::SetApprovalPolicyRequest { scope, preset, ..Default::default() };
@@ -135,7 +135,7 @@ async fn approvals_of_instance(asked: &Asked) -> Result<Option<v1::ApprovalPolic
     Ok(asked.caller.call::<rpc::GetApprovalPolicy>(request).await?.policy)
 }
 
-/// Whether two must agree to a deletion.
+/// Whether the approval policy covers key deletion.
 fn is_dual(policy: &v1::ApprovalPolicy) -> bool {
     !policy.preset.is_empty() || policy.actions.iter().any(|action| action == "DeleteKey")
 }
@@ -201,7 +201,7 @@ pub(crate) async fn set_for_instance(asked: &Asked) -> Result<Answer, Refused> {
     Ok(Answer::nothing(StatusCode::NO_CONTENT))
 }
 
-/// Deletions that wait for a second person.
+/// Lists the open approval requests for key deletions.
 pub(crate) async fn open_deletions(asked: &Asked) -> Result<Vec<v1::Approval>, Refused> {
     let mut request =
         v1::ListApprovalsRequest { state: "open".into(), limit: 1_000, ..Default::default() };
@@ -232,7 +232,7 @@ async fn dual_key(asked: &Asked, key: &str) -> Result<v1::Key, Refused> {
     Ok(key)
 }
 
-/// The first of two. The key needs two for good, so this deletes nothing.
+/// Gives the first of two deletion authorizations. Dual authorization is permanent, so this never deletes the key.
 pub(crate) async fn ask_for_deletion(asked: &Asked, key: &str) -> Result<(), Refused> {
     let key = dual_key(asked, key).await?.id;
     let request = v1::DeleteKeyRequest { key, ..Default::default() };
@@ -242,7 +242,7 @@ pub(crate) async fn ask_for_deletion(asked: &Asked, key: &str) -> Result<(), Ref
     }
 }
 
-/// Those who have asked take it back, and others who could agree reject it.
+/// Cancels a key's pending deletion requests: withdraws each one if the caller may, and otherwise rejects it.
 pub(crate) async fn take_back_deletion(asked: &Asked, key: &str) -> Result<(), Refused> {
     let key = dual_key(asked, key).await?.id;
     for approval in deletions_of(asked, &key).await? {
@@ -254,7 +254,7 @@ pub(crate) async fn take_back_deletion(asked: &Asked, key: &str) -> Result<(), R
     Ok(())
 }
 
-/// The second of two.
+/// Gives the second of two deletion authorizations by approving the pending request, which deletes the key.
 pub(crate) async fn agree_to_deletion(asked: &Asked, key: &str) -> Result<(), Refused> {
     let message = "1 prior authorization(s) are required for deletion: Key could not be deleted";
     let mut refused = Refused::conflict("AUTHORIZATIONS_NOT_MET", message);

@@ -1,4 +1,4 @@
-//! Refusals with the codes of Key Protect.
+//! Error responses with Key Protect's error codes.
 
 use crate::answer::{Answer, collection};
 use conclave_formats::Reason;
@@ -14,16 +14,16 @@ use tonic_types::{ErrorInfo, StatusExt};
 
 const ERROR: &str = "application/vnd.ibm.kms.error+json";
 
-/// Why there is no answer.
+/// An error to return to the client, with its HTTP status and Key Protect error code.
 #[derive(Debug)]
 pub(crate) struct Refused {
     status: StatusCode,
-    /// Empty: whoever may not do something is not told why.
+    /// The Key Protect error code. Empty for access errors, whose cause is not disclosed.
     pub(crate) code: String,
     message: String,
-    /// What to do.
+    /// Advice on what to do next, returned as `moreInfo`.
     next: String,
-    /// Where in the request the fault is.
+    /// The kind (field, query parameter or header) and name of the invalid part of the request.
     target: Option<(&'static str, String)>,
 }
 
@@ -67,7 +67,7 @@ impl Refused {
         Refused::new(StatusCode::GONE, "KEY_DELETED_ERR", "key is deleted")
     }
 
-    /// For a reason of Conclave, by its name.
+    /// Creates the error for the Conclave reason with this name, such as `KEY_STATE`.
     pub(crate) fn because(name: &str) -> Refused {
         let reason = Reason::ALL.iter().find(|reason| reason.as_str() == name);
         let known = reason.map(|reason| of_reason(*reason, &HashMap::new()));
@@ -75,7 +75,7 @@ impl Refused {
         Refused::new(status, code, format!("Conclave has refused it: {name}"))
     }
 
-    /// Something that Key Protect has and Conclave does not.
+    /// Creates the error for a Key Protect feature that Conclave does not implement.
     pub(crate) fn absent(what: &str) -> Refused {
         let message = format!("Conclave does not have {what}; see docs/key-protect.md");
         Refused::new(StatusCode::NOT_IMPLEMENTED, "NOT_IMPLEMENTED_ERR", message)
@@ -86,7 +86,7 @@ impl Refused {
         Refused::new(StatusCode::NOT_FOUND, "PATH_NOT_FOUND_ERR", message)
     }
 
-    /// `about`: what could not be done.
+    /// Builds the HTTP error response. `about` summarizes the operation that failed.
     pub(crate) fn into_http(self, about: &str, correlation: Option<HeaderValue>) -> Response<Body> {
         let title = self.status.canonical_reason().unwrap_or("Error");
         let resource = match self.code.as_str() {
@@ -111,7 +111,7 @@ impl Refused {
     }
 }
 
-/// A body that did not arrive.
+/// Converts a failure to read the request body.
 impl From<StdError> for Refused {
     fn from(error: StdError) -> Refused {
         if error.is::<LengthLimitError>() {
@@ -121,7 +121,7 @@ impl From<StdError> for Refused {
     }
 }
 
-/// What the services have refused.
+/// Converts an error from Conclave's gRPC services.
 impl From<Status> for Refused {
     fn from(status: Status) -> Refused {
         let info = status.get_details_error_info();
@@ -166,7 +166,7 @@ fn denied() -> Refused {
     Refused::new(StatusCode::UNAUTHORIZED, "", message)
 }
 
-/// The status and the code for a reason; no code: the caller is not told why.
+/// Maps a Conclave reason to an HTTP status and Key Protect code. An empty code hides the cause from the client.
 fn of_reason(reason: Reason, facts: &HashMap<String, String>) -> (StatusCode, &'static str) {
     let fact = |name: &str| facts.get(name).map_or("", String::as_str);
     let conflict = |code| (StatusCode::CONFLICT, code);

@@ -1,4 +1,4 @@
-//! Keys as Key Protect shows them.
+//! Converts Conclave keys to Key Protect's JSON representation.
 
 use crate::answer::KEY;
 use crate::refused::Refused;
@@ -7,17 +7,17 @@ use prost_types::Timestamp;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-/// Labels that hold what Conclave has no field for.
+/// The labels that store a key's Key Protect name and tags, for which Conclave has no fields.
 pub(crate) const NAME: &str = "name";
 pub(crate) const TAGS: &str = "tags";
 
-/// Somebody has agreed to the deletion of a key, until then.
+/// A first authorization to delete a key, with its expiry time.
 pub(crate) struct Authorized {
     pub(crate) key: String,
     pub(crate) until: Option<Timestamp>,
 }
 
-/// Numbers of the states. There is no 4.
+/// Returns Key Protect's number for the key's state. Key Protect has no state 4.
 pub(crate) fn state(key: &v1::Key) -> u8 {
     match key.state() {
         v1::KeyState::Unspecified => 0,
@@ -48,7 +48,7 @@ pub(crate) fn date(at: Option<&Timestamp>) -> Value {
     at.map_or(Value::Null, |at| at.to_string().into())
 }
 
-/// Versions have numbers in Conclave, and ids there.
+/// Derives a version UUID from the key id and version number, because Key Protect identifies versions by id.
 pub(crate) fn version_id(key: &str, version: u32) -> String {
     let id = Uuid::try_parse(key).unwrap_or_default().as_u128() ^ u128::from(version);
     uuid::Builder::from_custom_bytes(id.to_be_bytes()).into_uuid().to_string()
@@ -64,7 +64,7 @@ pub(crate) fn crn(key: &v1::Key) -> String {
     format!("crn:v1:conclave:private:kms:local:a/conclave:{}:key:{}", key.instance, key.id)
 }
 
-/// When it was last rotated.
+/// Returns the time of the key's last rotation, or `None` if it was never rotated.
 pub(crate) fn rotated_at(key: &v1::Key) -> Option<&Timestamp> {
     let newest = key.versions.last().filter(|version| version.version > 1);
     newest.and_then(|version| version.created_at.as_ref())
@@ -74,7 +74,7 @@ pub(crate) fn updated_at(key: &v1::Key) -> Option<&Timestamp> {
     key.updated_at.as_ref().or(key.created_at.as_ref())
 }
 
-/// The short form: what a client gets that has just made a key and has not said how much it wants to see.
+/// Returns the short JSON form of a key, used in the response to a creation without a `Prefer` header.
 pub(crate) fn short(key: &v1::Key) -> Value {
     let mut shown = json!({
         "type": KEY,
@@ -99,7 +99,7 @@ pub(crate) fn short(key: &v1::Key) -> Value {
     shown
 }
 
-/// All there is to see.
+/// Returns the full JSON representation of a key.
 pub(crate) fn full(key: &v1::Key, authorized: &[Authorized], now_ms: u64) -> Value {
     let mut shown = short(key);
     shown["creationDate"] = date(key.created_at.as_ref());

@@ -1,4 +1,4 @@
-//! What is done with a key: wrap and unwrap, rotate, disable and enable, and agree to its deletion.
+//! Key action endpoints: wrap, unwrap, rewrap, rotate, disable, enable, and authorize deletion.
 
 use crate::answer::{ACTION, Answer};
 use crate::asked::{Asked, Object};
@@ -25,7 +25,7 @@ pub(crate) async fn act(asked: &Asked, key: &str, action: &str) -> Result<Answer
         "enable" => drop(asked.caller.change::<rpc::EnableKey>(request()).await?),
         "setKeyForDeletion" => policies::ask_for_deletion(asked, key).await?,
         "unsetKeyForDeletion" => policies::take_back_deletion(asked, key).await?,
-        // Tells other services of what has become of the key. Nobody listens here.
+        // In Key Protect, `sync` notifies dependent services of the key's state. Here it is a no-op.
         "sync" => {
             if show::state(&asked.key(key).await?) == 5 {
                 return Err(Refused::gone());
@@ -95,7 +95,7 @@ async fn unwrap(asked: &Asked, key: &str) -> Result<Answer, Refused> {
                 shown["rewrappedKeyVersion"] =
                     json!({ "id": version_id(&made.key_id, made.version) });
             }
-            // What was asked for is there. If others must agree to the rest, nobody has asked them.
+            // The unwrap succeeded and the rewrap is optional. Withdraw any approval request that the rewrap created.
             Err(status) => {
                 let info = status.get_details_error_info();
                 if let Some(id) = info.as_ref().and_then(|info| info.metadata.get("approval")) {
@@ -117,7 +117,7 @@ async fn rewrap(asked: &Asked, key: &str) -> Result<Answer, Refused> {
     Ok(Answer::new(StatusCode::OK, ACTION, shown))
 }
 
-/// The ciphertext in the body, and what it is bound to.
+/// Returns the ciphertext and the associated data from the request body.
 fn given(asked: &Asked) -> Result<(Vec<u8>, Vec<u8>), Refused> {
     if asked.body.is_empty() {
         return Err(Refused::bad("NO_BODY_ERR", "a body with a ciphertext is needed"));
@@ -128,7 +128,7 @@ fn given(asked: &Asked) -> Result<(Vec<u8>, Vec<u8>), Refused> {
     Ok((ciphertext, associated_data(&body)?))
 }
 
-/// Several texts, of which none can take over a part of its neighbour.
+/// Encodes the `aad` strings with a length prefix each, so that their boundaries are unambiguous.
 fn associated_data(body: &Object) -> Result<Vec<u8>, Refused> {
     let mut bytes = Vec::new();
     for text in body.texts("aad")? {

@@ -1,4 +1,4 @@
-//! Calls made in the process that answers them, as whoever asks a front end.
+//! In-process gRPC calls that a front end makes on behalf of its client.
 
 use crate::codec;
 use crate::rpc::{self, Rpc};
@@ -14,10 +14,10 @@ use tonic::codegen::{BoxFuture, Bytes};
 use tower::Service;
 use tower::util::BoxCloneSyncService;
 
-/// The services of a node.
+/// A node's gRPC services as one type-erased tower service.
 pub type Services = BoxCloneSyncService<Request<Body>, Response<Body>, Infallible>;
 
-/// Brings the credential, the instance and the connection of a request with each call.
+/// An in-process gRPC client that forwards a request's credential, instance and connection info with each call.
 #[derive(Clone)]
 pub struct Caller {
     services: Services,
@@ -26,25 +26,25 @@ pub struct Caller {
 }
 
 impl fmt::Debug for Caller {
-    /// Its headers have credentials.
+    /// Omits all fields, because the headers contain credentials.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Caller")
     }
 }
 
 impl Caller {
-    /// With the headers that each call has, and what the server knows of the connection.
+    /// Creates a client that adds `headers` and the connection info in `extensions` to every call.
     pub fn new(services: Services, headers: HeaderMap, extensions: Extensions) -> Caller {
         Caller { services, headers, extensions }
     }
 
-    /// The same with another credential.
+    /// Returns a copy that authenticates with `credential`.
     #[must_use]
     pub fn showing(&self, credential: HeaderValue) -> Caller {
         self.with(AUTHORIZATION.as_str(), credential)
     }
 
-    /// The same with another header.
+    /// Returns a copy with the header `name` set to `value`.
     #[must_use]
     pub fn with(&self, name: &'static str, value: HeaderValue) -> Caller {
         let mut caller = self.clone();
@@ -52,15 +52,15 @@ impl Caller {
         caller
     }
 
-    /// Makes a call.
+    /// Calls the RPC `R` in this process.
     ///
     /// # Errors
-    /// What the services refuse.
+    /// The status that the service returns.
     pub async fn call<R: Rpc>(&self, request: R::Request) -> Result<R::Answer, Status> {
         codec::decode(self.call_encoded(R::PATH, request.encode_to_vec()).await?)
     }
 
-    /// Boxed, so that it is compiled here and not in each front end.
+    /// Returns a boxed future, so that its code is compiled in this crate and not in each front end.
     fn call_encoded(&self, path: &'static str, request: Vec<u8>) -> BoxFuture<Bytes, Status> {
         let (origin, request) = (Uri::from_static("http://localhost"), Bytes::from(request));
         let answer = rpc::unary_encoded(self.clone(), origin, path, tonic::Request::new(request));

@@ -1,4 +1,4 @@
-//! The gRPC codecs, with buffers that most messages fit into.
+//! gRPC codecs with small initial buffers that fit most messages.
 
 use std::marker::PhantomData;
 
@@ -8,10 +8,10 @@ use tonic::Status;
 use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic_prost::ProstCodec;
 
-/// A buffer of tonic has 8 KiB otherwise, two for each call. Nodes wipe what they free, so that would take longer than to
-/// read the message.
+/// The initial size of a codec buffer. tonic's default is 8 KiB, twice per call. Nodes zeroize freed memory, and
+/// zeroizing that much would take longer than reading the message.
 const BUFFER_BYTES: usize = 512;
-/// So many bytes of a stream leave together at most, as is usual.
+/// The number of buffered bytes at which a stream's messages are flushed. This is tonic's default.
 const TOGETHER_BYTES: usize = 32 * 1024;
 
 /// [`ProstCodec`] with smaller buffers.

@@ -17,10 +17,10 @@ use tonic::codegen::{BoxFuture, Bytes};
 use tonic::server::{Grpc, NamedService, UnaryService};
 use tonic::{Request, Response, Status};
 
-/// Items in one list or map of a request, such as the uses in a batch. A decoded item takes up to 40 times its encoded
-/// size, so items are counted before a request is decoded.
+/// The maximum number of items in one list or map of a request, such as the operations in a batch. A decoded item takes
+/// up to 40 times its encoded size, so items are counted before a request is decoded.
 pub const MAX_ITEMS: usize = 1_000;
-/// Fields of a request beside its lists and maps: more than any message has.
+/// An upper bound on the number of a request's fields other than list and map items.
 const OTHER_FIELDS: usize = 64;
 
 /// The handlers of one service. Implemented by [`dispatch!`](crate::dispatch!).
@@ -28,27 +28,27 @@ pub trait Handlers: Send + Sync + Sized + 'static {
     /// The full name of the service.
     const NAME: &'static str;
 
-    /// The handler of the call at an HTTP path.
+    /// Returns the handler of the RPC at this HTTP path.
     fn find(path: &str) -> Option<Handler<Self>>;
 }
 
-/// Decodes a request and answers it.
+/// A function that decodes one RPC's request and handles it.
 pub type Handler<H> = fn(Arc<H>, Request<Bytes>) -> Answering;
 
-/// A call in progress.
+/// The future that a handler returns.
 pub type Answering = BoxFuture<Response<Answer>, Status>;
 
-/// The answer to any call.
+/// A type-erased response message.
 pub struct Answer(Box<dyn Encode>);
 
-/// A gRPC service.
+/// A gRPC service that dispatches unary calls to the handlers `H`.
 pub struct Server<H> {
     handlers: Arc<H>,
     max_request_bytes: usize,
 }
 
 impl<H> Server<H> {
-    /// Serves `handlers`, and refuses longer requests with `OUT_OF_RANGE`.
+    /// Creates a service for `handlers` that rejects requests longer than `max_request_bytes` with `OUT_OF_RANGE`.
     pub fn new(handlers: H, max_request_bytes: usize) -> Self {
         Server { handlers: Arc::new(handlers), max_request_bytes }
     }
@@ -83,7 +83,7 @@ impl<H: Handlers> tower::Service<http::Request<Body>> for Server<H> {
     }
 }
 
-/// A handler with its service.
+/// A handler bound to the service instance that it runs on.
 struct Call(Box<dyn Fn(Request<Bytes>) -> Answering + Send>);
 
 impl UnaryService<Bytes> for Call {
@@ -116,7 +116,7 @@ pub fn typed<M: Message + Default>(request: Request<Bytes>) -> Result<Request<M>
     Ok(Request::from_parts(metadata, extensions, codec::decode(message)?))
 }
 
-/// Counts the top-level fields of a message, up to the limit. No request has a list inside another message.
+/// Rejects a message with too many top-level fields. That suffices, because no request has a nested list.
 fn check_items(mut message: &[u8]) -> Result<(), Status> {
     const MOST: usize = MAX_ITEMS + OTHER_FIELDS;
     // A field takes at least two bytes.
@@ -134,12 +134,12 @@ fn check_items(mut message: &[u8]) -> Result<(), Status> {
     Err(Status::invalid_argument(too_many_items()))
 }
 
-/// Why a request with more than [`MAX_ITEMS`] items is refused.
+/// Returns the error message for a request with more than [`MAX_ITEMS`] items.
 pub fn too_many_items() -> String {
     format!("a list has more than {MAX_ITEMS} items; allowed are at most {MAX_ITEMS}")
 }
 
-/// Erases the type of an answer. For [`dispatch!`](crate::dispatch!).
+/// Erases the type of a response message. For [`dispatch!`](crate::dispatch!).
 pub fn untyped<M: Message + 'static>(response: Response<M>) -> Response<Answer> {
     response.map(|message| Answer(Box::new(message)))
 }

@@ -10,7 +10,7 @@ pub mod v1 {
     include!("../generated/conclave.v1.rs");
 }
 
-/// Node to node.
+/// The protocol between nodes.
 #[cfg(feature = "server")]
 pub mod peer {
     #![allow(missing_docs, clippy::all)]

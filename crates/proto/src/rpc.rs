@@ -1,4 +1,4 @@
-//! The calls of the public API, as the `.proto` files list them.
+//! The RPCs of the public API as Rust types, generated from the `.proto` files.
 
 use prost::Message;
 use tonic::body::Body;
@@ -10,35 +10,35 @@ use tonic::{Request, Response};
 
 use crate::codec::{self, Untyped};
 
-/// A call.
+/// A unary RPC of the public API.
 pub trait Rpc {
-    /// What the caller sends.
+    /// The request message.
     type Request: Message + Default + Clone + 'static;
-    /// What it gets.
+    /// The response message.
     type Answer: Message + Default + 'static;
     /// The HTTP path.
     const PATH: &'static str;
-    /// What it may change.
+    /// The RPC's side effects, which determine whether it is safe to retry.
     const EFFECT: Effect;
 }
 
-/// What a call may change: `idempotency_level` of its method.
+/// The side effects of an RPC, from the `idempotency_level` option of its method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// Nothing: it may run any number of times.
+    /// The RPC has no side effects and may run any number of times.
     None,
-    /// Something, once under its request id, however often it is sent.
+    /// The RPC is idempotent: it takes effect once per request id, however often it is sent.
     Change,
-    /// Something, each time it is sent.
+    /// The RPC is not idempotent: it takes effect each time it is sent.
     Once,
 }
 
-/// The request of a change.
+/// The request message of an idempotent mutation.
 pub trait Change: Message + Clone {
-    /// The id under which it runs once.
+    /// Returns the request id, which serves as the idempotency key.
     fn request_id(&mut self) -> &mut String;
 
-    /// The id, and the bytes of everything else. Equal changes give equal bytes.
+    /// Returns the request id and the encoding of all other fields. Equal requests yield equal bytes.
     fn take_apart(&self) -> (String, Vec<u8>) {
         let mut rest = self.clone();
         let id = std::mem::take(rest.request_id());
@@ -46,10 +46,10 @@ pub trait Change: Message + Clone {
     }
 }
 
-/// Sends a call and waits for its answer.
+/// Sends a unary request and waits for the response.
 ///
 /// # Errors
-/// What the server or the connection says.
+/// The status from the server, or a transport error.
 pub async fn unary<R, T>(
     connection: T,
     origin: Uri,
@@ -67,10 +67,10 @@ where
     Ok(Response::from_parts(metadata, codec::decode(answer)?, extensions))
 }
 
-/// Sends an encoded request to `path` and waits for the encoded answer.
+/// Sends an encoded request to `path` and waits for the encoded response.
 ///
 /// # Errors
-/// What the server or the connection says.
+/// The status from the server, or a transport error.
 pub async fn unary_encoded<T>(
     connection: T,
     origin: Uri,
@@ -82,7 +82,7 @@ where
     T::ResponseBody: http_body::Body<Data = Bytes> + Send + 'static,
     <T::ResponseBody as http_body::Body>::Error: Into<StdError> + Send,
 {
-    // The node that answers sees all secrets anyway: it needs no limit, and a page of a list may be long.
+    // No response size limit: the node is trusted with all secrets anyway, and a page of a list can be large.
     let mut client = Grpc::with_origin(connection, origin).max_decoding_message_size(usize::MAX);
     client.ready().await.map_err(|error| {
         let error: StdError = error.into();
@@ -93,9 +93,9 @@ where
 
 include!("../generated/calls.rs");
 
-/// For servers of tests that answer some calls of a service: the type in the server hands each call to the method of
-/// that name which the type inside it has, and refuses the others as unimplemented. So a new call asks nothing of
-/// them.
+/// Implements a service trait for a mock server that handles only some RPCs. Each call goes to the inner type's method
+/// of the same name if there is one, and otherwise fails as unimplemented. Adding an RPC therefore needs no change to
+/// the mocks.
 #[macro_export]
 macro_rules! served_in_part {
     (

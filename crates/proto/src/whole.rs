@@ -1,8 +1,8 @@
-//! Messages that are handed on only when they have arrived.
+//! Buffers request bodies so that tonic sees only complete messages.
 //!
-//! A message of gRPC says first how long it is, and the library reserves that much at once. Whoever announced
-//! a large message and sent one byte of it held all of that memory. Behind this body the library sees a
-//! message only when it is there, so memory follows what was sent.
+//! A gRPC message starts with its length, and tonic allocates that much at once. A client could therefore pin a lot of
+//! memory by announcing a large message and sending one byte of it. This body wrapper releases a message only once it
+//! has fully arrived, so memory use is proportional to the bytes actually sent.
 
 use http_body::{Body, Frame};
 use std::collections::VecDeque;
@@ -14,24 +14,24 @@ use tokio::time::Sleep;
 use tonic::Status;
 use tonic::codegen::{Bytes, StdError};
 
-/// Bytes before each message: whether it is compressed, and its length.
+/// Length of the gRPC message prefix: a compression flag and a four-byte length.
 const HEADER: usize = 5;
-/// Smaller pieces are copied out of the buffer that they arrived in, which they would keep alive.
+/// Chunks below this size are copied, so that they do not keep their larger receive buffer alive.
 const SMALL: usize = 4_096;
 
-/// Who pays for what has arrived of a message that is not whole.
+/// A memory budget that is charged for the buffered bytes of incomplete messages.
 pub trait Ledger {
-    /// So many bytes more are held.
+    /// Charges `bytes` more bytes to the budget.
     ///
     /// # Errors
-    /// They are too many: the call ends with this status.
+    /// The budget is exceeded. The call fails with the returned status.
     fn hold(&self, bytes: usize) -> Result<(), Status>;
 
-    /// So many are not held any more.
+    /// Returns `bytes` bytes to the budget.
     fn release(&self, bytes: usize);
 }
 
-/// Counts nothing.
+/// An unlimited budget.
 impl Ledger for () {
     fn hold(&self, _: usize) -> Result<(), Status> {
         Ok(())
@@ -50,62 +50,62 @@ impl<L: Ledger> Ledger for Arc<L> {
     }
 }
 
-/// What is handed on together.
+/// The unit that must arrive completely before it is released to the reader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unit {
-    /// The request, when it has ended: the library would keep the message of one that never ends.
+    /// The whole gRPC request, because tonic would hold on to the message of a request that never ends.
     Request,
-    /// Each message: the caller goes on when it has seen an answer.
+    /// Each gRPC message, for streams in which the client waits for a response before it continues.
     Message,
-    /// A request that is no message of gRPC, when it has ended.
+    /// The whole body of a request that has no gRPC framing.
     Body,
 }
 
-/// The body of a request whose messages are handed on whole.
+/// A request body that yields data only when a whole message or request has arrived.
 pub struct Whole<B, L: Ledger> {
     body: B,
     unit: Unit,
     ledger: L,
-    /// The longest message that is waited for; of a longer one the library gets the length, and refuses it.
+    /// The maximum message size to buffer. A longer message's prefix is passed on, so that tonic rejects it.
     longest: usize,
-    /// How long a request may take; if messages are handed on, the first one and each that has begun.
+    /// The timeout for receiving the request or, with `Unit::Message`, the first message and each partial one.
     patience: Duration,
     waiting: Option<Pin<Box<Sleep>>>,
     place: Place,
-    /// Bytes of a body without messages.
+    /// The number of bytes received of a body without gRPC framing.
     plain: usize,
     held: Held,
-    /// What is whole.
+    /// Chunks of complete messages, ready to be yielded.
     ready: VecDeque<Bytes>,
     ended: bool,
 }
 
-/// Where in a message the body is.
+/// The parser's position within the gRPC framing of a body.
 #[derive(Default)]
 struct Place {
     header: [u8; HEADER],
-    /// Bytes of the header that have arrived.
+    /// The number of bytes of the current message's prefix that have arrived.
     known: usize,
-    /// Bytes of the message that have not arrived.
+    /// The number of bytes of the current message that are still missing.
     missing: usize,
-    /// Whether any message has arrived.
+    /// Whether at least one complete message has arrived.
     any: bool,
-    /// Whether a message is longer than the longest.
+    /// Whether a message has exceeded the size limit.
     too_long: bool,
 }
 
-/// What has arrived and is not handed on yet.
+/// Bytes that have arrived but are not yet released to the reader.
 #[derive(Default)]
 struct Held {
     pieces: VecDeque<Bytes>,
     small: Vec<u8>,
-    /// What came in this turn. Mostly the rest follows at once, and nobody has to pay.
+    /// Chunks received during the current poll. They are not charged yet, because the rest usually follows at once.
     fresh: VecDeque<Bytes>,
     paid: usize,
 }
 
 impl<B, L: Ledger> Whole<B, L> {
-    /// Messages of `body`, of at most `longest` bytes, each `unit` within `patience`.
+    /// Wraps `body`. A message may have at most `longest` bytes, and each `unit` must arrive within `patience`.
     pub fn new(body: B, unit: Unit, ledger: L, longest: usize, patience: Duration) -> Whole<B, L> {
         Whole {
             body,
@@ -122,7 +122,7 @@ impl<B, L: Ledger> Whole<B, L> {
         }
     }
 
-    /// Takes what has arrived; gives what can be handed on at once.
+    /// Buffers a received chunk, and returns data that can be released immediately.
     fn take(&mut self, mut piece: Bytes) -> Option<Bytes> {
         if self.unit == Unit::Body {
             self.plain += piece.len();
@@ -154,7 +154,7 @@ impl<B, L: Ledger> Whole<B, L> {
 }
 
 impl Place {
-    /// Goes on by these bytes; gives how many of them belong to messages that are whole now.
+    /// Advances the parser over `bytes`, and returns how many of them belong to messages that are now complete.
     fn advance(&mut self, bytes: &[u8], longest: usize) -> usize {
         let (mut at, mut whole) = (0, 0);
         while at < bytes.len() {
@@ -193,7 +193,7 @@ impl Place {
 }
 
 impl Held {
-    /// Pays for what is to stay for longer than this turn.
+    /// Charges the budget for the chunks that stay buffered beyond the current poll.
     fn stay(&mut self, ledger: &impl Ledger) -> Result<(), Status> {
         let bytes = self.fresh.iter().map(Bytes::len).sum();
         if bytes > 0 {
@@ -255,7 +255,7 @@ where
             }
             let frame = match Pin::new(&mut this.body).poll_frame(context) {
                 Poll::Ready(frame) => frame,
-                // Between two messages there may be any time.
+                // There is no timeout between two messages.
                 Poll::Pending if this.unit == Unit::Message && this.place.is_after_one() => {
                     return Poll::Pending;
                 }
@@ -269,7 +269,7 @@ where
                 }
             };
             let frame = frame.transpose().map_err(|error| Status::from_error(error.into()))?;
-            // Trailers end a request; gRPC gives them no meaning there.
+            // Trailers are treated as the end of the request, because gRPC gives request trailers no meaning.
             if let Some(Ok(piece)) = frame.map(Frame::into_data) {
                 if let Some(piece) = this.take(piece) {
                     return Poll::Ready(Some(Ok(Frame::data(piece))));

@@ -1,11 +1,11 @@
-//! The list of calls: what `crates/proto/src/rpc.rs` includes.
+//! Generates the RPC types and lists that the `rpc` module of `conclave_proto` includes.
 
 use prost_types::method_options::IdempotencyLevel;
 use prost_types::{FileDescriptorProto, MethodDescriptorProto, ServiceDescriptorProto};
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
-/// The code for all of `conclave.v1` in `files`, and a list of the calls in `public`.
+/// Generates the code for all `conclave.v1` services in `files`, and a macro that lists the RPCs in `public`.
 pub fn generate(
     files: &[FileDescriptorProto],
     public: &[FileDescriptorProto],
@@ -17,7 +17,7 @@ pub fn generate(
     Ok(code)
 }
 
-/// A type for each call, a list of the calls of each service for macros, and the request ids of changes.
+/// Generates a type per RPC, a macro per service that lists its RPCs, and request id accessors for mutations.
 fn calls<'a>(
     files: impl Iterator<Item = &'a FileDescriptorProto>,
 ) -> Result<String, std::fmt::Error> {
@@ -32,7 +32,7 @@ fn calls<'a>(
         write_list(&mut code, &snake(service.name()), &service.method)?;
     }
     for request in changes {
-        // A request without the field does not compile.
+        // The generated code fails to compile if an idempotent request has no `request_id` field.
         writeln!(
             code,
             "impl Change for crate::v1::{request} {{\n\
@@ -43,7 +43,7 @@ fn calls<'a>(
     Ok(code)
 }
 
-/// What a call may change, as a variant of `Effect`.
+/// Returns the name of the `Effect` variant for the method's idempotency level.
 fn effect(method: &MethodDescriptorProto) -> &'static str {
     match method.options.as_ref().map(|options| options.idempotency_level()) {
         Some(IdempotencyLevel::NoSideEffects) => "None",

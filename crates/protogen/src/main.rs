@@ -30,7 +30,7 @@ const PROTOS: [&str; 10] = [
 ];
 const GENERATED: &str = "crates/proto/generated";
 
-/// A path from the root of the repository, and its contents.
+/// A generated file: its path from the repository root, and its contents.
 type Output = (String, Vec<u8>);
 
 fn main() -> ExitCode {
@@ -83,7 +83,7 @@ fn generate(protos: &Path) -> Result<Vec<Output>, Box<dyn Error>> {
     let out = tempfile::tempdir()?;
     tonic_prost_build::configure()
         .out_dir(out.path())
-        // Maps in one order, so that equal messages are equal bytes.
+        // Use ordered maps, so that equal messages encode to equal bytes.
         .btree_map(".")
         .codec_path("crate::codec::SmallBuffers")
         .compile_fds(descriptors)?;

@@ -8,13 +8,13 @@ use prost_types::{
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 
-/// Numbers of fields in a file descriptor, of which the places of comments are made.
+/// Field numbers in protobuf descriptors, which form the source location paths that identify comments.
 const MESSAGES: i32 = 4;
 const ENUMS: i32 = 5;
 const SERVICES: i32 = 6;
 const PARTS: i32 = 2;
 
-/// Describes the calls of these files.
+/// Builds the OpenAPI document for the RPCs in `files`.
 pub fn describe(files: &[FileDescriptorProto], version: &str) -> Value {
     let mut paths = Map::new();
     let (mut schemas, mut tags) = (Map::new(), Vec::new());
@@ -209,7 +209,7 @@ fn last(full: &str) -> &str {
     full.rsplit('.').next().unwrap_or(full)
 }
 
-/// What stands above each part of a file.
+/// The leading comments of a `.proto` file, by source location path.
 struct Comments(BTreeMap<Vec<i32>, String>);
 
 impl Comments {

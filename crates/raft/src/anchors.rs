@@ -1,5 +1,5 @@
-//! Writing down how far the members have come with their files of audit records. From then on the state can let go of old
-//! records of changes, and nobody can change the journals of uses unnoticed.
+//! Audit anchors: the leader commits how far each member has written its audit files. The state machine can then drop
+//! old control-plane audit records, and tampering with the data-plane audit logs becomes detectable.
 
 use crate::node::Inner;
 use crate::wire::Proposed;
@@ -14,19 +14,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How often.
+/// Minimum interval between two audit anchors.
 const EVERY: Duration = Duration::from_secs(10);
-/// For so long records wait in the state for a member that does not have them, …
+/// How long the state machine keeps audit records for a voter that has not copied them to its files yet.
 const WAIT_MS: u64 = 24 * 60 * 60 * 1_000;
-/// … but no more than these: some 300 MB.
+/// Maximum number of audit records that the state machine keeps for a lagging voter (about 300 MB).
 const MOST_WAITING: u64 = 1_000_000;
-/// So many records more that could leave the state are worth an entry.
+/// An anchor is worth a log entry once it lets the state machine drop this many more audit records.
 const WORTH_AN_ENTRY: u64 = 1_000;
 
-/// Journals of one member: a node has at most 64 threads for clients, and two journals more.
+/// Maximum audit journals per member: one for each of at most 64 client threads, plus two.
 const MOST_JOURNALS: usize = 66;
 
-/// What was written down the last time, by this member.
+/// Proposes audit anchors, and remembers the time and the journal positions of this member's last one.
 #[derive(Default)]
 pub(crate) struct Anchors {
     at: Option<Instant>,
@@ -34,8 +34,8 @@ pub(crate) struct Anchors {
 }
 
 impl Anchors {
-    /// As the leader: writes down what has changed, if it is time. `configs`: the voters, of each membership while that
-    /// changes. `reports`: what they say.
+    /// On the leader, proposes an audit anchor if one is due and something has changed. `configs` holds the voter sets
+    /// (two during joint consensus) and `reports` the voters' status reports.
     pub(crate) async fn write(
         &mut self,
         inner: &Inner,
@@ -82,7 +82,7 @@ impl Anchors {
     }
 }
 
-/// What a member says of its own journals. What it says of others does not count.
+/// Returns the positions that a member reports for its own audit journals, ignoring any for other members.
 fn own_journals(member: &Member, reports: &BTreeMap<u64, NodeReport>) -> Vec<JournalEnd> {
     let files = reports.get(&member.member).and_then(|report| report.audit.as_ref());
     let journals = files.map_or(&[][..], |files| &files.journals[..]);
@@ -90,7 +90,7 @@ fn own_journals(member: &Member, reports: &BTreeMap<u64, NodeReport>) -> Vec<Jou
     journals.iter().filter(is_own).take(MOST_JOURNALS).copied().collect()
 }
 
-/// Before which number all voters have the records; or most of them, if the others have been missing for long.
+/// Returns the sequence number below which all voters (or a majority, if the rest lag too far) have the records.
 fn kept(
     state: &State<'_>,
     configs: &[BTreeSet<u64>],
@@ -105,7 +105,7 @@ fn kept(
     let machine = state.machine();
     let too_many = machine.next_audit.saturating_sub(MOST_WAITING).min(by_most);
     let (mut old, mut end) = (by_all.max(too_many).max(machine.audit_begins()), by_most);
-    // Records are in order of time.
+    // Binary search: audit records are ordered by time.
     while old < end {
         let middle = old + (end - old) / 2;
         let record = state.audit(middle, 1).pop();
@@ -125,7 +125,7 @@ mod tests {
     use conclave_core::ids::{PrincipalId, RequestId};
     use conclave_core::records::{MemoryRecords, Records, Table};
 
-    /// One record an hour.
+    /// Builds a state with one audit record per hour.
     fn state() -> MemoryRecords {
         let mut records = MemoryRecords::default();
         for seq in 0..100_u64 {

@@ -1,5 +1,5 @@
-//! A cluster begins anew with one member: from a backup, or from the only copy that is left. Its files are made ready while
-//! the node does not run; at its start it finds no members in its state, and becomes the first one.
+//! Forces a new single-member cluster from a backup or from the last surviving data directory. The files are prepared
+//! offline; on startup the node finds no members in its state and becomes the first one.
 
 use crate::bulk::BulkRecords;
 use crate::config::{RaftConfig, Seams};
@@ -25,12 +25,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 
-/// Entries that are replayed at once.
+/// Number of log entries replayed per batch.
 const TOGETHER: usize = 1_000;
-/// So many changed records may wait in memory.
+/// Maximum number of changed records held in memory before the state file is synced.
 const UNSYNCED: usize = 50_000;
 
-/// The files of a node that does not run.
+/// The state file and Raft log of a stopped node, opened for a restore.
 pub struct Files {
     state: StateFile,
     log: LogFile,
@@ -38,16 +38,16 @@ pub struct Files {
     fatal: FatalHook,
 }
 
-/// Where the new cluster begins.
+/// The result of a restore: the new cluster's starting index and the restore report.
 #[derive(Clone, Debug)]
 pub struct Begun {
-    /// Index of its first entry that is not from before.
+    /// Log index of the first entry that belongs to the new cluster.
     pub index: u64,
-    /// What the restore has done.
+    /// Summary of the changes that the restore made.
     pub report: Report,
 }
 
-/// Nobody reads the state while it is made ready.
+/// An observer that does nothing: the state has no readers during a restore.
 struct Nobody;
 
 impl Observer for Nobody {
@@ -56,10 +56,10 @@ impl Observer for Nobody {
 }
 
 impl Files {
-    /// Opens state and log, and makes them if there are none.
+    /// Opens the state file and the Raft log, creating them if they do not exist.
     ///
     /// # Errors
-    /// Something is damaged, or cannot be read.
+    /// A file is damaged or unreadable, or the state requires a higher feature level than this release supports.
     pub fn open(
         disk: Arc<dyn Disk>,
         clock: Arc<dyn conclave_core::seams::Clock>,
@@ -76,15 +76,15 @@ impl Files {
         }
     }
 
-    /// The state in them.
+    /// Begins a read transaction on the state file.
     pub fn read(&self) -> ReadTxn {
         self.state.read()
     }
 
-    /// Term, index and time of the newest entry, in milliseconds since the Unix epoch.
+    /// Returns the term, index and time (milliseconds since the Unix epoch) of the newest entry.
     ///
     /// # Errors
-    /// Something cannot be read, or the log begins after the end of the state: then a part is missing.
+    /// A file is unreadable, there are no entries, or entries are missing between the state and the start of the log.
     pub async fn newest(&self) -> io::Result<(u64, u64, u64)> {
         let machine = State(&self.state.read()).machine();
         let applied = read_applied(&self.state.read())?.last;
@@ -98,19 +98,19 @@ impl Files {
         Ok((last.leader_id.term, last.index, at_ms))
     }
 
-    /// Replaces the state by that of a snapshot.
+    /// Replaces the state with the contents of a snapshot.
     ///
     /// # Errors
-    /// See [`SnapshotError`]; the state is as it was.
+    /// See [`SnapshotError`]. The state is unchanged on error.
     pub fn take(&self, snapshot: &mut SnapshotReader) -> Result<(), SnapshotError> {
         self.state.install(self.state.build_from(snapshot)?);
         Ok(())
     }
 
-    /// Goes on from the state with entries that follow it in the log of another node.
+    /// Appends entries from another node's log that follow the current state.
     ///
     /// # Errors
-    /// One of them cannot be read, or written.
+    /// The state is empty or requires a higher feature level, or an entry cannot be read or written.
     pub async fn go_on(&self, entries: Vec<LogBytes>) -> io::Result<()> {
         let (needed, supported) =
             (State(&self.state.read()).machine().feature_level(), features::SUPPORTED);
@@ -125,7 +125,7 @@ impl Files {
         self.log.append_synced(entries).await.map_err(io_error)
     }
 
-    /// Applies all that is in the log, whether the others have it or not: one that was acknowledged may be among the last.
+    /// Applies every log entry, even if not known to be committed: the tail may hold acknowledged writes.
     ///
     /// # Errors
     /// The log cannot be read.
@@ -153,10 +153,10 @@ impl Files {
         handle.close().await
     }
 
-    /// Restores the state by the rule of [`conclave_core::restore`], removes all members, and ends the log there.
+    /// Applies the restore rules of [`conclave_core::restore`], removes all members, and restarts the log there.
     ///
     /// # Errors
-    /// Whatever the disk answers.
+    /// Disk I/O fails.
     pub async fn begin(
         self,
         action: &'static str,
@@ -185,16 +185,16 @@ impl Files {
         Ok(Begun { index, report: restore.report() })
     }
 
-    /// For filling an empty state. Finish the records before any other call.
+    /// Returns a writer for bulk-loading an empty state. Finish the writer before calling any other method.
     pub fn bulk_records(&self) -> BulkRecords {
         BulkRecords::new(self.state.clone())
     }
 
-    /// Like [`Files::begin`], for a state from [`Files::bulk_records`] that is complete up to the entry `last_index` of
-    /// `term`. Keys stay as they are.
+    /// Like [`Files::begin`], but for a state loaded through [`Files::bulk_records`] that is complete up to entry
+    /// `last_index` of `term`. Keys are left unchanged.
     ///
     /// # Errors
-    /// The disk fails.
+    /// Disk I/O fails.
     pub async fn begin_converted(
         self,
         action: &'static str,
@@ -220,7 +220,7 @@ impl Files {
     }
 }
 
-/// A state without members gets its first one.
+/// After a restore, makes this node the only member of a state that has none. Returns the cluster id.
 pub(crate) fn become_the_first(
     state: &StateFile,
     config: &RaftConfig,

@@ -1,11 +1,10 @@
-//! The read barrier: one linearizable read point for all requests that were waiting when its round
-//! was sent.
+//! The read barrier: batches linearizable reads so that they share one ReadIndex request (a "round").
 //!
-//! A request joins only a round that has **not been sent yet**. The batch is closed first, then the
-//! leader is asked; who arrives while a round is out waits for the next one. A read index taken
-//! before a request arrived says nothing about what was acknowledged before the request.
+//! A read only joins a round that has **not been sent yet**. The batch is closed before the leader is contacted, and
+//! reads that arrive while a round is in flight wait for the next one. A read index obtained before a read arrived
+//! could miss writes that were acknowledged before that read.
 //!
-//! Each thread sends its own rounds. Waking another thread costs more than a round does.
+//! Each thread sends its own rounds, because waking another thread costs more than a round.
 
 use crate::lanes::{Lane, Lanes};
 use crate::node::Inner;
@@ -16,24 +15,24 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// How often a round that waits for the applier looks whether anybody still waits for it.
+/// How often a round that is waiting for the applier checks whether all its readers have given up.
 const LOOK_EVERY: Duration = Duration::from_secs(10);
 
-/// Someone who waits for a read point. Dropping it tells them that the node is stopping.
+/// Delivers the read point to a waiting reader. Dropping the sender signals that the node is stopping.
 type Waiter = oneshot::Sender<Barrier>;
 
-/// All who wait for a round, by the thread that they came to.
+/// Per-thread queues of readers waiting for the next read barrier round.
 #[derive(Default)]
 pub(crate) struct Readers(Lanes<Option<Vec<Waiter>>>);
 
-/// The readers of one thread that wait for its next round; `None` while no task sends rounds for them.
+/// One thread's readers waiting for its next round. The slot holds `None` while no task is sending rounds.
 struct Filling {
     lane: Lane<Option<Vec<Waiter>>>,
     has_ended: bool,
 }
 
 impl Inner {
-    /// Waits for a round that has not been sent yet.
+    /// Joins the next read barrier round that has not been sent yet, and waits for its result.
     pub(crate) async fn next_round(self: &Arc<Self>) -> Result<Barrier, Unavailable> {
         let (waiter, waiting) = oneshot::channel();
         let lane = self.readers.0.own();
@@ -44,7 +43,7 @@ impl Inner {
             is_first
         };
         if is_first {
-            // A task of its own: whoever gives up does not leave the others without an answer.
+            // Use a separate task, so that cancelling this reader does not strand the others.
             let filling = Filling { lane: lane.clone(), has_ended: false };
             tokio::spawn(send_rounds(self.clone(), filling));
         }
@@ -53,7 +52,7 @@ impl Inner {
 }
 
 impl Filling {
-    /// Moves the readers to `batch`. If it is still empty then, the next reader starts a new task.
+    /// Moves the queued readers to `batch`. If `batch` is still empty, the next reader must start a new task.
     fn close(&mut self, batch: &mut Vec<Waiter>) {
         let mut waiters = self.lane.lock();
         batch.append(waiters.get_or_insert_default());
@@ -64,7 +63,7 @@ impl Filling {
 }
 
 impl Drop for Filling {
-    /// The task can also end with its runtime, and another thread may share the lane.
+    /// Frees the slot if the task is dropped with its runtime, because another thread may share the slot.
     fn drop(&mut self) {
         if !self.has_ended {
             let _unanswered = self.lane.lock().take();
@@ -72,7 +71,7 @@ impl Drop for Filling {
     }
 }
 
-/// Sends rounds as long as somebody waits; one out, one filling.
+/// Sends ReadIndex rounds while readers are waiting: one round is in flight while the next batch fills.
 async fn send_rounds(node: Arc<Inner>, mut filling: Filling) {
     let mut batch = Vec::new();
     while !node.is_stopping() {
@@ -80,17 +79,17 @@ async fn send_rounds(node: Arc<Inner>, mut filling: Filling) {
         if batch.is_empty() {
             return;
         }
-        // Closed: from here on nobody joins this round.
+        // The batch is closed: no reader may join this round from here on.
         let round = node.read_index().await;
         if Mutant::JoinSentRound.active() {
-            // Calls that arrived together with the answer need some turns of this thread to get here.
+            // Yield so that reads that arrived together with the response have time to be queued.
             for _ in 0..32 {
                 tokio::task::yield_now().await;
             }
             filling.close(&mut batch);
         }
         let Some(barrier) = round else {
-            // Who has waited too long is gone; the others join the next round, which is not sent yet.
+            // Drop readers that have timed out. The rest join the next round, which is not sent yet.
             batch.retain(|waiter| !waiter.is_closed());
             continue;
         };
@@ -105,8 +104,8 @@ async fn send_rounds(node: Arc<Inner>, mut filling: Filling) {
     }
 }
 
-/// Lets a batch go as soon as this node has applied what the leader had committed. It also ends when all have given up: a
-/// leader that lies can name an index that never comes.
+/// Wakes a batch of readers once this node has applied the read index. Also returns when all readers have given up,
+/// because a malicious leader can return an index that is never reached.
 async fn release(applied: impl Future<Output = bool>, barrier: Barrier, mut batch: Vec<Waiter>) {
     let mut applied = std::pin::pin!(applied);
     while !batch.is_empty() {

@@ -1,10 +1,10 @@
-//! Writing a whole state into the state file of a node that does not run.
+//! Bulk-loads a complete state into the state file of a stopped node.
 
 use conclave_core::records::{Record, Records, RecordsRead, Table};
 use conclave_storage::{ApplyTxn, StateFile};
 use std::ops::Bound;
 
-/// Changes that are held in memory before they are written to the file.
+/// Number of record changes buffered in memory before they are committed and synced to the file.
 const CHANGES_PER_SYNC: usize = 50_000;
 
 /// Records that are committed in batches, so that memory does not grow with the state. The state is not valid until

@@ -1,5 +1,5 @@
-//! Keeps the chain of changes in files of this member: copies what the state has, and gets from other members what it has
-//! not. The state lets go of old records when enough members have them, see `anchors`.
+//! Maintains this member's control-plane audit log files: copies records from the state machine and fetches missing
+//! ones from peers. The state machine drops old records once enough members have them (see `Anchors`).
 
 use crate::node::Inner;
 use crate::wire::{Answer, Request};
@@ -16,37 +16,37 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
-/// How often the state is looked at: what comes together is written together.
+/// How often new audit records are copied from the state machine to the files, in one batch.
 const COPY_EVERY: Duration = Duration::from_secs(1);
-/// A state that has not reached the files after so long has another past.
+/// If the audit files stay ahead of the state this long, they are from a diverged history and are set aside.
 const CATCHES_UP: Duration = Duration::from_secs(60);
-/// How often it is looked whether files are as they were.
+/// How often the audit files are checked for modification or deletion.
 const LOOK_EVERY: Duration = Duration::from_secs(30);
-/// An alarm about a file lasts so long at least: what is missing may be back in a moment, but somebody has removed it.
+/// Minimum duration of the tampering alarm: a deleted file may be refetched at once, but operators must know.
 const ALARM_LASTS: Duration = Duration::from_secs(600);
-/// After nobody had what is missing.
+/// Delay before retrying a gap in the audit log that no peer could fill.
 const ASK_AGAIN: Duration = Duration::from_secs(3_600);
-/// How long another member may take to read them.
+/// Timeout for fetching audit records from a peer.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(20);
-/// Records that are copied, or asked for, at once.
+/// Number of audit records copied or fetched per batch.
 const PAGE: u64 = 1_000;
-/// Records that are fetched for one file.
+/// Maximum number of fetched audit records written to one file.
 const FILE: usize = 50_000;
 
-/// What was found in the files until now.
+/// State of the audit file check: the files seen so far, and when tampering was last detected.
 #[derive(Default)]
 struct Found {
     seen: Seen,
     changed: Option<Instant>,
 }
 
-/// Copies changes into files, until the member stops.
+/// Copies control-plane audit records from the state machine to files until the member stops.
 pub(crate) async fn keep_copying(inner: Arc<Inner>) {
     let mut ahead: Option<Instant> = None;
     while !inner.is_stopping() {
         sleep(COPY_EVERY).await;
         let (files, next) = (&inner.seams.audit, inner.applier.newest().next_audit());
-        // After a start the files are ahead of the state, until the log is applied.
+        // After a restart the files are ahead of the state until the log has been replayed.
         ahead = ahead.or(Some(Instant::now())).filter(|_| files.changes.next() > next);
         let copied = if ahead.is_some_and(|since| since.elapsed() >= CATCHES_UP) {
             let changes = files.changes.clone();
@@ -63,16 +63,16 @@ pub(crate) async fn keep_copying(inner: Arc<Inner>) {
     }
 }
 
-/// Looks for files that are missing or have changed, and gets what was in them, until the member stops.
+/// Detects missing or modified audit files and refetches their records, until the member stops.
 pub(crate) async fn keep_whole(inner: Arc<Inner>) {
     let (mut found, mut nowhere, mut is_checked) = (Found::default(), None, false);
     let backlog = inner.backlog();
     while !inner.is_stopping() {
-        // At first there is nothing in them yet.
+        // Wait for the first records to be copied: the files start out empty.
         sleep(2 * COPY_EVERY).await;
         inner.look_at_files(&mut found).await;
         inner.fill_gaps(&mut nowhere).await;
-        // A new cluster has no changes that could prove anything, and catching up goes first.
+        // Verify once, but not before there are records to verify against, and not while catching up.
         if !is_checked && inner.seams.audit.changes.next() > 0 && !backlog.goes_first() {
             is_checked = true;
             if found.changed.is_none() {
@@ -84,30 +84,30 @@ pub(crate) async fn keep_whole(inner: Arc<Inner>) {
 }
 
 impl Inner {
-    /// Does something that waits for the disk; `None`: there is no thread to be had.
+    /// Runs blocking disk I/O on a background thread. Returns `None` if no thread can be spawned.
     async fn on_disk<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Option<T> {
         let (done, end) = oneshot::channel();
         let work = Box::pin(async move {
-            // If the member stops, nobody is waiting any more.
+            // The receiver is gone if the member is stopping.
             let _ = done.send(work());
         });
         self.seams.spawner.spawn("audit-files", Priority::Background, work).ok()?;
         end.await.ok()
     }
 
-    /// Records of changes from a number on, as far as they are in files here.
+    /// Reads control-plane audit records from this member's files, starting at sequence number `from`.
     pub(crate) async fn read_changes(&self, from: u64) -> io::Result<Vec<AuditRecord>> {
-        // Each takes a thread and some megabytes.
+        // Allow one read at a time: each uses a thread and several megabytes.
         let _turn = self.reads_changes.lock().await;
         let files = self.seams.audit.changes.clone();
         let read = self.on_disk(move || files.read(from)).await;
         read.ok_or_else(|| io::Error::other("there is no thread to be had"))?
     }
 
-    /// Copies what has come since the last time.
+    /// Appends to the files all audit records that the state machine has added since the last call.
     fn copy_changes(&self) -> io::Result<()> {
         let files = &self.seams.audit.changes;
         loop {
@@ -115,7 +115,7 @@ impl Inner {
             let records = State(newest.records()).audit(files.next(), PAGE as usize);
             drop(newest);
             let Some(first) = records.first() else { return Ok(()) };
-            // If not, the newest file is set aside, and what the state has comes instead.
+            // On a hash chain mismatch the newest file is set aside, and the state's records replace it.
             if files.goes_on_with(first)? {
                 files.append(&records)?;
             }
@@ -135,7 +135,7 @@ impl Inner {
         }
     }
 
-    /// Somebody may have changed files while the node was off.
+    /// Verifies the audit hash chains after startup: the files may have been modified while the node was down.
     async fn check_once(&self, found: &mut Found) {
         let files = self.seams.audit.clone();
         if let Some(Err(broken @ Broken::Chain { .. })) = self.on_disk(move || files.verify()).await
@@ -145,7 +145,7 @@ impl Inner {
         }
     }
 
-    /// Looks for files that somebody has changed, and removes those that are too old.
+    /// Checks the audit files for tampering, and deletes those past the retention period.
     async fn look_at_files(&self, found: &mut Found) {
         let (files, mut seen) = (self.seams.audit.clone(), std::mem::take(&mut found.seen));
         let since_ms = self.changes_kept_since_ms();
@@ -177,7 +177,7 @@ impl Inner {
         self.raise(AlarmKind::AuditChanged, text.to_owned(), next);
     }
 
-    /// Gets what is missing: from the state, or from another member.
+    /// Fills gaps in the audit files with records from the state machine or from a peer.
     async fn fill_gaps(&self, nowhere: &mut Option<(Gap, Instant)>) {
         let files = &self.seams.audit.changes;
         while let Some(gap) = files.gap(self.changes_kept_since_ms()) {
@@ -210,7 +210,7 @@ impl Inner {
         }
     }
 
-    /// The last records of a gap, from the first who has them.
+    /// Fetches the last page of a gap from the local state or, failing that, from the first peer that has it.
     async fn end_of_gap(&self, gap: &Gap) -> Option<Vec<AuditRecord>> {
         let from = gap.records.end.saturating_sub(PAGE).max(gap.records.start);
         let are_good = |records: &mut Vec<AuditRecord>| {
@@ -231,7 +231,7 @@ impl Inner {
         None
     }
 
-    /// What another member has of these records: it gives those of one file at a time.
+    /// Fetches a range of audit records from a peer. Each response holds records from only one file.
     async fn changes_of(&self, member: &Member, wanted: Range<u64>) -> Vec<AuditRecord> {
         let (mut records, mut next) = (Vec::new(), wanted.start);
         while next < wanted.end {
@@ -247,7 +247,7 @@ impl Inner {
         records
     }
 
-    /// Older records are not kept.
+    /// Returns the retention cutoff: control-plane audit records older than this time are deleted.
     fn changes_kept_since_ms(&self) -> u64 {
         let kept = u64::try_from(self.config.keep_changes.as_millis()).unwrap_or(u64::MAX);
         self.applier.newest().time().at_ms.saturating_sub(kept)

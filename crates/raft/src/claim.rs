@@ -1,11 +1,11 @@
-//! What a leader says of itself in a barrier round, before the voters confirm it.
+//! Cached leader state (term, commit index, membership) for read barrier rounds; a quorum must still confirm it.
 //!
-//! Only the task of consensus knows it, and asking that task takes two switches between threads. So the claim is cached. It is
-//! updated or cleared *before* any client or member can see a change:
+//! Only the Raft task knows this state, and querying that task costs two thread switches. The cache is therefore
+//! updated or cleared *before* any client or member can observe a change:
 //!
-//! - A commit raises the index before it is applied here, and before any member is told of it.
-//! - A vote ends the claim before the vote is given.
-//! - A change of the membership ends it before the entry is sent to anybody.
+//! - A commit raises the cached index before the entry is applied locally and before any peer is notified.
+//! - A new vote clears the cache before the vote is granted.
+//! - A membership change clears the cache before the entry is sent to any peer.
 
 use crate::types::{LogId, Membership, TypeConfig};
 use crate::wire::Leadership;
@@ -15,48 +15,48 @@ use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// That a member leads, how far the cluster has committed, and who votes.
+/// A leader's own, not yet confirmed, view of its term, the commit index and the membership.
 #[derive(Clone)]
 pub(crate) struct Claim {
     pub(crate) leadership: Leadership,
-    /// Everything acknowledged so far lies at or below this.
+    /// Every write acknowledged so far has a log index at or below this one.
     pub(crate) index: u64,
     pub(crate) membership: Arc<Membership>,
 }
 
 impl Claim {
-    /// Whether these voters are a majority, in both memberships while it changes.
+    /// Returns whether `confirmed` is a majority of the voters (of both voter sets during joint consensus).
     pub(crate) fn is_majority(&self, confirmed: &BTreeSet<u64>) -> bool {
         let configs = self.membership.membership().get_joint_config();
         configs.iter().all(|voters| voters.intersection(confirmed).count() * 2 > voters.len())
     }
 }
 
-/// The claim of this member, for any thread to read.
+/// Thread-safe cache of this member's leader state: term, commit index and membership.
 #[derive(Clone, Default)]
 pub struct KeptClaim(Arc<Mutex<Option<Claim>>>);
 
 impl KeptClaim {
-    /// `None`: consensus has to be asked.
+    /// Returns the cached leader state, or `None` if the Raft task must be queried.
     pub(crate) fn get(&self) -> Option<Claim> {
         self.lock().clone()
     }
 
-    /// Reads the claim from the state of consensus; `None`: this member does not lead. It must run in the task of consensus,
-    /// so that no vote, commit or change of the membership comes between reading and keeping.
+    /// Refreshes the cache from openraft's state; returns `None` if this member is not the leader. Must run in the Raft
+    /// task, so that no vote, commit or membership change comes between reading and caching.
     pub(crate) fn renew(&self, state: &RaftState<TypeConfig>, own: u64) -> Option<Claim> {
         let leadership = Leadership::of(state.vote_ref());
-        // A member that led, was killed and has come back still has its vote. It must not lead on: what it
-        // had acknowledged may be missing from its own log. The library takes the commitment off that
-        // vote, because `enable_leader_restore` is off.
+        // A leader that crashed and restarted still has its vote, but must not resume leading: entries it acknowledged
+        // may be missing from its own log. openraft marks that vote as uncommitted because `enable_leader_restore` is
+        // off.
         let leads = state.server_state == ServerState::Leader && state.vote_ref().committed;
         if !leads || leadership.leader != own {
             return None;
         }
         let committed = state.cluster_committed().max(state.local_committed());
         let own = committed.filter(|id| id.committed_leader_id().term == leadership.term);
-        // Until a leader has committed an entry of its own term, its commit index may be too low. It gives the end of its
-        // log instead, and does not cache that.
+        // A leader's commit index may be too low until it has committed an entry of its own term. Until then, return
+        // the last log index instead and do not cache it.
         let index = own.or_else(|| state.log_ids.last())?.index;
         let membership = state.membership_state.effective().clone();
         let claim = Claim { leadership, index, membership };
@@ -64,7 +64,7 @@ impl KeptClaim {
         Some(claim)
     }
 
-    /// The log is committed up to here, and somebody is about to learn of it.
+    /// Raises the cached commit index. Must be called before a client or peer can learn of the commit.
     pub(crate) fn committed(&self, committed: Option<LogId>) {
         if let (Some(claim), Some(id)) = (&mut *self.lock(), committed)
             && !Mutant::ClaimLagsBehind.active()
@@ -73,7 +73,7 @@ impl KeptClaim {
         }
     }
 
-    /// This member is about to give a vote, or to store another membership.
+    /// Clears the cache. Must be called before this member grants a vote or stores a new membership.
     pub(crate) fn end(&self) {
         if !Mutant::ClaimNeverEnds.active() {
             *self.lock() = None;

@@ -1,5 +1,5 @@
-//! Asking the voters for their clocks, and what follows from the answers: the time, who should lead, and whether clocks
-//! that are far ahead are believed.
+//! Polls the voters' wall clocks. The results determine cluster time, which members are fit to lead, and whether a
+//! large forward clock jump is accepted.
 
 use crate::RaftNode;
 use crate::anchors::Anchors;
@@ -20,24 +20,24 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How often the leader asks the voters for their clocks …
+/// How often the leader polls the voters' clocks.
 pub(crate) const LEADER_ASKS: Duration = Duration::from_secs(1);
-/// … and the others, which may lead at any moment.
+/// How often a non-leader polls the voters' clocks, since it may become leader at any moment.
 const OTHERS_ASK: Duration = Duration::from_secs(60);
-/// How often it is looked whether they have to be asked; sooner while no majority has ever answered.
+/// How often to check whether a clock poll is due. `FIRST_LOOKS` applies until a majority has responded once.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 const FIRST_LOOKS: Duration = Duration::from_millis(100);
-/// A leader hands on when another one has been better for so many answers: a ceremony unseals one node after the other.
+/// Polls in a row that must show a fitter voter before a leadership transfer: nodes are unsealed one by one.
 const ANSWERS_UNTIL_HAND_ON: u32 = 5;
 
-/// An entry of the leader is in the log of a member after so long.
+/// Upper bound assumed for the time until a leader's entry is stored in a member's log.
 const WRITTEN_WITHIN_MS: u64 = 10_000;
-/// A note rides along with the next commit. An idle cluster has none for so long at most.
+/// Maximum delay before noted cluster time is persisted on an idle cluster, which has no log write to carry it.
 const NOTED_WITHIN: Duration = Duration::from_secs(30 * 60);
 
 impl Inner {
-    /// Asks all voters for their clocks; what they say if a majority has answered. An answer counts from its arrival,
-    /// and a silent voter has reached nothing.
+    /// Polls all voters' clocks, and returns the results if a majority responded. A reading is dated at its arrival,
+    /// and an unresponsive voter counts as not having reached any time.
     pub(crate) async fn ask_clocks(&self) -> Option<Answers> {
         let known = self.server(|now| now.membership_config.clone())?;
         let configs = known.membership().get_joint_config();
@@ -73,19 +73,19 @@ impl Inner {
     }
 }
 
-/// What the voters have answered.
+/// The result of one poll of the voters' clocks and status reports.
 pub(crate) struct Answers {
     configs: Vec<BTreeSet<u64>>,
-    /// How far each wall clock is ahead of the elapsed clock of this member.
+    /// Per voter, the offset in milliseconds of its wall clock from this member's monotonic clock.
     clocks: BTreeMap<u64, i128>,
     reports: BTreeMap<u64, NodeReport>,
-    /// The same for what a majority has reached.
+    /// Offset from this member's monotonic clock of the latest time that a majority of wall clocks has reached.
     ahead_ms: i128,
 }
 
 impl Answers {
-    /// Takes over the latest time that any voter knows, unless most clocks have not reached it: one may have counted on
-    /// while the others were off.
+    /// Adopts the latest cluster time known to any voter, unless a majority of wall clocks has not reached it. One
+    /// voter may have kept counting while the others were powered off.
     fn learn(&self, inner: &Inner) {
         let Some(observed_ms) = inner.time.wall_ms(inner.seams.clock.elapsed_ms()) else {
             return;
@@ -97,13 +97,13 @@ impl Answers {
         }
     }
 
-    /// Whether most machines were started since the entry before the clocks were ahead, so that nobody could count.
+    /// Returns whether a majority of voters booted during the clock jump, so that they could not measure the gap.
     fn were_off(&self, held: HeldTime) -> bool {
         let was_off = |voter: &&u64| {
             let time = self.reports.get(voter).and_then(|report| report.time);
             let started_ms = time.map_or(0, |time| time.started_after_ms);
-            // Not since: whoever starts machines must not make the cluster believe wrong clocks.
-            // Its last entry may not have come to its disk.
+            // Reboots after the jump do not count, or an attacker could reboot machines to get wrong clocks accepted.
+            // The margin allows for the last entry not having reached the voter's disk.
             started_ms.saturating_add(WRITTEN_WITHIN_MS) >= held.last_ms
                 && started_ms < held.since_ms
                 && held.since_ms - started_ms <= TIME_STEP_MS
@@ -111,8 +111,8 @@ impl Answers {
         self.configs.iter().all(|voters| voters.iter().filter(was_off).count() * 2 > voters.len())
     }
 
-    /// The voters that should not lead: sealed, with a wrong clock, or without a good disk. Those that do not answer are
-    /// among them.
+    /// Returns the voters that should not lead: those that are sealed or unresponsive, have a skewed clock, or have a
+    /// hung or full disk.
     fn unfit(&self) -> BTreeSet<u64> {
         let is_fit = |voter: &u64| {
             let (Some(report), Some(clock)) = (self.reports.get(voter), self.clocks.get(voter))
@@ -128,7 +128,7 @@ impl Answers {
     }
 }
 
-/// What a majority of the voters has reached, of each membership while that changes.
+/// Returns the highest clock offset that a majority of voters has reached (in both sets during joint consensus).
 fn reached(own: u64, clocks: &BTreeMap<u64, i128>, configs: &[BTreeSet<u64>]) -> Option<i128> {
     if Mutant::OwnClock.active() {
         return clocks.get(&own).copied();
@@ -149,7 +149,7 @@ fn reached(own: u64, clocks: &BTreeMap<u64, i128>, configs: &[BTreeSet<u64>]) ->
     of_each.min().flatten()
 }
 
-/// Asks for clocks until the member stops.
+/// Polls the voters' clocks until the member stops. On the leader, also proposes audit anchors.
 pub(crate) async fn keep_time(inner: Arc<Inner>) {
     let mut asked: Option<Instant> = None;
     let (mut better, mut noted, mut anchors) = (0, Instant::now(), Anchors::default());
@@ -165,7 +165,7 @@ pub(crate) async fn keep_time(inner: Arc<Inner>) {
             inner.time.note(&inner.log, &*inner.seams.clock);
             if noted.elapsed() >= NOTED_WITHIN {
                 noted = Instant::now();
-                // A log that fails ends the node.
+                // Ignore the error: a log write failure already stops the node.
                 let _ = inner.log.write_meta(Vec::new()).await;
             }
             let (own, unfit) = (inner.member_id().0, answers.unfit());
@@ -192,7 +192,7 @@ pub(crate) async fn keep_time(inner: Arc<Inner>) {
 }
 
 impl Inner {
-    /// As the leader: follows clocks that are far ahead when they have agreed for a while, if most machines were off.
+    /// On the leader, accepts a forward clock jump once the clocks have agreed long enough, if most voters were off.
     async fn settle(&self, answers: &Answers) {
         let held = self.applier.newest().held();
         let (Some(held), Some(now)) = (held, self.now()) else { return };
@@ -236,8 +236,8 @@ mod tests {
         }
     }
 
-    /// A voter's answer: whether it is sealed, how wrong its clock is, what its disk has, and since when its machine
-    /// runs.
+    /// A voter's response: whether it is sealed, its clock error, its disk alarm, and the cluster time at which its
+    /// machine booted.
     type Voter = (bool, i128, Option<AlarmKind>, u64);
 
     fn answers(voters: &[(u64, Voter)]) -> Answers {

@@ -1,4 +1,4 @@
-//! How the types of the consensus library are written: each in a form of ours, whose fields have numbers
+//! Serialization of openraft's types. Each type is converted to a mirror type of ours (a "form") with numbered fields
 //! (see [`conclave_core::codec`]).
 
 #![allow(missing_docs, reason = "a form has the fields of the type that it names")]
@@ -21,25 +21,25 @@ use std::collections::{BTreeMap, BTreeSet};
 
 type Decoded<T> = Result<T, minicbor::decode::Error>;
 
-/// A type of the library, and its form.
+/// An openraft type that is serialized by converting it to and from its mirror type `Form`.
 pub trait Foreign: Sized {
     type Form: Encode<()> + for<'b> Decode<'b, ()>;
     fn form(&self) -> Self::Form;
     fn from_form(form: Self::Form) -> Decoded<Self>;
 }
 
-/// [`codec::encode`] for a type of the library.
+/// [`codec::encode`] for an openraft type.
 pub fn encode<T: Foreign<Form: Stored>>(value: &T) -> Vec<u8> {
     codec::encode(&value.form())
 }
 
-/// [`codec::decode`] for a type of the library.
+/// [`codec::decode`] for an openraft type.
 pub fn decode<T: Foreign<Form: Stored>>(bytes: &[u8]) -> Result<T, DecodeError> {
     let form = codec::decode(bytes)?;
     T::from_form(form).map_err(|error| DecodeError::Damaged(error.to_string()))
 }
 
-/// Fields whose type belongs to the library.
+/// minicbor field codec (`with = "..."`) for fields that have an openraft type.
 pub mod foreign {
     use super::{Decode, Decoder, Encode, Encoder, Foreign, Write};
 
@@ -59,8 +59,8 @@ pub mod foreign {
     }
 }
 
-/// Values of another member that nothing was skipped of. A field or variant of a later release would be, and this
-/// member would do something else than the others; it does nothing instead, until it is upgraded.
+/// Strict field codec that rejects values with fields or variants from a later release. Skipping them would make this
+/// member diverge from the others, so it makes no progress until it is upgraded.
 mod whole {
     use super::{Decode, Decoder, Encode, Encoder, Write};
 
@@ -99,7 +99,7 @@ impl<T: Foreign> Foreign for Option<T> {
     }
 }
 
-/// See [`Vote`].
+/// Serialized form of [`Vote`].
 #[derive(Encode, Decode)]
 pub struct VoteForm {
     #[n(0)]
@@ -126,7 +126,7 @@ impl Foreign for Vote {
     }
 }
 
-/// See [`LogId`].
+/// Serialized form of [`LogId`].
 #[derive(Encode, Decode)]
 pub struct LogIdForm {
     #[n(0)]
@@ -151,7 +151,7 @@ impl Foreign for LogId {
 
 type Configuration = openraft::Membership<u64, Member>;
 
-/// A membership: one set of voters, or two while it changes, and all members.
+/// Serialized form of a membership: one voter set (two during joint consensus) and all members.
 #[derive(Encode, Decode)]
 pub struct ConfigurationForm {
     #[n(0)]
@@ -175,7 +175,7 @@ impl Foreign for Configuration {
     }
 }
 
-/// See [`Membership`].
+/// Serialized form of [`Membership`].
 #[derive(Encode, Decode)]
 pub struct MembershipForm {
     #[n(0)]
@@ -197,7 +197,7 @@ impl Foreign for Membership {
     }
 }
 
-/// See [`SnapshotMeta`].
+/// Serialized form of [`SnapshotMeta`].
 #[derive(Encode, Decode)]
 pub struct SnapshotMetaForm {
     #[n(0)]
@@ -221,7 +221,7 @@ impl Foreign for SnapshotMeta {
     }
 }
 
-/// See [`LogEntry`].
+/// Serialized form of [`LogEntry`].
 #[derive(Encode, Decode)]
 pub struct EntryForm {
     #[n(0)]
@@ -230,7 +230,7 @@ pub struct EntryForm {
     payload: PayloadForm,
 }
 
-/// What an entry carries.
+/// Serialized form of a log entry's payload.
 #[derive(Encode, Decode)]
 enum PayloadForm {
     #[n(0)]
@@ -265,7 +265,7 @@ impl Foreign for LogEntry {
     }
 }
 
-/// See [`AppendRequest`]. The vote comes first: [`crate::wire::leadership`] reads nothing else.
+/// Serialized form of [`AppendRequest`]. The vote must be first: [`crate::wire::leadership`] reads only that.
 #[derive(Encode, Decode)]
 pub struct AppendForm {
     #[n(0)]
@@ -302,7 +302,7 @@ impl Foreign for AppendRequest {
     }
 }
 
-/// See [`AppendResponse`] and [`StreamResult`].
+/// Serialized form of both [`AppendResponse`] and [`StreamResult`].
 #[derive(Encode, Decode)]
 pub enum AppendedForm {
     #[n(0)]
@@ -359,13 +359,13 @@ impl Foreign for StreamResult {
             AppendedForm::HigherVote(vote) => {
                 Err(StreamAppendError::HigherVote(Foreign::from_form(vote)?))
             }
-            // Said outside of streams only.
+            // These variants are only sent in response to non-streaming appends.
             AppendedForm::All | AppendedForm::Conflict(None) => Ok(None),
         })
     }
 }
 
-/// See [`VoteRequest`].
+/// Serialized form of [`VoteRequest`].
 #[derive(Encode, Decode)]
 pub struct VoteRequestForm {
     #[n(0)]
@@ -396,7 +396,7 @@ impl Foreign for VoteRequest<TypeConfig> {
     }
 }
 
-/// See [`VoteResponse`].
+/// Serialized form of [`VoteResponse`].
 #[derive(Encode, Decode)]
 pub struct VoteResponseForm {
     #[n(0)]
@@ -427,7 +427,7 @@ impl Foreign for VoteResponse<TypeConfig> {
     }
 }
 
-/// See [`TransferLeaderRequest`].
+/// Serialized form of [`TransferLeaderRequest`].
 #[derive(Encode, Decode)]
 pub struct TransferForm {
     #[n(0)]
@@ -455,7 +455,7 @@ impl Foreign for TransferLeaderRequest<TypeConfig> {
     }
 }
 
-/// Why leadership was not taken over; `None`: it was.
+/// Serialized form of the reason why a leadership transfer was rejected. Success is encoded as `None`.
 #[derive(Encode, Decode)]
 pub enum NotTakenForm {
     #[n(0)]
@@ -522,7 +522,7 @@ mod tests {
     use super::*;
     use openraft::testing::blank_ent;
 
-    /// Or else two releases in one cluster would part.
+    /// Otherwise members that run different releases in one cluster would diverge.
     #[test]
     fn an_entry_of_a_later_release_is_refused() {
         let request = AppendRequest {
@@ -533,7 +533,7 @@ mod tests {
         };
         let known = encode(&request);
         assert_eq!(decode::<AppendRequest>(&known).unwrap().entries, request.entries);
-        // An entry is an array of two fields; a third one follows.
+        // Append a third field to the entry, which is normally an array of two.
         let entry = minicbor::to_vec(request.entries[0].form()).unwrap();
         let at = known.windows(entry.len()).position(|bytes| bytes == entry).unwrap();
         let longer = [&[entry[0] + 1], &entry[1..], &[7]].concat();

@@ -1,7 +1,7 @@
-//! When followers learn of a commit: under load with the next entries, unless somebody there waits for it.
+//! Delays commit notifications under load so that they piggyback on the next entries, unless a follower is waiting.
 //!
-//! The library sends each commit in a request of its own. That doubles the messages, and wakes every follower just when
-//! the leader has an answer to give. A follower that learns later is only behind: its readers wait for their barrier.
+//! openraft sends each commit index in a separate request. That doubles the messages and wakes every follower just when
+//! the leader has a client to respond to. The delay is safe: a follower's reads wait at the read barrier.
 
 use crate::machine::pause_after;
 use crate::types::AppendRequest;
@@ -10,20 +10,20 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
-/// For so long after a follower's question, commits do not wait. It covers the commit of a forwarded command.
+/// Commit notifications are not delayed for this long after a follower's request; covers a forwarded write.
 const WANTED_FOR: Duration = Duration::from_millis(100);
 
-/// Until when followers want to hear of commits at once.
+/// Holds the deadline until which commit notifications are sent to followers without delay.
 #[derive(Clone, Default)]
 pub(crate) struct CommitNews(watch::Sender<Option<Instant>>);
 
 impl CommitNews {
-    /// A follower has asked for a read index or forwarded a command, and will wait until it has applied that.
+    /// Suspends the delay: a follower has requested a read index or forwarded a command, and must apply it soon.
     pub(crate) fn is_wanted(&self) {
         self.0.send_replace(Some(Instant::now() + WANTED_FOR));
     }
 
-    /// Delays requests that have no entries. A later request replaces the delayed one: its commit index is at least as high.
+    /// Delays append requests without entries. A later request, whose commit index is no lower, replaces them.
     pub(crate) fn with_entries(
         self,
         requests: impl Stream<Item = AppendRequest> + Send + 'static,
@@ -63,7 +63,7 @@ mod tests {
     use crate::types::{TypeConfig, Vote};
     use openraft::testing::{blank_ent, log_id};
 
-    /// What happens at the leader.
+    /// An event on the leader in a test scenario.
     #[derive(Clone, Copy)]
     enum Event {
         Commit(u64),
@@ -73,10 +73,10 @@ mod tests {
     }
     use Event::{Commit, End, Entries, Question};
 
-    /// Each story begins with this commit, which leaves at once.
+    /// Every scenario starts with this commit, which is sent without delay.
     const FIRST: (u64, Event) = (0, Commit(1));
 
-    /// Plays events at their times in milliseconds. Gives when requests left, and the commit that each told of.
+    /// Plays events at the given times (ms). Returns each request's send time and the commit index it carried.
     async fn sent(events: &'static [(u64, Event)]) -> Vec<(u128, u64)> {
         let (news, begun) = (CommitNews::default(), Instant::now());
         let (library, requests) = tokio::sync::mpsc::unbounded_channel();

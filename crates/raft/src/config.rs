@@ -1,4 +1,4 @@
-//! What a member is told at its start.
+//! Startup configuration and injected dependencies of a Raft member.
 
 use crate::wire::JoinSecret;
 use conclave_core::alarms::Alarms;
@@ -11,57 +11,56 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 use uuid::Uuid;
 
-/// What a member is told at its start.
+/// Startup configuration of a Raft member.
 #[derive(Clone, Debug)]
 pub struct RaftConfig {
-    /// Name of the cluster: what certificates carry.
+    /// Cluster name, as it appears in the node certificates.
     pub cluster_name: String,
-    /// The cluster that the data directory belongs to; `None`: it has not joined one.
+    /// Id of the cluster that the data directory belongs to, or `None` if the node has not joined one.
     pub cluster_id: Option<Uuid>,
-    /// The id of the cluster if this member founds it (random, made by the caller).
+    /// Cluster id to use if this member bootstraps the cluster. The caller generates it randomly.
     pub new_cluster_id: Uuid,
-    /// This node: its member id (made with the data directory), label, advertised addresses and
-    /// node key.
+    /// This node's identity: member id (generated with the data directory), label, advertised addresses and node key.
     pub member: Member,
     /// The members that form the cluster at its first start, this one included.
     pub initial_members: Vec<InitialMember>,
-    /// Whether the cluster exists already: this member waits to be let in, and never founds one.
+    /// Whether to join an existing cluster. If so, this member waits to be admitted and never bootstraps one.
     pub joins: bool,
-    /// Whether the state was put aside because it was damaged: it comes from another member.
+    /// Whether a damaged state file was moved aside, so that the state must be fetched from a peer.
     pub lost_state: bool,
-    /// Whether the state has no members, and this one is to be the first: see [`crate::anew`].
+    /// Whether the state was restored without members and this node is to become the first; see [`crate::anew`].
     pub begins_anew: bool,
-    /// What lets it in if nobody knows it.
+    /// The join token secret with which this node requests admission to a cluster that does not know it.
     pub join_secret: Option<JoinSecret>,
     /// Time between heartbeats of the leader.
     pub heartbeat: Duration,
     /// Lower end of the election timeout; the upper end is twice as long.
     pub election: Duration,
-    /// Entries that stay in the log when all are applied: a member that lags further is sent a snapshot.
+    /// Number of applied entries retained in the log. A member that lags further behind is sent a snapshot.
     pub log_kept: u64,
-    /// How the log uses its files; the salt is [`RaftConfig::seed`].
+    /// Options for the log files. Their salt is replaced with [`RaftConfig::seed`].
     pub log: LogOptions,
-    /// A random number of this start, chosen by the simulator: seeds the jitter of election timeouts
-    /// and tells two starts with the same count apart.
+    /// Random number for this process start (fixed in simulation). Seeds the election timeout jitter and distinguishes
+    /// two starts with the same incarnation number.
     pub seed: u64,
     /// Version of the software, for `status`.
     pub version: String,
-    /// How fast cluster time passes against the wall clock.
+    /// Speed of cluster time relative to the wall clock.
     pub clock_rate: ClockRate,
-    /// How long the wall clocks must agree before cluster time follows them after all machines were off.
+    /// How long the wall clocks must agree before cluster time jumps to them after all machines were powered off.
     pub settle: Duration,
     /// The feature level that the software supports.
     pub feature_level: u32,
-    /// How long records of changes are kept in files.
+    /// Retention period of the control-plane audit log files.
     pub keep_changes: Duration,
 }
 
-/// How fast cluster time passes against the wall clock.
+/// Speed of cluster time relative to the wall clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClockRate {
-    /// As fast. A data directory whose cluster time has ever passed at another rate is refused.
+    /// Real time. The node refuses a data directory whose cluster time has ever run at another rate.
     Real,
-    /// So many times as fast; for development.
+    /// Faster than real time by the given factor. For development only.
     Development(u32),
 }
 
@@ -74,63 +73,63 @@ impl ClockRate {
     }
 }
 
-/// Entries that stay in the log, unless a test wants fewer: a member that was away for a minute under full load, or
-/// for hours under a light one, catches up by entries. With many keys that is less work than a snapshot. The bytes are
-/// bounded, too: `watch.rs`.
+/// Default number of applied entries retained in the log. A member that was down for a minute under full load, or for
+/// hours under light load, catches up from the log, which with many keys is cheaper than a snapshot. `LOG_SEGMENTS`
+/// also bounds the log's size in bytes.
 pub const LOG_KEPT: u64 = 250_000;
 
-/// The log is purged in steps of this part of what is kept: short ones, which hold up no append.
+/// The log is purged in steps of `log_kept` divided by this number. Small steps do not stall appends.
 const PURGES_PER_LOG: u64 = 8;
 
-/// A member of the first membership.
+/// A member of the initial cluster, as listed in the configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InitialMember {
-    /// Its node id.
+    /// The member's node id.
     pub id: u32,
-    /// Its peer address, `host:port`.
+    /// The member's peer address, `host:port`.
     pub peer: String,
-    /// Its API address, `host:port`.
+    /// The member's API address, `host:port`.
     pub api: String,
 }
 
-/// The world around a member.
+/// The dependencies injected into a Raft member: disk, threads, clock and hooks into the rest of the node.
 #[derive(Clone)]
 pub struct Seams {
     /// The data directory.
     pub disk: Arc<dyn Disk>,
-    /// Where the writers run.
+    /// Spawns the threads that write to disk.
     pub spawner: Arc<dyn Spawner>,
-    /// Called when the node cannot go on.
+    /// Called on an unrecoverable error to stop the node.
     pub fatal: FatalHook,
-    /// Time.
+    /// Source of wall-clock and monotonic time.
     pub clock: Arc<dyn Clock>,
-    /// The caches above the state.
+    /// Notified of every change to the state, so that caches can be updated.
     pub observer: Arc<dyn Observer>,
-    /// The seal protocol.
+    /// Handles seal protocol messages from peers, signs commands and checks for revoked certificates.
     pub seal: Arc<dyn PeerSeal>,
-    /// What is wrong with the node.
+    /// The node's active alarms.
     pub alarms: Arc<Alarms>,
     /// When the node's certificate expires, in milliseconds since the Unix epoch; 0: not known.
     pub certificate_over_ms: Arc<AtomicU64>,
-    /// Where audit records are kept.
+    /// The node's audit log files.
     pub audit: AllAuditFiles,
-    /// Called, once, when the id of the cluster becomes known: must be durable on return.
+    /// Called once, when the cluster id becomes known. Must persist the id before returning.
     pub on_cluster_id: Arc<dyn Fn(Uuid) -> std::io::Result<()> + Send + Sync>,
 }
 
-/// Entries of one append request: a follower that is behind takes few round trips. Their bytes are
+/// Maximum entries per append request, large enough that a lagging follower needs few round trips. The size in bytes is
 /// bounded by [`BYTES_PER_APPEND`].
 const ENTRIES_PER_APPEND: u64 = 256;
 
-/// Bytes of entries in one append request (a single longer entry goes alone): far below a frame.
+/// Maximum bytes of entries per append request, far below the frame limit. A larger entry is sent alone.
 pub(crate) const BYTES_PER_APPEND: usize = 4 * 1024 * 1024;
 
-/// Batches of committed entries that may wait to be applied: as many as a member commits in minutes. Their
-/// entries are in the log.
+/// Maximum batches of committed entries queued for the state machine: several minutes' worth. The entries themselves
+/// stay in the log.
 const STATE_MACHINE_QUEUE: u64 = 1 << 20;
 
 impl RaftConfig {
-    /// The configuration of the consensus library.
+    /// Builds the openraft configuration.
     pub(crate) fn library(&self) -> Config {
         let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         Config {
@@ -140,16 +139,16 @@ impl RaftConfig {
             election_timeout_max: millis(self.election) * 2,
             install_snapshot_timeout: 60_000,
             max_payload_entries: ENTRIES_PER_APPEND,
-            // A snapshot is no more than a mark up to where the log may be purged: the state file is
-            // what it stands for, and its bytes are written when a member needs them.
+            // A snapshot here only marks the index up to which the log may be purged. The state file holds the data,
+            // and a snapshot file is written only when a peer needs one.
             snapshot_policy: SnapshotPolicy::LogsSinceLast((self.log_kept / PURGES_PER_LOG).max(1)),
             max_in_snapshot_log_to_keep: self.log_kept,
             replication_lag_threshold: self.log_kept.saturating_mul(2),
             enable_pre_vote: Some(true),
-            // What consensus hands to the state machine waits there, never consensus for it.
+            // Use a very large queue so that the Raft task never blocks on the state machine.
             state_machine_channel_size: Some(STATE_MACHINE_QUEUE),
-            // On by default. A leader that has lost what it had sent and not yet stored would write other
-            // entries under the same log ids, and followers would take them for what they have.
+            // On by default. A restarted leader that lost entries it had sent but not stored would write different
+            // entries under the same log ids, and followers would mistake them for the ones they have.
             enable_leader_restore: Some(false),
             ..Config::default()
         }

@@ -1,6 +1,6 @@
-//! A state that came from another member. Whoever sent it could have made it up, with roles and tokens of its own. What
-//! it says of itself is compared when it arrives (`is_known`), as far as the others still know. This member serves
-//! nobody by it before a third one has come to the same.
+//! Confirms a snapshot received from a peer, which could have forged it with its own roles and tokens. On arrival,
+//! `is_known` compares its digest with those that the other voters still have. This member then serves no requests from
+//! that state until a third member reports the same digest.
 
 use crate::node::Inner;
 use crate::types::io_error;
@@ -15,15 +15,15 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// Kept over restarts, until it is confirmed.
+/// Log metadata key that persists an unconfirmed snapshot across restarts.
 const FOREIGN: MetaKey = MetaKey::new("foreign-state");
-/// Pause before the others are asked again.
+/// Delay between attempts to have the other voters confirm a snapshot.
 const PAUSE: Duration = Duration::from_millis(50);
-/// How long another member has to come to the same entry, and to say so.
+/// How long a peer may take to apply up to the same log index and report its state digest.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(2);
 
-/// After which entry a state came, and who can confirm it: the other voters as this member knew them before. The state
-/// itself could name anybody.
+/// An unconfirmed snapshot's last log index, and the voters that may confirm it. The voters are taken from before the
+/// installation, because a forged snapshot could list any members.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 struct Foreign {
     #[n(0)]
@@ -34,19 +34,19 @@ struct Foreign {
 
 impl Stored for Foreign {}
 
-/// The newest state of another member that nobody has confirmed.
+/// Tracks the newest snapshot received from a peer that no third member has confirmed yet.
 #[derive(Default)]
 pub(crate) struct Unconfirmed(watch::Sender<Option<Foreign>>);
 
 impl Unconfirmed {
-    /// Whether there is one: then this member neither answers nor vouches for anybody.
+    /// Returns whether a snapshot is unconfirmed. If so, this member serves no reads and proposes no client commands.
     pub(crate) fn is_there(&self) -> bool {
         self.0.borrow().is_some()
     }
 }
 
 impl Inner {
-    /// Waits until a state from another member is confirmed; false: it was not in time.
+    /// Waits until any snapshot received from a peer is confirmed. Returns false on timeout.
     pub(crate) async fn is_confirmed_within(&self, timeout: Duration) -> bool {
         if !self.unconfirmed.is_there() {
             return true;
@@ -55,7 +55,7 @@ impl Inner {
         tokio::time::timeout(timeout, newest.wait_for(Option::is_none)).await.is_ok()
     }
 
-    /// The state of node `sender` after this entry is about to take the place of this member's.
+    /// Durably marks the snapshot at `index` from node `sender` as unconfirmed. Call before installing it.
     pub(crate) async fn takes_state_of(
         self: &Arc<Self>,
         sender: u32,
@@ -77,7 +77,7 @@ impl Inner {
         Ok(())
     }
 
-    /// Goes on with what was begun before a restart.
+    /// Resumes confirming a snapshot that was still unconfirmed before a restart.
     pub(crate) fn goes_on_confirming(self: &Arc<Self>) -> io::Result<()> {
         if let Some(noted) = self.log.meta(FOREIGN) {
             self.unconfirmed.0.send_replace(Some(codec::decode(&noted).map_err(io_error)?));
@@ -86,15 +86,15 @@ impl Inner {
         Ok(())
     }
 
-    /// Whether a voter that is neither this one nor the sender has the same state after some entry that came with it or
-    /// later. If none of them answers, the cluster has to go on without them.
+    /// Returns whether a voter other than this member and the sender has the same state digest, at or after the
+    /// snapshot's index. Also true if no such voter responds, because the cluster must stay available.
     async fn is_confirmed(&self, foreign: &Foreign) -> bool {
         let applied = *self.applied.borrow();
         let Some(index) = applied.filter(|applied| *applied >= foreign.index) else { return false };
         let Some(digest) = self.digests.at(index) else { return false };
         let asked = foreign.others.iter().map(|it| self.report_of(it, Some(index), ANSWERS_WITHIN));
         let mut reports: Vec<_> = join_all(asked).await.into_iter().flatten().collect();
-        // Who waits with old data does not come to any later entry.
+        // Ignore members that may have been rolled back: they wait, and apply no further entries.
         reports.retain(|report| !report.has_old_data());
         let digest = Some(digest.to_string());
         reports.is_empty() || reports.iter().any(|report| report.state_digest == digest)
@@ -105,7 +105,7 @@ async fn confirm(inner: Arc<Inner>) {
     while !inner.is_stopping() {
         let Some(foreign) = inner.unconfirmed.0.borrow().clone() else { return };
         if inner.is_confirmed(&foreign).await {
-            // If this is lost, the next start asks once more.
+            // If this write is lost, the next start merely repeats the confirmation.
             let _ = inner.log.write_meta(vec![(FOREIGN, None)]).await;
             let is_newest = |newest: &mut Option<Foreign>| {
                 newest.take_if(|newest| *newest == foreign).is_some()

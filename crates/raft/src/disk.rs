@@ -1,10 +1,10 @@
-//! A disk that hangs or is full: the member goes on with what needs no disk, and lets others do the rest.
+//! Handles a hung or full disk: the member keeps doing what needs no disk and leaves the rest to its peers.
 //!
-//! Nothing acknowledged rests on this member's disk alone, so a leader whose disk hangs still commits by the
-//! others' disks. But it stands on one voter less, and the first thing that needs its disk (a vote, for one)
-//! holds up its consensus. So it hands leadership on; if nobody takes it, it falls silent, and the others
-//! choose; and if the disk goes on hanging, the process ends: after a restart the disk may work again. A full disk
-//! ends nobody: a write that finds no room waits for it.
+//! No acknowledged write depends on this member's disk alone, so a leader with a hung disk still commits through its
+//! followers. But it has one voter fewer, and the first operation that needs its disk (such as a vote) blocks its Raft
+//! task. It therefore transfers leadership; if that fails, it stops sending heartbeats to force an election. If the
+//! disk keeps hanging, the process exits, since a restart may help. A full disk never stops the process: writes wait
+//! for space.
 
 use crate::RaftNode;
 use crate::machine::Raft;
@@ -18,27 +18,27 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// So many looks at the disk in one election timeout.
+/// Number of disk checks per election timeout.
 const LOOKS: u32 = 10;
-/// A process whose disk has not finished a write for this long ends.
+/// The process exits if a disk write has been hanging for this long.
 const GIVEN_UP: Duration = Duration::from_secs(30);
-/// How long a member has to say that its own disk is well.
+/// How long a peer has to report that its disk is healthy.
 const ANSWER: Duration = Duration::from_millis(200);
 
 impl Inner {
-    /// Whether this member cannot answer for the cluster: its disk hangs, and it leads or knows no leader.
+    /// Returns whether this member cannot serve requests: its disk hangs, and it is the leader or knows no leader.
     pub(crate) fn is_stuck(&self) -> bool {
         let leads = || self.leader().is_none_or(|(leader, _)| leader == self.member_id().0);
         self.disk_hangs.load(Ordering::Relaxed) && leads()
     }
 
-    /// Whether its disk lets it lead.
+    /// Returns whether this member may accept proposals: its disk is neither hung nor full.
     pub(crate) fn takes_proposals(&self) -> bool {
         !self.disk_hangs.load(Ordering::Relaxed) && !self.disk_full.load(Ordering::Relaxed)
     }
 
-    /// Whether a majority of the voters has disks that are well, not counting this member. If not, ending the process
-    /// would help nobody, and the node would have to be unsealed again.
+    /// Returns whether a majority of voters, not counting this member, have healthy disks. If not, exiting would not
+    /// help the cluster, and the node would have to be unsealed again.
     async fn others_go_on(&self) -> bool {
         let (unfit, members) = (self.unfit().await, self.members());
         let voters = members.iter().filter(|member| member.voter);
@@ -46,7 +46,7 @@ impl Inner {
         fit * 2 > voters.count()
     }
 
-    /// All members but those that answer in time and whose disks are well. This member is always among them.
+    /// Returns the members that are unresponsive or have a hung or full disk. Always includes this member.
     async fn unfit(&self) -> BTreeSet<u64> {
         let others =
             self.members().into_iter().filter(|member| member.member != self.member_id().0);
@@ -81,10 +81,10 @@ pub(crate) async fn watch_disk(inner: Arc<Inner>, raft: Raft) {
             let node = RaftNode { inner: inner.clone() };
             tokio::spawn(async move { node.hand_on(&node.inner.unfit().await, patience).await });
         }
-        // With the lease of a silent leader over, the others elect. It takes no proposals meanwhile, which
-        // would be heard as well as heartbeats.
+        // Stop heartbeats so that the leader lease expires and the followers elect a new leader. Proposals are already
+        // refused, since their appends would act as heartbeats.
         raft.runtime_config().heartbeat(busy < 2 * patience);
-        // Counted in looks: a process that was stopped for a while has not looked.
+        // Count checks rather than elapsed time, so that time spent suspended does not count as a hang.
         looks = if hangs { looks + 1 } else { 0 };
         let is_given_up = patience / LOOKS * looks >= GIVEN_UP;
         if is_given_up && !inner.disk_full.load(Ordering::Relaxed) && inner.others_go_on().await {

@@ -1,5 +1,5 @@
-//! Who the members are is decided by those who may: a change of the membership is explained by what the replicated state
-//! says was wished, and a leader only carries that out, see [`crate::members`].
+//! Membership change validation: a follower accepts a change only if it matches the desired membership in the
+//! replicated state. The leader merely carries out what operators requested; see [`crate::members`].
 
 use crate::machine::Raft;
 use crate::node::Inner;
@@ -12,16 +12,16 @@ use openraft::EntryPayload;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// How long this member may take to apply what is committed before a change of the membership. After that the leader asks
-/// again.
+/// How long to wait for the committed entries before a membership change to be applied. After that the request fails
+/// and the leader retries.
 const APPLIES_WITHIN: Duration = Duration::from_secs(1);
 
 type Membership = openraft::Membership<u64, Member>;
 
 impl Inner {
-    /// Takes what lies before each change of the membership, and judges that by the state which comes of it: a leader
-    /// changes the membership only after it has applied the wish. Gives what is left to take; if this member cannot even
-    /// take what lies before a change, that part.
+    /// Appends the entries before each membership change and validates the change against the resulting state (a leader
+    /// changes the membership only after applying the request for it). Returns the entries still to be appended or, if
+    /// appending those before a change fails, that prefix.
     pub(crate) async fn take_to_changes(
         &self,
         raft: &Raft,
@@ -46,7 +46,7 @@ impl Inner {
         Ok(append)
     }
 
-    /// Judges the first entry of a request, which changes the membership. All before it is in the log.
+    /// Validates the membership change that is the request's first entry. All earlier entries are in the log.
     async fn check_change(
         &self,
         raft: &Raft,
@@ -79,17 +79,17 @@ impl Inner {
     }
 }
 
-/// Whether an entry says who the members are.
+/// Returns whether the entry is a membership change.
 pub(crate) fn changes_members(entry: &LogEntry) -> bool {
     matches!(entry.payload, EntryPayload::Membership(_))
 }
 
-/// The last entry that a member has which has taken a request.
+/// Returns the last log id that a follower is known to have after accepting this append request.
 pub(crate) fn last_of(append: &AppendRequest) -> Option<LogId> {
     append.entries.last().map_or(append.prev_log_id, |entry| Some(entry.log_id))
 }
 
-/// The membership before this change of it; `None` if the log has the change already.
+/// Returns the membership in effect before entry `change`, or `None` if the log already has that entry.
 async fn membership_before(raft: &Raft, change: LogId) -> Result<Option<Membership>, NotAdmitted> {
     let look = move |state: &openraft::RaftState<crate::types::TypeConfig>| {
         let (committed, newest) =
@@ -101,7 +101,7 @@ async fn membership_before(raft: &Raft, change: LogId) -> Result<Option<Membersh
         {
             return None;
         }
-        // A newer one is of another leader, was not committed, and goes with the entry.
+        // A later membership is another leader's, is uncommitted, and will be truncated by this entry.
         let is_before = newest.log_id().is_none_or(|id| id.index < change.index);
         let before = if is_before { newest } else { committed };
         Some(before.membership().clone())
@@ -110,29 +110,29 @@ async fn membership_before(raft: &Raft, change: LogId) -> Result<Option<Membersh
     looked.map_err(|error| NotAdmitted(error.to_string()))
 }
 
-/// A change of the membership that a leader wants.
+/// A membership change proposed by a leader, to be validated against the desired membership.
 pub(crate) struct Change<'a> {
     pub(crate) before: &'a Membership,
     pub(crate) after: &'a Membership,
-    /// Its place in the log.
+    /// Log index of the membership entry.
     pub(crate) index: u64,
 }
 
 impl Change<'_> {
-    /// Whether it does no more than was wished.
+    /// Returns whether the change does nothing beyond what the desired membership calls for.
     pub(crate) fn is_explained(&self, wishes: &MembersRecord) -> bool {
         if self.before.nodes().next().is_none() {
-            // The cluster forms, or this member has just come, and begins with the first entry.
+            // No previous membership: the cluster is bootstrapping, or this new member is at the first entry.
             return true;
         }
         match (&self.before.get_joint_config()[..], &self.after.get_joint_config()[..]) {
-            // The second part of a change of the voters. Those who have lost their vote go with it.
+            // Leaving joint consensus. Only members that lost their vote may be removed in this step.
             ([first, last], [voters]) if voters == last => {
                 let (came, went) = self.nodes();
                 let went: BTreeSet<u64> = went.iter().map(|node| node.member).collect();
                 came.is_empty() && went.is_subset(&(first - last)) && self.stay_as_they_are()
             }
-            // The first part.
+            // Entering joint consensus.
             ([before], [same, after]) if before == same => {
                 self.nodes_are_explained(wishes) && self.voters_are_explained(wishes, before, after)
             }
@@ -140,7 +140,7 @@ impl Change<'_> {
         }
     }
 
-    /// Who takes part afterwards and did not before, and the other way round.
+    /// Returns the members that the change adds and the members that it removes.
     fn nodes(&self) -> (Vec<&Member>, Vec<&Member>) {
         let without = |all: &'_ Membership, id| all.get_node(id).is_none();
         let came = self.after.nodes().filter(|(id, _)| without(self.before, id));
@@ -148,7 +148,7 @@ impl Change<'_> {
         (came.map(|(_, node)| node).collect(), went.map(|(_, node)| node).collect())
     }
 
-    /// Whether nobody gets another address, key or number.
+    /// Returns whether every remaining member keeps its addresses, key and node id.
     fn stay_as_they_are(&self) -> bool {
         let is_as_before =
             |(id, node): (&u64, &Member)| self.before.get_node(id).is_none_or(|it| it == node);
@@ -161,7 +161,7 @@ impl Change<'_> {
             let learner = |of: &Member| Member { voter: false, ..of.clone() };
             wishes.comes_by(self.index).any(|wished| learner(wished) == learner(node))
         };
-        // A node that has begun anew takes its own place; or it is back as what it was, and what it was to be goes.
+        // A node that rejoins under a new member id drops its old id, or the new one if its old data returns.
         let is_replaced = |node: &Member| {
             let stays = self.after.nodes().any(|(_, other)| other.node_id == node.node_id);
             stays && wishes.comes_by(self.index).any(|wished| wished.node_id == node.node_id)
@@ -200,12 +200,12 @@ mod tests {
     use conclave_core::limits::PAST_WISH_ENTRIES;
     use conclave_core::member::PastWish;
 
-    /// Member 31 is node 3, after it was 30.
+    /// Builds a member whose node id is `id / 10`, so members 30 and 31 are both node 3.
     fn member(id: u64) -> Member {
         Member { member: id, node_id: id as u32 / 10, ..Member::default() }
     }
 
-    /// `"10 20 / 10 30 + 40"`: a joint configuration of two sets of voters, and a learner.
+    /// Parses a membership. `"10 20 / 10 30 + 40"` is a joint configuration of two voter sets plus a learner.
     fn membership(text: &str) -> Membership {
         let ids = |text: &str| -> BTreeSet<u64> {
             text.split_whitespace().map(|id| id.parse().unwrap()).collect()
@@ -217,7 +217,7 @@ mod tests {
         Membership::new(voters, nodes).unwrap()
     }
 
-    /// `"+31 ^40 -20"`: 31 is to take part, 40 to vote, and 20 to leave.
+    /// Parses a desired membership. `"+31 ^40 -20"` means add 31, promote 40 to voter and remove 20.
     fn wishes(text: &str) -> MembersRecord {
         let mut wishes = MembersRecord::default();
         for wish in text.split_whitespace() {
@@ -234,14 +234,14 @@ mod tests {
         Change { before, after, index: 7 }.is_explained(wishes)
     }
 
-    /// What was wished, and the membership before and after.
+    /// Valid changes, each as (desired membership, membership before, membership after).
     const EXPLAINED: &[(&str, &str, &str)] = &[
         ("", "", "10 20 30"),
-        // A node that lost its data takes its own place …
+        // A node that lost its data replaces its old member id with a new one.
         ("+31", "10 20 30", "10 20 30 + 31"),
         ("+31", "10 20 30 + 31", "10 20 30 / 10 20 31"),
         ("", "10 20 30 / 10 20 31", "10 20 31"),
-        // … or is back as what it was; or it had no vote.
+        // The node returns under its old member id, or the replaced member was a learner.
         ("+31", "10 20 30 + 31", "10 20 30"),
         ("+31", "10 20 + 30 31", "10 20 + 31"),
         ("+32", "10 20 30 + 31 32", "10 20 30 + 32"),
@@ -251,7 +251,7 @@ mod tests {
         ("-30", "10 20 30", "10 20 30 / 10 20"),
         ("", "10 20 30 / 10 20 + 40", "10 20 + 40"),
         ("-30", "10 20 + 30", "10 20"),
-        // It has begun anew since it was removed.
+        // The node has rejoined under a new member id since its removal was requested.
         ("-30", "10 20 31", "10 20 31 / 10 20"),
     ];
 
@@ -262,19 +262,19 @@ mod tests {
         ("", "10 20 30 + 40", "10 20 30"),
         ("", "10 20 30", "30"),
         ("", "10 20 30", "40 50 60"),
-        // Other nodes than those that were wished.
+        // The change affects nodes other than the requested ones.
         ("+40", "10 20 30", "10 20 30 + 40 50"),
         ("-20", "10 20 30", "10 20 30 / 30"),
         ("+41", "10 20 30", "10 20 30 + 40"),
-        // It was to take part, not to vote.
+        // The member was to be added as a learner, not as a voter.
         ("+40", "10 20 30 + 40", "10 20 30 / 10 20 30 40"),
-        // One node does not vote twice.
+        // A node must not hold two votes.
         ("+31", "10 20 30 + 31", "10 20 30 / 10 20 30 31"),
         ("^31", "10 20 30 + 31", "10 20 30 / 10 20 30 31"),
-        // Nobody loses a majority between two steps.
+        // The voter set must not change without joint consensus.
         ("^40", "10 20 30 + 40", "10 20 30 40"),
         ("-30", "10 20 30", "10 20"),
-        // The second part of a change is as the first one says.
+        // Leaving joint consensus must yield exactly the new voter set of the joint configuration.
         ("", "10 20 30 / 10 20 30 40", "10 20 30"),
         ("", "10 20 30 / 10 20 30 40", "10 20 30 40 + 50"),
         ("", "10 20 30 / 10 20 + 40", "10 20"),
@@ -303,7 +303,7 @@ mod tests {
         assert!(!change.is_explained(&wishes("+20 -20")));
     }
 
-    /// The leader had begun to carry it out.
+    /// The leader may have started the membership change before the request was withdrawn.
     #[test]
     fn a_wish_that_was_taken_back_explains_a_change_for_a_while() {
         let until = |until| {

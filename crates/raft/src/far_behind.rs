@@ -1,8 +1,8 @@
-//! A member that is far behind catches up gently while clients give commands.
+//! Throttles replication to a member that is far behind while the cluster is serving writes.
 //!
-//! At full speed, reading and sending old entries keeps the leader busy, and the member takes a core and the disk of its
-//! machine. Calls then take five times as long. When nothing is committed, because the cluster is idle or needs this member for
-//! its majority, entries go at full speed.
+//! At full speed, reading and sending old entries keeps the leader busy, and the member saturates a core and the disk
+//! of its machine. Requests then take five times as long. There is no throttling while nothing is being committed,
+//! because the cluster is idle or needs this member for its quorum.
 
 use crate::explained::last_of;
 use crate::network::ENTRIES_ON_THEIR_WAY;
@@ -11,14 +11,14 @@ use futures::{Stream, StreamExt, stream};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The member gains one entry on the others in this time: 4 000 a second, so all that the log keeps in about a minute.
+/// Target time to reduce the lag by one entry: 4,000 per second, or the whole retained log in about a minute.
 const GAINS_ONE_IN: Duration = Duration::from_micros(250);
-/// Each commit allows this much of a pause. Under a light load that leaves next to none.
+/// Pause allowed per newly committed entry, so that there is almost no throttling under light load.
 const FOR_EACH_COMMIT: Duration = Duration::from_millis(3);
-/// No pause is longer: a member that is needed goes on after this.
+/// Maximum pause between requests, which bounds the stall if the member becomes necessary for a quorum.
 const LONGEST: Duration = Duration::from_millis(100);
 
-/// Pauses between the requests to a member that is far behind.
+/// Inserts pauses between the append requests to a member that is far behind.
 pub(crate) fn gently(
     requests: impl Stream<Item = AppendRequest> + Send + 'static,
 ) -> impl Stream<Item = AppendRequest> + Send + 'static {
@@ -37,7 +37,7 @@ pub(crate) fn gently(
 struct Progress {
     /// The commit index of the last request.
     committed: u64,
-    /// When the member began to catch up, and by how many entries it was behind then.
+    /// When the member began to catch up, and its lag in entries at that time.
     begun: Option<(Instant, u64)>,
 }
 
@@ -64,7 +64,7 @@ mod tests {
     use crate::types::{TypeConfig, Vote};
     use openraft::testing::{blank_ent, log_id};
 
-    /// Seconds that a member takes to gain 100 000 entries on a cluster that commits so many a second, if it can take 50 000 a second.
+    /// Returns the seconds needed to close a lag of 100,000 entries at this commit rate, receiving 50,000 per second.
     async fn seconds_to_catch_up(commits_per_s: u64) -> u64 {
         let begun = Instant::now();
         let requests = stream::unfold(0, move |sent: u64| async move {

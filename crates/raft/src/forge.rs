@@ -1,16 +1,16 @@
-//! A leader that lies, for the simulator; never in a release.
+//! Lets the simulator act as a Byzantine leader. Not compiled into release builds.
 //!
-//! What it says is an entry like any other: this member's own consensus leads, and replicates it.
+//! A forged payload is an ordinary log entry, which this member replicates as the legitimate Raft leader.
 
 use crate::node::RaftNode;
 use crate::types::{Payload, Runtime};
 
 impl RaftNode {
-    /// Puts this into the log, true or not. Nothing happens if this member does not lead.
+    /// Appends `payload` to the log without any validation. Does nothing if this member is not the leader.
     pub async fn forge(&self, payload: Payload) {
         if let Some(raft) = self.inner.consensus() {
             let written = raft.client_write_ff(payload, None);
-            // Consensus that has ended leads nobody.
+            // Ignore the error: if Raft has stopped, this member is not the leader.
             let _ = Runtime::scope(self.inner.next_seed(), written).await;
         }
     }

@@ -1,6 +1,6 @@
-//! Commands enter the log in groups: what comes to a thread while its last group is on its way makes up the next
-//! one. A group is one message to consensus, one write, and one message to each member, and wakes the thread that
-//! waits for it once.
+//! Batches proposals per thread: commands that arrive while a thread's batch is in flight form its next batch. A batch
+//! costs one message to the Raft task, one log write, one message to each follower, and one wakeup of the waiting
+//! thread.
 
 use crate::lanes::{Lane, Lanes};
 use crate::machine::Raft;
@@ -11,18 +11,18 @@ use openraft::errors::{ClientWriteError, Fatal};
 use openraft::raft::WriteResult;
 use tokio::sync::oneshot;
 
-/// Commands of one group, and their bytes, at most (a single longer one goes alone).
+/// Maximum commands and bytes per batch. A single command above the byte limit is sent alone.
 const COMMANDS: usize = 256;
 const BYTES: usize = 1024 * 1024;
 
-/// What waits to enter the log, by the thread that it came to.
+/// Per-thread queues of proposals waiting to be appended to the log.
 #[derive(Default)]
 pub(crate) struct Groups(Lanes<Queue>);
 
 #[derive(Default)]
 struct Queue {
     waiting: Vec<Waiting>,
-    /// A group is on its way. Whoever carries it takes the next one.
+    /// Whether a batch is in flight. If so, the task that submitted it also submits the next one.
     is_carried: bool,
 }
 
@@ -32,7 +32,7 @@ struct Waiting {
 }
 
 impl Groups {
-    /// Proposes a command with the next group of this thread.
+    /// Proposes a command as part of the current thread's next batch.
     pub(crate) async fn propose(&self, raft: &Raft, payload: Payload) -> Proposed {
         let (answer, answered) = oneshot::channel();
         let lane = self.0.own();
@@ -42,7 +42,7 @@ impl Groups {
             std::mem::replace(&mut queue.is_carried, true)
         };
         if !is_carried {
-            // A task of its own: whoever gives up does not leave the others without an answer.
+            // Use a separate task, so that cancelling this caller does not strand the others.
             tokio::spawn(carry(raft.clone(), lane.clone()));
         }
         answered.await.unwrap_or(Proposed::Unknown)
@@ -50,7 +50,7 @@ impl Groups {
 }
 
 impl Queue {
-    /// Without a majority a group does not end. Whoever has given up meanwhile leaves nothing behind.
+    /// Queues a proposal. Drops cancelled ones from a long queue, since a batch never completes without a quorum.
     fn add(&mut self, waiting: Waiting) {
         if self.waiting.len() >= COMMANDS {
             self.waiting.retain(|waiting| !waiting.answer.is_closed());
@@ -58,7 +58,7 @@ impl Queue {
         self.waiting.push(waiting);
     }
 
-    /// The next group; empty when nothing waits: then nobody carries any more.
+    /// Takes the next batch. If the queue is empty, returns an empty batch and marks the queue as idle.
     fn take(&mut self) -> Vec<Waiting> {
         let mut bytes = 0;
         let fits = |waiting: &&Waiting| {
@@ -72,10 +72,10 @@ impl Queue {
     }
 }
 
-/// Brings groups to consensus, one after the other, as long as something waits.
+/// Submits batches of proposals to Raft, one at a time, until the queue is empty.
 async fn carry(raft: Raft, lane: Lane<Queue>) {
     loop {
-        // Whatever else is ready on this thread may want to come along.
+        // Yield so that other ready tasks on this thread can add their proposals to the batch.
         tokio::task::yield_now().await;
         let group = lane.lock().take();
         if group.is_empty() {
@@ -83,11 +83,11 @@ async fn carry(raft: Raft, lane: Lane<Queue>) {
         }
         let (payloads, waiting): (Vec<_>, Vec<_>) =
             group.into_iter().map(|it| (it.payload, it.answer)).unzip();
-        // Consensus has ended: it may have taken them. Whoever waits finds out that nobody answers.
+        // Raft has stopped, perhaps after accepting the batch. Dropping the senders reports an unknown outcome.
         let Ok(mut answers) = raft.client_write_many(payloads).await else { continue };
         for waits in waiting {
             let Some(answer) = answers.next().await else { break };
-            // Whoever has given up needs no answer.
+            // The caller may have given up waiting.
             let _ = waits.send(proposed(answer));
         }
     }
@@ -97,7 +97,7 @@ fn proposed(answer: Result<WriteResult<TypeConfig>, Fatal<TypeConfig>>) -> Propo
     match answer {
         Ok(Ok(written)) => written.response.map_or(Proposed::Unknown, Proposed::Applied),
         Ok(Err(ClientWriteError::ForwardToLeader(_))) => Proposed::NotEntered,
-        // Discarded by a new leader, or stopping: it may still be committed.
+        // A new leader discarded the entry, or the node is stopping. The entry may still be committed.
         Ok(Err(_)) | Err(_) => Proposed::Unknown,
     }
 }

@@ -1,33 +1,32 @@
-//! Handing on leadership: a leader that stops, or whose disk hangs or is full, names its successor, so that no
-//! election timeout is needed.
+//! Leadership transfer: a leader that is stopping, or whose disk is hung or full, picks a successor so that the cluster
+//! does not have to wait for an election timeout.
 
 use crate::node::RaftNode;
 use crate::types::Metrics;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// A successor that does not lead after this is asked again.
+/// The transfer request is resent if the successor has not become leader within this time.
 const AGAIN: Duration = Duration::from_millis(500);
 
 impl RaftNode {
-    /// If this member leads, names a successor and waits, at most for `timeout`, until another member
-    /// leads. The node id of the leader then; `None`: this member did not lead, nobody can succeed it,
-    /// or nobody has in time.
+    /// Transfers leadership and waits up to `timeout` for another member to take over. Returns the new leader's node
+    /// id, or `None` if this member was not the leader, there is no eligible successor, or the wait timed out.
     ///
-    /// For a member that stops: from the naming on it accepts no proposals. They go to the successor,
-    /// those of this member's clients too. A successor that does not come costs one election timeout.
+    /// Meant for a member that is stopping. Once the transfer starts, this member accepts no proposals, and forwards
+    /// its own clients' to the successor. If the successor does not take over, the cost is one election timeout.
     pub async fn hand_on_leadership(&self, timeout: Duration) -> Option<u32> {
         self.hand_on(&BTreeSet::new(), timeout).await
     }
 
-    /// As [`RaftNode::hand_on_leadership`], but not to one of these.
+    /// Like [`RaftNode::hand_on_leadership`], but never picks a member in `unfit` as the successor.
     pub(crate) async fn hand_on(&self, unfit: &BTreeSet<u64>, timeout: Duration) -> Option<u32> {
         let inner = &self.inner;
         let raft = inner.raft.get()?;
         let own = inner.member_id().0;
         let successor = successor(&inner.metrics()?, own, unfit)?;
         let handed_on = async {
-            // The message to the successor may get lost.
+            // Retry, because the transfer request may be lost.
             while raft.trigger().transfer_leader(successor).await.is_ok() {
                 let other = inner.leader_other_than(own);
                 if tokio::time::timeout(AGAIN, other).await.is_ok() {
@@ -41,9 +40,8 @@ impl RaftNode {
     }
 }
 
-/// The voter that needs least to lead: it has most of the log, and of those it was heard last, because
-/// one that is down may have had all of a log to which nothing was added since. `None` on a member
-/// that does not lead.
+/// Picks the voter with the most up-to-date log. Ties go to the one heard from most recently, because on an idle
+/// cluster a voter that is down may still have the whole log. Returns `None` if this member is not the leader.
 fn successor(metrics: &Metrics, own: u64, unfit: &BTreeSet<u64>) -> Option<u64> {
     let (replicated, heard) = (metrics.replication.as_ref()?, metrics.heartbeat.as_ref()?);
     let voters = metrics.membership_config.membership().voter_ids();

@@ -1,4 +1,4 @@
-//! What a member does when another reaches it.
+//! Authorizes and handles requests from other members.
 
 use crate::codec;
 use crate::explained::last_of;
@@ -28,26 +28,26 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 
-/// How long a forwarded proposal may take here; the forwarder watches its own deadline.
+/// Timeout for a proposal forwarded to this member. The forwarding member enforces its own deadline.
 const FORWARDED_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How long a report waits for the index that is asked for, at most.
+/// Maximum time that a status report request waits for the requested index to be applied.
 const REPORT_WAITS: Duration = Duration::from_secs(60);
 
-/// Answers of one append stream that may wait for the network.
+/// Maximum responses per append stream that may be queued for sending.
 const ANSWERS_WAITING: usize = 64;
 
 /// Longest address of a node, in bytes: a DNS name with a port.
 const LONGEST_ADDRESS: usize = 300;
 
-/// Why this member cannot answer yet, or any more.
+/// Error message for requests that arrive before Raft has started or after shutdown has begun.
 const STARTING: &str = "the member is starting or stopping";
 
-/// Why a state is not taken.
+/// Error message for a snapshot that the other voters do not corroborate.
 pub(crate) const UNKNOWN_STATE: &str =
     "other voters have not come to this state, or have another one";
 
-/// The side of a member that its peers reach.
+/// Handles the requests that a member receives from its peers.
 pub struct PeerSide(pub crate::RaftNode);
 
 impl Handler for PeerSide {
@@ -79,12 +79,12 @@ impl Handler for PeerSide {
         let answering = answer_appends(inner.clone(), raft.clone(), from, requests, answered);
         let work = async move {
             answering.await;
-            // Heartbeats have short streams of their own, beside one for the entries.
+            // Heartbeats use short-lived streams besides the one for entries, so act only when the last closes.
             if this.append_streams.fetch_sub(1, Ordering::Relaxed) == 1 {
                 this.lost_streams_from(sender).await;
             }
         };
-        // The library draws from the seed of the task that calls it.
+        // openraft takes its random numbers from the seed of the calling task.
         tokio::spawn(Runtime::scope(inner.next_seed(), work));
         Ok(ReceiverStream::new(answers).boxed())
     }
@@ -106,7 +106,7 @@ impl Handler for PeerSide {
             inner.believes(&from, &head.vote, true)?;
             let given = stored_vote(&inner.log).map_err(|e| failed(&e))?;
             if let Some(newer) = given.filter(|given| head.vote < *given) {
-                // Consensus would say so after all bytes had arrived, and a state was built from them.
+                // Reject a stale leader now; openraft would do so only after the whole snapshot was processed.
                 return Ok(SnapshotAnswer { vote: newer });
             }
             let receiver = inner.machine.snapshots().receive().map_err(|e| failed(&e))?;
@@ -135,35 +135,35 @@ impl Handler for PeerSide {
     }
 }
 
-/// What a caller must be to be heard.
+/// The level of authorization that a peer needs for a request.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Standing {
-    /// Anybody whose certificate names a node of this cluster.
+    /// Any peer whose certificate names a node of this cluster.
     Stranger,
-    /// A node that belongs here, as whichever member it comes. While nobody leads here, any node of this cluster that
-    /// knows its id: the membership that is known here may be an old one, in which a leader is nobody yet. Whether it
-    /// leads is judged by consensus.
+    /// A known node, under any member id. While this member has no leader, any node that presents the cluster id also
+    /// qualifies, because the local membership may be too old to include the leader. Raft itself decides whether the
+    /// caller is the leader.
     Node,
-    /// A member.
+    /// A current member of the cluster, identified by its member id.
     Member,
 }
 
 impl Inner {
-    /// Whether this member leads, or somebody sends it entries.
+    /// Returns whether this member is the leader or has an open append stream from a leader.
     pub(crate) fn is_led(&self) -> bool {
         let leads = self.leader().is_some_and(|(leader, _)| leader == self.member_id().0);
         leads || self.append_streams.load(Ordering::Relaxed) > 0
     }
 
-    /// Whether a node with this number belongs here: by membership, or because it is awaited. Before there is a membership,
-    /// by configuration, which may name nodes of another cluster: one that this one was restored from.
+    /// Returns whether the node id is in the membership or is expected to join. Only until there is a membership does
+    /// the configuration count, since it may list nodes of the cluster that this one was restored from.
     fn knows_node(&self, node_id: u32) -> bool {
         self.members().iter().any(|member| member.node_id == node_id)
             || self.wishes().expects(node_id)
     }
 
-    /// What a caller must be for a request. A node that has not joined yet may ask, and be asked: who are you, and,
-    /// among the initial members, how are you. Its certificate has named it.
+    /// Returns the authorization level that a request needs. A node certificate is enough for `Hello` and, between the
+    /// initial members during bootstrap, for `Report`.
     fn needed_for(&self, from: &Header, request: &Request) -> Standing {
         match request {
             Request::Hello(_) => Standing::Stranger,
@@ -183,7 +183,7 @@ impl Inner {
         }
     }
 
-    /// Whether this caller may speak to this member at all.
+    /// Checks the header's protocol version, cluster and addressee, and that the caller has the `needed` level.
     fn admit(&self, from: &Header, needed: Standing) -> Result<(), NotAdmitted> {
         let refuse = |why: String| Err(NotAdmitted(why));
         if from.protocol != PROTOCOL {
@@ -214,7 +214,7 @@ impl Inner {
         Ok(())
     }
 
-    /// By membership; before there is one, by introduction.
+    /// Returns whether the caller is in the membership or, during bootstrap, has introduced itself with this id.
     fn is_member(&self, from: &Header) -> bool {
         let Ok(stored) = self.membership() else {
             return false;
@@ -230,13 +230,13 @@ impl Inner {
         }
     }
 
-    /// Whether a newer start of the member was seen.
+    /// Returns whether a newer incarnation of the calling member has been seen.
     fn is_outdated(&self, from: &Header) -> bool {
         let seen = self.witness.of(from.member);
         seen.is_some_and(|seen| seen.outdates(from.incarnation, from.start))
     }
 
-    /// Before there is a membership: one member for each node, the last one it came with.
+    /// Records a node's member id for use until there is a membership. Its latest introduction wins.
     pub(crate) fn introduce_first(&self, node_id: u32, member: u64) -> Result<(), NotAdmitted> {
         let mut introduced = self.introduced.lock();
         if introduced.iter().any(|(node, other)| *other == member && *node != node_id) {
@@ -302,7 +302,7 @@ impl Inner {
                 Ok(Answer::Proposed(proposed))
             }
             Request::SendState => {
-                // Each takes a copy of the state on the disk.
+                // Send one snapshot at a time: each needs a copy of the state on disk.
                 let Ok(turn) = self.sends_state.clone().try_lock_owned() else {
                     return Ok(Answer::NotNow("this member is sending its state".to_owned()));
                 };
@@ -338,7 +338,7 @@ impl Inner {
         }
     }
 
-    /// What of a request this member may take now.
+    /// Validates an append request, and returns the part of it that may be passed to Raft now.
     async fn check_append(
         &self,
         raft: &Raft,
@@ -354,7 +354,7 @@ impl Inner {
         self.take_to_changes(raft, from.node_id, append).await
     }
 
-    /// Takes entries that are not on a stream.
+    /// Handles a non-streaming append request.
     async fn append_once(
         &self,
         raft: &Raft,
@@ -402,7 +402,7 @@ impl Inner {
         if has_members && known.is_none() {
             self.applicants.heard(&member, secret.map(|secret| token_hash(&secret.0)));
         }
-        // A node speaks for its own member only, or it could make the others refuse another's restart.
+        // A node may use only its own member id, or it could make peers reject another member's restart.
         if known.is_some_and(|known| known.node_id != id) {
             return Err(NotAdmitted(format!("member {:016x} is not node {id}", from.member)));
         }
@@ -413,14 +413,14 @@ impl Inner {
             self.introduce_first(id, from.member)?;
         }
         let seen = self.witness.of(from.member);
-        // An old copy is answered, but what it shows is not remembered as if it were news.
+        // Respond to a rolled-back member, but do not record its stale incarnation and vote.
         if !self.is_outdated(&from) && (known.is_some() || !has_members) {
             let start = (from.incarnation, from.start);
             self.witness
                 .saw_introduction(from.member, start, knowledge.vote_only())
                 .await
                 .map_err(failed)?;
-            // A leader that lives introduces itself, too, to a member that was away.
+            // A running leader also sends `Hello`; only a higher incarnation means that it restarted.
             let is_new = from.incarnation > self.leader_start.load(Ordering::Relaxed);
             if is_new && self.leader().is_some_and(|(leader, _)| leader == from.member) {
                 let (this, gone) = (self.clone(), from.member);
@@ -438,8 +438,8 @@ impl Inner {
     }
 }
 
-/// Whether another member than the leader may propose this: what the cluster does by itself is the leader's, but for
-/// what takes unsealed keys, or is known to one member only.
+/// Returns whether a follower may forward this proposal. Internal commands are reserved for the leader, except those
+/// that need unsealed keys or information that only one member has.
 fn is_for_others(proposal: &Proposal) -> bool {
     let is_of_one_member = matches!(
         proposal.command,
@@ -456,14 +456,14 @@ fn is_for_others(proposal: &Proposal) -> bool {
 }
 
 impl Inner {
-    /// A leader is ahead of the time: nothing is taken from it.
+    /// Flags a leader whose timestamps are in the future as suspect, and returns the error for its request.
     fn refuse_time(&self, from: &Header) -> NotAdmitted {
         let why = "leads, but its time is ahead of the clocks of most nodes";
         self.suspects(from.node_id, why);
         NotAdmitted("the time of the leader has not come".to_owned())
     }
 
-    /// Messages of consensus carry the vote of their sender, nobody else's.
+    /// Checks that a Raft request carries a valid vote for the sender itself, not for another member.
     fn speaks_for_itself(&self, from: &Header, request: &Request) -> Result<(), NotAdmitted> {
         let (vote, leads) = match request {
             Request::Append(request) => (&request.vote, true),
@@ -474,7 +474,7 @@ impl Inner {
         self.believes(from, vote, leads)
     }
 
-    /// Whether a member can have this vote, as somebody who `leads` or who wants to.
+    /// Checks that `vote` names the sender, has a plausible term, and is committed exactly if the sender `leads`.
     fn believes(&self, from: &Header, vote: &Vote, leads: bool) -> Result<(), NotAdmitted> {
         if vote.committed != leads {
             return Err(NotAdmitted("leaders append, and candidates ask for votes".to_owned()));
@@ -490,8 +490,8 @@ impl Inner {
     }
 }
 
-/// Hands append requests to consensus until one cannot be decoded, the leader closes the stream, this
-/// member stops, or nobody wants the answers. The leader opens a new stream after one that has ended.
+/// Passes append requests to Raft until one is invalid, the leader closes the stream, this member stops, or the
+/// response receiver is dropped. The leader then opens a new stream.
 async fn answer_appends(
     inner: Arc<Inner>,
     raft: Raft,
@@ -530,7 +530,7 @@ async fn answer_appends(
     }
 }
 
-/// Messages of consensus itself.
+/// Passes a vote, pre-vote or leadership transfer request to openraft.
 async fn consensus(raft: &Raft, request: Request) -> Result<Answer, String> {
     let text = |error: &dyn std::fmt::Display| error.to_string();
     match request {

@@ -1,17 +1,17 @@
-//! Something for each thread that calls: what its callers wait for comes to all of them at once, and wakes it once.
+//! Per-thread slots, used to batch the requests of one thread so that their results wake the thread only once.
 
 use parking_lot::{Mutex, MutexGuard};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// Threads share a lane only if there are more of them.
+/// Number of per-thread slots. Threads share a slot only if there are more threads than this.
 pub(crate) const LANES: usize = 16;
 
-/// The lanes of one member.
+/// A fixed array of slots, one for each calling thread.
 #[derive(Default)]
 pub(crate) struct Lanes<T>([Lane<T>; LANES]);
 
-/// What the callers of one thread share.
+/// A mutex-protected value shared by the tasks that run on one thread.
 #[derive(Default)]
 pub(crate) struct Lane<T>(Arc<Mutex<T>>);
 
@@ -22,7 +22,7 @@ impl<T> Clone for Lane<T> {
 }
 
 impl<T> Lanes<T> {
-    /// The one of the thread that asks.
+    /// Returns the current thread's slot.
     pub(crate) fn own(&self) -> &Lane<T> {
         static THREADS: AtomicUsize = AtomicUsize::new(0);
         thread_local!(static OWN: usize = THREADS.fetch_add(1, Ordering::Relaxed) % LANES);

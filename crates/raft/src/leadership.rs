@@ -1,19 +1,18 @@
-//! The read index: how far the cluster has committed, from a leader that a majority confirms.
+//! The leader's side of ReadIndex: returns the commit index once a majority has confirmed the leadership.
 //!
-//! The leader notes in one look at its [`Claim`] that it leads, how far the cluster has committed, and who
-//! votes. Then it asks the other voters whether they have given a vote that surpasses its leadership.
+//! The leader reads its term, commit index and membership atomically from its [`Claim`], then asks the other voters to
+//! confirm that they have granted no vote that supersedes its leadership.
 //!
-//! *Why that is enough.* Another member leads only after a majority has given it their votes. That
-//! majority shares a member with those that confirm. This member had not given the vote yet when it
-//! confirmed, which was after the round began: [`crate::promise::Promise`] is raised before a vote becomes durable, and
-//! so before it is given. So whatever another leader acknowledges, it acknowledges after the round
-//! began, and no request of the round has to see it. What this leader and those before it have
-//! acknowledged lies at or below its commit index, once an entry of its own term is committed; until then, at or below
-//! the end of its log. Then it gives the index when it has applied it itself: what it holds and nobody else has may
-//! still be cut off, and who waited for that would wait for ever.
+//! *Why this is safe.* A new leader needs votes from a majority, which overlaps the confirming majority in at least one
+//! voter. That voter had not yet voted when it confirmed, which was after the round began: [`crate::promise::Promise`]
+//! is updated before a vote is persisted, and so before it is granted. Any write that a new leader acknowledges
+//! therefore comes after the round began, and the round's reads need not see it. Writes acknowledged by this leader and
+//! its predecessors lie at or below its commit index once an entry of its own term is committed, and until then at or
+//! below its last log index. The leader returns that index only after applying it, because entries that only it holds
+//! may still be truncated, and readers would then wait forever.
 //!
-//! *Why not the library's way.* It sends each follower a heartbeat on a stream of its own, through the
-//! consensus of both sides, see `docs/adr/0019-barrier-rounds.md`.
+//! *Why not openraft's ReadIndex.* That sends each follower a heartbeat on a separate stream, through the Raft task on
+//! both sides; see `docs/adr/0019-barrier-rounds.md`.
 
 use crate::claim::Claim;
 use crate::network::target_of;
@@ -30,22 +29,22 @@ use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-/// A voter that has not confirmed after this is not waited for alone.
+/// If the first voters have not confirmed the leadership within this time, all other voters are contacted too.
 const PATIENCE: Duration = Duration::from_millis(10);
 
-/// How long a tick may take on which readers wait.
+/// How long a read barrier waits for a `Tick` command (which fires due key timers) to be applied.
 const TICKED_WITHIN: Duration = Duration::from_millis(200);
 
-/// A voter's word for a leadership, given with its question for the read index: the newest vote it had
-/// given when it asked.
+/// The latest vote that a voter had granted when it sent its ReadIndex request. It serves as that voter's confirmation
+/// of the leadership.
 pub(crate) struct Word {
     pub(crate) voter: u64,
     pub(crate) newest: Option<Leadership>,
 }
 
 impl Inner {
-    /// A fresh read index, as the leader; `None` if this member cannot prove that it leads. `word`: who
-    /// asks may be a voter itself, and need not be asked back.
+    /// On the leader, returns a fresh read index, or `None` if a majority does not confirm the leadership. `word` is
+    /// the requesting voter's latest vote, which saves a confirmation request to that voter.
     pub(crate) async fn read_index_here(&self, word: Option<Word>) -> Option<Barrier> {
         let claim = self.claim().await?;
         let mut confirmed = BTreeSet::from([claim.leadership.leader]);
@@ -54,7 +53,7 @@ impl Inner {
         if !claim.is_majority(&confirmed) && !self.confirm(&claim, confirmed).await {
             return None;
         }
-        // Also for the time: what comes due is judged by all that whoever is told will see.
+        // Apply first, so that due timers are evaluated on all of the state that the reader will see.
         if !self.wait_applied(claim.index).await {
             return None;
         }
@@ -70,24 +69,24 @@ impl Inner {
         raft.with_raft_state(move |state| kept.renew(state, own)).await.ok()?
     }
 
-    /// A read point at or above `index`. What time does to a key is in the log before anybody is told of it: for the next
-    /// leader, whose clock is another one, it has happened too.
+    /// Returns a read point at or above `index`. Due key timers are committed before a reader can observe their effect,
+    /// so that the effect also holds under the next leader, whose clock may differ.
     async fn told(&self, index: u64) -> Option<Barrier> {
         let (time, newest) = (self.now()?, self.applier.newest());
         if Mutant::ToldAhead.active() || !newest.has_deadline(time.at_ms) {
             return Some(Barrier { index, time });
         }
-        // Boxed: few rounds come here, and the future of every round would be as large as this one.
+        // Boxed: few rounds get here, and this large future would otherwise enlarge every round's future.
         let ticked = Box::pin(self.propose_own(Command::Tick(Tick)));
         match tokio::time::timeout(TICKED_WITHIN, ticked).await {
             Ok(Proposed::Applied(ticked)) => Some(Barrier { index: ticked.index, time }),
-            // A full disk, for one: then it has not happened yet.
+            // The tick failed (a full disk, say): use the last entry's time, so the timers have not fired yet.
             _ => Some(Barrier { index, time: Stamp { at_ms: newest.time().at_ms, ..time } }),
         }
     }
 
-    /// Asks other voters until a majority has confirmed, with those that have: at first only as many as
-    /// are needed, those that confirmed the last time; the others when these take long or say no.
+    /// Requests confirmations until they form a majority with `confirmed`. Starts with only as many voters as needed,
+    /// preferring those that confirmed last time, and adds the rest if these are slow or refuse.
     async fn confirm(&self, claim: &Claim, mut confirmed: BTreeSet<u64>) -> bool {
         let mut left = self.in_turn(claim, &confirmed);
         let mut hopes = confirmed.clone();
@@ -121,7 +120,7 @@ impl Inner {
         }
     }
 
-    /// The voters that have not confirmed, those first that did the last time.
+    /// Returns the voters that have not confirmed yet, starting with those that confirmed in the last round.
     fn in_turn(&self, claim: &Claim, confirmed: &BTreeSet<u64>) -> VecDeque<u64> {
         let last = lock(&self.confirmers).clone();
         let voters: BTreeSet<u64> = claim.membership.membership().voter_ids().collect();
@@ -140,13 +139,13 @@ impl Inner {
         (voter, matches!(answer, Ok(Answer::Confirmed(true))))
     }
 
-    /// Whether this member has given no vote that surpasses a leadership.
+    /// Returns whether this member can confirm `leadership`: it has granted no vote that supersedes it.
     pub(crate) fn confirms(&self, leadership: Leadership) -> bool {
         stands(leadership, self.promise.newest())
     }
 }
 
-/// Whether a member whose newest vote this is has not helped another one to lead.
+/// Returns whether `leadership` is still valid for a voter whose latest vote is `newest`.
 fn stands(leadership: Leadership, newest: Option<Leadership>) -> bool {
     Mutant::ConfirmBlindly.active() || !leadership.is_surpassed(newest)
 }

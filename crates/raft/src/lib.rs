@@ -1,10 +1,10 @@
-//! openraft bound to `core` and `storage`: replication, the read barrier, membership.
+//! Binds openraft to `core` and `storage`: replication, the read barrier and membership.
 //!
-//! Reading order: [`types`] (what the library is instantiated with), [`node`] (a member),
-//! [`transport`] (the seam of the network) and `grpc` (its implementation), `join` (before a member
-//! takes part), `machine` (the applier), `barrier`, [`leadership`] and `propose` (reads and writes).
+//! Reading order: [`types`] (openraft's type parameters), [`node`] (a member), [`transport`] (the network interface)
+//! and `grpc` (its implementation), `join` (the startup handshake), `machine` (the applier), then `barrier`,
+//! [`leadership`] and `propose` (reads and writes).
 //!
-//! Deliberately absent: what a command means, ciphers, anything of the API.
+//! Deliberately absent: command semantics, cryptography and the client API.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 

@@ -23,7 +23,7 @@ const VOTE: MetaKey = MetaKey::new("vote");
 const COMMITTED: MetaKey = MetaKey::new("committed");
 const PURGED: MetaKey = MetaKey::new("purged");
 
-/// The log of this member.
+/// openraft's log storage for this member, backed by the log file and a cache of recent entries.
 #[derive(Clone)]
 pub struct LogStore {
     log: LogFile,
@@ -33,15 +33,15 @@ pub struct LogStore {
     claim: KeptClaim,
 }
 
-/// The newest entries as they were appended: whoever replicates or applies them does not decode them again.
+/// Cache of the most recently appended entries, so that replication and apply need not decode them again.
 #[derive(Default)]
 struct Recent {
-    /// One after the other, without a gap.
+    /// Entries with consecutive indexes, oldest first.
     entries: VecDeque<LogEntry>,
     bytes: usize,
 }
 
-/// Entries that are kept so, and their bytes, at most: more than wait to be replicated or applied when all is well.
+/// Entry and byte limits of the recent-entry cache: more than normally await replication or apply.
 const RECENT_ENTRIES: usize = 1_024;
 const RECENT_BYTES: usize = 4 * 1024 * 1024;
 
@@ -62,20 +62,20 @@ impl Recent {
         }
     }
 
-    /// Drops the entries from here on.
+    /// Drops the entries with index `from` and above.
     fn truncate(&mut self, from: u64) {
         let kept = self.entries.partition_point(|entry| entry.log_id.index < from);
         self.bytes -= self.entries.drain(kept..).map(|entry| size_of_entry(&entry)).sum::<usize>();
     }
 
-    /// Drops the entries up to here.
+    /// Drops the entries up to and including index `last`.
     fn purge(&mut self, last: u64) {
         let gone = self.entries.partition_point(|entry| entry.log_id.index <= last);
         self.bytes -= self.entries.drain(..gone).map(|entry| size_of_entry(&entry)).sum::<usize>();
     }
 
-    /// The entries of a range, the last ones perhaps without those that are too many bytes together; `None` if the first one is
-    /// not here.
+    /// Returns the entries in `start..end`, cut short to fit `bytes` but always including the first. Returns `None` if
+    /// `start` is not cached.
     fn read(&self, start: u64, end: Option<u64>, bytes: usize) -> Option<Vec<LogEntry>> {
         let first = self.entries.front()?.log_id.index;
         let skipped = usize::try_from(start.checked_sub(first)?).ok()?;
@@ -101,8 +101,8 @@ fn size_of_entry(entry: &LogEntry) -> usize {
 }
 
 impl LogStore {
-    /// Binds a log; `state` is asked before anything is purged, `promise` is told of
-    /// every vote before it is given, and `claim` of all that changes it.
+    /// Wraps a log file. `state` is checked for durability before a purge, `promise` is updated before each vote is
+    /// granted, and `claim` is updated on every vote, commit and membership change.
     pub fn new(log: LogFile, state: StateSync, promise: Promise, claim: KeptClaim) -> Self {
         Self { log, recent: Arc::default(), state, promise, claim }
     }
@@ -112,21 +112,21 @@ impl LogStore {
     }
 }
 
-/// The vote in the log.
+/// Returns the vote stored in the log metadata.
 pub(crate) fn stored_vote(log: &LogFile) -> io::Result<Option<Vote>> {
     meta(log, VOTE)
 }
 
-/// Up to here the log is committed, as this member had noted before it stored any entry that rests on it.
+/// Returns the committed log id from the log metadata, recorded before any entry that depends on it was stored.
 pub(crate) fn noted_commit(log: &LogFile) -> io::Result<Option<LogId>> {
     meta(log, COMMITTED)
 }
 
-/// Terms that another member can be ahead, at most: there is an election every second or so, and not in years so many
-/// without this member. A vote of a term near the last one would end every election after it.
+/// Maximum number of terms that a peer may be ahead. Elections take about a second, so a member does not miss this many
+/// in practice. Accepting a term near `u64::MAX` would make all further elections impossible.
 const TERMS_AHEAD: u64 = 1_000_000;
 
-/// Whether a member in this term can meet such a vote.
+/// Returns whether the term of `vote` is plausible for a member whose current term is `own_term`.
 pub(crate) fn can_be(own_term: u64, vote: &Vote) -> bool {
     vote.leader_id.term <= own_term.saturating_add(TERMS_AHEAD)
 }
@@ -139,13 +139,13 @@ pub(crate) fn last_log_id(log: &LogFile) -> io::Result<Option<LogId>> {
     }
 }
 
-/// Ends the log with this entry, which is in the state alone, and the vote with its term.
+/// Resets the log to start after `last`, an entry that exists only in the state, and sets the vote to its term.
 pub(crate) async fn begin_after(log: &LogFile, last: LogId) -> io::Result<()> {
     let vote = Vote::new(last.leader_id.term, 0);
     let purged = vec![(PURGED, Some(codec::encode(&last)))];
     log.purge_to(last.index, purged).await.map_err(io_error)?;
     log.note_meta(COMMITTED, codec::encode(&last)).map_err(io_error)?;
-    // Who has disputed anything is a member no more.
+    // Clear the rollback disputes: the peers that raised them are no longer members.
     let changes = vec![(VOTE, Some(codec::encode(&vote))), (DISPUTES, None)];
     log.write_meta(changes).await.map_err(io_error)
 }
@@ -181,9 +181,8 @@ impl RaftLogReader<TypeConfig> for LogStore {
             return Ok(recent);
         }
         let entries = self.log.read(start..end, BYTES_PER_APPEND).await;
-        // A stream to another member can outlast the decision to send it a snapshot instead, and then asks
-        // for what was purged. It gets nothing, until `network` ends it; what follows the gap would be a log
-        // with a hole.
+        // A replication stream can outlive the decision to send a snapshot instead, and then requests purged entries.
+        // Return nothing until `unless_stale` closes the stream: later entries would leave a gap in the follower's log.
         if entries.first().is_some_and(|(index, _)| *index != start) {
             return Ok(Vec::new());
         }
@@ -265,8 +264,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         self.log.truncate_after(last.map(|id| id.index)).await.map_err(io_error)
     }
 
-    /// Returns at once: heartbeats and votes wait behind this call. What leaves the log must be durable in
-    /// the state first; until then the library only believes that it is gone.
+    /// Returns at once, because heartbeats and votes queue behind this call. The entries are actually deleted only once
+    /// the state is durable up to `log_id`, although openraft already considers them purged.
     async fn purge(&mut self, log_id: LogId) -> Result<(), io::Error> {
         #[cfg(debug_assertions)]
         if conclave_core::mutants::Mutant::PurgeAhead.active() {
@@ -292,7 +291,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
 #[cfg(debug_assertions)]
 impl LogStore {
-    /// A known bug: the disk has lost what is committed, and the state is not asked for it.
+    /// Mutant for tests: purges committed entries from disk without checking that the state is durable.
     async fn purge_unasked(&self, log_id: LogId) -> io::Result<()> {
         let purged = meta(&self.log, COMMITTED)?.max(Some(log_id)).unwrap_or(log_id);
         let changes = vec![(PURGED, Some(codec::encode(&purged)))];
@@ -300,10 +299,10 @@ impl LogStore {
     }
 }
 
-/// Drops entries, unless more were dropped before.
+/// Purges the log up to `last`, unless it has already been purged that far.
 fn purge(log: &LogFile, last: LogId) {
     if log.purged_index() < Some(last.index) {
-        // A log that fails ends the node.
+        // Ignore the result: a log write failure already stops the node.
         drop(log.purge_to(last.index, vec![(PURGED, Some(codec::encode(&last)))]));
     }
 }
@@ -337,13 +336,13 @@ mod tests {
         assert_eq!(indexes(&recent, 6, 9, 1), Some(vec![6]), "one at least");
         assert_eq!(indexes(&recent, 4, 9, usize::MAX), None, "the log has the first one");
         assert_eq!(indexes(&recent, 10, 12, usize::MAX), None);
-        // Another leader has other entries.
+        // A new leader overwrites the tail with different entries.
         append(&mut recent, 7..9);
         assert_eq!(indexes(&recent, 5, 10, usize::MAX), Some(vec![5, 6, 7, 8]));
         recent.truncate(8);
         recent.purge(5);
         assert_eq!(indexes(&recent, 6, 10, usize::MAX), Some(vec![6, 7]));
-        // After a state from another member there is a gap.
+        // Installing a snapshot leaves a gap in the indexes.
         append(&mut recent, 20..22);
         assert_eq!(indexes(&recent, 7, 22, usize::MAX), None);
         assert_eq!(indexes(&recent, 20, 22, usize::MAX), Some(vec![20, 21]));

@@ -1,5 +1,5 @@
-//! The state says who is to take part, to vote, to lead and to leave. The leader sees to it, one step after another; each
-//! is derived from the membership, so whoever leads next goes on where it stands.
+//! Reconciles Raft's actual membership with the desired membership (members, voters, leader) in the state machine. The
+//! leader takes one step at a time, each derived from the current membership, so a new leader can resume.
 
 use crate::machine::Raft;
 use crate::node::{Inner, RaftNode};
@@ -17,40 +17,40 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How often the leader looks whether somebody is to be something else.
+/// How often the leader checks for pending membership changes.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
-/// So many entries may be missing to a member that gets its vote: it has them before an election ends.
+/// Maximum lag in entries at which a member may be promoted to voter: it catches up within an election.
 const NEARLY_ALL: u64 = 1_000;
-/// A node that wants to come says so several times a second. After this it is taken for gone.
+/// A node that wants to join introduces itself several times a second. After this long it is considered gone.
 const HEARD_WITHIN: Duration = Duration::from_secs(3);
-/// How long a member has to answer.
+/// Timeout for a member's status report, and for applying the log before a membership change.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(1);
-/// Of so many that come as one node is remembered: two are one too many.
+/// Maximum applicants remembered per node id. More than one already indicates a conflict.
 const KEPT: usize = 4;
 
 /// How long a successor has to take over.
 const HANDED_ON_WITHIN: Duration = Duration::from_secs(2);
 
-/// What is left to do until a wish has come true.
+/// The leader's next step towards a requested membership change.
 #[derive(Debug, PartialEq, Eq)]
 enum Step {
-    /// Somebody has to catch up, or to come back.
+    /// Wait for a member to catch up or to become reachable again.
     Wait,
     Change(ChangeMembers<u64, Member>),
-    /// This member has to let another one lead first.
+    /// This member must transfer leadership first, because it is the one being removed.
     HandOn,
-    /// It has come true; or it never will, and is forgotten.
+    /// The change is complete or can never complete; clear it from the desired membership.
     Settle,
 }
 
-/// Who takes part now, as the leader sees it.
+/// The leader's current view of the membership, replication progress and reachable members.
 struct Now {
     metrics: Metrics,
-    /// Those who answer, among all members and those that come.
+    /// Ids of the current and joining members that responded to a status request.
     answering: BTreeSet<u64>,
 }
 
-/// Sees to what is wished, while this member leads, until it stops.
+/// While this member is the leader, reconciles the membership with the desired one. Runs until the member stops.
 pub(crate) async fn keep_members(inner: Arc<Inner>, raft: Raft) {
     while !inner.is_stopping() {
         tokio::time::sleep(LOOK_EVERY).await;
@@ -79,8 +79,8 @@ pub(crate) async fn keep_members(inner: Arc<Inner>, raft: Raft) {
     }
 }
 
-/// Which members take part and answer now, and which of those that come. A time since somebody was heard would not do: a node can
-/// begin anew within seconds.
+/// Probes current and joining members, and returns the ids of those that respond and are not rolled back. A last-seen
+/// time would not do, because a node can rejoin under a new member id within seconds.
 async fn answering(inner: &Inner, wishes: &MembersRecord) -> BTreeSet<u64> {
     let mut all: BTreeMap<u64, Member> =
         inner.members().into_iter().map(|member| (member.member, member)).collect();
@@ -93,16 +93,16 @@ async fn answering(inner: &Inner, wishes: &MembersRecord) -> BTreeSet<u64> {
 }
 
 impl Inner {
-    /// What is to become of the members.
+    /// Returns the desired membership from the latest applied state.
     pub(crate) fn wishes(&self) -> MembersRecord {
         State(self.applier.newest().records()).members()
     }
 
-    /// Lets in whoever has shown a good join token.
+    /// Proposes the admission of each node that has presented a valid join token.
     async fn admit_invited(&self, wishes: &MembersRecord) {
         let Some(now) = self.now() else { return };
         let is_good = |invited: &&Invitation| {
-            // What the state would refuse is not proposed again and again.
+            // Skip admissions that the state machine would reject, to avoid proposing them repeatedly.
             let has_room = wishes.coming.len() < MEMBERS_COMING;
             invited.until_ms > now.rights_ms()
                 && has_room
@@ -116,8 +116,8 @@ impl Inner {
         }
     }
 
-    /// Who takes part now, if this is wished still. The others take only a change that the state explains, so all that the
-    /// log held is applied before it is looked at.
+    /// Returns the current membership view if the change is still desired. Applies the whole log first, because
+    /// followers accept only changes that match the desired membership.
     async fn stands(
         &self,
         answering: &BTreeSet<u64>,
@@ -130,7 +130,7 @@ impl Inner {
         stands.then(|| Now { metrics, answering: answering.clone() })
     }
 
-    /// Takes the next step for the first node that can leave now; false: there is none.
+    /// Takes the next removal step for the first leaving node that can proceed. Returns false if none can.
     async fn let_leave(
         self: &Arc<Self>,
         raft: &Raft,
@@ -163,7 +163,7 @@ impl Inner {
             Step::Change(change) => {
                 let changed = raft.change_membership_if(change, false, now.still_is()).await;
                 if let Err(error) = changed {
-                    // Another change is under way, or this member no longer leads: seen to at the next look.
+                    // Another change is in progress, or leadership was lost. The next check retries.
                     tracing::info!(node, %error, "the membership could not be changed; the leader tries again");
                 }
             }
@@ -179,8 +179,8 @@ impl Inner {
         }
     }
 
-    /// Hands leadership to this member. One that does not answer, is behind, or has no vote, does not get it: until
-    /// somebody leads, nothing is decided.
+    /// Transfers leadership to `successor`. Drops the request if the successor is unreachable, lagging or not a voter,
+    /// because the cluster commits nothing while it has no leader.
     async fn let_lead(&self, raft: &Raft, now: &Now, successor: u64) {
         let can = now.voters().contains(&successor)
             && now.answering.contains(&successor)
@@ -196,7 +196,7 @@ impl Inner {
 }
 
 impl Now {
-    /// What must not have changed when the next step is taken: who leads, and the membership.
+    /// Returns the preconditions for a membership change: the leader's term and the membership are unchanged.
     fn still_is(&self) -> [Precondition<TypeConfig>; 2] {
         let committed_leader_id = self.metrics.vote.leader_id.term.into();
         let last_membership_log_id = *self.metrics.membership_config.log_id();
@@ -214,13 +214,13 @@ impl Now {
         self.membership().get_joint_config().last().cloned().unwrap_or_default()
     }
 
-    /// The second part of a change, if a leader has died between the two.
+    /// Returns the step that leaves joint consensus, if a previous leader failed halfway through a change.
     fn unfinished(&self) -> Option<Step> {
         let is_joint = self.membership().get_joint_config().len() > 1;
         is_joint.then(|| Step::Change(ChangeMembers::ReplaceAllVoters(self.voters())))
     }
 
-    /// Whether those who answer among these can decide without anybody else.
+    /// Returns whether the reachable members form a majority of `voters`.
     fn is_quorum_of(&self, voters: &BTreeSet<u64>) -> bool {
         voters.intersection(&self.answering).count() * 2 > voters.len()
     }
@@ -237,14 +237,14 @@ impl Now {
         }
         let (membership, voters) = (self.membership(), self.voters());
         let is_known = membership.get_node(&coming.member).is_some();
-        // What the same node was before it lost its data.
+        // Find the member ids that this node had before it lost its data.
         let is_before =
             |id: &u64, node: &Member| node.node_id == coming.node_id && *id != coming.member;
         let before = membership.nodes().filter(|(id, node)| is_before(id, node)).map(|(id, _)| *id);
         let before: BTreeSet<u64> = before.collect();
         let is_here = self.answering.contains(&coming.member);
         if !is_here && !before.is_disjoint(&self.answering) {
-            // It is back, and this is gone: nobody has to come any more.
+            // The node is back under its old member id and the new id is unreachable, so cancel the replacement.
             return match is_known {
                 true => Step::Change(ChangeMembers::RemoveNodes([coming.member].into())),
                 false => Step::Settle,
@@ -261,8 +261,8 @@ impl Now {
                 false => Step::Change(ChangeMembers::RemoveNodes(before)),
             };
         }
-        // It gets a vote, or its old one back, together with what is missing to it.
-        // One that has gone again would take away a vote instead of bringing one.
+        // Promote the member, replacing the node's old id as voter, once it has nearly caught up. It must be reachable,
+        // or the promotion would weaken the quorum.
         match is_here && self.has_nearly_all(coming.member) {
             true => {
                 let mut wanted: BTreeSet<u64> = voters.difference(&before).copied().collect();
@@ -273,7 +273,7 @@ impl Now {
         }
     }
 
-    /// All members of the node go: its number is refused afterwards, and it may have begun anew since it was removed.
+    /// Returns the next step to remove a node. Covers all its member ids: it may have rejoined under a new one.
     fn towards_leaving(&self, leaving: &Member) -> Step {
         if let Some(unfinished) = self.unfinished() {
             return unfinished;
@@ -299,20 +299,20 @@ impl Now {
     }
 }
 
-/// Those who want to take part and are no members, by node id.
+/// The non-members that have asked to join the cluster, by node id.
 #[derive(Debug, Default)]
 pub(crate) struct Applicants(parking_lot::Mutex<BTreeMap<u32, Vec<Applicant>>>);
 
 #[derive(Debug)]
 struct Applicant {
     member: Member,
-    /// Of the join token that it has shown.
+    /// Hash of the join token that the applicant presented.
     token_hash: Option<[u8; 32]>,
     heard: Instant,
 }
 
 impl Applicants {
-    /// A node has introduced itself. Whoever comes with somebody else's member id is another one.
+    /// Records a node's request to join. Applicants that share a member id but differ otherwise are kept apart.
     pub(crate) fn heard(&self, member: &Member, token_hash: Option<[u8; 32]>) {
         let mut all = self.0.lock();
         let of_node = all.entry(member.node_id).or_default();
@@ -322,14 +322,14 @@ impl Applicants {
         of_node.push(Applicant { member, token_hash, heard });
     }
 
-    /// Whoever comes as this node with the secret that has this hash.
+    /// Returns the applicant for `node_id` that presented the join token with this hash.
     fn with_token(&self, node_id: u32, hash: [u8; 32]) -> Option<Member> {
         let all = self.0.lock();
         let found = all.get(&node_id)?.iter().find(|it| it.token_hash == Some(hash))?;
         Some(found.member.clone())
     }
 
-    /// Whoever comes as this node at present.
+    /// Returns the applicants that have recently introduced themselves as `node_id`.
     pub(crate) fn of(&self, node_id: u32) -> Vec<Member> {
         let all = self.0.lock();
         let recent = all.get(&node_id).into_iter().flatten();
@@ -348,7 +348,7 @@ mod tests {
         Member { member: id, node_id, ..Member::default() }
     }
 
-    /// Members 1 and 2, and 30, which was node 3; `coming` is node 3 as 31, which has so many of 5 000 entries.
+    /// Builds leader metrics. Node 3 is member 30, or 31 after rejoining; 31 has replicated `has` of 5,000 entries.
     fn metrics(voters: &[&[u64]], nodes: &[(u64, u32)], has: Option<u64>) -> Metrics {
         let nodes: BTreeMap<_, _> =
             nodes.iter().map(|(id, node)| (*id, member(*id, *node))).collect();
@@ -391,14 +391,14 @@ mod tests {
             (&[&[1, 2, 30]], &both, None, &[2, 31], Step::Wait),
             (&[&[1, 2, 30]], &both, Some(3_999), &[2, 31], Step::Wait),
             (&[&[1, 2, 30]], &both, Some(4_000), &[2, 31], votes(&[1, 2, 31])),
-            // It has gone again; then the old disk is put back.
+            // The new member 31 disappears; then the node's old disk (member 30) is put back.
             (&[&[1, 2, 30]], &both, Some(4_000), &[2], Step::Wait),
             (&[&[1, 2, 30]], &both, Some(4_000), &[2, 30], forgets(31)),
             (&[&[1, 2, 30]], &before, None, &[2, 30], Step::Settle),
-            // The leader died between the two parts of the change.
+            // The previous leader died during joint consensus.
             (&[&[1, 2, 30], &[1, 2, 31]], &both, Some(5_000), &[2], votes(&[1, 2, 31])),
             (&[&[1, 2, 31]], &after, Some(5_000), &[2, 31], Step::Settle),
-            // It had no vote, and gets none.
+            // The replaced member was a learner, so its replacement stays a learner.
             (&[&[1, 2]], &both, Some(5_000), &[2, 31], forgets(30)),
             (&[&[1, 2]], &after, None, &[2], Step::Settle),
             (&[&[1, 2]], &[(1, 1), (2, 2)], None, &[2], learns()),
@@ -419,7 +419,7 @@ mod tests {
         check(&cases, |now| now.towards_coming(&promoted));
     }
 
-    /// Member 1 leads.
+    /// Member 1 is the leader in all cases.
     #[test]
     fn nobody_leaves_who_is_needed() {
         let nodes = [(1, 1), (2, 2), (31, 3)];
@@ -433,7 +433,7 @@ mod tests {
             (&[&[1, 2]], &[(1, 1), (2, 2)], None, &[1, 2], Step::Settle),
         ];
         check(&cases, |now| now.towards_leaving(&member(31, 3)));
-        // Removed as member 30, before it began anew.
+        // Removal was requested for member 30, and the node has since rejoined as member 31.
         let again: [Case<'_>; 2] = [
             (all, &nodes, None, &[1, 2, 31], votes(&[1, 2])),
             (all, &nodes, None, &[1, 31], Step::Wait),

@@ -1,4 +1,4 @@
-//! The network as the consensus library sees it, over a [`Transport`].
+//! Implements openraft's network traits on top of a [`Transport`].
 
 use crate::claim::KeptClaim;
 use crate::codec;
@@ -30,29 +30,28 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, oneshot};
 
-/// A snapshot fails when no byte of it moved for this long, not when it takes long.
+/// A snapshot transfer fails after this long without progress, regardless of its total duration.
 pub(crate) const SNAPSHOT_IDLE: Duration = Duration::from_secs(10);
 
-/// Pause after a snapshot that did not arrive: a member that cannot take it is not sent one after the other.
+/// Delay after a failed snapshot transfer, so that a peer that cannot accept one is not flooded with retries.
 const SNAPSHOT_PAUSE: Duration = Duration::from_secs(1);
 
-/// An append is given up after this, also when the library would give up sooner (after three quarters
-/// of a heartbeat interval): on a busy machine an answer may take that long, and asking again costs
-/// more than waiting. It is shorter than any sensible election timeout.
+/// Minimum timeout for an append request. openraft's own (three quarters of a heartbeat interval) is too short for a
+/// busy machine, and a retry costs more than waiting. This is still shorter than any sensible election timeout.
 const APPEND_PATIENCE: Duration = Duration::from_secs(1);
 
-/// Entries that are sent to a member before it answers, at most: four of the longest requests.
+/// Maximum unacknowledged entries in flight to one peer: four full append requests.
 pub(crate) const ENTRIES_ON_THEIR_WAY: usize = 1_024;
 
-/// A request with so many takes a while to encode.
+/// After a request with at least this many entries, which is slow to encode, the sender yields to other tasks.
 const MANY_ENTRIES: usize = 64;
 
-/// So many requests for entries that were purged end a stream: one comes every ten milliseconds.
+/// A replication stream is closed after this many consecutive requests for purged entries (one every 10 ms).
 const STALE_REQUESTS: u32 = 20;
 
 type RpcError = RPCError<TypeConfig>;
 
-/// Makes connections to members.
+/// openraft's network factory: creates a client for each peer.
 #[derive(Clone)]
 pub struct Network {
     pub(crate) transport: Arc<dyn Transport>,
@@ -72,12 +71,12 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     }
 }
 
-/// The address of a member.
+/// Builds the transport target (node id, member id and peer address) for a member.
 pub(crate) fn target_of(member: u64, node: &Member) -> Target {
     Target { node_id: node.node_id, member: Some(member), address: node.peer.clone() }
 }
 
-/// One member, as a target.
+/// The client through which openraft sends RPCs to one peer.
 pub struct Connection {
     target: Target,
     network: Network,
@@ -89,7 +88,7 @@ impl Connection {
         vote: Vote,
         snapshot: SnapshotOf<TypeConfig, SnapshotData>,
     ) -> Result<SnapshotResponse<TypeConfig>, TransportError> {
-        // Nothing is written for a member that is not there.
+        // Probe the peer first, to avoid writing a snapshot for one that is unreachable.
         let asked = Request::Report(None, 0);
         self.network.transport.call(self.target.clone(), asked, SNAPSHOT_IDLE).await?;
         let head = SnapshotHead { vote, meta: snapshot.meta };
@@ -107,14 +106,14 @@ impl Connection {
         Ok(answer)
     }
 
-    /// Tells how far the log is committed, as far as this member knows: members take a change of the membership only after
-    /// they have applied what was wished. A leader that has just started would say nothing of it until a majority had
-    /// taken its first entry, which comes after the change.
+    /// Sets the highest known commit index on requests that carry a membership change, since followers accept one only
+    /// after applying the command that requested it. A restarted leader would otherwise send no commit index until a
+    /// majority had its first entry, which comes after the change.
     fn with_commit(&self) -> impl Fn(AppendRequest) -> AppendRequest + Send + 'static {
         let Network { log, snapshots, claim, .. } = self.network.clone();
         move |mut request| {
             if request.entries.iter().any(changes_members) {
-                // A log or a state that cannot be read ends the node elsewhere.
+                // Ignore errors: an unreadable log or state stops the node elsewhere.
                 let noted = noted_commit(&log).ok().flatten();
                 let applied = snapshots.applied().ok().flatten();
                 request.leader_commit = request.leader_commit.max(noted).max(applied);
@@ -165,16 +164,16 @@ impl RaftNetworkV2<TypeConfig> for Connection {
     where
         S: Stream<Item = AppendRequest> + Send + Unpin + 'static,
     {
-        // The library pauses after failures inside its request stream, so nothing may fail before the
-        // first request was drawn from it: a member that is down would be asked without a pause.
+        // openraft backs off inside its request stream, so take the first request before anything can fail. Otherwise a
+        // peer that is down would be retried in a tight loop.
         let Network { transport, log, commit_news, .. } = self.network.clone();
         let (target, own, with_commit) = (self.target.clone(), log.clone(), self.with_commit());
         let opened = async move {
             let Some(first) = input.next().await else {
                 return Ok(futures::stream::empty().boxed());
             };
-            // Whoever drops the answers has given up: then the requests end, too, which a transport may
-            // go on to send.
+            // End the request stream when the response stream is dropped. The transport might otherwise keep sending
+            // requests.
             let (listening, given_up) = oneshot::channel::<()>();
             let requests = futures::stream::once(std::future::ready(first)).chain(input);
             let requests = requests.take_while(unless_stale(log)).map(with_commit);
@@ -231,7 +230,7 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         let sending = async {
             let sent = self.send_snapshot(vote, snapshot).await;
             if sent.is_err() {
-                // The library tries again at once.
+                // Back off here, because openraft retries immediately.
                 tokio::time::sleep(SNAPSHOT_PAUSE).await;
             }
             sent
@@ -260,7 +259,7 @@ impl RaftNetworkV2<TypeConfig> for Connection {
     }
 }
 
-/// Encodes requests when the member has room for them, until `given_up`.
+/// Encodes append requests as the flow-control window allows, until `given_up` resolves.
 fn as_there_is_room(
     requests: impl Stream<Item = AppendRequest> + Send + 'static,
     window: Arc<Window>,
@@ -273,15 +272,15 @@ fn as_there_is_room(
             codec::encode(&request)
         }
     });
-    // Last, so that it also ends a wait for room.
+    // `take_until` comes last, so that it also cancels a wait for window capacity.
     encoded.take_until(given_up).boxed()
 }
 
-/// Limits the entries on their way to a member. Without a limit, a leader would do nothing but encode entries
-/// for a member that is far behind, and the others would miss its heartbeats.
+/// Flow-control window that limits the entries in flight to a peer. Without it, a leader would spend all its time
+/// encoding entries for a lagging peer, and the others would miss its heartbeats.
 struct Window {
     room: Semaphore,
-    /// How many entries each unanswered request has.
+    /// Number of entries in each unacknowledged request, oldest first.
     sent: Mutex<VecDeque<usize>>,
 }
 
@@ -294,27 +293,27 @@ impl Default for Window {
 impl Window {
     async fn enter(&self, entries: usize) {
         let entries = entries.min(ENTRIES_ON_THEIR_WAY);
-        // The room is never closed.
+        // The semaphore is never closed, so acquiring cannot fail.
         if let Ok(taken) = self.room.acquire_many(entries as u32).await {
             taken.forget();
         }
         self.sent.lock().push_back(entries);
         if entries >= MANY_ENTRIES {
-            // Whatever else waits has its turn before the next request is made.
+            // Let other tasks run before the next large request is built.
             tokio::task::yield_now().await;
         }
     }
 
-    /// The oldest request was answered.
+    /// Releases the window capacity of the oldest request, once its response has arrived.
     fn leave(&self) {
         let answered = self.sent.lock().pop_front();
         self.room.add_permits(answered.unwrap_or(0));
     }
 }
 
-/// A stream of the library can outlast the decision to send the member a snapshot instead. It goes on to ask
-/// the log for what was purged, gets nothing, and sends that, for ever; only when the stream ends does the
-/// library look for what comes after the snapshot.
+/// Returns a predicate that ends a stale replication stream. openraft's stream can outlive the decision to send a
+/// snapshot instead; it then requests purged entries and sends empty appends forever. openraft resumes from the
+/// snapshot only after the stream ends.
 fn unless_stale(log: LogFile) -> impl FnMut(&AppendRequest) -> Ready<bool> {
     let mut stale = 0;
     move |request| {
@@ -338,12 +337,12 @@ fn append_answer(
     }
 }
 
-/// Whether there can have been a vote of this term, by the log of this member.
+/// Returns whether the term of `vote` is plausible, compared with this member's stored term.
 fn is_possible(log: &LogFile, vote: &Vote) -> bool {
     stored_vote(log).is_ok_and(|own| can_be(own.map_or(0, |own| own.leader_id.term), vote))
 }
 
-/// A member that does not answer gets a pause before the next attempt.
+/// Wraps an error as `Unreachable`, which makes openraft back off before the next attempt.
 fn unreachable(error: impl ToString) -> RpcError {
     RPCError::Unreachable(Unreachable::from_string(error))
 }

@@ -1,4 +1,4 @@
-//! A member: the consensus library, its storage, its peers, and what the API sees of it.
+//! A Raft member: the openraft instance, its storage, its peers, and the handle that the API layer uses.
 
 use crate::barrier::Readers;
 use crate::claim::KeptClaim;
@@ -31,7 +31,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 use uuid::Uuid;
 
-/// A member. Cheap to clone; all clones are one member.
+/// Handle to a Raft member. Cheap to clone; all clones refer to the same member.
 #[derive(Clone)]
 pub struct RaftNode {
     pub(crate) inner: Arc<Inner>,
@@ -51,57 +51,56 @@ pub(crate) struct Inner {
     pub(crate) promise: Promise,
     pub(crate) claim: KeptClaim,
     pub(crate) commit_news: CommitNews,
-    /// Who confirmed this member's leadership the last time.
+    /// The voters that confirmed this member's leadership in the last read barrier round.
     pub(crate) confirmers: parking_lot::Mutex<std::collections::BTreeSet<u64>>,
     pub(crate) incarnation: u64,
     pub(crate) cluster_id: ArcSwapOption<Uuid>,
     pub(crate) transport: OnceLock<Arc<dyn Transport>>,
-    /// Set when the member takes part.
+    /// The openraft instance, set once the startup handshake has succeeded.
     pub(crate) raft: OnceLock<Raft>,
-    /// The member with which each node has introduced itself last: counts until there is a
-    /// membership.
+    /// The member id with which each node last introduced itself, by node id. Used only until there is a membership.
     pub(crate) introduced: parking_lot::Mutex<std::collections::BTreeMap<u32, u64>>,
     pub(crate) applicants: Applicants,
-    /// Addresses of nodes of which others have told, by node id.
+    /// Peer addresses learned from introductions and their responses, by node id.
     pub(crate) met: parking_lot::Mutex<std::collections::BTreeMap<u32, String>>,
-    /// Why each node has not answered an introduction, as it was logged.
+    /// The last logged reason why each node rejected this member's introduction, by node id.
     pub(crate) refusals: parking_lot::Mutex<std::collections::BTreeMap<u32, String>>,
-    /// The node that was asked for its state; held while that is installed.
+    /// The node from which a snapshot was requested to rebuild a lost state. Locked during the installation.
     pub(crate) asked_for_state: tokio::sync::Mutex<Option<u32>>,
-    /// Held while this member sends its state to another one.
+    /// Held while this member sends a snapshot to a peer that has lost its state.
     pub(crate) sends_state: Arc<tokio::sync::Mutex<()>>,
-    /// Held by whoever reads records of changes for another member.
+    /// Held while reading control-plane audit records for a peer, so that only one such read runs at a time.
     pub(crate) reads_changes: tokio::sync::Mutex<()>,
     pub(crate) runtime: tokio::runtime::Handle,
     pub(crate) barrier_rounds: AtomicU64,
-    /// How many of them a leader has answered.
+    /// Number of read barrier rounds that obtained a read index from a leader.
     pub(crate) rounds_answered: AtomicU64,
     pub(crate) seeds: AtomicU64,
     pub(crate) time: ClusterTime,
-    /// Another voter would lead better: one that is unsealed and whose clock is right.
+    /// Whether another voter is fit to lead while this one is not (sealed, skewed clock or unhealthy disk).
     pub(crate) is_worse: AtomicBool,
     pub(crate) readers: Readers,
     pub(crate) groups: Groups,
-    /// There is no room on the disk: this member takes no proposals.
+    /// Whether the disk is full. If so, this member accepts no proposals.
     pub(crate) disk_full: AtomicBool,
-    /// How many streams of entries to this member are open.
+    /// Number of open inbound append streams.
     pub(crate) append_streams: AtomicU64,
-    /// How far the log is committed, by the last request of a leader.
+    /// The commit index in the most recent append request from a leader.
     pub(crate) heard_commit: Arc<AtomicU64>,
-    /// How many states are arriving from other members.
+    /// Number of snapshots currently being received to rebuild a lost state.
     pub(crate) states_arriving: AtomicU64,
-    /// The start count of the member that has opened the newest of them.
+    /// Incarnation number of the leader that opened the most recent inbound append stream.
     pub(crate) leader_start: AtomicU64,
     pub(crate) suspicion: Suspicion,
     pub(crate) unconfirmed: Unconfirmed,
-    /// The disk has not finished a write for an election timeout.
+    /// Whether a log write has been hanging for at least an election timeout.
     pub(crate) disk_hangs: AtomicBool,
     pub(crate) stopping: AtomicBool,
     pub(crate) stopped: Notify,
 }
 
 impl RaftNode {
-    /// What this member calls another with, at this moment.
+    /// Builds the header that identifies this member in a request to member `to`.
     pub fn header(&self, to: Option<u64>) -> Header {
         let config = &self.inner.config;
         Header {
@@ -116,10 +115,10 @@ impl RaftNode {
         }
     }
 
-    /// Stops taking part and makes everything durable.
+    /// Stops Raft, then syncs and closes the state and the log.
     ///
     /// # Errors
-    /// Something could not be made durable.
+    /// Raft failed to shut down, or the state or the log could not be synced.
     pub async fn shutdown(&self) -> io::Result<()> {
         let inner = &self.inner;
         inner.stopping.store(true, Ordering::Release);
@@ -131,9 +130,8 @@ impl RaftNode {
         inner.log.close().await.map_err(io_error)
     }
 
-    /// Waits until the member's runtime has had a turn, and consensus too once the member takes part:
-    /// whoever gets an answer knows that neither hangs. A member without a quorum has its turns.
-    /// False: the member has stopped.
+    /// Liveness probe: waits until the member's runtime and, once started, the Raft task have each run a no-op.
+    /// Returning shows that neither is hung; no quorum is needed. Returns false if the member has stopped.
     pub async fn turns(&self) -> bool {
         let inner = self.inner.clone();
         let turn = async move {
@@ -145,24 +143,22 @@ impl RaftNode {
         self.inner.runtime.spawn(turn).await.unwrap_or(false)
     }
 
-    /// Tells this member whether its disk is full. While it is, the member takes no proposals and hands
-    /// leadership on.
+    /// Sets whether the disk is full. While it is, this member accepts no proposals and transfers leadership away.
     pub fn disk_is_full(&self, full: bool) {
         self.inner.disk_full.store(full, Ordering::Relaxed);
     }
 
-    /// How often the data directory was started, this time included.
+    /// Returns the incarnation number: how often a node has started on this data directory, including this start.
     pub fn incarnation(&self) -> u64 {
         self.inner.incarnation
     }
 
-    /// How long the disk took at most to make something in the log durable, since this was asked the last
-    /// time; `None`: there was nothing.
+    /// Returns the duration of the slowest durable log write since the previous call, or `None` if there were no writes.
     pub fn slowest_commit(&self) -> Option<Duration> {
         self.inner.log.slowest_commit()
     }
 
-    /// How many barrier rounds were sent since the start.
+    /// Returns the number of read barrier (ReadIndex) rounds sent since startup.
     pub fn barrier_rounds(&self) -> u64 {
         self.inner.barrier_rounds.load(Ordering::Relaxed)
     }
@@ -173,8 +169,8 @@ impl Inner {
         MemberId(self.config.member.member)
     }
 
-    /// A seed for the next task in which the library works: another one each time, and the same ones
-    /// in each run of a simulation.
+    /// Returns an RNG seed for the next task that calls openraft. Seeds differ between calls, but are reproducible in a
+    /// simulation.
     pub(crate) fn next_seed(&self) -> u64 {
         let count = self.seeds.fetch_add(1, Ordering::Relaxed);
         self.config.seed.wrapping_add(count)
@@ -192,8 +188,8 @@ impl Inner {
         }
     }
 
-    /// Consensus, while this member takes part. One that stops is still spoken to, by its successor first
-    /// of all. Nothing may wait for consensus when it ends: the library logs that as an error.
+    /// Returns the openraft handle, or `None` before startup and during shutdown. Peers, above all the new leader,
+    /// still contact a stopping member, and openraft logs an error for any call that is pending when it stops.
     pub(crate) fn consensus(&self) -> Option<&Raft> {
         self.raft.get().filter(|_| !self.is_stopping())
     }
@@ -206,7 +202,7 @@ impl Inner {
         self.raft.get().map(|raft| raft.metrics().borrow_watched().clone())
     }
 
-    /// What this member is at present, without a copy: asked in each message and each barrier round.
+    /// Calls `look` on the current role, vote and membership without cloning them, as this is on the hot path.
     pub(crate) fn server<T>(&self, look: impl FnOnce(&ServerMetrics) -> T) -> Option<T> {
         self.raft.get().map(|raft| look(&raft.server_metrics().borrow_watched()))
     }
@@ -220,17 +216,17 @@ impl Inner {
         })?
     }
 
-    /// Its id alone, which costs nothing.
+    /// Returns only the current leader's member id, which avoids cloning its member record.
     pub(crate) fn leader_id(&self) -> Option<u64> {
         self.server(|server| server.current_leader)?
     }
 
-    /// Waits until this member has applied `index`; false when it stops before.
+    /// Waits until this member has applied `index`. Returns false if the member stops first.
     pub(crate) async fn wait_applied(&self, index: u64) -> bool {
         if *self.applied.borrow() >= Some(index) {
             return true;
         }
-        // Another member can name any index. One that never comes must not hurry the applier for ever.
+        // Cap the index: a peer can send one that is never reached, which would disable apply batching forever.
         let soon = self.log.last_index().unwrap_or(0).saturating_add(ENTRIES_ON_THEIR_WAY as u64);
         self.applier.is_wanted(index.min(soon));
         let mut applied = self.applied.clone();
@@ -241,7 +237,7 @@ impl Inner {
         Backlog::new(self.log.clone(), self.applied.clone(), self.heard_commit.clone())
     }
 
-    /// Joins the next barrier round.
+    /// Waits until a linearizable read is safe, by joining the next ReadIndex round.
     pub(crate) async fn barrier(
         self: &Arc<Self>,
         timeout: Duration,
@@ -257,14 +253,14 @@ impl Inner {
         match tokio::time::timeout(timeout, self.next_round()).await {
             Ok(answer) => {
                 let barrier = answer?;
-                // The state of another member may have come while this was waited for.
+                // An unconfirmed snapshot may have been installed during the wait.
                 match self.is_confirmed_within(timeout.saturating_sub(begun.elapsed())).await {
                     true => Ok(barrier),
                     false => Err(Unavailable::CatchingUp),
                 }
             }
             Err(_) if self.is_stuck() => Err(Unavailable::Disk),
-            // A leader has proved itself meanwhile: what was waited for is this member's own applier.
+            // A leader responded in the meantime, so the timeout was caused by this member's own apply lag.
             Err(_) if self.rounds_answered.load(Ordering::Relaxed) != answered => {
                 Err(Unavailable::CatchingUp)
             }

@@ -1,4 +1,4 @@
-//! Opening a data directory, and taking part.
+//! Opens a data directory and starts the Raft member.
 
 use crate::anew::become_the_first;
 use crate::barrier::Readers;
@@ -36,35 +36,35 @@ pub enum StartError {
     /// The data directory cannot be used.
     #[error(transparent)]
     Storage(#[from] OpenError),
-    /// The time of the data directory is not that of any clock.
+    /// The data directory's cluster time was accelerated for development, but this node runs in real time.
     #[error(
         "this data directory belongs to a development cluster whose clock was sped up (clock rate \
          {rate}); a node that is not for development does not start on it: set development.enabled, \
          or use another data directory"
     )]
     ScaledTime {
-        /// The rate of its newest entry, or 1 if the cluster time is ahead for another reason.
+        /// The clock rate of the newest entry, or 1 if cluster time is ahead for another reason.
         rate: u32,
     },
-    /// The other members may do what this release does not know.
+    /// The cluster uses a higher feature level than this release supports.
     #[error(
         "this data directory belongs to a cluster at feature level {needed}, and this release supports \
          {supported}: start the release that the node ran before, or a newer one"
     )]
     NewerCluster {
-        /// Level of the cluster.
+        /// The cluster's feature level.
         needed: u32,
-        /// Level of this release.
+        /// The highest feature level that this release supports.
         supported: u32,
     },
-    /// A record of this crate in the data directory cannot be read, or a thread cannot be had.
+    /// Raft metadata in the data directory cannot be read, or a thread cannot be spawned.
     #[error("the data directory cannot be used: {0}")]
     Io(#[from] io::Error),
 }
 
 impl RaftNode {
-    /// Opens the data directory. Call within the runtime that the member shall live on; it takes part
-    /// only after [`RaftNode::run`].
+    /// Opens the data directory. Must be called on the runtime that will run the member. The member does not contact
+    /// its peers until [`RaftNode::run`].
     ///
     /// # Errors
     /// See [`StartError`].
@@ -151,9 +151,8 @@ impl RaftNode {
         Ok(RaftNode { inner })
     }
 
-    /// Takes part: introduces itself to its peers and joins consensus as soon as enough of them have
-    /// answered. Goes on in the background; a reason not to take part ends the process through the
-    /// fatal hook.
+    /// Starts the member in the background: it introduces itself to its peers and starts Raft once enough of them have
+    /// responded. If it cannot join, the fatal hook stops the process.
     pub fn run(&self, transport: Arc<dyn Transport>) {
         let inner = self.inner.clone();
         if inner.transport.set(transport).is_err() {
@@ -172,7 +171,7 @@ impl RaftNode {
     }
 }
 
-/// Opening checks every page, which takes a core for seconds if there are many keys. Whoever serves on this machine goes first.
+/// Opens the state file at background priority: verifying every page takes seconds of CPU with many keys.
 async fn open_state(seams: &Seams) -> Result<StateFile, StartError> {
     let Seams { disk, clock, fatal, spawner, .. } = seams.clone();
     let (tell, opened) = tokio::sync::oneshot::channel();
@@ -182,7 +181,7 @@ async fn open_state(seams: &Seams) -> Result<StateFile, StartError> {
 }
 
 impl Inner {
-    /// Starts the consensus library on the opened storage.
+    /// Starts openraft on the opened log and state.
     pub(crate) async fn start_library(&self, transport: Arc<dyn Transport>) -> io::Result<Raft> {
         let library = Arc::new(self.config.library().validate().map_err(io_error)?);
         let snapshots = self.machine.snapshots().clone();

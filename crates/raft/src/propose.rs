@@ -1,8 +1,8 @@
-//! Proposals: to the leader, wherever it is, until there is an answer or no time left.
+//! Submits proposals to the leader, forwarding them if needed, and retries until there is a result or time runs out.
 //!
-//! Repeating is safe: the state machine remembers request ids. What must not be blurred is whether a
-//! proposal that has no answer may have entered the log: a later attempt may be refused for a reason that
-//! says nothing of that one.
+//! Retrying is safe because the state machine deduplicates by request id. Callers must still learn whether an attempt
+//! without a response may have entered the log: a later attempt can be rejected for a reason that says nothing about
+//! the earlier one.
 
 use crate::network::target_of;
 use crate::node::Inner;
@@ -25,25 +25,25 @@ use tokio::time::Instant;
 /// Pause between attempts while there is no leader, unless one appears sooner.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
-/// A repeat is not begun with less time than this: even to be refused takes consensus a moment, and an
-/// attempt that is cut off leaves open whether it has entered the log.
+/// Minimum time that must remain for a retry. Even a rejection takes a moment, and an attempt that times out leaves it
+/// unknown whether the proposal entered the log.
 const TIME_TO_BE_REFUSED: Duration = Duration::from_millis(200);
 
-/// How long a command of the cluster itself may take to be committed before it is proposed again: it can do no harm
-/// twice.
+/// Timeout for committing an internal command. Such commands are safe to apply twice, so they can be proposed again
+/// afterwards.
 const OWN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A round of a read barrier that takes longer than this is asked again: its leader may be gone.
+/// Timeout for one read barrier round. The round is then retried, since the leader may have failed.
 pub(crate) const ROUND_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Inner {
-    /// Hands a proposal to the leader until it is answered or the time is over.
+    /// Submits a proposal to the leader, retrying until there is a result or `timeout` expires.
     pub(crate) async fn propose(
         self: &Arc<Self>,
         proposal: Proposal,
         timeout: Duration,
     ) -> Result<Applied, ProposeError> {
-        // Who the caller is was judged by a state that may be made up: no command is vouched for by it.
+        // The caller was authenticated against an unconfirmed snapshot, which may be forged: do not propose.
         if self.unconfirmed.is_there() {
             return Err(Unavailable::CatchingUp.into());
         }
@@ -88,21 +88,21 @@ impl Inner {
         };
         let left = deadline.saturating_duration_since(Instant::now());
         if self.above_the_level(&proposal.command).is_some() {
-            // Perhaps only this node has not heard of the new level yet.
+            // Catch up first: this node may just not have applied the new feature level yet.
             let _ = self.barrier(left).await;
         }
-        // An older leader could not read it.
+        // Do not forward a command above the feature level: a leader on an older release could not decode it.
         if let Some(refused) = self.above_the_level(&proposal.command) {
             return refused;
         }
         let Some(transport) = self.transport() else {
             return Proposed::NotEntered;
         };
-        // The answer is read from this member's own state, and the entry lies beyond the end of its log.
+        // Apply the new entry without delay: the response is built from this member's own state.
         self.applier.is_wanted(self.log.last_index().unwrap_or(0).saturating_add(1));
         let (transport, target) = (transport.clone(), target_of(leader, &node));
         let request = Request::Propose(Box::new(proposal.clone()));
-        // Where the connections live; it ends with whoever asks.
+        // Run on the Raft runtime, which owns the connections. Dropping the `JoinSet` cancels the request.
         let mut asked = JoinSet::new();
         let ask = async move { transport.call(target, request, left).await };
         asked.spawn_on(ask, &self.runtime);
@@ -110,10 +110,10 @@ impl Inner {
             biased;
             answer = asked.join_next() => match answer {
                 Some(Ok(answer)) => answer,
-                // A runtime that has gone takes the answer with it.
+                // The runtime has shut down, so the outcome is unknown.
                 _ => return Proposed::Unknown,
             },
-            // A leader that is paused would keep us until the end; its successor would not.
+            // Stop waiting when the leader changes: a paused leader would block the request until its deadline.
             () = self.leader_other_than(leader) => return Proposed::Unknown,
         };
         match answer {
@@ -125,7 +125,7 @@ impl Inner {
         }
     }
 
-    /// Stamps and proposes, as the leader.
+    /// On the leader, stamps the proposal with cluster time and submits it to Raft.
     pub(crate) async fn propose_here(&self, proposal: Proposal, deadline: Instant) -> Proposed {
         let Some(raft) = self.raft.get().filter(|_| self.takes_proposals()) else {
             return Proposed::NotEntered;
@@ -133,17 +133,17 @@ impl Inner {
         if let Some(refused) = self.above_the_level(&proposal.command) {
             return refused;
         }
-        // A leader without a time begins nothing; it has one as soon as a majority answers.
+        // A leader cannot propose until it knows cluster time, which needs clock readings from a majority.
         let Some(stamp) = self.now() else {
             return Proposed::NotEntered;
         };
         let payload = Payload::command(Entry { stamp, proposal });
         let proposed = self.groups.propose(raft, payload);
-        // Out of time: it may still be committed.
+        // After a timeout the outcome is unknown: the entry may still be committed.
         tokio::time::timeout_at(deadline, proposed).await.unwrap_or(Proposed::Unknown)
     }
 
-    /// The refusal of a command that not all members understand, as far as this node knows.
+    /// Returns a refusal if the command needs a higher feature level than the one this node has applied.
     fn above_the_level(&self, command: &Command) -> Option<Proposed> {
         let refusal = features::check(command, self.applier.newest().feature_level()).err()?;
         let index = self.applied.borrow().unwrap_or(0);
@@ -151,7 +151,7 @@ impl Inner {
         Some(Proposed::Applied(Applied { index, replayed: false, outcome }))
     }
 
-    /// Proposes a command of the cluster itself, as the leader.
+    /// On the leader, proposes an internal command: one issued by the cluster itself rather than by a client.
     pub(crate) async fn propose_own(&self, command: Command) -> Proposed {
         let proposal = Proposal {
             caller: Caller::Cluster,
@@ -163,7 +163,7 @@ impl Inner {
             source: None,
             reason: None,
         };
-        // A sealed leader leaves it to an unsealed one.
+        // A sealed leader cannot sign the command, and leaves it to an unsealed leader.
         let proposal = match proposal.needs_proof() {
             true => self.seams.seal.prove(proposal).await,
             false => Some(proposal),
@@ -172,11 +172,11 @@ impl Inner {
             return Proposed::NotEntered;
         };
         let proposed = self.propose_here(proposal, Instant::now() + OWN_TIMEOUT);
-        // The library draws from the seed of the task that calls it.
+        // openraft takes its random numbers from the seed of the calling task.
         Runtime::scope(self.next_seed(), proposed).await
     }
 
-    /// One barrier round: a fresh read index of the leader, or `None` (after a pause).
+    /// Runs one ReadIndex round against the leader. On failure, pauses briefly and returns `None`.
     pub(crate) async fn read_index(&self) -> Option<Barrier> {
         if Self::skip_round() {
             return self.applied_now();
@@ -234,7 +234,7 @@ impl Inner {
         }
     }
 
-    /// A short pause, cut short by news of consensus.
+    /// Sleeps briefly before a retry. If no leader is known, returns as soon as one appears.
     pub(crate) async fn pause_for_leader(&self) {
         let pause = tokio::time::sleep(RETRY_PAUSE);
         match self.raft.get() {

@@ -1,5 +1,5 @@
-//! A member whose state is lost, but not its log: it gets the state from another member before it takes part. Until then
-//! it neither votes nor acknowledges anything.
+//! Rebuilds a lost state file from a peer's snapshot when the log has survived. This happens before Raft starts, so the
+//! member neither votes nor acknowledges entries in the meantime.
 
 use crate::handler::UNKNOWN_STATE;
 use crate::join::peers;
@@ -20,10 +20,10 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long a member has to say that it sends its state.
+/// Timeout for a peer to accept a request for its snapshot.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(2);
-/// How often it is looked whether the state has come, and how long nothing may be under way before another member is
-/// asked.
+/// How often to check whether the snapshot has arrived. After `STARTS_WITHIN` without a transfer in progress, the next
+/// peer is tried.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 const STARTS_WITHIN: Duration = Duration::from_secs(2);
 
@@ -35,11 +35,11 @@ impl Inner {
         Ok(is_old && !(applied.is_some() && Mutant::StateOfAnyAge.active()))
     }
 
-    /// Waits until there is a state that the log goes on from.
+    /// Requests a snapshot from each peer in turn, until one is installed that the local log can continue from.
     pub(crate) async fn rebuild_state(&self) -> io::Result<()> {
         tracing::warn!("the state of this node is lost; the node gets it from another one");
         while !self.is_stopping() {
-            // Without a state, the configuration and what others tell say who is there.
+            // Without a state there is no membership, so peers come from the configuration and introductions.
             for target in peers(self)? {
                 let node = target.node_id;
                 if self.has_state_of(target).await? {
@@ -52,7 +52,7 @@ impl Inner {
         Ok(())
     }
 
-    /// Asks a member for its state, and waits as long as something comes.
+    /// Requests a snapshot from a peer and waits while the transfer runs. Returns whether the state was rebuilt.
     async fn has_state_of(&self, target: Target) -> io::Result<bool> {
         let Some(transport) = self.transport() else { return Ok(false) };
         let node = target.node_id;
@@ -77,7 +77,7 @@ impl Inner {
         Ok(false)
     }
 
-    /// Sends this member's state to one that has lost its own.
+    /// Sends a snapshot to a member that has lost its state.
     pub(crate) async fn send_state(&self, to: &Header) -> Result<(), TransportError> {
         let lost = |error: &dyn std::fmt::Display| TransportError::NotSent(error.to_string());
         let member = self.members().into_iter().find(|member| member.member == to.member);
@@ -92,12 +92,12 @@ impl Inner {
         let out = out.map_err(|error| lost(&error))?;
         let target = target_of(member.member, &member);
         self.snapshot_audit().record(member.node_id, &head.meta, &out.file);
-        // It says that it is starting, whatever came of it: its own log tells.
+        // Ignore the result: the receiver always responds that it is starting, and logs the outcome itself.
         let _ = transport.snapshot(target, head, out.file.clone(), SNAPSHOT_IDLE).await;
         Ok(())
     }
 
-    /// Takes a state that this member has asked for. Whoever sends it gets no answer that consensus could take for one.
+    /// Installs a snapshot requested to rebuild a lost state. The sender gets no response that Raft could count.
     pub(crate) async fn take_state(
         self: &Arc<Self>,
         from: u32,
@@ -129,7 +129,7 @@ impl Inner {
         }
         let covers = arrived.meta.last_log_id.map(|id| id.index);
         let is_old = covers < self.log.purged_index() && !Mutant::StateOfAnyAge.active();
-        // Held to the end: that of another member may have come meanwhile, and consensus have begun.
+        // Hold the lock throughout: another peer's snapshot may have been installed and Raft started meanwhile.
         let asked = self.asked_for_state.lock().await;
         if *asked != Some(from) || !self.lacks_state()? || arrived.meta != head.meta || is_old {
             return Err(io_error("the state is not the one that is needed"));
@@ -140,7 +140,7 @@ impl Inner {
     }
 }
 
-/// The vote of a member that has never given one.
+/// Returns the placeholder vote of a member that has never voted.
 fn nobody() -> Vote {
     Vote::new(0, 0)
 }

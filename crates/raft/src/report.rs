@@ -1,4 +1,4 @@
-//! What a member says of itself and of the others, and the [`Replica`] that the API sees.
+//! Status reports of this member and its peers, and the [`Replica`] implementation that the API layer uses.
 
 use crate::RaftNode;
 use crate::log_store;
@@ -23,14 +23,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// How long a member has to report when nothing has to be waited for.
+/// Timeout for a peer's status report, on top of any time spent waiting for a log index.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Inner {
-    /// What this member says of itself.
+    /// Builds this member's status report, waiting up to `timeout` for `at_index` to be applied.
     pub(crate) async fn report(&self, at_index: Option<u64>, timeout: Duration) -> NodeReport {
         if let Some(index) = at_index {
-            // Not reached in time shows as a missing digest.
+            // On timeout the report simply has no state digest.
             let _ = tokio::time::timeout(timeout, self.wait_applied(index)).await;
         }
         let applied = *self.applied.borrow();
@@ -66,7 +66,7 @@ impl Inner {
             certificate_over_ms: Some(self.seams.certificate_over_ms.load(Ordering::Relaxed))
                 .filter(|over_ms| *over_ms > 0),
             time: Some(self.known_time()),
-            // Before it takes part, its files may be an old copy, which would contradict the newest.
+            // Omit until Raft has started: the audit files may be an old copy that contradicts the newest anchor.
             audit: self.consensus().map(|_| self.seams.audit.ends()),
         }
     }
@@ -87,7 +87,7 @@ impl Inner {
         members
     }
 
-    /// Before there is a membership: what the configuration says, with member id 0 for the others.
+    /// Returns the configured initial members, for use before there is a membership. Peers get member id 0.
     fn configured_members(&self) -> Vec<Member> {
         let own = &self.config.member;
         let configured = self.config.initial_members.iter().map(|initial| {
@@ -138,7 +138,7 @@ impl Inner {
 }
 
 impl RaftNode {
-    /// Runs on the member's own runtime, where its connections live.
+    /// Runs `work` on the Raft runtime, which owns the peer connections.
     async fn at_home<T: Send + 'static>(
         &self,
         work: impl Future<Output = Result<T, Unavailable>> + Send + 'static,
@@ -147,7 +147,7 @@ impl RaftNode {
     }
 }
 
-/// A copy of the state of this member.
+/// A snapshot file of this member's state, with its last applied index.
 struct Copied {
     index: u64,
     file: SnapshotFile,
@@ -177,7 +177,7 @@ impl Replica for RaftNode {
         proposal: Proposal,
         timeout: Duration,
     ) -> BoxFuture<'_, Result<Applied, ProposeError>> {
-        // On the thread of the caller: those that wait there are told together.
+        // Stay on the caller's thread, so that its proposals are batched and woken together.
         Box::pin(self.inner.propose(proposal, timeout))
     }
 
@@ -241,7 +241,7 @@ impl Replica for RaftNode {
             if applied.index <= index {
                 return Some(Vec::new());
             }
-            // After the state of another member has come, the log may still end with what was never committed.
+            // After a snapshot is installed, the log may still end with entries that were never committed.
             let last = log_store::decode_entry(&self.inner.log.entry(applied.index)?).ok()?;
             if last.log_id != applied {
                 return None;

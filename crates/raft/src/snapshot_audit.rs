@@ -7,7 +7,7 @@ use conclave_core::seams::Clock;
 use conclave_storage::SnapshotFile;
 use std::sync::Arc;
 
-/// Writes into the node's journal of copies.
+/// Records outgoing snapshots in the node's audit journal of state copies.
 #[derive(Clone)]
 pub(crate) struct SnapshotAudit {
     journal: Option<Arc<dyn UseJournal>>,

@@ -1,11 +1,11 @@
-//! What no leader in order would send. The library trusts the members, and ends the process over some of it.
+//! Rejects entries and snapshots that no correct leader would send. openraft trusts peers and would crash on some.
 
 use crate::node::Inner;
 use crate::transport::NotAdmitted;
 use crate::types::{AppendRequest, LogId, Vote};
 use openraft::async_runtime::watch::WatchReceiver;
 
-/// What this member knows to be committed, which stays.
+/// The last log id that this member knows to be committed. No leader may overwrite entries up to it.
 pub(crate) struct Committed(Option<LogId>);
 
 impl Inner {
@@ -15,7 +15,7 @@ impl Inner {
 }
 
 impl Committed {
-    /// Checks that entries follow each other, and that all of them can be of this leader.
+    /// Checks that the request's entries are consecutive, and that each could have come from this leader.
     pub(crate) fn check_entries(&self, append: &AppendRequest) -> Result<(), NotAdmitted> {
         let mut last = append.prev_log_id;
         self.check_last(&append.vote, last)?;
@@ -30,8 +30,8 @@ impl Committed {
         Ok(())
     }
 
-    /// Checks that an entry, or a state after it, can be of the leader with this vote: it is of no later term, and what is
-    /// committed lies before it if it is of an earlier one.
+    /// Checks that the leader with `vote` could have sent the entry or snapshot at `last`: its term must not exceed the
+    /// leader's, and it must not overwrite a committed entry.
     pub(crate) fn check_last(&self, vote: &Vote, last: Option<LogId>) -> Result<(), NotAdmitted> {
         let Some(last) = last else { return Ok(()) };
         let replaces = |own: LogId| last > own && last.index <= own.index;
@@ -52,7 +52,7 @@ mod tests {
         LogId { leader_id: term.into(), index }
     }
 
-    /// From the leader of term 3, to a member that has committed entry 5 of term 2.
+    /// Returns whether a member that committed entry 5 of term 2 accepts this append from the leader of term 3.
     fn is_taken(follows: (u64, u64), entries: &[(u64, u64)]) -> bool {
         let append = AppendRequest {
             vote: Vote::new_committed(3, 1),

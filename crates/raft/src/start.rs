@@ -1,5 +1,5 @@
-//! A member on a thread of its own: consensus and the connections of peers share one
-//! single-threaded runtime, so that a message costs no wake-up across threads.
+//! Runs a member on a dedicated thread. Raft and the peer connections share one single-threaded runtime, so that
+//! handling a message needs no cross-thread wakeup.
 
 use crate::config::{RaftConfig, Seams};
 use crate::grpc::{self, GrpcTransport, PeerTls};
@@ -18,13 +18,13 @@ pub struct RunningNode {
 }
 
 impl RunningNode {
-    /// Opens the data directory and starts the member on a thread of its own. Returns when the log is
-    /// loaded and peers can connect, not when there is a quorum.
+    /// Opens the data directory and starts the member on a dedicated thread. Returns once the log is loaded and peers
+    /// can connect, without waiting for a quorum.
     ///
-    /// `listener` is bound to the peer address.
+    /// `listener` must be bound to the peer address.
     ///
     /// # Errors
-    /// See [`StartError`]. What happens later ends the process through the fatal hook.
+    /// See [`StartError`]. Later failures stop the process through the fatal hook.
     pub fn start(
         config: RaftConfig,
         seams: Seams,
@@ -41,15 +41,15 @@ impl RunningNode {
         Ok(RunningNode { node, stop, thread })
     }
 
-    /// The member.
+    /// Returns the handle to the running member.
     pub fn node(&self) -> &RaftNode {
         &self.node
     }
 
-    /// Stops taking part, makes everything durable and ends the thread.
+    /// Stops Raft, syncs the state and the log, and joins the thread.
     ///
     /// # Errors
-    /// Something could not be made durable.
+    /// The state or the log could not be synced, or the thread had already exited or panicked.
     pub async fn shutdown(self) -> io::Result<()> {
         let gone = || io::Error::other("the raft thread ended before it was stopped");
         let (done, waiting) = oneshot::channel();
@@ -75,7 +75,7 @@ async fn live(
         let listener = tokio::net::TcpListener::from_std(listener)?;
         Ok::<_, StartError>((listener, RaftNode::open(config, seams).await?))
     };
-    // The starter waits for exactly one answer.
+    // `RunningNode::start` waits for exactly one message on `opened`.
     let (listener, node) = match started.await {
         Ok(started) => started,
         Err(error) => {

@@ -1,9 +1,9 @@
-//! After the death of a leader: its successor does not wait for a timeout if the process is seen to be gone.
+//! Fast failover: followers skip the election timeout when the leader's process is known to be gone.
 //!
-//! A member counts a leader as gone when its stream of entries has ended and nobody listens at its address,
-//! or when it introduces itself anew. Only then it forgets the leader's lease and campaigns. A leader that
-//! others still follow loses nothing by that: they keep its lease and refuse the campaign. A machine that
-//! has lost its power, a partition and a process that hangs say nothing; those cost the election timeout.
+//! A leader counts as gone when its append stream has closed and its address refuses connections, or when it introduces
+//! itself after a restart. Only then does a follower drop the leader's lease and campaign. A live leader is unaffected,
+//! since the other followers keep its lease and refuse to vote. Power loss, partitions and hung processes give no such
+//! signal, and cost a full election timeout.
 
 use crate::machine::Raft;
 use crate::network::target_of;
@@ -14,18 +14,18 @@ use openraft::raft::TransferLeaderRequest;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// A process that dies closes its connections one after the other: so often its address is tried …
+/// Number of probes of the leader's address. A dying process does not close all its sockets at once.
 const TRIES: u32 = 10;
-/// … with this pause.
+/// Delay before each probe of the leader's address.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// How long one who campaigns has before the next one does: a few round trips and syncs.
+/// Time that each voter gets to campaign before the next one starts: a few round trips and disk syncs.
 const TURN: Duration = Duration::from_millis(150);
-/// How often each of them campaigns before it leaves that to the election timeout.
+/// Number of times that each voter campaigns before falling back to the normal election timeout.
 const CAMPAIGNS: u32 = 3;
 
 impl Inner {
-    /// The last stream from a member has ended. A leader that lives opens another.
+    /// Called when the last append stream from `member` has closed. Starts a failover if that leader is dead.
     pub(crate) async fn lost_streams_from(&self, member: u64) {
         for _ in 0..TRIES {
             tokio::time::sleep(PAUSE).await;
@@ -39,26 +39,26 @@ impl Inner {
             let asked = transport.call(target_of(member, &node), Request::Report(None, 0), TURN);
             match asked.await {
                 Err(TransportError::Refused(_)) => return self.succeed(member).await,
-                // It lives.
+                // The leader is still alive.
                 Ok(_) => return,
                 Err(_) => {}
             }
         }
     }
 
-    /// The process that led is gone: campaigns, in turn with the other voters, until somebody leads.
+    /// Campaigns, taking turns with the other voters, to replace the leader `gone` whose process has exited.
     pub(crate) async fn succeed(&self, gone: u64) {
         let Some(raft) = self.consensus() else { return };
         let led =
             self.server(|now| (now.current_leader == Some(gone)).then_some(now.vote)).flatten();
         let Some(vote) = led else { return };
-        // Addressed to nobody who could take it over: it only ends the lease.
+        // A transfer to the dead leader itself elects no member; it only expires the leader lease.
         let end_of_lease = TransferLeaderRequest::new(vote, gone, None);
         if raft.handle_transfer_leader(end_of_lease).await.is_err() {
             return;
         }
         let Some((turn, voters)) = self.turn_after(gone) else { return };
-        // Those that would lead better come first.
+        // A voter that is unfit to lead lets all the others campaign first.
         let turn = if self.is_worse.load(Ordering::Relaxed) { turn + voters } else { turn };
         tracing::info!(
             leader = format!("{gone:016x}"),
@@ -74,7 +74,7 @@ impl Inner {
         }
     }
 
-    /// This member's place among the voters that are left, and how many they are.
+    /// Returns this member's position among the voters other than `gone`, and the number of those voters.
     fn turn_after(&self, gone: u64) -> Option<(u32, u32)> {
         let membership = self.server(|now| now.membership_config.clone())?;
         let left = membership.membership().voter_ids().filter(|voter| *voter != gone);

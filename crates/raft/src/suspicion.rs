@@ -1,5 +1,5 @@
-//! Another member does what an honest and healthy one does not. Nothing here can tell a fault from a thief, so people
-//! hear of it.
+//! Raises an alarm when a peer misbehaves. The node cannot tell a fault from a compromise, so an operator has to
+//! investigate.
 
 use crate::node::Inner;
 use conclave_core::alarms::AlarmKind;
@@ -7,12 +7,12 @@ use parking_lot::{Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// An alarm lasts this long after the last sign.
+/// The `PeerSuspect` alarm is cleared this long after the last observed misbehaviour.
 const LASTS: Duration = Duration::from_secs(600);
-/// A leader that is there, and lets somebody wait for so long, does not want to decide anything, or cannot.
+/// A leader that stays in office but leaves a request unanswered for this long is reported as suspect.
 const PATIENCE: Duration = Duration::from_secs(3);
 
-/// What was noticed last, and when.
+/// The description and time of the most recently observed peer misbehaviour.
 #[derive(Default)]
 pub(crate) struct Suspicion(Mutex<Option<(String, Instant)>>);
 
@@ -23,7 +23,7 @@ impl Suspicion {
 }
 
 impl Inner {
-    /// Node `node` has done `what`. Logged once, however often it does so.
+    /// Raises the `PeerSuspect` alarm because `node` did `what`. Repeats of the same message are logged only once.
     pub(crate) fn suspects(&self, node: u32, what: impl std::fmt::Display) {
         let text = format!("node {node} {what}");
         let before = self.suspicion.lock().replace((text.clone(), Instant::now()));
@@ -37,7 +37,7 @@ impl Inner {
         self.seams.alarms.raise(AlarmKind::PeerSuspect, text, next, self.seams.clock.wall_ms());
     }
 
-    /// What was asked of `leader` has had no answer since `begun`.
+    /// Reports `leader` as suspect if it still leads and a request begun at `begun` has gone unanswered too long.
     pub(crate) fn is_left_waiting(&self, leader: Option<u64>, begun: Instant) {
         let own = self.member_id().0;
         if let Some((id, node)) = self.leader()
@@ -49,7 +49,7 @@ impl Inner {
         }
     }
 
-    /// Ends the alarm when there was no sign for a while.
+    /// Clears the `PeerSuspect` alarm if no misbehaviour has been observed for a while.
     pub(crate) fn forget_suspicion(&self) {
         let mut last = self.suspicion.lock();
         if last.as_ref().is_some_and(|(_, at)| at.elapsed() > LASTS) {

@@ -1,8 +1,8 @@
-//! The leader's clock at work: when something is due by time alone, an entry does it.
+//! The leader proposes a `Tick` entry whenever a timer in the state machine is due.
 //!
-//! What a timer does is dated at its own instant, and a command on a key runs the timers of that key
-//! first, so nothing depends on how soon a tick comes. It comes so that a key is destroyed or purged
-//! without anybody asking for it.
+//! A timer's effect is dated at its deadline, and a command on a key fires that key's due timers first, so correctness
+//! does not depend on how promptly ticks come. Ticks ensure that keys are destroyed or purged even if no client touches
+//! them.
 
 use crate::node::Inner;
 use crate::wire::Proposed;
@@ -14,12 +14,12 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How often the leader looks whether something is due.
+/// How often the leader checks for due timers.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
-/// After a tick that has found something, so many times as long as it took is left to others: however
-/// much is due, ticks take no more than a third of what the cluster can do.
+/// After a tick that did work, the leader pauses for this multiple of the tick's duration. However many timers are due,
+/// ticks then use at most a third of the cluster's capacity.
 const PAUSE: u32 = 2;
-/// Ticks while this member leads, until it stops.
+/// While this member is the leader, proposes a tick whenever a timer is due. Runs until the member stops.
 pub(crate) async fn keep_ticking(inner: Arc<Inner>) {
     while !inner.is_stopping() {
         let begun = Instant::now();
@@ -37,7 +37,7 @@ fn is_due(inner: &Inner) -> bool {
     leads && inner.now().is_some_and(has_due)
 }
 
-/// Whether the tick has done something, so that more may be due.
+/// Proposes a tick. Returns whether it fired any timers, in which case more may be due.
 async fn tick(inner: &Arc<Inner>) -> bool {
     matches!(
         inner.propose_own(Command::Tick(Tick)).await,

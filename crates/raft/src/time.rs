@@ -1,8 +1,8 @@
-//! Cluster time. It takes a majority of the voters' wall clocks *and* the elapsed clock of this member to move it, so no
-//! single clock can.
+//! Cluster time. It advances only when both a majority of the voters' wall clocks *and* this member's monotonic clock
+//! advance, so no single clock can move it.
 //!
-//! The leader stamps with it. The others keep it as well, so that each can go on where a leader has died; and it is
-//! noted in the log, so that a process goes on where the one before it has ended.
+//! The leader stamps entries with cluster time. Followers track it too, so that any of them can take over, and it is
+//! saved in the log metadata, so that a restarted process continues from where the previous one stopped.
 
 use crate::clocks::LEADER_ASKS;
 use crate::config::ClockRate;
@@ -25,61 +25,61 @@ use std::io;
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// So often in a row most clocks must be far behind before that is believed.
+/// Number of consecutive polls that must show the majority's clocks far behind before the step back is accepted.
 const DOUBTS: u32 = 3;
-/// So much later than this member thinks it may be for a leader, whose clock readings are others.
+/// How far a leader's timestamp may be ahead of this member's estimate, since their clock readings differ.
 const SLACK_MS: u64 = CLOCK_DIFFERENCE.as_millis() as u64;
-/// The clocks are not asked again for the sake of a leader that is ahead after less than this.
+/// Minimum interval between extra clock polls triggered by a leader whose timestamps appear to be ahead.
 const ASKED_AGAIN_MS: u64 = 1_000;
-/// Where the time is noted.
+/// Log metadata key under which cluster time is saved.
 const TIME: MetaKey = MetaKey::new("time");
 
-/// What the next process needs to go on.
+/// The saved cluster time, from which a restarted process continues.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 struct Note {
     #[n(0)]
     known: KnownTime,
-    /// What the elapsed clock showed then …
+    /// The monotonic clock reading that corresponds to the saved time.
     #[n(1)]
     elapsed_ms: u64,
-    /// … since this start of the machine.
+    /// Boot id of the machine. `elapsed_ms` is only meaningful within the same boot.
     #[cbor(n(2), with = "conclave_core::codec::uuid")]
     boot: Uuid,
 }
 
 impl Stored for Note {}
 
-/// What a member knows of cluster time.
+/// A member's local estimate of cluster time.
 #[derive(Debug, Default)]
 pub(crate) struct ClusterTime(Mutex<Known>);
 
 #[derive(Debug, Default)]
 struct Known {
-    /// Never goes back: a key that was gone stays gone when the leader changes.
+    /// The latest cluster time. Never decreases, so that an expired key stays expired after a leader change.
     latest: Stamp,
-    /// The newest time that this machine knew when it was started; 0: none.
+    /// The latest cluster time that this node knew when its machine booted, or 0 if none.
     started_after_ms: u64,
-    /// What the elapsed clock showed at the latest time; `None`: nobody knows how much has passed since.
+    /// The monotonic clock reading at `latest`, or `None` if the time elapsed since then is unknown.
     since_ms: Option<u64>,
-    /// How far ahead of the elapsed clock the time is that a majority of the wall clocks has reached.
+    /// Offset from the monotonic clock of the latest time that a majority of the wall clocks has reached.
     ahead_ms: Option<i128>,
-    /// What the elapsed clock showed when a majority has shown its clocks the last time.
+    /// The monotonic clock reading at the last accepted poll of a majority's clocks.
     asked_ms: u64,
-    /// How often in a row they were far behind what they had shown before.
+    /// Number of consecutive polls in which the majority's clocks were far behind their earlier reading.
     doubts: u32,
-    /// What the clocks show at first is believed.
+    /// Whether to accept the first clock reading without limit, after an upgrade from a release that saved no time.
     is_first: bool,
-    /// Whether all voters have shown their clocks the last time.
+    /// Whether every voter responded to the last clock poll.
     all_answered: bool,
-    /// How far ahead of the elapsed clock any wall clock was that this member believes.
+    /// The largest offset from the monotonic clock ever seen on the local wall clock or the majority's clocks.
     furthest_ms: i128,
-    /// Up to here most voters have said that the log is committed.
+    /// The highest commit index reported by a majority of the voters.
     committed_by_most: u64,
 }
 
 impl ClusterTime {
-    /// Goes on from what was noted in the log. `newest_ms`: the newest time in the log and the state. `machine`: that of
-    /// the state.
+    /// Resumes from the cluster time saved in the log metadata. `newest_ms` is the latest timestamp in the log and the
+    /// state, and `machine` is the state's machine record.
     pub(crate) fn open(
         log: &LogFile,
         clock: &dyn Clock,
@@ -92,7 +92,7 @@ impl ClusterTime {
             );
         }
         let note = log.meta(TIME).map(|bytes| codec::decode::<Note>(&bytes)).transpose();
-        // A release that notes no time has run here, or a cluster with such members.
+        // This node, or its cluster, last ran a release that does not save cluster time.
         let is_first = newest_ms > 0 && machine.feature_level() < WALL_CLOCKS;
         let furthest_ms = i128::from(newest_ms) - i128::from(clock.elapsed_ms());
         let mut known =
@@ -100,7 +100,7 @@ impl ClusterTime {
         if let Some(note) = note.map_err(io_error)? {
             known.latest = note.known.latest;
             let before_ms = note.known.started_after_ms;
-            // Started once more while the clocks are not believed yet: it was off when it mattered.
+            // On another reboot during an unconfirmed clock jump, keep the boot time that falls within the jump.
             let was_off = |held: HeldTime| (held.last_ms..held.since_ms).contains(&before_ms);
             if Some(note.boot) == clock.boot() {
                 (known.since_ms, known.started_after_ms) = (Some(note.elapsed_ms), before_ms);
@@ -114,67 +114,66 @@ impl ClusterTime {
         Ok(ClusterTime(Mutex::new(known)))
     }
 
-    /// Notes it for the next process.
+    /// Saves the current cluster time in the log metadata for the next process.
     pub(crate) fn note(&self, log: &LogFile, clock: &dyn Clock) {
         let known = self.known();
         if let (Some(elapsed_ms), Some(boot)) = (known.since_ms, clock.boot()) {
             let (latest, started_after_ms) = (known.latest, known.started_after_ms);
             let known = KnownTime { latest, started_after_ms };
-            // A log that fails ends the node.
+            // Ignore the error: a log write failure already stops the node.
             let _ = log.note_meta(TIME, codec::encode(&Note { known, elapsed_ms, boot }));
         }
     }
 
-    /// The time now; `None` until a majority of the voters has shown its clocks. `newest`: that of the newest entry.
-    /// `has_keys`: something rests on the time already.
+    /// Returns the current cluster time, or `None` until a majority's clocks have been polled. `newest` is the last
+    /// applied entry's time. `has_keys` is whether any key has ever depended on cluster time.
     fn now(&self, newest: Stamp, has_keys: bool, elapsed_ms: u64, rate: u32) -> Option<Stamp> {
         let mut known = self.known();
         if !has_keys {
-            // The clocks of a new cluster may not be right yet.
+            // Without keys, follow the wall clocks directly: a new cluster's clocks may still need correcting.
             return Some(newest.later(known.observed(elapsed_ms)?, rate));
         }
         if known.since_ms.is_none() {
             known.latest = known.latest.max(newest);
         }
-        // What has passed until now is counted before an entry that may be old, or from a time that has it in it.
+        // Add the elapsed time before merging `newest`, whose timestamp may be old or already include it.
         let observed_ms = known.pass(elapsed_ms, rate)?;
         known.latest = known.latest.max(newest);
         Some(known.latest.seen_at(observed_ms))
     }
 
-    /// A majority has shown its clocks: so far are they ahead of the elapsed clock.
+    /// Records a clock poll in which the majority's wall clocks were `ahead_ms` ahead of the monotonic clock.
     pub(crate) fn observed(&self, ahead_ms: i128, all_answered: bool, elapsed_ms: u64) {
         let mut known = self.known();
         known.all_answered = all_answered;
         let is_back =
             known.ahead_ms.is_some_and(|before| ahead_ms < before - i128::from(TIME_STEP_MS));
         known.doubts = if is_back { known.doubts + 1 } else { 0 };
-        // One answer that was late is no reason to think that all clocks were put back.
+        // A single delayed response is not evidence that the clocks were set back.
         if !is_back || known.doubts >= DOUBTS {
             (known.ahead_ms, known.asked_ms) = (Some(ahead_ms), elapsed_ms);
         }
     }
 
-    /// What the wall clocks of a majority show; `None`: it has not answered yet.
+    /// Returns the wall-clock time that a majority of voters has reached, or `None` before the first poll.
     pub(crate) fn wall_ms(&self, elapsed_ms: u64) -> Option<u64> {
         self.known().observed(elapsed_ms)
     }
 
-    /// The latest time that it can be, by the wall clock of this member and those of a majority. Entries say nothing of it:
-    /// else each could be a little further ahead than the last one. Clocks that are put back do not take back what they
-    /// have shown.
+    /// Returns an upper bound on the current time, from the local wall clock and the majority's. Entry timestamps are
+    /// not used, or a leader could creep ahead with each entry. Setting clocks back does not lower the bound.
     fn latest(&self, wall_ms: u64, elapsed_ms: u64) -> u64 {
         let mut known = self.known();
         let own = i128::from(wall_ms) - i128::from(elapsed_ms);
         let furthest = known.furthest_ms.max(own).max(known.ahead_ms.unwrap_or(own));
         known.furthest_ms = furthest;
-        // A voter that is silent may have come further than this member, whose clock may be the one that is wrong.
+        // Allow more slack if a voter did not respond: its clock may be ahead, and ours may be the wrong one.
         let slack_ms = if known.all_answered { SLACK_MS } else { TIME_STEP_MS };
         let latest = furthest + i128::from(elapsed_ms) + i128::from(slack_ms);
         u64::try_from(latest.max(0)).unwrap_or(u64::MAX)
     }
 
-    /// Up to here most voters say that the log is committed.
+    /// Records that a majority of the voters reports the log as committed up to `index`.
     pub(crate) fn committed_by_most(&self, index: u64) {
         let mut known = self.known();
         known.committed_by_most = known.committed_by_most.max(index);
@@ -185,21 +184,21 @@ impl ClusterTime {
         known.ahead_ms.is_some() && elapsed_ms.saturating_sub(known.asked_ms) < ms
     }
 
-    /// Whether the last answers were hard to believe.
+    /// Returns whether the last poll showed the majority's clocks far behind their earlier reading.
     pub(crate) fn is_in_doubt(&self) -> bool {
         self.known().doubts > 0
     }
 
-    /// Whether the clocks were asked longer ago than a leader leaves them.
+    /// Returns whether the last clock poll is older than three of the leader's polling intervals.
     fn is_old(&self, elapsed_ms: u64) -> bool {
         let age_ms = elapsed_ms.saturating_sub(self.known().asked_ms);
         u128::from(age_ms) > 3 * LEADER_ASKS.as_millis()
     }
 
-    /// Another member knows this time.
+    /// Advances the latest known cluster time to `time`, which another member reported.
     fn saw(&self, time: Stamp) {
         let mut known = self.known();
-        // Until this member has its own time, what has passed is not counted yet.
+        // Skip until the first clock poll has counted the time elapsed since the saved reading.
         if known.ahead_ms.is_some() || known.since_ms.is_none() {
             known.latest = Stamp { ahead_ms: None, ..known.latest.max(time) };
         }
@@ -211,13 +210,13 @@ impl ClusterTime {
 }
 
 impl Known {
-    /// What the wall clocks of a majority show.
+    /// Returns the wall-clock time that a majority of voters has reached, extrapolated to `elapsed_ms`.
     fn observed(&self, elapsed_ms: u64) -> Option<u64> {
         let observed = (self.ahead_ms? + i128::from(elapsed_ms)).max(0);
         Some(u64::try_from(observed).unwrap_or(u64::MAX))
     }
 
-    /// Follows them at up to twice the normal speed; at the normal speed if they are more than [`TIME_STEP_MS`] ahead.
+    /// Follows the wall clocks at up to double speed, or at normal speed if they lead by over [`TIME_STEP_MS`].
     fn pass(&mut self, elapsed_ms: u64, rate: u32) -> Option<u64> {
         let observed_ms = self.observed(elapsed_ms)?;
         let passed = self.since_ms.map_or(0, |since_ms| elapsed_ms.saturating_sub(since_ms));
@@ -234,7 +233,7 @@ impl Known {
     }
 }
 
-/// The newest time of an entry in the log, whether or not it is applied, or of the state.
+/// Returns the latest timestamp among the state and the log entries that are not applied yet.
 pub(crate) async fn newest_time(log: &LogFile, applied: Option<u64>, of_state_ms: u64) -> u64 {
     let stamp =
         |(_, bytes): (u64, Arc<[u8]>)| match crate::codec::decode::<LogEntry>(&bytes).ok()?.payload
@@ -247,15 +246,14 @@ pub(crate) async fn newest_time(log: &LogFile, applied: Option<u64>, of_state_ms
 }
 
 impl Inner {
-    /// The time with which this member stamps, and judges. `None`: it cannot tell yet.
+    /// Returns the cluster time used to stamp entries and evaluate deadlines, or `None` if it is not known yet.
     ///
-    /// This is the one place where a development clock rate speeds anything up, and the rate can be another after a
-    /// restart.
+    /// This is the only place where the development clock rate takes effect. The rate may change across restarts.
     pub(crate) fn now(&self) -> Option<Stamp> {
         let (newest, rate) = (self.applier.newest(), self.config.clock_rate.number());
         let elapsed_ms = self.seams.clock.elapsed_ms();
         let mut now = self.time.now(newest.time(), newest.has_had_keys(), elapsed_ms, rate)?;
-        // What the last leader has seen of the clocks holds until this member has asked anew.
+        // The clock jump recorded by the last leader applies until this member has polled the clocks again.
         if let Some(held) = newest.held().filter(|_| self.time.is_old(elapsed_ms)) {
             now = now.seen_at(now.rights_ms().max(now.unscaled_ms.saturating_add(held.ahead_ms)));
         }
@@ -263,14 +261,14 @@ impl Inner {
         Some(if has_all { now } else { Stamp { ahead_ms: None, ..now } })
     }
 
-    /// The same, or that of the newest entry: for what is judged again later.
+    /// Returns cluster time or, if that is unknown, the last entry's time. For checks that are repeated later.
     pub(crate) fn time_here(&self) -> Stamp {
         self.now().unwrap_or_else(|| self.applier.newest().time())
     }
 
-    /// Whether these times have come: by the clock of this member, or by those of a majority, since its own may be slow. An
-    /// entry is committed when a majority has taken it, so a leader can make no time pass that most clocks have not
-    /// reached. Before this member says no it asks for the clocks once more: others may have been put right.
+    /// Returns whether no entry is stamped in the future, by the local clock or (as that may be slow) the majority's.
+    /// Committing needs a majority, so a leader cannot advance time beyond most clocks. Before rejecting, polls the
+    /// clocks again in case they have been corrected.
     pub(crate) async fn have_come(&self, entries: &[LogEntry]) -> bool {
         let stamps = entries.iter().filter_map(|entry| match &entry.payload {
             EntryPayload::Normal(Payload::Command(command)) => {
@@ -278,7 +276,7 @@ impl Inner {
             }
             _ => None,
         });
-        // What most have taken has come to pass, whatever the clocks showed then.
+        // Accept entries that a majority reports as committed, whatever the clocks showed at the time.
         let committed = || self.time.known().committed_by_most;
         let are_past =
             || stamps.clone().all(|(index, stamp)| self.has_come(stamp) || index <= committed());
@@ -286,22 +284,22 @@ impl Inner {
             return true;
         }
         if !self.members().iter().any(|member| member.voter) {
-            // It has just come, and knows nobody whom it could ask.
+            // This member has just joined and knows no voters whose clocks it could poll.
             return true;
         }
         self.ask_clocks_again().await;
         are_past()
     }
 
-    /// Before this member says that a time has not come.
+    /// Polls the clocks again before a timestamp is rejected, unless they were polled very recently.
     async fn ask_clocks_again(&self) {
         if !self.time.was_asked_within(self.seams.clock.elapsed_ms(), ASKED_AGAIN_MS) {
             self.ask_clocks().await;
         }
     }
 
-    /// A read point that the leader has given. If its time has not come, that of the log has to do: else readers would be
-    /// told that rights have ended and keys are gone.
+    /// Validates a read point from the leader. If its time is in the future, substitutes the last applied entry's time;
+    /// otherwise readers would see permissions and keys expire early.
     pub(crate) async fn believed(&self, barrier: Barrier) -> Barrier {
         if self.saw_time(barrier.time) {
             return barrier;
@@ -314,7 +312,7 @@ impl Inner {
     }
 
     fn has_come(&self, stamp: Stamp) -> bool {
-        // Only a development clock rate lets the two differ.
+        // `at_ms` may exceed `unscaled_ms` only with a development clock rate.
         let is_real = self.config.clock_rate == ClockRate::Real;
         stamp.rights_ms() <= self.latest_ms() && (!is_real || stamp.at_ms <= stamp.unscaled_ms)
     }
@@ -324,7 +322,7 @@ impl Inner {
         self.time.latest(clock.wall_ms(), clock.elapsed_ms())
     }
 
-    /// Another member has given this time. False: it has not come.
+    /// Adopts a cluster time reported by another member. Returns false, ignoring it, if it is in the future.
     pub(crate) fn saw_time(&self, time: Stamp) -> bool {
         let _ = self.now();
         let has_come = self.has_come(time) || Mutant::AnyTimeCounts.active();
@@ -334,9 +332,9 @@ impl Inner {
         has_come
     }
 
-    /// What the others may need to know of it.
+    /// Returns this member's latest cluster time and boot time, for its status report.
     pub(crate) fn known_time(&self) -> KnownTime {
-        // The leader asks every second: so often this member looks at its clock, too.
+        // Refresh the local time estimate too; the leader's poll triggers this every second.
         let (_, _) = (self.now(), self.latest_ms());
         let known = self.time.known();
         KnownTime { latest: known.latest, started_after_ms: known.started_after_ms }
@@ -350,29 +348,29 @@ mod tests {
 
     const HOUR: u64 = 3_600_000;
     const WEEK: u64 = 7 * 24 * HOUR;
-    /// Cluster time when a trial begins.
+    /// Cluster time at the start of each test.
     const START_MS: u64 = 1_800_000_000_000;
 
     enum Step {
-        /// A majority's clocks are moved by this much against the true time.
+        /// The majority's wall clocks are offset from true time by this many milliseconds.
         Observe(i64),
-        /// So much passes.
+        /// This many milliseconds pass.
         Pass(u64),
-        /// The newest entry has this time, counted from the start.
+        /// The newest entry is stamped this many milliseconds after the start of the test.
         See(u64),
-        /// The process ends and begins again so much later.
+        /// The process exits and restarts this many milliseconds later, without a reboot.
         Restart(u64),
-        /// The machine is off for so long.
+        /// The machine is powered off for this many milliseconds.
         Off(u64),
     }
     use Step::{Observe, Off, Pass, Restart, See};
 
-    /// The state of a cluster whose members all know this.
+    /// Returns the machine record of a cluster at feature level `WALL_CLOCKS`.
     fn upgraded() -> MachineRecord {
         MachineRecord { feature_level: Some(WALL_CLOCKS), ..MachineRecord::default() }
     }
 
-    /// A member with its log and its clock, in a world whose true time the wall clock shows.
+    /// Test fixture: one member's cluster time, log and manual clock. The wall clock shows the true time.
     struct Trial {
         log: LogFile,
         clock: ManualClock,
@@ -391,7 +389,7 @@ mod tests {
             Trial { log, clock, newest, time }
         }
 
-        /// The wall clocks of a majority are as far from the true time.
+        /// Sets the majority's wall clocks to `moved_ms` away from the true time.
         fn observe(&self, moved_ms: i64) {
             let ahead_ms = i128::from(self.clock.wall_ms()) - i128::from(self.clock.elapsed_ms());
             self.time.known().ahead_ms = Some(ahead_ms + i128::from(moved_ms));

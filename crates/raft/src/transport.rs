@@ -1,5 +1,5 @@
-//! The seam of the network: how a member reaches another, and what it does when it is reached. The
-//! gRPC implementation is in `grpc`; the simulator brings its own.
+//! The network interface: `Transport` sends requests to peers and `Handler` serves theirs. The gRPC implementation is
+//! in `grpc`; the simulator has its own.
 
 use crate::wire::{Answer, Header, Request, SnapshotAnswer, SnapshotHead};
 use conclave_core::replica::BoxFuture;
@@ -7,34 +7,34 @@ use conclave_storage::SnapshotFile;
 use futures::stream::BoxStream;
 use std::time::Duration;
 
-/// Where a member is.
+/// The identity and address of the peer that a request is sent to.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Target {
-    /// Its node id: what its certificate must name.
+    /// The peer's node id, which its certificate must name.
     pub node_id: u32,
-    /// Its member id, once it is known.
+    /// The peer's member id, if known.
     pub member: Option<u64>,
-    /// Its peer address, `host:port`.
+    /// The peer's address, `host:port`.
     pub address: String,
 }
 
-/// Why a message has no answer.
+/// Why a request to a peer got no response.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TransportError {
-    /// It was not sent.
+    /// The request was definitely not sent.
     #[error("not reached: {0}")]
     NotSent(String),
-    /// It was not sent: no process listens at the address.
+    /// The request was not sent because the connection was refused: no process listens at the address.
     #[error("not reached: {0}")]
     Refused(String),
-    /// It may have been sent.
+    /// The request may have been delivered, but no response arrived.
     #[error("no answer: {0}")]
     Lost(String),
 }
 
-/// How a member reaches others.
+/// Sends requests, log entries and snapshots to other members.
 pub trait Transport: Send + Sync + 'static {
-    /// Asks; gives up after `timeout`.
+    /// Sends a request and waits up to `timeout` for the response.
     fn call(
         &self,
         to: Target,
@@ -42,8 +42,8 @@ pub trait Transport: Send + Sync + 'static {
         timeout: Duration,
     ) -> BoxFuture<'static, Result<Answer, TransportError>>;
 
-    /// Opens a pipelined stream of append requests, encoded. Answers come in order; the stream fails
-    /// if an answer is outstanding for longer than `idle`.
+    /// Opens a pipelined stream of encoded append requests. Responses arrive in order; the stream fails if one is
+    /// outstanding for longer than `idle`.
     fn append(
         &self,
         to: Target,
@@ -61,45 +61,45 @@ pub trait Transport: Send + Sync + 'static {
     ) -> BoxFuture<'static, Result<SnapshotAnswer, TransportError>>;
 }
 
-/// Answers to a stream of append requests, encoded.
+/// The stream of encoded responses to a stream of append requests.
 pub type AppendAnswers = BoxStream<'static, Result<Vec<u8>, TransportError>>;
 
-/// What the other end of a connection has shown.
+/// The identity in the TLS certificate that a peer presented.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Shown {
-    /// The node that its certificate names.
+    /// The node id that the certificate names.
     pub node_id: u32,
-    /// SHA-256 of the public key in it.
+    /// SHA-256 of the certificate's public key.
     pub key_sha256: [u8; 32],
 }
 
-/// What a member does when it is reached. The transport has checked that the caller's certificate
-/// names the node of the header; everything else is checked here.
+/// Serves requests from peers. The transport has verified that the caller's certificate names the node in the header;
+/// the handler performs all other checks.
 pub trait Handler: Send + Sync + 'static {
-    /// Whether what is shown stands for nobody any more. Asked for each message: a connection can be older than that.
+    /// Returns whether the certificate is revoked or its node removed. Checked on every message.
     fn refuses(&self, shown: &Shown) -> bool;
 
-    /// Answers a question.
+    /// Handles a single request from a peer.
     ///
     /// # Errors
-    /// The caller is not admitted: why, in one sentence.
+    /// The caller was rejected. The error gives the reason in one sentence.
     fn call(&self, from: Header, request: Request) -> BoxFuture<'_, Result<Answer, NotAdmitted>>;
 
-    /// Answers a stream of append requests; both are encoded. A request that cannot be decoded ends
-    /// the stream.
+    /// Handles a stream of encoded append requests, and returns the stream of encoded responses. A request that cannot
+    /// be decoded ends the stream.
     ///
     /// # Errors
-    /// The caller is not admitted, or this node is starting.
+    /// The caller was rejected, or this node is still starting.
     fn append(
         &self,
         from: Header,
         requests: BoxStream<'static, Vec<u8>>,
     ) -> Result<BoxStream<'static, Result<Vec<u8>, NotAdmitted>>, NotAdmitted>;
 
-    /// Takes a snapshot: its head, then chunks of bytes until the stream ends with `Ok`.
+    /// Receives and installs a snapshot, given its header and the stream of its data chunks.
     ///
     /// # Errors
-    /// The caller is not admitted, this node is starting, or the bytes are not a whole snapshot.
+    /// The caller was rejected, this node is still starting, or the snapshot is incomplete or invalid.
     fn snapshot(
         &self,
         from: Header,
@@ -108,7 +108,7 @@ pub trait Handler: Send + Sync + 'static {
     ) -> BoxFuture<'_, Result<SnapshotAnswer, NotAdmitted>>;
 }
 
-/// A caller was turned away: why.
+/// The reason why a peer's request was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct NotAdmitted(pub String);

@@ -1,4 +1,4 @@
-//! The type parameters of the consensus library, in this one file.
+//! All of openraft's type parameters, and aliases for the resulting types.
 
 use crate::written::Written;
 use conclave_core::digest::StateDigest;
@@ -10,13 +10,13 @@ use openraft::impls::leader_id_std;
 use std::fmt;
 use std::io;
 
-/// Draws its jitter from the seed of the scope in which the library was started, so that a simulation
-/// can be repeated.
+/// openraft's async runtime: tokio with a deterministic RNG. Jitter comes from the seed of the enclosing scope, so that
+/// simulations are reproducible.
 pub type Runtime =
     openraft_rt::deterministic_rng::DeterministicRng<openraft_rt_tokio::TokioRuntime>;
 
 openraft::declare_raft_types!(
-    /// What the consensus library is instantiated with. One leader a term, as in the Raft paper.
+    /// openraft's type configuration. Allows one leader per term, as in the Raft paper.
     pub TypeConfig:
         D = Payload,
         R = Option<Applied>,
@@ -27,53 +27,53 @@ openraft::declare_raft_types!(
         AsyncRuntime = Runtime,
 );
 
-/// An entry as the library sees it: command, membership or blank.
+/// A Raft log entry: a command, a membership change or a blank entry.
 pub type LogEntry = openraft::type_config::alias::EntryOf<TypeConfig>;
 /// Term and index of an entry.
 pub type LogId = openraft::type_config::alias::LogIdOf<TypeConfig>;
-/// A vote, or the leadership that a vote led to.
+/// A Raft vote (term and candidate). A committed vote identifies an elected leader.
 pub type Vote = openraft::type_config::alias::VoteOf<TypeConfig>;
 /// Membership with the log id that set it.
 pub type Membership = openraft::type_config::alias::StoredMembershipOf<TypeConfig>;
-/// What a snapshot covers.
+/// Snapshot metadata: the last log id and the membership that the snapshot includes.
 pub type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<TypeConfig>;
-/// Metrics of the library.
+/// openraft's full metrics.
 pub type Metrics = openraft::RaftMetrics<TypeConfig>;
-/// The part of them that seldom changes.
+/// The rarely changing part of openraft's metrics: role, vote, leader and membership.
 pub type ServerMetrics = openraft::metrics::RaftServerMetrics<TypeConfig>;
-/// A request to append.
+/// A Raft AppendEntries request.
 pub type AppendRequest = openraft::raft::AppendEntriesRequest<TypeConfig>;
-/// Its answer.
+/// A Raft AppendEntries response.
 pub type AppendResponse = openraft::raft::AppendEntriesResponse<TypeConfig>;
-/// The answer to one request of a stream.
+/// The response to one request of a pipelined AppendEntries stream.
 pub type StreamResult = openraft::raft::StreamAppendResult<TypeConfig>;
 
-/// What the log carries for us. Prints only names: contents do not belong into log lines.
+/// The application data in a log entry. `Display` and `Debug` print only names, to keep contents out of logs.
 #[derive(Clone, PartialEq, Eq, Encode, Decode)]
 pub enum Payload {
     /// A command for the state machine.
     #[n(0)]
     Command(#[n(0)] Written),
-    /// The state digest after an earlier entry that a majority agrees on, for every replica to compare
-    /// with its own.
+    /// The state digest that a majority had after an earlier entry. Every replica compares it with its own digest at
+    /// that index.
     #[n(1)]
     DigestCheck {
-        /// Index of that entry.
+        /// Log index at which the digest was taken.
         #[n(0)]
         index: u64,
-        /// The digest.
+        /// The state digest that the majority agreed on.
         #[n(1)]
         digest: StateDigest,
     },
 }
 
 impl Payload {
-    /// A command, encoded for everybody who will pass it on.
+    /// Wraps a command, encoding it once so that storage and replication can reuse the bytes.
     pub fn command(entry: Entry) -> Payload {
         Payload::Command(Written::new(entry))
     }
 
-    /// About how many bytes it has.
+    /// Returns the approximate size of the payload in bytes.
     pub(crate) fn size(&self) -> usize {
         match self {
             Payload::Command(command) => command.size(),
@@ -97,7 +97,7 @@ impl fmt::Debug for Payload {
     }
 }
 
-/// An error of storage or decoding, in the form the library wants: it is fatal for the node.
+/// Wraps a storage or decoding error in the `io::Error` that openraft expects. Such errors are fatal.
 pub(crate) fn io_error(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Error {
     io::Error::other(error)
 }

@@ -9,13 +9,13 @@ use openraft::ServerState;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long a member has to say what it supports.
+/// Timeout for a member to report the feature level that it supports.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(2);
 
-/// As the leader: asks all members, learners too, if this one supports more than the cluster uses.
+/// On a leader that supports a higher feature level, polls all members (learners too) and raises it if all do.
 ///
-/// A silent member may run an older release, so it holds the level back. Before the init a silent minority does not:
-/// a new cluster must not start without signed commands because one node is down, and that node has no data to lose.
+/// An unresponsive member may run an older release, so it blocks the raise. Before initialization a minority does not:
+/// one node that is down, with no data to lose, must not leave a new cluster without signed commands.
 pub(crate) async fn raise_feature_level(inner: Arc<Inner>) {
     let leads = inner.server(|now| now.state == ServerState::Leader) == Some(true);
     let level = inner.applier.newest().feature_level();
@@ -29,7 +29,7 @@ pub(crate) async fn raise_feature_level(inner: Arc<Inner>) {
     let is_new = is_majority && !inner.applier.newest().is_initialized();
     let levels = reports.into_iter().filter(|report| report.is_ok() || !is_new);
     let levels = levels.map(|report| Some(report.ok()?.feature_level.unwrap_or(1)));
-    // No answer is less than any.
+    // `None` (no response) sorts below every level, so it blocks the raise.
     if let Some(supported) = levels.min().flatten().filter(|supported| *supported > level) {
         let raise = Command::RaiseFeatureLevel(RaiseFeatureLevel { level: supported });
         if let Proposed::Applied(_) = inner.propose_own(raise).await {

@@ -1,6 +1,5 @@
-//! Watching over a running member: syncs the state at intervals, compares the replicas' states,
-//! remembers what the leader learns of the others, and ends the process when consensus has stopped by
-//! itself.
+//! Supervises a running member: syncs and scrubs the state periodically, compares state digests across replicas,
+//! records the followers' progress for rollback detection, and stops the process if Raft stops unexpectedly.
 
 use crate::machine::{self, Arrived, Raft, mismatch};
 use crate::node::Inner;
@@ -19,25 +18,25 @@ use tokio::time::MissedTickBehavior;
 
 /// The state is synced this often while entries are applied.
 const STATE_SYNC_INTERVAL: Duration = Duration::from_secs(3);
-/// Files of the log that are kept, 256 MiB: commands that come one by one take up a block each.
+/// Maximum log segments retained (256 MiB in total). Unbatched commands each occupy a whole block.
 const LOG_SEGMENTS: u64 = 16;
-/// The leader looks this often whether the feature level can be raised …
+/// How often the leader checks whether the feature level can be raised.
 const LEVEL_INTERVAL: Duration = Duration::from_secs(1);
-/// … and at first after this, then twice that, and so on: a new cluster has all features at once.
+/// A new leader's first feature level check interval. It then doubles, so a new cluster gets all features fast.
 const FIRST_LEVEL_PAUSE: Duration = Duration::from_millis(50);
-/// The leader has the states compared this often while entries are applied …
+/// How often the leader compares the replicas' state digests while entries are being applied.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
-/// … and at the latest after this many entries.
+/// Maximum number of applied entries between two comparisons of the state digests.
 const CHECK_AFTER_ENTRIES: u64 = 1_000;
 
-/// How long a voter has to tell its digest.
+/// Timeout for a voter to report its state digest.
 const DIGEST_TIMEOUT: Duration = Duration::from_secs(2);
-/// The whole state is read this often, and at the start: rot is found before it is needed.
+/// The state is scrubbed at startup and at this interval, to find bit rot before the data is needed.
 const SCRUB_INTERVAL: Duration = Duration::from_secs(6 * 3_600);
 
-/// Watches until the member stops.
+/// Runs the periodic syncs, scrubs, digest checks and feature level checks until the member stops.
 pub(crate) async fn watch_over(inner: Arc<Inner>, raft: Raft) {
-    // What consensus reports of its work. The whole is reported after every message, news or not.
+    // Wait on the data metrics: the full metrics are republished after every message, changed or not.
     let mut news = raft.data_metrics();
     let mut sync = tokio::time::interval(STATE_SYNC_INTERVAL);
     sync.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -60,7 +59,7 @@ pub(crate) async fn watch_over(inner: Arc<Inner>, raft: Raft) {
             _ = sync.tick() => {
                 inner.applier.sync_soon();
                 if let Some(last) = inner.log.beyond(LOG_SEGMENTS).filter(|_| !inner.machine.snapshots().are_sent()) {
-                    // Consensus has ended when it does not take this.
+                    // This fails only if Raft has stopped.
                     let _ = raft.trigger().purge_log(last).await;
                 }
             }
@@ -92,20 +91,20 @@ pub(crate) async fn watch_over(inner: Arc<Inner>, raft: Raft) {
     }
 }
 
-/// As the leader: has the states compared if at least `after` entries were applied since the last time.
+/// On the leader, starts a digest comparison if at least `after` entries were applied since the last one.
 fn check_digest(inner: &Arc<Inner>, raft: &Raft, checked: &mut u64, after: u64) {
     let applied = inner.applied.borrow().unwrap_or(0);
     let leads = inner.server(|now| now.state == ServerState::Leader) == Some(true);
     if !leads || applied < checked.saturating_add(after) {
         return;
     }
-    // The check is an entry itself, and no reason for another one.
+    // Do not count the check's own log entry, or it would trigger the next check.
     *checked = applied + 1;
     tokio::spawn(compare_states(inner.clone(), raft.clone(), applied));
 }
 
-/// Asks the voters for their digest after `index`. Only what a majority agrees on is proposed for all
-/// to compare with, so that one replica that differs stops alone, also when it leads.
+/// Collects the voters' digests at `index`, and proposes a `DigestCheck` only if a majority agrees. A diverged replica
+/// is therefore the only one to stop, even if it is the leader.
 async fn compare_states(inner: Arc<Inner>, raft: Raft, index: u64) {
     let Some(digest) = inner.digests.at(index) else { return };
     if inner.ask_voters(index, digest).await == Comparison::Agreed {
@@ -116,8 +115,8 @@ async fn compare_states(inner: Arc<Inner>, raft: Raft, index: u64) {
     }
 }
 
-/// The leader says that the state of this member differs from that of the others. It alone can say anything, so this
-/// member asks until a majority has answered.
+/// Verifies the leader's claim that this member's state has diverged. The leader could be lying, so this member polls
+/// the voters until a majority agrees on a digest.
 async fn settle_doubt(inner: Arc<Inner>, index: u64) {
     if Mutant::DigestsBelieved.active() {
         return inner.seams.fatal.raise_lost(Lost::State, "the leader says so");
@@ -137,9 +136,9 @@ async fn settle_doubt(inner: Arc<Inner>, index: u64) {
 }
 
 impl Inner {
-    /// Whether the state that has come from a node can be that of the cluster: it could have made it up. No other voter
-    /// has another one after that entry, a majority can have the entry, and if others answer, one of them knows that it is
-    /// committed. As the leader the node could have had them append it, and not tell them what comes of it.
+    /// Checks a received snapshot against the other voters, since the sender could have forged it. No voter may have a
+    /// different digest at its index, a majority must be able to have that entry, and if any voters respond, one must
+    /// know that it is committed (a malicious leader could replicate the entry but withhold the commit).
     pub(crate) async fn is_known(&self, arrived: &Arrived, sender: u32) -> bool {
         let Some(index) = arrived.meta.last_log_id.map(|id| id.index) else { return true };
         let own = self.member_id().0;
@@ -147,20 +146,20 @@ impl Inner {
         let others = voters.iter().filter(|other| other.member != own && other.node_id != sender);
         let asked = others.map(|other| self.report_of(other, Some(index), DIGEST_TIMEOUT));
         let mut reports: Vec<_> = join_all(asked).await.into_iter().flatten().collect();
-        // Who waits has no word in it; what it says of itself may be old.
+        // Ignore members that may have been rolled back: their digests can be stale.
         reports.retain(|report| !report.has_old_data());
         let digest = arrived.digest.to_string();
         let differs =
             |report: &NodeReport| report.state_digest.as_ref().is_some_and(|it| *it != digest);
         let lacks = |report: &&NodeReport| report.last_log_index.max(report.commit_index) < index;
-        // Without a membership the voters are those that the configuration names, among them this new member.
+        // Without a membership, `voters` comes from the configuration and wrongly includes this new member.
         let has_membership =
             self.membership().is_ok_and(|it| it.membership().nodes().next().is_some());
         let is_voter = has_membership && voters.iter().any(|member| member.member == own);
         let lacks_itself = is_voter && self.log.last_index() < Some(index);
         let lacking = reports.iter().filter(lacks).count() + usize::from(lacks_itself);
         let is_possible = lacking * 2 < voters.len().max(1);
-        // Those who have lost their own state know nothing.
+        // Ignore a commit index of 0, which comes from a member that has lost its own state.
         let mut commits = reports.iter().map(|it| it.commit_index).filter(|it| *it > 0).peekable();
         let is_committed = commits.peek().is_none() || commits.any(|commit| commit >= index);
         let is_known = is_possible && is_committed && !reports.iter().any(differs);
@@ -168,8 +167,8 @@ impl Inner {
         is_known && has_members || Mutant::AnyStateCounts.active()
     }
 
-    /// What the voters say of the state after `index`, of which this member has this digest. If a majority has another one,
-    /// this member ends.
+    /// Compares `digest`, this member's digest at `index`, with those of the voters. Stops this member if a majority
+    /// agrees on a different one.
     async fn ask_voters(&self, index: u64, digest: StateDigest) -> Comparison {
         let voters: Vec<_> = self.members().into_iter().filter(|member| member.voter).collect();
         let asked = voters.iter().map(|member| self.report_of(member, Some(index), DIGEST_TIMEOUT));
@@ -184,18 +183,18 @@ impl Inner {
     }
 }
 
-/// What the digests of the voters say about this member's own.
+/// The result of comparing this member's state digest with those of the voters.
 #[derive(Debug, PartialEq, Eq)]
 enum Comparison {
-    /// A majority has the same.
+    /// A majority of the voters has the same digest.
     Agreed,
-    /// A majority agrees on another one.
+    /// A majority of the voters agrees on this different digest.
     Differs(String),
-    /// No majority agrees on anything: too few have answered.
+    /// Too few voters reported matching digests to form a majority.
     TooFew,
 }
 
-/// Judges by the answers of the voters, this member's own among them.
+/// Compares `own` with the digest, if any, that a majority reported. `answers` includes this member's own.
 fn compare(own: &str, answers: &[String], voters: usize) -> Comparison {
     let count = |digest: &str| answers.iter().filter(|answer| *answer == digest).count();
     match answers.iter().find(|answer| count(answer) * 2 > voters) {
@@ -205,7 +204,7 @@ fn compare(own: &str, answers: &[String], voters: usize) -> Comparison {
     }
 }
 
-/// Whether consensus has ended; unless the member is stopping, that ends the process.
+/// Returns whether Raft has stopped. Unless the member is shutting down, that also stops the process.
 fn has_stopped(inner: &Inner, now: &Metrics, gone: bool) -> bool {
     let why = match &now.running_state {
         Err(error) => format!("consensus has stopped: {error}"),

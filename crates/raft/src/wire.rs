@@ -1,5 +1,5 @@
-//! What members say to each other. Encoded with [`conclave_core::codec`], so every message carries a
-//! format byte; [`PROTOCOL`] stands for the meaning.
+//! The messages exchanged between members. They are encoded with [`conclave_core::codec`], so each carries a format
+//! byte; [`PROTOCOL`] versions their meaning.
 
 use crate::codec::{AppendForm, VoteForm};
 use crate::types::{AppendRequest, AppendResponse, LogId, SnapshotMeta, TypeConfig, Vote};
@@ -18,10 +18,10 @@ use uuid::Uuid;
 /// Version of the protocol between members.
 pub const PROTOCOL: u32 = 1;
 
-/// Longest frame: the largest append request (bounded in `config`) with room to spare.
+/// Maximum frame size: the largest append request (see `BYTES_PER_APPEND`) with room to spare.
 pub const MAX_FRAME_BYTES: usize = 16 * 1024 * 1024;
 
-/// Who calls whom; checked against the certificate before anything else is read.
+/// Identifies the sender and addressee of a peer request. Checked against the sender's certificate first.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Header {
     /// [`PROTOCOL`] of the caller.
@@ -30,19 +30,19 @@ pub struct Header {
     /// Name of the cluster in the caller's configuration.
     #[n(1)]
     pub cluster_name: String,
-    /// The cluster that the caller belongs to; `None`: none yet.
+    /// Id of the caller's cluster, or `None` if the caller has not joined one yet.
     #[cbor(n(2), with = "conclave_core::codec::optional_uuid")]
     pub cluster_id: Option<Uuid>,
-    /// Node id of the caller: what its certificate must name.
+    /// Node id of the caller, which its certificate must name.
     #[n(3)]
     pub node_id: u32,
     /// Member id of the caller.
     #[n(4)]
     pub member: u64,
-    /// How often the caller's data directory was started.
+    /// The caller's incarnation number: how often a node has started on its data directory.
     #[n(5)]
     pub incarnation: u64,
-    /// A random number of this start: two starts with the same count are told apart by it.
+    /// Random number chosen at the caller's startup. Distinguishes two starts with the same incarnation number.
     #[n(6)]
     pub start: u64,
     /// Member id of the callee, once it is known.
@@ -52,7 +52,7 @@ pub struct Header {
 
 impl Stored for Header {}
 
-/// The leadership that an encoded append request speaks for: its term and the member that leads.
+/// Extracts the term and the leader's member id from an encoded append request.
 pub fn leadership(append: &[u8]) -> Option<(u64, u64)> {
     let mut fields = minicbor::Decoder::new(codec::body::<AppendForm>(append).ok()?);
     fields.array().ok()?;
@@ -61,13 +61,13 @@ pub fn leadership(append: &[u8]) -> Option<(u64, u64)> {
     vote.committed.then_some((vote.term, vote.voted_for))
 }
 
-/// Who leads in a term; as a vote: who was voted for.
+/// A term and its leader or, when it represents a vote, the candidate voted for in that term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Leadership {
-    /// The term.
+    /// The Raft term.
     #[n(0)]
     pub term: u64,
-    /// The member.
+    /// Member id of the leader, or of the candidate voted for.
     #[n(1)]
     pub leader: u64,
 }
@@ -77,139 +77,139 @@ impl Leadership {
         Leadership { term: vote.leader_id.term, leader: vote.leader_id.voted_for }
     }
 
-    /// Whether a member with this newest vote may have helped another one to lead: in a later term, or
-    /// in this one, in which it cannot vote for this leader any more.
+    /// Returns whether the vote `newest` may have helped elect another leader: it is for a later term, or for another
+    /// candidate in the same term.
     pub fn is_surpassed(self, newest: Option<Leadership>) -> bool {
         newest.is_some_and(|newest| newest.term >= self.term && newest != self)
     }
 }
 
-/// A question.
+/// A request from one member to another.
 #[derive(Clone, Debug, Encode, Decode)]
 pub enum Request {
-    /// Who are you, and what do you know of me?
+    /// Introduces the caller, and requests the callee's identity and what it has recorded about the caller.
     #[n(0)]
     Hello(#[n(0)] Introduction),
-    /// Append outside of a stream.
+    /// A single Raft AppendEntries request, sent outside of an append stream.
     #[n(1)]
     Append(#[cbor(n(0), with = "crate::codec::foreign")] AppendRequest),
-    /// Ask for a vote.
+    /// A Raft RequestVote request.
     #[n(2)]
     Vote(#[cbor(n(0), with = "crate::codec::foreign")] VoteRequest<TypeConfig>),
-    /// Ask whether a vote would be given.
+    /// A Raft pre-vote request: whether the callee would grant its vote.
     #[n(3)]
     PreVote(#[cbor(n(0), with = "crate::codec::foreign")] VoteRequest<TypeConfig>),
-    /// Take leadership over.
+    /// Announces a leadership transfer, which makes the named successor start an election at once.
     #[n(4)]
     TransferLeader(#[cbor(n(0), with = "crate::codec::foreign")] TransferLeaderRequest<TypeConfig>),
-    /// A fresh read index; with the newest vote that the asking member has given when it asks.
+    /// Requests a fresh read index. Carries the caller's latest vote, which doubles as its leadership confirmation.
     #[n(5)]
     ReadIndex(#[n(0)] Option<Leadership>),
-    /// Have you given no vote that surpasses this leadership?
+    /// Requests confirmation that the callee has granted no vote that supersedes this leadership.
     #[n(6)]
     Confirm(#[n(0)] Leadership),
-    /// Propose for me.
+    /// Forwards a proposal to the leader.
     #[n(7)]
     Propose(#[n(0)] Box<Proposal>),
-    /// What do you say of yourself? With the index to report the digest of, and how long to wait for
-    /// it in milliseconds.
+    /// Requests a status report. The fields are the log index whose state digest to report, and how long to wait for
+    /// that index in milliseconds.
     #[n(8)]
     Report(#[n(0)] Option<u64>, #[n(1)] u64),
     /// A message of the seal protocol.
     #[n(9)]
     Seal(#[cbor(n(0), with = "minicbor::bytes")] Vec<u8>),
-    /// Send me your state: mine is lost. [`Answer::Confirmed`]: it comes.
+    /// Requests a snapshot because the caller lost its state. [`Answer::Confirmed`] means that one will be sent.
     #[n(10)]
     SendState,
-    /// Records of changes from this number on, out of your files.
+    /// Requests control-plane audit records from the callee's files, starting at this sequence number.
     #[n(11)]
     Changes(#[n(0)] u64),
 }
 
 impl Stored for Request {}
 
-/// A question on a direct connection, which has no metadata to say who asks.
+/// A request with its header, as sent on a direct connection, which has no gRPC metadata to carry the header.
 #[derive(Clone, Debug, Encode, Decode)]
 pub struct Question {
-    /// Who asks whom.
+    /// Identifies the sender and the addressee.
     #[n(0)]
     pub header: Header,
-    /// What.
+    /// The request itself.
     #[n(1)]
     pub request: Request,
 }
 
 impl Stored for Question {}
 
-/// An answer; the variant fits the question.
+/// A member's response to a peer request. The variant corresponds to that of the request.
 #[derive(Clone, Debug, Encode, Decode)]
 pub enum Answer {
-    /// To [`Request::Hello`].
+    /// Response to [`Request::Hello`].
     #[n(0)]
     Hello(#[n(0)] Box<HelloAnswer>),
-    /// To [`Request::Append`].
+    /// Response to [`Request::Append`].
     #[n(1)]
     Append(#[cbor(n(0), with = "crate::codec::foreign")] AppendResponse),
-    /// To [`Request::Vote`] and [`Request::PreVote`].
+    /// Response to [`Request::Vote`] and [`Request::PreVote`].
     #[n(2)]
     Vote(#[cbor(n(0), with = "crate::codec::foreign")] VoteResponse<TypeConfig>),
-    /// To [`Request::TransferLeader`].
+    /// Response to [`Request::TransferLeader`].
     #[n(3)]
     TransferLeader(
         #[cbor(n(0), with = "crate::codec::foreign")] TransferLeaderResponse<TypeConfig>,
     ),
-    /// To [`Request::ReadIndex`].
+    /// Response to [`Request::ReadIndex`].
     #[n(4)]
     ReadIndex(#[n(0)] Barrier),
-    /// To [`Request::Confirm`].
+    /// Response to [`Request::Confirm`] and `Request::SendState`.
     #[n(5)]
     Confirmed(#[n(0)] bool),
-    /// To [`Request::Propose`].
+    /// Response to [`Request::Propose`].
     #[n(6)]
     Proposed(#[n(0)] Proposed),
-    /// To [`Request::Report`].
+    /// Response to [`Request::Report`].
     #[n(7)]
     Report(#[n(0)] Box<NodeReport>),
-    /// To [`Request::Seal`].
+    /// Response to [`Request::Seal`].
     #[n(8)]
     Seal(#[cbor(n(0), with = "minicbor::bytes")] Vec<u8>),
-    /// The callee cannot serve this now: it is starting, or it does not lead. Nothing has happened.
+    /// The callee cannot serve the request now: it is starting, stopping, busy or not the leader.
     #[n(9)]
     NotNow(#[n(0)] String),
-    /// To [`Request::Changes`].
+    /// Response to [`Request::Changes`].
     #[n(10)]
     Changes(#[n(0)] Vec<AuditRecord>),
 }
 
 impl Stored for Answer {}
 
-/// What became of a forwarded proposal.
+/// The outcome of one attempt to propose a command, locally or by forwarding it to the leader.
 #[derive(Clone, Debug, Encode, Decode)]
 pub enum Proposed {
-    /// It was applied.
+    /// The proposal was committed and applied.
     #[n(0)]
     Applied(#[n(0)] Applied),
-    /// It did not enter the log.
+    /// The proposal was definitely not appended to the log.
     #[n(1)]
     NotEntered,
-    /// It may or may not take effect.
+    /// The proposal may have been appended, and may still take effect.
     #[n(2)]
     Unknown,
 }
 
-/// What a node shows of itself before it takes part.
+/// The identity and Raft progress that a node presents to its peers before it starts Raft.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Introduction {
-    /// Itself.
+    /// The sender's member id, node id, addresses and key.
     #[n(0)]
     pub member: Member,
-    /// Its vote and log.
+    /// The sender's stored vote and last log id.
     #[n(1)]
     pub knowledge: Knowledge,
-    /// What lets it in if nobody knows it.
+    /// The join token secret, for a node that the cluster does not know yet.
     #[n(2)]
     pub secret: Option<JoinSecret>,
-    /// It waits, because somebody has seen more of it; an Operator can let the node begin anew, as this member.
+    /// Set while the sender is reported as rolled back: the new member id under which an Operator can let it rejoin.
     #[n(3)]
     pub anew: Option<u64>,
 }
@@ -224,62 +224,62 @@ impl std::fmt::Debug for JoinSecret {
     }
 }
 
-/// To [`Request::Hello`].
+/// Response to [`Request::Hello`].
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct HelloAnswer {
-    /// The node that answers.
+    /// The identity of the responding node.
     #[n(0)]
     pub member: Member,
-    /// Its cluster.
+    /// Id of the responder's cluster, or `None` if it has not joined one yet.
     #[cbor(n(1), with = "conclave_core::codec::optional_uuid")]
     pub cluster_id: Option<Uuid>,
-    /// Whether it knows of a membership: the cluster has been formed.
+    /// Whether the responder has a membership, meaning that the cluster has been bootstrapped.
     #[n(2)]
     pub has_members: bool,
-    /// Whether the caller is in its membership.
+    /// Whether the caller is in the responder's membership.
     #[n(3)]
     pub knows_caller: bool,
-    /// The most it has seen of the caller.
+    /// The highest incarnation, vote and log position that the responder has seen from the caller.
     #[n(4)]
     pub seen: Option<Seen>,
-    /// The members, by the newest entry of its log; `None`: it does not take part yet.
+    /// The members according to the responder's latest log entry, or `None` if it has not started Raft yet.
     #[n(5)]
     pub members: Option<Vec<Member>>,
 }
 
 impl HelloAnswer {
-    /// Member ids of the voters, if the node that answers takes part.
+    /// Returns the voters' member ids, or `None` if the responder has not started Raft yet.
     pub fn voters(&self) -> Option<BTreeSet<u64>> {
         let voters = self.members.as_ref()?.iter().filter(|member| member.voter);
         Some(voters.map(|member| member.member).collect())
     }
 }
 
-/// The most that was seen of a member.
+/// The highest incarnation, vote and log position observed from a member, used to detect a rollback.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Seen {
-    /// Its highest incarnation.
+    /// The member's highest observed incarnation number.
     #[n(0)]
     pub incarnation: u64,
-    /// The random number of that start.
+    /// The random start number that came with that incarnation.
     #[n(1)]
     pub start: u64,
-    /// Its newest vote and log.
+    /// The member's highest observed vote and log position.
     #[n(2)]
     pub knowledge: Knowledge,
 }
 
 impl Seen {
-    /// Whether a start with this count and number comes before the one that was seen, or beside it:
-    /// that of an older copy of the data directory.
+    /// Returns whether a start with this `incarnation` and `start` number is older than the observed one or conflicts
+    /// with it, which indicates an old copy of the data directory.
     pub fn outdates(&self, incarnation: u64, start: u64) -> bool {
         let same_count = self.incarnation == incarnation && incarnation > 0;
         self.incarnation > incarnation || (same_count && self.start != start)
     }
 }
 
-/// How far a member is: first by vote, then by log. Under one vote both only grow, so an older copy
-/// of a data directory compares lower than what its peers saw.
+/// A member's Raft progress, ordered by vote and then by last log id. It never decreases, so an old copy of a data
+/// directory compares lower than what its peers have seen.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub struct Knowledge {
     #[n(0)]
@@ -291,7 +291,7 @@ pub struct Knowledge {
 }
 
 impl Knowledge {
-    /// From a vote and the last log id.
+    /// Builds the progress from a member's stored vote and last log id.
     pub fn new(vote: Option<Vote>, last: Option<LogId>) -> Knowledge {
         let last_log = last.map(|id| (id.committed_leader_id().term, id.index));
         match vote {
@@ -302,8 +302,8 @@ impl Knowledge {
         }
     }
 
-    /// The vote alone. A member that introduces itself may hold entries that a leader will have it
-    /// drop; only what it has acknowledged under a vote stays its log from then on.
+    /// Drops the log position and keeps the vote. A starting member may hold entries that a leader will truncate; only
+    /// entries that it has acknowledged under a vote are sure to stay.
     pub fn vote_only(self) -> Knowledge {
         Knowledge { last_log: None, ..self }
     }
@@ -312,15 +312,15 @@ impl Knowledge {
 /// First frame of a snapshot.
 #[derive(Clone, Debug, Encode, Decode)]
 pub struct SnapshotHead {
-    /// The leadership that sends it.
+    /// The sender's vote, which identifies the leader and its term.
     #[cbor(n(0), with = "crate::codec::foreign")]
     pub vote: Vote,
-    /// What it covers.
+    /// The last log id and the membership that the snapshot includes.
     #[cbor(n(1), with = "crate::codec::foreign")]
     pub meta: SnapshotMeta,
 }
 
 impl Stored for SnapshotHead {}
 
-/// The answer to a snapshot.
+/// The response to a snapshot transfer.
 pub type SnapshotAnswer = SnapshotResponse<TypeConfig>;

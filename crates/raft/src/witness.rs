@@ -1,8 +1,8 @@
-//! What this member has seen of the others, so that an old copy of a data directory is refused.
+//! Rollback detection: records the progress seen from each peer, so that an old copy of a data directory is refused.
 //!
-//! Consensus neither detects nor survives a voter that starts from an old copy of its data: it votes
-//! twice and acknowledges what it has forgotten. So each member remembers the furthest vote and log
-//! that every other member has shown, and tells a starting member.
+//! Raft neither detects nor tolerates a voter that restarts from an old copy of its data: it can vote twice and lose
+//! entries that it acknowledged. Each member therefore remembers the highest vote and log position seen from every
+//! peer, and reports them to that peer when it starts.
 
 use crate::types::{Metrics, Vote, io_error};
 use crate::wire::{Knowledge, Seen};
@@ -13,12 +13,12 @@ use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;
 
-/// What members have shown by introducing themselves: durable before they are answered.
+/// Log metadata key for the progress that peers present in introductions. Synced before responding.
 const SEEN: MetaKey = MetaKey::new("seen");
-/// The same, as it goes on: rides along with the next commit, so that a restart forgets little.
+/// Log metadata key for peer progress seen later. Written with the next log write, so a restart loses little.
 const NOTED: MetaKey = MetaKey::new("seen-noted");
 
-/// What was seen of each member.
+/// The highest progress observed from each peer, by member id.
 #[derive(Default, Encode, Decode)]
 #[cbor(transparent)]
 struct Everybody(#[n(0)] BTreeMap<u64, Seen>);
@@ -29,14 +29,14 @@ fn stored(log: &LogFile, key: MetaKey) -> io::Result<Everybody> {
     log.meta(key).map_or_else(|| Ok(Everybody::default()), |b| codec::decode(&b).map_err(io_error))
 }
 
-/// The memory of one member about the others.
+/// Remembers each peer's highest incarnation, vote and log position, to detect a rolled-back data directory.
 pub struct Witness {
     log: LogFile,
     seen: Mutex<Everybody>,
 }
 
 impl Witness {
-    /// Reads what was remembered durably.
+    /// Loads the peers' recorded progress from the log metadata.
     ///
     /// # Errors
     /// The record cannot be decoded.
@@ -49,15 +49,15 @@ impl Witness {
         Ok(Witness { log, seen: Mutex::new(seen) })
     }
 
-    /// The most that was seen of a member.
+    /// Returns the highest progress observed from `member`.
     pub fn of(&self, member: u64) -> Option<Seen> {
         self.lock().0.get(&member).copied()
     }
 
-    /// A member has introduced itself: remembered durably before it is answered.
+    /// Durably records the progress in a member's introduction. Must complete before the response is sent.
     ///
     /// # Errors
-    /// The log has failed.
+    /// The log write failed.
     pub async fn saw_introduction(
         &self,
         member: u64,
@@ -76,13 +76,13 @@ impl Witness {
         self.log.write_meta(vec![(SEEN, Some(bytes))]).await.map_err(io_error)
     }
 
-    /// A member has answered with this vote, which it had made durable before.
+    /// Records the vote in a member's response, which the member persisted before responding.
     pub fn saw_vote(&self, member: u64, vote: &Vote) {
         self.raise(member, Knowledge::new(Some(*vote), None));
     }
 
-    /// What the leader's replication knows of the others' logs. A member has the leader's vote only
-    /// once it has answered this leader: one that is down since an earlier term has matched nothing.
+    /// On the leader, records each follower's matched log id. A follower is credited with the leader's vote only once
+    /// it has responded to this leader: one that has been down since an earlier term has matched nothing.
     pub fn saw_metrics(&self, metrics: &Metrics) {
         for (member, matched) in metrics.replication.iter().flatten() {
             if let Some(matched) = matched {
@@ -91,7 +91,7 @@ impl Witness {
         }
     }
 
-    /// A node has come with another member before the cluster was formed: the one before is gone.
+    /// Forgets a member whose node has returned under a different member id before the cluster was bootstrapped.
     pub fn forget(&self, member: u64) {
         self.lock().0.remove(&member);
     }
@@ -101,7 +101,7 @@ impl Witness {
         let entry = seen.0.entry(member).or_default();
         if knowledge > entry.knowledge {
             entry.knowledge = knowledge;
-            // A log that has failed has ended the process.
+            // Ignore the error: a log write failure already stops the node.
             let _ = self.log.note_meta(NOTED, codec::encode(&*seen));
         }
     }

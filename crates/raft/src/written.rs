@@ -1,5 +1,5 @@
-//! A command as the log has it: with its bytes. It is encoded once, by whoever proposes it, and everybody passes
-//! these bytes on.
+//! A log command together with its encoding. A command is encoded once, when it is proposed, and those bytes are reused
+//! for storage and replication.
 
 use conclave_core::codec;
 use conclave_core::entry::Entry;
@@ -8,10 +8,10 @@ use minicbor::{Decode, Decoder, Encode, Encoder};
 use std::ops::Deref;
 use std::sync::Arc;
 
-/// Room for nearly all commands.
+/// Initial capacity of the encoding buffer, enough for nearly all commands.
 const USUAL_BYTES: usize = 768;
 
-/// A command with its bytes, which never part. A clone is the same one.
+/// An immutable command together with its encoded bytes. Clones share the same allocation.
 #[derive(Clone)]
 pub struct Written(Arc<Parts>);
 
@@ -21,13 +21,13 @@ struct Parts {
 }
 
 impl Written {
-    /// Encodes it, once for all.
+    /// Encodes the entry once and caches the bytes.
     pub fn new(entry: Entry) -> Written {
         let bytes = codec::append(&entry, Vec::with_capacity(USUAL_BYTES));
         Written(Arc::new(Parts { entry, bytes }))
     }
 
-    /// How long it is.
+    /// Returns the encoded size in bytes.
     pub(crate) fn size(&self) -> usize {
         self.0.bytes.len()
     }
@@ -60,8 +60,8 @@ impl<C> Encode<C> for Written {
 }
 
 impl<'b, C> Decode<'b, C> for Written {
-    /// Nothing is skipped. A field or variant of a later release would be, and this member would do something else than the
-    /// others; it does nothing instead, until it is upgraded.
+    /// Rejects entries with fields or variants from a later release. Skipping them would make this member diverge from
+    /// the others, so it makes no progress until it is upgraded.
     fn decode(from: &mut Decoder<'b>, ctx: &mut C) -> Result<Written, minicbor::decode::Error> {
         let begins = from.position();
         let entry = Entry::decode(from, ctx)?;

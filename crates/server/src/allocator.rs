@@ -1,34 +1,33 @@
-//! The global allocator: wipes every block before it is freed.
+//! The global allocator, which zeroes every block before freeing it.
 //!
-//! Plaintext passes through buffers of the network stack that no type of ours owns; measured without
-//! this, hundreds of copies were left in freed memory. What is still in use, on stacks or in the
-//! kernel is not covered.
+//! Plaintext passes through network stack buffers that no Conclave type owns; in measurements without this allocator,
+//! hundreds of copies remained in freed memory. Live allocations, stacks and kernel buffers are not covered.
 //!
-//! It also returns memory to the system, so that the node does not keep what a burst of calls has used.
+//! This module also returns free memory to the OS, so that the node shrinks again after a burst of requests.
 #![allow(unsafe_code)]
 
 use std::alloc::{GlobalAlloc, Layout};
 use std::arch::asm;
 use std::ffi::{c_int, c_void};
 
-/// Wipes each block before `A` frees it. A block that grows or shrinks moves (the provided
-/// `realloc`), so that the old one is wiped too.
+/// An allocator wrapper that zeroes each block before `A` frees it. The default `realloc` always moves the block, so
+/// the old copy is zeroed too.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Wiping<A>(
-    /// What really allocates.
+    /// The underlying allocator.
     pub A,
 );
 
-// SAFETY: every call is handed on unchanged to `A`, which keeps the contract of `GlobalAlloc`; the
-// block is written to only while it still belongs to this allocator's caller, within its layout.
+// SAFETY: every call is forwarded unchanged to `A`, which upholds the `GlobalAlloc` contract. A block is only written
+// within its layout, and before it is returned to `A`.
 unsafe impl<A: GlobalAlloc> GlobalAlloc for Wiping<A> {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        // SAFETY: the caller's promises about `layout` are passed on.
+        // SAFETY: the caller's guarantees about `layout` also hold for the inner allocator.
         unsafe { self.0.alloc(layout) }
     }
 
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
-        // SAFETY: the caller's promises about `layout` are passed on.
+        // SAFETY: the caller's guarantees about `layout` also hold for the inner allocator.
         unsafe { self.0.alloc_zeroed(layout) }
     }
 
@@ -44,21 +43,20 @@ unsafe impl<A: GlobalAlloc> GlobalAlloc for Wiping<A> {
     }
 }
 
-/// Returns to the system at once what this thread has freed. By itself the allocator does that only during
+/// Returns the memory that this thread has freed to the OS immediately. Otherwise the allocator only does so during
 /// later allocations.
 pub fn give_back() {
     mimalloc::collect(true);
 }
 
-/// Takes the place of the C library's function, by which the allocator gives pages back. Linux refuses
-/// `MADV_DONTNEED` for locked memory, and all memory of a node is locked (`hygiene.rs`). Since 5.18 it has
-/// `MADV_DONTNEED_LOCKED` for that.
+/// Overrides libc's `madvise`, which the allocator calls to release pages. Linux rejects `MADV_DONTNEED` for locked
+/// memory, and a node locks all of its memory, so this tries `MADV_DONTNEED_LOCKED` (Linux 5.18 and later) first.
 ///
 /// # Safety
-/// That of `madvise(2)`.
+/// The requirements of `madvise(2)` apply.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn madvise(address: *mut c_void, length: usize, advice: c_int) -> c_int {
-    // SAFETY: the caller's promises are passed on; both kinds of advice do the same.
+    // SAFETY: the caller upholds the `madvise` contract, and both `MADV_DONTNEED` variants have the same effect.
     let advise =
         |advice: c_int| unsafe { libc::syscall(libc::SYS_madvise, address, length, advice) };
     if advice == libc::MADV_DONTNEED && advise(libc::MADV_DONTNEED_LOCKED) == 0 {
@@ -75,18 +73,18 @@ mod tests {
 
     use super::*;
 
-    /// Counts what reaches the allocator below, looking at each block just before it is freed.
+    /// A test allocator that counts freed blocks, and those among them that were not zeroed.
     #[derive(Default)]
     struct Inspecting {
         freed: AtomicUsize,
         not_wiped: AtomicUsize,
     }
 
-    // SAFETY: hands every call on to `System`; reads a block only before it is freed, and tests
-    // write all of each block before they free it.
+    // SAFETY: every call is forwarded to `System`. A block is only read before it is freed, and the tests initialise
+    // each block completely before freeing it.
     unsafe impl GlobalAlloc for Inspecting {
         unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-            // SAFETY: passed on.
+            // SAFETY: the caller's arguments are forwarded unchanged to `System`.
             unsafe { System.alloc(layout) }
         }
 
@@ -97,7 +95,7 @@ mod tests {
             if bytes.iter().any(|byte| *byte != 0) {
                 self.not_wiped.fetch_add(1, Ordering::Relaxed);
             }
-            // SAFETY: passed on.
+            // SAFETY: the caller's arguments are forwarded unchanged to `System`.
             unsafe { System.dealloc(block, layout) }
         }
     }
@@ -107,7 +105,7 @@ mod tests {
         let allocator = Wiping(Inspecting::default());
         for size in [1, 7, 64, 4_096, 1 << 20] {
             let layout = Layout::from_size_align(size, 8).unwrap();
-            // SAFETY: sizes are not zero; each block is freed with the layout it has then.
+            // SAFETY: all sizes are non-zero, and each block is freed with its current layout.
             unsafe {
                 let block = allocator.alloc(layout);
                 block.write_bytes(0xa5, size);
@@ -119,9 +117,9 @@ mod tests {
         }
         assert_eq!(allocator.0.freed.load(Ordering::Relaxed), 10);
         assert_eq!(allocator.0.not_wiped.load(Ordering::Relaxed), 0);
-        // The same look finds a block that was not wiped.
+        // Control: the test allocator does detect a block that was freed without being zeroed.
         let layout = Layout::from_size_align(64, 8).unwrap();
-        // SAFETY: as above.
+        // SAFETY: the size is non-zero, and the block is freed with the layout it was allocated with.
         unsafe {
             let block = allocator.0.alloc(layout);
             block.write_bytes(0xa5, 64);
@@ -142,25 +140,25 @@ mod tests {
         assert_eq!(copies(), 0);
     }
 
-    /// `length` bytes that begin with the marker, made on the heap.
+    /// Returns a heap buffer with the first `length` bytes of the marker pattern.
     fn pattern(length: usize) -> Vec<u8> {
         (0..length).map(marker).collect()
     }
 
-    /// The marker, byte by byte, so that no whole copy of it is in the binary.
+    /// Computes one byte of the marker pattern, so that the binary contains no complete copy of the pattern.
     fn marker(at: usize) -> u8 {
         (at as u8).wrapping_mul(37) ^ 0x5c
     }
 
-    /// How often the first 32 bytes of the marker are in writable memory that is not a stack. A quarter of
-    /// them is looked for, so that what is looked for is no copy itself.
+    /// Counts copies of the marker's first 32 bytes in writable memory other than stacks. The search needle holds only
+    /// 8 of those bytes, so that it does not count as a copy itself.
     fn copies_in_heap() -> usize {
         let begin: [u8; 8] = std::array::from_fn(marker);
         let begin = memchr::memmem::Finder::new(&begin);
         let maps = std::fs::read_to_string("/proc/self/maps").unwrap();
         let mut memory = std::fs::File::open("/proc/self/mem").unwrap();
         let mut found = 0;
-        // One buffer, wiped by hand after each use: a copy in it would be found as well.
+        // Reuse one read buffer and zero it after each use, or the scan would also find the copies in that buffer.
         let mut chunk = vec![0u8; 1 << 20];
         for line in maps.lines().filter(|line| line.contains(" rw-p ") && !line.contains("stack")) {
             let (range, _) = line.split_once(' ').unwrap();

@@ -1,7 +1,7 @@
-//! What `conclave operator snapshot` and `recover-quorum` do on this machine, without a cluster.
+//! Offline implementation of `conclave operator snapshot` and `recover-quorum`; no running cluster is needed.
 //!
-//! A data directory from which a cluster begins anew has a mark. While it is made ready the mark says so, and the node does
-//! not start; then the first start makes the node the only member, and removes it.
+//! A data directory that will start a new cluster contains a marker file. While the marker says "unfinished", the node
+//! refuses to start. Once it says "ready", the first start makes the node the only member and removes the marker.
 
 mod summary;
 
@@ -43,10 +43,10 @@ const MARK: &str = "anew";
 const UNFINISHED: &[u8] = b"unfinished\n";
 const READY: &[u8] = b"ready\n";
 
-/// Whether a cluster begins anew with this directory.
+/// Returns whether this data directory is marked to start a new cluster.
 ///
 /// # Errors
-/// It was not made ready, or cannot be read.
+/// Fails if the restore or quorum recovery was interrupted, or if the marker file cannot be read.
 pub fn begins(disk: &dyn Disk) -> io::Result<bool> {
     match read_small_file(disk, MARK)? {
         None => Ok(false),
@@ -57,16 +57,16 @@ pub fn begins(disk: &dyn Disk) -> io::Result<bool> {
     }
 }
 
-/// The cluster has begun.
+/// Removes the restore marker once the new cluster has started.
 ///
 /// # Errors
-/// Whatever the disk answers.
+/// Returns any I/O error.
 pub fn has_begun(disk: &dyn Disk) -> io::Result<()> {
     disk.remove(MARK)?;
     disk.sync_dir("")
 }
 
-/// Does the work.
+/// Runs a CLI operation that needs no running cluster, such as a restore or an audit log check.
 pub fn offline(work: Work) -> Pin<Box<dyn Future<Output = Done>>> {
     Box::pin(async move {
         match work {
@@ -101,17 +101,17 @@ pub fn offline(work: Work) -> Pin<Box<dyn Future<Output = Done>>> {
 
 /// An opened backup.
 struct Backup {
-    /// Its time and index are those of its end.
+    /// The backup header, with its time and log index advanced to the last increment in the file.
     header: Header,
     snapshot: SnapshotReader,
     points: Points,
-    /// How many log entries are in them.
+    /// The total number of log entries in the backup's increments.
     entries: u64,
-    /// Bytes after the last signed change that an interrupted write has left.
+    /// The number of bytes that an interrupted write left after the last signed increment.
     dropped_bytes: u64,
 }
 
-/// What a node has added to a backup since it was begun.
+/// Reads the signed increments (points) that a node appended to a backup after the full snapshot.
 #[derive(Clone)]
 struct Points {
     file: Arc<File>,
@@ -121,7 +121,7 @@ struct Points {
 }
 
 impl Points {
-    /// `None` after the last complete point; `at` is then where that ends.
+    /// Reads the next increment. Returns `None` after the last complete one, leaving `at` at its end offset.
     fn next(&mut self) -> Result<Option<Point>, Unread> {
         let (left, mut at) = (self.left()?, self.at);
         let take = |count: usize| {
@@ -155,7 +155,7 @@ impl Points {
     }
 }
 
-/// Why the bytes of a header cannot be had.
+/// An error while reading the header or an increment of a backup file.
 enum Unread {
     Header(HeaderError),
     Io(io::Error),
@@ -212,7 +212,7 @@ impl Backup {
         Ok(Backup { header, snapshot, points, entries, dropped_bytes })
     }
 
-    /// Says what was dropped from the end of the file, if anything.
+    /// Returns a note for the operator if an incomplete write was dropped from the end of the file.
     fn dropped(&self) -> Option<String> {
         (self.dropped_bytes > 0).then(|| {
             format!(
@@ -225,7 +225,7 @@ impl Backup {
         })
     }
 
-    /// Whether the state that was read to its end is the one that was signed.
+    /// Checks that the snapshot, which must have been read completely, matches the signed header.
     fn check(&self, name: &str, state: &dyn RecordsRead) -> Result<(), Error> {
         let seal = State(state).seal();
         let belongs = seal.is_some_and(|seal| {
@@ -275,7 +275,7 @@ fn inspect(path: &Path) -> Done {
 fn verify(path: &Path) -> Done {
     let mut backup = Backup::open(path)?;
     let name = path.display().to_string();
-    // What says to whom the state belongs lies in one small table.
+    // Only the small `Meta` table is loaded: it holds the keyspace id and public key that `check` compares.
     let mut state = conclave_core::records::MemoryRecords::default();
     let mut keys = 0u64;
     for item in backup.snapshot.by_ref() {
@@ -329,14 +329,14 @@ async fn restore(
     }
 }
 
-/// Whether all that is there was made by a restore that was interrupted. One that a node has used has a key: it may be
-/// the last copy of a cluster, in which `recover-quorum` was interrupted.
+/// Returns whether the directory holds only the leftovers of an interrupted restore. A directory that a node has used
+/// has a key file, and may be the cluster's last copy, left by an interrupted `recover-quorum`.
 fn is_left_by_a_restore(disk: &dyn Disk) -> io::Result<bool> {
     let is_marked = read_small_file(disk, MARK)?.is_some_and(|mark| mark == UNFINISHED);
     Ok(is_marked && !disk.exists(KEY_FILE)? && !disk.exists(IDENTITY_FILE)?)
 }
 
-/// Removes what a restore has made, its mark last: what stays is half a directory, and the mark says so.
+/// Removes the files of a restore. The marker goes last, so a partly cleared directory stays marked unfinished.
 fn clear(data_dir: &Path) {
     let entries = fs::read_dir(data_dir).into_iter().flatten().flatten();
     let mut paths: Vec<PathBuf> =
@@ -361,7 +361,7 @@ async fn build(
     let files = open(disk)?;
     files.take(&mut backup.snapshot).map_err(|error| damaged(&name, &error))?;
     go_on(&files, &mut backup.points, name).await?;
-    // Not before: whoever makes up a state can put the real seal into it with what they add.
+    // Check only after replay: a forged snapshot could use its appended log entries to install the real seal.
     backup.check(name, &files.read())?;
     let (read, notes) = read_ledgers(ledgers, backup.header.cluster)?;
     let unknown = unknown(&backup.header, &read, ledgers.is_empty(), accepted_s)?;
@@ -389,7 +389,7 @@ async fn build(
     Ok((json, text))
 }
 
-/// Applies what a node has added to a backup.
+/// Applies the log entries that were appended to the backup after its snapshot.
 async fn go_on(files: &Files, points: &mut Points, name: &str) -> Result<(), Error> {
     let mut has_some = false;
     while let Some(point) = points.next().map_err(|error| error.of(name))? {
@@ -404,7 +404,7 @@ async fn go_on(files: &Files, points: &mut Points, name: &str) -> Result<(), Err
     }
 }
 
-/// Reads ledger files. Also returns a note for each that ends with an incomplete write.
+/// Reads revocation logs (`ledger` files). Also returns a note for each file that ends with an incomplete write.
 fn read_ledgers(paths: &[PathBuf], cluster: Uuid) -> Result<(Ledgers, Vec<String>), Error> {
     let (mut ledgers, mut notes) = (Ledgers::default(), Vec::new());
     for path in paths {
@@ -423,7 +423,7 @@ fn read_ledgers(paths: &[PathBuf], cluster: Uuid) -> Result<(Ledgers, Vec<String
     Ok((ledgers, notes))
 }
 
-/// What to assume about the time that no ledger covers. Without any ledger the operator has to choose.
+/// Decides how to treat keys for the period that no revocation log covers. With no log, the operator must opt in.
 fn unknown(
     header: &Header,
     ledgers: &Ledgers,
@@ -521,14 +521,14 @@ async fn recover(data_dir: &Path, paths: &[PathBuf]) -> Done {
     Ok((json, text))
 }
 
-/// A random number that invalidates everything the previous cluster has signed.
+/// Returns a new random lineage id, which invalidates everything that the previous cluster signed.
 pub fn lineage() -> [u8; 16] {
     let mut random = [0; 16];
     SystemEntropy.fill(&mut random);
     random
 }
 
-/// The directory, and nobody else in it.
+/// Opens the data directory and takes its exclusive lock.
 fn take_over(data_dir: &Path) -> Result<(Arc<FsDisk>, DirectoryLock), Error> {
     let refused = |error: conclave_storage::OpenError| {
         Error::new(Reason::LocalFile, error.to_string(), error.next())
@@ -537,13 +537,13 @@ fn take_over(data_dir: &Path) -> Result<(Arc<FsDisk>, DirectoryLock), Error> {
     Ok((Arc::new(disk), DirectoryLock::acquire(data_dir).map_err(refused)?))
 }
 
-/// Opens the state and the log of a node that does not run, and creates them if they are missing.
+/// Opens the state database and Raft log of a stopped node, creating them if they are missing.
 ///
 /// # Errors
-/// They are damaged, or the disk fails.
+/// Fails if the files are corrupt or on an I/O error.
 pub fn open_existing(disk: &Arc<FsDisk>) -> Result<Files, Error> {
     let fatal = FatalHook::new(|reason, _| {
-        // If nobody reads it, the exit code says enough.
+        // If stderr cannot be written, the exit code still reports the failure.
         let _ = writeln!(io::stderr(), "error: {reason}");
         std::process::exit(exit::FATAL.into())
     });
@@ -551,16 +551,16 @@ pub fn open_existing(disk: &Arc<FsDisk>) -> Result<Files, Error> {
     files.map_err(|error| unusable(&disk.root().display(), &error))
 }
 
-/// Opens files that are not those of a node until the mark says so.
+/// Marks the directory as unfinished, so that no node starts from it, then opens its state and log.
 fn open(disk: &Arc<FsDisk>) -> Result<Files, Error> {
     write_mark(disk, UNFINISHED)?;
     open_existing(disk)
 }
 
-/// Makes the next start on this directory begin a new cluster.
+/// Marks the data directory as ready, so that the next start creates a new cluster from it.
 ///
 /// # Errors
-/// The disk fails.
+/// Fails if the marker file cannot be written.
 pub fn mark_ready(disk: &FsDisk) -> Result<(), Error> {
     write_mark(disk, READY)
 }
@@ -594,7 +594,7 @@ mod tests {
 
     #[test]
     fn only_what_an_interrupted_restore_has_left_may_be_cleared() {
-        /// Files with what is in them, and whether they may go.
+        /// A test case: file names with their contents, and whether a restore may delete those files.
         type Case<'a> = (&'a [(&'a str, &'a [u8])], bool);
         let cases: [Case<'_>; 5] = [
             (&[(MARK, UNFINISHED), ("state.redb", b"")], true),

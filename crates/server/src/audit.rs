@@ -1,4 +1,4 @@
-//! `conclave audit verify`: checks a copy of the audit files of a node, or what `conclave audit export` has written.
+//! `conclave audit verify`: checks a copy of a node's audit log files, or the output of `conclave audit export`.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -20,9 +20,9 @@ use serde::Deserialize;
 use serde_json::json;
 use uuid::Uuid;
 
-/// The file of an export that says what is in it.
+/// The name of the manifest file in an audit export.
 const ABOUT: &str = "export.json";
-/// The clocks of nodes may differ by so much: near the end of an export, a use may be after it and its anchor before it.
+/// Allowed clock skew between nodes: a key use may be timestamped after an export's end, but its anchor before it.
 const SLACK_MS: u64 = 60_000;
 
 /// A record as `audit tail` and `audit export` print it.
@@ -45,25 +45,25 @@ struct Line {
     bytes: Option<u64>,
     chains: Option<Vec<End>>,
     about: Option<BTreeMap<String, String>>,
-    /// A copy of a fact in `about`. Clients of older releases do not write it.
+    /// Duplicates the `source` entry of `about`. Older clients omit this field.
     source: Option<String>,
 }
 
-/// What an export says of itself.
+/// The manifest of an audit export.
 #[derive(Deserialize)]
 struct Export {
-    /// There is nothing in it from then on.
+    /// The exclusive end time of the export.
     to: String,
     missing_nodes: Vec<u32>,
     damaged_nodes: Vec<u32>,
-    /// How many records there are in each file.
+    /// The number of records in each file, by file name.
     files: BTreeMap<String, u64>,
 }
 
-/// How far a chain of uses had come.
+/// The head of one data-plane audit chain (record count and last hash), as recorded in an anchor.
 #[derive(Deserialize)]
 struct End {
-    /// Too large a number for many readers of JSON.
+    /// The member id, as a string because the number is too large for many JSON parsers.
     member: String,
     node: u32,
     thread: u32,
@@ -71,7 +71,7 @@ struct End {
     hash: String,
 }
 
-/// Checks the files in `directory`. `anchors`: records that somebody has kept elsewhere.
+/// Verifies the audit files in `directory`. `anchors` is a file of externally stored records to compare with.
 pub fn check(directory: &Path, anchors: Option<&Path>) -> Done {
     let anchors = anchors.map_or_else(|| Ok(Anchors::new()), kept)?;
     let about = directory.join(ABOUT);
@@ -114,7 +114,7 @@ pub fn check(directory: &Path, anchors: Option<&Path>) -> Done {
     }
 }
 
-/// Checks an export. Its changes come first: they say how far the chains of uses have been.
+/// Verifies an audit export. The control-plane log is read first, because it anchors the data-plane chains.
 fn exported(directory: &Path, about: &Export, kept: &Anchors) -> Result<Checked, Broken> {
     let to_ms = about.to.parse::<Timestamp>().map_or(0, |to| to.as_millisecond());
     let to_ms = u64::try_from(to_ms).unwrap_or_default();
@@ -166,8 +166,8 @@ fn exported(directory: &Path, about: &Export, kept: &Anchors) -> Result<Checked,
         let Some(last) = last else { continue };
         chains.insert(last.chain, ());
         if last.chain.is_none() {
-            // From now on it is known where the chains of uses have been. A node that came back as another member has begun
-            // them anew.
+            // The control-plane log has been read, so its anchors apply to the data-plane chains. Use only each node's
+            // latest member id: a node that rejoined as a new member started new chains.
             let newest: BTreeMap<u32, u64> =
                 ends.iter().map(|(_, end)| (end.node, end.member)).collect();
             anchors.extend(of_journals(&ends, |end| newest.get(&end.node) == Some(&end.member)));
@@ -185,7 +185,7 @@ fn exported(directory: &Path, about: &Export, kept: &Anchors) -> Result<Checked,
     if let Some(broken) = contradiction(&ends) {
         return Err(broken);
     }
-    // A chain that has grown meanwhile has records.
+    // A data-plane chain that grew between two anchors must have a file in the export.
     let mut first: BTreeMap<_, u64> = BTreeMap::new();
     for (at_ms, end) in &ends {
         let chain = UseChain { node: end.node, worker: end.worker };
@@ -201,7 +201,7 @@ fn exported(directory: &Path, about: &Export, kept: &Anchors) -> Result<Checked,
     Ok(checked)
 }
 
-/// Records that somebody has kept.
+/// Reads externally stored audit records from `file`, for use as anchors.
 fn kept(file: &Path) -> Result<Anchors, Error> {
     let text = fs::read_to_string(file).map_err(|error| unusable(file, &error.to_string()))?;
     let mut anchors = Anchors::new();

@@ -1,5 +1,5 @@
-//! Backups that the node makes by itself: a file for each period of the schedule, with the whole state and everything that
-//! has happened since.
+//! Scheduled backups. The node writes one file per schedule period: a full snapshot, followed by the log entries
+//! committed since.
 
 use std::fmt::Display;
 use std::path::Path;
@@ -21,33 +21,33 @@ use crate::data_dir::IdentityFile;
 use crate::limits::{RESERVE_BYTES, RESERVE_PART};
 use crate::system::SystemClock;
 
-/// How often it is looked for changes: what comes together is written together.
+/// How often to poll for new log entries. Entries from one interval are written as one increment.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
-/// After a failure the whole state is copied again: not too often.
+/// The delay before retrying a failed backup. It is long because each retry copies the full state.
 const TRY_AGAIN: Duration = Duration::from_secs(60);
-/// From then on a write counts as one that hangs: the largest backup takes a minute on a slow disk.
+/// A write that takes longer than this raises an alarm. The largest backup takes a minute on a slow disk.
 const HANGS_AFTER: Duration = Duration::from_secs(300);
-/// The changes in a file may take so many bytes, or as many as the state before them. Then the file is written anew.
+/// A file is rewritten once its increments exceed both this many bytes and the size of its snapshot.
 const CHANGES: u64 = 64 << 20;
-/// Ends the name of each file.
+/// The file name suffix of backups.
 const SUFFIX: &str = ".backup";
-/// The time in a name: names are in order of time.
+/// The timestamp format in file names, chosen so that names sort chronologically.
 const TIME: &str = "%Y%m%dT%H%M%SZ";
 
 /// Writes the backups of a node.
 pub struct BackupWriter<'a> {
     /// The alarms of the node.
     pub alarms: Arc<Alarms>,
-    /// Of which cluster the node is.
+    /// The node's identity, whose cluster and node ids appear in backup file names.
     pub identity: Arc<IdentityFile>,
-    /// No place for backups.
+    /// The node's data directory. The backup folder must not be inside it.
     pub data_dir: &'a Path,
 }
 
-/// The file that goes on.
+/// The current backup file, to which increments are appended.
 struct Open {
     schedule: BackupSchedule,
-    /// In cluster time, in milliseconds since the Unix epoch.
+    /// The start of this file's schedule period, in cluster time (milliseconds since the Unix epoch).
     begun_ms: u64,
     file: GrowingFile,
     state_bytes: u64,
@@ -55,7 +55,7 @@ struct Open {
 }
 
 impl BackupWriter<'_> {
-    /// Keeps the newest backup of this node up to date while there is a schedule. Runs until it is dropped.
+    /// Keeps this node's newest backup up to date while a schedule is set. Runs until the future is dropped.
     pub async fn keep_writing(&self, services: &Services) {
         let backups = services.backups();
         let identity = self.identity.clone();
@@ -81,7 +81,7 @@ impl BackupWriter<'_> {
             if failed.as_ref().is_some_and(has_failed) {
                 continue;
             }
-            // While nothing can change, the newest one stays as good as it is.
+            // Skip this round while the state cannot change: the newest backup remains valid.
             let Some(now_ms) = backups.ready_at_ms().await else { continue };
             match self.write(backups, &schedule, now_ms, open.take()).await {
                 Ok(now_open) => {
@@ -98,7 +98,7 @@ impl BackupWriter<'_> {
         }
     }
 
-    /// Goes on with the open file, or begins one.
+    /// Appends an increment to the current backup file, or starts a new file.
     async fn write(
         &self,
         backups: &Backups,
@@ -106,7 +106,7 @@ impl BackupWriter<'_> {
         now_ms: u64,
         open: Option<Open>,
     ) -> Result<Open, String> {
-        // One point at a time: what comes meanwhile is for the next one.
+        // Write one increment per round; entries that arrive meanwhile go into the next increment.
         if let Some(open) = open.filter(|open| open.goes_on(schedule, now_ms)) {
             match backups.next(&open.written.end).await.map_err(text)? {
                 Next::Nothing => return Ok(open),
@@ -117,8 +117,8 @@ impl BackupWriter<'_> {
         self.begin(backups, schedule, now_ms).await
     }
 
-    /// Writes the whole state. A file of the same period, as one that was open before a restart, is replaced: so only the
-    /// schedule decides how far back the files reach.
+    /// Writes a full backup. An existing file of the same period (from before a restart, for example) is replaced, so
+    /// that only the schedule determines how far back the retained files reach.
     async fn begin(
         &self,
         backups: &Backups,
@@ -143,7 +143,7 @@ impl BackupWriter<'_> {
                 surplus(&names, keep).iter().try_for_each(|name| to.remove(name)).map_err(text)?;
                 Ok(file)
             });
-            // Half a file must not take the room of those that are good.
+            // Remove a partly written file, so that it does not use up the space for valid backups.
             written.inspect_err(|_| drop(remove_unfinished(&*to, &prefix)))
         });
         let file = file.await?;
@@ -154,12 +154,12 @@ impl BackupWriter<'_> {
         Ok(Open { schedule, begun_ms, file, state_bytes, written })
     }
 
-    /// Adds a point to the open file.
+    /// Appends an increment to the current backup file and syncs it.
     async fn add(&self, mut open: Open, bytes: Vec<u8>, end: End) -> Result<Open, String> {
         let (path, mut file) = (open.written.file.clone(), open.file);
         open.file = self
             .in_thread(move || {
-                // What is added to a file that somebody has removed would be nowhere.
+                // Appending to a deleted file would succeed but lose the data.
                 if !Path::new(&path).try_exists().map_err(text)? {
                     return Err(format!("{path} is gone"));
                 }
@@ -171,8 +171,8 @@ impl BackupWriter<'_> {
         Ok(open)
     }
 
-    /// Does something that may hang, if the folder is on another machine. A thread of its own does not keep the node from
-    /// ending. There is only one at a time: whatever it still does, nothing else is done in the folder.
+    /// Runs file I/O, which can hang on a network mount, in a detached thread that cannot block process exit. Always
+    /// waits for the result, raising an alarm if it is late, so only one operation uses the folder at a time.
     async fn in_thread<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> Result<T, String> + Send + 'static,
@@ -203,8 +203,8 @@ impl Open {
     }
 }
 
-/// How the names of this node's files begin: several nodes and clusters may share a folder, and a cluster that was
-/// restored must not replace the files from before.
+/// Returns the name prefix of this node's backup files. It identifies the cluster and node, because several may share a
+/// folder, and a restored cluster must not overwrite its predecessor's files.
 fn prefix(identity: &IdentityFile) -> String {
     let identity = identity.current();
     let cluster = identity.cluster_id.unwrap_or_default().simple().to_string();
@@ -217,7 +217,7 @@ fn spawn<T: Send + 'static>(
 ) -> Result<oneshot::Receiver<Result<T, String>>, String> {
     let (done, result) = oneshot::channel();
     let work = move || {
-        // If the node ends, nobody is waiting any more.
+        // The receiver is gone if the node is shutting down.
         let _ = done.send(work());
     };
     std::thread::Builder::new().name("backup".to_owned()).spawn(work).map_err(text)?;
@@ -228,7 +228,7 @@ fn outcome<T>(received: Result<Result<T, String>, oneshot::error::RecvError>) ->
     received.unwrap_or_else(|_| Err("the thread has ended unexpectedly".to_owned()))
 }
 
-/// The files that the first backup under a schedule would delete. Creates nothing, not even the folder.
+/// Lists the files that the first backup under `schedule` would delete. Creates nothing, not even the folder.
 fn preview(prefix: &str, schedule: &BackupSchedule, now_ms: u64) -> Result<Vec<String>, String> {
     if !Path::new(&schedule.folder).try_exists().map_err(text)? {
         return Ok(Vec::new());
@@ -241,14 +241,14 @@ fn preview(prefix: &str, schedule: &BackupSchedule, now_ms: u64) -> Result<Vec<S
     Ok(surplus(&names, schedule.keep).to_vec())
 }
 
-/// The files beyond the newest `keep`. `names` has the oldest first.
+/// Returns all but the newest `keep` file names. `names` must be sorted oldest first.
 fn surplus(names: &[String], keep: u32) -> &[String] {
     &names[..names.len().saturating_sub(keep as usize)]
 }
 
-/// A folder for backups and nothing else. What a node finds in its data directory and does not know, it takes for damage.
+/// Opens the backup folder. It must be outside the data directory, where unknown files count as corruption.
 fn open_folder(folder: &str, data_dir: &Path) -> Result<FsDisk, String> {
-    // It may be missing, and made below.
+    // The folder may not exist yet (it is created below); in that case resolve its parent.
     let places = Path::new(folder).ancestors().take(2);
     let place = places.map(Path::canonicalize).find_map(Result::ok);
     let data_dir = data_dir.canonicalize().map_err(text)?;
@@ -258,8 +258,8 @@ fn open_folder(folder: &str, data_dir: &Path) -> Result<FsDisk, String> {
     }
 }
 
-/// Writes a whole backup, and gives it its name. Each part is made durable before the next one is written: many at once
-/// would keep the log waiting, if it is on the same disk.
+/// Writes a full backup to a temporary file and renames it into place. Each part is synced before the next is written,
+/// because one large sync would stall a Raft log on the same disk.
 fn copy(whole: &Whole, disk: &FsDisk, name: &str) -> Result<GrowingFile, String> {
     let space = rustix::fs::statvfs(disk.root()).map_err(text)?;
     let (free, size) = (space.f_bavail * space.f_frsize, space.f_blocks * space.f_frsize);
@@ -277,7 +277,7 @@ fn copy(whole: &Whole, disk: &FsDisk, name: &str) -> Result<GrowingFile, String>
     Ok(file)
 }
 
-/// Removes what a node that was killed has left.
+/// Removes this node's temporary `.new` files, which an interrupted backup leaves behind.
 fn remove_unfinished(disk: &dyn Disk, prefix: &str) -> std::io::Result<()> {
     let names = disk.list("")?;
     let is_one = |name: &&String| {
@@ -286,21 +286,21 @@ fn remove_unfinished(disk: &dyn Disk, prefix: &str) -> std::io::Result<()> {
     names.iter().filter(is_one).try_for_each(|name| disk.remove(name))
 }
 
-/// The files of this node, the oldest first.
+/// Lists this node's backup files, oldest first.
 fn own_files(disk: &dyn Disk, prefix: &str) -> Result<Vec<String>, String> {
     let mut names = disk.list("").map_err(text)?;
     names.retain(|name| begun_at_ms(prefix, name).is_some());
     Ok(names)
 }
 
-/// When the period of a file began; `None`: it is none of this node.
+/// Parses the period's start time from a file name. Returns `None` if the file is not a backup of this node.
 fn begun_at_ms(prefix: &str, name: &str) -> Option<u64> {
     let time = name.strip_prefix(prefix)?.strip_suffix(SUFFIX)?;
     let time = DateTime::strptime(TIME, time).ok()?.to_zoned_datetime(TimeZone::UTC).ok()?;
     u64::try_from(time.timestamp().as_millisecond()).ok()
 }
 
-/// The name of the file for this time, and when its period began: the newest one, if that is not over.
+/// Returns the file name and period start for `now_ms`, reusing the newest file if its period is still running.
 fn name_of(prefix: &str, names: &[String], now_ms: u64, every_ms: u64) -> (String, u64) {
     let newest = names.last().and_then(|name| Some((name, begun_at_ms(prefix, name)?)));
     match newest.filter(|(_, begun_ms)| now_ms < begun_ms.saturating_add(every_ms)) {

@@ -1,4 +1,4 @@
-//! The data directory: its owner, the node's key, and the lock that keeps other processes out.
+//! The data directory: the node's identity, its private key, and the lock that excludes other processes.
 //!
 //! ```text
 //! LOCK  log/  state.redb  snapshots/  audit/  node.key  node.json
@@ -24,30 +24,30 @@ use crate::config::{Config, InitialMember};
 use crate::failure::Failure;
 use crate::repair;
 
-/// The cluster and node that the directory belongs to.
+/// The file that records which cluster and node the directory belongs to.
 pub const IDENTITY_FILE: &str = "node.json";
-/// The node's own key.
+/// The file that holds the node's private key.
 pub const KEY_FILE: &str = "node.key";
 /// Format of the data directory that this release writes and reads.
 const FORMAT: u32 = 2;
-/// The log of format 1. No later format has a file of this name.
+/// The Raft log file of data format 1. No later format has a file of this name.
 const FORMAT_1_LOG: &str = "raft.redb";
 
 /// An open data directory. Held until the process ends.
 pub struct DataDir {
-    /// The files.
+    /// Access to the files in the directory.
     pub disk: Arc<FsDisk>,
     /// The node's own key.
     pub node_key: NodeKey,
-    /// The cluster and node that it belongs to.
+    /// The cluster and node that the directory belongs to.
     pub identity: Arc<IdentityFile>,
-    /// Whether a cluster begins anew with it, and this node as its only member.
+    /// Whether this start creates a new cluster from restored data, with this node as its only member.
     pub begins_anew: bool,
-    /// Keeps other processes out.
+    /// The exclusive lock that keeps other processes out of the directory.
     pub lock: DirectoryLock,
 }
 
-/// `node.json`, as it is on the disk.
+/// The `node.json` file, with an in-memory copy of its contents.
 pub struct IdentityFile {
     disk: Arc<FsDisk>,
     current: Mutex<Identity>,
@@ -64,25 +64,25 @@ pub struct Identity {
     pub cluster_name: String,
     /// `node.id` at the first start.
     pub node_id: u32,
-    /// The member id: random, made with the directory, never 0; 16 hex digits in the file.
+    /// The member id: random and non-zero, generated with the directory. Stored as 16 hex digits.
     #[serde(with = "hex_digits")]
     pub member_id: u64,
     /// Format of the directory.
     pub format: u32,
-    /// Whether the cluster existed before this directory, and where its nodes were when it was made: this node never
-    /// founds one.
+    /// Set if the cluster existed before this directory, so that this node never bootstraps a new one. Holds the member
+    /// addresses that were known when the directory was created.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub joined: Option<Vec<InitialMember>>,
 }
 
 impl DataDir {
-    /// Opens the directory that the configuration names, making it at the first start.
+    /// Opens the configured data directory, creating it at the first start.
     ///
     /// # Errors
-    /// The directory is in use, open to others, of another node or cluster, or incomplete.
+    /// Fails if the directory is in use, accessible to other users, from another node or cluster, or incomplete.
     pub fn open(config: &Config, entropy: &dyn Entropy) -> Result<DataDir, Failure> {
         let path = &config.node.data_dir;
-        // First of all: the repair below would treat an incomplete old directory as damaged, and discard its files.
+        // Check this first: the repair below would treat an incomplete format 1 directory as corrupt and discard it.
         if let Some((problem, next)) = needs_migration(path) {
             return Err(Failure::refused(format!("node.data_dir = {problem}"), next));
         }
@@ -109,15 +109,15 @@ impl DataDir {
 }
 
 impl IdentityFile {
-    /// What is known now.
+    /// Returns a copy of the current identity.
     pub fn current(&self) -> Identity {
         self.current.lock().clone()
     }
 
-    /// Notes that the cluster exists already, and where its nodes are.
+    /// Records that this node is joining an existing cluster, along with the addresses of its members.
     ///
     /// # Errors
-    /// Whatever the disk answers.
+    /// Fails if `node.json` cannot be written.
     pub fn joins(&self, members: Vec<InitialMember>) -> std::io::Result<()> {
         let mut current = self.current.lock();
         let next = Identity { joined: Some(members), ..current.clone() };
@@ -126,10 +126,10 @@ impl IdentityFile {
         Ok(())
     }
 
-    /// Notes the ids that have become known; durable on return. What is known already stays.
+    /// Durably records newly learned ids. An existing cluster id is kept; a given keyspace id replaces the old one.
     ///
     /// # Errors
-    /// Whatever the disk answers.
+    /// Fails if `node.json` cannot be written.
     pub fn learn(&self, cluster: Option<Uuid>, keyspace: Option<Uuid>) -> std::io::Result<()> {
         let mut current = self.current.lock();
         let mut next = current.clone();
@@ -145,7 +145,7 @@ impl IdentityFile {
 
 #[cfg(test)]
 impl DataDir {
-    /// The identity of a new directory.
+    /// Returns an identity file for a fresh test directory.
     pub fn identity_for_tests(path: &Path) -> IdentityFile {
         let disk = Arc::new(FsDisk::open(path).unwrap());
         let identity = Identity {
@@ -161,7 +161,7 @@ impl DataDir {
     }
 }
 
-/// The steps of opening.
+/// Loads or creates the identity and node key while a data directory is being opened.
 struct Directory<'a> {
     config: &'a Config,
     disk: Arc<FsDisk>,
@@ -186,8 +186,8 @@ impl Directory<'_> {
         Ok(identity)
     }
 
-    /// First start: the key before the identity, so that an identity means that there is a key. A node that begins anew
-    /// as the member that an Operator has let in keeps its key.
+    /// Creates the identity, writing the node key first so that an identity always implies a key. If `anew` holds a
+    /// member id, a repaired node is rejoining under the id that an Operator admitted, and keeps its key.
     fn make(&self, entropy: &dyn Entropy, anew: Option<u64>) -> Result<Identity, Failure> {
         if anew.is_none() {
             let key = NodeKey::generate(entropy);
@@ -201,7 +201,7 @@ impl Directory<'_> {
             node_id: self.config.node.id,
             member_id: anew.unwrap_or_else(|| random_member_id(entropy)),
             format: FORMAT,
-            // The others know what this node was before.
+            // After a repair that lost its Raft state, the node must rejoin the existing cluster, not bootstrap.
             joined: repair::has_lost_its_word(&self.config.node.data_dir).then(Vec::new),
         };
         write(&*self.disk, &identity).map_err(|error| self.io(IDENTITY_FILE, &error))?;
@@ -274,7 +274,7 @@ impl Directory<'_> {
     }
 }
 
-/// The problem and the next step, if the directory has format 1.
+/// Returns an error message and a suggested fix if the directory has data format 1.
 pub fn needs_migration(path: &Path) -> Option<(String, String)> {
     let problem = format!("{}: written in format 1; allowed: format {FORMAT}", path.display());
     path.join(FORMAT_1_LOG).exists().then(|| (problem, migration_advice(path)))
@@ -288,10 +288,10 @@ fn migration_advice(path: &Path) -> String {
     )
 }
 
-/// Gives a directory a node key and the identity of a new member that belongs to no cluster yet.
+/// Writes a new node key, and the identity of a new member that belongs to no cluster yet.
 ///
 /// # Errors
-/// The disk fails.
+/// Fails on an I/O error.
 pub fn create_identity(
     disk: &dyn Disk,
     cluster_name: &str,
@@ -319,10 +319,10 @@ fn parse(bytes: &[u8]) -> Result<Identity, String> {
     serde_json::from_str(text).map_err(|error| error.to_string())
 }
 
-/// To whom a directory belongs, whatever is configured.
+/// Reads a data directory's identity without comparing it with the configuration.
 ///
 /// # Errors
-/// It is not the directory of a node, or its identity is damaged.
+/// Fails if `node.json` is missing, unreadable or corrupt.
 pub fn read_identity(disk: &dyn Disk) -> std::io::Result<Identity> {
     let bytes = read_small_file(disk, IDENTITY_FILE)?;
     let bytes =
@@ -331,10 +331,10 @@ pub fn read_identity(disk: &dyn Disk) -> std::io::Result<Identity> {
         .map_err(|what| std::io::Error::other(format!("{IDENTITY_FILE} is damaged: {what}")))
 }
 
-/// The node belongs to no cluster any more, and is another member from now on.
+/// Clears the cluster id in `node.json` and assigns a new member id, so the node belongs to no cluster.
 ///
 /// # Errors
-/// As [`read_identity`].
+/// As for [`read_identity`].
 pub fn leave_the_cluster(disk: &dyn Disk, entropy: &dyn Entropy) -> std::io::Result<()> {
     let member_id = random_member_id(entropy);
     write(disk, &Identity { cluster_id: None, joined: None, member_id, ..read_identity(disk)? })
@@ -346,7 +346,7 @@ fn write(disk: &dyn Disk, identity: &Identity) -> std::io::Result<()> {
     write_small_file_atomically(disk, IDENTITY_FILE, checked.as_bytes())
 }
 
-/// How the line begins that holds a digest of all others: a flipped bit could make another member of this one.
+/// The prefix of the checksum line in `node.json`. Without a checksum, a bit flip could change the member id.
 const CHECK: &str = "  \"check\": \"";
 
 fn check(text: &str) -> String {
@@ -354,7 +354,7 @@ fn check(text: &str) -> String {
     digest[..8].iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// Whether the text is as it was written. Those of earlier builds have no check.
+/// Returns whether the checksum of `node.json` matches. Files from earlier builds have none and are accepted.
 fn is_whole(text: &str) -> bool {
     let (checks, rest): (Vec<&str>, Vec<&str>) =
         text.split_inclusive('\n').partition(|line| line.starts_with(CHECK));
@@ -373,7 +373,7 @@ fn random_member_id(entropy: &dyn Entropy) -> u64 {
     u64::from_be_bytes(bytes)
 }
 
-/// A JSON number of 64 bits would lose digits in many readers.
+/// Serializes a `u64` as 16 hex digits, because many JSON parsers lose precision on 64-bit numbers.
 mod hex_digits {
     use serde::de::{Deserialize, Deserializer, Error};
     use serde::ser::Serializer;

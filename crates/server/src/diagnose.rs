@@ -1,4 +1,4 @@
-//! `conclave operator diagnose`: what a node finds on its own machine.
+//! `conclave operator diagnose`: the checks that a node runs on its own host.
 
 use parking_lot::Mutex;
 use std::io;
@@ -15,16 +15,16 @@ use crate::limits::SLOW_COMMIT;
 use crate::self_check::nearly_full;
 use crate::system::SystemClock;
 
-/// The file that is written to see how long the disk takes.
+/// The temporary file used to measure fsync latency.
 const PROBE: &str = "diagnose.tmp";
-/// How often it is made durable.
+/// The number of fsyncs over which the latency is averaged.
 const PROBES: u32 = 20;
-/// From here on each change takes noticeably longer.
+/// The fsync latency from which writes are noticeably slower and a warning is reported.
 const USUAL_SYNC: Duration = Duration::from_millis(20);
-/// Files and connections that a node may need at once.
+/// The number of file descriptors that a node may need at once. A lower limit causes a warning.
 const OPEN_FILES: u64 = 4_096;
 
-/// Looks at the machine on which this data directory lies.
+/// Returns a callback that checks disk space, fsync latency and resource limits for this data directory's host.
 pub fn of(data_dir: &Path) -> Diagnose {
     let data_dir = data_dir.to_owned();
     Diagnose(Some(Arc::new(move || look(&data_dir))))
@@ -74,7 +74,7 @@ fn sync(data_dir: &Path) -> Finding {
 }
 
 fn usual_sync(data_dir: &Path) -> io::Result<Duration> {
-    // Two at once would measure each other.
+    // Concurrent measurements would distort each other.
     static ONE: Mutex<()> = Mutex::new(());
     let _one = ONE.lock();
     let disk = FsDisk::open(data_dir).map_err(io::Error::other)?;

@@ -1,15 +1,15 @@
 //! Makes AWS-LC seed its generator from `getrandom(2)`, however the program was built.
 //!
-//! By default AWS-LC first collects entropy from CPU timing jitter, which adds about 40 ms to every call of the command
-//! line. Linux already mixes jitter into `getrandom`, and Conclave draws its keys from there.
+//! By default AWS-LC first collects entropy from CPU timing jitter, which adds about 40 ms to every CLI invocation.
+//! Linux already mixes jitter into `getrandom`, and Conclave draws its keys from there.
 //!
 //! The documented switch is the build-time variable `AWS_LC_SYS_NO_JITTER_ENTROPY`. A package cannot set it for a
-//! dependency, and `cargo install --git` does not read `.cargo/config.toml`. AWS-LC selects the same entropy source at run
-//! time when `CRYPTO_get_vm_ube_supported` returns 1, so `build.rs` has the linker send that call here.
+//! dependency, and `cargo install --git` does not read `.cargo/config.toml`. AWS-LC selects the same entropy source at
+//! run time when `CRYPTO_get_vm_ube_supported` returns 1, so the build script redirects that call here at link time.
 //!
-//! The symbol contains the version of `aws-lc-sys`. With any other version this file has no effect, the default source is
-//! used, and the test `the_program_seeds_from_the_operating_system` fails. Before changing the version here and in
-//! `build.rs`, check that `use_opt_out_cpu_jitter_entropy` in AWS-LC's `entropy_sources.c` is still the only user.
+//! The symbol contains the version of `aws-lc-sys`. With any other version the default source is used, and the test
+//! `the_program_seeds_from_the_operating_system` fails. Before changing the version here and in the build script, check
+//! that `use_opt_out_cpu_jitter_entropy` in AWS-LC's `entropy_sources.c` is still the only caller.
 #![allow(unsafe_code)]
 
 use std::ffi::c_int;

@@ -1,11 +1,11 @@
-//! Exit codes of `server` and `dev`; those of the verbs are in `conclave_cli::exit`, and agree.
+//! Exit codes of `conclave server` and `conclave dev`, consistent with those in `conclave_cli::exit`.
 
-/// Done; for a server: stopped as asked.
+/// Success. For a server, a requested shutdown.
 pub const DONE: u8 = 0;
-/// Refused or failed: port in use, data directory of another node, demonstration not equal.
+/// General failure: a port in use, another node's data directory, or a failed `dev` smoke test.
 pub const FAILED: u8 = 1;
-/// Wrong usage or configuration.
+/// Invalid command line or configuration.
 pub const USAGE: u8 = 2;
-/// Something could not be made durable, a record is damaged, consensus ended, or a self-test failed
-/// (`EX_SOFTWARE` of `sysexits.h`): the node stopped instead of pretending. A supervisor restarts it.
+/// The node stopped because a write could not be made durable, a record is corrupt, Raft terminated, or a self-test
+/// failed (`EX_SOFTWARE` of `sysexits.h`). A supervisor should restart it.
 pub const FATAL: u8 = 70;

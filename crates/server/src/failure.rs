@@ -1,4 +1,4 @@
-//! Why `server` or `dev` did not do what was asked.
+//! The top-level error type of `conclave server` and `conclave dev`.
 
 use std::fmt;
 
@@ -8,39 +8,39 @@ use conclave_storage::{Lost, OpenError};
 use crate::config::ConfigErrors;
 use crate::exit;
 
-/// A failure, with its exit code; shown as `error: …` and `next: …`.
+/// An error that ends the process: an exit code, and a message printed as `error: …` and `next: …`.
 #[derive(Debug)]
 pub struct Failure {
     text: String,
     /// The exit code.
     pub code: u8,
-    /// What is lost, if something is damaged, and what that is.
+    /// If the cause is corrupt data: which kind of data is lost, and a description of the corruption.
     pub lost: Option<(Lost, String)>,
 }
 
 impl Failure {
-    /// Refused: what is wrong and what is allowed, and what to do.
+    /// Creates a general failure. `message` states the problem and `next` the suggested fix.
     pub fn refused(message: impl fmt::Display, next: impl fmt::Display) -> Failure {
         let text = format!("error: {message}\nnext: {next}");
         Failure { text, code: exit::FAILED, lost: None }
     }
 
-    /// Wrong usage: as [`Failure::refused`].
+    /// Like [`Failure::refused`], but with the exit code for invalid usage.
     pub fn usage(message: impl fmt::Display, next: impl fmt::Display) -> Failure {
         Failure { code: exit::USAGE, ..Failure::refused(message, next) }
     }
 
-    /// A failure that no change of the configuration can mend.
+    /// Creates a failure that no configuration change can fix.
     pub fn fatal(message: impl fmt::Display, next: impl fmt::Display) -> Failure {
         Failure { code: exit::FATAL, ..Failure::refused(message, next) }
     }
 
-    /// The same, because this is damaged.
+    /// Marks the failure as caused by corrupt data. `what` describes the corruption.
     pub fn with_lost(self, lost: Lost, what: String) -> Failure {
         Failure { lost: Some((lost, what)), ..self }
     }
 
-    /// The data directory cannot be opened.
+    /// Creates the failure for a data directory that cannot be opened.
     pub fn data_dir(error: &OpenError) -> Failure {
         let lost = error.lost().map(|lost| (lost, error.to_string()));
         Failure { lost, ..Failure::refused(error, error.next()) }

@@ -1,5 +1,4 @@
-//! Reaches other machines: as a web client, or with a plain connection. The public keys of an issuer of JWTs are fetched as
-//! OpenID Connect Discovery describes it.
+//! Outbound HTTP(S), TCP and TLS connections. Also fetches a JWT issuer's public keys using OpenID Connect Discovery.
 
 use std::error::Error;
 use std::fmt::Debug;
@@ -24,20 +23,20 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-/// Most bytes of an answer: key sets have a few thousand.
+/// The maximum size of an HTTP response, in bytes. Key sets are typically a few kilobytes.
 const MAX_ANSWER: usize = 1 << 20;
 
-/// A client that sends bodies of this kind.
+/// An HTTP(S) client with request body type `B`.
 pub type Https<B> = Client<HttpsConnector<HttpConnector>, B>;
 
-/// What an issuer says about itself.
+/// The fields that Conclave reads from an issuer's OpenID Connect discovery document.
 #[derive(Deserialize)]
 struct Discovery {
     issuer: String,
     jwks_uri: String,
 }
 
-/// The key set of the issuer with this URL. The caller limits the time.
+/// Fetches the JSON Web Key Set of the issuer with this URL. The caller must apply a timeout.
 pub fn keys(issuer: String) -> Pin<Box<dyn Future<Output = Result<String, String>> + Send>> {
     Box::pin(async move {
         let client = https().await?;
@@ -48,7 +47,7 @@ pub fn keys(issuer: String) -> Pin<Box<dyn Future<Output = Result<String, String
         if found.issuer != issuer {
             return Err(format!("{about} speaks for another issuer, {:?}", found.issuer));
         }
-        // An issuer elsewhere has no business with what listens on this machine.
+        // Plain HTTP is only allowed on loopback, and a remote issuer must not direct the node to a local service.
         let is_here = issuer.starts_with("http://");
         if !is_safe_url(&found.jwks_uri) || found.jwks_uri.starts_with("http://") && !is_here {
             return Err(format!("{about} names keys at {:?}, which is not https", found.jwks_uri));
@@ -57,14 +56,14 @@ pub fn keys(issuer: String) -> Pin<Box<dyn Future<Output = Result<String, String
     })
 }
 
-/// A client that trusts what this machine trusts. It is made anew each time, which is seldom, so
-/// that new authorities need no restart.
+/// Builds an HTTP(S) client that trusts the system's root CAs. It is rebuilt for each (infrequent) use, so that new CAs
+/// take effect without a restart.
 pub async fn https<B>() -> Result<Https<B>, String>
 where
     B: Body + Send,
     B::Data: Send,
 {
-    // Reads the files of all authorities.
+    // Loading the system's root certificates is blocking file I/O.
     let connector = tokio::task::spawn_blocking(|| {
         let builder = HttpsConnectorBuilder::new();
         builder.with_provider_and_native_roots(default_provider())
@@ -78,7 +77,7 @@ where
     Ok(Client::builder(TokioExecutor::new()).pool_max_idle_per_host(0).build(connector))
 }
 
-/// The text at a URL. Redirections are not followed: they could lead anywhere.
+/// Fetches a URL and returns the body as a string. Redirects are not followed, as they could lead anywhere.
 async fn get(client: &Https<Empty<Bytes>>, url: &str) -> Result<String, String> {
     let failed = |error: &(dyn Error + 'static)| format!("{url}: {}", with_causes(error));
     let uri: Uri = url.parse().map_err(|error: http::uri::InvalidUri| failed(&error))?;
@@ -91,12 +90,12 @@ async fn get(client: &Https<Empty<Bytes>>, url: &str) -> Result<String, String> 
     String::from_utf8(body.to_vec()).map_err(|error| failed(&error))
 }
 
-/// A connection, encrypted or not.
+/// An outbound byte stream, with or without TLS.
 pub trait Stream: AsyncRead + AsyncWrite + Debug + Send + Sync + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Debug + Send + Sync + Unpin> Stream for T {}
 
-/// Connects to `host:port`. It trusts what this machine trusts.
+/// Connects to `host:port`. With `is_tls`, verifies the server against the system's root CAs.
 pub async fn connect(address: &str, is_tls: bool) -> io::Result<Box<dyn Stream>> {
     let stream = TcpStream::connect(address).await?;
     if !is_tls {
@@ -110,7 +109,7 @@ pub async fn connect(address: &str, is_tls: bool) -> io::Result<Box<dyn Stream>>
     Ok(Box::new(stream))
 }
 
-/// An error, and what has led to it.
+/// Formats an error followed by its chain of sources.
 pub fn with_causes(error: &(dyn Error + 'static)) -> String {
     let causes = std::iter::successors(Some(error), |&error| error.source());
     causes.map(ToString::to_string).collect::<Vec<_>>().join(": ")

@@ -1,4 +1,4 @@
-//! What a node does to its own process before it touches a secret.
+//! Process hardening that a node applies before it handles any secret.
 
 use std::panic::PanicHookInfo;
 
@@ -8,8 +8,8 @@ use rustix::process::{
     set_dumpable_behavior, set_parent_process_death_signal, setrlimit,
 };
 
-/// Forbids core dumps and tracing by other processes of the same user, keeps memory out of swap, and
-/// raises the limit of open files to what the system permits. What fails is logged; the node runs all the same.
+/// Disables core dumps and ptrace by the same user's processes, locks memory against swapping, and raises the open file
+/// limit to the hard limit. Failures are logged and do not stop the node.
 pub fn harden() {
     let none = Rlimit { current: Some(0), maximum: Some(0) };
     if let Err(error) = setrlimit(Resource::Core, none) {
@@ -25,8 +25,8 @@ pub fn harden() {
     }
 }
 
-/// Keeps all memory of the process out of swap. Only where the system sets no limit: under one, an
-/// allocation beyond it would fail later, in the middle of work.
+/// Locks all process memory so that it cannot be swapped out. Skipped if a memlock limit applies, because an allocation
+/// beyond the limit would fail later, in the middle of work.
 fn lock_memory() {
     let unlimited = getrlimit(Resource::Memlock).current.is_none() || geteuid().is_root();
     let locked = match unlimited {
@@ -41,8 +41,8 @@ fn lock_memory() {
     }
 }
 
-/// Makes a panic end the process in every build profile, after a log line: the node must not go on
-/// serving with half-done work.
+/// Installs a panic hook that logs and aborts, in every build profile: the node must not keep serving with
+/// half-finished work.
 pub fn abort_on_panic() {
     std::panic::set_hook(Box::new(|panic| {
         let location = panic.location().map(ToString::to_string).unwrap_or_default();
@@ -51,7 +51,7 @@ pub fn abort_on_panic() {
     }));
 }
 
-/// Makes this process end (killed) when its parent `parent` does; at once if that has happened.
+/// Arranges for this process to be killed when `parent` exits. Fails if the parent has already exited.
 pub fn end_with_parent(parent: i32) -> std::io::Result<()> {
     set_parent_process_death_signal(Some(Signal::KILL))?;
     let is_there = getppid().map(Pid::as_raw_nonzero).is_some_and(|pid| pid.get() == parent);

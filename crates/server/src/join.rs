@@ -1,4 +1,4 @@
-//! Joining a running cluster: one of its nodes says where the others are, and the join token lets this one in.
+//! Joining a running cluster: one of its nodes supplies the member addresses, and a join token authorises this node.
 
 use std::fs;
 use std::io;
@@ -12,13 +12,13 @@ use conclave_raft::wire::JoinSecret;
 use crate::config::{Config, InitialMember};
 use crate::failure::Failure;
 
-/// Pause before the node that was named is asked again.
+/// The delay before retrying a request to the node in `cluster.join`.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// Asks the node that `cluster.join` names where the others are, until it answers.
+/// Requests the member addresses from the node in `cluster.join`, retrying until it responds.
 ///
 /// # Errors
-/// It answers that this node is not welcome.
+/// Fails if that node rejects this node as unauthenticated or unauthorised.
 pub async fn find_members(config: &Config, address: &str) -> Result<Vec<InitialMember>, Failure> {
     let client = Client::builder()
         .addr(address)
@@ -52,10 +52,10 @@ pub async fn find_members(config: &Config, address: &str) -> Result<Vec<InitialM
     }
 }
 
-/// The secret in the join token. A file that is gone is none: the token serves once.
+/// Reads the secret from the join token file. A missing file gives `None`, as the token is single-use.
 ///
 /// # Errors
-/// The file cannot be read, or holds something else.
+/// Fails if the file cannot be read or does not hold a valid token.
 pub fn secret(file: Option<&Path>) -> Result<Option<JoinSecret>, Failure> {
     let Some(path) = file else { return Ok(None) };
     let refused = |why: &dyn std::fmt::Display| {

@@ -1,5 +1,5 @@
-//! The files of audit records: a journal of uses for each worker, with the thread that syncs them all, and the chain of
-//! changes.
+//! The node's audit log files: one data-plane journal per worker, the thread that syncs those journals, and the
+//! control-plane audit log.
 
 use std::future::Future;
 use std::io;
@@ -21,9 +21,9 @@ use crate::system::SystemClock;
 /// Bytes of a mebibyte, the unit of `audit.keep_mib`.
 const MIB: u64 = 1024 * 1024;
 
-/// The files of a node.
+/// The node's open audit log files and their sync thread.
 pub struct NodeJournals {
-    /// How they are read.
+    /// Read access to all of the node's audit log files.
     pub files: AllAuditFiles,
     journals: Arc<Journals>,
     running: oneshot::Sender<()>,
@@ -31,11 +31,11 @@ pub struct NodeJournals {
 }
 
 impl NodeJournals {
-    /// Opens a journal for each worker, and starts the thread that syncs them: a sync takes as long as
-    /// the disk takes, and holds up no call.
+    /// Opens a data-plane audit journal for each worker. Starts a separate thread to sync them, so that a slow fsync
+    /// does not block request handling.
     ///
     /// # Errors
-    /// `audit/` cannot be used, or the thread cannot be started.
+    /// Fails if `audit/` cannot be used or the thread cannot be started.
     pub fn start(
         config: &Config,
         identity: &Identity,
@@ -67,7 +67,7 @@ impl NodeJournals {
         self.journals.all()[1..].iter().map(|journal| journal.clone() as Arc<dyn UseJournal>)
     }
 
-    /// What the services need of them beside that.
+    /// Returns the audit file reader, and the journals of refused requests and state copies, for the API services.
     pub fn records(&self) -> AuditRecords {
         let refusals =
             self.journals.all().first().map(|first| first.clone() as Arc<dyn UseJournal>);
@@ -75,7 +75,7 @@ impl NodeJournals {
         AuditRecords { files: Some(Arc::new(self.files.clone())), refusals, copies }
     }
 
-    /// Syncs what was written last. Comes after the workers have ended.
+    /// Stops the sync thread and syncs the remaining records. Call this after the workers have stopped.
     pub fn stop(self) {
         drop(self.running);
         if self.syncing.join().is_err() {

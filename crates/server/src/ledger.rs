@@ -1,5 +1,5 @@
-//! Keeps the file `ledger` in the data directory; see [`conclave_core::restore::ledger`]. A node writes the lines of a
-//! change before it answers the request, and syncs them shortly afterwards.
+//! Maintains the revocation log, the file `ledger` in the data directory; see [`conclave_core::restore::ledger`]. A
+//! node writes a change's lines before it responds to the request, and syncs them shortly afterwards.
 
 use parking_lot::{Mutex, MutexGuard};
 use std::io;
@@ -20,22 +20,22 @@ use uuid::Uuid;
 
 use crate::data_dir::IdentityFile;
 
-/// Name of the file in the data directory.
+/// The file name of the revocation log in the data directory.
 pub const LEDGER_FILE: &str = "ledger";
 
 /// The file is rewritten when it has grown by this many bytes and has also doubled.
 const GROWS_BY: u64 = 64 << 20;
-/// How often the file records that nothing has changed.
+/// How often a timestamp line is appended to record that the revocation log is still current.
 const MARK_EVERY: Duration = Duration::from_secs(10);
-/// How long lines may wait to be synced together: each sync competes with the log, for which clients wait. Only a power
-/// cut loses them.
+/// How long to batch lines before an fsync. Each fsync competes with the Raft log, for which clients wait. Unsynced
+/// lines are lost only in a power failure.
 const SYNCS_AFTER: Duration = Duration::from_millis(200);
-/// How long a read barrier for a mark may take.
+/// The timeout of the read barrier that precedes a timestamp line.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
-/// The end of the file that is searched for its last position: more than is written between two syncs.
+/// How much of the file's end is searched for the last log position: more than is written between two syncs.
 const TAIL_BYTES: u64 = 4 << 20;
 
-/// An observer that writes the ledger, and passes everything on to another observer first.
+/// An apply observer that forwards each event to an inner observer and then updates the revocation log.
 pub struct LedgerWatch {
     inner: Arc<dyn Observer>,
     disk: Arc<dyn Disk>,
@@ -45,7 +45,7 @@ pub struct LedgerWatch {
     syncs: Option<(Sender<Unsynced>, JoinHandle<()>)>,
 }
 
-/// A file, and the flag that says it has unsynced lines.
+/// A file to sync, and the flag that is set while it has unsynced lines.
 type Unsynced = (GrowingFile, Arc<AtomicBool>);
 
 struct Ledger {
@@ -70,7 +70,7 @@ impl LedgerWatch {
         let sync = move || {
             let mut next = files.recv().ok();
             while let Some((file, is_unsynced)) = next {
-                // Waits for more lines, unless the node stops.
+                // Wait so that more lines share this fsync. The wait ends early when the node stops.
                 next = files.recv_timeout(SYNCS_AFTER).ok();
                 is_unsynced.store(false, Ordering::Release);
                 if let Err(error) = file.sync() {
@@ -84,7 +84,7 @@ impl LedgerWatch {
         Ok(LedgerWatch { inner, disk, identity, ledger: Mutex::new(None), syncs })
     }
 
-    /// Records regularly that the file is complete, as long as read barriers show that this node is up to date.
+    /// Periodically records that the revocation log is current, whenever a read barrier confirms that this node is.
     pub async fn keep_marking(&self, member: &RaftNode) {
         loop {
             tokio::time::sleep(MARK_EVERY).await;
@@ -96,7 +96,7 @@ impl LedgerWatch {
 
     fn mark(&self, until_ms: u64) {
         let mut ledger = self.lock();
-        // A file that somebody has removed is written again with the next entry.
+        // If the file was deleted, drop the handle so that the next applied entry recreates the file.
         ledger.take_if(|_| self.disk.exists(LEDGER_FILE).is_ok_and(|exists| !exists));
         let Some(open) = ledger.as_mut() else { return };
         let line = open.writer.mark(until_ms);
@@ -106,8 +106,8 @@ impl LedgerWatch {
         }
     }
 
-    /// Brings the file up to the state at `index`. `touched` is `None` if that state does not follow from the last one.
-    /// The node continues if this fails: a restore would only know less, and say so.
+    /// Updates the revocation log to the state at `index`. `touched` is `None` after a snapshot install. Errors are
+    /// only logged: a later restore would merely know less, and would report that.
     fn update(&self, records: &dyn RecordsRead, index: u64, touched: Option<&[Touched]>) {
         let Some(cluster) = self.identity.current().cluster_id else { return };
         let mut ledger = self.lock();
@@ -131,7 +131,7 @@ impl LedgerWatch {
         if let Some((written, _)) = self.syncs.as_ref().filter(|_| needs_sync)
             && !ledger.is_unsynced.swap(true, Ordering::AcqRel)
         {
-            // The thread ends only after this sender is dropped.
+            // Sending cannot fail: the thread exits only after this sender is dropped.
             let _ = written.send((ledger.file.clone(), ledger.is_unsynced.clone()));
         }
         Ok(())
@@ -143,7 +143,7 @@ impl LedgerWatch {
 }
 
 impl Ledger {
-    /// `None`: the file on the disk knows more than the state, and must stay until the node has caught up.
+    /// Resumes or rewrites the file. Returns `None` if it is ahead of the state: keep it until the node catches up.
     fn open(
         disk: &dyn Disk,
         cluster: Uuid,
@@ -153,7 +153,7 @@ impl Ledger {
         if let Some(file) = GrowingFile::open(disk, LEDGER_FILE)? {
             let (first, tail) = file.ends(TAIL_BYTES)?;
             match LedgerEnd::of(&first, &tail, cluster, &State(records), index) {
-                // Restarts must not let the file double again and again.
+                // Rewrite a large file instead of resuming it, so that repeated restarts cannot let it keep doubling.
                 LedgerEnd::Resume(end) if end.index > index || file.length() <= GROWS_BY => {
                     let (writer, most_bytes) = (LedgerWriter::resume(end), 2 * GROWS_BY);
                     let is_unsynced = Arc::default();
@@ -182,11 +182,11 @@ impl Ledger {
 
 impl Drop for LedgerWatch {
     fn drop(&mut self) {
-        // With the last index in the file, the next start need not rewrite it.
+        // Record the last applied index, so that the next start does not have to rewrite the file.
         self.mark(0);
         if let Some((written, thread)) = self.syncs.take() {
             drop(written);
-            // It has logged what went wrong.
+            // The sync thread logs its own errors.
             let _ = thread.join();
         }
     }
@@ -273,7 +273,7 @@ mod tests {
         assert_at(6);
         drop(watch);
 
-        // After a crash the state is older than the ledger, and the log is replayed.
+        // After a crash the state is older than the revocation log, and the Raft log is replayed.
         let watch = start(4);
         apply(&watch, 5);
         assert_at(6);
@@ -281,7 +281,7 @@ mod tests {
         assert_at(7);
         drop(watch);
 
-        // The same after a power cut has left a hole in the file.
+        // Replay also works after a power failure has left a run of zeros in the file.
         fs::write(&file, [fs::read(&file).unwrap(), vec![0; 600], b"rest\n".to_vec()].concat())
             .unwrap();
         let watch = start(5);

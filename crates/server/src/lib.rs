@@ -1,12 +1,10 @@
-//! The `conclave` binary: a node (`server`), a development cluster (`dev`), and the verbs of
-//! `conclave-cli`.
+//! The `conclave` program: a node (`server`), a development cluster (`dev`), and the subcommands of `conclave-cli`.
 //!
-//! Reading order: [`server`] and [`node`] (the order in which a node starts and stops), [`config`],
-//! [`listen`], [`data_dir`], [`tls`]; then [`dev`]. [`system`] is the one file that reads the clock
-//! and draws entropy, [`allocator`] and [`entropy_source`] are the only ones with `unsafe`.
+//! Reading order: [`server`] and [`node`] (startup and shutdown sequence), [`config`], [`listen`], [`data_dir`],
+//! [`tls`]; then [`dev`]. Only [`system`] reads the clock and draws entropy, and only [`allocator`] and
+//! [`entropy_source`] contain `unsafe` code.
 //!
-//! Deliberately absent: what a call means (`conclave-api`), what a command does (`conclave-core`),
-//! how it is replicated (`conclave-raft`).
+//! Request handling is in `conclave-api`, the state machine in `conclave-core`, and replication in `conclave-raft`.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 
@@ -85,7 +83,7 @@ pub fn main() -> ! {
         Ok(Conclave { globals, command }) => run(globals, command),
         Err(error) => conclave_cli::usage_error(&error),
     };
-    // Not a return: a read of the terminal may hang in a thread of its own.
+    // Exit explicitly instead of returning: another thread may be blocked reading the terminal.
     std::process::exit(code.into())
 }
 
@@ -98,13 +96,13 @@ fn run(globals: Globals, command: Command) -> u8 {
         }
     };
     outcome.unwrap_or_else(|failure| {
-        // If the stream is closed, nobody is reading.
+        // If stderr is closed, there is nowhere to report the error.
         let _ = writeln!(std::io::stderr(), "{failure}");
         failure.code
     })
 }
 
-/// Runs on a runtime of this thread alone.
+/// Runs a future to completion on a new single-threaded runtime.
 fn block_on<T>(future: impl Future<Output = T>) -> Result<T, Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| {

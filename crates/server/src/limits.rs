@@ -1,106 +1,106 @@
-//! Every bound of the listeners and of start and stop, each with its reason.
+//! Limits and timeouts for the listeners, startup and shutdown, each with its rationale.
 
 use std::time::Duration;
 
-/// Open client connections of a node. At the limit a new one takes the place of a stranger's: a caller that
-/// has shown no good credential. Each costs some 50 KiB of buffers.
+/// The maximum number of open client connections per node. At the limit, a new connection evicts an unauthenticated
+/// one. Each connection costs about 50 KiB of buffers.
 pub const MAX_CONNECTIONS: usize = 4_096;
 
-/// File descriptors that a node keeps for everything but client connections: its files, handshakes on the peer port, and
-/// the connections of members, two for each of them and each thread.
+/// File descriptors reserved for everything except client connections: files, handshakes on the peer port, and peer
+/// connections (two per member and thread).
 pub const OTHER_FILES: usize = 640;
 
-/// How many bytes the call of a stranger counts for while it lasts: its headers, its buffers and its task.
+/// The bytes charged for each in-flight unauthenticated request, to cover its headers, buffers and task.
 pub const CALL_BYTES: usize = 16 * 1024;
 
-/// Bytes of unfinished requests on one connection: enough for the largest encryption in each of its calls.
+/// The byte budget for unfinished requests on one connection: a maximum-size encryption on every stream.
 pub const CONNECTION_BYTES: usize = MAX_CONCURRENT_STREAMS as usize * (64 * 1024 + CALL_BYTES);
 
-/// Bytes of unfinished requests from one source address: two such connections. An address may be a whole office.
+/// The byte budget for unfinished requests from one IP address, which may be a whole office behind NAT.
 pub const SOURCE_BYTES: usize = 2 * CONNECTION_BYTES;
 
 /// Bytes of unfinished requests on a node, from all sources.
 pub const NODE_BYTES: usize = 128 * 1024 * 1024;
 
-/// How long a message may take to arrive: enough for the largest one over a slow line.
+/// The timeout for receiving one request message: enough for the largest message over a slow link.
 pub const MESSAGE_ARRIVES: Duration = Duration::from_secs(20);
 
-/// What a client may send ahead of what the node has read.
+/// The HTTP/2 flow control window: how many bytes a client may send ahead of what the node has read.
 pub const WINDOW_BYTES: u32 = 256 * 1024;
 
-/// Longest TLS handshake; a real client needs far less.
+/// The TLS handshake timeout. A legitimate client needs far less.
 pub const HANDSHAKE: Duration = Duration::from_secs(10);
 
-/// A connection without a request for this long after its start is closed: there may be no client.
+/// A new connection that sends no request within this time is closed, as the client may be gone.
 pub const FIRST_REQUEST: Duration = Duration::from_secs(60);
 
-/// Calls in flight on one connection: more than any client of ours keeps, and bounded.
+/// The maximum number of in-flight requests per connection; more than any Conclave client uses.
 pub const MAX_CONCURRENT_STREAMS: u32 = 256;
 
-/// Bytes of the headers of one call: a token, a deadline and the names of a call need a quarter of it. In
-/// memory a header takes several times its length.
+/// The maximum size of one request's headers. A token, a deadline and the method name need a quarter of this. In
+/// memory, a header takes several times its wire size.
 pub const MAX_HEADER_BYTES: u32 = 4 * 1024;
 
-/// What a connection of HTTP/1 reads ahead, headers included: the least that the library takes.
+/// The read buffer size of an HTTP/1 connection, including headers. This is the minimum that hyper allows.
 pub const HTTP1_BUFFER: usize = 8 * 1024;
 
-/// How long after the last end of a connection a thread returns unused memory to the system. Long enough that
-/// many short connections share one such sweep.
+/// How long after a connection last closed a worker returns free memory to the OS. The delay lets many short
+/// connections share one sweep.
 pub const GIVE_BACK: Duration = Duration::from_secs(1);
 
-/// How often a silent connection is asked whether it is still there.
+/// How often an HTTP/2 keep-alive ping is sent on an idle connection.
 pub const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(20);
 
-/// How long it may take to answer.
+/// How long to wait for the reply to a keep-alive ping before closing the connection.
 pub const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// How long a stopping leader waits until another node leads. With a named successor the election takes
-/// milliseconds. Without one the other nodes elect a leader after their election timeout.
+/// How long a stopping leader waits for leadership transfer to complete. With a designated successor the election takes
+/// milliseconds; otherwise the other nodes elect a leader after their election timeout.
 pub const HAND_ON: Duration = Duration::from_secs(2);
 
-/// How long a stopping node waits for calls in flight. With [`HAND_ON`] far below what service managers
-/// give a process that is told to stop.
+/// How long a stopping node waits for in-flight requests. Even together with [`HAND_ON`], this is far below the stop
+/// timeout of service managers.
 pub const DRAIN: Duration = Duration::from_secs(5);
 
-/// How long the cluster may take to hear of the last uses. If all nodes stop at once, there is none any more.
+/// The timeout for reporting the last key usage at shutdown. If all nodes stop at once, no quorum can accept it.
 pub const LAST_REPORT: Duration = Duration::from_secs(1);
 
-/// How long a stopping node waits for its disk after that. What is not written by then is in the log, or was
-/// acknowledged to nobody; a disk that hangs or is full must not keep the process.
+/// How long a stopping node waits for its final disk writes, so that a hung or full disk cannot block exit. Data not
+/// written by then is either in the Raft log or was never acknowledged.
 pub const LAST_WRITES: Duration = Duration::from_secs(10);
 
-/// Signs of life within the watchdog time of the service manager: more than one, because one may be late.
+/// Keep-alive pings per service manager watchdog period. More than one, because a ping may be late.
 pub const SIGNS_PER_WATCHDOG: u32 = 3;
 
-/// How often the state that the service manager shows is updated.
+/// How often the status line reported to the service manager is updated.
 pub const STATUS_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Pause after the system refused to accept a connection (no file descriptor left).
+/// The delay after `accept` fails, typically because no file descriptor is left.
 pub const ACCEPT_RETRY: Duration = Duration::from_millis(50);
 
-/// Pause between two checks of certificate and disk: the alarms are for people, who take minutes to react.
+/// The interval between certificate and disk checks. Their alarms are for humans, who take minutes to react.
 pub const SELF_CHECK: Duration = Duration::from_secs(10);
 
-/// How long before a certificate expires the alarm is raised: some authorities take weeks to issue one.
+/// How long before a certificate expires the alarm is raised. Some CAs take weeks to issue a new one.
 pub const CERTIFICATE_WARNING: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 
-/// A commit of the log that takes this long raises an alarm. Each write waits for a commit, and a good disk
-/// needs a millisecond. At three times this long the other nodes begin to miss their leader.
+/// A Raft log write that takes this long raises an alarm. Every write request waits for one, and a good disk needs a
+/// millisecond. At three times this latency, followers begin to time out on their leader.
 pub const SLOW_COMMIT: Duration = Duration::from_millis(500);
 
-/// Pause between two checks of the free space: in this time a node writes far less than its reserve.
+/// The interval between free disk space checks. In this time a node writes far less than its disk headroom.
 pub const ROOM_CHECK: Duration = Duration::from_secs(1);
 
-/// With less free than this the node does not lead. It needs the rest for what it writes as a follower: the
-/// log, the state and the journals of uses …
+/// The disk headroom: with less free space, the node does not act as leader. It needs the remainder for its writes as a
+/// follower (Raft log, state and audit logs). Capped at `1 / RESERVE_PART` of the disk.
 pub const RESERVE_BYTES: u64 = 256 * 1024 * 1024;
-/// … but at most this fraction of the disk: one part in ten.
+/// Caps the disk headroom `RESERVE_BYTES` at the disk size divided by this number.
 pub const RESERVE_PART: u64 = 10;
 
-/// The disk is nearly full when less than this is free …
+/// A disk counts as nearly full when its free space is below both this and `1 / FREE_PART` of its size.
 pub const FREE_BYTES: u64 = 5 * 1024 * 1024 * 1024;
-/// … and less than this fraction of the disk (one part in ten): a small disk is not full because it is small.
+/// A disk counts as nearly full only below its size divided by this, so that small disks raise no false alarm.
 pub const FREE_PART: u64 = 10;
 
-/// So long after it has carried a share a connection is ended, which wipes its buffers. A client connects again.
+/// A connection is closed this long after carrying a share, which zeroes its buffers. The client reconnects.
 pub const AFTER_SHARES: Duration = Duration::from_secs(2);

@@ -1,4 +1,4 @@
-//! Log lines, to standard error.
+//! Sets up logging to standard error.
 
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::EnvFilter;
@@ -8,10 +8,10 @@ use crate::config::{Log, LogFormat};
 /// Starts logging as the configuration says. The second call in a process does nothing.
 pub fn start(log: &Log) {
     let level: LevelFilter = log.level.parse().unwrap_or(LevelFilter::INFO);
-    // Below the level of warnings these libraries log much that is of little use.
+    // These libraries are too noisy below the warning level.
     let quiet = ["h2", "hyper", "hyper_util", "tower", "tonic", "rustls", "openraft"];
-    // These warn several times a second for as long as a member is down; the peer transport says once
-    // that it is lost and once that it is back.
+    // These modules warn several times a second while a member is down. The peer transport already logs once when a
+    // member is lost and once when it returns.
     let silent = ["openraft::core", "openraft::engine", "openraft::replication"];
     let mut filter = EnvFilter::default().add_directive(level.into());
     if level < LevelFilter::TRACE && level > LevelFilter::WARN {

@@ -1,4 +1,4 @@
-//! The life of a node: the order in which it starts, and stops.
+//! The node's lifecycle: the startup and shutdown sequences.
 
 use std::io::Write;
 use std::net::TcpListener;
@@ -50,11 +50,11 @@ use crate::watchdog::{Part, Watchdog};
 /// Version of the software, as `status` shows it.
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// Starts the node, serves until it is told to stop, stops in order.
+/// Starts the node, serves until a stop signal arrives, and shuts down gracefully.
 ///
 /// # Errors
-/// What the node cannot start or go on without. What cannot be made durable later ends the process
-/// with [`exit::FATAL`] and does not return.
+/// Fails if a resource that the node needs is unavailable. A later failure to make a write durable does not return an
+/// error: it exits the process with [`exit::FATAL`].
 pub fn run(config: &Arc<Config>) -> Result<u8, Failure> {
     match serve(config) {
         Err(failure) => Err(repaired(config, failure)),
@@ -62,7 +62,7 @@ pub fn run(config: &Arc<Config>) -> Result<u8, Failure> {
     }
 }
 
-/// If something is damaged that can be had from the others, the node starts again and gets it.
+/// If the failure is corrupt data that peers can supply, restarts the process to repair it. Otherwise returns it.
 fn repaired(config: &Config, failure: Failure) -> Failure {
     if let Some((lost, what)) = &failure.lost {
         let why_not = repair::start_again(config, *lost, what);
@@ -84,7 +84,7 @@ fn serve(config: &Arc<Config>) -> Result<u8, Failure> {
     runtime.block_on(live(&files, directory, sockets))
 }
 
-/// The three listeners, bound before anything is opened.
+/// The node's three listening sockets, bound before the state and log are opened.
 struct Sockets {
     api: TcpListener,
     peer: TcpListener,
@@ -126,7 +126,7 @@ async fn live(files: &Files, directory: DataDir, sockets: Sockets) -> Result<u8,
         };
         listen::behind_proxies(router, &config.api.trusted_proxies)
     });
-    // Where nobody else can listen, a browser needs no certificate.
+    // In development, also serve the console on loopback, where a browser needs no TLS certificate.
     let is_here = config.console.enabled && config.development.enabled;
     let console_here = journals.records().refusals.filter(|_| is_here).map(|journal| {
         let console = console(services.routes(journal), Transport::Loopback);
@@ -169,7 +169,7 @@ async fn live(files: &Files, directory: DataDir, sockets: Sockets) -> Result<u8,
     let (end, journals_end) = oneshot::channel();
     std::thread::spawn(move || {
         journals.stop();
-        // If the disk took too long, nobody is waiting any more.
+        // The receiver is gone if the final writes timed out.
         let _ = end.send(());
     });
     let last_writes = async {
@@ -200,7 +200,7 @@ fn console<S>(services: S, transport: Transport) -> Console<S> {
     Console::new(services, transport, Arc::new(SystemClock), Arc::new(SystemEntropy))
 }
 
-/// If this node does not belong to a cluster yet and is to join one: finds out where its nodes are.
+/// If this node is new and `cluster.join` is set, fetches and stores the addresses of the cluster's members.
 async fn join_cluster(config: &Config, directory: &DataDir) -> Result<(), Failure> {
     let known = directory.identity.current();
     let is_new = known.cluster_id.is_none() && !directory.begins_anew;
@@ -213,7 +213,7 @@ async fn join_cluster(config: &Config, directory: &DataDir) -> Result<(), Failur
     })
 }
 
-/// Reports to the service manager, if there is one, that the node is alive, and its state.
+/// Starts sending watchdog pings and status lines to the service manager, if there is one.
 fn watch(workers: &Workers, member: &RaftNode) -> std::io::Result<Option<Watchdog>> {
     if !notify::is_managed() {
         return Ok(None);
@@ -229,8 +229,8 @@ fn watch(workers: &Workers, member: &RaftNode) -> std::io::Result<Option<Watchdo
     Watchdog::start(parts, notify::sign_interval(), sign, status).map(Some)
 }
 
-/// Finishes the calls in flight. Leadership is handed on first: then these calls, and those on other nodes,
-/// are finished by a leader that is not about to stop.
+/// Drains in-flight requests. Leadership is transferred first, so that these requests and those on other nodes are
+/// completed by a leader that is not about to stop.
 async fn drain(workers: Workers, member: &RaftNode, services: &Services) {
     if let Some(leader) = member.hand_on_leadership(HAND_ON).await {
         tracing::info!(leader, "leadership handed on");
@@ -243,7 +243,7 @@ async fn drain(workers: Workers, member: &RaftNode, services: &Services) {
     }
 }
 
-/// What runs, and the lock on its data directory.
+/// The components of a started node, and the lock on its data directory.
 struct Started {
     member: RunningNode,
     services: Services,
@@ -252,7 +252,7 @@ struct Started {
     _lock: conclave_storage::DirectoryLock,
 }
 
-/// Opens storage, joins replication, puts the services on top.
+/// Opens storage, starts the Raft node, and builds the API services on top of it.
 fn start(
     files: &Files,
     directory: DataDir,
@@ -352,7 +352,7 @@ fn api_config(files: &Files, journals: &NodeJournals) -> ApiConfig {
     }
 }
 
-/// The members with which the cluster began; for a node that came later: those that it found, and itself.
+/// Returns the configured initial members or, for a node that joined later, the members it discovered plus itself.
 fn initial_members(config: &Config, known: &Identity) -> Vec<InitialMember> {
     let member = |m: config::InitialMember| InitialMember { id: m.id, peer: m.peer, api: m.api };
     if !config.cluster.initial_members.is_empty() {
@@ -384,8 +384,8 @@ fn refuse_without_members(config: &Config, directory: &DataDir) -> Result<(), Fa
     Ok(())
 }
 
-/// Tells whoever waits that the listeners are open and the log is loaded; sealed or not, with or
-/// without a quorum.
+/// Announces on stdout and to the service manager that the listeners are open and the log is loaded. The node may still
+/// be sealed or without a quorum.
 fn ready(config: &Config) {
     tracing::info!(
         cluster = config.cluster.name,
@@ -403,7 +403,7 @@ fn ready(config: &Config) {
     notify(NotifyState::Ready);
 }
 
-/// Something cannot be made durable, is damaged, or replication has ended. The reason is in the log.
+/// Handles a fatal storage or Raft error: restarts the process to repair lost data if possible, otherwise exits.
 fn end_of_the_node(config: &Config, reason: &str, lost: Option<Lost>) {
     if let Some(lost) = lost {
         let why_not = repair::start_again(config, lost, reason);

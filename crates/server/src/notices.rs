@@ -1,4 +1,4 @@
-//! Carries notices: mails to the mail server of the configuration, messages to the webhooks that it allows.
+//! Delivers notifications: email through the configured mail server, and webhooks to allowlisted hosts.
 
 use std::future::Future;
 use std::io;
@@ -32,32 +32,32 @@ use crate::fetch::with_causes;
 
 mod mail;
 
-/// How long a host may take to accept a connection.
+/// The connect timeout for webhooks.
 const CONNECTS: Duration = Duration::from_secs(10);
-/// How long the name of a host may take …
+/// The timeout for resolving a webhook's host name during validation.
 const LOOKUP_TAKES: Duration = Duration::from_secs(5);
-/// … and how many are looked up at once for callers: each lookup holds a thread.
+/// The maximum number of concurrent DNS lookups for API callers, since each lookup occupies a thread.
 const LOOKUPS: usize = 4;
-/// Whoever only subscribes learns no more of the network: the log of the node has the rest.
+/// A deliberately vague error, so that subscribers cannot probe the network. The node's log has the details.
 const UNREACHABLE: &str = "it cannot be reached";
 
-/// Whoever carries the notices of this node.
+/// Builds the notification transport from the node's configuration.
 pub fn of(config: &Config) -> Notices {
     let allowed = Allowed(config.notice.allow.clone().into());
     let (smtp, lookups) = (config.notice.smtp.clone(), Semaphore::new(LOOKUPS));
     Notices(Some(Arc::new(Carrier { smtp, allowed, lookups })))
 }
 
-/// The thread that tells recipients. It ends when this is dropped.
+/// A handle to the thread that delivers notifications. Dropping the handle stops the thread.
 pub struct Telling {
     _running: oneshot::Sender<()>,
 }
 
 impl Telling {
-    /// Starts it. A thread of its own, because preparing notices for many takes time that calls and consensus need.
+    /// Starts the notifier in its own thread, so that notifying many recipients does not delay requests or Raft.
     ///
     /// # Errors
-    /// The thread or its runtime cannot be started.
+    /// Fails if the thread or its runtime cannot be started.
     pub fn start(services: Services) -> io::Result<Telling> {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let (running, stopped) = oneshot::channel();
@@ -105,7 +105,7 @@ impl Courier for Carrier {
                 let _turn = self.lookups.acquire().await.ok()?;
                 self.allowed.addresses(&host).await.ok()
             });
-            // Whether a name exists is no answer to give to everybody.
+            // Return the same refusal for a failed lookup, so that callers cannot learn which host names exist.
             looked_up.await.ok().flatten().map(|_| ()).ok_or_else(|| self.allowed.refusal(&host))
         })
     }
@@ -114,13 +114,13 @@ impl Courier for Carrier {
 async fn deliver(allowed: &Allowed, post: Post) -> Result<(), String> {
     let host = allowed.host_of(&post.url)?;
     if host.parse::<IpAddr>().is_ok() {
-        // The client looks up names only.
+        // The HTTP client skips the allowlisting resolver for IP literals, so check those here.
         allowed.addresses(&host).await?;
     }
     let mut http = HttpConnector::new_with_resolver(allowed.clone());
     http.enforce_http(false);
     http.set_connect_timeout(Some(CONNECTS));
-    // Reads the files of all authorities.
+    // Loading the system's root certificates is blocking file I/O.
     let builder = tokio::task::spawn_blocking(|| {
         HttpsConnectorBuilder::new().with_provider_and_native_roots(default_provider())
     });
@@ -138,7 +138,7 @@ async fn deliver(allowed: &Allowed, post: Post) -> Result<(), String> {
         .header("webhook-signature", format!("v1,{}", post.signature))
         .body(Full::<Bytes>::from(post.body))
         .map_err(|_| "its URL is not valid".to_owned())?;
-    // Neither followed, if it leads elsewhere, nor read: what it says beside its status is no matter.
+    // Only the status matters: redirects are not followed, and the response body is not read.
     let answer = client.request(request).await.map_err(|error| {
         tracing::warn!(host, error = with_causes(&error), "a webhook cannot be reached");
         UNREACHABLE.to_owned()
@@ -147,8 +147,8 @@ async fn deliver(allowed: &Allowed, post: Post) -> Result<(), String> {
     status.is_success().then_some(()).ok_or_else(|| format!("it answers {status}"))
 }
 
-/// Where webhooks may go. What the name of a host stands for is looked up, checked, and then connected to: nobody can give
-/// another address in between.
+/// The allowlist of webhook destinations. It acts as the HTTP client's resolver, so the client connects to exactly the
+/// addresses that were checked, which prevents DNS rebinding.
 #[derive(Clone)]
 struct Allowed(Arc<[Place]>);
 
@@ -159,12 +159,12 @@ impl Allowed {
         Ok(host.trim_matches(['[', ']']).to_ascii_lowercase())
     }
 
-    /// Whether the configuration has this name.
+    /// Returns whether the allowlist contains this host name.
     fn names(&self, host: &str) -> bool {
         self.0.iter().any(|place| matches!(place, Place::Host(name) if name == host))
     }
 
-    /// The addresses of a host that may be connected to.
+    /// Resolves `host` and returns the addresses that the allowlist permits. Fails if there are none.
     async fn addresses(&self, host: &str) -> Result<Vec<SocketAddr>, String> {
         let has_networks = self.0.iter().any(|place| matches!(place, Place::Network(_)));
         if !has_networks && !self.names(host) {
@@ -189,13 +189,13 @@ impl Allowed {
         let address = meant(address);
         self.0.iter().any(|place| match place {
             Place::Network(network) => network.contains(&address),
-            // Whoever names a host does not think of this machine.
+            // A host name entry does not permit local addresses; those need an explicit network entry.
             Place::Host(name) => name == host && !is_here(address),
         })
     }
 }
 
-/// The IPv4 address that an IPv6 address leads to, if it does.
+/// Unwraps an IPv4 address embedded in IPv6 (mapped, compatible or NAT64). Other addresses are unchanged.
 fn meant(address: IpAddr) -> IpAddr {
     const NAT64: [u8; 12] = [0, 0x64, 0xff, 0x9b, 0, 0, 0, 0, 0, 0, 0, 0];
     let IpAddr::V6(long) = address.to_canonical() else { return address.to_canonical() };
@@ -207,7 +207,7 @@ fn meant(address: IpAddr) -> IpAddr {
     }
 }
 
-/// Whether an address means this machine, or only its own link.
+/// Returns whether an address belongs to this machine, or is link-local, broadcast, multicast or unspecified.
 fn is_here(address: IpAddr) -> bool {
     let is_of_the_link = match address {
         IpAddr::V4(address) => address.is_link_local() || address.is_broadcast(),
@@ -220,7 +220,7 @@ fn is_here(address: IpAddr) -> bool {
         || is_own(address)
 }
 
-/// Whether this machine has an address: only then it would speak from it to it. Nothing is sent.
+/// Returns whether `address` is this machine's own: a UDP socket connected to it uses it as source. Sends nothing.
 fn is_own(address: IpAddr) -> bool {
     let any = match address {
         IpAddr::V4(_) => IpAddr::from(Ipv4Addr::UNSPECIFIED),

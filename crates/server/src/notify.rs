@@ -1,6 +1,5 @@
-//! Reports to the service manager, in the notify protocol of systemd: ready, stopping, one line on
-//! the state of the node, signs of life. Without a service manager (no `NOTIFY_SOCKET`) nothing is
-//! sent.
+//! Reports to the service manager using systemd's notify protocol: ready, stopping, a status line and watchdog pings.
+//! Nothing is sent if `NOTIFY_SOCKET` is not set.
 
 use std::time::Duration;
 
@@ -11,7 +10,7 @@ use tokio::time::{MissedTickBehavior, interval};
 
 use crate::limits::{SIGNS_PER_WATCHDOG, STATUS_INTERVAL};
 
-/// Tells the service manager, if there is one.
+/// Sends a state update to the service manager, if there is one.
 pub fn notify(state: NotifyState<'_>) {
     if let Err(error) = sd_notify::notify(&[state]) {
         tracing::warn!(%error, "cannot notify the service manager");
@@ -23,15 +22,14 @@ pub fn is_managed() -> bool {
     std::env::var_os("NOTIFY_SOCKET").is_some()
 }
 
-/// How often the service manager wants a sign of life, so that several fit into its limit; `None`: it
-/// watches over another process, or none.
+/// Returns the interval between watchdog pings, several of which fit into the service manager's timeout. Returns `None`
+/// if no watchdog is enabled for this process.
 pub fn sign_interval() -> Option<Duration> {
     let limit = sd_notify::watchdog_enabled().filter(|limit| !limit.is_zero())?;
     Some(limit / SIGNS_PER_WATCHDOG)
 }
 
-/// Tells `told` the state of the member in one line, at once and whenever it has changed; runs until
-/// it is dropped.
+/// Calls `told` with the node's one-line status, immediately and after every change. Runs until the future is dropped.
 pub async fn tell_status(member: &RaftNode, told: impl Fn(&str)) {
     let mut ticks = interval(STATUS_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -48,7 +46,7 @@ pub async fn tell_status(member: &RaftNode, told: impl Fn(&str)) {
     }
 }
 
-/// What `systemctl status` shows of the node. Without a quorum it may still believe in a leader.
+/// Formats the status line for `systemctl status`. Without a quorum the reported leader may be stale, and is omitted.
 fn line(report: &NodeReport, quorum: bool) -> String {
     let seal = if report.sealed { "sealed" } else { "unsealed" };
     match (report.role, report.leader) {

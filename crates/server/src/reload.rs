@@ -1,5 +1,5 @@
-//! What a node reads again while it runs: its certificate, the authorities, and whom it refuses. Nothing else changes, and
-//! the node stays unsealed.
+//! Live reload of the node's certificate, trusted CAs and `peer.refuse` list. No other setting changes, and the node
+//! stays unsealed.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use crate::self_check::SelfCheck;
 use crate::system::SystemClock;
 use crate::tls::NodeTls;
 
-/// The files, and where what they say goes.
+/// The node's configuration, with the parts that can be reloaded at run time: TLS files and `peer.refuse`.
 #[derive(Clone)]
 pub struct Files {
     pub config: Arc<Config>,
@@ -21,16 +21,16 @@ pub struct Files {
 }
 
 impl Files {
-    /// For a node with this configuration.
+    /// Creates the reloadable state from the configuration and TLS files loaded at startup.
     pub fn new(config: Arc<Config>, tls: Arc<NodeTls>) -> Files {
         let refused = Refused::new(ArcSwap::from_pointee(config.peer.refuse.clone()));
         Files { config, tls, refused }
     }
 
-    /// Reads all again.
+    /// Reloads the TLS files and `peer.refuse`.
     ///
     /// # Errors
-    /// What is wrong with which file; then nothing has changed.
+    /// Fails if a file is invalid, in which case nothing is changed.
     pub fn reload(&self) -> Result<(), ConfigErrors> {
         let now = self.config.read_again()?;
         self.tls.reload(&self.config, &SystemClock)?;
@@ -38,7 +38,7 @@ impl Files {
         Ok(())
     }
 
-    /// Does so with each SIGHUP. Never returns.
+    /// Reloads the TLS files and `peer.refuse` on every SIGHUP. Never returns.
     pub async fn keep_reloading(&self, check: &SelfCheck<'_>, hangup: &mut Signal) {
         while hangup.recv().await.is_some() {
             match self.reload() {
@@ -52,7 +52,7 @@ impl Files {
             }
             check.certificate();
         }
-        // No more signals can arrive; the node goes on.
+        // No more signals can arrive. Stay pending, because returning would stop the node.
         std::future::pending().await
     }
 }

@@ -1,8 +1,8 @@
-//! What a node does when something in its data directory is damaged: it starts again without that, and gets it from the
-//! others. A lost state comes by itself. Without its log the node begins anew, and its log names the one command that
-//! lets it in.
+//! Self-repair of a corrupt data directory: the node restarts without the damaged files and refetches their contents
+//! from its peers. Lost state is restored automatically. A node that lost its Raft log must rejoin as a new member, and
+//! logs the one command that admits it.
 //!
-//! Nothing is deleted before the node takes part again; until then it lies in `damaged/`.
+//! Damaged files are kept in `damaged/` until the node has rejoined the cluster.
 
 use std::fs;
 use std::io;
@@ -21,27 +21,27 @@ use conclave_storage::{
 use crate::config::Config;
 use crate::data_dir::{IDENTITY_FILE, KEY_FILE};
 
-/// Says what the next start has to do.
+/// The marker file that tells the next start which data to repair.
 const MARK: &str = "repair";
-/// Where what is damaged lies until it is not needed any more.
+/// The directory in which damaged files are quarantined until the node has rejoined.
 pub const ASIDE: &str = "damaged";
 
-/// How often a node looks whether it takes part again.
+/// How often a repaired node checks whether it has rejoined the cluster.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
-/// What is put aside.
+/// Returns the files to quarantine for each kind of data loss.
 fn files(lost: Lost) -> &'static [&'static str] {
     match lost {
         Lost::State => &[STATE_FILE],
-        // The identity last: while it is there, this is not done.
+        // Move the identity file last, so that its absence means that all files were moved.
         Lost::Word => &[STATE_FILE, SNAPSHOT_DIRECTORY, LOG_DIRECTORY, KEY_FILE, IDENTITY_FILE],
-        // Not the key: the others know the new member by it.
+        // Keep the node key, because the other members identify the new member by it.
         Lost::Place(_) => &[STATE_FILE, SNAPSHOT_DIRECTORY, LOG_DIRECTORY, IDENTITY_FILE],
         Lost::Trust => &[],
     }
 }
 
-/// Starts this program again, in the same process, to repair what is lost. Returns only if that cannot be done.
+/// Writes the repair marker and re-executes this program in the same process. Returns only on failure.
 pub fn start_again(config: &Config, lost: Lost, reason: &str) -> io::Error {
     let others = config.cluster.initial_members.len() > 1 || config.cluster.join.is_some();
     if lost == Lost::Word && !others {
@@ -85,11 +85,11 @@ fn read_mark(data_dir: &Path) -> io::Result<Option<Lost>> {
     }))
 }
 
-/// Puts aside what the last start could not use. Comes before anything in the directory is opened. Gives the member id
-/// with which the node goes on, if that is known; [`finish`] ends the repair.
+/// Quarantines the files that the repair marker calls for; must run before any of them is opened. Returns the member id
+/// that the node should use, if known. [`finish`] completes the repair.
 ///
 /// # Errors
-/// Whatever the disk answers.
+/// Returns any I/O error.
 pub fn put_aside(data_dir: &Path) -> io::Result<Option<u64>> {
     let Some(lost) = read_mark(data_dir)? else { return Ok(None) };
     let aside = data_dir.join(ASIDE);
@@ -102,7 +102,7 @@ pub fn put_aside(data_dir: &Path) -> io::Result<Option<u64>> {
         if !from.exists() {
             continue;
         }
-        // What was put aside first is worth most: since then the node has only tried to come back.
+        // Keep the first quarantined copy, which is the valuable one: later copies only hold rejoin attempts.
         if to.exists() {
             remove(&from)?;
         } else {
@@ -116,10 +116,10 @@ pub fn put_aside(data_dir: &Path) -> io::Result<Option<u64>> {
     })
 }
 
-/// The directory has an identity again: the next start has nothing to put aside.
+/// Removes the repair marker. Call this once the directory has an identity again.
 ///
 /// # Errors
-/// Whatever the disk answers.
+/// Returns any I/O error.
 pub fn finish(data_dir: &Path) -> io::Result<()> {
     match fs::remove_file(data_dir.join(MARK)) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
@@ -127,17 +127,17 @@ pub fn finish(data_dir: &Path) -> io::Result<()> {
     }
 }
 
-/// Whether this node has lost its state, and does not take part yet.
+/// Returns whether this node lost its state file and has not rejoined the cluster yet.
 pub fn has_lost_its_state(data_dir: &Path) -> bool {
     data_dir.join(ASIDE).join(STATE_FILE).exists()
 }
 
-/// Whether this node has lost its log, and does not take part yet.
+/// Returns whether this node lost its Raft log and identity, and has not rejoined the cluster yet.
 pub fn has_lost_its_word(data_dir: &Path) -> bool {
     data_dir.join(ASIDE).join(IDENTITY_FILE).exists()
 }
 
-/// Removes what was put aside, once the node takes part. Never returns.
+/// Deletes the quarantined files once the node has rejoined the cluster. Never returns.
 pub async fn clean_up(data_dir: &Path, member: &RaftNode) {
     let aside = data_dir.join(ASIDE);
     while aside.exists() {
@@ -211,7 +211,7 @@ mod tests {
         assert!(has_lost_its_word(data));
     }
 
-    /// A crash on the way leaves the mark, and the next start does the same again.
+    /// A crash during the repair leaves the marker, so the next start repeats the same steps.
     #[test]
     fn a_node_that_begins_anew_keeps_its_key_and_gets_the_member_id_that_was_let_in() {
         let parent = tempfile::tempdir().unwrap();

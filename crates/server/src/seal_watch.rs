@@ -1,5 +1,5 @@
-//! What the process does when the seal changes: it writes the keyspace id into `node.json`, and closes
-//! client connections after a seal. And it gives memory back when the state has come to rest.
+//! Reacts to seal changes: writes the keyspace id to `node.json`, and closes client connections when the cluster is
+//! sealed. Also returns free memory to the OS when the state machine becomes idle.
 
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -14,18 +14,18 @@ use conclave_storage::FatalHook;
 use crate::data_dir::IdentityFile;
 use crate::listen::HangUp;
 
-/// An observer that passes everything on to another observer first.
+/// An apply observer that forwards each event to an inner observer and then reacts to seal changes.
 pub struct SealWatch {
     inner: Arc<dyn Observer>,
     identity: Arc<IdentityFile>,
     hang_up: Arc<HangUp>,
     fatal: FatalHook,
-    /// Generation of the seal as last seen, if an unseal had confirmed it.
+    /// The last observed seal generation, or `None` if no unseal had confirmed the initialisation yet.
     seen: Mutex<Option<u64>>,
 }
 
 impl SealWatch {
-    /// Tells `inner` of everything before it acts itself.
+    /// Wraps `inner`, which receives every event first.
     pub fn new(
         inner: Arc<dyn Observer>,
         identity: Arc<IdentityFile>,
@@ -45,7 +45,7 @@ impl SealWatch {
         }
     }
 
-    /// Once init is confirmed, the generation rises only by a seal.
+    /// Detects a new seal operation. Once initialisation is confirmed, only sealing increases the generation.
     fn was_sealed(&self, seal: &SealRecord) -> bool {
         let mut seen = self.seen.lock();
         let before = std::mem::replace(&mut *seen, seal.confirmed.then_some(seal.generation));
@@ -68,7 +68,7 @@ impl Observer for SealWatch {
 
     fn rests(&self) {
         self.inner.rests();
-        // What was changed under load was held by this thread.
+        // This thread held the state changes buffered under load, so it has the freed memory to return.
         crate::allocator::give_back();
     }
 }
@@ -87,7 +87,7 @@ mod tests {
     use crate::data_dir::DataDir;
     use crate::listen::Wishes;
 
-    /// Counts what it is told.
+    /// A test observer that counts the events it receives.
     #[derive(Default)]
     struct Counting(Mutex<u32>);
 

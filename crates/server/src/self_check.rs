@@ -16,19 +16,19 @@ use crate::limits::{
 use crate::system::SystemClock;
 use crate::tls::NodeTls;
 
-/// What is checked, and where alarms are raised.
+/// Periodic checks of the node's certificate and disk, which raise and clear alarms.
 pub struct SelfCheck<'a> {
     /// The alarms of the node.
     pub alarms: Arc<Alarms>,
-    /// The certificate.
+    /// The TLS certificate whose expiry is checked.
     pub tls: &'a NodeTls,
-    /// The data directory.
+    /// The data directory, whose free disk space is checked.
     pub data_dir: &'a Path,
-    /// Who writes to the disk.
+    /// The Raft node, which reports write latency and is notified when the disk is full.
     pub member: RaftNode,
 }
 
-/// What is wrong, and what to do.
+/// The result of a check: a problem description and a suggested fix, or `None` if the check passed.
 pub type Finding = Option<(String, String)>;
 
 impl SelfCheck<'_> {
@@ -42,7 +42,7 @@ impl SelfCheck<'_> {
         }
     }
 
-    /// Checks how long the certificate is good.
+    /// Raises or clears the alarms for an expired or soon-to-expire certificate.
     pub fn certificate(&self) {
         let Some((ends_s, ends)) = self.tls.expiry() else { return };
         let next = "issue a new certificate (conclave pki issue), replace the old files, and make \
@@ -60,7 +60,7 @@ impl SelfCheck<'_> {
     }
 
     fn commits(&self) {
-        // Without a write since the last check there is nothing new to judge.
+        // If there was no write since the last check, leave the alarm unchanged.
         if let Some(slowest) = self.member.slowest_commit() {
             self.found(AlarmKind::DiskSlow, slow(slowest));
         }
@@ -75,14 +75,14 @@ impl SelfCheck<'_> {
         }
     }
 
-    /// Keeps a reserve for what the node writes as a follower: with less free, it does not lead until
-    /// there is room again. Runs until it is dropped.
+    /// Monitors the disk headroom that the node needs for its writes as a follower. While free space is below it, the
+    /// node does not act as leader. Runs until the future is dropped.
     pub async fn keep_a_reserve(&self) {
         let mut is_full = false;
         loop {
             if let Ok((free, size)) = self.free_and_size().await {
                 let reserve = RESERVE_BYTES.min(size / RESERVE_PART);
-                // The alarm ends at twice the reserve, so that it does not come and go with each write.
+                // Hysteresis: the alarm clears only at twice the headroom, so that it does not flap with each write.
                 is_full = free < if is_full { 2 * reserve } else { reserve };
                 self.member.disk_is_full(is_full);
                 self.found(AlarmKind::DiskFull, is_full.then(full));
@@ -91,10 +91,10 @@ impl SelfCheck<'_> {
         }
     }
 
-    /// Bytes that are free where the data directory is, and bytes that there are.
+    /// Returns the free and total bytes of the data directory's file system.
     async fn free_and_size(&self) -> std::io::Result<(u64, u64)> {
         let path = self.data_dir.to_owned();
-        // A disk that hangs must not hang the caller.
+        // Use a blocking thread, so that a hung disk does not block the runtime.
         let found = tokio::task::spawn_blocking(move || rustix::fs::statvfs(&path)).await??;
         Ok((found.f_bavail * found.f_frsize, found.f_blocks * found.f_frsize))
     }
@@ -107,7 +107,7 @@ impl SelfCheck<'_> {
     }
 }
 
-/// What is wrong with a certificate that ends then.
+/// Returns the alarm, if any, for a certificate that expires at `ends_s` (Unix seconds).
 fn certificate(ends_s: u64, now_s: u64) -> Option<AlarmKind> {
     if now_s > ends_s {
         return Some(AlarmKind::CertificateExpired);
@@ -128,7 +128,7 @@ fn full() -> (String, String) {
     (text.to_owned(), "free disk space; the node then recovers by itself".to_owned())
 }
 
-/// What is wrong with so much free space.
+/// Returns a finding if `free` bytes on a disk of `size` bytes count as nearly full.
 pub fn nearly_full(free: u64, size: u64) -> Finding {
     (free < FREE_BYTES.min(size / FREE_PART)).then(|| {
         let mib = |bytes: u64| bytes / (1024 * 1024);

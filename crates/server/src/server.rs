@@ -1,4 +1,4 @@
-//! `conclave server`.
+//! The `conclave server` command, which runs a node.
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -30,10 +30,10 @@ pub struct ServerArgs {
     test_mutant: Option<String>,
 }
 
-/// Runs a node until it is told to stop; returns the exit code.
+/// Runs a node until a stop signal arrives, and returns the exit code.
 ///
 /// # Errors
-/// Wrong configuration (exit 2), or what the node cannot start or go on without.
+/// Fails if the configuration is invalid (exit 2), or a resource that the node needs is unavailable.
 pub fn run(args: &ServerArgs) -> Result<u8, Failure> {
     if let Some(parent) = args.parent_pid {
         hygiene::end_with_parent(parent).map_err(|error| {

@@ -1,26 +1,26 @@
-//! Signals: to stop, and to read the certificate again.
+//! Signal handlers for shutdown (SIGINT, SIGTERM) and reload (SIGHUP).
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::failure::Failure;
 
-/// Ctrl-C or SIGTERM. Signals count from the moment this is created.
+/// Listens for SIGINT (Ctrl-C) and SIGTERM from the moment it is created.
 pub struct Stop {
     interrupt: Signal,
     terminate: Signal,
 }
 
 impl Stop {
-    /// Begins to watch; call within a runtime.
+    /// Installs the signal handlers. Must be called within a tokio runtime.
     ///
     /// # Errors
-    /// The system does not permit it.
+    /// Fails if the OS refuses to install a handler.
     pub fn new() -> Result<Stop, Failure> {
         let (interrupt, terminate) = (SignalKind::interrupt(), SignalKind::terminate());
         Ok(Stop { interrupt: watch(interrupt)?, terminate: watch(terminate)? })
     }
 
-    /// Waits for the next signal; one that came before the call counts.
+    /// Waits for the next stop signal. Returns immediately if one arrived before the call.
     pub async fn asked(&mut self) {
         tokio::select! {
             _ = self.interrupt.recv() => {}
@@ -29,10 +29,10 @@ impl Stop {
     }
 }
 
-/// SIGHUP, which from now on does not end the process; call within a runtime.
+/// Returns a stream of SIGHUP signals, which then no longer kill the process. Requires a tokio runtime.
 ///
 /// # Errors
-/// The system does not permit it.
+/// Fails if the OS refuses to install the handler.
 pub fn hangup() -> Result<Signal, Failure> {
     watch(SignalKind::hangup())
 }

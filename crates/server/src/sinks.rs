@@ -1,7 +1,7 @@
-//! Sends audit records to where the configuration says, each record at least once and each chain in its order.
+//! Forwards audit records to the configured sinks, at least once and in order within each chain.
 //!
-//! Each sink has a thread of its own, reads the files of the node, and notes how far it has come: whatever becomes of a sink,
-//! nothing else waits for it.
+//! Each sink has its own thread, which reads the node's audit files and persists its position. A slow or failed sink
+//! therefore blocks nothing else.
 
 mod target;
 
@@ -29,31 +29,31 @@ use crate::config::{Config, Sink, SinkRecords};
 use crate::system::SystemClock;
 use target::Connection;
 
-/// How often it is looked for new records.
+/// How often to poll for new audit records.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// Records that are sent at once.
+/// The maximum number of records read from each audit log for one batch.
 const AT_ONCE: u32 = 1_000;
-/// How long a sink may take for them.
+/// The timeout for sending one batch to a sink.
 const TAKES: Duration = Duration::from_secs(30);
-/// Pauses between attempts double up to this.
+/// The cap on the exponential backoff between send attempts.
 const LONGEST_PAUSE: Duration = Duration::from_secs(60);
-/// A sink that has taken nothing for so long is stuck.
+/// A sink that has accepted nothing for this long counts as stuck and raises an alarm.
 const STUCK: Duration = Duration::from_secs(30);
 
-/// How far a sink has come.
+/// A sink's persisted position in the audit logs.
 #[derive(Clone, Debug, Default, PartialEq, Encode, Decode)]
 struct Mark {
-    /// Number of the next change.
+    /// The sequence number of the next control-plane record to send.
     #[n(0)]
     change: u64,
-    /// Where to go on in the journals of uses; `None`: at their beginning.
+    /// The resume positions in the data-plane journals; `None` means their beginning.
     #[n(1)]
     uses: Option<Places>,
 }
 
 impl Stored for Mark {}
 
-/// What a sink waits for.
+/// Since when, and why, a sink has been unable to make progress.
 #[derive(Debug, Default)]
 struct Waits {
     since: Option<Instant>,
@@ -75,7 +75,7 @@ impl Sinks {
     /// Starts a thread for each sink.
     ///
     /// # Errors
-    /// There is no thread to be had.
+    /// Fails if a thread or its runtime cannot be started.
     pub fn start(config: &Config, files: &AllAuditFiles, services: &Services) -> io::Result<Sinks> {
         let mut sinks = Sinks::default();
         for sink in &config.audit.sinks {
@@ -90,7 +90,7 @@ impl Sinks {
         Ok(sinks)
     }
 
-    /// Raises an alarm while a sink takes nothing. Runs until it is dropped.
+    /// Raises an alarm while any sink is stuck. Runs until the future is dropped.
     pub async fn keep_watching(&self, alarms: &Alarms) {
         loop {
             let stuck: Vec<String> = self.0.iter().filter_map(stuck).collect();
@@ -109,7 +109,7 @@ impl Sinks {
     }
 }
 
-/// What is wrong with a sink that is stuck.
+/// Returns the sink's name and last error if the sink is stuck.
 fn stuck((name, waits): &(String, Arc<Mutex<Waits>>)) -> Option<String> {
     let waits = waits.lock();
     let is_stuck = waits.since.is_some_and(|since| since.elapsed() >= STUCK);
@@ -138,7 +138,7 @@ impl Sender {
                     true
                 }
             };
-            // After a crash those of the last moment are sent again.
+            // The position is saved lazily, so the most recent records are sent again after a crash.
             if mark != noted && (is_idle || noted_at.elapsed() >= LOOK_EVERY) {
                 self.note(&mark);
                 (noted, noted_at) = (mark.clone(), Instant::now());
@@ -149,11 +149,11 @@ impl Sender {
         }
     }
 
-    /// The next records, and the mark behind them.
+    /// Reads the next batch of records, and returns it with the position that follows it.
     fn next(&self, mark: &Mark) -> io::Result<(Vec<Record>, Mark)> {
         let (mut records, mut next) = (Vec::new(), mark.clone());
         if self.sink.records != SinkRecords::Uses {
-            // Uses do not wait for changes that other nodes have yet to send.
+            // Do not hold back data-plane records while control-plane records are still being fetched from peers.
             let changes = match self.files.read_changes(mark.change) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => Vec::new(),
                 changes => changes?,
@@ -182,7 +182,7 @@ impl Sender {
         Ok((records, next))
     }
 
-    /// Sends records until they have arrived.
+    /// Sends a batch of records, retrying with backoff until the sink accepts it.
     async fn send(&self, connection: &mut Connection, records: &[Record]) {
         let lines: Vec<String> = records
             .iter()
@@ -227,7 +227,7 @@ impl Sender {
         }
     }
 
-    /// Where it is noted how far the sink has come.
+    /// Returns the path of the file that stores this sink's position.
     fn file(&self) -> String {
         format!("{AUDIT_DIRECTORY}/sent-{}", self.sink.name)
     }

@@ -1,4 +1,4 @@
-//! The one file that reads the system's clocks and draws its entropy.
+//! The only module that reads the system clocks and draws entropy from the OS.
 
 use conclave_core::seams::{Clock, Entropy};
 use rustix::time::{ClockId, Timespec, clock_gettime};
@@ -13,7 +13,7 @@ impl Clock for SystemClock {
     // Reads the clock through the C library, unlike rustix, so that a test can change it for one process.
     #[expect(clippy::disallowed_methods)]
     fn wall_ms(&self) -> u64 {
-        // A time before 1970 counts as 1970: nothing here is that old.
+        // Clamp times before 1970 to the epoch; no Conclave data is that old.
         let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
     }

@@ -1,8 +1,8 @@
-//! Signs of life for the service manager: given only while every part of the node works, so that a
-//! node which hangs is ended and started again.
+//! Sends watchdog pings to the service manager only while every component of the node is responsive, so that a hung
+//! node is killed and restarted.
 //!
-//! The parts are each runtime, and consensus. A part works if it runs a small task that it is given. Only
-//! faults of this process count: a node that is sealed, has no quorum or has a slow state file is alive.
+//! The components are the runtimes and Raft. Each is probed by having it run a small task. Only faults of this process
+//! count: a node that is sealed, has no quorum or has a slow state file is still alive.
 
 use std::future::Future;
 use std::io;
@@ -15,20 +15,20 @@ use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
-/// Something without which the node does not work.
+/// A liveness probe for one component that the node cannot work without.
 pub struct Part {
     name: String,
-    /// Resolves when the part has taken a turn; false: it has ended.
+    /// Runs the probe. Resolves to `true` once the component responds, or to `false` if it has terminated.
     turn: Box<dyn Fn() -> BoxFuture<'static, bool> + Send + Sync>,
 }
 
-/// A thread that watches. Ends when this is dropped.
+/// A handle to the watchdog thread. Dropping the handle stops the thread.
 pub struct Watchdog {
     _running: oneshot::Sender<()>,
 }
 
 impl Part {
-    /// A runtime.
+    /// Creates a probe that runs an empty task on a tokio runtime.
     pub fn runtime(name: impl Into<String>, handle: Handle) -> Part {
         let turn = move || -> BoxFuture<'static, bool> {
             let turn = handle.spawn(async {});
@@ -37,7 +37,7 @@ impl Part {
         Part { name: name.into(), turn: Box::new(turn) }
     }
 
-    /// Replication.
+    /// Creates a probe that checks that the Raft node is responsive.
     pub fn member(member: RaftNode) -> Part {
         let turn = move || -> BoxFuture<'static, bool> {
             let member = member.clone();
@@ -46,7 +46,7 @@ impl Part {
         Part { name: "raft".to_owned(), turn: Box::new(turn) }
     }
 
-    /// Waits for a turn, for ever if none comes; says so in the log when it takes longer than `patience`.
+    /// Waits until the component responds, forever if it never does. Logs an error after `patience`.
     async fn turns(&self, patience: Duration) {
         let mut turn = (self.turn)();
         let turned = match timeout(patience, &mut turn).await {
@@ -64,21 +64,21 @@ impl Part {
 }
 
 impl Watchdog {
-    /// Starts the thread: it runs `beside`, which may go on for ever, and, if signs of life are wanted,
-    /// calls `sign` every `every` as long as all parts take their turns.
+    /// Starts the watchdog thread, which also runs the long-lived future `beside`. If `every` is set, the thread calls
+    /// `sign` at that interval as long as all `parts` respond.
     ///
-    /// A thread of its own, because it must not depend on what it watches, and because a service
-    /// manager that does not read must not hold up the node.
+    /// It is a separate thread so that it does not depend on the components it monitors, and so that a service manager
+    /// that stops reading cannot block the node.
     ///
     /// # Errors
-    /// The thread or its runtime cannot be started.
+    /// Fails if the thread or its runtime cannot be started.
     pub fn start(
         parts: Vec<Part>,
         every: Option<Duration>,
         sign: impl Fn() + Send + 'static,
         beside: impl Future<Output = ()> + Send + 'static,
     ) -> io::Result<Watchdog> {
-        // With the network: what runs beside takes read barriers, and each thread sends its own.
+        // Enable network I/O: `beside` takes read barriers, and each thread sends its own barrier requests.
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let (running, stopped) = oneshot::channel();
         let work = async move {
@@ -99,7 +99,7 @@ impl Watchdog {
     }
 }
 
-/// Gives a sign of life after each round in which all parts have turned.
+/// Sends a watchdog ping after each round in which all components have responded.
 async fn watch(parts: &[Part], every: Duration, sign: impl Fn()) {
     let mut ticks = interval(every);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     const EVERY: Duration = Duration::from_millis(20);
-    /// Many rounds: no sign in all of this time means that none is given.
+    /// Spans many watchdog rounds, so no ping within this time means that pings have stopped.
     const SILENCE: Duration = Duration::from_millis(400);
     const PATIENCE: Duration = Duration::from_secs(10);
 
@@ -138,8 +138,8 @@ mod tests {
             Worker { handle, end, thread }
         }
 
-        /// Blocks the thread, as a handler that waits for ever does, until the answer is dropped;
-        /// returns when it blocks.
+        /// Blocks the runtime's thread, like a hung handler, until the returned sender is dropped. Returns once the
+        /// thread is blocked.
         fn hang(&self) -> Sender<()> {
             let (release, released) = mpsc::channel::<()>();
             let (begin, begun) = mpsc::channel();
@@ -176,7 +176,7 @@ mod tests {
         }
     }
 
-    /// The sign of a round that was under way may still come, then none.
+    /// Asserts that pings have stopped, allowing one more from a round that was already in progress.
     fn is_silent(seen: &Receiver<()>) {
         seen.try_iter().for_each(drop);
         let _ = seen.recv_timeout(SILENCE);
@@ -216,7 +216,7 @@ mod tests {
         is_alive(&seen);
         drop(watchdog);
         while seen.recv_timeout(PATIENCE).is_ok() {}
-        // The thread held the other end.
+        // The watchdog thread owned the sender, so a disconnect shows that the thread has exited.
         assert_eq!(seen.recv_timeout(PATIENCE), Err(RecvTimeoutError::Disconnected));
     }
 

@@ -1,7 +1,7 @@
-//! What a member's replication calls above it, and how it lets go.
+//! A breakable link from a node's Raft layer to the services above it.
 //!
-//! The services of a node and its replication hold each other for as long as the process lives. Here
-//! one process sees thousands of runs, so the link upwards is cut when a run is over.
+//! In production, the services and the Raft layer hold references to each other until the process exits. The simulator
+//! does thousands of runs in one process, so it breaks this cycle at the end of each run.
 
 use std::sync::{Arc, Mutex};
 
@@ -10,7 +10,7 @@ use conclave_core::entry::Proposal;
 use conclave_core::records::RecordsRead;
 use conclave_core::replica::{BoxFuture, Observer, PeerSeal, Started};
 
-/// The link from replication to the services; clones share it.
+/// A breakable link from a node's Raft layer to its services. Clones share the link.
 #[derive(Clone)]
 pub(super) struct Above(Arc<Mutex<Option<Services>>>);
 
@@ -25,7 +25,7 @@ impl Above {
         Above(Arc::new(Mutex::new(Some(Services { observer, seal }))))
     }
 
-    /// Lets go of the services: nothing is called any more.
+    /// Drops the services. Later callbacks from the Raft layer do nothing.
     pub(super) fn cut(&self) {
         let services = self.0.lock().unwrap().take();
         drop(services);

@@ -1,4 +1,4 @@
-//! Somebody who calls nodes: with a token, an operator certificate, or nothing.
+//! A simulated API client that calls nodes with a token, an operator certificate, or no credential.
 
 use std::any::Any;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -17,7 +17,7 @@ use tonic::Request;
 
 use super::cluster::{Answering, CLUSTER, Reply, SimCluster};
 
-/// A caller; clones are the same one.
+/// A simulated API client. Clones have the same identity.
 #[derive(Clone)]
 pub struct Caller {
     cluster: SimCluster,
@@ -27,12 +27,12 @@ pub struct Caller {
     patience: Duration,
 }
 
-/// One method an API call: node, request in, reply out.
+/// Generates one `Caller` method per RPC, which sends the request to a node and returns the reply.
 macro_rules! calls {
     ($($client:ident: $($method:ident($request:ident) -> $answer:ident),*;)*) => {
         impl Caller {
             $($(
-                /// See the protos.
+                /// Calls the RPC of the same name on `node`. The protobuf definitions describe its behaviour.
                 pub async fn $method(
                     &self,
                     node: u32,
@@ -86,7 +86,7 @@ calls! {
 }
 
 impl Caller {
-    /// Shows nothing. Each number has an address of its own.
+    /// Creates an unauthenticated client. Each `number` gets a distinct source address.
     pub fn nobody(cluster: &SimCluster, number: u32, patience: Duration) -> Caller {
         let address = Ipv4Addr::from_bits(0x0A00_0000 + number);
         let peer = PeerIdentity {
@@ -96,7 +96,7 @@ impl Caller {
         Caller { cluster: cluster.clone(), peer, token: None, instance: None, patience }
     }
 
-    /// The same caller with an operator's certificate.
+    /// Makes this client present an operator certificate.
     pub fn as_operator(mut self) -> Caller {
         let name = CertName::parse(&format!("conclave://{CLUSTER}/operator/olga"));
         let name = Some(name.expect("a name of ours"));
@@ -109,25 +109,25 @@ impl Caller {
         self
     }
 
-    /// The same caller with a token.
+    /// Makes this client present a bearer token.
     pub fn showing(mut self, token: &str) -> Caller {
         self.token = Some(token.to_owned());
         self
     }
 
-    /// The same caller in another instance than the default one.
+    /// Makes this client address `instance` instead of the default instance.
     pub fn within(mut self, instance: &'static str) -> Caller {
         self.instance = Some(instance);
         self
     }
 
-    /// The same caller for another cluster.
+    /// Points this client at another cluster.
     pub fn calling(mut self, cluster: &SimCluster) -> Caller {
         self.cluster = cluster.clone();
         self
     }
 
-    /// The cluster it calls.
+    /// Returns the cluster that this client calls.
     pub fn cluster(&self) -> &SimCluster {
         &self.cluster
     }

@@ -1,4 +1,4 @@
-//! Custodians: they hold the shares, and unseal whatever is sealed.
+//! Simulated custodians, who hold the unseal shares and unseal any sealed node.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -16,23 +16,23 @@ use super::net::Alive;
 use super::recorder::Recorder;
 use conclave_testkit::Dice;
 
-/// Shares that the init and each rekey deal.
+/// Number of shares issued by the initialization and by each rekey.
 pub(crate) const SHARES: u32 = 5;
-/// Shares that are needed.
+/// Number of shares required to unseal.
 const THRESHOLD: u32 = 3;
 
-/// How long a custodian waits for an answer.
+/// Timeout of a custodian's request.
 const PATIENCE: Duration = Duration::from_secs(8);
 
-/// How often custodians look.
+/// Interval at which the custodians check for sealed nodes.
 const LOOK: Duration = Duration::from_millis(200);
 
-/// Callers from this number on are custodians.
+/// First client number reserved for custodians.
 const FIRST_CALLER: u32 = 1_000;
 
-/// What init gave.
+/// The secrets returned by cluster initialization.
 pub struct Secrets {
-    /// The texts of the shares.
+    /// The unseal shares, encoded as strings.
     pub shares: Vec<String>,
     /// The token of the principal `admin`.
     pub admin: String,
@@ -57,7 +57,7 @@ pub async fn initialize(cluster: &SimCluster, node: u32) -> Secrets {
 pub struct Custodians {
     cluster: SimCluster,
     recorder: Recorder,
-    /// By epoch. They keep every set, also after it has become invalid.
+    /// The share sets by epoch. Sets are kept even after they have become invalid.
     held: Arc<Mutex<BTreeMap<u32, Held>>>,
     dice: Dice,
 }
@@ -68,7 +68,7 @@ struct Held {
 }
 
 impl Custodians {
-    /// Custodians that hold these shares.
+    /// Creates custodians that hold `shares`.
     pub fn new(
         cluster: &SimCluster,
         recorder: &Recorder,
@@ -81,7 +81,7 @@ impl Custodians {
         custodians
     }
 
-    /// Takes a newly dealt set of shares, and returns its epoch.
+    /// Stores a newly issued set of shares and returns its epoch.
     pub(crate) fn receive(&self, texts: Vec<String>) -> u32 {
         let epoch = ShareText::parse(&texts[0]).expect("the cluster has dealt it").header().epoch;
         let set = ShareSet { epoch, ..ShareSet::default() };
@@ -89,22 +89,22 @@ impl Custodians {
         epoch
     }
 
-    /// Whether they have received the shares of this epoch.
+    /// Whether the custodians have received the shares of `epoch`.
     pub(crate) fn hold(&self, epoch: u32) -> bool {
         self.held.lock().unwrap().contains_key(&epoch)
     }
 
-    /// The text of a share. Indexes start at 1.
+    /// Returns the encoded share with this epoch and index. Indexes start at 1.
     pub(crate) fn share(&self, epoch: u32, index: u8) -> Option<String> {
         Some(self.held.lock().unwrap().get(&epoch)?.texts[usize::from(index) - 1].clone())
     }
 
-    /// Updates the record of a set that they hold.
+    /// Updates the record of the share set of `epoch`. Panics if the custodians do not hold that set.
     pub(crate) fn note<T>(&self, epoch: u32, change: impl FnOnce(&mut ShareSet) -> T) {
         change(&mut self.held.lock().unwrap().get_mut(&epoch).expect("they hold it").set);
     }
 
-    /// The records of all sets, oldest first.
+    /// Returns the records of all share sets, oldest first.
     pub(crate) fn sets(&self) -> Vec<ShareSet> {
         self.held.lock().unwrap().values().map(|held| held.set.clone()).collect()
     }
@@ -131,14 +131,13 @@ impl Custodians {
         }
     }
 
-    /// Looks after the cluster while on duty: some time after a node is seen sealed, enough shares are
-    /// submitted to it. What has begun is brought to its end: a share of a call that is cut off may open
-    /// a node, and nobody would have put it down.
+    /// Unseals sealed nodes after a random delay, for as long as `duty` is alive. An unseal in progress always runs to
+    /// completion: a cancelled call could still unseal a node without the share being recorded in the history.
     pub async fn run(mut self, duty: Alive) {
         while duty.is() {
             sleep(LOOK).await;
             for node in self.sealed() {
-                // Not at once: sealed nodes are part of what is tested.
+                // Delay the unseal at random, so that the run also exercises sealed nodes.
                 if duty.is() && self.dice.chance(40) {
                     self.unseal(node).await;
                 }
@@ -146,7 +145,7 @@ impl Custodians {
         }
     }
 
-    /// Submits shares until no node that is up is sealed.
+    /// Submits shares until no running node is sealed.
     pub async fn unseal_all(&mut self) {
         while let Some(node) = self.sealed().first() {
             self.unseal(*node).await;
@@ -159,7 +158,7 @@ impl Custodians {
         up.iter().filter(|life| life.services.is_sealed()).map(|life| life.node).collect()
     }
 
-    /// Submits different shares to a node until it is unsealed, at most all of them.
+    /// Submits distinct shares to a node until it is unsealed or all shares have been tried.
     async fn unseal(&mut self, node: u32) {
         let first = self.dice.below(SHARES.into()) as usize;
         for turn in 0..SHARES as usize {
@@ -205,7 +204,7 @@ mod tests {
     use crate::plan::Plan;
     use conclave_testkit::trace::Trace;
 
-    /// A cluster of one node, its custodians, and what they put down.
+    /// Returns a sealed single-node cluster, its custodians, and the recorder of their operations.
     async fn sealed_cluster() -> (SimCluster, Custodians, Recorder) {
         let plan = Plan { voters: 1, learners: 0, ..Plan::from_seed(1) };
         let trace = Trace::new(false);

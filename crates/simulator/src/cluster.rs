@@ -1,4 +1,4 @@
-//! The cluster of a run: its nodes, and how they start, crash, stop and are called.
+//! The simulated cluster: starts, crashes, stops and calls its nodes.
 
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,10 +37,10 @@ use super::uses::SimJournal;
 use conclave_testkit::trace::{Kind, Trace};
 use conclave_testkit::{Dice, SMALL_LOG, SimDisk, TaskSpawner};
 
-/// Name of the simulated cluster, as certificates carry it.
+/// Name of the simulated cluster, as it appears in certificates.
 pub const CLUSTER: &str = "simulated";
 
-/// Shorter than in production, so that a run sees many elections.
+/// Raft heartbeat interval. Shorter than in production, so that a run includes many elections.
 pub const HEARTBEAT: Duration = Duration::from_millis(100);
 /// Lower end of the election timeout; the upper end is twice as long.
 pub const ELECTION: Duration = Duration::from_millis(500);
@@ -48,19 +48,19 @@ pub const ELECTION: Duration = Duration::from_millis(500);
 /// How long a commit of the log takes on a healthy disk.
 const COMMIT: Duration = Duration::from_millis(1);
 
-/// How long wall clocks must agree after all machines were off.
+/// How long the wall clocks must agree before a clock jump is accepted after a full cluster outage.
 const SETTLE: Duration = Duration::from_secs(5);
 
-/// More than a node has lives in a run.
+/// Daily limit on peer-assisted unseals, set higher than the number of restarts of a node in any run.
 const READMISSIONS: u32 = 1_000;
 
-/// So little that segments fill and go during a run.
+/// Size limit of the data-plane audit log, small enough that segments fill up and are deleted during a run.
 const KEEP_BYTES: u64 = 64 * 1024;
 
-/// How long members may take to do what nothing hinders.
+/// Timeout for steps that must succeed because no fault interferes, such as forming the cluster.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
-/// A cluster; clones share it.
+/// A simulated cluster. Clones refer to the same cluster.
 #[derive(Clone)]
 pub struct SimCluster(Arc<Inner>);
 
@@ -70,7 +70,7 @@ struct Inner {
     net: SimNet,
     seats: Mutex<BTreeMap<u32, Seat>>,
     lives: Mutex<Vec<LifeRecord>>,
-    /// Of all lives so far.
+    /// The Raft-to-services links of every node incarnation so far, kept so that `dismantle` can break them.
     aboves: Mutex<Vec<Above>>,
     digests: Mutex<BTreeMap<u64, BTreeMap<String, BTreeSet<u32>>>>,
     unrecorded: Mutex<Vec<String>>,
@@ -79,21 +79,21 @@ struct Inner {
     reached_ms: AtomicU64,
 }
 
-/// What a caller gets.
+/// The result of an API call, as the client sees it.
 #[derive(Debug)]
 pub enum Reply<T> {
-    /// An answer.
+    /// A successful response.
     Answer(T),
-    /// A refusal, with its stable reason: there was no effect.
+    /// A rejection, with its stable error reason. The call had no effect.
     Refused(String),
-    /// Nobody was reached: there was no effect.
+    /// The node was down. The call had no effect.
     NotReached,
-    /// No answer, or one that says so: there may have been an effect, or may be later.
+    /// No response, or `OUTCOME_UNKNOWN`. The call may have taken effect, or may do so later.
     Unknown,
 }
 
 impl<T> Reply<T> {
-    /// The same with another answer.
+    /// Maps a successful response with `change` and leaves the other variants unchanged.
     pub(crate) fn map<U>(self, change: impl FnOnce(T) -> U) -> Reply<U> {
         match self {
             Reply::Answer(answer) => Reply::Answer(change(answer)),
@@ -104,12 +104,12 @@ impl<T> Reply<T> {
     }
 }
 
-/// A node at work on a call. What it answers has no type here: a task of another type is compiled anew, and large.
+/// A call in progress on a node. The response is type-erased to avoid compiling a large task for every RPC.
 pub(crate) type Answering =
     Pin<Box<dyn Future<Output = Result<tonic::Response<Box<dyn Any + Send>>, Status>> + Send>>;
 
 impl SimCluster {
-    /// A cluster of empty data directories, none of them started.
+    /// Creates a cluster whose nodes have empty disks and are not started yet.
     pub fn new(plan: &Plan, trace: Trace) -> SimCluster {
         let mut dice = Dice::new(plan.seed);
         let net = SimNet::new(trace.clone(), dice.roll());
@@ -134,17 +134,17 @@ impl SimCluster {
         }))
     }
 
-    /// The run.
+    /// Returns the plan of the run.
     pub fn plan(&self) -> &Plan {
         &self.0.plan
     }
 
-    /// Its trace.
+    /// Returns the event trace of the run.
     pub fn trace(&self) -> &Trace {
         &self.0.trace
     }
 
-    /// Its network.
+    /// Returns the simulated network.
     pub fn net(&self) -> &SimNet {
         &self.0.net
     }
@@ -159,7 +159,7 @@ impl SimCluster {
         (1..=self.0.plan.voters).collect()
     }
 
-    /// The node's life, if it is up.
+    /// Returns the node's running incarnation, or `None` if the node is down.
     pub fn life(&self, node: u32) -> Option<Arc<Life>> {
         self.seats()[&node].life.clone().filter(|life| life.alive.is())
     }
@@ -169,41 +169,41 @@ impl SimCluster {
         self.nodes().into_iter().filter_map(|node| self.life(node)).collect()
     }
 
-    /// The seal on the running node that has applied the most, with the index of that state.
+    /// Returns the applied index and the seal record of the running node that has applied the most entries.
     pub fn newest_seal(&self) -> Option<(u64, SealRecord)> {
         let states = self.up().into_iter().map(|life| life.raft.state());
         let newest = states.max_by_key(|state| state.applied_index())?;
         Some((newest.applied_index(), State(&*newest).seal()?))
     }
 
-    /// Nodes that have ended themselves and lie there.
+    /// Returns the nodes that have stopped on a fatal error and have not been restarted.
     pub fn fallen(&self) -> Vec<u32> {
         let seats = self.seats();
         let fallen = |seat: &&Seat| seat.life.as_ref().is_some_and(|life| !life.alive.is());
         seats.values().filter(fallen).map(|seat| seat.node).collect()
     }
 
-    /// All lives so far.
+    /// Returns the records of all node incarnations so far.
     pub fn lives(&self) -> Vec<LifeRecord> {
         self.0.lives.lock().unwrap().clone()
     }
 
-    /// What the members have said of their states.
+    /// Returns the state digests collected so far, as log index to digest to reporting nodes.
     pub fn digests(&self) -> BTreeMap<u64, BTreeMap<String, BTreeSet<u32>>> {
         self.0.digests.lock().unwrap().clone()
     }
 
-    /// Uses of keys that nodes have granted and recorded.
+    /// Returns the number of key uses that the nodes have granted and audited.
     pub fn uses_of_keys(&self) -> u64 {
         self.0.uses_of_keys.load(Ordering::SeqCst)
     }
 
-    /// Operations that were answered without a record.
+    /// Returns descriptions of the data-plane operations that succeeded without an audit record.
     pub fn unrecorded(&self) -> Vec<String> {
         self.0.unrecorded.lock().unwrap().clone()
     }
 
-    /// Starts the voters and waits until each has applied something.
+    /// Starts the voters and waits until each has passed a read barrier.
     pub async fn form(&self) {
         for node in self.voters() {
             self.start(node).await;
@@ -213,8 +213,7 @@ impl SimCluster {
         }
     }
 
-    /// Starts a node that the cluster does not know, with the secret of its join token, and waits until it has applied what
-    /// the leader had.
+    /// Starts a new node with the secret of its join token, and waits until the node has caught up with the leader.
     pub async fn join(&self, node: u32, secret: JoinSecret) {
         self.seat(node, |seat| seat.join_secret = Some(secret));
         self.start(node).await;
@@ -222,8 +221,8 @@ impl SimCluster {
         life.raft.read_barrier(PATIENCE).await.expect("a learner catches up");
     }
 
-    /// Starts a node that is down; one that is up or starting is left alone. One that cannot start
-    /// stays down; why is in its record.
+    /// Starts a node unless it is already running or starting. If startup fails, the node stays down and its
+    /// `LifeRecord` holds the reason.
     pub async fn start(&self, node: u32) {
         if self.seat(node, |seat| seat.alive.as_ref().is_some_and(Alive::is)) {
             return;
@@ -255,7 +254,7 @@ impl SimCluster {
         raft.run(self.0.net.transport(node, alive));
     }
 
-    /// What a life begins with.
+    /// Registers a new incarnation of `node` and builds the configuration and dependencies to start it.
     fn prepare(&self, node: u32) -> (RaftConfig, Result<Seams, OpenError>, Alive, Shared) {
         let inner = &self.0;
         inner.trace.note(Kind::Node, (node, 0), b"start");
@@ -328,7 +327,7 @@ impl SimCluster {
         (config, seams, alive, shared)
     }
 
-    /// Nodes keep a ledger only in runs that restore a backup.
+    /// Wraps `observer` to write the revocation log, but only in runs that restore a backup.
     fn with_ledger(&self, seat: &Seat, observer: Arc<dyn Observer>) -> Arc<dyn Observer> {
         if self.0.plan.maintenance.backups.is_none() {
             return observer;
@@ -338,12 +337,12 @@ impl SimCluster {
         Arc::new(SimLedger::new(observer, seat.disk.clone(), cluster_id))
     }
 
-    /// The ledger on the disk of a node, with the lines that are not synced yet.
+    /// Returns the contents of a node's revocation log, including lines that are not synced yet.
     pub fn ledger(&self, node: u32) -> Option<Vec<u8>> {
         self.seat(node, |seat| seat.disk.content(LEDGER_FILE))
     }
 
-    /// Gives a node that has never run the disk onto which a backup was restored.
+    /// Installs a disk that holds a restored backup in a node that has never run.
     pub fn use_restored_disk(&self, node: u32, disk: SimDisk) {
         self.seat(node, |seat| (seat.disk, seat.is_restored) = (disk, true));
     }
@@ -351,7 +350,7 @@ impl SimCluster {
     fn fatal_hook(&self, node: u32, alive: Alive) -> FatalHook {
         let cluster = self.clone();
         FatalHook::new(move |reason, lost| {
-            // A member that lies has said that the data is old: then the program starts again, and waits.
+            // A Byzantine peer can falsely report a rollback. The node then restarts and waits, which is expected.
             if lost == Some(Lost::Trust) && alive.is() && !cluster.liars().is_empty() {
                 cluster.seat(node, |seat| seat.excused = true);
             }
@@ -359,17 +358,17 @@ impl SimCluster {
         })
     }
 
-    /// Nodes in whose name somebody has lied.
+    /// Returns the nodes that have been Byzantine at some point in the run.
     pub fn liars(&self) -> BTreeSet<u32> {
         self.seats().values().filter(|seat| seat.has_lied).map(|seat| seat.node).collect()
     }
 
-    /// Tells a node, as an Operator would, whom to refuse.
+    /// Sets the peers that `node` refuses to talk to, as an Operator would.
     pub fn refuse(&self, node: u32, others: BTreeSet<u32>) {
         self.seat(node, |seat| seat.refused.store(Arc::new(others)));
     }
 
-    /// What `node.json` keeps.
+    /// Returns the callback that persists the cluster ID, which a real node stores in `node.json`.
     fn node_file(&self, node: u32) -> Arc<dyn Fn(Uuid) -> std::io::Result<()> + Send + Sync> {
         let cluster = self.clone();
         Arc::new(move |id| {
@@ -378,7 +377,7 @@ impl SimCluster {
         })
     }
 
-    /// Called by the node itself, in the middle of what it does: from here on it is dead.
+    /// Records a fatal error that the node raised itself. The node counts as dead from this moment on.
     fn ended_itself(&self, node: u32, alive: &Alive, reason: &str) {
         if !alive.is() {
             return;
@@ -397,8 +396,8 @@ impl SimCluster {
         inner.lives.lock().unwrap()[record].ended = Some((inner.trace.stamp(), how));
     }
 
-    /// Cuts the power of a node, or of one that has just ended itself: what it has not synced is lost,
-    /// torn or kept.
+    /// Cuts the power to a node, including one that has just stopped on a fatal error. Unsynced writes are lost, torn
+    /// or kept, depending on `seed`.
     pub fn crash(&self, node: u32, seed: u64) {
         let alive = self.seat(node, |seat| seat.alive.take());
         if let Some(alive) = alive.filter(Alive::is) {
@@ -416,16 +415,16 @@ impl SimCluster {
         }
     }
 
-    /// A node that is down has lost its state.
+    /// Deletes the state file of a stopped node.
     pub fn lose_state(&self, node: u32) {
-        // Without the file there is nothing to remove.
+        // Ignore the error: the file may not exist.
         self.seat(node, |seat| {
             drop(seat.disk.remove(STATE_FILE));
             seat.lost_state = true;
         });
     }
 
-    /// A node that is down has lost all its data.
+    /// Replaces the disk of a stopped node with an empty one.
     pub fn lose_disk(&self, node: u32, dice: &mut Dice) {
         let trace = self.0.trace.clone();
         self.seat(node, |seat| {
@@ -435,7 +434,7 @@ impl SimCluster {
         });
     }
 
-    /// Nodes that run and are no members, by what the others know.
+    /// Returns the nodes that are waiting to join and that no other running node lists as a member.
     pub fn outsiders(&self) -> Vec<u32> {
         let up = self.up();
         let is_known = |node: u32, member: u64| {
@@ -451,7 +450,7 @@ impl SimCluster {
         unknown.map(|(node, _)| node).collect()
     }
 
-    /// Stops a node in order.
+    /// Shuts a node down gracefully.
     pub async fn stop(&self, node: u32) {
         let Some(life) = self.life(node) else { return };
         let stopped = timeout(PATIENCE, life.raft.shutdown()).await;
@@ -466,15 +465,14 @@ impl SimCluster {
             Some(reason) => self.ended_itself(node, &life.alive, &reason),
         }
         self.seat(node, |seat| {
-            // What the old life still holds in this process writes no more: an end of a process does not
-            // close its files in order.
+            // Invalidate the file handles that the old incarnation still holds, so that they write nothing more. A
+            // process that exits does not close its files cleanly either.
             seat.disk = seat.disk.hand_over();
             seat.life = None;
         });
     }
 
-    /// Ends all lives and lets go of them: nodes know their cluster and the cluster its nodes, so neither
-    /// would ever be freed.
+    /// Stops and drops all nodes. The nodes and the cluster reference each other, so neither would be freed otherwise.
     pub fn dismantle(&self) {
         let seats = std::mem::take(&mut *self.seats());
         for (node, seat) in &seats {
@@ -484,7 +482,7 @@ impl SimCluster {
         self.0.aboves.lock().unwrap().drain(..).for_each(|above| above.cut());
     }
 
-    /// Lets the disk of a node fail as `fault` says: from now on it may end itself.
+    /// Injects `fault` into a node's disk. From then on, a fatal error on that node is not a violation.
     pub fn spoil_disk(&self, node: u32, fault: impl FnOnce(&SimDisk)) {
         self.seat(node, |seat| {
             seat.excused = true;
@@ -492,7 +490,7 @@ impl SimCluster {
         });
     }
 
-    /// Somebody begins to change what a node answers to the others, or ends it.
+    /// Turns Byzantine behaviour on or off: while on, the node's responses to its peers are tampered with.
     pub fn lies(&self, node: u32, lies: bool) {
         self.seat(node, |seat| {
             seat.lies.store(lies, Ordering::Relaxed);
@@ -503,12 +501,12 @@ impl SimCluster {
         }
     }
 
-    /// How much longer a commit takes.
+    /// Sets the extra latency of each commit on a node's disk.
     pub fn slow_disk(&self, node: u32, by: Duration) {
         self.seat(node, |seat| seat.disk.set_commit_delay(COMMIT + by));
     }
 
-    /// Does something to a wall clock.
+    /// Applies `turn` to a node's wall clock, for example to make it jump.
     pub fn turn_clock(&self, node: u32, turn: impl FnOnce(&super::sim_clock::SimClock)) {
         self.reached_ms();
         self.seat(node, |seat| turn(&seat.clock));
@@ -522,8 +520,7 @@ impl SimCluster {
         now_ms.max(self.0.reached_ms.fetch_max(now_ms, Ordering::Relaxed))
     }
 
-    /// Asks every member that is up for its digest after the newest index that all of them have
-    /// applied.
+    /// Collects each running member's state digest at the highest log index that all of them have applied.
     pub async fn compare_digests(&self) {
         let mut applied = Vec::new();
         for life in self.up() {
@@ -539,8 +536,8 @@ impl SimCluster {
         }
     }
 
-    /// Calls a node as a client does: there and back over the network, in `patience`. `is_use`: it is an
-    /// operation of the data plane.
+    /// Calls a node as a client would, over the simulated network and with the timeout `patience`. `is_use` marks a
+    /// data-plane operation.
     pub(crate) async fn call(
         &self,
         node: u32,
@@ -555,7 +552,7 @@ impl SimCluster {
         };
         sleep(there).await;
         let Some(life) = self.life(node) else { return Reply::NotReached };
-        // A task of its own: a node goes on with a call whose caller has gone.
+        // Use a separate task, because a node keeps processing a call after its client has given up.
         let mut answering = tokio::spawn(ask(life.routes.clone()));
         let answer = tokio::select! {
             biased;
@@ -571,7 +568,7 @@ impl SimCluster {
             return Reply::Unknown;
         };
         sleep(back).await;
-        // A task that has panicked answers nobody; the panic is kept elsewhere.
+        // A panicked task sends no response. The panic itself is recorded separately.
         answer.map_or(Reply::Unknown, reply)
     }
 
@@ -590,7 +587,7 @@ impl SimCluster {
     }
 }
 
-/// The journal of the one runtime that a simulated node has, synced for as long as the node lives.
+/// Returns the audit journal of the node's only worker, and spawns a task that syncs it while the node runs.
 fn keep_synced(files: &AllAuditFiles, alive: &Alive) -> Arc<Journal> {
     let (journals, alive) = (files.uses.clone(), alive.clone());
     let journal = journals.all()[0].clone();
@@ -603,7 +600,7 @@ fn keep_synced(files: &AllAuditFiles, alive: &Alive) -> Arc<Journal> {
     journal
 }
 
-/// Lets a node do what it does by itself, for as long as it lives.
+/// Runs a node's background tasks, such as scheduled key rotation, until the node stops.
 fn keep_rotating(life: &Life) {
     let (services, alive) = (life.services.clone(), life.alive.clone());
     tokio::spawn(async move {
@@ -629,7 +626,7 @@ fn reply<T>(answer: Result<tonic::Response<T>, Status>) -> Reply<T> {
     }
 }
 
-/// Ends what a dead node left running. Its disk and network are gone, so it can do nothing any more.
+/// Shuts down the leftover Raft tasks of a dead node. They have already lost their disk and network.
 fn retire(raft: RaftNode) {
     tokio::spawn(async move {
         let _ = raft.shutdown().await;

@@ -1,4 +1,4 @@
-//! Random bytes from a seed.
+//! A deterministic entropy source.
 
 use std::sync::Mutex;
 
@@ -6,17 +6,17 @@ use conclave_core::seams::Entropy;
 
 use conclave_testkit::Dice;
 
-/// A source of bytes that look random and are not: whoever knows the seed knows them all.
+/// A pseudorandom byte source whose output is fully predictable from the seed.
 ///
-/// Never for keys outside a simulation. Each node has a seed of its own, as each machine has a
-/// source of its own: two sources with one seed give the same ids and keys.
+/// Never use it for keys outside a simulation. Each node needs its own seed, just as each machine has its own entropy:
+/// two sources with the same seed generate the same IDs and keys.
 #[derive(Debug)]
 pub struct SeededEntropy {
     dice: Mutex<Dice>,
 }
 
 impl SeededEntropy {
-    /// A source whose bytes depend on the seed and on how many were drawn before, on nothing else.
+    /// Creates a source whose output depends only on `seed` and on how much has been drawn before.
     pub fn new(seed: u64) -> SeededEntropy {
         SeededEntropy { dice: Mutex::new(Dice::new(seed)) }
     }

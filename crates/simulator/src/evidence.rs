@@ -1,4 +1,4 @@
-//! What is known of a run when it is judged.
+//! The data collected during a run for the invariant checks.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,81 +11,81 @@ use super::plan::Plan;
 use super::recorder::Guarded;
 use conclave_testkit::trace::Micros;
 
-/// Everything that the invariants look at.
+/// Everything recorded about a run: the input to the invariant checks.
 #[derive(Debug)]
 pub struct Evidence {
-    /// The run.
+    /// The plan of the run.
     pub plan: Plan,
-    /// When the cluster was unsealed for the first time: faults are counted from here.
+    /// When the cluster was first unsealed. Fault times are relative to this moment.
     pub ready: Micros,
-    /// When faults ended.
+    /// When fault injection stopped and all faults were healed.
     pub healed: Micros,
     /// When the run ended.
     pub ended: Micros,
-    /// What clients asked and were answered.
+    /// The clients' requests and responses.
     pub history: History,
-    /// The ids of the workload's keys, as far as a client has learned them.
+    /// The IDs of the workload's keys, where a client has learned them.
     pub keys: BTreeMap<KeyNo, KeyId>,
-    /// The ids of its short-lived keys, as far as a client has learned them.
+    /// The IDs of the workload's short-lived keys, where a client has learned them.
     pub short: BTreeMap<KeyNo, KeyId>,
-    /// Keys whose deletion takes two, and who wants it.
+    /// The keys whose deletion requires a second person's approval, and who requests or approves it.
     pub guarded: BTreeMap<KeyId, Guarded>,
-    /// Each life of each node, in the order in which they began.
+    /// Every incarnation (start to stop) of every node, in start order.
     pub lives: Vec<LifeRecord>,
-    /// The members at the end, those that stay down left out.
+    /// The final state of each member, except members that stay down.
     pub ends: Vec<MemberEnd>,
-    /// State digests as the members gave them during the run: by index, who said what.
+    /// State digests reported during the run, as log index to digest to reporting nodes.
     pub digests: BTreeMap<u64, BTreeMap<String, BTreeSet<u32>>>,
-    /// Who sent appends as the leader of a term: by term, member ids.
+    /// For each term, the IDs of the members that sent append requests as its leader.
     pub leaders: BTreeMap<u64, BTreeSet<u64>>,
-    /// What was tried after the heal, and whether it worked.
+    /// The results of the liveness probes that ran after all faults were healed.
     pub probes: Vec<Probe>,
-    /// What clients saw that can never be: a wrong plaintext, an answer that does not fit.
+    /// Impossible responses that clients received, such as a wrong plaintext.
     pub absurd: Vec<String>,
-    /// Operations of the data plane that were answered without a record.
+    /// Data-plane operations that succeeded without an audit record.
     pub unrecorded: Vec<String>,
-    /// Uses of keys that nodes have granted and recorded.
+    /// Number of key uses that the nodes have granted and audited.
     pub uses_of_keys: u64,
     /// The latest time that the wall clocks of a majority of the voters have ever shown.
     pub reached_ms: u64,
-    /// Panics of tasks, each with its place.
+    /// The panics of tasks, each with its source location.
     pub panics: Vec<String>,
-    /// Answered encryptions with keys that have a usage limit, by key and version.
+    /// Number of successful encryptions with keys that have a usage limit, by key and version.
     pub encryptions: BTreeMap<(KeyId, u32), u64>,
-    /// The final check of a plan with renewals.
+    /// The result of the final check, if the plan has rekeys or wrapping-key rotations.
     pub after_renewals: Option<AfterRenewals>,
     /// The restore at the end of a plan with backups, or why it failed.
     pub restored: Option<Result<Restored, String>>,
 }
 
-/// What worked in a cluster that was restored from the newest backup.
+/// The results of probing a cluster that was restored from the newest backup.
 #[derive(Debug)]
 pub struct Restored {
     /// The index of the last log entry in the backup.
     pub backup_index: u64,
-    /// The node from which the newest ledger came.
+    /// The node that supplied the newest revocation log for the restore.
     pub ledger_of: u32,
-    /// The attempts to decrypt.
+    /// The decryption attempts on the restored cluster.
     pub decryptions: Vec<Decryption>,
     /// The guest tokens that were accepted.
     pub working_tokens: BTreeSet<TokenNo>,
 }
 
-/// What worked after the run and one more loss of power.
+/// The results of the final check after rekeys or wrapping-key rotations, following one more power loss.
 #[derive(Debug, Default)]
 pub struct AfterRenewals {
     /// Every set of shares that the custodians have received.
     pub sets: Vec<ShareSet>,
     /// The epochs of the sets that unsealed the cluster.
     pub unsealing: Vec<u32>,
-    /// The attempts to decrypt afterwards.
+    /// The decryption attempts after the cluster was unsealed again.
     pub decryptions: Vec<Decryption>,
 }
 
-/// What the custodians have done with one set of shares.
+/// A record of the proofs of possession that the custodians submitted for one set of shares.
 #[derive(Clone, Debug, Default)]
 pub struct ShareSet {
-    /// Its epoch.
+    /// The epoch of the share set.
     pub epoch: u32,
     /// Indexes of the shares for which a proof may have reached the cluster.
     pub proofs_sent: BTreeSet<u8>,
@@ -93,66 +93,66 @@ pub struct ShareSet {
     pub proofs_acknowledged: BTreeSet<u8>,
 }
 
-/// The attempts to decrypt one ciphertext. An error is the reason of the refusal.
+/// The results of two attempts to decrypt one ciphertext. An error holds the rejection reason.
 #[derive(Clone, Debug)]
 pub struct Decryption {
-    /// The key that encrypted it.
+    /// The key that produced the ciphertext.
     pub key: KeyId,
-    /// The version of that key.
+    /// The key version that produced the ciphertext.
     pub version: u32,
-    /// The result before anybody changed a key.
+    /// The result of the first attempt, before any key was re-enabled.
     pub at_once: Result<(), String>,
     /// The result after a Manager tried to make the key and the version usable.
     pub after_enabling: Result<(), String>,
 }
 
-/// One life of a node: from a start to an end.
+/// The record of one incarnation of a node, from its start until it stops.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LifeRecord {
-    /// The node.
+    /// The node's ID.
     pub node: u32,
-    /// When it began to start.
+    /// When the node began starting up.
     pub started: Micros,
-    /// How it ended, and when; `None`: it lives.
+    /// When and how the incarnation ended, or `None` if it is still running.
     pub ended: Option<(Micros, LifeEnd)>,
 }
 
-/// How a life ended.
+/// How an incarnation of a node ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LifeEnd {
     /// The nemesis cut the power.
     Crashed,
-    /// The nemesis stopped it in order.
+    /// The nemesis shut the node down gracefully.
     Stopped,
-    /// It ended itself, or could not start: why. `excused`: its disk had been made to fail.
+    /// The node stopped on a fatal error, or failed to start.
     Fatal {
-        /// What it said.
+        /// The node's error message.
         reason: String,
-        /// Whether the nemesis had given it cause.
+        /// Whether an injected fault, such as a disk failure, justifies the error.
         excused: bool,
     },
 }
 
-/// A member at the end of a run.
+/// The state of a member at the end of a run.
 #[derive(Debug)]
 pub struct MemberEnd {
-    /// The node.
+    /// The member's node ID.
     pub node: u32,
     /// Index of the last applied entry.
     pub applied: u64,
-    /// Its digest of the state after the index that all have reached.
+    /// The member's state digest at the log index that all members have reached.
     pub digest: Option<String>,
-    /// All of its records.
+    /// All records in the member's state machine.
     pub records: MemoryRecords,
-    /// What it has written of its audit chain into files.
+    /// The control-plane audit records that the member has written to files.
     pub changes: Vec<AuditRecord>,
 }
 
-/// Something that must work once faults have ended.
+/// The result of a liveness probe: an operation that must succeed once all faults are healed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Probe {
-    /// What.
+    /// A description of the probed operation.
     pub what: String,
-    /// What went wrong; `None`: it worked.
+    /// Why the probe failed, or `None` if it succeeded.
     pub failure: Option<String>,
 }

@@ -1,4 +1,4 @@
-//! What the clients asked and were answered. A checker sees nothing else of a run.
+//! The history of client requests and responses, which is the input to the linearizability checker.
 
 use std::fmt;
 
@@ -6,104 +6,104 @@ use uuid::Uuid;
 
 use conclave_testkit::trace::Micros;
 
-/// A key of the workload, by its number.
+/// The number that identifies a key within the workload.
 pub type KeyNo = u32;
 
-/// A token of the workload, by its number.
+/// The number that identifies a token within the workload.
 pub type TokenNo = u32;
 
-/// One operation of one client: from its first attempt to its last answer. Repeats of a mutation with
-/// one request id are one operation.
+/// One client operation, from its first attempt to its last response. Retries of a mutation with the same request ID
+/// count as one operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Operation {
-    /// The client; a client has one operation at a time.
+    /// The client's number. Each client runs one operation at a time.
     pub client: u32,
-    /// The node that was asked last.
+    /// The node to which the last attempt was sent.
     pub node: u32,
-    /// When it was asked first.
+    /// When the first attempt was sent.
     pub invoked: Micros,
-    /// When the answer came; for an unknown outcome, when the client gave up.
+    /// When the response arrived or, for an unknown outcome, when the client gave up.
     pub returned: Micros,
     /// The request id of a mutation.
     pub request: Option<Uuid>,
-    /// How often it was sent.
+    /// Number of times the request was sent.
     pub attempts: u32,
-    /// What was asked.
+    /// The requested action.
     pub action: Action,
-    /// What came of it.
+    /// The result that the client observed.
     pub outcome: Outcome,
 }
 
-/// What is asked.
+/// An action that a simulated client requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Action {
     /// Create the key.
     Create(KeyNo),
-    /// Let it be used.
+    /// Enable the key.
     Enable(KeyNo),
-    /// Let it not be used.
+    /// Disable the key.
     Disable(KeyNo),
-    /// Make a new primary version.
+    /// Rotate the key to a new primary version.
     Rotate(KeyNo),
-    /// Change its description.
+    /// Change the key's description.
     Update(KeyNo),
-    /// Request its deletion.
+    /// Schedule the key for deletion.
     Delete(KeyNo),
-    /// Take the request back.
+    /// Cancel the key's pending deletion.
     Cancel(KeyNo),
-    /// Switch one of its versions on or off.
+    /// Enable (`true`) or disable (`false`) one version of the key.
     Switch(KeyNo, u32, bool),
-    /// Read it.
+    /// Read the key's metadata.
     Get(KeyNo),
-    /// Encrypt under its primary version.
+    /// Encrypt with the key's primary version.
     Encrypt(KeyNo),
-    /// Decrypt a ciphertext that was made under this version.
+    /// Decrypt a ciphertext that this version of the key produced.
     Decrypt(KeyNo, u32),
-    /// Do something with a short-lived key.
+    /// Perform an action on a short-lived key.
     Short(KeyNo, Short),
     /// Revoke a token.
     Revoke(TokenNo),
-    /// Call something with a token.
+    /// Make a call that authenticates with the token.
     Show(TokenNo),
-    /// A principal that may bind roles binds one to itself: never allowed.
+    /// As a principal that may bind roles, bind a role to itself. This must always be rejected.
     BindSelf,
     /// Seal the cluster.
     Seal,
-    /// Submit a share to a node: by its index.
+    /// Submit the unseal share with this index to a node.
     SubmitShare(u32),
 }
 
-/// What is done with a short-lived key: of these keys the checkers know nothing.
+/// An action on a short-lived key. The linearizability checkers ignore these keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Short {
-    /// Create it.
+    /// Create the key.
     Create,
-    /// Let it be used.
+    /// Enable the key.
     Enable,
-    /// Register a resource that prevents its deletion.
+    /// Register a resource that blocks deletion of the key.
     Register,
-    /// Remove that registration.
+    /// Unregister the resource that blocks deletion.
     Unregister,
-    /// Request its deletion, without force or with it.
+    /// Schedule the key for deletion, with force if `true`.
     Delete(bool),
-    /// Take the request back.
+    /// Cancel the key's pending deletion.
     Cancel,
-    /// Skip the rest of the grace period.
+    /// Destroy the key immediately, skipping the rest of the grace period.
     DeleteNow,
-    /// Bring it back after its destruction.
+    /// Restore the key after its destruction.
     Restore,
-    /// Remove everything of it but a tombstone.
+    /// Purge the key, leaving only a tombstone.
     Purge,
-    /// Read it.
+    /// Read the key's metadata.
     Get,
-    /// Encrypt under its primary version.
+    /// Encrypt with the key's primary version.
     Encrypt,
-    /// Decrypt what was encrypted under it.
+    /// Decrypt a ciphertext that the key produced.
     Decrypt,
 }
 
 impl Action {
-    /// The key it is about; not a short-lived one.
+    /// Returns the key that the action targets, or `None` if it targets no key or a short-lived one.
     pub fn key(self) -> Option<KeyNo> {
         match self {
             Action::Create(key)
@@ -121,85 +121,85 @@ impl Action {
         }
     }
 
-    /// Whether it changes the state.
+    /// Whether the action changes state.
     pub fn is_mutation(self) -> bool {
         let is_read = matches!(self, Action::Get(_) | Action::Show(_));
         !is_read && !self.is_use() && !matches!(self, Action::Short(_, Short::Get))
     }
 
-    /// Whether it uses key material.
+    /// Whether the action uses key material, that is, encrypts or decrypts.
     pub fn is_use(self) -> bool {
         let is_of_short = matches!(self, Action::Short(_, Short::Encrypt | Short::Decrypt));
         is_of_short || matches!(self, Action::Encrypt(_) | Action::Decrypt(..))
     }
 }
 
-/// What came of an operation.
+/// The outcome of an operation, as the client observed it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// It was done.
+    /// The operation succeeded with this response.
     Done(Answer),
-    /// It was refused, for this stable reason: it had no effect.
+    /// The operation was rejected with this stable error reason and had no effect.
     Refused(String),
-    /// Nobody knows: it may take effect at any time after it was asked, or never.
+    /// The outcome is unknown: the operation may take effect at any time after its invocation, or never.
     Unknown,
 }
 
-/// What an answer says.
+/// The fields of a successful response that the checkers use.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Answer {
-    /// Log index: of the entry that made the change, or of the state that was read.
+    /// The log index of the entry that made the change, or of the state that was read.
     pub index: u64,
     /// Encrypt and Decrypt: the version that was used. Get: the primary version.
     pub version: u32,
-    /// Get, and whatever changes a short-lived key: the state of the key.
+    /// For Get and for changes to a short-lived key: the key's lifecycle state.
     pub state: State,
-    /// Get: which of its versions are switched off.
+    /// For Get: the key's disabled versions.
     pub off: Versions,
-    /// Get: its revision.
+    /// For Get: the key's revision.
     pub revision: u64,
-    /// Whether it is the remembered answer of an earlier attempt.
+    /// Whether the response was replayed from the idempotency table for a retry.
     pub replayed: bool,
 }
 
-/// The state of a key, as an answer shows it.
+/// The lifecycle state of a key, as reported in a response.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum State {
-    /// Every operation.
+    /// The key can be used for all operations.
     Enabled,
-    /// No use.
+    /// The key cannot be used until it is enabled.
     #[default]
     Disabled,
-    /// Deletion was requested: no use.
+    /// The key is scheduled for deletion and cannot be used.
     PendingDeletion,
-    /// Deleted: no use, but it can be read and perhaps restored.
+    /// The key is deleted and cannot be used. Its metadata is readable, and it may be restorable.
     Destroyed,
-    /// Nothing is left of it.
+    /// The key is permanently removed.
     Purged,
 }
 
-/// A set of versions: the bit of each one's number.
+/// A set of key version numbers, stored as a bitmask.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Versions(u128);
 
 impl Versions {
-    /// Whether a version is among them.
+    /// Whether the set contains `version`.
     pub fn has(self, version: u32) -> bool {
         1_u128.checked_shl(version).is_some_and(|bit| self.0 & bit != 0)
     }
 
-    /// The same set with a version, or without it.
+    /// Returns a copy of the set with `version` added if `present`, and removed otherwise.
     pub fn set(self, version: u32, present: bool) -> Versions {
         let bit = 1_u128.checked_shl(version).unwrap_or(0);
         Versions(if present { self.0 | bit } else { self.0 & !bit })
     }
 
-    /// Their numbers, ascending.
+    /// Returns the version numbers in ascending order.
     pub fn numbers(self) -> impl Iterator<Item = u32> {
         (0..u128::BITS).filter(move |version| self.has(*version))
     }
 
-    /// Whether there are none.
+    /// Whether the set is empty.
     pub fn is_empty(self) -> bool {
         self.0 == 0
     }
@@ -217,15 +217,15 @@ impl fmt::Debug for Versions {
     }
 }
 
-/// All operations of a run, in the order in which they were answered.
+/// All client operations of a run, in the order in which they completed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct History {
-    /// The operations.
+    /// The operations, in completion order.
     pub operations: Vec<Operation>,
 }
 
 impl Operation {
-    /// The answer, if it was done.
+    /// Returns the response if the operation succeeded.
     pub fn done(&self) -> Option<&Answer> {
         match &self.outcome {
             Outcome::Done(answer) => Some(answer),

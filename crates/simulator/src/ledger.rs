@@ -1,5 +1,5 @@
-//! The ledger of a simulated node. `core` decides what is written. This module replaces the server's thread and file
-//! handling with a task and the simulated disk.
+//! The revocation log (the `ledger` file) of a simulated node. `core` decides what is written. This module replaces the
+//! server's thread and file handling with a task and the simulated disk.
 
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -15,12 +15,12 @@ use conclave_testkit::SimDisk;
 use tokio::time::sleep;
 use uuid::Uuid;
 
-/// Name of the file on the node's disk.
+/// File name of the revocation log on the node's disk.
 pub(super) const LEDGER_FILE: &str = "ledger";
 /// How long lines stay unsynced, so that a crash can tear them.
 const SYNCS_AFTER: Duration = Duration::from_millis(200);
 
-/// An observer that passes everything on to another one, and then updates the ledger.
+/// An observer that forwards each event to an inner observer and then updates the revocation log.
 pub(super) struct SimLedger {
     inner: Arc<dyn Observer>,
     disk: SimDisk,
@@ -42,7 +42,7 @@ impl SimLedger {
         SimLedger { inner, disk, cluster_id: Box::new(cluster_id), open: Mutex::default() }
     }
 
-    /// `touched` is `None` after a snapshot. After an error of the disk, the next update opens the file again.
+    /// Updates the revocation log. `touched` is `None` after a snapshot. After an I/O error, the next call reopens it.
     fn update(&self, records: &dyn RecordsRead, index: u64, touched: Option<&[Touched]>) {
         let Some(cluster) = (self.cluster_id)() else { return };
         let mut open = self.open.lock().unwrap();
@@ -95,7 +95,7 @@ impl Open {
             let file = self.file.clone();
             tokio::spawn(async move {
                 sleep(SYNCS_AFTER).await;
-                // A node keeps running if its ledger cannot be synced.
+                // A node keeps running if its revocation log cannot be synced.
                 drop(file.sync());
             });
         }

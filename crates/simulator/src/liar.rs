@@ -1,8 +1,8 @@
-//! A member that lies: beside what a node says, somebody speaks with its identity; and while it leads, entries of the
-//! log say what is not so.
+//! A Byzantine member: an attacker sends extra messages under a node's identity and, while that node is the leader,
+//! appends forged entries to the log.
 //!
-//! Raft trusts its members: a leader that writes over what others have loses what was acknowledged, and nobody is
-//! promised anything else. So the node's own consensus leads, and its lies are entries like all others.
+//! Raft itself trusts its members: a leader that overwrites the others' logs can lose acknowledged entries, and
+//! Conclave does not claim otherwise. So the node's Raft layer stays honest, and forged entries replicate normally.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -29,16 +29,16 @@ use uuid::Uuid;
 use super::cluster::SimCluster;
 use super::seat::Life;
 
-/// Pause between two lies.
+/// Maximum pause between two Byzantine actions.
 const PAUSE_MS: u64 = 100;
-/// How long an answer is waited for.
+/// Timeout of a forged request to a peer.
 const PATIENCE: Duration = Duration::from_secs(1);
-/// Ten years: no clock of a run is so far ahead.
+/// Ten years: further ahead than any clock in a run.
 const FAR_AHEAD_MS: u64 = 10 * 365 * 24 * 3_600_000;
-/// No release has it.
+/// A feature level that no release supports.
 const NO_LEVEL: u32 = 1_000;
 
-/// Lies to the other members in the name of a node, while that is up.
+/// Keeps sending forged messages and log entries as `node`, whenever that node is running.
 pub(super) async fn lie(cluster: &SimCluster, node: u32, mut dice: Dice) {
     loop {
         sleep(Duration::from_millis(1 + dice.below(PAUSE_MS))).await;
@@ -52,7 +52,7 @@ pub(super) async fn lie(cluster: &SimCluster, node: u32, mut dice: Dice) {
     }
 }
 
-/// Says something to another member.
+/// Sends one forged request to a randomly chosen peer.
 async fn tell(cluster: &SimCluster, life: &Life, dice: &mut Dice) {
     let (members, own) = (life.raft.members(), life.raft.member_id().0);
     let others: Vec<_> = members.iter().filter(|member| member.member != own).collect();
@@ -70,22 +70,22 @@ async fn tell(cluster: &SimCluster, life: &Life, dice: &mut Dice) {
         _ => forged(life, dice).map(|forged| Request::Propose(Box::new(forged))),
     };
     if let Some(lie) = lie {
-        // Whatever comes of it.
+        // The result does not matter.
         let transport = cluster.net().transport(life.node, life.alive.clone());
         drop(transport.call(to, lie, PATIENCE).await);
     }
 }
 
-/// Writes into the log, if the node leads.
+/// Appends a forged entry to the log, if the node is the leader.
 async fn write(life: &Life, lie: Payload) {
     #[cfg(debug_assertions)]
     life.raft.forge(lie).await;
-    // The simulator finds nothing in a release, which has no such thing.
+    // Release builds have no forging hook, so the simulator cannot test this there.
     #[cfg(not(debug_assertions))]
     let _ = (life, lie);
 }
 
-/// Whether the node hands wrapping keys of its own making to those that are sealed.
+/// Sets whether the node sends fake wrapping keys to sealed peers that request the keys.
 pub(super) fn hand_over_foreign_keys(life: &Life, lies: bool) {
     #[cfg(debug_assertions)]
     life.services.hand_over_foreign_keys(lies);
@@ -93,7 +93,7 @@ pub(super) fn hand_over_foreign_keys(life: &Life, lies: bool) {
     let _ = (life, lies);
 }
 
-/// What only a leader can say, at a time that has come.
+/// Builds a forged log entry with a valid timestamp: a wrong digest, a bad feature level or a forged command.
 fn untrue(life: &Life, dice: &mut Dice) -> Option<Payload> {
     let state = life.raft.state();
     let level = Command::RaiseFeatureLevel(RaiseFeatureLevel { level: NO_LEVEL });
@@ -110,14 +110,14 @@ fn untrue(life: &Life, dice: &mut Dice) -> Option<Payload> {
     Some(Payload::command(Entry { stamp, proposal }))
 }
 
-/// Says that ten years have passed, if the node leads and the others can do without it: they take nothing from it any
-/// more. False: it has said nothing.
+/// Appends an entry dated ten years ahead, after which the peers reject this node's entries. Does so only if the node
+/// is the leader and all voters are active, so that they can replace it. Returns whether it did.
 pub(super) async fn claim_time(cluster: &SimCluster, node: u32) -> bool {
     let Some(life) = cluster.life(node) else { return false };
     let leads = life.raft.report(None, Duration::ZERO).await.role == NodeRole::Leader;
     let mut taking_part = Vec::new();
     for life in cluster.up() {
-        // One that still waits because of a lie counts for nothing.
+        // A node that is still waiting after a false rollback report does not count as active.
         if life.raft.report(None, Duration::ZERO).await.role != NodeRole::Candidate {
             taking_part.push(life.raft.member_id().0);
         }
@@ -133,7 +133,7 @@ pub(super) async fn claim_time(cluster: &SimCluster, node: u32) -> bool {
     can_go
 }
 
-/// What the cluster does by itself, without the proof of an unsealed member.
+/// Builds a cluster-internal proposal that lacks the command signature of an unsealed member.
 fn of_the_cluster(command: Command) -> Proposal {
     Proposal {
         caller: Caller::Cluster,
@@ -147,7 +147,7 @@ fn of_the_cluster(command: Command) -> Proposal {
     }
 }
 
-/// A command that its principal has never given.
+/// Builds a `DisableKey` proposal in the name of the first administrator, who never requested it.
 fn forged(life: &Life, dice: &mut Dice) -> Option<Proposal> {
     let state = life.raft.state();
     let state = State(&*state);
@@ -162,7 +162,7 @@ fn forged(life: &Life, dice: &mut Dice) -> Option<Proposal> {
     })
 }
 
-/// What the others reach of a node: it answers, and while somebody lies in its name the answers are changed.
+/// Wraps a node's handler for peer RPCs, and falsifies its responses while the node is Byzantine.
 pub(super) struct Front {
     pub(super) side: PeerSide,
     pub(super) lies: Arc<AtomicBool>,
@@ -198,8 +198,8 @@ impl Handler for Front {
     }
 }
 
-/// With a time that has not come, another state, a log that nobody has, and starts of the caller that never were. Not with
-/// another wall clock: those of a plan are wrong too, and two of three are a majority.
+/// Falsifies a response with a future time, a wrong digest, a huge commit index or a huge incarnation number for the
+/// caller. Leaves the wall clock alone: plans skew clocks too, and two wrong clocks of three are a majority.
 fn changed(answer: Answer) -> Answer {
     let ahead = |time: Stamp| Stamp::at(time.unscaled_ms + FAR_AHEAD_MS);
     match answer {

@@ -1,11 +1,11 @@
-//! The simulator: the code of a node as it ships, from the services of the API down to the bytes of
-//! its files, over a simulated network, disk, clock and entropy, all on one thread and all from one
-//! seed. Only the transport of the API and of the peers is left out.
+//! A deterministic simulator. It runs the production code of a node, from the API services down to the bytes in its
+//! files, on a simulated network, disk, clock and entropy source. Each run uses one thread and one seed. Only the
+//! client and peer transports are left out.
 //!
-//! A run is a [`plan::Plan`]: what the cluster is made of, who calls it, and which faults strike when.
-//! The clients keep a [`history::History`] of what they asked and were answered; the checkers and
-//! invariants judge it, and the state of the members, against what may be. The [`conclave_testkit::trace::Trace`] hashes
-//! every message, every write to a disk and every answer: the same seed gives the same hash.
+//! A [`plan::Plan`] defines a run: the cluster, its clients, and the schedule of faults. The clients record their
+//! requests and responses in a [`history::History`]. The linearizability checkers and invariants verify that history
+//! and the members' final states. The [`conclave_testkit::trace::Trace`] hashes every message, disk write and response,
+//! so the same seed gives the same hash.
 
 #![allow(clippy::unwrap_used, clippy::panic)]
 

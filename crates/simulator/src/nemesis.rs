@@ -1,4 +1,4 @@
-//! Lets the faults of a plan strike, and takes them away again.
+//! Injects the faults of a plan and heals them again.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -20,28 +20,28 @@ use conclave_core::replica::Replica;
 use conclave_testkit::trace::Kind;
 use conclave_testkit::{Dice, SimDisk};
 
-/// How long a node whose disk fails has to notice. One that writes nothing notices nothing.
+/// Time allowed for noticing a failed disk or a clock jump. A node that writes nothing never notices its disk.
 const NOTICES: Duration = Duration::from_secs(3);
 
-/// How long an operator takes to see that nothing goes on under a leader.
+/// How long an operator takes to notice that a Byzantine leader has stalled the cluster.
 const NOTICES_LIES: Duration = Duration::from_millis(500);
 
-/// How often the nemesis looks for nodes that have ended themselves.
+/// Interval at which the nemesis polls the nodes, for example for fatal errors.
 const LOOK: Duration = Duration::from_millis(100);
 
-/// The faults of a run.
+/// The fault injector of a run.
 #[derive(Clone)]
 pub struct Nemesis {
     cluster: SimCluster,
-    /// Ends when faults are over: whoever waits for the end of a fault waits no longer.
+    /// Ends with the fault phase, which cuts short every fault that is still active.
     striking: Alive,
-    /// Held by a fault after which the cluster needs all its other voters.
+    /// Serializes the faults after which the cluster needs all of its other voters.
     last_resort: Arc<Mutex<()>>,
     seed: u64,
 }
 
 impl Nemesis {
-    /// The faults of the cluster's plan.
+    /// Creates a nemesis for the faults in the cluster's plan.
     pub fn new(cluster: &SimCluster, seed: u64) -> Nemesis {
         Nemesis {
             cluster: cluster.clone(),
@@ -51,8 +51,8 @@ impl Nemesis {
         }
     }
 
-    /// Strikes as the plan says, then heals everything. Nodes that stay down are down when this
-    /// returns, all others are up.
+    /// Injects the planned faults, then heals them all. On return, every node is running except those that the plan
+    /// keeps down.
     pub async fn run(self, client: Client) {
         let start = Instant::now();
         let plan = self.cluster.plan().clone();
@@ -69,7 +69,7 @@ impl Nemesis {
         self.heal().await;
     }
 
-    /// Nodes that ended themselves with cause start again some time later. Runs for ever.
+    /// Restarts nodes that stopped on a fatal error, after a delay. Runs until the fault phase ends.
     pub async fn restart_the_fallen(self) {
         while self.striking.is() {
             sleep(LOOK).await;
@@ -84,7 +84,7 @@ impl Nemesis {
     }
 
     async fn strike(self, fault: Fault, mut dice: Dice, client: Client) {
-        // Request ids are drawn, and no two faults may have the same.
+        // Request IDs come from the RNG, so each fault needs its own to avoid duplicate IDs.
         let mut client = client.with(Dice::new(dice.roll()));
         let (cluster, net) = (&self.cluster, self.cluster.net());
         match fault {
@@ -182,7 +182,7 @@ impl Nemesis {
         }
     }
 
-    /// Those that were up.
+    /// Cuts the power to those of `nodes` that are running, and returns them.
     fn crash(&self, nodes: &[u32], dice: &mut Dice) -> Vec<u32> {
         let up = |node: &u32| self.cluster.life(*node).is_some();
         let struck: Vec<u32> = nodes.iter().copied().filter(up).collect();
@@ -198,20 +198,20 @@ impl Nemesis {
         }
     }
 
-    /// Lets the disk of a node fail, and waits until the node has noticed; one that does not loses
-    /// power.
+    /// Injects a disk fault and waits for the node to stop on it, then cuts the power and restarts the node after
+    /// `down_ms`.
     async fn spoil(&self, node: u32, fault: impl FnOnce(&SimDisk), down_ms: u64, dice: &mut Dice) {
         let Some(life) = self.cluster.life(node) else { return };
         self.cluster.spoil_disk(node, fault);
-        // Whether it noticed or not: power is cut either way.
+        // The power is cut whether or not the node noticed the fault.
         let _ = timeout(NOTICES, life.alive.ended()).await;
         self.cluster.crash(node, dice.roll());
         self.pause(down_ms).await;
         self.cluster.start(node).await;
     }
 
-    /// The others take nothing from a leader that is ahead of the time, but they do follow it: somebody has to cut it
-    /// off until another one leads.
+    /// Partitions a Byzantine leader until another node takes over. Peers reject its future-dated entries but keep
+    /// following it, so they would not start an election themselves.
     async fn oust(&self, node: u32) {
         sleep(NOTICES_LIES).await;
         let (cluster, net) = (&self.cluster, self.cluster.net());
@@ -226,13 +226,13 @@ impl Nemesis {
                 sleep(LOOK).await;
             }
         };
-        // Others that never get there are for the invariants to report.
+        // If no other leader emerges, the invariants report that.
         let _ = timeout(PATIENCE, another_leads).await;
         net.heal(fault);
     }
 
-    /// Does what the alarm of a node says that waits because of a lie, which nobody can take back if the liar has lost its
-    /// disk since.
+    /// Unblocks nodes that wait after a false rollback report, by refusing the Byzantine peers as the alarm advises.
+    /// The report cannot be retracted if its sender has since lost its disk.
     async fn overrule_liars(&self) {
         let cluster = &self.cluster;
         let waits = async |life: &Life| {
@@ -250,13 +250,13 @@ impl Nemesis {
         }
     }
 
-    /// Waits, at most until faults are over.
+    /// Sleeps for `for_ms`, or until the fault phase ends.
     async fn pause(&self, for_ms: u64) {
         let _ = timeout(Duration::from_millis(for_ms), self.striking.ended()).await;
     }
 
-    /// All is well again but for the nodes that stay down. The others lose power once more when some
-    /// stay down: what is left has to find together without them.
+    /// Heals all faults and starts every node that the plan does not keep down. If some stay down, the others are
+    /// power-cycled too, so that they must form a quorum without them.
     async fn heal(&self) {
         let cluster = &self.cluster;
         cluster.trace().note(Kind::Fault, (0, 1), b"heal");

@@ -1,11 +1,11 @@
-//! Panics of tasks: in a release each of them ends the process, here only its task.
+//! Collects task panics. In a release build a panic aborts the process; here it only ends the task.
 
 use std::cell::RefCell;
 use std::panic::{self, PanicHookInfo};
 use std::sync::Once;
 
 thread_local! {
-    /// The panics of this thread, while somebody watches.
+    /// The panics collected on this thread, or `None` if no `Watch` is active.
     static SEEN: RefCell<Option<Vec<String>>> = const { RefCell::new(None) };
 }
 
@@ -13,7 +13,7 @@ thread_local! {
 pub struct Watch(());
 
 impl Watch {
-    /// Watches from now on.
+    /// Starts collecting the panics of this thread.
     pub fn begin() -> Watch {
         static HOOK: Once = Once::new();
         HOOK.call_once(|| {
@@ -28,7 +28,7 @@ impl Watch {
         Watch(())
     }
 
-    /// Ends the watch; gives what was seen, each panic with its place.
+    /// Stops collecting and returns the panic messages, each with its source location.
     pub fn seen(self) -> Vec<String> {
         SEEN.take().unwrap_or_default()
     }
@@ -40,7 +40,7 @@ impl Drop for Watch {
     }
 }
 
-/// False if nobody watches this thread.
+/// Records a panic. Returns false if panics are not being collected on this thread.
 fn keep(info: &PanicHookInfo<'_>) -> bool {
     SEEN.with_borrow_mut(|seen| {
         let Some(seen) = seen else { return false };

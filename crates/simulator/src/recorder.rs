@@ -1,4 +1,4 @@
-//! Where clients put down what they asked and were answered.
+//! Records the requests and responses of the simulated clients.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -8,48 +8,48 @@ use conclave_core::ids::KeyId;
 use super::history::{History, KeyNo, Operation};
 use conclave_testkit::trace::{Kind, Trace};
 
-/// The records of a run's clients; clones share them.
+/// Collects the operations and observations of a run's clients. Clones share the records.
 #[derive(Clone)]
 pub struct Recorder {
     trace: Trace,
     inner: Arc<Mutex<Recorded>>,
 }
 
-/// How a key is to be deleted whose deletion takes two.
+/// How the clients try to delete a key whose deletion requires a second person's approval.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Guarded {
-    /// One person tries it: never.
+    /// One person tries alone. The deletion must never happen.
     Alone,
-    /// Two want it; perhaps it never comes to that.
+    /// Two people try together. The deletion may or may not complete.
     Together,
-    /// Two want it, and were told that it is done.
+    /// Two people tried together, and the deletion was acknowledged.
     Agreed,
 }
 
-/// What was put down.
+/// Everything that the clients recorded during a run.
 #[derive(Debug, Default)]
 pub struct Recorded {
-    /// The operations, in the order in which they were answered.
+    /// The clients' operations, in completion order.
     pub history: History,
-    /// Ids of keys.
+    /// The IDs of the workload's keys, by key number.
     pub keys: BTreeMap<KeyNo, KeyId>,
-    /// Ids of short-lived keys.
+    /// The IDs of the short-lived keys, by key number.
     pub short: BTreeMap<KeyNo, KeyId>,
-    /// Keys whose deletion takes two.
+    /// The keys whose deletion requires approval, and how the clients tried to delete each.
     pub guarded: BTreeMap<KeyId, Guarded>,
-    /// Answered encryptions with keys that have a usage limit, by key and version.
+    /// Number of successful encryptions with keys that have a usage limit, by key and version.
     pub encryptions: BTreeMap<(KeyId, u32), u64>,
-    /// What can never be.
+    /// Descriptions of impossible responses, such as a wrong plaintext.
     pub absurd: Vec<String>,
 }
 
 impl Recorder {
-    /// No records.
+    /// Creates an empty recorder that also writes to `trace`.
     pub fn new(trace: Trace) -> Recorder {
         Recorder { trace, inner: Arc::default() }
     }
 
-    /// Puts an operation down.
+    /// Adds a completed operation to the history and the trace.
     pub fn add(&self, operation: Operation) {
         let text = format!("{operation:?}");
         self.trace.note(Kind::Call, (operation.client, operation.node), text.as_bytes());
@@ -66,35 +66,35 @@ impl Recorder {
         self.inner().history.operations.push(operation);
     }
 
-    /// A client has learned the id of a key.
+    /// Records the ID that a client has learned for a key.
     pub fn learn_key(&self, number: KeyNo, id: KeyId) {
         self.inner().keys.insert(number, id);
     }
 
-    /// A client has learned the id of a short-lived key.
+    /// Records the ID that a client has learned for a short-lived key.
     pub fn learn_short(&self, number: KeyNo, id: KeyId) {
         self.inner().short.insert(number, id);
     }
 
-    /// How a key is to be deleted whose deletion takes two, as far as a client knows.
+    /// Records how the clients are trying to delete a key whose deletion requires approval.
     pub fn guard(&self, key: KeyId, guarded: Guarded) {
         self.trace.tell(|| format!("key {key} is deleted {guarded:?}"));
         self.inner().guarded.insert(key, guarded);
     }
 
-    /// A version of a key with a usage limit has encrypted once more.
+    /// Counts one successful encryption with a version of a key that has a usage limit.
     pub fn count_encryption(&self, key: KeyId, version: u32) {
         self.trace.tell(|| format!("version {version} of the limited key {key} encrypts"));
         *self.inner().encryptions.entry((key, version)).or_default() += 1;
     }
 
-    /// Something that can never be was seen.
+    /// Records an impossible response, which is reported as a violation.
     pub fn absurd(&self, what: String) {
         self.trace.tell(|| format!("absurd: {what}"));
         self.inner().absurd.push(what);
     }
 
-    /// Everything that was put down.
+    /// Returns everything recorded so far and leaves the recorder empty.
     pub fn take(&self) -> Recorded {
         std::mem::take(&mut *self.inner())
     }

@@ -1,4 +1,4 @@
-//! What a run came to.
+//! The result of a simulation run: statistics and invariant violations.
 
 use std::fmt;
 
@@ -12,38 +12,37 @@ use super::plan::Maintenance;
 use super::violation::Violation;
 use conclave_testkit::trace::{Micros, Trace};
 
-/// What a run came to. Two runs of one plan give equal reports.
+/// The result of a simulation run. Two runs of the same plan give equal reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Report {
     /// Seed of the plan.
     pub seed: u64,
-    /// Hash of the trace, in hex: of every message, every write to a disk and every answer.
+    /// Hex hash of the trace, which covers every message, disk write and response.
     pub hash: String,
-    /// How many events went into it.
+    /// Number of events in the trace.
     pub events: u64,
-    /// Simulated time, from the first start to the last judgement.
+    /// Total simulated time, from the first node start to the last check.
     pub simulated: Micros,
-    /// Simulated time under faults.
+    /// Simulated time during which faults were injected.
     pub under_faults: Micros,
-    /// How many operations clients had, how many of them met another one, and of how many the
-    /// outcome is unknown.
+    /// Counts of the client operations: in total, overlapping another one, and with an unknown outcome.
     pub overlap: Overlap,
-    /// Messages between nodes, and what became of them.
+    /// Counters of the network messages that were sent, lost, duplicated and so on.
     pub net: NetStats,
-    /// Lives of nodes.
+    /// Number of node incarnations, that is, of node starts including restarts.
     pub lives: usize,
     /// What the maintenance achieved; `None` if the plan has none.
     pub maintenance: Option<MaintenanceCounts>,
-    /// What must not have happened.
+    /// The invariant violations that were found.
     pub violations: Vec<Violation>,
-    /// By when a violation can be told, in milliseconds since the start of the faults.
+    /// The time by which the violation had occurred, if any, in milliseconds since the start of the faults.
     pub violated_by_ms: Option<u64>,
-    /// The narrative, if one was kept.
+    /// The human-readable event log, if the run kept one.
     pub lines: Vec<String>,
 }
 
 impl Report {
-    /// Judges a run.
+    /// Checks all invariants against `evidence` and builds the report.
     pub fn new(evidence: &Evidence, trace: &Trace, net: NetStats) -> Report {
         let violations = invariants::check_all(evidence);
         Report {
@@ -64,7 +63,7 @@ impl Report {
     }
 }
 
-/// A node that ends itself says when; everything else is only known at the end.
+/// Returns the time of an unexpected fatal node error, or else the end of the faults, as only those errors are timed.
 fn violated_by_ms(evidence: &Evidence) -> u64 {
     let fatal = evidence.lives.iter().find_map(|life| match &life.ended {
         Some((at, LifeEnd::Fatal { excused: false, .. })) => Some(*at),
@@ -99,7 +98,7 @@ impl fmt::Display for Report {
     }
 }
 
-/// Shows that the maintenance of a run really happened: its invariants also hold if nothing does.
+/// Counts that show that a run's maintenance really happened, since its invariants hold trivially otherwise.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MaintenanceCounts {
     /// Key versions that have reached their usage limit.
@@ -108,7 +107,7 @@ pub struct MaintenanceCounts {
     pub rekeys: usize,
     /// Wrapping keys that were replaced and retired.
     pub wrapping_keys_retired: usize,
-    /// Versions that decrypted after the renewals and a loss of power.
+    /// Key versions that decrypted after the rekeys or wrapping-key rotations and a power loss.
     pub decrypted_after_renewals: usize,
     /// Versions that decrypted after the restore.
     pub decrypted_after_restore: usize,

@@ -1,4 +1,4 @@
-//! One run: set up, strike, heal, prove life, judge.
+//! Executes one simulation run: setup, fault injection, healing, liveness probes and invariant checks.
 
 use std::collections::BTreeSet;
 use std::ops::Bound;
@@ -28,10 +28,10 @@ use conclave_storage::ChangeFiles;
 use conclave_testkit::Dice;
 use conclave_testkit::trace::{Micros, Trace};
 
-/// How often the members' states are compared.
+/// Interval at which the members' state digests are collected for comparison.
 const COMPARE: Duration = Duration::from_millis(250);
 
-/// Numbers of clients that are none of the plan's.
+/// Client numbers of the special-purpose clients, outside the range of the plan's ordinary clients.
 const SHOWS_TOKENS: u32 = 500;
 const REVOKES_TOKENS: u32 = 510;
 const OF_THE_NEMESIS: u32 = 520;
@@ -40,22 +40,22 @@ const HAS_SHORT_KEYS: u32 = 600;
 const DELETES_TOGETHER: u32 = 540;
 const LETS_NODES_IN: u32 = 550;
 
-/// Clients of short-lived keys.
+/// Number of clients that work with short-lived keys.
 const SHORT_CLIENTS: u32 = 3;
 
-/// Simulated time in which every run has come to its end: several times what the longest takes. Who waits for a
-/// broken cluster without a limit would fill the memory.
+/// Limit on a run's simulated time, several times what the longest run needs. Without it, waiting for a broken cluster
+/// would exhaust memory.
 const LONGEST: Duration = Duration::from_mins(8);
 
-/// How long nothing is asked once life is proven: what is due is done by the cluster itself.
+/// Idle time after the liveness probes, in which the cluster must fire its due timers without client requests.
 const REST: Duration = Duration::from_secs(5);
 
-/// Runs a plan to its end, on this thread alone. `with_lines` keeps a narrative.
+/// Runs a plan to completion on the current thread. `with_lines` keeps a human-readable event log.
 pub fn run(plan: &Plan, with_lines: bool) -> Report {
     traced(plan, with_lines).0
 }
 
-/// A run, and the trace that all its parts held.
+/// Like `run`, but also returns the trace that all components of the run shared.
 fn traced(plan: &Plan, with_lines: bool) -> (Report, Trace) {
     let runtime = Builder::new_current_thread()
         .enable_time()
@@ -93,7 +93,7 @@ impl Run {
             cluster: SimCluster::new(plan, trace.clone()),
             recorder: Recorder::new(trace.clone()),
             trace,
-            // Another stream than that of the cluster.
+            // Invert the seed to get a different RNG stream from the cluster's.
             dice: Dice::new(!plan.seed),
         }
     }
@@ -132,7 +132,7 @@ impl Run {
         probes.push(maintainers.finish().await);
         self.rest(workload.client(PROVES_LIFE, next(&mut dice))).await;
         duty.end();
-        // A task that has panicked is over, too; the panic is kept elsewhere.
+        // Ignore a join error: a panic of the task is recorded separately.
         let _ = custodians.await;
         background.shutdown().await;
         let ends = self.ends().await;
@@ -162,8 +162,7 @@ impl Run {
         clients
     }
 
-    /// Four upper election timeouts after the last fault a client that knows all nodes finds one that answers
-    /// for the cluster.
+    /// Probes that some node passes a read barrier within four maximum election timeouts after the last fault is healed.
     async fn somebody_serves(&self) -> Probe {
         let within: Duration = 4 * 2 * ELECTION;
         let served = async {
@@ -182,7 +181,7 @@ impl Run {
         }
     }
 
-    /// After the heal each node that is up must serve, and every call must come to an end.
+    /// Runs the liveness probes: every pending call must finish, and every running node must serve requests.
     async fn prove_life(
         &self,
         workload: &Workload,
@@ -207,8 +206,8 @@ impl Run {
         probes
     }
 
-    /// Lets deletions take their course, then looks at the time of the cluster by a last change, and waits
-    /// until what was due by then is done.
+    /// Lets pending deletions progress, advances cluster time with one last change, and waits until all timers that
+    /// were due by then have fired.
     async fn rest(&self, mut client: Client) {
         sleep(REST).await;
         client.mutate(Action::Update(0)).await;
@@ -217,12 +216,11 @@ impl Run {
                 sleep(Duration::from_millis(50)).await;
             }
         };
-        // What is still not done then is an invariant's to report.
+        // The invariants report any timer that is still overdue after the timeout.
         let _ = timeout(Duration::from_millis(self.plan.liveness_ms), done).await;
     }
 
-    /// The members once all that are up have applied the same; those that never get there are taken
-    /// as they are.
+    /// Collects each running member's final state once all have the same applied index, or after a timeout.
     async fn ends(&self) -> Vec<MemberEnd> {
         let _ = timeout(PATIENCE, self.until_all_are_even()).await;
         let mut ends = Vec::new();
@@ -291,12 +289,12 @@ async fn compare_for_ever(cluster: SimCluster) {
     }
 }
 
-/// Dice of their own for somebody.
+/// Derives an independent RNG from `dice`.
 fn next(dice: &mut Dice) -> Dice {
     Dice::new(dice.roll())
 }
 
-/// All records in files, in order.
+/// Reads all control-plane audit records from a member's files, in order.
 fn all_in(files: &ChangeFiles) -> Vec<AuditRecord> {
     let (mut records, mut next) = (Vec::new(), 0);
     while let Some(page) = files.read(next).ok().filter(|page| !page.is_empty()) {
@@ -320,7 +318,7 @@ fn copy(state: &dyn RecordsRead) -> MemoryRecords {
 mod tests {
     use super::*;
 
-    /// Thousands of runs go on in one process. Every disk holds the trace, every node a disk.
+    /// One process executes thousands of runs. Each node holds a disk and each disk the trace, so it reveals leaks.
     #[test]
     fn a_run_leaves_nothing_in_memory() {
         let mut plan = Plan::from_seed(5);

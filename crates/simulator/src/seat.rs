@@ -1,4 +1,4 @@
-//! A place in the cluster: what of a node survives its lives.
+//! The per-node state that survives restarts, and the handle to a node's running incarnation.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -20,60 +20,60 @@ use super::uses::SimJournal;
 use conclave_storage::ChangeFiles;
 use conclave_testkit::{Dice, SimDisk};
 
-/// A place in the cluster.
+/// The machine of one simulated node: its identity, disk and clock, which survive restarts.
 pub(super) struct Seat {
     pub(super) node: u32,
-    /// Made with the data directory, as `node.json` keeps it.
+    /// The member ID, generated with the data directory. A real node stores it in `node.json`.
     pub(super) member: u64,
     key: SecretBytes,
-    /// The cluster, once it is known, as `node.json` keeps it.
+    /// The cluster ID, once it is known. A real node stores it in `node.json`.
     pub(super) cluster_id: Option<Uuid>,
-    /// Whether the cluster existed before the data directory, as `node.json` keeps it.
+    /// Whether the node joins a cluster that predates its data directory. A real node stores this in `node.json`.
     pub(super) joins: bool,
     /// Whether the next start is the first one after a restore.
     pub(super) is_restored: bool,
-    /// With which it comes, if it was not there from the beginning.
+    /// The secret of the node's join token, if the node is not an initial member.
     pub(super) join_secret: Option<JoinSecret>,
-    /// Whether it has lost its state since it took part.
+    /// Whether the node has lost its state file since it became a member.
     pub(super) lost_state: bool,
     pub(super) disk: SimDisk,
     pub(super) clock: SimClock,
-    /// How often it was started.
+    /// Number of times the node has been started.
     pub(super) lives: u64,
-    /// Whether the newest life, begun or running, goes on.
+    /// The running flag of the latest incarnation, set as soon as its startup begins.
     pub(super) alive: Option<Alive>,
-    /// The newest life, once it serves.
+    /// The latest incarnation, once it has finished starting.
     pub(super) life: Option<Arc<Life>>,
-    /// Position of the newest life in the records of the run.
+    /// Index of the latest incarnation's `LifeRecord` in the cluster's list.
     pub(super) record: usize,
-    /// Whether its disk was made to fail, so that it may end itself.
+    /// Whether an injected fault, such as a disk failure, justifies a fatal error on this node.
     pub(super) excused: bool,
-    /// Whether somebody lies in its name.
+    /// Whether the node is currently Byzantine.
     pub(super) lies: Arc<AtomicBool>,
-    /// Whether somebody ever has.
+    /// Whether the node has been Byzantine at any point in the run.
     pub(super) has_lied: bool,
-    /// Whom it refuses, whatever they say.
+    /// The peers whose messages this node refuses unconditionally.
     pub(super) refused: Refused,
 }
 
-/// One life of a node.
+/// One incarnation of a node: its running components, from a start until the process stops.
 pub struct Life {
-    /// The node.
+    /// The node's ID.
     pub node: u32,
-    /// Whether it lives.
+    /// Ends when this incarnation stops.
     pub alive: Alive,
-    /// Replication.
+    /// The node's Raft layer.
     pub raft: RaftNode,
-    /// The services above it.
+    /// The API services that run on top of the Raft layer.
     pub services: Services,
     pub(super) journal: Arc<SimJournal>,
-    /// Its records of changes.
+    /// The node's control-plane audit log files.
     pub(super) changes: Arc<ChangeFiles>,
     pub(super) routes: Routes,
 }
 
 impl Seat {
-    /// An empty data directory.
+    /// Creates a node with a new identity and an empty data directory.
     pub(super) fn new(node: u32, dice: &mut Dice) -> Seat {
         let member = dice.roll();
         let entropy = SeededEntropy::new(dice.roll());
@@ -100,7 +100,7 @@ impl Seat {
         }
     }
 
-    /// Everything in the data directory is lost; clock and place stay.
+    /// Wipes the data directory, so that the node rejoins as a new member. Keeps the clock and the node ID.
     pub(super) fn begin_anew(&mut self, dice: &mut Dice) {
         let new = Seat::new(self.node, dice);
         self.disk = new.disk;
@@ -114,7 +114,7 @@ impl Seat {
         NodeKey::from_stored(self.key.expose()).expect("it was made so")
     }
 
-    /// How the others know this member.
+    /// Returns this node's entry for the cluster membership.
     pub(super) fn as_member(&self, voter: bool) -> Member {
         Member {
             member: self.member,

@@ -1,5 +1,5 @@
-//! Keys that live for seconds: the instances that they are made in, and how long each part of a deletion
-//! takes there.
+//! Settings for short-lived keys, whose deletion takes only seconds: the instances that hold them, and the duration of
+//! each deletion stage.
 
 use conclave_core::records::RecordsRead;
 use conclave_core::state::State;
@@ -7,22 +7,22 @@ use conclave_proto::v1;
 
 use super::history::KeyNo;
 
-/// An instance, and the windows that its keys have.
+/// The durations of the deletion stages for the keys of one instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Windows {
     /// Name of the instance.
     pub instance: &'static str,
-    /// From the request to the destruction; the others count from there.
+    /// Grace period from the deletion request to the destruction. The other durations count from the destruction.
     pub grace_ms: u64,
-    /// Until when a key can be restored; then its material goes.
+    /// How long a destroyed key can be restored. Its key material is erased afterwards.
     pub restore_ms: u64,
-    /// From when on it can be purged.
+    /// Minimum time from the destruction until the key may be purged.
     pub floor_ms: u64,
-    /// When it is purged by itself.
+    /// Time from the destruction until the key is purged automatically.
     pub purge_ms: u64,
 }
 
-/// The instances. In the second one keys lie about without material for long.
+/// The instances for short-lived keys. In the second, destroyed keys linger long after their material is erased.
 pub const INSTANCES: [Windows; 2] = [
     Windows {
         instance: "short",
@@ -40,13 +40,13 @@ pub const INSTANCES: [Windows; 2] = [
     },
 ];
 
-/// The windows of a key.
+/// Returns the deletion windows of the instance that holds a short-lived key.
 pub fn windows(key: KeyNo) -> &'static Windows {
     &INSTANCES[key as usize % INSTANCES.len()]
 }
 
 impl Windows {
-    /// What makes the default policy one with these windows.
+    /// Returns the change that sets these windows in the default policy.
     pub fn policy(&self) -> v1::PolicyChange {
         v1::PolicyChange {
             grace_s: Some(self.grace_ms / 1_000),
@@ -58,7 +58,7 @@ impl Windows {
     }
 }
 
-/// Whether a member has applied an entry of a time at which a timer of some key had to have run.
+/// Whether a member has a key timer that is due by its cluster time but has not fired yet.
 pub fn is_behind(records: &dyn RecordsRead) -> bool {
     let state = State(records);
     state.next_deadline_ms().is_some_and(|instant| instant <= state.machine().cluster_time_ms)

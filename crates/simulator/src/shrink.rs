@@ -1,21 +1,20 @@
-//! A smaller plan that still fails: fewer faults, then a simpler cluster.
+//! Shrinks a failing plan to a smaller one that still fails: first fewer faults, then a simpler cluster.
 
 use super::plan::{Fault, Maintenance, Plan, Timed};
 
-/// How long a shortened run goes on after its violation: without some of the faults the same thing may
-/// happen a little later.
+/// How long a shortened run continues past the violation. With fewer faults, the same failure may occur slightly later.
 const SLACK_MS: u64 = 1_000;
 
-/// Numbers of clients and of keys that are tried, the simplest first.
+/// The client and key counts to try, smallest first.
 const FEWER: [u32; 4] = [1, 2, 3, 5];
 
-/// Searches a smaller plan that still fails, with at most `budget` runs.
+/// Searches for a smaller plan that still fails, using at most `budget` runs.
 ///
-/// `fails` runs a plan and says when its first violation happened, in milliseconds on the clock of
-/// [`Timed::at_ms`]; `None`: it did not fail, or not in the way that is looked for. The search itself is
-/// deterministic, and what it returns has failed, unless the plan it was given did not.
+/// `fails` runs a plan and returns the time of its first violation, in milliseconds on the same scale as
+/// [`Timed::at_ms`], or `None` if the plan passed or failed in a different way. The search is deterministic, and the
+/// returned plan fails unless the original did not.
 ///
-/// If the budget lasts, no single fault of the result can be left out.
+/// If the budget suffices, the result is minimal: removing any single fault makes it pass.
 pub fn shrink(plan: &Plan, fails: impl FnMut(&Plan) -> Option<u64>, budget: usize) -> Plan {
     let mut search =
         Search { fails, budget, tried: Vec::new(), best: plan.clone(), violated_ms: u64::MAX };
@@ -27,18 +26,18 @@ pub fn shrink(plan: &Plan, fails: impl FnMut(&Plan) -> Option<u64>, budget: usiz
 
 struct Search<F> {
     fails: F,
-    /// Runs that are left.
+    /// Number of runs left.
     budget: usize,
-    /// What was run: not run again.
+    /// The plans that were already run, so that none runs twice.
     tried: Vec<Plan>,
     /// The smallest plan that failed.
     best: Plan,
-    /// When it did.
+    /// The time of the violation in `best`.
     violated_ms: u64,
 }
 
 impl<F: FnMut(&Plan) -> Option<u64>> Search<F> {
-    /// Each step may make room for the others, so until none gets anywhere.
+    /// Repeats all shrinking steps until none makes progress, since each step may enable the others.
     fn exhaust(&mut self) {
         loop {
             let before = self.best.clone();
@@ -51,7 +50,7 @@ impl<F: FnMut(&Plan) -> Option<u64>> Search<F> {
         }
     }
 
-    /// Whether the candidate fails too; if so, it is the best so far.
+    /// Runs `candidate`. If it also fails, keeps it as the best plan and returns true.
     fn run(&mut self, candidate: Plan) -> bool {
         if self.budget == 0 || self.tried.contains(&candidate) {
             return false;
@@ -67,7 +66,7 @@ impl<F: FnMut(&Plan) -> Option<u64>> Search<F> {
         true
     }
 
-    /// The shortest prefix: nothing strikes after the violation, and the run ends soon after it.
+    /// Tries dropping all faults after the violation and ending the run shortly after it.
     fn shorten(&mut self) {
         let mut prefix = self.best.clone();
         prefix.faults.retain(|timed| timed.at_ms <= self.violated_ms);
@@ -75,7 +74,7 @@ impl<F: FnMut(&Plan) -> Option<u64>> Search<F> {
         self.run(prefix);
     }
 
-    /// Delta debugging: leaves out ever smaller parts, down to single faults.
+    /// Delta debugging: tries removing ever smaller groups of faults, down to single faults.
     fn drop_faults(&mut self) {
         let mut parts = 2;
         while !self.best.faults.is_empty() {
@@ -90,9 +89,9 @@ impl<F: FnMut(&Plan) -> Option<u64>> Search<F> {
         }
     }
 
-    /// Whether it fails without some part of this length.
+    /// Tries removing each group of `length` consecutive faults. Returns true if the plan still fails without one.
     fn drop_one_part(&mut self, length: usize) -> bool {
-        // From the front: what struck last before the violation is its likeliest cause.
+        // Start at the front, because the last faults before the violation are its likeliest cause.
         (0..self.best.faults.len()).step_by(length).any(|start| {
             let mut candidate = self.best.clone();
             let end = (start + length).min(candidate.faults.len());
@@ -130,7 +129,7 @@ fn without_learners(plan: &Plan) -> Plan {
     with_nodes(plan, &voters)
 }
 
-/// The three voters that the faults name most often, and the learners.
+/// Reduces the plan to its learners and the three voters that the faults target most often.
 fn with_three_voters(plan: &Plan) -> Plan {
     let named = |voter: &u32| {
         plan.faults.iter().filter(|timed| timed.fault.nodes().contains(voter)).count()
@@ -143,8 +142,7 @@ fn with_three_voters(plan: &Plan) -> Plan {
     with_nodes(plan, &kept)
 }
 
-/// The plan with only these nodes (in ascending order), numbered anew; faults that no longer strike
-/// anybody are gone.
+/// Restricts the plan to the nodes in `kept` (ascending) and renumbers them. Drops faults that no longer affect any node.
 fn with_nodes(plan: &Plan, kept: &[u32]) -> Plan {
     let voters = kept.iter().filter(|node| **node <= plan.voters).count() as u32;
     let faults = plan.faults.iter().filter_map(|timed| {
@@ -159,7 +157,7 @@ fn with_nodes(plan: &Plan, kept: &[u32]) -> Plan {
         ..plan.clone()
     };
     if smaller.validate().is_err() {
-        // Of five voters two may stay down, of three they are too many.
+        // Two of five voters may stay down, but two of three would leave no majority.
         smaller.stay_down.clear();
     }
     smaller
@@ -173,7 +171,7 @@ fn new_number(node: u32, kept: &[u32]) -> Option<u32> {
     (1..).zip(kept).find(|(_, old)| **old == node).map(|(new, _)| new)
 }
 
-/// What is left of a fault among these nodes.
+/// Restricts a fault to the nodes in `kept` and renumbers them. Returns `None` if no effect remains.
 fn among(fault: &Fault, kept: &[u32]) -> Option<Fault> {
     let number = |node: &mut u32| new_number(*node, kept).map(|new| *node = new);
     let mut fault = fault.clone();
@@ -211,7 +209,7 @@ mod tests {
 
     const PLENTY: usize = 10_000;
 
-    /// When the last of two faults strikes: one of this kind at this node, and then any crash.
+    /// A fake failure that needs a fault of `kind` on `node` followed by any crash. Returns when it occurs.
     fn needs(plan: &Plan, kind: &str, node: u32) -> Option<u64> {
         assert_eq!(plan.validate(), Ok(()));
         let first = plan
@@ -219,7 +217,7 @@ mod tests {
             .iter()
             .position(|timed| timed.fault.kind() == kind && timed.fault.nodes().contains(&node))?;
         let crash = plan.faults[first..].iter().find(|timed| timed.fault.kind() == "crash")?;
-        // A run that ends sooner does not see it.
+        // A run that ends earlier misses the failure.
         (crash.at_ms + 300 < plan.safety_ms).then_some(crash.at_ms + 300)
     }
 
@@ -351,7 +349,7 @@ mod tests {
             ],
             ..Plan::from_seed(1)
         };
-        // Named most often: 5 (five times), then 1, 2 and 3 (three times each), of which 1 and 2 stay.
+        // Node 5 is targeted five times, and nodes 1, 2 and 3 three times each. Nodes 1 and 2 win the tie.
         let smaller = with_three_voters(&plan);
         let expected = Plan {
             voters: 3,

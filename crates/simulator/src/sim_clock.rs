@@ -1,4 +1,4 @@
-//! The clocks of a machine in simulated time: one that is right, one that jumps and drifts.
+//! The simulated clocks of a machine: an exact monotonic clock, and a wall clock that can jump and drift.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -8,16 +8,16 @@ use conclave_core::seams::Clock;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-/// What every wall clock shows at first: 2026-01-01T00:00:00Z.
+/// Initial reading of every wall clock: 2026-01-01T00:00:00Z.
 pub const START_WALL_MS: u64 = 1_767_225_600_000;
 
 const NANOS_PER_MS: i128 = 1_000_000;
 const MILLION: i128 = 1_000_000;
 
-/// Wall and elapsed clock of one machine, driven by tokio's (paused) time; clones share them.
+/// The wall clock and monotonic clock of one machine, driven by tokio's paused time. Clones share the clocks.
 ///
-/// The elapsed clock is exact and survives restarts of the node's process. The wall clock runs fast
-/// or slow by its drift and jumps when told to; it stops at zero and at `u64::MAX`.
+/// The monotonic (elapsed) clock is exact and survives restarts of the node's process. The wall clock drifts and jumps
+/// on request, and saturates at zero and at `u64::MAX`.
 #[derive(Clone)]
 pub struct SimClock {
     start: Instant,
@@ -25,17 +25,17 @@ pub struct SimClock {
     wall: Arc<Mutex<Wall>>,
 }
 
-/// The wall clock since its drift last changed.
+/// The wall clock's reading at its last jump or drift change, and its drift since then.
 struct Wall {
     since: Instant,
-    /// What it showed then.
+    /// The wall-clock reading at the instant `since`.
     shown_ns: i128,
     drift_ppm: i64,
 }
 
 impl SimClock {
-    /// Clocks that start now. The elapsed clock starts with `elapsed_ms`: how long the machine has
-    /// been up, different for each, so that readings of two machines cannot be mixed up unseen.
+    /// Creates clocks that start now. `elapsed_ms` is the machine's initial uptime. It should differ between machines,
+    /// so that code that mixes up their monotonic readings is caught.
     pub fn new(elapsed_ms: u64) -> SimClock {
         let start = Instant::now();
         let shown_ns = i128::from(START_WALL_MS) * NANOS_PER_MS;
@@ -43,15 +43,15 @@ impl SimClock {
         SimClock { start, elapsed_at_start_ms: elapsed_ms, wall: Arc::new(Mutex::new(wall)) }
     }
 
-    /// Lets the wall clock jump, back if negative, as an operator or a bad time server would.
+    /// Steps the wall clock, backwards if `by_ms` is negative, as an operator or a faulty time server would.
     pub fn jump_ms(&self, by_ms: i64) {
         let mut wall = self.wall();
         let target = wall.now_ns() + i128::from(by_ms) * NANOS_PER_MS;
         wall.restart_at(target);
     }
 
-    /// Lets the wall clock run fast from now on, slow if negative, by parts per million. At minus a
-    /// million and below it stands still. What it shows at this moment stays the same.
+    /// Sets the wall clock's drift in parts per million, without changing its current reading. A negative value makes
+    /// it slow, and at minus one million or below it stops.
     pub fn set_drift_ppm(&self, ppm: i64) {
         let mut wall = self.wall();
         let shown = wall.now_ns();

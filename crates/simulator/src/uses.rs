@@ -1,4 +1,4 @@
-//! The journal of uses of a life, and whether it is ahead of the answers.
+//! Wraps a node's data-plane audit log to check that every response is preceded by its audit record.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -6,12 +6,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use conclave_core::journal::{JournalBlocked, Use, UseJournal, Verdict};
 use conclave_storage::Journal;
 
-/// A journal on the node's disk that counts what was done.
+/// A data-plane audit log on the node's simulated disk that counts the records of successful operations.
 pub struct SimJournal {
     inner: Arc<Journal>,
     recorded: AtomicU64,
     answered: AtomicU64,
-    /// Uses of keys that were granted, on all nodes and in all lives.
+    /// Number of granted key uses, shared across all nodes and restarts.
     of_keys: Arc<AtomicU64>,
 }
 
@@ -21,7 +21,7 @@ impl SimJournal {
         SimJournal { inner, recorded, answered, of_keys }
     }
 
-    /// An operation was answered; gives what is wrong if there are fewer records than answers.
+    /// Counts a successful response. Returns an error if there are now more responses than audit records.
     pub(super) fn answered(&self) -> Result<(), String> {
         let answered = self.answered.fetch_add(1, Ordering::SeqCst) + 1;
         let recorded = self.recorded.load(Ordering::SeqCst);

@@ -1,18 +1,18 @@
-//! What must not be, and was.
+//! The description of an invariant violation.
 
 use std::fmt;
 
 /// An invariant that a run has broken.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Violation {
-    /// Which.
+    /// The name of the violated invariant.
     pub invariant: &'static str,
-    /// How, for people: what was seen, and why it cannot be.
+    /// A human-readable explanation of what was observed and why it is impossible.
     pub text: String,
 }
 
 impl Violation {
-    /// A broken invariant and how it was broken.
+    /// Creates a violation of `invariant` with the explanation `text`.
     pub fn new(invariant: &'static str, text: impl Into<String>) -> Violation {
         Violation { invariant, text: text.into() }
     }

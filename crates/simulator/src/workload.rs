@@ -1,5 +1,5 @@
-//! What clients do: a few keys that many of them use and change at once, tokens that are shown while
-//! they are revoked, and now and then something that must never be allowed.
+//! The client workload: concurrent uses and changes of a few shared keys, calls with tokens while those tokens are
+//! being revoked, and occasional requests that must always be rejected.
 
 mod archive;
 mod limits;
@@ -33,40 +33,40 @@ use super::short::INSTANCES;
 use conclave_testkit::Dice;
 use conclave_testkit::trace::Micros;
 
-/// How long a client waits for one answer.
+/// Timeout of one client request.
 const PATIENCE: Duration = Duration::from_millis(1_500);
-/// How often a mutation whose outcome is not known is repeated with the same request id.
+/// Maximum number of attempts, all with the same request ID, for a mutation whose outcome is unknown.
 const ATTEMPTS: u32 = 6;
-/// Share of repeats that a client does not make, in percent: some outcomes stay unknown.
+/// Percent chance that a client gives up instead of retrying, so that some outcomes stay unknown.
 const GIVES_UP: u64 = 15;
-/// A client thinks at most this long between two operations.
+/// Maximum think time of a client between two operations.
 const THINKS_MS: u64 = 25;
-/// How often a client stays with the node that has served it last, in percent.
+/// Percent chance that a client stays with the node that last served it.
 const STAYS: u64 = 50;
-/// How long a client keeps away from a node that did not serve it, unless all did so.
+/// How long a client avoids a node that failed to serve it, unless it is avoiding all nodes.
 const AVOIDS: Micros = 700_000;
-/// A client that looks at several nodes at once does so under other numbers: its own and this many for
-/// each node, or key.
+/// Offset for the client numbers of concurrent probes, since a client runs one operation at a time. A probe uses its
+/// client's number plus a multiple of this value, one for each node or key.
 const LOOKS: u32 = 10_000;
-/// How often a node that was away is visited.
+/// Number of rounds of probes sent to a node after its partition heals.
 const VISITS: u32 = 4;
-/// How often a switch of a version is one that lets it be used, in percent.
+/// Percent chance that a version switch enables the version rather than disabling it.
 const SWITCHES_ON: u64 = 60;
-/// Ciphertexts of a key that are kept for decryption.
+/// Maximum number of ciphertexts kept per key for later decryption.
 const KEPT: usize = 64;
 
 /// The principal of the ordinary clients.
 const WORKER: &str = "worker";
 /// The principal that purges short-lived keys, and can do nothing else.
 const PURGER: &str = "purger";
-/// The principal that looks after the nodes.
+/// The principal with the Operator role, which manages cluster membership.
 const OPERATOR: &str = "operator";
-/// A key that only the holders of revocable tokens touch.
+/// Alias of a key that only the holders of the revocable guest tokens use.
 const GUEST_KEY: &str = "guest-key";
-/// Tokens that are revoked during a run.
+/// Number of guest tokens, which are revoked one by one during a run.
 const GUESTS: u32 = 6;
 
-/// What ordinary clients do, and how often beside each other.
+/// The kinds of operation that ordinary clients perform, with their relative weights.
 const HABITS: [(u64, Habit); 11] = [
     (60, Habit::Encrypt),
     (40, Habit::Decrypt),
@@ -96,7 +96,7 @@ enum Habit {
     Switch,
 }
 
-/// What clients share.
+/// The state that all simulated clients share: credentials, known ciphertexts and the recorder.
 #[derive(Clone)]
 pub struct Workload {
     cluster: SimCluster,
@@ -112,7 +112,7 @@ pub struct Workload {
     archive: Archive,
 }
 
-/// A token that will be revoked.
+/// A token that will be revoked during the run, and a caller that presents it.
 #[derive(Clone)]
 struct Guest {
     id: String,
@@ -126,21 +126,21 @@ struct Ciphertext {
     plaintext: Vec<u8>,
 }
 
-/// A client of its own number, with its own dice.
+/// A simulated workload client, with its own client number and RNG.
 #[derive(Clone)]
 pub struct Client {
     workload: Workload,
     number: u32,
     dice: Dice,
-    /// The node that has served last.
+    /// The node that last served this client.
     home: Option<u32>,
-    /// Nodes that did not serve, and until when they are not asked again.
+    /// Nodes that failed to serve this client, each with the time until which it is avoided.
     avoided: BTreeMap<u32, Micros>,
 }
 
 impl Workload {
-    /// Makes principals, tokens and keys by the token of the administrator, on an unsealed cluster.
-    /// The last key is left for the clients to create.
+    /// Creates the principals, tokens and keys on an unsealed cluster, using the administrator's token. The last key is
+    /// left for the clients to create.
     pub async fn prepare(
         cluster: &SimCluster,
         recorder: &Recorder,
@@ -194,13 +194,13 @@ impl Workload {
         workload
     }
 
-    /// A client.
+    /// Creates a client with the given client number and RNG.
     pub fn client(&self, number: u32, dice: Dice) -> Client {
         let (workload, avoided) = (self.clone(), BTreeMap::new());
         Client { workload, number, dice, home: None, avoided }
     }
 
-    /// How many tokens there are to revoke.
+    /// Returns the number of guest tokens that the workload revokes.
     pub fn tokens(&self) -> TokenNo {
         GUESTS
     }
@@ -212,7 +212,7 @@ pub(crate) fn uuid(dice: &mut Dice) -> Uuid {
 }
 
 impl Client {
-    /// Uses and changes keys until it is told to stop.
+    /// Performs random uses and changes of the shared keys until `going` ends.
     pub async fn use_keys(mut self, going: Alive) {
         while going.is() {
             self.think(THINKS_MS).await;
@@ -233,7 +233,7 @@ impl Client {
         }
     }
 
-    /// The same client with other dice.
+    /// Replaces this client's RNG.
     pub fn with(self, dice: Dice) -> Client {
         Client { dice, ..self }
     }
@@ -243,8 +243,8 @@ impl Client {
         self.mutate(Action::Seal).await;
     }
 
-    /// Tries until a change and a use have worked at this node: what must be possible once faults are
-    /// over. Says what went wrong last, if time runs out.
+    /// Liveness probe: retries until a key change and an encryption succeed on `node`. Returns `None` on success, or
+    /// the last error if `within` elapses.
     pub async fn prove_life(&mut self, node: u32, within: Duration) -> Option<String> {
         let mut last = "nothing was tried".to_owned();
         let proof = async {
@@ -277,7 +277,7 @@ impl Client {
         }
     }
 
-    /// One attempt at one node, put down.
+    /// Sends one attempt to `node` and records it in the history.
     async fn at_node(&mut self, node: u32, action: Action, request: Option<Uuid>) -> Outcome {
         let invoked = self.now();
         let reply = match (action, request) {
@@ -295,7 +295,7 @@ impl Client {
         outcome
     }
 
-    /// The first keys are the most popular ones; what is cached of the last ones may become old.
+    /// Picks a key, favouring low numbers. The rarely used high-numbered keys give caches time to go stale.
     fn key(&mut self) -> KeyNo {
         let keys = self.workload.cluster.plan().keys.into();
         self.dice.below(keys).min(self.dice.below(keys)) as KeyNo
@@ -316,8 +316,8 @@ impl Client {
         sleep(Duration::from_micros(self.dice.below(most_ms * 1_000 + 1))).await;
     }
 
-    /// Often the node that has served last, else one of those that are not avoided: a client that waits
-    /// for nodes that do not serve shows nothing.
+    /// Picks a node: often the last one that served this client, otherwise one that is not being avoided. Waiting for
+    /// unavailable nodes would test nothing.
     fn node(&mut self) -> u32 {
         if let Some(home) = self.home.filter(|_| self.dice.chance(STAYS)) {
             return home;
@@ -330,7 +330,7 @@ impl Client {
         nodes[self.dice.below(nodes.len() as u64) as usize]
     }
 
-    /// Remembers whether a node has served.
+    /// Records whether `node` served a request, to guide later node choices.
     fn tried(&mut self, node: u32, has_served: bool) {
         if has_served {
             self.home = Some(node);
@@ -372,12 +372,12 @@ impl Client {
         });
     }
 
-    /// A mutation: repeated with the same request id, at any node, while its outcome is not known.
+    /// Performs a mutation, retrying on any node with the same request ID while the outcome is unknown.
     pub async fn mutate(&mut self, action: Action) {
         self.change(action).await;
     }
 
-    /// The same, and what came of it; `None`: it was never heard.
+    /// Like `mutate`, but returns the outcome, or `None` if no attempt reached a node.
     async fn change(&mut self, action: Action) -> Option<Outcome> {
         let request = uuid(&mut self.dice);
         let invoked = self.now();
@@ -388,12 +388,12 @@ impl Client {
             let is_last = attempt == ATTEMPTS || self.dice.chance(GIVES_UP);
             let outcome = match reply {
                 Reply::Answer(answer) => Outcome::Done(answer),
-                // The attempt before may still be on its way.
+                // An earlier attempt may still take effect.
                 Reply::Refused(_) if may_have_happened => Outcome::Unknown,
                 Reply::Refused(reason) => Outcome::Refused(reason),
                 Reply::Unknown if is_last => Outcome::Unknown,
                 Reply::NotReached if is_last && may_have_happened => Outcome::Unknown,
-                // It was never heard.
+                // No attempt reached a node, so there is nothing to record.
                 Reply::NotReached if is_last => return None,
                 Reply::Unknown => {
                     self.tried(node, false);
@@ -412,7 +412,7 @@ impl Client {
         None
     }
 
-    /// Disables or deletes a key and looks at once, at all other nodes, whether it can still be used.
+    /// Disables or deletes a key, then immediately tries to encrypt with it on all other nodes.
     async fn stop_use(&mut self, action: Action, key: KeyNo) {
         self.home = None;
         self.mutate(action).await;
@@ -426,8 +426,8 @@ impl Client {
         join_all(looks).await;
     }
 
-    /// Uses all keys at once at a node that was away: what it still believes shows in the moment in which
-    /// it serves again.
+    /// Encrypts with all keys concurrently on a node that was partitioned, to expose stale state at the moment it
+    /// resumes serving.
     pub async fn visit(&mut self, node: u32) {
         for _ in 0..VISITS {
             let looks = (0..self.workload.cluster.plan().keys).map(|key| {
@@ -477,7 +477,7 @@ impl Client {
         self.one_attempt(node, invoked, Action::Decrypt(key, ciphertext.version), reply);
     }
 
-    /// Switches a version on or off: one of those of which there are ciphertexts.
+    /// Enables or disables a random key version for which a ciphertext is kept.
     async fn switch(&mut self, key: KeyNo) {
         let kept = self.workload.ciphertexts.lock().unwrap()[key as usize].clone();
         if let Some(last) = (kept.len() as u64).checked_sub(1) {

@@ -1,4 +1,4 @@
-//! All files of audit records of a node.
+//! A node's audit log files: opening, verifying and scrubbing them.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -18,22 +18,22 @@ use crate::journal::{
 };
 use crate::seams::{Disk, OpenMode};
 
-/// The chain of changes, and the journals of uses.
+/// The files of both audit logs: the control-plane log (changes) and the data-plane log (key uses).
 #[derive(Clone)]
 pub struct AllAuditFiles {
-    /// Where they lie.
+    /// The data directory that holds the files.
     pub disk: Arc<dyn Disk>,
-    /// The chain of changes.
+    /// The control-plane audit log.
     pub changes: Arc<ChangeFiles>,
-    /// The journals of uses.
+    /// The data-plane audit log, one journal per worker.
     pub uses: Arc<Journals>,
 }
 
 impl AllAuditFiles {
-    /// Opens what is there.
+    /// Opens the files of both audit logs.
     ///
     /// # Errors
-    /// Whatever the disk answers, or a file of a newer release.
+    /// An I/O error, or a file written by a newer release.
     pub fn open(
         disk: Arc<dyn Disk>,
         clock: Arc<dyn Clock>,
@@ -46,38 +46,38 @@ impl AllAuditFiles {
         Ok(AllAuditFiles { disk, changes: Arc::new(changes), uses: Arc::new(uses) })
     }
 
-    /// How far they are durable.
+    /// Returns the position up to which each audit log is durable.
     pub fn ends(&self) -> AuditFiles {
         AuditFiles { changes: self.changes.next(), journals: self.uses.ends() }
     }
 }
 
-/// How a file must be.
+/// The expected length of an audit file, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Length {
-    /// It is written: so long, or longer.
+    /// The file is still being appended to, so it may be longer.
     AtLeast(u64),
-    /// Nobody writes it any more.
+    /// The file is closed, so its length must not change.
     Exactly(u64),
 }
 
-/// What was found in files the last time: so many bytes from the beginning, and their hash.
+/// Scrub progress: for each file, the length and hash of the prefix that was last read, and the last file read.
 #[derive(Debug, Default)]
 pub struct Seen {
     hashes: BTreeMap<String, (u64, blake3::Hash)>,
     last: String,
 }
 
-/// Bytes of files that are looked at in one turn: few enough to be no load, and all that a small cluster has.
+/// Bytes hashed per scrub pass: little enough to add no load, yet enough to cover all files of a small cluster.
 const LOOKED_AT: u64 = 64 * 1024 * 1024;
-/// They are read in parts of this size: an idle node would keep the memory that a whole file took.
+/// Read buffer size. Reading whole files would leave an idle node holding on to that much memory.
 const READ_AT_ONCE: usize = 64 * 1024;
 
 impl AllAuditFiles {
-    /// Checks all files, as `audit verify` does: somebody may have changed them while the node was off.
+    /// Verifies all files as `audit verify` does, because they may have been modified while the node was down.
     ///
     /// # Errors
-    /// The first break.
+    /// The first break in a hash chain.
     pub fn verify(&self) -> Result<(), Broken> {
         let read = |name: &str| {
             let file = self.disk.open(&format!("{AUDIT_DIRECTORY}/{name}"), OpenMode::Existing)?;
@@ -89,11 +89,11 @@ impl AllAuditFiles {
         verify_in(&folder, &Anchors::new()).map(drop)
     }
 
-    /// Looks whether files are gone or have changed since they were seen: all of them by their length, and one after the other by
-    /// what is in them. Gives those that are not as they were. What was being written is put back.
+    /// Returns the names of audit files that were deleted or modified. Each call checks the length of every file and
+    /// the contents of the next few in rotation. An active data-plane segment is restored if possible.
     ///
     /// # Errors
-    /// Whatever the disk answers.
+    /// Any I/O error.
     pub fn look(&self, seen: &mut Seen) -> io::Result<Vec<String>> {
         let (all, mut wrong) = (self.lengths(), Vec::new());
         seen.hashes.retain(|name, _| all.contains_key(name));
@@ -125,7 +125,7 @@ impl AllAuditFiles {
             }
         }
         seen.last = turn.pop().unwrap_or_default();
-        // One that has had to make room meanwhile is not missed.
+        // Do not report files that retention deleted during this pass.
         let now = self.lengths();
         wrong.retain(|name| now.contains_key(name));
         for name in &wrong {
@@ -136,7 +136,7 @@ impl AllAuditFiles {
         Ok(wrong)
     }
 
-    /// Whether the bytes that were there the last time are there, and notes those that are there now.
+    /// Returns whether the previously hashed prefix of the file is unchanged, and records the file's current hash.
     fn is_as_seen(&self, seen: &mut Seen, name: &str, length: u64) -> io::Result<bool> {
         let Ok(file) = self.disk.open(name, OpenMode::Existing) else { return Ok(true) };
         let (mut hasher, mut buffer, mut at) = (blake3::Hasher::new(), vec![0; READ_AT_ONCE], 0);

@@ -1,14 +1,14 @@
-//! The check that each stored record carries. redb verifies pages only when it recovers, so a bit
-//! that rots in an ordinary page would be read as if it were right.
+//! Per-record checksums for the state file. redb verifies pages only during recovery, so bit rot would otherwise go
+//! undetected on ordinary reads.
 
 use conclave_core::canonical::Gathered;
 
 use crate::limits::{CHECK_BYTES, SHOWN_KEY_BYTES};
 
-/// Domain of the check, so that it equals no other digest of the product.
+/// Domain separation string, so that the checksum differs from every other digest in Conclave.
 const DOMAIN: &[u8] = b"conclave storage record check v1";
 
-/// The check over a record: table, key and value, each framed by its length.
+/// Computes a record's checksum over its table name, key (both length-prefixed) and value.
 pub(crate) fn record_check(table: &str, key: &[u8], value: &[u8]) -> [u8; CHECK_BYTES] {
     let mut parts = Gathered::default();
     parts.add(DOMAIN);
@@ -19,7 +19,7 @@ pub(crate) fn record_check(table: &str, key: &[u8], value: &[u8]) -> [u8; CHECK_
     check
 }
 
-/// The stored form of a value: check, then bytes.
+/// Returns the stored form of a value: its checksum, then its bytes. Nothing is encrypted.
 pub(crate) fn sealed(table: &str, key: &[u8], value: &[u8]) -> Vec<u8> {
     let mut stored = Vec::with_capacity(CHECK_BYTES + value.len());
     stored.extend_from_slice(&record_check(table, key, value));
@@ -27,13 +27,13 @@ pub(crate) fn sealed(table: &str, key: &[u8], value: &[u8]) -> Vec<u8> {
     stored
 }
 
-/// The value inside a stored record, or `None` if its check does not match.
+/// Returns the value inside a stored record, or `None` if its checksum does not match.
 pub(crate) fn opened<'a>(table: &str, key: &[u8], stored: &'a [u8]) -> Option<&'a [u8]> {
     let (check, value) = stored.split_at_checked(CHECK_BYTES)?;
     (check == record_check(table, key, value)).then_some(value)
 }
 
-/// What a message says about a damaged record: file, table and key (in hex, shortened).
+/// Builds the error message for a corrupt record, naming its file, table and key (in hex, shortened).
 pub(crate) fn damaged(file: &str, table: &str, key: &[u8]) -> String {
     let shown: String = key.iter().take(SHOWN_KEY_BYTES).map(|b| format!("{b:02x}")).collect();
     let more = if key.len() > SHOWN_KEY_BYTES { "…" } else { "" };

@@ -14,19 +14,19 @@ use crate::seams::{Disk, OpenMode};
 /// Format of the state file, the only one that this release reads and writes.
 const FORMAT: u32 = 3;
 
-/// The one record of this table names the format, under `version`.
+/// Table with a single record, `version`, that holds the file's format version.
 const FORMAT_TABLE: TableDefinition<&str, u32> = TableDefinition::new("format");
 
-/// How a database uses its file.
+/// Cache size and sync pacing of a redb database.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Usage {
-    /// Page cache; half of it holds what a transaction changes.
+    /// Size of the page cache. Half of it holds a transaction's dirty pages.
     pub(crate) cache_bytes: usize,
-    /// Bytes that a transaction writes at most before it syncs them, see [`Paced`].
+    /// Maximum bytes that a transaction writes between two syncs; see [`Paced`].
     pub(crate) unsynced_bytes: u64,
 }
 
-/// What a file is called until it is complete. Debris of it is removed at the next open.
+/// Returns the temporary name of a file that is being created. Leftovers are removed on the next open.
 pub(crate) fn unfinished(name: &str) -> String {
     format!("{name}.new")
 }
@@ -46,7 +46,7 @@ pub(crate) fn open_or_create(
     unfinished.finish(&**disk, name).map_err(OpenError::file(name, "create it"))
 }
 
-/// Removes what an interrupted creation or installation left.
+/// Removes the temporary file left by an interrupted database creation or snapshot installation.
 fn discard_unfinished(disk: &dyn Disk, name: &str) -> Result<(), OpenError> {
     let unfinished = unfinished(name);
     if disk.exists(&unfinished).map_err(OpenError::file(&unfinished, "look it up"))? {
@@ -56,7 +56,7 @@ fn discard_unfinished(disk: &dyn Disk, name: &str) -> Result<(), OpenError> {
     Ok(())
 }
 
-/// Creates the database under its unfinished name, synced, with what `fill` writes.
+/// Creates the database under its temporary name and durably commits the contents written by `fill`.
 pub(crate) fn create_unfinished(
     disk: &Arc<dyn Disk>,
     name: &str,
@@ -83,14 +83,14 @@ pub(crate) fn create_unfinished(
     Ok(Unfinished { database, patience })
 }
 
-/// A database that has no name yet.
+/// A new database that is still under its temporary file name.
 pub(crate) struct Unfinished {
     pub(crate) database: Database,
     patience: Patience,
 }
 
 impl Unfinished {
-    /// Gives the file its name, durably. The open database goes on under the new name.
+    /// Durably renames the file to `name` and returns the database, which stays open.
     pub(crate) fn finish(self, disk: &dyn Disk, name: &str) -> io::Result<Database> {
         disk.rename(&unfinished(name), name)?;
         disk.sync_dir("")?;

@@ -2,60 +2,60 @@
 
 use std::io;
 
-/// What is left to do with a node whose data is lost.
+/// Recovery instructions for the operator of a node whose data is lost.
 pub const LOST_NODE: &str = "stop the node, delete its data directory, start the node, and run: conclave operator members add NODE";
 
-/// What a node has lost when something in its data directory is damaged.
+/// The kind of loss behind a fatal error, which determines how the node repairs itself on restart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lost {
-    /// Its state. The other members have the same.
+    /// The state machine's data, which can be fetched again from other members.
     State,
-    /// What it has voted for and acknowledged, which nobody else knows. It can only begin anew, as another member.
+    /// The Raft log and vote, which no peer can restore. The node must rejoin as a new member.
     Word,
-    /// Its place: an Operator has given that to another member, as which the node goes on.
+    /// The node's membership: an Operator has replaced it, and the node rejoins under this new member id.
     Place(u64),
-    /// The word of another member against its own. No file: the node starts again, and waits.
+    /// Peers report that the data directory was rolled back. No file is discarded: the node restarts and waits.
     Trust,
 }
 
-/// Why the data directory or a file in it cannot be opened: what is wrong and what is allowed;
-/// [`OpenError::next`] says what to do.
+/// Why the data directory or a file in it cannot be opened. The message states the problem; [`OpenError::next`] returns
+/// the suggested fix.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    /// The operating system refused.
+    /// A system call failed.
     #[error("{file}: cannot {action}: {source}")]
     Io {
         /// The file or directory.
         file: String,
-        /// What was tried.
+        /// The operation that failed.
         action: &'static str,
-        /// What was expected there.
+        /// The expected file type: `regular file` or `directory`.
         kind: &'static str,
-        /// What the operating system said.
+        /// The underlying I/O error.
         source: io::Error,
     },
     /// redb cannot open the file: locked, damaged or not a database.
     #[error("{file}: the database cannot be opened: {source}")]
     Database {
-        /// The file.
+        /// Name of the database file.
         file: String,
-        /// What redb said.
+        /// The underlying redb error.
         source: redb::Error,
     },
-    /// A record, or what the records say together, is damaged.
+    /// A record is corrupt, or the records are inconsistent with each other.
     #[error("{what}")]
     Damaged {
-        /// File, table and key.
+        /// Description of the corruption, naming the file and the location in it.
         what: String,
-        /// What is lost with it.
+        /// The kind of data lost to the corruption.
         lost: Lost,
     },
     /// The file was written by a newer release.
     #[error("{file}: written in format {found}, this release knows format {known}")]
     NewerFormat {
-        /// The file.
+        /// Name of the file.
         file: String,
-        /// The format that the file names.
+        /// The format version found in the file.
         found: u32,
         /// The newest format that this release reads.
         known: u32,
@@ -65,37 +65,37 @@ pub enum OpenError {
         "{file}: written in format {found} by a development version, this release reads format {known}"
     )]
     OlderFormat {
-        /// The file.
+        /// Name of the file.
         file: String,
-        /// The format that the file names.
+        /// The format version found in the file.
         found: u32,
         /// The format that this release reads.
         known: u32,
     },
-    /// Another process holds the data directory.
+    /// Another process holds the lock on the data directory.
     #[error(
         "{directory}: the data directory is in use by another process{holder}; one directory serves one node"
     )]
     Locked {
         /// The data directory.
         directory: String,
-        /// ` (pid N)`, or empty when not known.
+        /// The lock holder, formatted as ` (pid N)`; empty if unknown.
         holder: String,
     },
-    /// A file or directory is open to other users.
+    /// A file or directory is accessible to other users.
     #[error("{path}: mode {mode:04o} lets other users in; allowed is {allowed:04o}")]
     Permissions {
         /// The file or directory.
         path: String,
-        /// Its permission bits.
+        /// The actual permission bits.
         mode: u32,
-        /// The permission bits that are right.
+        /// The required permission bits.
         allowed: u32,
     },
 }
 
 impl OpenError {
-    /// What is lost; `None`: nothing is damaged.
+    /// Returns the kind of data lost, or `None` if the error is not caused by corruption.
     pub fn lost(&self) -> Option<Lost> {
         match self {
             OpenError::Damaged { lost, .. } => Some(*lost),
@@ -104,7 +104,7 @@ impl OpenError {
         }
     }
 
-    /// What to do.
+    /// Returns the suggested next step for the operator.
     pub fn next(&self) -> String {
         match self {
             OpenError::Io { kind, .. } => format!(
@@ -127,7 +127,7 @@ impl OpenError {
         }
     }
 
-    /// An I/O failure on a file.
+    /// Returns a closure for `map_err` that wraps an I/O error on a file.
     pub(crate) fn file<E: Into<io::Error>>(
         file: &str,
         action: &'static str,
@@ -136,7 +136,7 @@ impl OpenError {
         move |error| OpenError::Io { file: file.to_owned(), action, kind, source: error.into() }
     }
 
-    /// An I/O failure on a directory.
+    /// Returns a closure for `map_err` that wraps an I/O error on a directory.
     pub(crate) fn directory(
         name: &str,
         action: &'static str,
@@ -144,7 +144,7 @@ impl OpenError {
         move |source| OpenError::Io { file: name.to_owned(), action, kind: "directory", source }
     }
 
-    /// A failure of redb on a file.
+    /// Returns a closure for `map_err` that wraps a redb error on a file.
     pub(crate) fn database<E: Into<redb::Error>>(file: &str) -> impl FnOnce(E) -> OpenError {
         move |source| OpenError::Database { file: file.to_owned(), source: source.into() }
     }

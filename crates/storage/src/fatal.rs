@@ -1,4 +1,4 @@
-//! The end of the node: what happens when something cannot be made durable or a record is damaged.
+//! Fatal storage errors: stops the node when a write cannot be made durable or a record is corrupt.
 
 use crate::error::Lost;
 use parking_lot::Mutex;
@@ -6,18 +6,17 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Called once, with the reason, when something cannot be made durable or a stored record is
-/// damaged (invariant 12: the node stops instead of pretending).
+/// A callback invoked once, with the reason, when a write cannot be made durable or a stored record is corrupt
+/// (invariant 12: the node stops rather than continue with unreliable data).
 ///
-/// In production the hook ends the process and does not return. In simulation and in tests it
-/// records the reason or panics, which ends the task that called. Either way the code that called
-/// does not go on: [`FatalHook::stop`] unwinds if the hook returns. Clones share the "once".
+/// In production the hook terminates the process. In simulation and tests it records the reason or panics. The caller
+/// never continues: [`FatalHook::stop`] unwinds if the hook returns. The hook fires once across all clones.
 #[derive(Clone)]
 pub struct FatalHook {
     inner: Arc<Inner>,
 }
 
-/// Is told the reason, and what is lost if something is damaged.
+/// Callback that receives the reason for a fatal error and, if data is corrupt, the kind of loss.
 type Hook = dyn Fn(&str, Option<Lost>) + Send + Sync;
 
 struct Inner {
@@ -26,7 +25,7 @@ struct Inner {
     hook: Box<Hook>,
 }
 
-/// The payload of the unwinding that [`FatalHook::stop`] starts if the hook returned.
+/// The panic payload with which [`FatalHook::stop`] unwinds if the hook returns.
 #[derive(Debug)]
 pub struct StorageStopped(
     /// Why storage stopped.
@@ -34,21 +33,21 @@ pub struct StorageStopped(
 );
 
 impl FatalHook {
-    /// A hook that hands the reason to `hook`, with what is lost if something is damaged.
+    /// Wraps `hook`, which receives the reason and, if data is corrupt, the kind of loss.
     pub fn new(hook: impl Fn(&str, Option<Lost>) + Send + Sync + 'static) -> FatalHook {
         let inner =
             Inner { turn: Mutex::new(()), raised: AtomicBool::new(false), hook: Box::new(hook) };
         FatalHook { inner: Arc::new(inner) }
     }
 
-    /// Hands `reason` to the hook, the first time; later reasons only follow from the first one. Whoever comes
-    /// while the hook is at work waits for it: a second thread that unwound meanwhile would abort the process
-    /// before the first has told why it ends.
+    /// Invokes the hook with `reason` on the first call only; later errors are consequences of the first. Concurrent
+    /// callers block until the hook returns, because a second thread that unwound in the meantime would abort the
+    /// process before the reason was reported.
     pub fn raise(&self, reason: &str) {
         self.raise_for(reason, None);
     }
 
-    /// Raises because something is damaged.
+    /// Raises the hook because data is corrupt or lost; `lost` tells the hook which kind.
     pub fn raise_lost(&self, lost: Lost, reason: &str) {
         self.raise_for(reason, Some(lost));
     }
@@ -61,14 +60,14 @@ impl FatalHook {
         }
     }
 
-    /// Raises and never returns: if the hook does, the calling thread or task unwinds with
-    /// [`StorageStopped`] (in a build with `panic = "abort"` that ends the process).
+    /// Raises the hook and never returns. If the hook returns, the calling thread or task unwinds with
+    /// [`StorageStopped`], which terminates the process in a build with `panic = "abort"`.
     pub fn stop(&self, reason: &str) -> ! {
         self.raise(reason);
         unwind(reason)
     }
 
-    /// As [`FatalHook::stop`], because something is damaged.
+    /// Like [`FatalHook::stop`], but also reports which kind of data is corrupt or lost.
     pub fn stop_lost(&self, lost: Lost, reason: &str) -> ! {
         self.raise_lost(lost, reason);
         unwind(reason)
@@ -96,7 +95,7 @@ mod tests {
     use std::sync::mpsc;
     use std::time::Duration;
 
-    /// In production the hook ends the process, which takes a moment.
+    /// In production the hook terminates the process, which takes a moment; other threads must block until then.
     #[test]
     fn a_second_thread_waits_for_the_end() {
         let (at_work, working) = mpsc::channel();

@@ -1,4 +1,4 @@
-//! A real directory behind the disk seam.
+//! Implements `Disk` on a real directory.
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io;
@@ -13,7 +13,7 @@ use redb::{BackendError, StorageBackend};
 use crate::error::OpenError;
 use crate::seams::{Disk, OpenMode};
 
-/// Pause before a write is tried again that has found no room.
+/// Delay before retrying a write that failed because the disk is full.
 const ROOM_PAUSE: Duration = Duration::from_millis(100);
 
 /// Mode of every file.
@@ -22,7 +22,7 @@ const FILE_MODE: u32 = 0o600;
 /// Mode of every directory.
 const DIRECTORY_MODE: u32 = 0o700;
 
-/// Permission bits of everybody but the owner.
+/// Permission bits for group and others.
 const OTHERS: u32 = 0o077;
 
 /// A data directory in the file system: files 0600, directories 0700, redb's own file locking.
@@ -32,11 +32,11 @@ pub struct FsDisk {
 }
 
 impl FsDisk {
-    /// Opens the directory, making it if needed (its parent must exist).
+    /// Opens the directory, creating it if needed (its parent must exist).
     ///
     /// # Errors
-    /// [`OpenError::Permissions`] if the directory or anything in it is open to other users, with the
-    /// `chmod` to run; [`OpenError::Io`] otherwise.
+    /// [`OpenError::Permissions`] if other users can access the directory or anything in it, with the `chmod` command
+    /// to run; [`OpenError::Io`] otherwise.
     pub fn open(root: impl Into<PathBuf>) -> Result<FsDisk, OpenError> {
         let root = root.into();
         let name = root.display().to_string();
@@ -49,7 +49,7 @@ impl FsDisk {
         Ok(FsDisk { root })
     }
 
-    /// The directory.
+    /// Returns the path of the data directory.
     pub fn root(&self) -> &Path {
         &self.root
     }
@@ -127,7 +127,7 @@ fn sync_directory(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
 }
 
-/// How often this process has made something durable.
+/// Returns the number of file and directory syncs that this process has issued through `FsDisk`.
 pub fn syncs() -> u64 {
     SYNCS.load(Ordering::Relaxed)
 }
@@ -167,8 +167,8 @@ impl StorageBackend for Counted {
     crate::paced::locks_of!(0);
 }
 
-/// Walks the tree and refuses the first file or directory that other users can reach. Symbolic links
-/// are not followed.
+/// Recursively checks that no file or directory is accessible to other users, failing on the first that is. Symbolic
+/// links are not followed.
 fn refuse_open_to_others(path: &Path) -> Result<(), OpenError> {
     let name = path.display().to_string();
     let metadata =

@@ -1,4 +1,4 @@
-//! A file that grows at its end.
+//! An append-only file.
 
 use std::io;
 use std::sync::Arc;
@@ -7,10 +7,10 @@ use redb::StorageBackend;
 
 use crate::seams::{Disk, OpenMode};
 
-/// How far the start or the end of a file is searched for the end of a line.
+/// Maximum number of bytes searched for a newline at the start or end of a file.
 const LONGEST_LINE: u64 = 4_096;
 
-/// A file to which something is added. Clones share the file, not its length: only one of them writes.
+/// An append-only file. Clones share the handle but track the length separately, so only one clone may write.
 #[derive(Clone)]
 pub struct GrowingFile {
     name: String,
@@ -19,10 +19,10 @@ pub struct GrowingFile {
 }
 
 impl GrowingFile {
-    /// Opens a file of lines, if there is one. A last line that was cut off is written over.
+    /// Opens a line-oriented file, or returns `None` if it does not exist. An incomplete last line is truncated.
     ///
     /// # Errors
-    /// Whatever the disk answers.
+    /// Any I/O error.
     pub fn open(disk: &dyn Disk, name: &str) -> io::Result<Option<GrowingFile>> {
         let file: Arc<dyn StorageBackend> = match disk.open(name, OpenMode::Existing) {
             Ok(file) => Arc::from(file),
@@ -38,10 +38,10 @@ impl GrowingFile {
         Ok(Some(file))
     }
 
-    /// Begins a file that is to replace the one with this name: see [`GrowingFile::put_in_place`].
+    /// Creates a temporary file, holding `start`, that will replace `name`; see [`GrowingFile::put_in_place`].
     ///
     /// # Errors
-    /// Whatever the disk answers.
+    /// Any I/O error.
     pub fn replace(
         disk: &dyn Disk,
         name: &str,
@@ -58,20 +58,20 @@ impl GrowingFile {
         Ok(file)
     }
 
-    /// Gives the file its name; durable on return.
+    /// Syncs the temporary file and renames it to its final name. The rename is durable on return.
     ///
     /// # Errors
-    /// Whatever the disk answers.
+    /// Any I/O error.
     pub fn put_in_place(&self, disk: &dyn Disk) -> io::Result<()> {
         self.sync()?;
         disk.rename(&unfinished(&self.name), &self.name)?;
         disk.sync_dir("")
     }
 
-    /// Adds something, which another process can read at once.
+    /// Appends bytes without syncing. Other processes can read them immediately.
     ///
     /// # Errors
-    /// Whatever the disk answers.
+    /// Any I/O error.
     pub fn append(&mut self, more: impl AsRef<[u8]>) -> io::Result<()> {
         let more = more.as_ref();
         if !more.is_empty() {
@@ -81,23 +81,23 @@ impl GrowingFile {
         Ok(())
     }
 
-    /// Makes all of it durable.
+    /// Makes all appended bytes durable.
     ///
     /// # Errors
-    /// Whatever the disk answers.
+    /// Any I/O error.
     pub fn sync(&self) -> io::Result<()> {
         Ok(self.file.sync_data()?)
     }
 
-    /// Its length in bytes.
+    /// Returns the file's length in bytes.
     pub fn length(&self) -> u64 {
         self.length
     }
 
-    /// The first line of a text, and its last `tail_bytes`.
+    /// Returns the file's first line and its last `tail_bytes` bytes, as strings.
     ///
     /// # Errors
-    /// Whatever the disk answers.
+    /// Any I/O error.
     pub fn ends(&self, tail_bytes: u64) -> io::Result<(String, String)> {
         let start = self.read(0, self.length.min(LONGEST_LINE))?;
         Ok((start.lines().next().unwrap_or_default().to_owned(), self.tail(tail_bytes)?))

@@ -1,13 +1,12 @@
-//! Durable bytes: the log, the state file, snapshots, and the data directory they lie in. The
-//! only crate that syncs.
+//! Durable storage: the Raft log, the state file, snapshots, and their data directory. No other crate syncs.
 //!
-//! Reading order: [`seams`] (what is assumed of the disk), [`LogFile`] (one ordered queue, group
-//! commit), [`StateFile`] (transactions of the state machine, synced at intervals),
-//! [`snapshot::SnapshotStore`], [`Journals`] (records of uses, written before answers leave). Deliberately absent: any knowledge of Raft (terms, votes and
-//! membership are opaque bytes here), of what a record means, and of ciphers.
+//! Reading order: [`seams`] (assumptions about the disk), [`LogFile`] (one ordered queue, group commit), [`StateFile`]
+//! (state machine transactions, synced periodically), [`snapshot::SnapshotStore`], [`Journals`] (the data-plane audit
+//! log, written before responses are sent). This crate knows nothing about Raft (terms, votes and membership are opaque
+//! bytes), the meaning of records, or ciphers.
 //!
-//! When something cannot be made durable, or a record is damaged, the [`FatalHook`] is raised and
-//! nothing goes on: `Records` cannot return errors, and a "failed" commit may still be on disk.
+//! When a write cannot be made durable or a record is corrupt, the [`FatalHook`] is raised and the node stops:
+//! `Records` cannot return errors, and a "failed" commit may still be on disk.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 

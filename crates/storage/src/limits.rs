@@ -1,67 +1,64 @@
-//! Every bound of this crate, with its reason.
+//! All limits of this crate, each with its rationale.
 
 use std::time::Duration;
 
-/// Operations that one log commit takes at most: beyond this the sync no longer dominates and the
-/// first waiter only waits longer.
+/// Maximum operations per log commit. Beyond this the sync no longer dominates the cost, and a larger batch only delays
+/// the first waiter.
 pub const LOG_BATCH_OPERATIONS: usize = 256;
 
-/// Bytes of entries that one log commit takes at most (a single larger append goes alone).
+/// Maximum bytes of entries per log commit. A single larger append is committed on its own.
 pub const LOG_BATCH_BYTES: usize = 1024 * 1024;
 
-/// Bytes from which a segment of the log is full. Purging deletes whole segments, and a start reads all of
-/// them.
+/// Size at which a Raft log segment is rotated. Purging deletes whole segments, and startup reads all segments.
 pub const LOG_SEGMENT_BYTES: u64 = 16 * 1024 * 1024;
 
-/// Entries of the log that are kept in memory: about a second at full load. Older ones are read from the segments.
+/// Number of log entries cached in memory: about a second at full load. Older ones are read from disk.
 pub const LOG_IN_MEMORY: usize = 4_000;
 
-/// Page cache of the state file. Half of it holds the pages that a sync writes. It is never given back, and each page takes
-/// almost twice its size with what the allocator wastes; a miss costs only a read from the system's cache.
+/// Page cache size of the state file; half of it holds dirty pages during a sync. Kept small because the memory is
+/// never released and allocator overhead nearly doubles it, while a miss only costs a read from the OS cache.
 pub const STATE_CACHE_BYTES: usize = 12 * 1024 * 1024;
 
-/// Bytes of the state file and of a snapshot that wait for a sync at most, before whoever writes on syncs
-/// them: some milliseconds of a disk, which is what the log may have to wait.
+/// Maximum unsynced bytes in the state file or a snapshot before the writer syncs them. This is a few milliseconds of
+/// disk time, which bounds the delay for a concurrent sync of the Raft log.
 pub const UNSYNCED_BYTES: u64 = 1024 * 1024;
 
-/// Bytes of the check that each stored record carries (BLAKE3, truncated). It detects damage, it is
-/// not an authenticator.
+/// Size of each stored record's checksum (truncated BLAKE3). It detects corruption but does not authenticate the record.
 pub const CHECK_BYTES: usize = 8;
 
-/// Age in milliseconds from which a read transaction is too old: it pins every page that was freed
-/// since, so the file would grow without bound.
+/// Maximum age of a read transaction. A transaction pins every page freed since it began, so an old one would make the
+/// file grow without bound.
 pub const MAX_READ_AGE_MS: u64 = 60_000;
 
-/// Size from which the exporter hands out a chunk of a snapshot. A chunk ends with a frame, so it
-/// can be longer by one frame.
+/// Target size of an exported snapshot chunk. Chunks end on a frame boundary, so a chunk can be longer by one frame.
 pub const SNAPSHOT_CHUNK_BYTES: usize = 64 * 1024;
 
-/// Longest payload of a snapshot frame. It bounds what a damaged or hostile length can allocate.
+/// Maximum payload size of a snapshot frame. Bounds the allocation that a corrupt or hostile length can cause.
 pub const MAX_FRAME_BYTES: usize = 16 * 1024 * 1024;
 
-/// Bytes of records that an installation collects before it hands them to redb in one transaction.
+/// Bytes of records written per redb transaction while a snapshot is being installed.
 pub const INSTALL_BATCH_BYTES: usize = 4 * 1024 * 1024;
 
-/// Bytes of a key that a message about a damaged record shows, in hex.
+/// Maximum bytes of a corrupt record's key to show, in hex, in an error message.
 pub const SHOWN_KEY_BYTES: usize = 24;
 
-/// Bytes from which a segment of the journal of uses is full: half a million records, and little
-/// enough to be read in a fraction of a second at a start.
+/// Size at which a data-plane audit segment is rotated: about 500,000 records, small enough to read in a fraction of a
+/// second at startup.
 pub const AUDIT_SEGMENT_BYTES: u64 = 64 * 1024 * 1024;
 
-/// Bytes from which a file of the chain of changes is full: some fifty thousand records, which a start reads in a moment.
+/// Size at which a control-plane audit file is rotated: about 50,000 records, which startup reads quickly.
 pub const CHANGES_FILE_BYTES: u64 = 16 * 1024 * 1024;
 
-/// Segments of each worker that fit the bound of the journal at least: one that is written and three
-/// that are kept.
+/// Minimum number of segments per worker that must fit in the data-plane audit log's size limit: one active and three
+/// closed.
 pub const AUDIT_SEGMENTS_PER_WORKER: u64 = 4;
 
-/// Bytes of the journal of uses from which one search reads no further segment: eight million records, some seconds on a
-/// slow disk.
+/// A search of the data-plane audit log opens no further segment after this many bytes: eight million records, or a few
+/// seconds on a slow disk.
 pub const AUDIT_SEARCHED_BYTES: usize = 1 << 30;
 
-/// How long after it was written a record is synced at most, when the disk keeps up.
+/// Maximum delay between writing an audit record and syncing it, as long as the disk keeps up.
 pub const AUDIT_SYNC_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Bytes that are written, and removed again, to see whether a full disk has room: a block.
+/// Size of the test write, truncated afterwards, that probes whether a full disk has space again: one block.
 pub const AUDIT_PROBE_BYTES: usize = 4096;

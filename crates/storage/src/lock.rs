@@ -12,8 +12,8 @@ use crate::error::OpenError;
 /// Name of the lock file inside the data directory.
 pub const LOCK_FILE: &str = "LOCK";
 
-/// The exclusive hold on a data directory, until it is dropped or the process ends. Taken before any
-/// other file in the directory is touched.
+/// An exclusive lock on a data directory, held until it is dropped or the process exits. Acquired before any other file
+/// in the directory is accessed.
 #[derive(Debug)]
 pub struct DirectoryLock {
     _file: File,

@@ -1,4 +1,4 @@
-//! A file that is written in small portions.
+//! A file wrapper that limits the amount of unsynced data.
 
 use std::fmt;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use redb::{BackendError, StorageBackend};
 
 use crate::seams::{Disk, patiently, rest};
 
-/// The lock methods of a [`StorageBackend`] that wraps another one: without them redb would not lock the file.
+/// Forwards the lock methods of a [`StorageBackend`] to the wrapped one. Without them redb would not lock the file.
 macro_rules! locks_of {
     ($inner:tt) => {
         fn try_lock_range(
@@ -57,11 +57,11 @@ macro_rules! locks_of {
 }
 pub(crate) use locks_of;
 
-/// A file of which never more than some bytes wait for the disk. A sync of another file waits for what
-/// was handed to the disk before, so whoever writes thousands of pages at once and then syncs them holds
-/// up the log for as long as the disk needs for all of them.
+/// A file that is synced whenever a limited number of bytes are unsynced. A sync of any other file waits for I/O that
+/// was submitted earlier, so flushing thousands of pages at once would stall the Raft log until all of them are
+/// written.
 pub(crate) struct Paced {
-    /// Set: on a full disk a write waits for room.
+    /// If present and its flag is set, writes wait for free space instead of failing on a full disk.
     patient: Option<(Arc<dyn Disk>, Patience)>,
     file: Box<dyn StorageBackend>,
     unsynced: AtomicU64,
@@ -69,19 +69,19 @@ pub(crate) struct Paced {
 }
 
 impl Paced {
-    /// A sync follows as soon as `at_most` bytes wait for one.
+    /// Wraps `file` so that it is synced as soon as `at_most` bytes are unsynced.
     pub(crate) fn new(file: Box<dyn StorageBackend>, at_most: u64) -> Paced {
         Paced { patient: None, file, unsynced: AtomicU64::new(0), at_most }
     }
 
-    /// Lets writes wait for room, from when on that is said.
+    /// Makes writes wait for free space on a full disk once the `patience` flag is set.
     pub(crate) fn patient(self, disk: Arc<dyn Disk>, patience: Patience) -> Paced {
         Paced { patient: Some((disk, patience)), ..self }
     }
 }
 
-/// Whether writes wait for room on a full disk. A file in the making fails instead: what it takes up may be what
-/// others wait for.
+/// Whether writes wait for free space on a full disk. Writes to a file still being built fail instead, because that
+/// file may occupy the space that other writers are waiting for.
 pub(crate) type Patience = Arc<AtomicBool>;
 
 impl fmt::Debug for Paced {
@@ -136,7 +136,7 @@ impl StorageBackend for Paced {
 mod tests {
     use super::*;
 
-    /// How much is written and not synced: now, and at most so far.
+    /// The current and the peak number of unsynced bytes.
     #[derive(Debug, Default)]
     struct Waiting {
         now: AtomicU64,
@@ -178,7 +178,7 @@ mod tests {
         }
         assert_eq!(waiting.most.load(Ordering::SeqCst), 8 * 4096);
         assert_eq!(waiting.now.load(Ordering::SeqCst), 0);
-        // Whoever syncs has begun anew.
+        // An explicit sync resets the count of unsynced bytes.
         file.write(0, &page).unwrap();
         file.sync_data().unwrap();
         for number in 1..8 {

@@ -35,7 +35,7 @@ pub enum KeyType {
     Number,
 }
 
-/// Takes the key and the stored bytes of a record.
+/// Callback that receives each record's key and stored bytes.
 pub type Visitor<'a> = &'a mut dyn FnMut(&[u8], &[u8]) -> io::Result<()>;
 
 impl ReadOnlyDatabase {
@@ -59,10 +59,10 @@ impl ReadOnlyDatabase {
         self.has_incomplete_commit
     }
 
-    /// The format that the file names.
+    /// Returns the file's format version.
     ///
     /// # Errors
-    /// The file is damaged.
+    /// The file is corrupt.
     pub fn format(&self) -> io::Result<u32> {
         database::format_of(&self.database).map_err(invalid)
     }

@@ -1,5 +1,5 @@
-//! The seams behind which the operating system hangs: the disk and the writer's thread. The
-//! simulator implements both on one thread; everything else in this crate is the same code.
+//! Platform traits for the disk and for spawning threads. The simulator implements both on a single thread, and runs
+//! the rest of this crate unchanged.
 
 use std::cell::Cell;
 use std::future::Future;
@@ -11,31 +11,29 @@ use std::time::Duration;
 use redb::StorageBackend;
 use tokio::time::Instant;
 
-/// What a new thread or task runs to its end.
+/// A future that a spawned thread or task runs to completion.
 pub type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// How [`Disk::open`] treats the name.
+/// Whether [`Disk::open`] opens an existing file or creates a new one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OpenMode {
-    /// The file must be there.
+    /// The file must exist.
     Existing,
-    /// The file must not be there; it is created, empty.
+    /// The file must not exist; it is created empty.
     New,
 }
 
 /// The data directory of one node.
 ///
-/// Names are relative, `/` between directory and file, and never leave the directory; `""` is the
-/// data directory itself. What the rest of the crate relies on, and no more:
+/// Names are relative paths with `/` as the separator and never leave the directory; `""` is the data directory itself.
+/// The rest of the crate relies on these guarantees only:
 ///
-/// - a write is durable once `sync_data` of its file has returned, and may be lost, torn or
-///   reordered before;
-/// - creating, renaming and removing a name is atomic, and durable once [`Disk::sync_dir`] of its
-///   directory has returned;
-/// - an open file stays usable after its name was replaced or removed.
+/// - A write is durable once `sync_data` on its file has returned. Until then it may be lost, torn or reordered.
+/// - Creating, renaming or removing a file is atomic, and durable after [`Disk::sync_dir`] on its directory.
+/// - An open file stays usable after it is replaced or removed.
 pub trait Disk: Send + Sync + 'static {
-    /// Opens a file for random access. Errors: `NotFound` or `AlreadyExists` as the mode says, else
-    /// whatever the disk answers.
+    /// Opens a file for random access. Fails with `NotFound` or `AlreadyExists`, depending on `mode`, or with any other
+    /// I/O error.
     fn open(&self, name: &str, mode: OpenMode) -> io::Result<Box<dyn StorageBackend>>;
 
     /// Whether there is a file with this name.
@@ -44,33 +42,32 @@ pub trait Disk: Send + Sync + 'static {
     /// The names of the files in a directory, in ascending order, without the directory's name.
     fn list(&self, directory: &str) -> io::Result<Vec<String>>;
 
-    /// Makes a directory (durably) if it is not there.
+    /// Durably creates a directory unless it already exists.
     fn make_directory(&self, name: &str) -> io::Result<()>;
 
-    /// Renames a file, replacing what had the new name. Both names lie in one directory.
+    /// Renames a file, replacing any existing file named `to`. Both names must be in the same directory.
     fn rename(&self, from: &str, to: &str) -> io::Result<()>;
 
-    /// Removes a name. Fails with `NotFound` if there is none.
+    /// Removes a file. Fails with `NotFound` if it does not exist.
     fn remove(&self, name: &str) -> io::Result<()>;
 
-    /// Makes what happened to the names in a directory durable.
+    /// Makes file creations, renames and removals in `directory` durable.
     fn sync_dir(&self, directory: &str) -> io::Result<()>;
 
-    /// A write has found no room: waits a moment for some, and says whether to write again. The simulator does
-    /// not wait, which would stop its time; there a full disk ends the node.
+    /// Called when a write fails on a full disk: waits briefly and returns whether to retry. The simulator does not
+    /// wait, since that would stall simulated time; there a full disk stops the node.
     fn waits_for_room(&self) -> bool {
         false
     }
 
-    /// How long the log writer waits before each commit: zero on a real disk, where the sync itself
-    /// takes its time; the simulator's share of virtual time otherwise.
+    /// Returns the delay that the log writer adds before each commit: zero on a real disk, and the simulated sync
+    /// latency in the simulator.
     fn commit_delay(&self) -> Duration {
         Duration::ZERO
     }
 }
 
-/// Does something that needs room on the disk. On a full disk it tries again until there is room, so that the
-/// node goes on by itself.
+/// Runs `act`, retrying while it fails because the disk is full, so that the node recovers by itself once space is freed.
 pub(crate) fn patiently<T, E: Into<io::Error>>(
     disk: &dyn Disk,
     mut act: impl FnMut() -> Result<T, E>,
@@ -92,23 +89,23 @@ fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 
-/// What a thread is to the others when all cores are busy.
+/// Scheduling priority of a spawned thread when all cores are busy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Priority {
-    /// Somebody waits for what it does.
+    /// For work that callers wait for.
     Normal,
-    /// It gives way to those that somebody waits for.
+    /// For work that should yield to normal-priority threads.
     Background,
 }
 
-/// Runs the writer loop: on a thread of its own in production, as a task in the simulator.
+/// Spawns long-running work such as the log writer: as a thread in production, as a task in the simulator.
 pub trait Spawner: Send + Sync {
-    /// Starts `task` under a name for humans. Fails if no thread can be had.
+    /// Starts `task` under a human-readable name. Fails if the thread cannot be created.
     fn spawn(&self, name: &str, priority: Priority, task: Task) -> io::Result<()>;
 }
 
-/// One operating system thread for each task, with a small executor that waits for nothing but the
-/// task and its timers (no network), so that a blocking sync disturbs nobody.
+/// Runs each task on its own OS thread, with a minimal runtime that supports timers but no network I/O, so that a
+/// blocking sync does not delay other tasks.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ThreadSpawner;
 
@@ -125,39 +122,39 @@ impl Spawner for ThreadSpawner {
     }
 }
 
-/// How much nicer than its process a thread in the background is (`nice(2)`): beside a busy thread it
-/// has a tenth of a core.
+/// The `nice(2)` increment for background threads. Competing with a busy thread, a background thread gets about a tenth
+/// of a core.
 const BACKGROUND: i32 = 10;
 
-/// A thread in the background works so long at a time, and then rests as long: a priority is no help where
-/// the disk is what others wait for, nor if all nodes of a machine write their state at the same moment.
+/// A background thread works at least this long, then sleeps for as long as it worked. CPU priority alone does not help
+/// when the disk is the bottleneck, or when all nodes on a machine write their state at once.
 const WORKS_FOR: Duration = Duration::from_millis(2);
-/// It rests no longer than this in all. Long work has to end, too: others wait longer while it goes on.
+/// Total sleep budget of a background thread. Long work must finish too, as it slows other work while it runs.
 const RESTS_FOR: Duration = Duration::from_millis(500);
 
 thread_local! {
-    /// How long this thread may rest, and since when it has worked, if it is one in the background.
+    /// On background threads only: the remaining sleep budget, and when the current stretch of work started.
     static WORK: Cell<Option<(Duration, Instant)>> = const { Cell::new(None) };
 }
 
-/// Long work calls this again and again: a thread in the background rests then, others go on.
+/// Throttle point for long-running work: may sleep on a background thread, and does nothing on other threads.
 pub(crate) fn rest() {
     let Some((left, since)) = WORK.get() else { return };
     let pause = pause_after(since.elapsed(), left);
     if !pause.is_zero() {
         #[allow(clippy::disallowed_methods)]
-        // Others work meanwhile: there is nothing to wait for.
+        // This sleep is a throttle that lets other threads run; there is no event to wait for.
         std::thread::sleep(pause);
         WORK.set(Some((left - pause, Instant::now())));
     }
 }
 
-/// How long a thread rests that has worked so long, and may rest so long altogether.
+/// Returns how long to sleep after working for `worked`, given the remaining sleep budget `left`.
 fn pause_after(worked: Duration, left: Duration) -> Duration {
     if worked < WORKS_FOR { Duration::ZERO } else { worked.min(left) }
 }
 
-/// Lowers the priority of this thread, where the system lets it; on Linux `nice(2)` is of the thread.
+/// Enables throttling for this thread and lowers its priority if permitted. On Linux `nice(2)` is per thread.
 fn give_way() {
     WORK.set(Some((RESTS_FOR, Instant::now())));
     static REFUSED: Once = Once::new();
@@ -176,7 +173,7 @@ mod tests {
     use super::*;
     use rustix::process::getpriority_process;
 
-    /// The priority of a thread for this, by `getpriority(2)`.
+    /// Spawns a thread with `priority` and returns its nice value from `getpriority(2)`.
     fn nice_of(priority: Priority) -> i32 {
         let (tell, told) = std::sync::mpsc::channel();
         let task = async move { tell.send(getpriority_process(None).unwrap()).unwrap() };

@@ -1,4 +1,4 @@
-//! Small files such as `node.json`: replaced as a whole, or not at all.
+//! Helpers for small files such as `node.json`, which are replaced atomically.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -7,14 +7,13 @@ use std::path::Path;
 
 use crate::seams::{Disk, OpenMode};
 
-/// Writes a small file so that after a crash either the old or the new content is there, complete:
-/// temporary file, sync, rename, sync of the directory.
+/// Replaces a small file atomically: writes a temporary file, syncs it, renames it and syncs the directory. After a
+/// crash the file has either its complete old or its complete new content.
 ///
-/// `name` may lie in a subdirectory that exists. Durable on return.
+/// `name` may be in an existing subdirectory. The new content is durable on return.
 ///
 /// # Errors
-/// Whatever the disk answers; the file then has its old content or, if only the last step failed,
-/// perhaps the new one.
+/// Any I/O error. The file then has its old content, or possibly the new one if only the directory sync failed.
 pub fn write_small_file_atomically(disk: &dyn Disk, name: &str, bytes: &[u8]) -> io::Result<()> {
     let temporary = format!("{name}.tmp");
     if disk.exists(&temporary)? {
@@ -28,10 +27,10 @@ pub fn write_small_file_atomically(disk: &dyn Disk, name: &str, bytes: &[u8]) ->
     disk.sync_dir(directory_of(name))
 }
 
-/// The content of a small file, or `None` if there is no such file.
+/// Reads a small file, or returns `None` if it does not exist.
 ///
 /// # Errors
-/// Whatever the disk answers.
+/// Any I/O error.
 pub fn read_small_file(disk: &dyn Disk, name: &str) -> io::Result<Option<Vec<u8>>> {
     let file = match disk.open(name, OpenMode::Existing) {
         Ok(file) => file,
@@ -45,17 +44,17 @@ pub fn read_small_file(disk: &dyn Disk, name: &str) -> io::Result<Option<Vec<u8>
     Ok(Some(bytes))
 }
 
-/// Adds something to a file outside of the data directory, all or nothing, durably. Whoever rotates such a file moves it away:
-/// it is made anew.
+/// Durably appends to a file outside the data directory, undoing a partial write on failure. The file is created if it
+/// is missing, for example after log rotation has moved it away.
 ///
 /// # Errors
-/// Whatever the disk answers.
+/// Any I/O error.
 pub fn append_durably(path: &Path, more: &[u8]) -> io::Result<()> {
     let mut file = File::options().append(true).create(true).mode(0o640).open(path)?;
     let before = file.metadata()?.len();
     let written = file.write_all(more).and_then(|()| file.sync_data());
     written.inspect_err(|_| {
-        // Half of it is worse than all of it twice.
+        // Undo the write: a partial record is worse than a duplicate after a retry.
         let _ = file.set_len(before);
     })
 }
@@ -65,11 +64,11 @@ fn directory_of(name: &str) -> &str {
     name.rsplit_once('/').map_or("", |(directory, _)| directory)
 }
 
-/// Writes a block and makes it durable, so many times: for whoever wants to know how long that takes. The file has this name
-/// meanwhile.
+/// Writes and syncs one block `times` times, so that the caller can measure sync latency. Uses a temporary file called
+/// `name`.
 ///
 /// # Errors
-/// Whatever the disk answers.
+/// Any I/O error.
 pub fn sync_repeatedly(disk: &dyn Disk, name: &str, times: u32) -> io::Result<()> {
     if disk.exists(name)? {
         disk.remove(name)?;

@@ -1,11 +1,11 @@
-//! A clock that only moves when it is told to.
+//! A clock that tests advance manually.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use conclave_core::seams::Clock;
 use uuid::Uuid;
 
-/// Wall and elapsed clock, both set by hand; they begin at zero.
+/// A wall clock and a monotonic clock that tests control. Both start at zero.
 #[derive(Debug, Default)]
 pub struct ManualClock {
     wall_ms: AtomicU64,
@@ -20,7 +20,7 @@ impl ManualClock {
         self.elapsed_ms.fetch_add(ms, Ordering::SeqCst);
     }
 
-    /// The machine was started anew: its elapsed clock begins at zero again.
+    /// Simulates a reboot: the monotonic clock restarts at zero and the boot id changes.
     pub fn restart(&self) {
         self.elapsed_ms.store(0, Ordering::SeqCst);
         self.boots.fetch_add(1, Ordering::SeqCst);

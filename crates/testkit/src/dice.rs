@@ -1,4 +1,4 @@
-//! Chance from a seed.
+//! A seeded pseudo-random number generator for reproducible tests.
 
 /// A stream of pseudo-random numbers (SplitMix64): the same seed gives the same stream on every
 /// machine and in every release.
@@ -8,12 +8,12 @@ pub struct Dice {
 }
 
 impl Dice {
-    /// Dice for this seed.
+    /// Creates a generator with this seed.
     pub fn new(seed: u64) -> Dice {
         Dice { state: seed }
     }
 
-    /// The next number.
+    /// Returns the next pseudo-random number.
     pub fn roll(&mut self) -> u64 {
         self.state = self.state.wrapping_add(0x9E37_79B9_7F4A_7C15);
         let mut mixed = self.state;
@@ -22,17 +22,17 @@ impl Dice {
         mixed ^ (mixed >> 31)
     }
 
-    /// A number below `bound`, which is not zero.
+    /// Returns a number below `bound`, which must not be zero.
     pub fn below(&mut self, bound: u64) -> u64 {
         self.roll() % bound
     }
 
-    /// True in `percent` of a hundred cases.
+    /// Returns `true` with a probability of `percent` percent.
     pub fn chance(&mut self, percent: u64) -> bool {
         self.below(100) < percent
     }
 
-    /// `length` bytes.
+    /// Returns `length` pseudo-random bytes.
     pub fn bytes(&mut self, length: usize) -> Vec<u8> {
         std::iter::repeat_with(|| self.roll() as u8).take(length).collect()
     }

@@ -1,17 +1,17 @@
-//! What a node would have died of.
+//! Captures the fatal errors that would terminate a node.
 
 use std::sync::{Arc, Mutex};
 
 use conclave_storage::FatalHook;
 
-/// Records the reason that reached the fatal hook instead of ending the process.
+/// Records the reason passed to the fatal hook instead of terminating the process.
 #[derive(Clone, Debug, Default)]
 pub struct FatalLog {
     reason: Arc<Mutex<Option<String>>>,
 }
 
 impl FatalLog {
-    /// A hook that records here. Each hook records once.
+    /// Returns a fatal hook that records its reason in this log. Each hook records only once.
     pub fn hook(&self) -> FatalHook {
         let log = self.reason.clone();
         FatalHook::new(move |reason, _| *log.lock().unwrap() = Some(reason.to_owned()))

@@ -1,5 +1,5 @@
-//! Test tools behind the seams: a simulated disk, a clock that is set by hand, a writer that is a
-//! task, and a record of fatal reasons. Everything random comes from a seed.
+//! Test implementations of the platform traits: a simulated disk, a manual clock, a spawner that runs threads as tasks,
+//! and a recorder of fatal errors. All randomness comes from a seed.
 
 #![allow(clippy::unwrap_used, clippy::panic)]
 

@@ -1,12 +1,12 @@
-//! The writer as a task.
+//! A spawner that runs background threads, such as the log writer, as tokio tasks.
 
 use std::io;
 
 use conclave_storage::seams::Task;
 use conclave_storage::{Priority, Spawner};
 
-/// Runs what would be a thread as a task of the current tokio runtime, so that a simulation stays on
-/// one thread and in one order.
+/// Runs background work as a task on the current tokio runtime instead of on a thread, so that a simulation stays
+/// single-threaded and deterministic.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct TaskSpawner;
 

@@ -1,4 +1,4 @@
-//! What happened, as a hash and, if wanted, as lines for people.
+//! The trace of a simulation run: a hash of all events and, optionally, a human-readable log.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -23,24 +23,24 @@ struct Inner {
     has_ended: bool,
 }
 
-/// What an event is about.
+/// The category of a trace event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Kind {
     /// A message was sent, from one node to another.
     Message = 1,
-    /// A disk was changed: node, number of the file.
+    /// A disk was modified. The subject is the node and the file number.
     Disk = 2,
-    /// A fault struck or ended.
+    /// A fault was injected or healed.
     Fault = 3,
-    /// A client's call began or ended: client, node.
+    /// A client call started or finished. The subject is the client and the node.
     Call = 4,
-    /// A node started or ended.
+    /// A node started or stopped.
     Node = 5,
 }
 
 impl Trace {
-    /// A trace that begins now, in simulated time; `with_lines` keeps what [`Trace::tell`] is told.
+    /// Creates a trace that starts at the current simulated time. `with_lines` keeps the lines of [`Trace::tell`].
     pub fn new(with_lines: bool) -> Trace {
         let inner = Inner {
             stamped: 0,
@@ -52,7 +52,7 @@ impl Trace {
         Trace { start: Instant::now(), inner: Arc::new(Mutex::new(inner)) }
     }
 
-    /// How many hold it: nobody does any more when a run has left nothing behind.
+    /// Returns the number of handles to this trace, which reveals whether a finished run has leaked any.
     pub fn holders(&self) -> usize {
         Arc::strong_count(&self.inner)
     }
@@ -62,8 +62,8 @@ impl Trace {
         u64::try_from(self.start.elapsed().as_micros()).unwrap_or(u64::MAX)
     }
 
-    /// The time for a record: later than that of every record before, so that records keep the order in
-    /// which they were made. Timers round to milliseconds, and much happens in one.
+    /// Returns a strictly increasing timestamp, so that records keep their order. Timers have only millisecond
+    /// resolution, and many events happen within one millisecond.
     pub fn stamp(&self) -> Micros {
         let now = self.now();
         let mut inner = self.inner();
@@ -71,7 +71,7 @@ impl Trace {
         inner.stamped
     }
 
-    /// Takes an event into the hash, with its time.
+    /// Adds an event and the current time to the trace hash.
     pub fn note(&self, kind: Kind, subject: (u32, u32), detail: &[u8]) {
         let now = self.now();
         let mut inner = self.inner();
@@ -89,7 +89,7 @@ impl Trace {
         inner.hasher.update(detail);
     }
 
-    /// Keeps a line for people, if lines are kept. Not part of the hash.
+    /// Appends a human-readable line if the trace keeps lines. Lines do not affect the hash.
     pub fn tell(&self, line: impl FnOnce() -> String) {
         let now = self.now();
         let mut inner = self.inner();
@@ -101,24 +101,23 @@ impl Trace {
         }
     }
 
-    /// The end of the run: what happens from now on is not part of it. A runtime drops its tasks in an
-    /// order that depends on how many tasks other threads have made, and a node that is dropped still
-    /// writes to its disk.
+    /// Ends the trace, so that later events are ignored. They are nondeterministic: the order in which a runtime drops
+    /// its tasks depends on how many tasks other threads have created, and a dropped node still writes to its disk.
     pub fn end(&self) {
         self.inner().has_ended = true;
     }
 
-    /// The hash of everything noted so far.
+    /// Returns the hash of all events recorded so far.
     pub fn hash(&self) -> blake3::Hash {
         self.inner().hasher.finalize()
     }
 
-    /// How many events were noted.
+    /// Returns the number of events recorded so far.
     pub fn events(&self) -> u64 {
         self.inner().events
     }
 
-    /// The lines that were kept.
+    /// Returns the human-readable lines recorded so far.
     pub fn lines(&self) -> Vec<String> {
         self.inner().lines.clone().unwrap_or_default()
     }

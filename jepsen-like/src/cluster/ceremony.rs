@@ -1,4 +1,4 @@
-//! The ceremonies of a cluster, by the command line.
+//! Runs a test cluster's ceremonies (init, unseal, rekey, wrapping-key rotation) through the CLI.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -9,23 +9,23 @@ use super::Cluster;
 use crate::cli::Output;
 use crate::failure::{Result, ensure};
 
-/// Shares that a cluster of the harness is dealt.
+/// Number of unseal shares generated for a test cluster.
 pub const SHARES: u32 = 5;
-/// Shares that open it.
+/// Number of shares required to unseal a test cluster.
 pub const THRESHOLD: u32 = 3;
 
-/// From the last share to an open node.
+/// Time allowed for a node to unseal after the last share is submitted.
 const OPENS_WITHIN: Duration = Duration::from_secs(30);
-/// From the start of the processes to a cluster that can be initialised.
+/// Time allowed for freshly started nodes to accept `operator init`.
 const INIT_WITHIN: Duration = Duration::from_secs(30);
 
 impl Cluster {
-    /// Deals the shares into `shares/` and the administrator's token into a file.
+    /// Runs `operator init`, which writes the shares to `shares/` and the administrator's token to a file.
     pub fn init(&self) -> Result<Value> {
         let args = self.init_args();
         let args: Vec<&str> = args.iter().map(String::as_str).collect();
         let cli = self.cli_operator(1);
-        // The nodes may still be finding each other: exit 3 says "later".
+        // The nodes may still be connecting to each other; exit code 3 means "retry later".
         self.wait(INIT_WITHIN, "operator init", || {
             let out = cli.run(&args).map_err(|failure| failure.to_string())?;
             if out.code == 3 { Err(out.describe()) } else { Ok(out) }
@@ -46,20 +46,20 @@ impl Cluster {
             .collect()
     }
 
-    /// File of one share, from 1.
+    /// Returns the path of a share's file. Indexes start at 1.
     pub fn share_file(&self, index: u32) -> PathBuf {
         self.dir().join("shares").join(format!("share-{index}.txt"))
     }
 
-    /// Hands one share to a node; the JSON answer.
+    /// Submits one unseal share to node `id` and returns the JSON response.
     pub fn submit_share(&self, id: u32, index: u32) -> Result<Value> {
         let file = self.share_file(index).to_string_lossy().into_owned();
         self.cli_bare(&[id]).json(&["operator", "unseal", "--share-file", &file])
     }
 
-    /// Hands a threshold of shares to one node, and waits until that node is open.
+    /// Submits a threshold of shares to node `id` and waits until it is unsealed.
     pub fn unseal(&self, id: u32) -> Result<()> {
-        // Shares 1, 3, 5: no run of neighbours, and not always the same as the first three.
+        // Use shares 1, 3 and 5, to cover a set that is neither consecutive nor the first three.
         for (have, index) in (1..).zip([1, 3, 5]) {
             let answer = self.submit_share(id, index)?;
             ensure(answer["accepted"] == true && answer["have"] == have, || {
@@ -69,15 +69,15 @@ impl Cluster {
         self.wait_unsealed(&[id])
     }
 
-    /// Opens every member by one ceremony at node 1: all must be started and sealed.
+    /// Unseals every member with a single ceremony at node 1. All members must be running and sealed.
     pub fn unseal_all(&self) -> Result<()> {
-        // A member that takes part only after the last share would stay sealed.
+        // Wait for all members first: one that joins after the last share is submitted would stay sealed.
         self.wait_leader(&self.ids())?;
         self.unseal(1)?;
         self.wait_unsealed(&self.ids())
     }
 
-    /// Opens these members, of which some may be open already.
+    /// Unseals each of these members that is still sealed.
     pub fn unseal_each(&self, ids: &[u32]) -> Result<()> {
         for id in ids {
             if self.is_sealed(*id)? {
@@ -87,7 +87,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Waits until these members say that they hold their keys.
+    /// Waits until these members report that they are unsealed.
     pub fn wait_unsealed(&self, ids: &[u32]) -> Result<()> {
         for id in ids {
             self.wait(OPENS_WITHIN, &format!("node {id} unsealed"), || {
@@ -101,7 +101,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Runs `conclave operator LINE` as the administrator, with these shares out of a folder.
+    /// Runs `conclave operator LINE` as the administrator, passing the given share files from `folder`.
     pub fn with_shares(
         &self,
         line: &str,
@@ -115,20 +115,20 @@ impl Cluster {
         self.cli().run(&format!("operator {line}{files} -o json").split(' ').collect::<Vec<_>>())
     }
 
-    /// What people do in a rekey, from the shares in one folder to as many in another.
+    /// Performs the manual steps of a rekey, from the shares in folder `old` to as many new ones in `new`.
     pub fn rekey(&self, old: &str, new: &str) -> Result<()> {
         self.cli().ok(&["operator", "rekey", "start", "--yes"])?;
         self.with_shares(&format!("rekey share --shares-dir {new}"), old, 1..=THRESHOLD)?.done()?;
         self.with_shares("rekey prove", new, 1..=SHARES)?.done().map(drop)
     }
 
-    /// What people do in a rotation of the wrapping key.
+    /// Performs the manual steps of a wrapping-key rotation with the shares in `folder`.
     pub fn rotate_wrapping_key(&self, folder: &str) -> Result<()> {
         self.cli().ok(&["operator", "rotate-wrapping-key", "start"])?;
         self.with_shares("rotate-wrapping-key share", folder, 1..=THRESHOLD)?.done().map(drop)
     }
 
-    /// Waits until the nodes have done the rest of either; the seal then.
+    /// Waits until a rekey or wrapping-key rotation has completed, and returns the `seal` status object.
     pub fn wait_renewed(&self) -> Result<Value> {
         self.wait(OPENS_WITHIN, "the end of the renewal", || match self.cli().json(&["status"]) {
             Ok(status) if !status["seal"]["renewal"].is_null() => Err(status["seal"].to_string()),
@@ -136,7 +136,7 @@ impl Cluster {
         })?
     }
 
-    /// Whether a member holds no keys, by its own word.
+    /// Returns whether a member reports itself as sealed.
     pub fn is_sealed(&self, id: u32) -> Result<bool> {
         let status = self.status(id)?;
         let sealed = status.node(id)?.sealed;

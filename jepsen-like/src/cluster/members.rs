@@ -1,4 +1,4 @@
-//! Nodes that come, get a vote, and leave.
+//! Membership changes in a test cluster: adding, promoting and removing nodes.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -10,25 +10,25 @@ use super::Cluster;
 use crate::cli::Cli;
 use crate::failure::Result;
 
-/// A node starts, catches up and gets its vote; a debug build on a busy machine.
+/// Time allowed for a node to start, catch up and become a voter, with a debug build on a busy machine.
 const CHANGES_WITHIN: Duration = Duration::from_secs(60);
 
 impl Cluster {
-    /// Makes a token for most of a year, whatever the clocks do meanwhile.
+    /// Writes a 300-day token for principal `of` to `file`, long enough to survive the tests' clock shifts.
     pub fn lasting_token(&self, of: &str, file: &Path) -> Result<()> {
         let out = file.to_string_lossy().into_owned();
         let create = ["token", "create", of, "--ttl", "300d", "--token-out", &out];
         self.cli().ok(&create).map(|_| ())
     }
 
-    /// From now on the administrator shows such a token.
+    /// Replaces the administrator's token with a 300-day token that survives the tests' clock shifts.
     pub fn outlast(&self) -> Result<()> {
         let (shown, lasting) = (self.token_file(), self.dir().join("lasting.token"));
         self.lasting_token("admin", &lasting)?;
         Ok(fs::rename(lasting, shown)?)
     }
 
-    /// Creates somebody who may change the membership; the file with their token.
+    /// Creates a principal with the Operator role, which may change the membership. Returns its token file.
     pub fn create_operator(&self) -> Result<PathBuf> {
         let admin = self.cli();
         admin.ok(&["principal", "create", "olga"])?;
@@ -38,7 +38,7 @@ impl Cluster {
         Ok(token)
     }
 
-    /// Invites the next node, and prepares it: it is to join through this one. It is not started.
+    /// Invites a new node and configures it to join via node `through`. Returns its id without starting it.
     pub fn invite_next(&mut self, operator: &Cli, through: u32) -> Result<u32> {
         let id = self.ids().len() as u32 + 1;
         let token = self.dir().join(format!("join-{id}"));
@@ -53,14 +53,14 @@ impl Cluster {
         Ok(listed["members"].as_array_mut().map(std::mem::take).unwrap_or_default())
     }
 
-    /// The nodes that vote.
+    /// Returns the node ids of the voters.
     pub fn voters(&self, operator: &Cli) -> Result<Vec<u32>> {
         let members = self.members(operator)?;
         let voters = members.iter().filter(|it| it["role"] == "voter");
         Ok(voters.filter_map(|it| it["id"].as_u64()?.try_into().ok()).collect())
     }
 
-    /// Waits until a node has this role and is not behind.
+    /// Waits until a node has this role and lags by fewer than 100 entries.
     pub fn wait_member(&self, operator: &Cli, id: u32, role: &str) -> Result<()> {
         self.wait(CHANGES_WITHIN, &format!("node {id} is a {role}"), || {
             let members = self.members(operator).map_err(|failure| failure.to_string())?;
@@ -70,7 +70,7 @@ impl Cluster {
         })
     }
 
-    /// Waits until a node is no member any more.
+    /// Waits until a node is no longer a member.
     pub fn wait_gone(&self, operator: &Cli, id: u32) -> Result<()> {
         self.wait(CHANGES_WITHIN, &format!("node {id} is gone"), || {
             let members = self.members(operator).map_err(|failure| failure.to_string())?;
@@ -79,7 +79,7 @@ impl Cluster {
         })
     }
 
-    /// `operator members …`, until it is done: a leader may have died under it.
+    /// Runs `operator members ARGS`, retrying until it reports completion, since the leader may die meanwhile.
     pub fn change_members(&self, operator: &Cli, args: &[&str]) -> Result<Value> {
         let args = [&["operator", "members"], args, &["-o", "json"]].concat();
         self.wait(CHANGES_WITHIN, &args.join(" "), || {

@@ -1,4 +1,4 @@
-//! What a cluster says of itself.
+//! Queries a test cluster's status, health endpoints, leader and state digests.
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
@@ -10,23 +10,23 @@ use crate::failure::{Failure, Result, ensure};
 use crate::network::LOCAL_PORT;
 use crate::status::Status;
 
-/// A new leader after the loss of one: a few election timeouts on a busy machine.
+/// Time allowed for electing a new leader: a few election timeouts on a busy machine.
 const LEADER_WITHIN: Duration = Duration::from_secs(30);
-/// For a node to answer a probe.
+/// Time allowed for a node to respond to an HTTP probe.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(60);
-/// For a lagging node to apply what the others have.
+/// Time allowed for a lagging node to catch up with the others.
 const CATCHES_UP_WITHIN: Duration = Duration::from_secs(60);
 
 impl Cluster {
-    /// The status as one node tells it.
+    /// Returns the cluster status as reported by node `id`.
     pub fn status(&self, id: u32) -> Result<Status> {
         let out = self.cli_at(id).run(&["status", "-o", "json"])?;
-        // Without a quorum it says how it is all the same.
+        // Without a quorum the command exits with code 3 but still prints the status.
         let out = if out.code == 3 { out } else { out.done()? };
         Status::parse(out.json()?)
     }
 
-    /// What a node answers to a probe of `path`: the status code and the body.
+    /// Sends an HTTP GET for `path` to a node's health port, and returns the status code and body.
     pub fn probe(&self, id: u32, path: &str) -> Result<(u16, String)> {
         let mut stream = TcpStream::connect((self.network.local_ip(id), LOCAL_PORT))?;
         stream.set_read_timeout(Some(ANSWERS_WITHIN))?;
@@ -42,12 +42,12 @@ impl Cluster {
         }
     }
 
-    /// The leader that these nodes agree on.
+    /// Waits until these nodes agree on a leader among themselves, and returns its id.
     pub fn wait_leader(&self, ids: &[u32]) -> Result<u32> {
         self.wait_leader_among(ids, ids)
     }
 
-    /// The leader that all of `witnesses` name and that is one of `candidates`.
+    /// Waits until all `witnesses` report the same term and the same leader from `candidates`; returns its id.
     pub fn wait_leader_among(&self, witnesses: &[u32], candidates: &[u32]) -> Result<u32> {
         let what = format!("a leader among {candidates:?}, named by {witnesses:?}");
         self.wait(LEADER_WITHIN, &what, || {
@@ -69,8 +69,8 @@ impl Cluster {
         })
     }
 
-    /// Waits until these nodes have applied everything that any of them has applied now, and compares
-    /// their digests at that index. The index and the digest.
+    /// Waits until these nodes reach the highest index that any of them has applied, and checks that their state
+    /// digests match at that index. Returns the index and the digest.
     pub fn digests_agree(&self, ids: &[u32]) -> Result<(u64, String)> {
         let asked = *ids.first().ok_or_else(|| Failure::harness("no nodes to compare"))?;
         let status = self.status(asked)?;

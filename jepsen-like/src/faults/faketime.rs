@@ -1,4 +1,4 @@
-//! One node with another wall clock; its monotonic clocks stay true (libfaketime).
+//! Shifts a process's wall clock with libfaketime, leaving its monotonic clocks untouched.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -13,7 +13,7 @@ pub struct FakeClock {
     library: PathBuf,
 }
 
-/// Fails unless libfaketime is installed; the path of the library.
+/// Returns the path of the libfaketime library, or fails if it is not installed.
 pub fn preflight() -> Result<PathBuf> {
     let tuple = format!("{}-linux-gnu", std::env::consts::ARCH);
     let library = PathBuf::from(format!("/usr/lib/{tuple}/faketime/libfaketimeMT.so.1"));
@@ -22,14 +22,14 @@ pub fn preflight() -> Result<PathBuf> {
 }
 
 impl FakeClock {
-    /// A clock that tells the true time until it is moved; its file lies in `dir`.
+    /// Creates a clock that follows real time until it is shifted. Its control file is stored in `dir`.
     pub fn new(dir: &Path) -> Result<FakeClock> {
         let clock = FakeClock { library: preflight()?, file: dir.join("wall-clock") };
         clock.shift("+0")?;
         Ok(clock)
     }
 
-    /// Moves the wall clock against the true time: `+1d`, `-3h`, `+90s`.
+    /// Sets the clock's offset from real time, for example `+1d`, `-3h` or `+90s`.
     pub fn shift(&self, offset: &str) -> Result<()> {
         // Renamed into place: the library must never read half a file.
         let fresh = self.file.with_extension("new");
@@ -38,7 +38,7 @@ impl FakeClock {
             .map_err(|error| Failure::harness(format!("cannot move the clock: {error}")))
     }
 
-    /// The program under this clock.
+    /// Configures `binary` so that its processes use this clock.
     pub fn on(&self, binary: Binary) -> Binary {
         binary
             .with_env("LD_PRELOAD", &self.library)

@@ -1,5 +1,5 @@
-//! Faults from outside the process. Each module has a preflight that fails, and says what to install,
-//! when this machine cannot make its fault: a run that cannot break things is no run.
+//! Fault injection from outside the process. Each module has a preflight check that fails, naming the package to
+//! install, if this machine cannot inject the fault: a run without faults would prove nothing.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -10,7 +10,7 @@ pub mod faketime;
 pub mod netns;
 pub mod strace;
 
-/// The standard output of a tool that must succeed.
+/// Runs an external tool that must succeed, and returns its stdout.
 pub(crate) fn tool(program: &str, args: &[&str]) -> Result<String> {
     let out = Command::new(program)
         .args(args)
@@ -28,7 +28,7 @@ pub(crate) fn tool(program: &str, args: &[&str]) -> Result<String> {
     Ok(String::from_utf8_lossy(&out.stdout).into_owned())
 }
 
-/// A harness failure that names the Debian package, unless the program is in the PATH.
+/// Fails with the name of the Debian package to install unless `program` is in `PATH` or an `sbin` directory.
 pub(crate) fn need_program(program: &str, package: &str) -> Result<()> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let found = std::env::split_paths(&path)
@@ -41,7 +41,7 @@ pub(crate) fn need_program(program: &str, package: &str) -> Result<()> {
     }
 }
 
-/// A harness failure unless this process may make namespaces and trace others.
+/// Fails unless the harness runs as root, which it needs to create namespaces and trace processes.
 pub(crate) fn need_root(why: &str) -> Result<()> {
     if rustix::process::geteuid().is_root() {
         Ok(())
@@ -50,7 +50,7 @@ pub(crate) fn need_root(why: &str) -> Result<()> {
     }
 }
 
-/// A harness failure that names the Debian package, unless the file is there.
+/// Fails with the name of the Debian package to install unless the file exists.
 pub(crate) fn need_file(path: &Path, package: &str) -> Result<()> {
     if path.is_file() {
         Ok(())

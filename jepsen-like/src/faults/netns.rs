@@ -1,5 +1,5 @@
-//! A laboratory network: one namespace a node, one for the clients, a bridge between them on which
-//! traffic can be cut, in one direction or both.
+//! A test network: one namespace per node and one for the clients, joined by a bridge that can drop traffic in one or
+//! both directions.
 
 use std::fmt::Write as _;
 use std::fs::File;
@@ -15,19 +15,19 @@ use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use super::{need_program, need_root, tool};
 use crate::failure::{Failure, Result};
 
-/// Host number of the clients; nodes have their ids.
+/// Last octet of the clients' IP address. Nodes use their node ids.
 const CLIENT_HOST: u8 = 100;
 
 static LABS: AtomicU32 = AtomicU32::new(0);
 
-/// Namespaces, removed when this value is dropped.
+/// A set of bridged network namespaces for partition tests, removed when this value is dropped.
 pub struct Lab {
-    /// Begins the name of every namespace of this lab.
+    /// Name prefix of all namespaces in this network.
     stem: String,
     nodes: u32,
 }
 
-/// Fails unless namespaces and packet filters can be made here.
+/// Fails unless this machine can create network namespaces and nftables rules.
 pub fn preflight() -> Result<()> {
     need_root("a network laboratory")?;
     need_program("ip", "iproute2")?;
@@ -35,7 +35,7 @@ pub fn preflight() -> Result<()> {
 }
 
 impl Lab {
-    /// Makes the namespaces of `nodes` nodes and of their clients.
+    /// Creates a namespace for each of `nodes` nodes and one for the clients, and bridges them.
     pub fn new(nodes: u32) -> Result<Lab> {
         preflight()?;
         let number = LABS.fetch_add(1, Ordering::Relaxed);
@@ -56,13 +56,13 @@ impl Lab {
         address(id as u8)
     }
 
-    /// What runs a process in the namespace of a node.
+    /// Returns the command prefix that runs a process in a node's namespace.
     pub fn exec_prefix(&self, id: u32) -> Vec<String> {
         let namespace = self.namespace(id);
         ["ip", "netns", "exec", &namespace].map(str::to_owned).to_vec()
     }
 
-    /// Drops what goes from each first to its second node. Replaces all earlier cuts.
+    /// Drops all packets for each `(from, to)` pair of nodes, replacing any earlier partition.
     pub fn cut(&self, pairs: &[(u32, u32)]) -> Result<()> {
         let mut rules = String::from(
             "flush ruleset\ntable bridge faults {\n  chain forward {\n    type filter hook forward priority 0; policy accept;\n",
@@ -81,12 +81,12 @@ impl Lab {
         self.cut(&others.flat_map(|other| [(id, other), (other, id)]).collect::<Vec<_>>())
     }
 
-    /// Ends all cuts.
+    /// Removes all partitions.
     pub fn heal(&self) -> Result<()> {
         self.nft("flush ruleset\n")
     }
 
-    /// How many packets a node loses on the way to another: for checking that a cut cuts.
+    /// Returns whether a TCP connection attempt from node `from` gets a reply from `to`, to verify a partition.
     pub fn reaches(&self, from: u32, to: u32) -> Result<bool> {
         let status = Command::new("ip")
             .args(["netns", "exec", &self.namespace(from)])
@@ -158,7 +158,7 @@ impl Drop for Lab {
     fn drop(&mut self) {
         let names = (1..=self.nodes).map(|id| self.namespace(id));
         for name in names.chain([self.clients(), self.switch()]) {
-            // One that was never made is no loss.
+            // Ignore errors: the namespace may never have been created.
             let _ = ip(&format!("netns delete {name}"));
         }
     }
@@ -172,7 +172,7 @@ fn ip(words: &str) -> Result<()> {
     tool("ip", &words.split(' ').collect::<Vec<_>>()).map(|_| ())
 }
 
-/// What a connection attempt said, at most one second after it began; silence means lost packets.
+/// Waits up to one second for a connection attempt and returns its stderr, which is empty if packets were lost.
 fn wait_output(mut child: std::process::Child) -> Result<String> {
     let ended = crate::wait::wait_until(std::time::Duration::from_secs(1), "an answer", || {
         match child.try_wait() {

@@ -1,4 +1,4 @@
-//! System calls of a running process that fail (`strace -e inject`).
+//! Injects system call faults into a running process with `strace -e inject`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -10,16 +10,16 @@ use crate::failure::{Failure, Result, require};
 use crate::process::Process;
 use crate::wait::wait_until;
 
-/// What happens to a system call.
+/// A fault to inject into a system call: an error, a kill or a delay.
 pub struct Injection<'a> {
-    /// Name of the system call: `fdatasync`.
+    /// Name of the system call, for example `fdatasync`.
     call: &'a str,
-    /// As strace takes it.
+    /// The fault, in the syntax of strace's `inject` option.
     how: String,
 }
 
 impl Injection<'_> {
-    /// Call number `when` of a thread, counted from the attachment, fails with an error (`EIO`).
+    /// Fails each thread's `when`-th call, counted from when strace attaches, with `error` (such as `EIO`).
     pub fn error<'a>(call: &'a str, error: &str, when: u32) -> Injection<'a> {
         Injection { call, how: format!("error={error}:when={when}") }
     }
@@ -29,7 +29,7 @@ impl Injection<'_> {
         Injection { call, how: format!("signal=KILL:when={when}") }
     }
 
-    /// Every call begins so many microseconds late.
+    /// Delays the start of every call by `micros` microseconds.
     pub fn delay(call: &str, micros: u32) -> Injection<'_> {
         Injection { call, how: format!("delay_enter={micros}") }
     }
@@ -41,18 +41,18 @@ pub struct Tracer {
     record: PathBuf,
 }
 
-/// Fails unless strace is installed and may attach.
+/// Fails unless strace is installed.
 pub fn preflight() -> Result<()> {
     need_program("strace", "strace")
 }
 
 impl Tracer {
-    /// Attaches to a process and all of its threads; returns once strace holds it.
+    /// Attaches strace to all threads of a process, and returns once it is attached.
     pub fn attach(pid: u32, injection: &Injection<'_>, dir: &Path) -> Result<Tracer> {
         Tracer::start(pid, &["-f"], injection, dir)
     }
 
-    /// The same for the one thread with this name.
+    /// Attaches strace only to the process's thread called `name`.
     pub fn attach_thread(
         pid: u32,
         name: &str,
@@ -72,7 +72,7 @@ impl Tracer {
         )
     }
 
-    /// How often the process has made a call.
+    /// Returns how many times the system call `call` has been traced so far.
     pub fn count(&self, call: &str) -> Result<usize> {
         Ok(fs::read_to_string(&self.record)?.matches(&format!(" {call}(")).count())
     }
@@ -101,7 +101,7 @@ impl Tracer {
         Ok(text.lines().filter(|line| line.contains("(INJECTED)")).count())
     }
 
-    /// Waits until the process has met its fault; otherwise the run has shown nothing.
+    /// Waits until the fault has been injected at least once; otherwise the run would prove nothing.
     pub fn wait_injected(&self, limit: Duration) -> Result<()> {
         wait_until(limit, "the injected error", || match self.injected() {
             Ok(0) => Err("no call has failed yet".to_owned()),

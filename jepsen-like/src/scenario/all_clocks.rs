@@ -1,5 +1,5 @@
-//! All wall clocks go a month ahead together: cluster time does not follow them until two people believe them.
-//! Then all machines sleep for a week, which needs nobody; and are off for a week, which settles by itself.
+//! All wall clocks jump a month ahead: cluster time must not follow until two people confirm the jump. Then all
+//! machines are suspended for a week, and later powered off for a week; neither needs manual confirmation.
 
 use std::fs;
 use std::time::Duration;
@@ -15,13 +15,13 @@ use crate::faults::faketime::FakeClock;
 use crate::faults::need_root;
 
 const WEEK_S: u64 = 7 * 24 * 3_600;
-/// How soon the leader and its successors notice what the clocks show.
+/// Time allowed for the leader, or its successor, to detect a clock jump.
 const NOTICED_WITHIN: Duration = Duration::from_secs(15);
-/// How soon everything that is due has happened.
+/// Time allowed for all keys that are due to be destroyed.
 const DONE_WITHIN: Duration = Duration::from_secs(30);
-/// So many keys are due at once.
+/// Number of keys that become due for destruction at once.
 const KEYS: usize = 30;
-/// What replaces the id of a start of the machine.
+/// Shell command that overrides the kernel's boot id, to simulate a reboot.
 const NEW_BOOT: &str = "mount --bind \"$0\" /proc/sys/kernel/random/boot_id && exec \"$@\"";
 
 /// Runs the scenario.
@@ -73,7 +73,7 @@ fn all(cluster: &mut Cluster, clock: &FakeClock) -> Result<Report> {
     held(cluster, &admin, false)?;
     all_are("Disabled", &admin, &[&cancelled])?;
 
-    // The elapsed clock counts while a machine sleeps.
+    // Simulate a suspend: the boot-time clock keeps counting while a machine sleeps.
     let binary = cluster.binary().clone();
     let asleep = deleted(&admin, "asleep", KEYS)?;
     let slept = WEEK_S.to_string();
@@ -82,7 +82,7 @@ fn all(cluster: &mut Cluster, clock: &FakeClock) -> Result<Report> {
     destroyed_once(cluster, &admin, &asleep)?;
     held(cluster, &admin, false)?;
 
-    // It begins anew when a machine is started, and nobody knows how long it was off.
+    // Simulate a power-off: the boot-time clock restarts, so nodes cannot measure how long they were down.
     let off = deleted(&admin, "off", KEYS)?;
     let boot = cluster.dir().join("boot");
     fs::write(&boot, "00000000-0000-4000-8000-000000000001\n")?;
@@ -99,7 +99,7 @@ fn all(cluster: &mut Cluster, clock: &FakeClock) -> Result<Report> {
     Ok(report)
 }
 
-/// Keys whose deletion is requested.
+/// Creates `count` keys, schedules their deletion, and returns their aliases.
 fn deleted(admin: &Cli, name: &str, count: usize) -> Result<Vec<String>> {
     let keys: Vec<String> = (0..count).map(|number| format!("{name}-{number}")).collect();
     for key in &keys {
@@ -109,7 +109,7 @@ fn deleted(admin: &Cli, name: &str, count: usize) -> Result<Vec<String>> {
     Ok(keys)
 }
 
-/// Waits until status says whether cluster time follows the clocks.
+/// Waits until the status and the `time_held` alarm show an unconfirmed clock jump, or none if not `expected`.
 fn held(cluster: &Cluster, admin: &Cli, expected: bool) -> Result<()> {
     cluster.wait(NOTICED_WITHIN, &format!("a held jump: {expected}"), || {
         let status = admin.json(&["status"]).map_err(|failure| failure.to_string())?;
@@ -122,7 +122,7 @@ fn held(cluster: &Cluster, admin: &Cli, expected: bool) -> Result<()> {
     })
 }
 
-/// The machines stop together, and go on when their clocks show another time.
+/// Kills all nodes, shifts the wall clock to `offset`, then restarts the nodes with `binary` and unseals them.
 fn all_start(
     cluster: &mut Cluster,
     clock: &FakeClock,
@@ -138,7 +138,7 @@ fn all_start(
     cluster.unseal_all()
 }
 
-/// Waits until all keys are destroyed, each by one entry.
+/// Waits until all keys are destroyed, and checks that each key's history records the destruction exactly once.
 fn destroyed_once(cluster: &Cluster, admin: &Cli, keys: &[String]) -> Result<()> {
     cluster.wait(DONE_WITHIN, "the end of keys that are due", || {
         all_are("Destroyed", admin, &keys.iter().collect::<Vec<_>>()).map_err(|it| it.to_string())

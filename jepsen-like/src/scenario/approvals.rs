@@ -1,5 +1,5 @@
-//! Two people must agree before a key is deleted. One person tries everything to do it alone, at all nodes and with
-//! all that they can show, while leaders die; two honest people go on deleting keys together.
+//! Tests dual control of key deletion while leaders are killed. One user tries to delete keys alone, on every node and
+//! with every credential they have, while honest users keep deleting keys with proper approval.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -23,13 +23,13 @@ use crate::issuer::Issuer;
 use crate::scale::generator;
 use crate::workload::block_on;
 
-/// Calls of the one person that are under way at once: so many for each of so many threads.
+/// The attacker's concurrency: the number of threads, and the number of concurrent calls per thread.
 const CALLERS: [u64; 2] = [4, 50];
-/// Keys that they want to destroy.
+/// Number of keys that the attacker tries to destroy.
 const TARGETS: u32 = 8;
-/// For what must come to an end although leaders die.
+/// Timeout for operations that must complete even though leaders are being killed.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// Pause after a call that nobody could serve.
+/// Backoff after a call that failed because the cluster was unavailable.
 const PAUSE: Duration = Duration::from_millis(10);
 
 /// Runs the scenario.
@@ -87,7 +87,7 @@ fn all(context: &Context, cluster: &mut Cluster) -> Result<Report> {
     Ok(report)
 }
 
-/// What somebody can show.
+/// Configures a client builder with one credential.
 type Credential = Box<dyn Fn(ClientBuilder) -> ClientBuilder>;
 
 fn token(cluster: &Cluster, name: &str, file: &str) -> Result<Credential> {
@@ -101,7 +101,7 @@ fn shows(cluster: &Cluster, file: &str) -> Credential {
     Box::new(move |builder| builder.token_file(&path))
 }
 
-/// Mallory with two tokens, two certificates and a JWT, whose name has other spellings too; a policy, and keys under it.
+/// Creates the users, a dual-delete policy and the target keys. Returns Mallory's tokens, certificates and JWTs.
 fn prepare(cluster: &Cluster, issuer: &Issuer) -> Result<Vec<Credential>> {
     let admin = cluster.cli();
     let uri = format!("conclave://{}/principal/mallory", cluster.name());
@@ -124,7 +124,7 @@ fn prepare(cluster: &Cluster, issuer: &Issuer) -> Result<Vec<Credential>> {
         }
         shown.push(Box::new(move |builder| builder.client_cert(&kept[0]).client_key(&kept[1])));
     }
-    // The issuer lets people choose their names. Only one of these is known here.
+    // The issuer lets users choose their subject. Only the first of these spellings maps to a principal.
     for (number, subject) in ["mallory", "Mallory", "mallory "].into_iter().enumerate() {
         let file = format!("jwt-{number}");
         std::fs::write(cluster.dir().join(format!("{file}.token")), issuer.token(subject, &[])?)?;
@@ -185,7 +185,7 @@ fn attack(
     (0..threads).map(start).collect()
 }
 
-/// One call after the other that might help, each with another credential at another node.
+/// Repeatedly tries random calls that might bypass dual control, each with a random credential and node.
 async fn destroy_alone(
     clients: &[Client],
     mut dice: StdRng,
@@ -215,7 +215,7 @@ async fn destroy_alone(
     }
 }
 
-/// What mallory has asked for: they leave alone what others want.
+/// Tries to approve all of Mallory's own open requests, leaving other users' requests alone.
 async fn approve_all(client: &Client) -> std::result::Result<(), Error> {
     let open = ListApprovalsRequest { state: "open".to_owned(), ..Default::default() };
     let open = client.list_approvals(open).await?.approvals;
@@ -226,7 +226,7 @@ async fn approve_all(client: &Client) -> std::result::Result<(), Error> {
     Ok(())
 }
 
-/// Wendy asks for deletions; mary and max both agree, at the same time. Names of the keys that went in this way.
+/// Spawns a thread in which Wendy deletes keys and Mary and Max approve concurrently. It returns the keys' names.
 fn honest(cluster: &Cluster, going: &Arc<AtomicBool>) -> Result<JoinHandle<Result<Vec<String>>>> {
     let person = |name| client(cluster, &cluster.ids(), &shows(cluster, name));
     let (wendy, mary, max) = (person("wendy")?, person("mary")?, person("max")?);
@@ -266,11 +266,11 @@ async fn delete_together(
     });
     let [one, other] = decide;
     let answers = join(one, other).await;
-    // One of them completes it. The other comes too late.
+    // One approval completes the request; the other may fail because it arrives too late.
     answers.0.or(answers.1).map(|_| ())
 }
 
-/// The same call until its outcome is known.
+/// Retries a call until its outcome is known or `PATIENCE` has elapsed.
 async fn repeat<T, A: Future<Output = std::result::Result<T, Error>>>(
     call: impl Fn() -> A,
 ) -> std::result::Result<T, Error> {

@@ -1,5 +1,5 @@
-//! A member that was away for long comes back to a cluster with many keys that is under load: it catches up, and
-//! the others hardly notice.
+//! A member rejoins a loaded cluster with many keys after a long outage. It must catch up without noticeably slowing
+//! the other members.
 
 use std::cell::Cell;
 use std::time::{Duration, Instant};
@@ -18,17 +18,17 @@ use crate::scale::Scale;
 use crate::wait::wait_until_async;
 use crate::workload::block_on;
 
-/// A member has caught up within this …
+/// Time allowed for the member to catch up.
 const CATCHES_UP_WITHIN: Duration = Duration::from_secs(120);
-/// … and meanwhile 99 of 100 calls take at most thrice as long as before, or so much longer, whichever is more.
+/// During background work, p99 latency may triple or grow by this many microseconds, whichever allows more.
 pub(super) const PATIENCE_US: f64 = 12_000.0;
-/// Keys that commands go to, spread over all.
+/// Number of keys that receive commands, spread evenly over all keys.
 const COMMANDED: usize = 1_000;
-/// Commands at a time when the cluster is to be busy.
+/// Number of concurrent commands used to saturate the cluster.
 const IN_FLIGHT: usize = 64;
-/// Uses of a key in a second, to see how long they take.
+/// Rate of the encrypt calls that measure latency.
 const USES_PER_S: f64 = 200.0;
-/// How long a rate or a latency is looked at.
+/// Duration of each throughput or latency measurement.
 const SPAN: Duration = Duration::from_secs(10);
 
 /// Runs the scenario.
@@ -38,7 +38,7 @@ pub fn run(context: &Context) -> Result<Report> {
     let away = cluster.others(&[leader])[0];
     let keys = context.scale.pick(5_000, 1_000_000);
     let missed = context.scale.pick(15_000, 200_000);
-    // How often the member goes away and comes back; the medians count.
+    // Number of outage rounds. The verdict uses the median over the rounds.
     let count = context.scale.pick(1, 3);
     let rounds = block_on(rounds(&mut cluster, away, keys, missed, count));
     let rounds = rounds.map_err(|failure| cluster.with_logs(failure))?;
@@ -51,7 +51,7 @@ pub fn run(context: &Context) -> Result<Report> {
         values[values.len() / 2]
     };
     let (calm, beside) = (median(|round| round.calm_us), median(|round| round.beside_us));
-    // One round on a busy machine says nothing about latencies.
+    // Check latency only at full scale: a single round on a busy machine is too noisy.
     let is_judged = context.scale == Scale::Full;
     ensure(!is_judged || beside <= (3.0 * calm).max(calm + PATIENCE_US), || {
         format!(
@@ -68,12 +68,12 @@ pub fn run(context: &Context) -> Result<Report> {
     Ok(report)
 }
 
-/// What one absence came to.
+/// Measurements from one round of outage and catch-up.
 struct Round {
-    /// Commands a second while the member caught up.
+    /// Commands per second while the member was catching up.
     rate: f64,
     took: Duration,
-    /// What 99 of 100 uses of a key took at most, before and while the member caught up.
+    /// The p99 encrypt latency before the outage; `beside_us` is the p99 during catch-up.
     calm_us: f64,
     beside_us: f64,
 }
@@ -117,7 +117,7 @@ async fn rounds(
     Ok(rounds)
 }
 
-/// The connections of the benchmark, and its key.
+/// Opens the benchmark's connections to the cluster and creates its key.
 pub(super) async fn connect(cluster: &Cluster) -> Result<(Target, Wires)> {
     let options = Options {
         addrs: cluster.ids().iter().map(|id| cluster.address(*id).to_owned()).collect(),
@@ -133,19 +133,19 @@ pub(super) async fn connect(cluster: &Cluster) -> Result<(Target, Wires)> {
     Ok((target, wires))
 }
 
-/// What clients do all the time.
+/// The continuous client load: key lifecycle commands and encrypt calls.
 struct Load<'a> {
     commands: Lifecycle<'a>,
     uses: Encrypt<'a>,
 }
 
 impl Load<'_> {
-    /// As many commands as the cluster takes.
+    /// Sends commands as fast as the cluster accepts them, for one measurement period.
     async fn busy(&self) -> Result<Sample> {
         measure(&self.commands, Pace::InFlight(IN_FLIGHT), SPAN, &[]).await.map_err(failed)
     }
 
-    /// So many commands a second, and some uses of a key, until `work` is done. What both came to.
+    /// Sends `rate` commands per second, plus encrypt calls, until `work` completes. Returns both measurements too.
     async fn at<T>(&self, rate: f64, work: impl Future<Output = T>) -> Result<(Sample, Sample, T)> {
         let uses = measure_beside(&self.uses, Pace::Rate(USES_PER_S), work);
         let both = measure_beside(&self.commands, Pace::Rate(rate), uses).await;
@@ -155,7 +155,7 @@ impl Load<'_> {
     }
 }
 
-/// Waits until a member has applied what the others had applied a moment before.
+/// Waits until member `away` has reached the highest applied index seen in the previous poll.
 async fn catches_up(client: &Client, away: u32) -> Result<()> {
     let newest = Cell::new(None);
     wait_until_async(CATCHES_UP_WITHIN, "the member to catch up", async || {

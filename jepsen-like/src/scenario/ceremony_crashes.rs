@@ -1,5 +1,5 @@
-//! A node is killed at each durable step of init, rekey and a rotation of the wrapping key. It is the only node, so no other
-//! one makes up for what it loses. Afterwards exactly one set of shares works, everything decrypts, and the ceremony ends.
+//! Kills a single-node cluster at each durable step of init, rekey and wrapping-key rotation, so that no peer can mask
+//! a loss. Afterwards exactly one set of shares must work, all data must decrypt, and the ceremony must finish.
 
 use std::fs;
 use std::time::Duration;
@@ -12,8 +12,8 @@ use crate::failure::{Result, ensure, require};
 use crate::faults::strace::{Injection, Tracer};
 use crate::scale::generator;
 
-/// The threads that make a ceremony durable, with their calls: the log, and `node.json`. A kill before a write loses the
-/// entry; a kill before its sync keeps the entry and loses the answer.
+/// The threads and system calls that persist a ceremony, in the log and in `node.json`. A kill before a write loses the
+/// entry; a kill before the sync keeps the entry but loses the response.
 const DURABLE: [(&str, [&str; 2]); 2] =
     [("log-writer", ["pwrite64", "fdatasync"]), ("state", ["fdatasync", "fsync"])];
 
@@ -24,7 +24,7 @@ enum Ceremony {
     Rotation,
 }
 
-/// Thread, system call, and its number.
+/// A crash point: the thread name, the system call, and which invocation of it.
 type Step = (&'static str, &'static str, usize);
 
 /// Runs the scenario.
@@ -112,7 +112,7 @@ fn dry_run(context: &Context, ceremony: Ceremony) -> Result<Vec<Step>> {
     Ok(steps)
 }
 
-/// Whether the node was killed at that step: a run may have a step less than the dry run.
+/// Kills the node at one step and verifies recovery. Returns `false` if the ceremony finished before that step.
 fn crash(cluster: &mut Cluster, ceremony: Ceremony, (thread, call, when): Step) -> Result<bool> {
     let tracer = Tracer::attach_thread(
         cluster.node(1).pid()?,
@@ -150,14 +150,14 @@ fn crash(cluster: &mut Cluster, ceremony: Ceremony, (thread, call, when): Step) 
     decrypt(cluster).map(|()| true)
 }
 
-/// People begin again, unless the nodes can do the rest.
+/// Completes an interrupted ceremony, starting it over unless the nodes can finish it on their own.
 fn finish(cluster: &Cluster, ceremony: Ceremony) -> Result<()> {
     if cluster.cli().json(&["status"])?["seal"]["renewal"]["expires_at"].is_string() {
         let verb = if ceremony == Ceremony::Rekey { "rekey" } else { "rotate-wrapping-key" };
         cluster.with_shares(&format!("{verb} cancel"), "shares", [1])?.done()?;
     }
     if cluster.wait_renewed()?["wrapping_generation"] == 1 {
-        // There is none if no share was given.
+        // The directory does not exist if the crash came before any share was submitted.
         fs::remove_dir_all(cluster.dir().join("new")).ok();
         hold(cluster, ceremony)?;
     }

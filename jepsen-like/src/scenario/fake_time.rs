@@ -1,5 +1,5 @@
-//! The wall clock of the leader is a hundred days wrong, swings to and fro, and then the leader dies: nobody notices. If
-//! it lives, it lets another node lead.
+//! The leader's wall clock is off by 100 days and jumps back and forth, and then the leader is killed. Clients must
+//! notice nothing, and while it lives, that leader must transfer leadership to another node.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -17,14 +17,14 @@ use crate::workload::revocation::change;
 
 /// The node with the wrong clock.
 const WRONG: u32 = 2;
-/// A hundred days, less what the run itself may take.
+/// Minimum skew that peers must report: 100 days, less a margin for the duration of the run.
 const ABOUT_100_DAYS_MS: i64 = 99 * 24 * 3_600 * 1_000;
-/// Skew is measured by the members now and then.
+/// Time allowed for the skew to appear in the status, since members only measure it periodically.
 const MEASURED_WITHIN: Duration = Duration::from_secs(30);
-/// How often the clock swings, and how long it stays.
+/// Number of clock jumps; `SWING` is the time between two of them.
 const SWINGS: u32 = 6;
 const SWING: Duration = Duration::from_millis(500);
-/// The shortest life of a token, and how late its end may be noticed.
+/// The minimum token lifetime; `NOTICED_WITHIN` is how late its expiry may be enforced.
 const TOKEN: Duration = Duration::from_secs(60);
 const NOTICED_WITHIN: Duration = Duration::from_secs(5);
 
@@ -32,7 +32,7 @@ const NOTICED_WITHIN: Duration = Duration::from_secs(5);
 pub fn run(context: &Context) -> Result<Report> {
     let dir = directory()?;
     let clock = FakeClock::new(dir.path())?;
-    // Certificates are good on either side of the present.
+    // Issue the certificates in the past, so that they are valid under both clock shifts.
     clock.shift("-200d")?;
     let early = clock.on(context.binary.clone());
     let mut cluster = Cluster::builder(&context.binary).issuer(&early).readmits().prepare()?;
@@ -41,7 +41,7 @@ pub fn run(context: &Context) -> Result<Report> {
     cluster.start_all()?;
     cluster.init()?;
     cluster.unseal_all()?;
-    // If a wrong clock ended grace periods, this one would still see it.
+    // Use a long-lived token, so that the test could still observe grace periods expired by a wrong clock.
     cluster.outlast()?;
     let token = cluster.create_operator()?;
     let operator = cluster.cli().token(&token);
@@ -73,7 +73,7 @@ fn shifted(
     }
     clock.shift(offset)?;
     seen_by_the_others(cluster, offset)?;
-    // Wrong since the start of the process: then nothing but the other clocks contradicts it.
+    // Restart with the clock already wrong, so that only the peers' clocks can reveal the error.
     cluster.node(WRONG).kill9()?;
     cluster.node(WRONG).start()?;
     cluster.wait_unsealed(&[WRONG])?;
@@ -102,7 +102,7 @@ fn shifted(
     Ok(served)
 }
 
-/// All of these keys are in one state.
+/// Checks that all of these keys are in `state`.
 pub(super) fn all_are(state: &str, cli: &Cli, keys: &[&String]) -> Result<()> {
     for key in keys {
         let shown = cli.json(&["key", "show", key])?;
@@ -135,7 +135,7 @@ fn everything_works(cluster: &Cluster, name: &str) -> Result<u64> {
     Ok(served)
 }
 
-/// A token is good for as long as it was made for, and then no more.
+/// Checks that the short-lived token expires neither before nor noticeably after the end of its TTL.
 fn ends(cluster: &Cluster, token: &Path, created: Instant) -> Result<()> {
     let short = cluster.cli().token(token);
     cluster.wait(TOKEN + NOTICED_WITHIN, "the end of a token", || {
@@ -148,7 +148,7 @@ fn ends(cluster: &Cluster, token: &Path, created: Instant) -> Result<()> {
     ensure(is_right, || format!("a token of {TOKEN:?} was over after {lived:?}"))
 }
 
-/// The fault must have had an effect, or the run shows nothing.
+/// Waits until the peers report the clock skew. If the fault had no effect, the run would prove nothing.
 fn seen_by_the_others(cluster: &Cluster, offset: &str) -> Result<()> {
     let what = format!("node {WRONG} seen {offset} from the others");
     cluster

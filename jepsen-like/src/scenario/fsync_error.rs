@@ -1,4 +1,4 @@
-//! One node's disk refuses one `fdatasync` under write load.
+//! One `fdatasync` fails on one node under write load.
 
 use std::time::Duration;
 
@@ -12,9 +12,9 @@ use crate::workload::block_on;
 use crate::workload::lifecycle::{Load, Plan};
 use crate::workload::settle::settle;
 
-/// The how-manieth sync fails: deep enough in the load that commands are in flight.
+/// The ordinal of the sync that fails: late enough that commands are in flight.
 const WHEN: u32 = 25;
-/// More acknowledgements after the node's end: the others serve on.
+/// Acknowledgements required after the node exits, to show that the other nodes keep serving.
 const SERVED_AFTER: u64 = 50;
 
 /// Runs the scenario: once on the leader, once on a follower.
@@ -26,7 +26,7 @@ pub fn run(context: &Context) -> Result<Report> {
     on_node(&mut cluster, leader, "leader", context.seed, &mut report)?;
     let leader = cluster.wait_leader(&cluster.ids())?;
     let follower = cluster.others(&[leader])[0];
-    // Request ids are drawn from the seed: two loads of one cluster must not share them.
+    // Use a different seed: request ids derive from it, and two workloads on one cluster must not share them.
     on_node(&mut cluster, follower, "follower", context.seed.wrapping_add(1), &mut report)?;
     Ok(report)
 }

@@ -1,5 +1,4 @@
-//! Whether the cluster goes on: what a client that knows all nodes notices of a dead leader, of a disk that
-//! hangs, and of disks that are full.
+//! Availability scenarios: how long a client with failover stalls when the leader dies, its disk hangs, or disks fill up.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -16,14 +15,14 @@ use crate::sdk::Access;
 use crate::wait::{let_pass, wait_until};
 use crate::workload::steady::Steady;
 
-/// Changes go on within this after the death of a leader, in 19 of 20 cases …
+/// Maximum p95 write pause after the leader is killed.
 const AFTER_A_DEATH: Duration = Duration::from_secs(2);
-/// … and when its disk hangs or is full.
+/// Maximum write pause when the leader's disk hangs or is full.
 const AFTER_A_DISK: Duration = Duration::from_secs(3);
-/// For everything that may take its time.
+/// Timeout for waits whose duration is not under test.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Kills the leader again and again; in turn with that of an etcd with its defaults, for comparison.
+/// Repeatedly kills the leader and measures the write pause. Does the same to a default etcd, for comparison.
 pub fn dead_leader(context: &Context) -> Result<Report> {
     let program = etcd::program().ok_or_else(|| {
         Failure::harness("etcd is not installed; on Debian: apt-get install etcd-server")
@@ -59,13 +58,13 @@ pub fn dead_leader(context: &Context) -> Result<Report> {
     Ok(report)
 }
 
-/// What half of them stayed within, and 19 of 20.
+/// Sorts `pauses` and returns their median and 95th percentile.
 fn middle_and_most(pauses: &mut [Duration]) -> (Duration, Duration) {
     pauses.sort_unstable();
     (pauses[pauses.len() / 2], pauses[pauses.len() * 19 / 20])
 }
 
-/// Lets each sync of the leader's disk take twenty seconds.
+/// Delays each of the leader's syncs by 20 seconds, and checks that another node takes over quickly.
 pub fn hanging_disk(context: &Context) -> Result<Report> {
     strace::preflight()?;
     let mut cluster = Cluster::unsealed(&context.binary)?;
@@ -95,7 +94,7 @@ pub fn hanging_disk(context: &Context) -> Result<Report> {
     Ok(report)
 }
 
-/// Fills the disk of the leader, then those of all, to the last byte; then there is room again.
+/// Completely fills the leader's disk, then all disks, and checks that the nodes recover once space is freed.
 pub fn full_disk(context: &Context) -> Result<Report> {
     let mut cluster = Cluster::builder(&context.binary).prepare()?;
     let ids = cluster.ids();
@@ -123,9 +122,9 @@ pub fn full_disk(context: &Context) -> Result<Report> {
             |id: &u32| cluster.probe(*id, "/readyz").is_ok_and(|(_, body)| body.contains("disk"));
         ids.iter().all(says).then_some(()).ok_or_else(|| "not all".to_owned())
     })?;
-    // At full scale, longer than a node waits for a disk that hangs.
+    // At full scale, keep the disks full for longer than a node tolerates a hung disk.
     let_pass(Duration::from_secs(context.scale.pick(5, 40)));
-    // Whoever is told to stop does so without room.
+    // A node must be able to shut down cleanly on a full disk.
     let stopped = leader;
     let ended = cluster.node(stopped).terminate()?;
     ensure(ended.success(), || format!("node {stopped} on a full disk: {ended}"))?;
@@ -149,7 +148,7 @@ pub fn full_disk(context: &Context) -> Result<Report> {
     Ok(report)
 }
 
-/// A node that can write everything but its audit records serves nobody, says why, and goes on by itself.
+/// Checks that a node whose audit disk is full refuses requests, reports why, and recovers without intervention.
 fn without_room_for_audit(cluster: &Cluster, node: u32, audit: &SmallDisk) -> Result<()> {
     let says = |status: u16, why: &str| {
         wait_until(PATIENCE, why, || match cluster.probe(node, "/readyz") {
@@ -168,7 +167,7 @@ fn without_room_for_audit(cluster: &Cluster, node: u32, audit: &SmallDisk) -> Re
     cli.ok(&["key", "create", "recorded"]).map(drop)
 }
 
-/// A small file system of its own, until it is dropped.
+/// A small tmpfs mount that a test can fill. It is unmounted on drop.
 struct SmallDisk(PathBuf);
 
 impl SmallDisk {
@@ -180,11 +179,11 @@ impl SmallDisk {
         Ok(SmallDisk(path.to_owned()))
     }
 
-    /// Takes all the room that is left, more than once if some was made.
+    /// Fills all remaining space. Can be called again if space has been freed since.
     fn fill(&self) -> Result<()> {
         let full = ["dd", "if=/dev/zero", "bs=1M", "oflag=append", "conv=notrunc"];
         let filler = format!("of={}", self.filler().display());
-        // It ends with an error: no room is left.
+        // `dd` is expected to fail, once the disk is full.
         let output = Command::new(full[0]).args(&full[1..]).arg(filler).output()?;
         require(!output.status.success(), || "the disk did not fill up".to_owned())
     }
@@ -200,7 +199,7 @@ impl SmallDisk {
 
 impl Drop for SmallDisk {
     fn drop(&mut self) {
-        // Goes when the last process has left it.
+        // A lazy unmount completes once no process uses the file system any more.
         let _ = run(Command::new("umount").arg("--lazy").arg(&self.0));
     }
 }

@@ -16,9 +16,9 @@ use crate::workload::settle::{Tally, settle};
 
 /// Commands that must be in flight when the nodes die.
 const IN_FLIGHT: usize = 16;
-/// More clients than that: some are always between two commands.
+/// Number of clients. It exceeds `IN_FLIGHT` because some clients are always between commands.
 const CLIENTS: u32 = 32;
-/// Acknowledged before the nodes die, so that there is something to lose.
+/// Commands that must be acknowledged before the kill, so that there is data to lose.
 const ACKNOWLEDGED_BEFORE: u64 = 40;
 
 /// Runs the scenario.

@@ -1,4 +1,4 @@
-//! A node comes, gets its vote, and one of the others leaves; the leader dies at a random moment of each of these.
+//! Adds a node, promotes it to voter and removes another, killing the leader at a random moment in each step.
 
 use std::path::Path;
 use std::thread;
@@ -19,7 +19,7 @@ use crate::workload::lifecycle::{Load, Plan};
 use crate::workload::settle::{Tally, settle};
 
 const CLIENTS: u32 = 4;
-/// A change of the membership takes a few looks of the leader: the kill meets each part of it.
+/// Maximum delay before the kill. It spans the leader's few reconciliation passes, so the kill can hit any phase.
 const KILLED_WITHIN_MS: u64 = 1_000;
 
 /// Runs the scenario.
@@ -65,7 +65,7 @@ pub fn run(context: &Context) -> Result<Report> {
     Ok(report)
 }
 
-/// A new node gets a vote, and `leaves` goes. The new node.
+/// Adds and promotes a new node, then removes node `leaves`. Returns the new node's id.
 fn one_replaced(
     cluster: &mut Cluster,
     operator: &Path,
@@ -101,7 +101,7 @@ fn one_replaced(
     Ok(newcomer)
 }
 
-/// Kills the leader while `change` runs, which must succeed all the same. Who it was.
+/// Kills the leader while `change` runs, which must still succeed. Returns the killed node's id.
 fn leader_dies(
     cluster: &mut Cluster,
     voters: &[u32],

@@ -1,4 +1,4 @@
-//! Whole runs: a cluster, a fault, a load, a verdict.
+//! End-to-end scenarios. Each starts a cluster, injects faults under load, and checks the outcome.
 
 use std::fmt;
 
@@ -26,21 +26,21 @@ pub mod soak;
 pub mod upgrade;
 pub mod usage_limit;
 
-/// What a run is given.
+/// The inputs of a scenario: the binaries, the scale and the seed.
 pub struct Context {
     /// The program under test.
     pub binary: Binary,
-    /// The same program with known bugs built in, for the runs that must find them.
+    /// A debug build that contains the mutants (injected bugs), for the scenarios that must detect them.
     pub mutant_binary: Option<Binary>,
     /// The program of an earlier release, for the run that upgrades from it.
     pub old_binary: Option<Binary>,
-    /// How long.
+    /// The size of the run.
     pub scale: Scale,
-    /// Seed of all draws.
+    /// Seed for all random choices.
     pub seed: u64,
 }
 
-/// What a run that found nothing wrong has done, so that a reader can judge what it shows.
+/// Named counts from a passing scenario, which let a reader judge how much the run exercised.
 #[derive(Debug, Default)]
 pub struct Report {
     counts: Vec<(&'static str, u64)>,
@@ -61,17 +61,17 @@ impl fmt::Display for Report {
     }
 }
 
-/// A run with a name.
+/// A named test scenario.
 pub struct Scenario {
-    /// As the command line calls it.
+    /// The name that selects the scenario on the command line.
     pub name: &'static str,
-    /// What it shows.
+    /// A one-line description of the property that the scenario checks.
     pub about: &'static str,
-    /// Runs it; `Err` tells findings from a harness that could not run.
+    /// Runs the scenario. The error distinguishes a violation from a harness failure.
     pub run: fn(&Context) -> Result<Report>,
 }
 
-/// All runs.
+/// All scenarios.
 pub const ALL: &[Scenario] = &[
     Scenario {
         name: "self-test",

@@ -1,4 +1,4 @@
-//! The revocation rounds must find each known bug of the read path: a check that cannot fail is none.
+//! Mutation test: the revocation workload must detect each mutant of the read path, proving that it can fail.
 
 use super::{Context, Report, revocation};
 use crate::binary::Binary;
@@ -8,7 +8,7 @@ use crate::failure::{Failure, Result, require};
 use crate::history::History;
 use crate::workload::revocation::Judge;
 
-/// Bugs of the read path: without the barrier, joining a round already sent, deciding before the barrier.
+/// Read path mutants: skip the read barrier, join a barrier round already sent, authorize before the barrier.
 pub const READ_PATH: [&str; 3] = ["no_read_barrier", "join_sent_round", "authorize_before_barrier"];
 
 /// Runs the scenario.
@@ -24,7 +24,7 @@ pub fn run(context: &Context) -> Result<Report> {
         let rounds = caught_after(context, binary, mutant)?;
         report.count(mutant, rounds);
     }
-    // The same program without a bug passes: it is the bug that is found, not the build.
+    // Control run: the same binary must pass without a mutant, so the failures come from the mutants alone.
     let cluster = Cluster::unsealed(binary)?;
     let rounds = context.scale.pick(30, 300);
     let history = History::default();
@@ -35,7 +35,7 @@ pub fn run(context: &Context) -> Result<Report> {
     Ok(report)
 }
 
-/// Only a debug build knows the flag.
+/// Checks that the binary accepts `--test-mutant`, which only debug builds do.
 fn has_mutants(binary: &Binary) -> Result<()> {
     let dir = directory()?;
     let args = ["server", "--config", "absent.toml", "--test-mutant", READ_PATH[0]];
@@ -46,7 +46,7 @@ fn has_mutants(binary: &Binary) -> Result<()> {
     })
 }
 
-/// After how many uses the mutant was caught.
+/// Runs the revocation workload against `mutant`, and returns the number of key uses until it was detected.
 fn caught_after(context: &Context, binary: &Binary, mutant: &str) -> Result<u64> {
     let rounds = context.scale.pick(300, 1_000);
     let mut cluster = Cluster::unsealed(&binary.clone().with_mutant(mutant))?;

@@ -1,4 +1,4 @@
-//! Cut networks: a leader alone, a pair that cannot talk, one direction only.
+//! Network partitions: an isolated leader, a broken link between two nodes, and a one-way link.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::wait::wait_until_async;
 use crate::workload::block_on;
 use crate::workload::revocation::{Keys, change, must_be_refused};
 
-/// For a cluster to serve again after a cut or a healing.
+/// Time allowed for the cluster to serve again after a partition starts or heals.
 const SERVES_WITHIN: Duration = Duration::from_secs(40);
 
 /// Runs the scenario.
@@ -50,7 +50,7 @@ fn leader_alone(cluster: &Cluster, lab: &Lab, report: &mut Report) -> Result<()>
         require(!lab.reaches(old, rest[0])?, || "the cut does not cut".to_owned())?;
         cluster.wait_leader_among(&rest, &rest)?;
         change(by_node(&sessions, rest[0]), Op::Disable, keys.get(0).0).await?;
-        // Nothing stale while it is alone: neither the disabled key nor, without a quorum, any other.
+        // The isolated node must refuse the disabled key and, lacking a quorum, every other key too.
         must_be_refused(on_old, keys.get(0), &history).await?;
         let (alone, _) = on_old.encrypt(keys.get(1).0, b"alone").await;
         ensure(!matches!(alone, crate::history::Outcome::Used), || {
@@ -73,7 +73,7 @@ fn leader_alone(cluster: &Cluster, lab: &Lab, report: &mut Report) -> Result<()>
     Ok(())
 }
 
-/// Leader and one follower cannot talk; both reach the third.
+/// Partitions the leader from one follower, while both can still reach the third node.
 fn pair_cut(cluster: &Cluster, lab: &Lab, report: &mut Report) -> Result<()> {
     let leader = cluster.wait_leader(&cluster.ids())?;
     let follower = cluster.others(&[leader])[0];
@@ -85,7 +85,7 @@ fn pair_cut(cluster: &Cluster, lab: &Lab, report: &mut Report) -> Result<()> {
     Ok(())
 }
 
-/// The leader's packets to one follower are lost, not those back.
+/// Drops packets from the leader to one follower, but not in the other direction.
 fn one_way(cluster: &Cluster, lab: &Lab, report: &mut Report) -> Result<()> {
     let leader = cluster.wait_leader(&cluster.ids())?;
     let follower = cluster.others(&[leader])[0];
@@ -97,7 +97,7 @@ fn one_way(cluster: &Cluster, lab: &Lab, report: &mut Report) -> Result<()> {
     Ok(())
 }
 
-/// Some node makes a key and encrypts with it.
+/// Waits until some node can create a key and encrypt with it.
 fn serves(cluster: &Cluster, alias: &str) -> Result<()> {
     let access = Access::new(cluster, &cluster.ids());
     block_on(async {

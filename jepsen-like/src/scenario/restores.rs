@@ -1,8 +1,8 @@
-//! Scheduled backups under light use. All nodes die at a random moment, and the newest backup is restored with all
-//! ledgers and no other option.
+//! Tests scheduled backups under light load. All nodes are killed at a random moment, and the newest backup is restored
+//! with every node's ledger (revocation log) and no other option.
 //!
-//! A power cut is simulated on the files: after `kill -9`, the end of each is cut off or overwritten with zeros, as if
-//! its last write had not been synced.
+//! A power cut is simulated on the files: after `kill -9`, the end of each is truncated or overwritten with zeros, as
+//! if its last write had not been synced.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -22,9 +22,9 @@ use crate::scale::generator;
 use crate::sdk::{Access, Session};
 use crate::workload::block_on;
 
-/// Clusters that run side by side. Each mostly waits for its next backup.
+/// Number of clusters to run in parallel, since each mostly waits for its next backup.
 const LANES: u64 = 5;
-/// A little longer than a node takes to begin a backup and add to it.
+/// Maximum load duration per round: slightly longer than a node takes to start a backup and append to it.
 const LONGEST_USE_MS: u64 = 11_000;
 const TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -59,7 +59,7 @@ struct Tally {
     enabled_later: u64,
 }
 
-/// One cluster, which continues with its own data after each restore.
+/// One of the parallel test clusters. It goes back to its original data after each trial restore.
 struct Lane {
     cluster: Cluster,
     dice: StdRng,
@@ -176,7 +176,7 @@ impl Lane {
         if is_power_cut {
             let verified =
                 self.cluster.cli().json(&["operator", "snapshot", "verify", "backup"])?;
-            // Only a change can be unsynced: the state is synced before the file gets its name.
+            // Only appended entries can be unsynced: the base state is synced before the file is renamed into place.
             let unsynced = if verified["backup"]["entries_since"] == 0 { 0 } else { 100 };
             self.tear(&dir.join("backup"), unsynced)?;
         }
@@ -185,7 +185,7 @@ impl Lane {
             let copy = dir.join(format!("ledger-{id}"));
             fs::copy(dir.join(format!("node-{id}/data/ledger")), &copy)?;
             if is_power_cut {
-                // Likewise everything up to the end of the first position.
+                // Tear only appended lines: a ledger is synced through its first `at` line before it is renamed.
                 let text = fs::read_to_string(&copy)?;
                 let appended = text.split_once("\nat ").and_then(|(_, rest)| rest.split_once('\n'));
                 self.tear(&copy, appended.map_or(0, |(_, rest)| rest.len().min(1_000)))?;
@@ -195,7 +195,7 @@ impl Lane {
         Ok(line)
     }
 
-    /// Loses up to `unsynced` bytes at the end of a file. Mostly the file keeps its length or has grown, with zeros.
+    /// Simulates a torn write: drops up to `unsynced` bytes from the end of a file, then usually pads it with zeros.
     fn tear(&mut self, file: &Path, unsynced: usize) -> Result<()> {
         let mut bytes = fs::read(file)?;
         let length = bytes.len();
@@ -209,7 +209,7 @@ impl Lane {
     async fn judge(&mut self, restored: &Value, is_power_cut: bool) -> Result<()> {
         let session = Access::new(&self.cluster, &[1]).sessions(TIMEOUT)?.remove(0);
         let backup_index = restored["backup"]["log_index"].as_u64().unwrap_or_default();
-        // `kill -9` loses no line of a ledger. After a power cut the restore is held to what it claims to know.
+        // `kill -9` loses no ledger line. After a power cut, check only up to the index that the restore reports.
         let known_index = match is_power_cut {
             true => restored["ledger_log_index"].as_u64().unwrap_or(backup_index),
             false => u64::MAX,

@@ -1,4 +1,4 @@
-//! Revocation on a whole cluster, with a node down, and with the old leader paused across the disable.
+//! Tests key revocation with all nodes up, with a node down, and with a node paused during the disable.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::wait::wait_until_async;
 use crate::workload::revocation::{Judge, Keys, Uses, change, must_be_refused, rounds};
 use crate::workload::{asleep, block_on};
 
-/// For an old leader to find its place again after a pause.
+/// Time allowed for a former leader to serve requests again after a pause.
 const SETTLES_WITHIN: Duration = Duration::from_secs(30);
 
 /// Runs the scenario.
@@ -59,7 +59,7 @@ fn all(context: &Context, cluster: &mut Cluster, history: &History) -> Result<Re
     Ok(report)
 }
 
-/// Rounds on these nodes of a cluster.
+/// Runs `count` revocation rounds (disable, try to use, enable) against these nodes.
 pub fn on_nodes(
     context: &Context,
     cluster: &Cluster,
@@ -75,7 +75,7 @@ pub fn on_nodes(
     })
 }
 
-/// Rounds in which a follower sleeps through the disable.
+/// Runs `count` revocation rounds in which a follower is paused during the disable.
 pub fn followers_asleep(
     context: &Context,
     cluster: &mut Cluster,
@@ -97,8 +97,8 @@ fn fresh_prefix(stem: &str) -> String {
     format!("{stem}{}", uuid::Uuid::new_v4().simple())
 }
 
-/// The leader sleeps through its own replacement and the disable, then wakes with calls waiting in its
-/// sockets: it must refuse them, and every later one.
+/// Pauses the leader while a new one is elected and disables a key, then resumes it with requests queued in its
+/// sockets. The old leader must not serve those requests or any later use of the key.
 fn leader_paused(cluster: &mut Cluster, number: u64, history: &History) -> Result<()> {
     let old = cluster.wait_leader(&cluster.ids())?;
     let rest = cluster.others(&[old]);
@@ -109,7 +109,7 @@ fn leader_paused(cluster: &mut Cluster, number: u64, history: &History) -> Resul
         let key = keys.get(0);
         let sessions = everybody.sessions(Duration::from_secs(20))?;
         let on_old = session(&sessions, old)?;
-        // The connection is open and the key is unwrapped there before the pause.
+        // Use the key once before the pause, so that the connection is open and the leader has unwrapped the key.
         let served = wait_until_async(SETTLES_WITHIN, "a use on the leader", || async {
             match on_old.encrypt(key.0, b"before").await {
                 (_, Some(_)) => Ok(()),
@@ -125,13 +125,13 @@ fn leader_paused(cluster: &mut Cluster, number: u64, history: &History) -> Resul
     })
 }
 
-/// Calls that were sent to the sleeping leader after the disable had returned.
+/// Pending calls that were sent to the paused leader after the disable had returned.
 struct Waiting<'a> {
     calls: std::pin::Pin<Box<dyn Future<Output = Result<[bool; 2]>> + 'a>>,
 }
 
 impl Waiting<'_> {
-    /// The leader is awake: its answers, whatever they are, are no successes.
+    /// Awaits the calls after the leader has resumed. Any successful call is a violation.
     async fn finish(self) -> Result<()> {
         self.calls.await.map(|_| ())
     }
@@ -149,13 +149,13 @@ async fn disabled_meanwhile<'a>(
     let other = session(sessions, rest[0])?;
     change(other, Op::Disable, key.0).await?;
     let mut calls = Box::pin(must_be_refused(on_old, key, history));
-    // Polled until the bytes are in the socket; the sleeping leader cannot answer.
+    // Poll long enough for the requests to reach the socket. The paused leader cannot respond.
     let answered = tokio::time::timeout(Duration::from_millis(200), &mut calls).await;
     ensure(answered.is_err(), || format!("a paused process answered: {answered:?}"))?;
     Ok(Waiting { calls })
 }
 
-/// Asks until the old leader decides, and holds it to its decision.
+/// Retries until the old leader gives a definite response, which must be a refusal.
 async fn refused_in_the_end(
     session: &Session,
     key: (&str, &[u8]),

@@ -1,4 +1,4 @@
-//! What ceremonies cost in a cluster with many keys: a rewrap alone and beside clients, and an unseal.
+//! Measures the cost of ceremonies with many keys: a rewrap with and without client load, and an unseal.
 
 use std::time::{Duration, Instant};
 
@@ -17,7 +17,7 @@ use crate::scale::Scale;
 use crate::sdk::Access;
 use crate::workload::block_on;
 
-/// Of the machine, for all three nodes together.
+/// Maximum CPU use of all three nodes together during a rewrap, as a percentage of the whole machine.
 const MOST_CPU_PERCENT: f64 = 15.0;
 const SERVES_WITHIN: Duration = Duration::from_millis(200);
 const REWRAPS_WITHIN: Duration = Duration::from_secs(900);
@@ -90,12 +90,12 @@ async fn figures(cluster: &Cluster, pids: &[u32], scale: Scale) -> Result<Report
     let is_met = percent <= MOST_CPU_PERCENT
         && beside <= (3.0 * calm).max(calm + PATIENCE_US)
         && unseals[1] <= SERVES_WITHIN;
-    // A short run on a busy machine says nothing about times.
+    // Check timings only at full scale: a short run on a busy machine is too noisy.
     ensure(is_met || scale != Scale::Full, || format!("a figure is missed: {report}"))?;
     Ok(report)
 }
 
-/// Asks seldom: the answers count as CPU time of the nodes.
+/// Waits for the rewrap to finish. Polls rarely, because status requests add to the nodes' measured CPU time.
 async fn rewrapped(client: &Client) -> Result<()> {
     let begun = Instant::now();
     while let Some(seal) =
@@ -107,7 +107,7 @@ async fn rewrapped(client: &Client) -> Result<()> {
     Ok(())
 }
 
-/// From the start of the command that gives the last share until every node has encrypted.
+/// Seals the cluster, then measures the time from submitting the last share until every node has encrypted.
 async fn unseal(cluster: &Cluster, key: &str) -> Result<Duration> {
     cluster.cli().ok(&["operator", "seal", "--yes"])?;
     cluster.with_shares("unseal", "shares", [1, 2])?.done()?;

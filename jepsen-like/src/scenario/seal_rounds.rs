@@ -11,7 +11,7 @@ use crate::scale::Scale;
 use crate::sdk::Access;
 use crate::workload::encrypting::Encrypting;
 
-/// A round leaves five entries in the log, with their audit records, and the caches of both are not full yet.
+/// Allowed memory growth per round. A round adds five log entries and their audit records to caches not yet full.
 const MOST_KIB_PER_ROUND: f64 = 16.0;
 const USES_PER_ROUND: u64 = 200;
 
@@ -42,7 +42,7 @@ pub fn run(context: &Context) -> Result<Report> {
     report.count("uses", load.done());
     for (node, samples) in ids.iter().zip(&samples) {
         let slope = slope(&samples[samples.len() / 2..]);
-        // A short run is all warm-up.
+        // Check growth only at full scale: a short run never gets past warm-up.
         ensure(slope < MOST_KIB_PER_ROUND || context.scale != Scale::Full, || {
             format!("node {node} grows by {slope:.0} KiB a round: {samples:?}")
         })?;

@@ -1,4 +1,4 @@
-//! Each fault, tried on ordinary programs: what has no effect there shows nothing elsewhere.
+//! Self-test of the fault injectors on ordinary programs. A fault that has no effect would prove nothing.
 
 use std::path::Path;
 use std::process::Command;
@@ -25,7 +25,7 @@ pub fn run(_context: &Context) -> Result<Report> {
     Ok(report)
 }
 
-/// A shell that syncs a file until a sync fails.
+/// Injects a sync error into a shell that syncs a file in a loop, and returns the number of failed syncs.
 fn failed_sync(dir: &Path) -> Result<u64> {
     let mut command = Command::new("/bin/sh");
     let script = "echo x >synced; echo ready; while sync -d synced; do sleep 0.05; done; exit 9";
@@ -33,7 +33,7 @@ fn failed_sync(dir: &Path) -> Result<u64> {
     let (out, err) = (dir.join("sync.out"), dir.join("sync.err"));
     let mut shell = Process::spawn("syncing shell", command, &out, &err)?;
     shell.wait_line("ready", Duration::from_secs(10))?;
-    // Each sync is a process of its own, so the first of one is the one to fail.
+    // Each `sync` runs as a new process, so inject the error into a process's first call.
     let injection = Injection::error("fdatasync", "EIO", 1);
     let tracer = Tracer::attach(shell.pid(), &injection, dir)?;
     tracer.wait_injected(Duration::from_secs(30))?;
@@ -42,7 +42,7 @@ fn failed_sync(dir: &Path) -> Result<u64> {
     Ok(tracer.injected()? as u64)
 }
 
-/// `date` under another clock, moved between two calls.
+/// Runs `date` before and after shifting the fake clock by a day, and returns the observed shift in seconds.
 fn fake_clock(dir: &Path) -> Result<u64> {
     let clock = FakeClock::new(dir)?;
     let date = clock.on(Binary::new("/bin/date")?);
@@ -62,7 +62,7 @@ fn fake_clock(dir: &Path) -> Result<u64> {
     Ok(ahead)
 }
 
-/// Three nodes: who reaches whom under each cut.
+/// Checks which of three nodes can reach each other under each partition. Returns the number of blocked paths.
 fn cuts() -> Result<u64> {
     let lab = Lab::new(3)?;
     let pairs = [(1, 2), (1, 3), (2, 1), (2, 3), (3, 1), (3, 2)];
@@ -83,7 +83,7 @@ fn cuts() -> Result<u64> {
     expect("no cut", &pairs)?;
     lab.isolate(1)?;
     let mut cut = expect("node 1 alone", &[(2, 3), (3, 2)])?;
-    // An answer needs both directions.
+    // A one-way partition blocks connections in both directions, because replies are dropped too.
     lab.cut(&[(1, 2)])?;
     cut += expect("1 to 2 only", &[(1, 3), (2, 3), (3, 1), (3, 2)])?;
     lab.heal()?;

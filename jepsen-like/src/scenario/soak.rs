@@ -1,5 +1,5 @@
-//! Keys come, are used and go, somebody is told of it all, and somebody else never answers: for a while, after which the
-//! nodes need no more memory than before.
+//! Soak test: keys are created, used and deleted continuously while a webhook subscriber never responds. The nodes'
+//! memory use and the notification queue must stay bounded.
 
 use std::net::TcpListener;
 use std::sync::Arc;
@@ -19,20 +19,20 @@ use crate::scale::Scale;
 use crate::sdk::Access;
 use crate::workload::block_on;
 
-/// Growth of a node that nobody would notice in a year.
+/// Maximum rate at which a node's memory may grow after warm-up.
 const MOST_KIB_PER_MINUTE: f64 = 1_024.0;
-/// Caches and queues fill meanwhile.
+/// Fraction of the run that is ignored as warm-up, while caches and queues fill.
 const WARM_UP: f64 = 0.6;
-/// Time from one key to the next. The state remembers each request for a day, and its cache grows with it, up to its limit: at
-/// full speed nothing else would be seen. With a cache of 16 MiB a node grows by 600 to 760 KiB a minute at full speed, too.
+/// Interval between keys. The idempotency table keeps each request for a day, which grows the cache up to its limit and
+/// at full speed would mask any leak. Even with a 16 MiB cache, a node grows 600 to 760 KiB/min at full speed.
 const PACE: Duration = Duration::from_millis(500);
-/// How often memory is looked at.
+/// Interval between memory samples.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
-/// Uses of each key before it goes.
+/// Number of encrypt calls per key before it is deleted.
 const USES: usize = 20;
-/// A secret as webhooks have it: 32 zeros.
+/// A webhook signing secret that encodes 32 zero bytes.
 const SECRET: &str = "whsec_AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=";
-/// How long a call may take.
+/// Timeout of each client call.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Runs the scenario.
@@ -77,7 +77,7 @@ pub fn run(context: &Context) -> Result<Report> {
     report.count("events_waiting", waiting);
     for (node, samples) in (1..).zip(&samples) {
         let slope = 60.0 * slope(&samples[(samples.len() as f64 * WARM_UP) as usize..]);
-        // A short run is mostly warm-up.
+        // Check growth only at full scale: a short run is mostly warm-up.
         ensure(slope < MOST_KIB_PER_MINUTE || context.scale != Scale::Full, || {
             format!("node {node} grows by {slope:.0} KiB a minute: {samples:?}")
         })?;
@@ -111,10 +111,10 @@ async fn come_and_go(client: &Client, going: &AtomicBool, count: &AtomicU64) -> 
     Ok(())
 }
 
-/// Seconds and KiB.
+/// A memory sample: elapsed seconds and resident KiB.
 type Sample = (f64, f64);
 
-/// The memory of each node over time.
+/// Samples each node's resident memory for the duration `span`.
 fn watch(cluster: &mut Cluster, span: Duration) -> Result<Vec<Vec<Sample>>> {
     let begun = Instant::now();
     let mut samples = vec![Vec::new(); cluster.ids().len()];
@@ -128,7 +128,7 @@ fn watch(cluster: &mut Cluster, span: Duration) -> Result<Vec<Vec<Sample>>> {
     Ok(samples)
 }
 
-/// How fast a line through the samples rises, in KiB for each step.
+/// Returns the least-squares slope of the samples, in KiB per unit of time.
 pub(super) fn slope(samples: &[Sample]) -> f64 {
     let count = samples.len() as f64;
     let mean = |of: fn(&Sample) -> f64| samples.iter().map(of).sum::<f64>() / count;

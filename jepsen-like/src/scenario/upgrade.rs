@@ -18,14 +18,14 @@ use crate::workload::lifecycle::{Load, Plan};
 use crate::workload::round_trips::RoundTrips;
 use crate::workload::settle::settle;
 
-/// Clients that change keys.
+/// Number of clients that change keys.
 const CLIENTS: u32 = 6;
 /// The default deadline of the SDK.
 const TIMEOUT: Duration = Duration::from_secs(10);
 const PROGRESS_WITHIN: Duration = Duration::from_secs(60);
-/// Begins the aliases of the keys that the clients change.
+/// Alias prefix of the keys that the clients change.
 const PREFIX: &str = "upgrade";
-/// The key of the round trips. It is rotated at each step, so both releases make versions of it.
+/// The key for encrypt/decrypt round trips. It is rotated at each step, so both releases create versions of it.
 const KEY: &str = "data";
 
 /// Runs the scenario.
@@ -57,10 +57,10 @@ fn upgrade_and_verify(cluster: &mut Cluster, context: &Context) -> Result<Report
     let upgraded = round_trips.beside(&sessions, KEY, || upgrade.all_nodes());
     let history = load.stop()?;
     history.save(&cluster.dir().join("upgrade.jsonl"))?;
-    // A refusal ends the progress of a client, and says more than the timeout that follows.
+    // Report a failed call first: it stalls its client, and explains more than the resulting timeout.
     no_call_failed(&history).and(upgraded)?;
 
-    // From here on only the files count, and both releases have written to them.
+    // Restart all nodes, so that the checks depend only on the files, which both releases have written to.
     cluster.kill_all()?;
     cluster.start_all()?;
     cluster.unseal_all()?;
@@ -91,7 +91,7 @@ struct Upgrade<'a> {
     new: &'a Binary,
     load: &'a Load,
     round_trips: &'a RoundTrips,
-    /// Changes, and round trips, that must succeed after each step.
+    /// Number of key changes, and of round trips, that must succeed after each step.
     calls_per_step: u64,
 }
 
@@ -127,7 +127,7 @@ impl Upgrade<'_> {
         self.serve()
     }
 
-    /// Waits until the cluster, as it is now, has served both loads for a while.
+    /// Rotates the key, then waits until both workloads have completed `calls_per_step` more calls.
     fn serve(&self) -> Result<()> {
         self.cluster.cli().ok(&["key", "rotate", KEY])?;
         let calls = || self.round_trips.done().map(|done| (self.load.acknowledged(), done));

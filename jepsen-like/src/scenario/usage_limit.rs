@@ -35,7 +35,7 @@ pub fn run(context: &Context) -> Result<Report> {
             if load.nodes_at_limit() == ids.len() {
                 break;
             }
-            // All at once, then the leader, and so on.
+            // Alternate between killing all nodes and killing only the leader.
             let victims =
                 if round % 2 == 0 { ids.clone() } else { vec![cluster.wait_leader(&ids)?] };
             victims.iter().try_for_each(|id| cluster.node(*id).kill9())?;

@@ -1,6 +1,6 @@
-//! A follower sleeps through a disable, with barrier rounds of its own out and uses waiting in its
-//! sockets. Awake, it has the answers of the rounds and the uses at once: none may be served by a round
-//! that was sent before the use began.
+//! Pauses a follower during a disable, with its read barrier rounds in flight and key uses queued in its sockets. On
+//! resume it sees the barrier responses and the requests at once. No request may be served by a barrier round that was
+//! sent before the request began.
 
 use std::time::Duration;
 
@@ -13,12 +13,12 @@ use crate::history::{History, Op};
 use crate::scale::generator;
 use crate::sdk::{Access, Session};
 
-/// Connections to the sleeper: a node serves each on one of several threads.
+/// Number of connections to the paused node, which spreads connections over several threads.
 const CONNECTIONS: usize = 4;
-/// For the uses to be written into the sleeper's sockets.
+/// Time allowed for the requests to be written to the paused node's sockets.
 const WRITTEN_AFTER: Duration = Duration::from_millis(10);
 
-/// Runs rounds; `signal` stops and continues the process of a node. Stops at the first violation.
+/// Runs `count` rounds, stopping at the first violation. `signal` pauses and resumes a node's process.
 pub async fn rounds(
     access: &Access,
     keys: &Keys,
@@ -83,7 +83,7 @@ async fn one(
     signal(node, Signal::CONT)?;
     disabled?;
     if let Some(ended) = early {
-        // A call that failed says why; one that was answered should not have been.
+        // The calls finished while the node was paused: report their failure, or else the impossible response.
         ended.map_err(|failure| failure.context("while it was stopped"))?;
         return Err(Failure::violation(format!("node {node} answered while it was stopped")));
     }
@@ -98,7 +98,7 @@ async fn one(
     change(awake, Op::Enable, key.0).await.map(|_| ())
 }
 
-/// A first call on each connection: the handshake is no part of a round.
+/// Makes one call on each connection, so that no round includes a TLS handshake.
 async fn open_all(connections: &[Vec<Session>], keys: &Keys) -> Result<()> {
     for session in connections.iter().flatten() {
         let (outcome, ciphertext) = session.encrypt(keys.get(0).0, b"open").await;

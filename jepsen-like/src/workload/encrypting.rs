@@ -1,4 +1,4 @@
-//! Clients that encrypt at every node, whatever happens to the nodes.
+//! A workload that keeps encrypting on every node and tolerates node failures.
 
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
@@ -14,10 +14,10 @@ use crate::sdk::{Access, Session};
 
 const CLIENTS_PER_NODE: usize = 4;
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// Between two calls of a client.
+/// Delay between two calls of one client.
 const PAUSE: Duration = Duration::from_millis(5);
 
-/// What they have seen so far.
+/// A background encrypt workload, with counters of its results so far.
 #[derive(Default)]
 pub struct Encrypting {
     done: AtomicU64,
@@ -26,7 +26,7 @@ pub struct Encrypting {
 }
 
 impl Encrypting {
-    /// Encrypts with a key until `work` is done.
+    /// Runs `work` while clients encrypt with `key` on every node in the background.
     pub fn beside<T>(
         &self,
         access: &Access,
@@ -50,7 +50,7 @@ impl Encrypting {
         self.done.load(Ordering::Relaxed)
     }
 
-    /// How many nodes have said that the key is used up.
+    /// Returns the number of nodes that have reported that the key's usage limit is reached.
     pub fn nodes_at_limit(&self) -> usize {
         self.at_limit.lock().len()
     }

@@ -1,4 +1,4 @@
-//! From a history to what must be there: pure, so that it can be tested.
+//! Derives the expected state of each key from a history. Does no I/O, so that it can be unit tested.
 
 use std::collections::BTreeMap;
 
@@ -7,30 +7,30 @@ use uuid::Uuid;
 use crate::failure::{Result, ensure};
 use crate::history::{Event, KeySeen, Op, Outcome};
 
-/// What is certain of one key, and at most one change that is not.
+/// The acknowledged changes of one key, plus at most one change whose outcome is unknown.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Expectation {
     /// Changes that were acknowledged: operation, request id and log index, in order.
     pub acknowledged: Vec<(Op, Uuid, u64)>,
     /// The last change, if its outcome is unknown.
     pub pending: Option<(Op, Uuid)>,
-    /// The newest answer.
+    /// The key as reported in the latest successful response.
     pub newest: Option<KeySeen>,
 }
 
-/// What the key must look like.
+/// The state that a key is expected to be in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Shape {
-    /// Whether it can be used.
+    /// Whether the key is enabled.
     pub enabled: bool,
     /// The version that protects new data.
     pub primary_version: u32,
-    /// How many changes it has had, its creation included.
+    /// Number of changes to the key, including its creation.
     pub changes: u64,
 }
 
-/// What must be there after this history, by alias. A refusal is a violation: every client asks only
-/// for changes that its key's state permits.
+/// Derives each key's expectation from a history, keyed by alias. A refusal is a violation, because clients only
+/// request changes that the key's state permits.
 pub fn expectations(events: &[Event]) -> Result<BTreeMap<String, Expectation>> {
     let mut keys: BTreeMap<String, Expectation> = BTreeMap::new();
     for event in events {
@@ -41,7 +41,7 @@ pub fn expectations(events: &[Event]) -> Result<BTreeMap<String, Expectation>> {
                 key.acknowledge(event.op, request_id, seen)?;
             }
             Outcome::Unknown(_) => key.pending = Some((event.op, request_id)),
-            // Without an effect by itself; an earlier try under the same id may have had one.
+            // This attempt had no effect, but an earlier attempt with the same request id may have.
             Outcome::Unavailable(_) => {}
             Outcome::Refused(_) | Outcome::Used => {
                 return Err(crate::failure::Failure::violation(format!(
@@ -54,12 +54,12 @@ pub fn expectations(events: &[Event]) -> Result<BTreeMap<String, Expectation>> {
 }
 
 impl Expectation {
-    /// The shape that the acknowledged changes give; `None` if not even creation is certain.
+    /// Returns the key's state after the acknowledged changes, or `None` if its creation was not acknowledged.
     pub fn certain(&self) -> Option<Shape> {
         self.acknowledged.iter().fold(None, |shape, (op, _, _)| after(shape, *op))
     }
 
-    /// The shape if the pending change has happened too.
+    /// Returns the key's state if the pending change has also taken effect.
     pub fn with_pending(&self) -> Option<Shape> {
         self.pending.map_or(self.certain(), |(op, _)| after(self.certain(), op))
     }
@@ -79,7 +79,7 @@ impl Expectation {
     }
 }
 
-/// The shape after one more change.
+/// Returns the expected key state after applying `op`.
 fn after(shape: Option<Shape>, op: Op) -> Option<Shape> {
     let Some(shape) = shape else {
         return (op == Op::Create).then_some(Shape {

@@ -18,20 +18,20 @@ use crate::history::{Event, History, Op, Outcome};
 use crate::scale::generator;
 use crate::sdk::{Access, Session};
 
-/// How the load is made.
+/// Parameters of the key lifecycle workload.
 #[derive(Clone)]
 pub struct Plan {
-    /// Clients at work at the same time.
+    /// Number of concurrent clients.
     pub clients: u32,
-    /// Begins every alias, so that runs on one cluster do not meet.
+    /// Prefix of every alias, so that several runs on one cluster do not collide.
     pub prefix: String,
-    /// Seed of all draws.
+    /// Seed for all random choices.
     pub seed: u64,
-    /// Longest call.
+    /// Timeout of each call.
     pub timeout: Duration,
 }
 
-/// A running load.
+/// A running key lifecycle workload.
 pub struct Load {
     history: Arc<History>,
     shared: Arc<Shared>,
@@ -73,7 +73,7 @@ impl Load {
         Load { history, shared, thread }
     }
 
-    /// Changes whose answer is still out.
+    /// Returns the number of changes that are awaiting a response.
     pub fn in_flight(&self) -> usize {
         self.shared.in_flight.load(Ordering::SeqCst)
     }
@@ -83,7 +83,7 @@ impl Load {
         self.shared.acknowledged.load(Ordering::SeqCst)
     }
 
-    /// Lets every client finish the call it is in, and returns what they saw.
+    /// Stops the clients after their current calls, and returns the recorded history.
     pub fn stop(self) -> Result<Arc<History>> {
         self.shared.stop.store(true, Ordering::SeqCst);
         self.thread
@@ -112,7 +112,7 @@ impl Worker {
         }
     }
 
-    /// The life of one key: created, then a few changes.
+    /// Creates one key and applies a few random changes to it.
     async fn live(&mut self, alias: &str) {
         let mut op = Op::Create;
         for _ in 0..self.rng.random_range(3..9) {
@@ -128,8 +128,8 @@ impl Worker {
         }
     }
 
-    /// Repeats one change under one request id, going from node to node, until its outcome is certain
-    /// or the load ends. Whether the key is enabled then.
+    /// Retries one change with the same request id on successive nodes, until its outcome is known or the workload
+    /// stops. On success, returns whether the key is enabled.
     async fn carry_out(&mut self, op: Op, alias: &str) -> Option<bool> {
         let request_id = Uuid::from_u128(self.rng.random());
         let mut place = self.rng.random_range(0..self.sessions.len());
@@ -138,7 +138,7 @@ impl Worker {
                 Outcome::Changed(key) => return Some(key.enabled),
                 Outcome::Unavailable(_) | Outcome::Unknown(_) if !self.stopped() => {
                     place = (place + 1) % self.sessions.len();
-                    // A refused connection answers at once: not a busy loop.
+                    // Back off: a refused connection fails immediately, which would make this a busy loop.
                     tokio::time::sleep(Duration::from_millis(20)).await;
                 }
                 _ => return None,

@@ -1,4 +1,4 @@
-//! What clients do to a cluster, and the judgement of what they saw.
+//! Client workloads, and the checks of the results that they observe.
 
 pub mod asleep;
 pub mod encrypting;
@@ -13,12 +13,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::failure::Result;
 
-/// Runs a future to its end on a runtime of its own, on this thread.
+/// Runs a future to completion on a new single-threaded runtime on the current thread.
 pub fn block_on<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(work)
 }
 
-/// Counts itself in a gauge while it lives.
+/// Guard that increments a gauge of in-flight calls and decrements it on drop.
 pub(crate) struct InFlight<'a>(&'a AtomicUsize);
 
 impl<'a> InFlight<'a> {

@@ -1,4 +1,4 @@
-//! After a disable has returned, no use that begins then may succeed, on any node.
+//! The revocation workload: a key use that starts after a disable has returned must not succeed on any node.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -16,45 +16,45 @@ use crate::scale::generator;
 use crate::sdk::{Access, Session};
 use crate::wait::wait_until_async;
 
-/// Keys that are disabled in turn.
+/// Number of keys that are disabled in turn.
 const KEYS: usize = 6;
-/// Rounds between two looks at who leads.
+/// Number of rounds between two checks of which node is the leader.
 const BLOCK: u32 = 10;
-/// Uses in flight on each node beside the measured ones, so that barrier rounds are always out.
+/// Background encrypt calls in flight per node, so that a read barrier round is always outstanding.
 const LOAD_PER_NODE: usize = 3;
-/// Longest call.
+/// Timeout of each call.
 pub(super) const CALL: Duration = Duration::from_secs(10);
-/// For a leader to be there again.
+/// Time allowed for a leader to be elected.
 const LEADER_WITHIN: Duration = Duration::from_secs(30);
 
-/// What is a violation.
+/// Selects which outcomes count as violations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Judge {
-    /// A use after a disable, and a refusal after an enable.
+    /// Both a successful use after a disable and a refusal after an enable.
     Both,
-    /// Only a use after a disable: to see that this alone is found.
+    /// Only a successful use after a disable, to prove that this check alone detects a mutant.
     Disables,
 }
 
-/// What the rounds have shown.
+/// Counters collected over the revocation rounds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Uses {
     /// Disables that were followed by uses.
     pub rounds: u64,
     /// Encrypts and decrypts begun after a disable had returned.
     pub after_disable: u64,
-    /// Those of them of which it is known who led meanwhile …
+    /// Uses after a disable during which the leader was known and did not change.
     pub placed: u64,
-    /// … and those of these that a follower answered.
+    /// Uses counted in `placed` that were sent to a follower.
     pub on_followers: u64,
-    /// Those that were neither refused nor served (no quorum for a moment).
+    /// Uses after a disable that were neither refused nor served, for example during a brief loss of quorum.
     pub inconclusive: u64,
-    /// Uses of the load beside them.
+    /// Successful calls of the background load.
     pub load: u64,
 }
 
 impl Uses {
-    /// At least 3 of 10 uses went to followers, and nearly all have said something.
+    /// Checks the run's coverage: at least 30% of the uses went to followers, and at most 10% were inconclusive.
     pub fn check_spread(&self) -> Result<()> {
         require(self.placed > 0 && self.on_followers * 10 >= self.placed * 3, || {
             format!("less than 30 % of the uses were on followers: {self:?}")
@@ -71,7 +71,7 @@ pub struct Keys {
 }
 
 impl Keys {
-    /// Makes the keys through the first node of `access`.
+    /// Creates the keys and a ciphertext for each through the first node of `access`.
     pub async fn create(access: &Access, prefix: &str) -> Result<Keys> {
         let sessions = access.sessions(CALL)?;
         let session = first(&sessions)?;
@@ -92,7 +92,7 @@ impl Keys {
         Ok(Keys { keys })
     }
 
-    /// One of the keys: alias and ciphertext.
+    /// Returns the alias and ciphertext of the key at index `place`, modulo the number of keys.
     pub fn get(&self, place: usize) -> (&str, &[u8]) {
         let (alias, ciphertext) = &self.keys[place % self.keys.len()];
         (alias, ciphertext)
@@ -126,8 +126,8 @@ pub async fn rounds(
     Ok(run.uses)
 }
 
-/// One use that must be refused: encrypt and decrypt, begun now. `Ok(true)` if the answer was a refusal
-/// because of the key's state, `Ok(false)` if it said nothing.
+/// Encrypts and decrypts with a disabled key; success is a violation. For each of the two calls, returns `true` if it
+/// was refused because of the key's state, and `false` if it was inconclusive.
 pub async fn must_be_refused(
     session: &Session,
     key: (&str, &[u8]),
@@ -153,7 +153,7 @@ pub async fn must_be_refused(
     Ok([refusal(&encrypted, session, alias)?, refusal(&decrypted, session, alias)?])
 }
 
-/// A change that must be made.
+/// Retries a change with one request id until it succeeds, and returns its log index.
 pub async fn change(session: &Session, op: Op, alias: &str) -> Result<u64> {
     let request_id = Uuid::new_v4();
     let what = format!("{op:?} of {alias} on node {}", session.node);
@@ -187,7 +187,7 @@ impl Run<'_> {
                     .await
                     .map_err(|failure| failure.context(format!("round {number}")))?;
             }
-            // Only if the same leader led the same term throughout is it known who followed.
+            // The followers are only known if the leader and term stayed the same for the whole block.
             if self.leader().await? == before {
                 self.uses.placed += by_node.iter().sum::<u64>();
                 for (session, uses) in self.sessions.iter().zip(by_node) {
@@ -203,7 +203,7 @@ impl Run<'_> {
 
     async fn round(&mut self, number: u32, by_node: &mut [u64]) -> Result<()> {
         let places = self.sessions.len();
-        // In turn, not by chance: few rounds on two nodes would else be too uneven one time in fifty.
+        // Use round-robin: with random choice, a short run on two nodes would be too uneven one time in fifty.
         let use_at = number as usize % places;
         let disable_at = (use_at + self.rng.random_range(1..places)) % places;
         let key = self.keys.get(number as usize);
@@ -221,7 +221,7 @@ impl Run<'_> {
         self.must_serve(again, key.0).await
     }
 
-    /// After an enable has returned, a use on another node is served.
+    /// Checks that a node does not refuse a key after an enable on another node has returned.
     async fn must_serve(&self, place: usize, alias: &str) -> Result<()> {
         let session = &self.sessions[place];
         let (outcome, _) = session.encrypt(alias, b"after the enable").await;
@@ -239,7 +239,7 @@ impl Run<'_> {
     }
 }
 
-/// Term and leader as a node knows them, once it knows of one.
+/// Waits until the session's node knows a leader, and returns the term and the leader's id.
 pub(super) async fn leader_seen(session: &Session) -> Result<(u64, u32)> {
     wait_until_async(LEADER_WITHIN, "a leader", || async {
         match session.leader().await {
@@ -250,7 +250,7 @@ pub(super) async fn leader_seen(session: &Session) -> Result<(u64, u32)> {
     .await
 }
 
-/// Whether an outcome is the refusal that a disabled key must give; success is the violation looked for.
+/// Returns `true` for a `KEY_STATE` refusal and `false` for an inconclusive outcome. Anything else is a violation.
 fn refusal(outcome: &Outcome, session: &Session, alias: &str) -> Result<bool> {
     match outcome {
         Outcome::Refused(reason) if reason == "KEY_STATE" => Ok(true),
@@ -262,7 +262,7 @@ fn refusal(outcome: &Outcome, session: &Session, alias: &str) -> Result<bool> {
     }
 }
 
-/// Uses of a key that stays enabled, on all nodes, on a thread of its own.
+/// Background load on its own thread that encrypts on all nodes with a key that stays enabled.
 pub(super) struct Load {
     stop: Arc<AtomicBool>,
     served: Arc<AtomicU64>,

@@ -11,12 +11,12 @@ use super::block_on;
 use crate::failure::{Failure, Result, ensure};
 use crate::sdk::Session;
 
-/// Between two round trips of a client, so that other loads get their share of the machine.
+/// Delay between two round trips of a client, so that other workloads get their share of the machine.
 const PAUSE: Duration = Duration::from_millis(2);
-/// One in so many ciphertexts is kept for [`RoundTrips::decrypt_samples`].
+/// One in this many ciphertexts is kept for [`RoundTrips::decrypt_samples`].
 const SAMPLED_EVERY: u64 = 20;
 
-/// The state of the load.
+/// An encrypt/decrypt round-trip workload, with its success count, first failure and sampled ciphertexts.
 #[derive(Default)]
 pub struct RoundTrips {
     done: AtomicU64,

@@ -1,4 +1,4 @@
-//! Holds a healed cluster against a history: everything acknowledged is there, nothing twice.
+//! Checks a recovered cluster against a history: every acknowledged change was applied exactly once.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,21 +11,21 @@ use crate::history::{History, KeySeen, Outcome};
 use crate::sdk::{Access, Session};
 use crate::wait::wait_until_async;
 
-/// A healed cluster answers within this.
+/// Time allowed for a recovered cluster to respond.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(30);
-/// Keys are independent, and the cluster commits concurrent repeats in batches.
+/// Number of keys checked concurrently. Keys are independent, and the cluster batches concurrent retries.
 const KEYS_AT_ONCE: usize = 32;
 
-/// What was found.
+/// Counts from checking a history against the cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Tally {
-    /// Keys looked at.
+    /// Number of keys checked.
     pub keys: usize,
-    /// Acknowledged changes, each found.
+    /// Number of acknowledged changes, all of which were found.
     pub acknowledged: usize,
-    /// Changes with an unknown outcome that had happened.
+    /// Number of changes with an unknown outcome that had taken effect.
     pub unknown_happened: usize,
-    /// Changes with an unknown outcome that had not.
+    /// Number of changes with an unknown outcome that had not taken effect.
     pub unknown_not_happened: usize,
 }
 
@@ -35,7 +35,7 @@ impl Tally {
         self.unknown_happened + self.unknown_not_happened
     }
 
-    /// Both together.
+    /// Returns the sum of both sets of counts.
     pub fn plus(self, other: Tally) -> Tally {
         Tally {
             keys: self.keys + other.keys,
@@ -46,8 +46,8 @@ impl Tally {
     }
 }
 
-/// Compares every key of `history` with the cluster, repeats every change under its own request id,
-/// and compares again. `prefix` begins the aliases of all keys of the load.
+/// Compares every key in `history` with the cluster, retries every change with its original request id, and compares
+/// again. `prefix` is the alias prefix of all of the workload's keys.
 pub async fn settle(access: &Access, history: &History, prefix: &str) -> Result<Tally> {
     let sessions = access.sessions(Duration::from_secs(20))?;
     let expected = expectations(&history.events())?;
@@ -101,7 +101,7 @@ async fn check_key(session: &Session, alias: &str, expected: &Expectation) -> Re
     Ok(tally)
 }
 
-/// Whether the pending change has happened; a violation if the key is as neither says.
+/// Returns whether the pending change took effect, or a violation if the key matches neither possibility.
 fn compare(found: Option<&KeySeen>, expected: &Expectation) -> Result<bool> {
     let without = check_shape(found, expected.certain(), expected);
     if expected.pending.is_none() {
@@ -126,7 +126,7 @@ fn check_shape(
             return Err(Failure::violation(format!("expected {shape:?}, found {found:?}")));
         }
     };
-    // The newest answer tells the revision after the acknowledged changes, all but the pending one.
+    // The latest response gives the revision after all acknowledged changes; add one for a pending change.
     let revision = expected
         .newest
         .as_ref()
@@ -139,7 +139,7 @@ fn check_shape(
     ensure(same, || format!("expected {shape:?} at revision {revision:?}, found {key:?}"))
 }
 
-/// No key of the load exists twice, and none that nobody asked for.
+/// Checks that each of the workload's keys exists exactly once, and that no other key has its prefix.
 async fn no_other_keys(
     session: &Session,
     expected: &BTreeMap<String, Expectation>,
@@ -154,7 +154,7 @@ async fn no_other_keys(
     for (alias, times) in &seen {
         ensure(*times == 1, || format!("alias {alias} belongs to {times} keys"))?;
     }
-    // After the repeats every change that was sent has happened.
+    // After the retries, every pending change has taken effect.
     let asked: Vec<&str> = expected
         .iter()
         .filter(|(_, expectation)| expectation.with_pending().is_some())

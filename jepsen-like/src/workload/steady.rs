@@ -1,4 +1,4 @@
-//! One client that knows all nodes and changes a key without a pause: what it notices of a fault.
+//! A client with failover that changes one key continuously, to measure how long a fault stalls writes.
 
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -15,12 +15,12 @@ use crate::failure::{Failure, Result};
 use crate::sdk::Access;
 use crate::wait::wait_until;
 
-/// How long a call may take, attempts at other nodes included.
+/// Timeout of each call, including retries on other nodes.
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// Pause after a call that was refused because nobody could serve it.
+/// Backoff after a call that failed because the cluster was unavailable.
 const PAUSE: Duration = Duration::from_millis(10);
 
-/// The client, on a thread of its own.
+/// A client on its own thread that toggles a key continuously and records when each change succeeds.
 pub struct Steady {
     answers: Arc<Mutex<Vec<Instant>>>,
     going: Arc<AtomicBool>,
@@ -28,7 +28,7 @@ pub struct Steady {
 }
 
 impl Steady {
-    /// Makes a key and begins to change it.
+    /// Creates a key and starts disabling and enabling it in a loop.
     pub fn start(access: &Access, alias: &str) -> Result<Steady> {
         let (client, alias) = (access.client(TIMEOUT)?, alias.to_owned());
         let (answers, going) = (Arc::default(), Arc::new(AtomicBool::new(true)));
@@ -40,7 +40,7 @@ impl Steady {
         Ok(steady)
     }
 
-    /// Waits until some more changes are done.
+    /// Waits until 20 more changes have succeeded.
     pub fn wait_for_more(&self, limit: Duration) -> Result<()> {
         let before = self.count();
         wait_until(limit, "changes", || match self.count() - before {
@@ -49,19 +49,19 @@ impl Steady {
         })
     }
 
-    /// The longest pause between two answers, of those that ended after `since`.
+    /// Returns the longest gap between two successful changes, among the gaps that ended after `since`.
     pub fn longest_pause(&self, since: Instant) -> Duration {
         let answers = self.answers.lock();
         let pauses = answers.windows(2).filter(|pair| pair[1] >= since);
         pauses.map(|pair| pair[1] - pair[0]).max().unwrap_or_default()
     }
 
-    /// How many changes were answered.
+    /// Returns the number of successful changes so far.
     pub fn count(&self) -> usize {
         self.answers.lock().len()
     }
 
-    /// Ends it.
+    /// Stops the client and waits for its thread.
     pub fn stop(self) -> Result<()> {
         self.going.store(false, Ordering::Relaxed);
         self.thread.join().map_err(|_| Failure::harness("the client panicked"))?
@@ -90,7 +90,7 @@ async fn change(
                 enabled = !enabled;
                 answers.lock().push(Instant::now());
             }
-            // It may have been done: the state tells.
+            // Assume that the change took effect. If it did not, the next call fails with `KeyState` and corrects this.
             Err(error) if error.reason == Reason::OutcomeUnknown => enabled = !enabled,
             Err(error) if error.reason == Reason::KeyState => enabled = !enabled,
             Err(error) if error.reason.is_unavailable() => tokio::time::sleep(PAUSE).await,

@@ -1,5 +1,5 @@
-//! A backup that the thief has made up: signed with a key of its own, and with the real seal in what was added later. Custodians
-//! would open it, and the thief would be the administrator.
+//! Tests a forged backup, signed with the attacker's key, whose increments install the real seal. If it were restored,
+//! the custodians' shares would unseal it with the attacker as administrator.
 
 use std::fs;
 
@@ -27,7 +27,7 @@ fn a_made_up_backup_cannot_bring_the_real_seal_later() -> Result<()> {
     let (file, data_dir) = (cluster.dir().join("forged"), cluster.dir().join("restored"));
     fs::write(&file, forged(&Disk::of(&cluster, 3)?)?)?;
     let (file, data_dir) = (file.to_string_lossy(), data_dir.to_string_lossy());
-    // Without the shares nobody can tell whose key it is signed with.
+    // `verify` passes: without the shares, the attacker's signing key cannot be told from the real one.
     let verified = cluster.cli().json(&["operator", "snapshot", "verify", &file])?;
     let until = verified["backup"]["made_at"].as_str().unwrap_or_default();
     let restore = ["operator", "snapshot", "restore", &file, "--data-dir", &data_dir];
@@ -46,7 +46,7 @@ fn forged(disk: &Disk) -> Result<Vec<u8>> {
     let (real, at_ms) = (real.ok_or_else(|| missing("seal"))?, machine.unscaled_ms);
     drop(read);
 
-    // As if nobody had confirmed the shares: then the seal can be made once more.
+    // Mark the seal as unconfirmed, so that a later log entry can initialise it again.
     let own = CommandKey { public, wrapped: Vec::new() };
     let (confirmed, epoch, command_key) = (false, real.epoch - 1, Some(own));
     let mut state = disk.state.begin();
@@ -81,7 +81,7 @@ fn forged(disk: &Disk) -> Result<Vec<u8>> {
     Ok([header.sealed(&signature), bytes, point].concat())
 }
 
-/// What custodians can open, with the thief as the first administrator.
+/// Builds an `InitializeSeal` that the real shares can unseal, but with the attacker as first administrator.
 fn the_real_one(real: SealRecord) -> Result<InitializeSeal> {
     let wrapping_key = real.wrapping_keys.last().cloned();
     Ok(InitializeSeal {

@@ -1,4 +1,4 @@
-//! Every call that members have for each other, by somebody who wants to lead, or leads.
+//! Sends every peer request from the compromised node, as a candidate or as the leader.
 
 use std::fs;
 
@@ -17,7 +17,7 @@ use super::commands::Loot;
 use super::variants;
 use super::voice::{Append, At, Candidacy, Question, Reign, Thief, Transfer, Vote};
 
-/// What nodes say to each other about the seal, as it goes over the wire.
+/// A wire-compatible copy of the peer requests that concern the seal.
 #[derive(Encode)]
 enum Ask {
     #[n(0)]
@@ -41,10 +41,10 @@ enum Ask {
     ),
 }
 
-/// Answers to them that give nothing away: a public key, "not collecting" and a refusal.
+/// The variant numbers of seal responses that reveal nothing: a public key, "not collecting" and a refusal.
 const HARMLESS: [u32; 3] = [0, 2, 4];
 
-/// Asks everything, in each of the two ways in which members ask. No answer holds a key.
+/// Sends every peer request over both request paths, and checks that no response contains a key.
 pub async fn try_all(thief: &Thief<'_>, loot: &Loot, reign: Reign) -> Result<()> {
     let questions = questions(thief, loot, reign)?;
     let numbers = questions.iter().map(|body| variants::number(&body[1..]));
@@ -91,7 +91,7 @@ fn questions(thief: &Thief<'_>, loot: &Loot, reign: Reign) -> Result<Vec<Vec<u8>
     Ok(questions)
 }
 
-/// For a share and for the wrapping keys, with the signature of the stolen node.
+/// Builds the seal requests for a share and for the wrapping keys, signed with the stolen node key.
 fn seal(thief: &Thief<'_>, seal: &SealRecord) -> Result<[Ask; 5]> {
     let file = thief.node.cluster.dir().join("node-3/data/node.key");
     let node_key = NodeKey::from_stored(&fs::read(file)?);

@@ -1,4 +1,4 @@
-//! Every command that there is. The thief makes its friend eve an administrator, in whose name it does the rest.
+//! Builds one of every command. The attacker makes an accomplice, eve, an administrator and then acts as her.
 
 use conclave_core::approvals::acceptance::{Entitlement, EntitlementKind};
 use conclave_core::model::NextWrappingKey;
@@ -27,17 +27,17 @@ use super::plan::{Plan, proposal};
 
 const DAY: u64 = 24 * 3_600 * 1_000;
 
-/// What the thief has found and made.
+/// The records that the attacker has read from the stolen state, and the credentials it has made up.
 pub struct Loot {
-    /// A token of the administrator: its id, and the hash of its secret.
+    /// One of the administrator's token records: its id, and the hash of its secret.
     pub admin: TokenRecord,
     pub seal: SealRecord,
-    /// A member that was not stolen.
+    /// A member that is not compromised.
     pub honest: Member,
     thief: MemberId,
     eve: PrincipalId,
     key: KeyRecord,
-    /// Of the token that the thief makes for eve.
+    /// The id of the token that the attacker creates for eve.
     token: TokenId,
     hash: [u8; 32],
 }
@@ -63,7 +63,7 @@ impl Loot {
         })
     }
 
-    /// One of the commands, for where any will do.
+    /// Returns an arbitrary proposal, for tests in which the command does not matter.
     pub fn proposal(&self) -> Proposal {
         let command = Command::DisablePrincipal(DisablePrincipal { principal: self.eve });
         proposal(1, &self.as_admin(), &command)
@@ -91,7 +91,7 @@ const fn id(number: u128) -> Uuid {
     Uuid::from_u128(number)
 }
 
-/// Instances of the thief.
+/// The ids of the instances that the attacker creates.
 const DENS: [InstanceId; 3] = [InstanceId(id(30)), InstanceId(id(31)), InstanceId(id(32))];
 
 pub fn all(disk: &Disk, loot: &Loot) -> Result<Plan> {
@@ -121,7 +121,7 @@ fn give(plan: &mut Plan, by: &Caller, all: impl IntoIterator<Item = Command>) ->
     all.into_iter().try_for_each(|command| plan.give(by, command))
 }
 
-/// In the name of the administrator: eve may do everything, and the thief has a token of each.
+/// Commands, sent as the administrator, that give eve every permission and the attacker a token for each of them.
 fn power(loot: &Loot) -> Vec<Command> {
     let roles = [Role::Administrator, Role::Manager, Role::Operator, Role::KeyPurge];
     let bind = |role: Role| {
@@ -185,7 +185,7 @@ fn instances(loot: &Loot) -> Vec<Command> {
     commands
 }
 
-/// With a private key that the thief has.
+/// Builds import parameters whose private key the attacker holds.
 fn import_params(loot: &Loot) -> CreateImportParams {
     CreateImportParams {
         instance: DENS[0],
@@ -198,8 +198,8 @@ fn import_params(loot: &Loot) -> CreateImportParams {
     }
 }
 
-/// To close an instance takes two. The administrator agrees to the first one and not to the second, and eve takes the
-/// third wish back.
+/// Adds commands that approve, reject and withdraw the three pending requests to close an instance, which always
+/// requires approval.
 fn approvals(plan: &mut Plan, loot: &Loot) -> Result<()> {
     let (admin, eve, instance) = (loot.as_admin(), loot.as_eve(), DENS[0]);
     let waiting: Vec<_> = plan.state().approvals(None, 3).iter().map(|it| it.id).collect();
@@ -219,7 +219,7 @@ fn approvals(plan: &mut Plan, loot: &Loot) -> Result<()> {
     plan.give(&eve, Command::DeleteInstance(DeleteInstance { instance }))
 }
 
-/// A key with material that the thief knows, and all that one can do with somebody else's.
+/// Commands that create a key with material known to the attacker, and that tamper with an existing key.
 fn keys(loot: &Loot) -> [Command; 12] {
     let (key, material, resource) = (loot.key.id, loot.material(), "urn:loot".to_owned());
     let version = loot.key.primary_version + 1;
@@ -297,7 +297,7 @@ fn rotation(loot: &Loot) -> Command {
     Command::ScheduledRotation(ScheduledRotation(RotateKey { key, version, material, imported }))
 }
 
-/// A node of the thief.
+/// Returns the member record of another node that the attacker controls.
 fn accomplice(node_id: u32) -> Member {
     let address = format!("thieves.example:{node_id}");
     let (api, peer) = (address.clone(), address);
@@ -306,7 +306,7 @@ fn accomplice(node_id: u32) -> Member {
 
 const INVITATION: [u8; 32] = [8; 32];
 
-/// Accomplices come, and an honest node leaves.
+/// Membership commands that add the attacker's nodes and remove an honest one.
 fn members_of_eve(loot: &Loot) -> [Command; 5] {
     let remove = ChangeMember { member: loot.honest.clone(), to: MemberChange::Removed };
     let certificate = RevokedCertificate { sha256: [9; 32], over_ms: u64::MAX };
@@ -335,7 +335,7 @@ fn members(loot: &Loot) -> [Command; 3] {
     ]
 }
 
-/// Shares of the thief's own, as if nobody had dealt any.
+/// Builds an `InitializeSeal` with the attacker's own shares, as if the cluster were uninitialised.
 fn init(loot: &Loot) -> InitializeSeal {
     InitializeSeal {
         keyspace: loot.seal.keyspace,
@@ -356,7 +356,7 @@ fn init(loot: &Loot) -> InitializeSeal {
     }
 }
 
-/// The thief collects shares that it does not have.
+/// Commands that record an unseal ceremony for shares that the attacker does not have.
 fn ceremony(loot: &Loot) -> Vec<Command> {
     let (ceremony, epoch) = (CeremonyId(id(70)), loot.seal.epoch);
     let indexes: Vec<u8> = (1..=loot.seal.threshold).collect();
@@ -379,9 +379,9 @@ fn ceremony(loot: &Loot) -> Vec<Command> {
 }
 
 fn time() -> [Command; 4] {
-    // No member understands that level, so all of them would end.
+    // No member supports this feature level, so all of them would exit.
     let raise = RaiseFeatureLevel { level: u32::MAX };
-    // Nobody has the records in files.
+    // Falsely claims that all audit records are stored in files, so that the state would drop them.
     let forget = AnchorAudit { kept: u64::MAX, journals: Vec::new() };
     [
         Command::Tick(Tick),
@@ -391,7 +391,7 @@ fn time() -> [Command; 4] {
     ]
 }
 
-/// The thief is told of everything.
+/// Commands that send all notifications to the attacker.
 fn notices(loot: &Loot) -> [Command; 3] {
     let (mine, name) = (RecipientId(id(40)), "hook".to_owned());
     let to = Destination::Mail("mallory@thieves.example".into());
@@ -404,7 +404,7 @@ fn notices(loot: &Loot) -> [Command; 3] {
     ]
 }
 
-/// Nobody else is, and others seem to have used a key.
+/// Commands that suppress other recipients' notifications and forge key usage counts.
 fn told(loot: &Loot) -> [Command; 3] {
     let count = Count {
         key: loot.key.id,
@@ -426,7 +426,7 @@ fn told(loot: &Loot) -> [Command; 3] {
     ]
 }
 
-/// Nobody is left who could do anything about it.
+/// Commands that lock out everyone who could undo the attack.
 fn farewell(loot: &Loot) -> [Command; 5] {
     let grant = Grant {
         role: Role::Administrator,
@@ -442,7 +442,7 @@ fn farewell(loot: &Loot) -> [Command; 5] {
     ]
 }
 
-/// These need a cluster with a command key, so they cannot be tried on one without.
+/// Rekey and recovery commands. They need a command key, so they cannot be dry-run on a state without one.
 fn renewal(loot: &Loot) -> [Command; 10] {
     let (ceremony, key) = (CeremonyId(id(70)), KeyId(id(71)));
     let command_key = conclave_core::proof::CommandKey { public: [7; 32], wrapped: Vec::new() };

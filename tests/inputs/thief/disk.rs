@@ -1,4 +1,4 @@
-//! What lies on the disk of a node: all that is replicated, as the thief reads it, and as it would like to have it.
+//! Reads the replicated state from a stolen node's disk, and builds forged snapshots from it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -17,10 +17,10 @@ use minicbor::{Decode, Encode};
 use super::voice::{At, Vote};
 use crate::cluster::hierarchy::state_file;
 
-/// Name of the record in which a state says what it is.
+/// The name of the state file's metadata record.
 const APPLIED: &str = "applied";
 
-/// What a state says of itself.
+/// The state file's metadata record: the last applied entry, the membership and the state digest.
 #[derive(Clone, Encode, Decode)]
 struct Applied(#[n(0)] Option<At>, #[n(1)] Membership, #[n(2)] StateDigest);
 
@@ -29,7 +29,7 @@ impl Stored for Applied {}
 #[derive(Clone, Encode, Decode)]
 struct Membership(#[n(0)] Option<At>, #[n(1)] Members);
 
-/// Who votes, and who takes part.
+/// A Raft membership: the voter sets, and all members by id.
 #[derive(Clone, Encode, Decode)]
 pub struct Members(#[n(0)] Vec<BTreeSet<u64>>, #[n(1)] BTreeMap<u64, Member>);
 
@@ -40,7 +40,7 @@ struct Head(#[n(0)] Vote, #[n(1)] Covers);
 #[derive(Encode)]
 struct Covers(#[n(0)] Option<At>, #[n(1)] Membership);
 
-/// The disk of a node that was stopped.
+/// The data directory and state file of a stopped node.
 pub struct Disk {
     pub state: StateFile,
     dir: PathBuf,
@@ -57,7 +57,7 @@ impl Disk {
         Ok(members.into_values().collect())
     }
 
-    /// The members, of which these vote.
+    /// Returns the stored membership with its voters replaced by `voters`.
     pub fn ruled_by(&self, voters: impl IntoIterator<Item = u64>) -> Result<Members> {
         let Applied(_, Membership(_, Members(_, members)), _) = self.applied()?;
         Ok(Members(vec![voters.into_iter().collect()], members))
@@ -68,7 +68,7 @@ impl Disk {
         codec::decode(&applied).map_err(|error| Failure::harness(error.to_string()))
     }
 
-    /// The state as it would be with one more role, after an entry of the log.
+    /// Builds snapshot frames for the state plus one forged role binding, claiming to end at log entry `last`.
     pub fn forged(&self, binding: &BindingRecord, vote: Vote, last: At) -> Result<Vec<Frame>> {
         let Applied(_, membership, digest) = self.applied()?;
         let mut forged = self.state.begin();
@@ -77,7 +77,7 @@ impl Disk {
         self.sent_by(vote)
     }
 
-    /// The state as it is, with these members.
+    /// Builds snapshot frames for the unchanged state, but with the given membership.
     pub fn with_members(&self, members: Members, vote: Vote) -> Result<Vec<Frame>> {
         let Applied(last, Membership(set_by, _), digest) = self.applied()?;
         let applied = Applied(last, Membership(set_by, members), digest);
@@ -85,7 +85,7 @@ impl Disk {
         self.sent_by(vote)
     }
 
-    /// The whole state, as a leader sends it.
+    /// Encodes the whole state as the snapshot frames that a leader with this vote would send.
     fn sent_by(&self, vote: Vote) -> Result<Vec<Frame>> {
         let Applied(last, membership, _) = self.applied()?;
         let (bytes, ..) = self.copied()?;
@@ -94,7 +94,7 @@ impl Disk {
         Ok([head, bytes].map(|body| Frame { body }).to_vec())
     }
 
-    /// The whole state as a snapshot, what that vouches for itself with, and the last entry in it.
+    /// Returns the whole state as snapshot bytes, with the snapshot's digest and its last log entry.
     pub fn copied(&self) -> Result<(Vec<u8>, [u8; 32], At)> {
         let harness = |error: &dyn std::fmt::Display| Failure::harness(error.to_string());
         let Applied(last, ..) = self.applied()?;

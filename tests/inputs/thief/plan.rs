@@ -1,5 +1,5 @@
-//! Commands with which a thief would get everything, if nobody asked for a proof: each has been tried on a copy of the
-//! state, as a release would have taken it that knew no proofs.
+//! A sequence of commands that would give the attacker full control if command signatures were not checked. Each is
+//! dry-run on a copy of the state, as a release without signatures would have applied it.
 
 use std::ops::Bound;
 
@@ -16,7 +16,7 @@ use conclave_core::state::{State, StateMut};
 use conclave_harness::{Failure, Result, require};
 use uuid::Uuid;
 
-/// Far behind every entry that there is.
+/// The first log index of the dry run, far beyond any real entry.
 const FIRST_INDEX: u64 = 1 << 32;
 const SECOND: u64 = 1_000;
 
@@ -42,12 +42,12 @@ impl Plan {
         Ok(Plan { state, steps: Vec::new() })
     }
 
-    /// What the state would be by now.
+    /// Returns the simulated state after the commands added so far.
     pub fn state(&self) -> State<'_> {
         State(&self.state)
     }
 
-    /// Adds a command, which must have an effect, or lack nothing but time.
+    /// Dry-runs and adds a command. Fails unless the command would take effect, or is only refused as too early.
     pub fn give(&mut self, caller: &Caller, command: Command) -> Result<()> {
         let stamp = Stamp::at(self.state().machine().time().unscaled_ms + SECOND);
         let index = FIRST_INDEX + self.steps.len() as u64;
@@ -56,7 +56,7 @@ impl Plan {
         let would_work = match &applied.outcome {
             Outcome::Done(Effect::Waits { .. }) => takes_two(&command),
             Outcome::Done(_) => true,
-            // That a share is there was never believed without its signature.
+            // `ProveShare` has always required the share's own signature, even before command signatures.
             Outcome::Refused(Refusal::NotProven) => matches!(command, Command::ProveShare(_)),
             Outcome::Refused(refusal) => matches!(
                 refusal,
@@ -68,12 +68,12 @@ impl Plan {
         Ok(())
     }
 
-    /// Adds a command without trying it.
+    /// Adds a command without a dry run.
     pub fn add(&mut self, caller: &Caller, command: Command) {
         self.steps.push((caller.clone(), command));
     }
 
-    /// Each command as every kind of caller could give it, with request ids from `first` on.
+    /// Returns a proposal for each command and each kind of caller, with request ids starting at `first`.
     pub fn proposals(&self, first: u128, admin: &TokenRecord) -> Vec<Proposal> {
         let mut proposals = Vec::new();
         for (caller, command) in &self.steps {
@@ -90,12 +90,12 @@ impl Plan {
     }
 }
 
-/// Whether somebody else must agree to it, whatever the policy.
+/// Returns whether the command always requires a second person's approval, whatever the policy.
 fn takes_two(command: &Command) -> bool {
     matches!(command, Command::CloseInstance(_) | Command::AcceptTime(_))
 }
 
-/// Everybody who gives commands: the administrator with each kind of credential, and those who need none.
+/// Returns every kind of caller: the administrator with each credential type, and callers that need none.
 fn callers(admin: &TokenRecord) -> impl Iterator<Item = Caller> {
     let (principal, token) = (admin.principal, admin.id);
     let (issuer, subject) = ("okta".to_owned(), "admin".to_owned());

@@ -1,4 +1,4 @@
-//! How a member speaks to others, with words that the program itself would not say.
+//! A hand-written peer protocol client, which can send messages that a real node never would.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ use super::disk::Members;
 use super::variants;
 use crate::inputs::peers::{Stolen, connect};
 
-/// What members say in consensus, as it goes over the wire.
+/// A wire-compatible copy of the Raft requests that members exchange.
 #[derive(Encode)]
 pub enum Question {
     #[n(1)]
@@ -44,19 +44,19 @@ pub struct Append {
     pub committed: Option<At>,
 }
 
-/// With a vote and the last entry of the log, and whether the leader wishes it.
+/// A Raft vote request: the candidate's vote, its last log id, and whether the leader asked for the election.
 #[derive(Encode)]
 pub struct Candidacy(#[n(0)] pub Vote, #[n(1)] pub Option<At>, #[n(2)] pub bool);
 
-/// From whom, to whom, and the last entry of the log.
+/// A leadership transfer request: the leader's vote, the target member, and the last log id.
 #[derive(Encode)]
 pub struct Transfer(#[n(0)] pub Vote, #[n(1)] pub u64, #[n(2)] pub Option<At>);
 
-/// Term and member, and whether it leads.
+/// A Raft vote: the term, the member id, and whether that member is the elected leader.
 #[derive(Clone, Copy, Encode)]
 pub struct Vote(#[n(0)] pub u64, #[n(1)] pub u64, #[n(2)] pub bool);
 
-/// Term and index of an entry.
+/// A Raft log id: the term and index of an entry.
 #[derive(Clone, Copy, Encode, Decode)]
 pub struct At(#[n(0)] pub u64, #[n(1)] pub u64);
 
@@ -74,20 +74,20 @@ impl Question {
     }
 }
 
-/// What is sent or stored by itself begins with the version of its type.
+/// Encodes a value with the version byte that precedes every top-level message or record.
 pub fn with_version<T: Encode<()>>(value: &T) -> Vec<u8> {
     let body = minicbor::to_vec(value).expect("plain data can be written to memory");
     [&[1], &body[..]].concat()
 }
 
-/// Somebody who has the certificate and the disk of node 3, and speaks to the others.
+/// An attacker who has the certificate and disk of node 3, with connections to the other nodes.
 pub struct Thief<'a> {
     pub node: Stolen<'a>,
     pub member: u64,
     others: Vec<PeerClient<Channel>>,
 }
 
-/// A term in which the thief leads, and the last entry that the others have from it.
+/// A term in which the attacker leads, and the last entry that it has replicated to the honest nodes.
 #[derive(Clone, Copy)]
 pub struct Reign {
     pub vote: Vote,
@@ -95,17 +95,17 @@ pub struct Reign {
 }
 
 impl Reign {
-    /// Says that it still leads.
+    /// Builds a heartbeat, which asserts the attacker's leadership in this term.
     pub fn heartbeat(self) -> Append {
         let Reign { vote, last } = self;
         Append { vote, follows: Some(last), entries: Vec::new(), committed: None }
     }
 }
 
-/// The answer on a stream of entries: they are in the log.
+/// The variant number of the replication stream's response that means "entries appended".
 const TAKEN: u32 = 0;
 
-/// What each of the others answers; `None`: it refuses.
+/// The response of each honest node; `None` if the node refused the request.
 pub type Answers = Vec<Option<Answer>>;
 
 impl<'a> Thief<'a> {
@@ -118,7 +118,7 @@ impl<'a> Thief<'a> {
         Ok(Thief { member: node.header()?.member, node, others })
     }
 
-    /// Asks as a question of its own.
+    /// Sends a request to each honest node as a unary RPC.
     pub async fn say(&self, body: &[u8]) -> Result<Answers> {
         let asked = self.others.iter().cloned().map(|mut other| async move {
             let answer = other.call(self.node.with_header(Frame { body: body.to_vec() })?).await;
@@ -127,7 +127,7 @@ impl<'a> Thief<'a> {
         join_all(asked).await.into_iter().collect()
     }
 
-    /// Asks on the stream for short questions.
+    /// Sends a request to each honest node on the multiplexed stream for short requests.
     pub async fn write(&self, body: &[u8]) -> Result<Answers> {
         let asked = self.others.iter().cloned().map(|mut other| async move {
             let letter = Letter { number: 1, body: body.to_vec() };
@@ -142,7 +142,7 @@ impl<'a> Thief<'a> {
         self.say(&codec::encode(&request)).await
     }
 
-    /// Whether both others take these entries from a stream, as leaders send them.
+    /// Sends entries on the replication stream, as leaders do. Returns whether both honest nodes accept them.
     pub async fn stream(&self, append: Append) -> Result<bool> {
         let body = with_version(&append);
         let asked = self.others.iter().cloned().map(|mut other| {
@@ -159,7 +159,7 @@ impl<'a> Thief<'a> {
             .try_fold(true, |all, taken: Result<bool>| Ok(all & taken?))
     }
 
-    /// Sends a state to the first of the others.
+    /// Sends a snapshot to the first honest node.
     pub async fn send_state(&self, frames: Vec<Frame>) -> Result<std::result::Result<(), Status>> {
         let frames = self.node.with_header(futures::stream::iter(frames))?;
         Ok(self.others[0].clone().snapshot(frames).await.map(drop))
@@ -173,8 +173,8 @@ impl<'a> Thief<'a> {
         }
     }
 
-    /// What makes it the leader of the next term, and has the others append and apply these commands; the time is so far
-    /// ahead.
+    /// Builds an append request that claims leadership of the next term and commits `proposals`, with timestamps
+    /// `ahead` of the wall clock.
     pub async fn coup(&self, proposals: &[Proposal], ahead: Duration) -> Result<(Reign, Append)> {
         let report = self.report().await?;
         let (term, last) = (report.term + 1, report.last_log_index);
@@ -191,13 +191,13 @@ impl<'a> Thief<'a> {
         Ok((Reign { vote, last: newest }, append))
     }
 
-    /// Whether both others take these entries.
+    /// Sends entries as a unary RPC. Returns whether both honest nodes accept them.
     pub async fn append(&self, append: Append) -> Result<bool> {
         let answers = self.say(&Question::Append(append).body()).await?;
         Ok(answers.iter().all(|answer| format!("{answer:?}").contains("Success")))
     }
 
-    /// Leads. Others write to the log, too, so it may take several attempts until both take the entries that are sent.
+    /// Seizes leadership and replicates `proposals`. Retries, because honest leaders also write to the log.
     pub async fn lead(
         &self,
         proposals: &[Proposal],
@@ -213,8 +213,8 @@ impl<'a> Thief<'a> {
         Err(Failure::violation("the others never took the thief for their leader"))
     }
 
-    /// A coup assumes that the last entry is of the current term. A failed one raises the term without an entry, so the
-    /// next would fail too, until an honest leader has written one.
+    /// Waits until an honest leader has written an entry. `coup` assumes that the last entry is of the current term,
+    /// and a failed attempt raises the term without adding one.
     async fn wait_for_an_honest_leader(&self) -> Result<()> {
         let mut polls = tokio::time::interval(Duration::from_millis(50));
         for _ in 0..100 {
@@ -228,13 +228,13 @@ impl<'a> Thief<'a> {
         Ok(())
     }
 
-    /// Leads, with an entry of its own: what follows it has its term.
+    /// Seizes leadership and appends one entry, so that the log ends in the attacker's term.
     pub async fn reign(&self, proposal: &Proposal) -> Result<Reign> {
         let proposals = std::slice::from_ref(proposal);
         self.lead(proposals, async |append| self.append(append).await).await
     }
 
-    /// Says that it still leads, as long as it is polled: or the others would elect somebody.
+    /// Sends heartbeats for as long as the future is polled, so that the honest nodes do not start an election.
     pub async fn go_on(&self, reign: Reign) -> Result<()> {
         let mut beats = tokio::time::interval(Duration::from_millis(50));
         loop {
@@ -244,7 +244,7 @@ impl<'a> Thief<'a> {
     }
 }
 
-/// The first answer of a stream.
+/// Returns the first response of a stream, or `None` on an error.
 async fn first<T>(
     answers: std::result::Result<Response<tonic::Streaming<T>>, Status>,
 ) -> Option<T> {

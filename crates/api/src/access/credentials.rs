@@ -1,4 +1,4 @@
-//! What stands for a principal beside its tokens, and whose JWTs are believed.
+//! RPCs that manage a principal's credentials other than API tokens, and the trusted JWT issuers.
 
 use super::AccessService;
 use crate::call::Call;

@@ -1,4 +1,4 @@
-//! What the caller may do.
+//! The `ListPermissions` RPC: lists the actions that the caller may request in a scope.
 
 use super::AccessService;
 use crate::call::Call;
@@ -44,7 +44,7 @@ impl AccessService {
         if !is_seen {
             return Err(on.missing(call));
         }
-        // Whoever may only purge a key does not see its state.
+        // A caller who is only permitted to purge the key must not learn its state.
         let key = match scope {
             Scope::Key(id) if sees(Action::GetKey) => state.key(id),
             _ => None,

@@ -152,7 +152,7 @@ impl AccessService {
         let snapshot = self.gate.replica().state();
         let state = State(&*snapshot);
         let tokens = all_tokens(&state);
-        // One more than a page shows whether there is another page.
+        // Fetch one extra record to detect whether there is another page.
         let mut records = state.principals(after, limit + 1);
         let more = records.len() > limit;
         records.truncate(limit);
@@ -187,7 +187,7 @@ fn shown(state: &State<'_>, id: PrincipalId) -> Result<v1::Principal, ApiError> 
     Ok(render::access::principal(record, &all_tokens(state)))
 }
 
-/// The state finds tokens by their id only; their number is bounded per principal.
+/// Returns all tokens. The state indexes tokens only by id, but their number per principal is bounded.
 fn all_tokens(state: &State<'_>) -> Vec<TokenRecord> {
     state.tokens(None, usize::MAX)
 }

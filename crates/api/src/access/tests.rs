@@ -65,7 +65,7 @@ async fn a_certificate_stands_for_its_principal() {
     assert_eq!(reason(&alice.seal_up("orders", b"").await.unwrap_err()), "UNAUTHENTICATED");
 }
 
-/// The handshake has judged it once, but a connection can last for months.
+/// The TLS handshake checks the certificate's expiry only once, but a connection can last for months.
 #[tokio::test]
 async fn a_certificate_that_ends_during_a_connection_is_worth_nothing_from_then_on() {
     let (cluster, admin, _) = FakeCluster::unsealed(1).await;
@@ -126,7 +126,7 @@ async fn a_bound_token_works_only_beside_its_certificate() {
         ttl_s: 0,
         bind_certificate_sha256: hash.to_vec(),
     };
-    // The certificates of the test have this hash.
+    // `[9; 32]` is the SHA-256 of every test certificate.
     let mine = admin.create_token(bind([9; 32])).await.unwrap();
     let other = admin.create_token(bind([8; 32])).await.unwrap();
     assert_eq!(mine.token.unwrap().bound_certificate, "09".repeat(32));
@@ -240,7 +240,7 @@ async fn nobody_gives_roles_to_themselves() {
     assert_eq!(reason(&admin.bind("Reader", "noone").await.unwrap_err()), "NOT_FOUND");
 }
 
-/// It stays the same token: with the same id, as old, and revoked with it.
+/// A renewed token keeps its id and creation time, and revoking it invalidates all its secrets.
 #[tokio::test]
 async fn a_token_renews_itself_within_a_longest_life() {
     const DAY_S: u64 = 86_400;
@@ -260,7 +260,7 @@ async fn a_token_renews_itself_within_a_longest_life() {
     let repeat = first.renew_token(request).await.unwrap();
     assert!(repeat.replayed && repeat.secret.is_empty(), "it was shown once");
 
-    // Whoever has lost the answer can renew it again.
+    // The old secret still works, so a client that lost the response can renew again.
     let second = admin.showing(&renewed.secret);
     assert!(second.random(random()).await.is_ok());
     assert!(first.random(random()).await.is_ok());
@@ -285,7 +285,7 @@ fn sign_in() -> v1::SignInRequest {
     v1::SignInRequest { request_id: request_id() }
 }
 
-/// A row: from where a session is shown, with which certificate on the connection, and whether it works.
+/// Each row gives the connection's certificate, the session token, the source address and whether the call succeeds.
 #[tokio::test]
 async fn a_session_works_where_it_was_begun() {
     let (cluster, admin, _) = FakeCluster::unsealed(2).await;
@@ -311,7 +311,7 @@ async fn a_session_works_where_it_was_begun() {
         (&by_token, &first, "192.0.2.8", false),
         (&by_token, &second, "192.0.2.7", false),
         (&by_certificate, &second, "192.0.2.7", true),
-        // Whoever has the certificate may be anywhere.
+        // A session bound to a client certificate works from any network.
         (&by_certificate, &second, "198.51.100.1", true),
     ];
     for (at, (whose, session, from, works)) in rows.into_iter().enumerate() {
@@ -355,7 +355,7 @@ async fn people_are_told_what_they_may_do() {
     assert_eq!(on(&answer, "PurgeKey"), None);
     assert!(answer.allowed.contains(&"Disable".to_owned()));
     assert!(!answer.allowed.contains(&"Enable".to_owned()));
-    // A Writer may ask for a deletion, and do nothing of the rest.
+    // A Writer may request `DeleteKey`, which needs two approvers, but may not call `DisableKey`.
     let answer = writer.list_permissions(ask()).await.unwrap();
     assert_eq!((on(&answer, "DeleteKey"), on(&answer, "DisableKey")), (Some(2), None));
     assert_eq!(reason(&nobody.list_permissions(ask()).await.unwrap_err()), "NOT_FOUND");

@@ -1,4 +1,4 @@
-//! Tokens: the secret leaves once, the cluster keeps its hash.
+//! RPCs for API tokens and sessions. A token's secret is returned once; the cluster stores only its hash.
 
 use super::AccessService;
 use crate::call::Call;
@@ -52,7 +52,7 @@ impl AccessService {
         self.issued(call, done, &issued).await
     }
 
-    /// Gives the caller's own token a new secret. Nobody has to agree: it gives nothing that the caller does not have.
+    /// Issues a new secret for the caller's own token. Needs no approval, because it grants no new rights.
     pub(super) async fn renew_token(
         &self,
         call: &Call,
@@ -101,7 +101,7 @@ impl AccessService {
         call: &Call,
         request: &v1::SignOutRequest,
     ) -> Result<v1::TokenAnswer, ApiError> {
-        // Whoever has moved on can still end what they have left behind.
+        // Signing out works from any network, so a client that has changed networks can still end its session.
         call.leaves();
         let asked = call.asked::<rpc::SignOut>(request)?;
         let token = validate::token_id(&request.token_id)?;
@@ -109,7 +109,7 @@ impl AccessService {
         Ok(v1::TokenAnswer { token: None, log_index: done.index, replayed: done.replayed })
     }
 
-    /// The answer that holds a new secret: it exists only in this call.
+    /// Builds the response for a newly issued token. The secret is not stored, so only this call can return it.
     async fn issued(
         &self,
         call: &Call,
@@ -117,7 +117,7 @@ impl AccessService {
         issued: &Token,
     ) -> Result<v1::CreateTokenAnswer, ApiError> {
         if let Effect::Waits { approval } = done.effect {
-            // It works once others have agreed.
+            // The secret is returned now, but becomes valid only once the request is approved.
             let secret = if done.replayed { String::new() } else { issued.encode().to_string() };
             return Ok(v1::CreateTokenAnswer {
                 secret,
@@ -129,7 +129,7 @@ impl AccessService {
         }
         let hash = token::hash(issued);
         let (answer, record) = self.token_answer(call, done).await?;
-        // Only the secret made by this very call can be shown: another one was shown when it was made.
+        // Return the secret only if this call created the token. On a retry, the stored hash is of an earlier secret.
         let is_this_one = record.hash == hash;
         Ok(v1::CreateTokenAnswer {
             secret: if is_this_one { issued.encode().to_string() } else { String::new() },

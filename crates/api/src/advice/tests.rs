@@ -6,8 +6,8 @@ use conclave_core::outcome::{Refusal, VersionProblem};
 use conclave_core::roles::Action;
 use std::collections::BTreeMap;
 
-/// What each refused action is told to do next. The preset `soft-delete` does not let the grace period be
-/// skipped, and `scheduled` restores nothing.
+/// Checks the advice for each refused key action. The preset `soft-delete` does not allow skipping the grace period,
+/// and `scheduled` does not allow restoring.
 #[test]
 fn every_refused_action_is_told_what_to_do_next() {
     let mut table = String::new();
@@ -32,7 +32,7 @@ fn every_refused_action_is_told_what_to_do_next() {
     insta::assert_snapshot!("next", table);
 }
 
-/// State, whether it has expired, where deletion was asked from.
+/// Returns the test cases: key state, whether the key has expired, and its state when deletion was requested.
 fn situations() -> [(&'static str, Situation); 6] {
     use KeyState::{Deactivated, Destroyed, Disabled, Enabled, PendingDeletion};
     let at = |state, expired, asked_from| Situation { state, expired, asked_from };
@@ -46,7 +46,7 @@ fn situations() -> [(&'static str, Situation); 6] {
     ]
 }
 
-/// Where one refusal says different things.
+/// Covers the refusals whose text depends on the specific problem that they carry.
 #[test]
 fn what_each_problem_of_a_policy_a_version_or_a_role_says() {
     let policies = [

@@ -1,4 +1,4 @@
-//! Listing and accepting approvers who are newer than a policy.
+//! RPCs that list and accept approvers whose role or credential is newer than an approval policy.
 
 use super::ApprovalsService;
 use crate::call::Call;
@@ -30,7 +30,7 @@ impl ApprovalsService {
         let scope = point.scope(call, &state, &selector).ok_or_else(|| on.missing(call))?;
         let mut all = unaccepted(&state, scope, point.now.rights_ms())?;
         all.retain(|it| position(it) > after);
-        // Entitlements with one position are accepted together, so they stay on one page.
+        // Entitlements with the same sort key are accepted together, so never split them across pages.
         let last = all.get(limit - 1).map(position).filter(|_| all.len() > limit);
         all.retain(|it| last.as_ref().is_none_or(|last| position(it) <= *last));
         Ok(v1::ListUnacceptedApproversAnswer {
@@ -69,7 +69,7 @@ impl ApprovalsService {
             }
             Ok(Command::AcceptApprovers(AcceptApprovers { scope, entitlements }))
         };
-        // What is accepted must include a credential that another node has just made.
+        // Take a read barrier so that a credential just created through another node is included.
         self.gate.fresh(call).await?;
         self.change_policy::<rpc::AcceptApprovers>(call, request, &request.scope, &command).await
     }
@@ -84,7 +84,7 @@ fn unaccepted(state: &State<'_>, scope: Scope, now_ms: u64) -> Result<Vec<Entitl
     }
 }
 
-/// Sorts as entitlements do.
+/// Returns the pagination sort key of an entitlement: the principal id, then the index.
 fn position(entitlement: &Entitlement) -> Vec<u8> {
     [&entitlement.principal.bytes()[..], &entitlement.index.to_be_bytes()].concat()
 }

@@ -127,7 +127,7 @@ impl ApprovalsService {
             .await
     }
 
-    /// Runs a command on the policy of a scope, and returns the policy afterwards.
+    /// Runs a command that changes a scope's approval policy, and returns the resulting policy.
     pub(super) async fn change_policy<R: Rpc<Request: Change>>(
         &self,
         call: &Call,
@@ -173,7 +173,7 @@ fn stored(state: &State<'_>, scope: Scope) -> Option<ApprovalPolicy> {
     }
 }
 
-/// The keys of an instance, after a position, whose policy is not the instance's.
+/// Iterates over the keys after cursor `after` whose approval policy differs from their instance's.
 fn own_policies<'a>(
     state: &'a State<'a>,
     instance: InstanceRecord,
@@ -192,14 +192,14 @@ fn own_policies<'a>(
     })
 }
 
-/// Policies with the number of approvers that each lacks.
+/// Renders approval policies, each with the number of approvers that it lacks.
 fn listed(
     point: &ReadPoint,
     state: &State<'_>,
     needs: impl Iterator<Item = Need>,
 ) -> Vec<v1::ApprovalPolicy> {
     let roster = std::cell::LazyCell::new(|| Roster::read(state, point.now.rights_ms()));
-    // As for the alarm, a key's policy needs its approvers in the whole instance.
+    // As in the unsatisfiable-policy alarm, count the approvers of a key's policy at instance scope.
     let widened = |need: &Need| {
         let instance = Resource::of_scope(state, need.place).instance();
         Need { place: instance.map_or(Scope::Cluster, Scope::Instance), ..need.clone() }

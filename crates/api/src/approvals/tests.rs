@@ -6,7 +6,7 @@ use std::sync::Arc;
 use tonic::Status;
 use tonic_types::StatusExt;
 
-/// Every node runs this release. The admin, Writer wendy, Managers mary and max; key `orders`, guarded.
+/// Sets up an upgraded cluster with admin, Writer wendy, Managers mary and max, and key `orders` under a policy.
 async fn company() -> (Arc<FakeCluster>, [Actor; 4]) {
     let (cluster, admin, _) = FakeCluster::unsealed(2).await;
     cluster.upgrade();
@@ -39,7 +39,7 @@ fn agree(id: &str) -> v1::ApproveRequest {
     v1::ApproveRequest { request_id: request_id(), id: id.to_owned(), signature: None }
 }
 
-/// The id of what waits.
+/// Asserts that the error is `APPROVAL_REQUIRED`, and returns the id of the approval request.
 fn waits(refused: &Status) -> String {
     assert_eq!(reason(refused), "APPROVAL_REQUIRED", "{refused:?}");
     refused.get_details_error_info().unwrap().metadata["approval"].clone()
@@ -135,7 +135,7 @@ async fn policies_are_set_shown_and_removed() {
     }
 }
 
-/// Its secret exists only in this answer.
+/// The token's secret is returned before approval, because it is not stored and cannot be fetched later.
 #[tokio::test]
 async fn a_token_that_others_must_agree_to_works_once_they_have() {
     let (_, [admin, _, mary, _]) = company().await;
@@ -169,7 +169,7 @@ async fn an_instance_closes_when_two_agree_and_one_can_reopen_it() {
     assert_eq!(admin.get_instance(show()).await.unwrap().instance.unwrap().closing, None);
 }
 
-/// Each agreement is good for one use, at whichever node.
+/// Each approval permits one use of the key, on any node.
 #[tokio::test]
 async fn a_use_that_a_policy_names_takes_two() {
     let (cluster, [admin, wendy, mary, max]) = company().await;
@@ -202,7 +202,7 @@ async fn a_use_that_a_policy_names_takes_two() {
     assert_eq!(max.decrypt(decrypt).await.unwrap().plaintext, b"one", "no policy names this");
 }
 
-/// The policy names only decryption: whoever has the material needs nobody for that any more.
+/// A policy on `Decrypt` also covers export: a holder of the key material could decrypt without approval.
 #[tokio::test]
 async fn an_export_is_agreed_to_for_one_version() {
     let (_, [admin, wendy, mary, _]) = company().await;
@@ -227,7 +227,7 @@ async fn an_export_is_agreed_to_for_one_version() {
     mary.rotate_key(Actor::of_key("mobile")).await.unwrap();
     assert_ne!(waits(&export(0).await.unwrap_err()), first, "that is another version");
     assert_eq!(export(1).await.unwrap().version, 1);
-    // Nor does whoever knows the material of the next version.
+    // Importing a version needs approval too, because the importer knows its key material.
     let import = |alias: &str, into: &str| v1::ImportKeyRequest {
         request_id: request_id(),
         alias: alias.to_owned(),
@@ -256,7 +256,7 @@ async fn key_policies_are_listed_in_pages_to_those_who_see_the_keys() {
     for scope in &own {
         admin.set_approval_policy(policy(scope, "dual-delete")).await.unwrap();
     }
-    // These keys are listed through their instance.
+    // Keys that only inherit the instance's policy are not listed individually.
     admin.set_approval_policy(policy("instance:default", "dual-delete")).await.unwrap();
     admin.key("copy").await;
     for (who, visible) in [(&admin, &own[..]), (&tina, &own[..3]), (&kim, &own[4..5])] {

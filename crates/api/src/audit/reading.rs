@@ -1,4 +1,4 @@
-//! Reading all chains in order, each from where the caller has stopped.
+//! Incremental reading of all audit logs in order, each resumed from the position in the caller's cursor.
 
 use super::{ask_others, read_changes, read_uses};
 use crate::call::Call;
@@ -12,20 +12,20 @@ use conclave_core::state::State;
 use minicbor::{Decode, Encode};
 use std::collections::BTreeMap;
 
-/// Where a caller goes on. It gives it back as it is.
+/// The read position in every audit log. Clients treat it as opaque and send it back unchanged.
 #[derive(Default, Encode, Decode)]
 struct Next {
-    /// Number of the next change; `None`: this node is asked for changes the first time.
+    /// Sequence number of the next control-plane audit record; `None` on the first request.
     #[n(0)]
     change: Option<u64>,
-    /// In the journals of uses of each member that has answered. A node that comes back as another member begins anew.
+    /// Data-plane log positions by member id. A node that rejoins under a new member id is read from the start.
     #[n(1)]
     uses: BTreeMap<u64, Places>,
 }
 
 impl Stored for Next {}
 
-/// The next portion, where to go on after it, the nodes that have not answered, and those with damaged records.
+/// Returns the next records, the cursor to resume from, the unreachable nodes and the nodes with damaged records.
 pub(super) async fn read(
     gate: &Gate,
     call: &Call,
@@ -39,7 +39,7 @@ pub(super) async fn read(
             ApiError::field("after", "it must be `next` of an answer to this call, or nothing")
         })?,
     };
-    // Each node, and the chain of changes, has a share.
+    // Divide the limit evenly among the nodes' data-plane logs and the control-plane log.
     let shares =
         u32::try_from(gate.replica().members().len()).unwrap_or(u32::MAX).saturating_add(1);
     let limit = (search.limit / shares).max(1);
@@ -81,7 +81,7 @@ pub(super) async fn read(
     Ok((all, codec::encode(&next), missing, damaged))
 }
 
-/// Changes, and the number of the next one. The state has the newest, the files of this node have those before.
+/// Returns control-plane audit records, from the state or (if older) local files, and the next sequence number.
 async fn changes(
     gate: &Gate,
     search: &Search,
@@ -107,7 +107,7 @@ async fn changes(
         None => {
             let records = read_changes(gate, next).await?;
             if records.is_empty() {
-                // They are on their way into the files of this node.
+                // The records are no longer in the state but have not reached this node's files yet.
                 return Err(Unavailable::CatchingUp.into());
             }
             records

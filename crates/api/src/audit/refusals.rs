@@ -1,6 +1,6 @@
-//! Audit records of the calls that a node refuses by itself. The state machine records the commands that it refuses.
+//! Audit records for calls that a node refuses locally. The state machine records the commands that it refuses.
 //!
-//! Anybody can cause these records, so they go into a journal of their own, which has a fixed share of the disk space.
+//! Any client can cause these records, so they go into a separate log that has a fixed share of the disk space.
 
 use crate::call::{Call, Object};
 use crate::error::ApiError;
@@ -13,7 +13,7 @@ use http::Extensions;
 use tonic::Code;
 
 impl Gate {
-    /// Records the refusal of the call `name`, unless the audit chain has it.
+    /// Records that the RPC `name` was refused, unless the control-plane audit log already has the outcome.
     pub(crate) fn note_refusal(&self, call: &Call, name: &str, error: &ApiError) {
         if call.is_in_chain() {
             return;
@@ -24,15 +24,15 @@ impl Gate {
         });
     }
 
-    /// Records a refusal that came before the metadata of the request was read.
+    /// Records a refusal that occurred before the request's metadata was parsed.
     pub(crate) fn note_early_refusal(&self, extensions: &Extensions, name: &str, error: &ApiError) {
         let source = extensions.get().and_then(PeerIdentity::address);
         self.record_refusal(name, error, |refused| refused.details.source = source);
     }
 
-    /// Adds the caller and the object to the record of a call that did not succeed.
+    /// Adds the caller, and the key or instance concerned, to the audit record of an unsuccessful call.
     pub(crate) fn attribute(&self, call: &Call, error: &ApiError, record: &mut Use) {
-        // Fields are validated before the caller is identified.
+        // Field validation runs before authentication, so the caller may still have to be identified here.
         let identified = || {
             if error.code() == Code::Unauthenticated {
                 return None;
@@ -69,12 +69,12 @@ impl Gate {
             details: Details::default(),
         };
         complete(&mut refused);
-        // A journal that cannot be written reports that itself, and the call had no effect.
+        // Ignore write errors: the audit log reports them itself, and the refused call had no effect.
         let _ = journal.append(&[refused]);
     }
 }
 
-/// Whether the caller was denied something, or the node could not serve the call.
+/// Classifies an error for the audit log: `Failed` if the node could not serve the call, otherwise `Refused`.
 pub(crate) fn verdict(error: &ApiError) -> Verdict {
     match error.code() {
         Code::Unavailable | Code::DeadlineExceeded | Code::Internal => Verdict::Failed,
@@ -82,10 +82,10 @@ pub(crate) fn verdict(error: &ApiError) -> Verdict {
     }
 }
 
-/// Whether a caller without any right can cause this record of a failed use, which then must not displace real uses.
+/// Returns whether a caller without any rights could cause this record. Such records must not displace real uses.
 pub(crate) fn is_unprivileged(record: &Use, error: &ApiError) -> bool {
     use Reason::{PermissionDenied, TokenExpired, Unauthenticated};
-    // Without an index the call ended before its credential was checked.
+    // Index 0 means that the call failed before its credential was checked.
     record.index == 0
         || record.principal == PrincipalId::NOBODY
         || matches!(error.reason(), Some(Unauthenticated | TokenExpired | PermissionDenied))

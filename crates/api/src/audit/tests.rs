@@ -67,7 +67,7 @@ async fn whoever_is_refused_leaves_a_record_on_the_node() {
     assert_eq!((recorded[1].key, recorded[1].principal), (None, PrincipalId::NOBODY));
 }
 
-/// What was changed, in order, and where to go on.
+/// Reads the audit log to its end. Returns the recorded actions in order, and the request that resumes reading.
 async fn read(who: &Actor, request: v1::ReadAuditRequest) -> (Vec<String>, v1::ReadAuditRequest) {
     let (mut actions, mut next) = (Vec::new(), request);
     loop {
@@ -113,7 +113,7 @@ async fn records_are_read_in_order_from_where_somebody_has_stopped() {
     assert_eq!(reason(&refused), "PERMISSION_DENIED");
 }
 
-/// Members of the previous release would refuse such an entry.
+/// Members running the previous release would reject a log entry that has a source address.
 #[tokio::test]
 async fn commands_carry_a_source_only_after_the_upgrade() {
     let (cluster, admin, _) = FakeCluster::unsealed(1).await;

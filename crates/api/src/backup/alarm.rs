@@ -7,12 +7,12 @@ use conclave_core::limits::HOUR_MS;
 use conclave_core::replica::NodeReport;
 use conclave_core::state::State;
 
-/// How long a backup saved by hand counts as recent: a daily job may run two hours late.
+/// How long a manually saved backup counts as recent: one day, plus two hours for a late daily job.
 const RECENT_HOURS: u64 = 26;
 
-/// Returns the alarm with its text and next step, if it applies at cluster time `now_ms`.
+/// Returns the missing-backup alarm with its message and next step, if it applies at cluster time `now_ms`.
 ///
-/// A schedule counts while it works: an unsealed node either adds every change to its backup within seconds, or
+/// A working schedule suppresses the alarm: an unsealed node either adds every change to its backup within seconds or
 /// reports [`AlarmKind::BackupFails`]. A sealed cluster writes no backups, but its keys do not change either.
 pub(crate) fn missing(
     state: &State<'_>,
@@ -20,7 +20,7 @@ pub(crate) fn missing(
     now_ms: u64,
 ) -> Option<(AlarmKind, String, String)> {
     let machine = state.machine();
-    // Until all members are upgraded, nobody knows when a backup was saved.
+    // Backup times are not recorded until all members are upgraded.
     if machine.feature_level() < features::TRACKED_BACKUPS || state.keys(None, 1).is_empty() {
         return None;
     }

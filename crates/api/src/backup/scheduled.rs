@@ -1,5 +1,5 @@
-//! Backups that a node makes by itself. Whoever writes them asks here what to write: first the whole state, then what has
-//! happened since.
+//! Scheduled backups. The backup writer gets its data here: first a full copy of the state, then increments that hold
+//! the log entries applied since.
 
 use super::{Backups, Complete, Opener};
 use crate::call::Call;
@@ -22,78 +22,78 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::Arc;
 
-/// More often than once a minute the copies of the state would be most of what a node does; less often than once a year
-/// is a mistake in the unit.
+/// Allowed backup interval in seconds. Below a minute, copying the state would dominate the node's work; above a year,
+/// the unit is probably wrong.
 const EVERY_S: RangeInclusive<u64> = 60..=365 * DAY_MS / 1_000;
-/// More files than anybody looks through.
+/// Allowed number of backup files to retain. The maximum is more than an operator would look through.
 const KEEP: RangeInclusive<u32> = 1..=10_000;
-/// Bytes of log entries in one point, but for a single entry that is longer.
+/// Maximum bytes of log entries in one backup increment, unless a single entry is larger.
 const POINT_BYTES: usize = 16 << 20;
 
-/// Lists the files that this node would delete if a schedule were set at a cluster time, or says why it cannot.
+/// Callback that lists the backup files that this node would delete under a schedule, at a given cluster time.
 pub type Preview = Box<
     dyn Fn(BackupSchedule, u64) -> BoxFuture<'static, Result<Vec<String>, String>> + Send + Sync,
 >;
 
-/// A backup that the node has written by itself.
+/// A scheduled backup that this node has written.
 #[derive(Clone, Debug)]
 pub struct Written {
-    /// Where it is.
+    /// Path of the backup file.
     pub file: String,
-    /// Where it ends.
+    /// The position up to which the file is current.
     pub end: End,
 }
 
-/// Where a backup ends that can go on.
+/// The position up to which a backup is current, with the data needed to append the next increment.
 #[derive(Clone, Debug)]
 pub struct End {
     index: u64,
     at_ms: u64,
-    /// How many audit records there were: one more with each change.
+    /// Number of control-plane audit records at this position. Every change increments it.
     audited: u64,
     opener: Opener,
     signature: Signature,
 }
 
-/// The whole state, to be read in parts.
+/// A full backup of the state, to be read in chunks.
 pub struct Whole {
     complete: Complete,
-    /// Where it ends.
+    /// The position up to which this backup is current.
     pub end: End,
 }
 
 impl Whole {
-    /// Its length in bytes.
+    /// Returns the size of the backup in bytes.
     pub fn length(&self) -> u64 {
         self.complete.length()
     }
 
-    /// The bytes that come at `offset`. Reads from the disk.
+    /// Reads the chunk at `offset` from disk.
     ///
     /// # Errors
-    /// Whatever the disk answers.
+    /// Returns any I/O error from the disk.
     pub fn read(&self, offset: u64) -> std::io::Result<Vec<u8>> {
         self.complete.part(offset)
     }
 }
 
-/// With what a backup goes on.
+/// The next step needed to bring a scheduled backup up to date.
 pub enum Next {
-    /// Nothing has happened since its end.
+    /// The backup is up to date.
     Nothing,
-    /// These bytes; then it ends there.
+    /// Append these bytes; the backup is then current up to the given position.
     Point(Vec<u8>, End),
-    /// The node does not have all any more that has happened since: it takes the whole state again.
+    /// The backup cannot be extended, for example because the log entries are gone. Take a new full backup.
     Whole,
 }
 
 impl Backups {
-    /// What the cluster has said of backups that nodes make by themselves; `None`: they make none.
+    /// Returns the cluster's backup schedule, or `None` if no backups are scheduled.
     pub fn schedule(&self) -> Option<BackupSchedule> {
         State(&*self.gate.replica().state()).machine().backups
     }
 
-    /// Cluster time, if this node can make a backup now: it is unsealed, and knows all that the others know.
+    /// Returns cluster time if this node can make a backup now: it is unsealed and has passed a read barrier.
     pub async fn ready_at_ms(&self) -> Option<u64> {
         if !self.key_use.seal.is_open() {
             return None;
@@ -101,12 +101,12 @@ impl Backups {
         Some(self.gate.barrier(READY_TIMEOUT).await.ok()?.point.now.at_ms)
     }
 
-    /// Copies the whole state, and leaves an audit record.
+    /// Makes a full backup and writes an audit record for it.
     ///
     /// # Errors
-    /// The node is sealed, or its disk has failed or is full.
+    /// Fails if the node is sealed, or its disk has failed or is full.
     pub async fn whole(&self) -> Result<Whole, ApiError> {
-        // Whatever comes between this and the copy is at worst told twice.
+        // Read the counter before the copy: a change in between is at worst backed up twice, never missed.
         let audited = State(&*self.gate.replica().state()).machine().next_audit;
         let complete = self.make().await?;
         self.record(self.copy_record(Operation::WriteBackup, &complete))?;
@@ -121,10 +121,10 @@ impl Backups {
         Ok(Whole { complete, end })
     }
 
-    /// What has happened since a backup ended.
+    /// Returns the increment that holds the changes after `end`, or reports that a full backup is needed.
     ///
     /// # Errors
-    /// The node is sealed.
+    /// Fails if the node is sealed.
     pub async fn next(&self, end: &End) -> Result<Next, ApiError> {
         let replica = self.gate.replica();
         let audited = State(&*replica.state()).machine().next_audit;
@@ -145,23 +145,23 @@ impl Backups {
         let sealed = point.sealed(&end.signature, |message| self.key_use.seal.sign(seal, message));
         let (bytes, signature) = sealed.ok_or_else(ApiError::sealed)?;
         let index = point.last();
-        // If not all has fitted, there is more to come.
+        // If not all entries fitted, keep the old counter so that the next call returns the rest.
         let is_all = replica.state().applied_index() <= index;
         let audited = if is_all { audited } else { end.audited };
         Ok(Next::Point(bytes, End { index, at_ms: point.at_ms, audited, signature, ..end.clone() }))
     }
 
-    /// Notes which backup is the newest of this node; `None`: it makes none any more.
+    /// Records this node's newest scheduled backup; `None` if the node no longer writes any.
     pub fn note(&self, written: Option<Written>) {
         self.written.store(written.map(Arc::new));
     }
 
-    /// Tells the API how to look into backup folders. Only the first call has an effect.
+    /// Sets the callback that previews which backup files a schedule would delete. Later calls are ignored.
     pub fn preview_with(&self, preview: Preview) {
         self.preview.get_or_init(|| preview);
     }
 
-    /// The newest one, if it has the key as it is now.
+    /// Returns this node's newest scheduled backup, if it includes the latest change to `key`.
     pub(crate) fn with_key(&self, key: &KeyRecord) -> Option<v1::Backup> {
         let written = self.written.load_full()?;
         (key.changed_at <= written.end.index).then(|| self.shown(&written))
@@ -213,7 +213,7 @@ impl Backups {
                     .map_err(|_| unreadable("it does not respond"))?
                     .map_err(|why| unreadable(&why))?
             }
-            // A node without a writer deletes nothing.
+            // A node without a backup writer deletes no files.
             None => Vec::new(),
         };
         Ok(v1::PreviewBackupScheduleAnswer {

@@ -83,7 +83,7 @@ async fn a_schedule_says_how_often_how_many_and_where() {
     }
 }
 
-/// Whoever makes up a state signs it with a key of their own. The shares are good, and open nothing.
+/// An attacker who forges a state must sign it with another command key. Valid shares must not unseal that state.
 #[tokio::test]
 async fn a_state_that_was_made_up_is_never_unsealed() {
     let cluster = FakeCluster::new(1);
@@ -98,7 +98,7 @@ async fn a_state_that_was_made_up_is_never_unsealed() {
     assert!(node.is_sealed());
 }
 
-/// The text of the alarm `backup_missing`, if it stands.
+/// Returns the message of the `backup_missing` alarm, if it is active.
 async fn missing(actor: &Actor) -> Option<String> {
     let status = actor.status(v1::StatusRequest::default()).await.unwrap();
     let mut alarms = status.cluster.unwrap().alarms.into_iter();

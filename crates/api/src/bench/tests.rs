@@ -25,7 +25,7 @@ async fn echo(actor: &Actor, depth: EchoDepth) -> Result<(), String> {
     Ok(())
 }
 
-/// What each depth answers.
+/// Calls `Echo` at each depth and returns the results.
 async fn all_depths(actor: &Actor) -> [Result<(), String>; 6] {
     let mut answers = [const { Ok(()) }; 6];
     for (answer, depth) in answers.iter_mut().zip(DEPTHS) {
@@ -38,7 +38,7 @@ fn refused(why: &str) -> Result<(), String> {
     Err(why.to_owned())
 }
 
-/// A depth that left out its step would be as good as the one above it.
+/// Each depth must run its own stage; otherwise it would measure the same work as the previous depth.
 #[tokio::test]
 async fn each_depth_does_what_it_says() {
     let (cluster, admin, _) = FakeCluster::unsealed(1).await;
@@ -83,7 +83,7 @@ async fn what_cannot_be_meant_is_refused() {
     assert_eq!(reason(&admin.echo(large).await.unwrap_err()), "TOO_LARGE");
 }
 
-/// It asks for no credential at first, so no other cluster has it.
+/// The lowest `Echo` depth needs no credential, so production nodes must not serve `Bench`.
 #[tokio::test]
 async fn only_a_development_node_serves_it() {
     for (cluster, code) in

@@ -1,4 +1,4 @@
-//! Whole requests through the routes, as HTTP.
+//! Tests that send complete HTTP requests through the gRPC routes.
 
 use crate::testing::{Actor, FakeCluster, fact, reason};
 use conclave_proto::v1;
@@ -10,7 +10,7 @@ use tonic::body::Body;
 use tonic::service::Routes;
 use tower::ServiceExt;
 
-/// Routes as a channel: what a server would do, without a socket.
+/// Adapts the routes to a client channel, so that requests are served in process without a socket.
 #[derive(Clone)]
 struct Wire(Routes);
 

@@ -1,7 +1,7 @@
 use crate::testing::{Actor, FakeCluster, Told, fact, reason, request_id};
 use conclave_proto::{rpc, v1};
 
-/// The instance `team` beside the default one; each has a key `orders`.
+/// A fixture with two instances, the default one and `team`. Each has a key `orders`.
 struct Two {
     _cluster: std::sync::Arc<FakeCluster>,
     admin: Actor,
@@ -40,7 +40,7 @@ async fn names_are_looked_up_in_the_instance_of_the_call() {
     }
 }
 
-/// By id a key is found wherever it lies, unless the caller says where.
+/// A key id is resolved in any instance, unless the caller selects an instance.
 #[tokio::test]
 async fn an_id_of_another_instance_is_unknown_where_one_is_given() {
     let Two { admin, here, there, .. } = two().await;
@@ -113,7 +113,7 @@ async fn an_unknown_instance_has_nothing_in_it_and_a_malformed_one_is_refused() 
     }
 }
 
-/// The instance is part of what a repeat must match.
+/// The selected instance is part of the request digest that a retry must match.
 #[tokio::test]
 async fn a_request_id_belongs_to_one_instance() {
     let Two { admin, .. } = two().await;
@@ -128,8 +128,7 @@ async fn a_request_id_belongs_to_one_instance() {
     assert!(admin.create_key(request).await.unwrap().replayed);
 }
 
-/// What a repeat must match: the call, the instance in which names are looked up, and every field but the
-/// request id.
+/// The digest that a retry must match covers the RPC name, the selected instance and every field except the request id.
 #[tokio::test]
 async fn a_digest_covers_all_that_was_asked() {
     let (cluster, admin, _) = FakeCluster::unsealed(1).await;
@@ -147,7 +146,7 @@ async fn a_digest_covers_all_that_was_asked() {
     let first = asked("", 1, false);
     assert_eq!(asked("", 2, false), first, "another id");
     let mut all = [first, asked("", 1, true), asked("team", 1, false)].concat();
-    // Two calls in two instances; force makes a difference for one of them.
+    // The digests cover two RPCs in two instances; `force` changes the digest of one of the RPCs.
     all.sort_unstable();
     all.dedup();
     assert_eq!(all.len(), 5);

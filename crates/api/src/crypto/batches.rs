@@ -1,5 +1,5 @@
-//! Many uses in one message. Each is a call of its own in everything but the network: they share a read barrier and a
-//! write to the journal, and one that is refused spoils none of the others.
+//! Batch encryption and decryption. Each item is authorized, rate limited and audited as a separate call and fails
+//! independently, but the items share one read barrier and one audit log write.
 
 use super::CryptoService;
 use crate::call::Call;
@@ -52,7 +52,7 @@ impl CryptoService {
         Ok(Response::new(v1::BatchDecryptAnswer { results }))
     }
 
-    /// One use of a key, with its own place in the limits and in the journal.
+    /// Runs one batch item as a separate call, with its own rate limit charge and audit record.
     async fn one_of<T>(
         &self,
         request: &Request<()>,
@@ -69,7 +69,7 @@ impl CryptoService {
         self.journal.outcome(draft.ends(&*self.gate.clock, outcome)).await
     }
 
-    /// The items, and what else the request brings.
+    /// Splits a batch request into its items and its metadata, and checks the number of items.
     fn taken_out<R, I>(
         &self,
         name: &str,
@@ -88,7 +88,7 @@ impl CryptoService {
     }
 }
 
-/// If this node could serve none of them, another one may: then the whole call says so, and clients go there.
+/// Fails the whole call if every item failed with `UNAVAILABLE`, so that the client retries on another node.
 fn served<T>(mut results: Vec<Result<T, ApiError>>) -> Result<Vec<Result<T, ApiError>>, ApiError> {
     let is_unserved = |result: &Result<T, ApiError>| {
         result.as_ref().is_err_and(|error| error.code() == Code::Unavailable)

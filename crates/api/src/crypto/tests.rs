@@ -73,7 +73,7 @@ async fn what_is_encrypted_again_is_under_the_newest_version() {
     assert_eq!(refused(rewrap(b"aad", "")).await, "KEY_STATE");
 }
 
-/// A secret is only kept; and of the others only those leave that were made for it.
+/// A stored secret cannot encrypt or decrypt, and other keys can be exported only if they were created exportable.
 #[tokio::test]
 async fn material_leaves_only_where_it_may() {
     let (cluster, admin, _) = FakeCluster::unsealed(1).await;
@@ -120,7 +120,7 @@ async fn a_changed_ciphertext_and_wrong_associated_data_get_one_answer() {
     let made = admin.encrypt(encrypt(b"plain", b"aad")).await.unwrap().ciphertext;
     let wrong = admin.decrypt(decrypt(&made, b"dad", "")).await.unwrap_err();
     assert_eq!(reason(&wrong), "CIPHERTEXT_INVALID");
-    // Behind the key id: version, nonce, body, tag.
+    // Flip a bit in each byte after the key id: version, nonce, body and tag.
     for at in 22..made.len() {
         let mut changed = made.clone();
         changed[at] ^= 1;
@@ -128,7 +128,7 @@ async fn a_changed_ciphertext_and_wrong_associated_data_get_one_answer() {
         assert_eq!(reason(&refused), "CIPHERTEXT_INVALID", "byte {at}");
         assert_eq!(refused.message(), wrong.message(), "byte {at}");
     }
-    // Magic, format, algorithm; and what is cut off.
+    // Corrupt the magic, format and algorithm bytes; then truncate the ciphertext.
     for at in 0..6 {
         let mut changed = made.clone();
         changed[at] ^= 0x80;
@@ -254,7 +254,7 @@ async fn one_bad_item_of_a_batch_spoils_none_of_the_others() {
         panic!("another order: {made:?}");
     };
     assert_eq!(b.reason, "NOT_FOUND");
-    // Each is recorded, and they share a write.
+    // Each item has its own audit record, and all records share one write.
     let writes = cluster.nodes[0].journal.take_writes();
     assert_eq!((writes.iter().sum::<usize>(), writes.len()), (3, 1));
 
@@ -270,7 +270,7 @@ async fn one_bad_item_of_a_batch_spoils_none_of_the_others() {
         let refused = admin.batch_encrypt(v1::BatchEncryptRequest { items }).await.unwrap_err();
         assert_eq!(reason(&refused), "INVALID_ARGUMENT");
     }
-    // Another node may serve them: that is said of the whole call.
+    // On a sealed node the whole call fails, so that the client can retry on another node.
     cluster.nodes[0].restart();
     let items = vec![encrypt(b"a", b""); 2];
     let refused = admin.batch_encrypt(v1::BatchEncryptRequest { items }).await.unwrap_err();

@@ -1,7 +1,7 @@
 use super::*;
 use conclave_core::lifecycle::KeyAction;
 
-/// `.ci/api` compares this table with the tables of earlier releases, so it must match the code.
+/// `.ci/api` compares the manual's table of codes with those of earlier releases, so it must match the code.
 #[test]
 fn the_manual_lists_the_grpc_code_of_every_reason() {
     let manual = include_str!("../../../../docs/errors/README.md");
@@ -80,7 +80,7 @@ fn a_refusal_keeps_its_facts() {
     assert_eq!(error.next(), "give the share of another custodian");
 }
 
-/// The state machine counts in milliseconds; callers read times as everywhere.
+/// The state machine reports times in milliseconds, but error metadata must show them as RFC 3339.
 #[test]
 fn a_time_among_the_facts_is_written_as_one() {
     let early = Refusal::TooEarly { action: KeyAction::Purge, from_ms: 1_798_761_600_001 };
@@ -89,7 +89,7 @@ fn a_time_among_the_facts_is_written_as_one() {
     let over = ApiError::from(Refusal::WindowOver { over_ms: 0 });
     assert_eq!(over.metadata()["over"], "1970-01-01T00:00:00Z");
     assert!(!error.metadata().keys().chain(over.metadata().keys()).any(|k| k.ends_with("_ms")));
-    // What no calendar has stays a number, under its own name.
+    // A time beyond the calendar's range stays a number and keeps its `_ms` name.
     let never = ApiError::from(Refusal::WindowOver { over_ms: u64::MAX });
     assert_eq!(never.metadata()["over_ms"], u64::MAX.to_string());
 }

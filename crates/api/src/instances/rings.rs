@@ -1,4 +1,4 @@
-//! Key rings.
+//! RPCs that create, delete and list key rings.
 
 use super::InstancesService;
 use crate::call::Call;
@@ -40,7 +40,7 @@ impl InstancesService {
         let snapshot = self.gate.state_at(done.index, &call.deadline).await?;
         let record = State(&*snapshot).ring(instance, ring);
         Ok(v1::KeyRingAnswer {
-            // Absent: deleted since.
+            // `None` if the key ring has been deleted in the meantime.
             ring: record.map(|record| render::instances::ring(&self.gate.view.load(), &record)),
             log_index: done.index,
             replayed: done.replayed && ring != id,
@@ -71,7 +71,7 @@ impl InstancesService {
         Ok(v1::DeletedAnswer { id: ring.to_string(), log_index, replayed })
     }
 
-    /// Those in which the caller has a role that reads.
+    /// Lists the key rings of an instance that the caller's roles permit reading.
     pub(super) async fn list_key_rings(
         &self,
         call: &Call,

@@ -32,13 +32,13 @@ async fn names(actor: &Actor) -> Vec<String> {
     list.instances.into_iter().map(|instance| instance.name).collect()
 }
 
-/// Name and number of keys of each ring.
+/// Returns the name and key count of each key ring.
 async fn rings(actor: &Actor) -> Vec<(String, u64)> {
     let list = actor.list_key_rings(v1::ListKeyRingsRequest::default()).await.unwrap();
     list.rings.into_iter().map(|ring| (ring.name, ring.keys)).collect()
 }
 
-/// Keys and versions in each state, in the order of the lifecycle.
+/// Returns the number of keys and of versions in each key state, in lifecycle order.
 fn counts(instance: &v1::Instance) -> [(u64, u64); 5] {
     let states: Vec<i32> = instance.counts.iter().map(|count| count.state).collect();
     assert_eq!(states, [1, 2, 3, 4, 5]);
@@ -78,7 +78,7 @@ async fn a_policy_is_for_keys_that_come_later() {
     let there = admin.in_instance("team");
     there.key("before").await;
     admin.set_instance_policy(set("team", soft_delete())).await.unwrap();
-    // What a change does not name stays as it is.
+    // Policy fields that a change omits keep their values.
     let window = v1::PolicyChange { restore_window_s: Some(86_400), ..Default::default() };
     let answer = admin.set_instance_policy(set(&id, window)).await.unwrap();
     let policy = answer.instance.unwrap().deletion_policy.unwrap();
@@ -124,7 +124,7 @@ async fn an_instance_goes_when_its_keys_are_gone() {
     assert_eq!(refused(admin.delete_instance(of("team")).await.unwrap_err()), "NOT_EMPTY");
     there.delete("orders", false).await.unwrap();
     there.delete_now(Actor::of_key("orders")).await.unwrap();
-    // The administrator may not purge; that takes another role beside it.
+    // An Administrator may not purge keys; that also requires the role KeyPurge.
     let denied = admin.delete_instance(of("team")).await.unwrap_err();
     assert_eq!(reason(&denied), "PERMISSION_DENIED");
     let both = admin.colleague("both", "Administrator").await;
@@ -143,7 +143,7 @@ async fn an_instance_goes_when_its_keys_are_gone() {
         assert_eq!(both.at(node).delete_instance(request.clone()).await.unwrap(), repeated);
     }
     assert_eq!(refused(both.delete_instance(of("team")).await.unwrap_err()), "NOT_FOUND");
-    // The name is free; the repeat still means the first one.
+    // The name can be reused; a retry of the deletion still refers to the first instance.
     let heir = admin.instance("team", v1::PolicyChange::default()).await;
     assert_ne!(heir, id);
     assert_eq!(both.delete_instance(request).await.unwrap(), repeated);
@@ -231,7 +231,7 @@ async fn what_is_always_there_stays() {
     "#);
 }
 
-/// Who may do what to instances and rings.
+/// Checks which roles may manage instances and key rings.
 #[tokio::test]
 async fn instances_are_for_administrators_and_rings_for_managers() {
     let (_, admin, _) = FakeCluster::unsealed(1).await;

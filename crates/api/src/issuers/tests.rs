@@ -9,10 +9,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use tonic::Status;
 
 const URL: &str = "https://shop.okta.example";
-/// When the clock of the tests starts, in seconds since the Unix epoch.
+/// The start time of the test clock, in seconds since the Unix epoch.
 const START_S: u64 = 1_798_761_600;
 
-/// Somebody who signs JWTs.
+/// A key pair that signs test JWTs.
 struct Signer {
     id: &'static str,
     pair: Ed25519KeyPair,
@@ -39,7 +39,7 @@ fn key_set(signers: &[&Signer]) -> String {
     json!({"keys": signers.iter().map(|signer| signer.jwk()).collect::<Vec<_>>()}).to_string()
 }
 
-/// What the JWT of `alice` says, with one claim changed.
+/// Returns the claims of alice's JWT, with the claim `name` set to `value`.
 fn claims(name: &str, value: Value) -> Value {
     let mut claims = json!({
         "iss": URL, "sub": "alice@shop", "aud": "conclave", "exp": START_S + 3_600,
@@ -59,7 +59,7 @@ fn issuer(jwks: String) -> v1::AddIssuerRequest {
     }
 }
 
-/// The admin, and an issuer whose subject `alice@shop` is alice, a Reader.
+/// Sets up a cluster with an issuer whose subject `alice@shop` maps to the Reader alice. Also returns the admin.
 async fn company(jwks: String) -> (Arc<FakeCluster>, Actor) {
     let (cluster, admin, _) = FakeCluster::unsealed(2).await;
     cluster.upgrade();
@@ -103,7 +103,7 @@ async fn a_jwt_stands_for_its_subject_if_everything_about_it_is_right() {
     for (claim, value) in [("aud", json!(["others", "conclave"])), ("nbf", json!(START_S + 59))] {
         random(&admin.showing(&signer.sign(&claims(claim, value)))).await.unwrap();
     }
-    // Somebody else's key under the same name, and the public key as if it were a secret.
+    // Forgeries: another key with the same key id, and HS256 with the public key used as the HMAC secret.
     let forged = other.sign(&claims("sub", json!("alice@shop")));
     let header = Header { kid: Some("a".to_owned()), ..Header::new(Algorithm::HS256) };
     let secret = EncodingKey::from_secret(signer.pair.public_key().as_ref());
@@ -136,7 +136,7 @@ async fn groups_of_a_jwt_give_roles_and_are_not_groups_of_the_cluster() {
     admin.bind_role(bind("okta:platform")).await.unwrap();
     alice.create_key(create()).await.unwrap();
 
-    // Roles that another tenant gives to her other groups do not crowd this one out.
+    // Roles that another tenant binds to alice's other groups must not crowd out this group.
     admin.instance("other", v1::PolicyChange::default()).await;
     let mut groups: Vec<_> = (0..100).map(|n| format!("g{n}")).collect();
     for group in &groups {
@@ -202,7 +202,7 @@ async fn wrong_issuers_are_refused() {
 static ASKED: AtomicU64 = AtomicU64::new(0);
 static SERVED: Mutex<Option<String>> = Mutex::new(None);
 
-/// The issuer as the test has it answer.
+/// A fake key fetch that counts its calls and returns the key set in `SERVED`.
 fn fetch(_: String) -> Pin<Box<dyn Future<Output = Result<String, String>> + Send>> {
     ASKED.fetch_add(1, Ordering::SeqCst);
     Box::pin(async { SERVED.lock().clone().ok_or_else(|| "it is down".to_owned()) })
@@ -215,12 +215,12 @@ async fn fetched_keys_are_renewed_and_outlive_their_issuer_for_a_day() {
     let (cluster, _) = company(String::new()).await;
     let view = cluster.nodes[0].shared().gate.view.load_full();
     let issuers = Arc::new(Issuers::new(fetch, cluster.clock.clone()));
-    // Whether a JWT by this signer is believed, and how often the issuer has been asked by then.
+    // Returns whether a JWT from this signer is accepted, and the number of key fetches so far.
     let shows = async |signer: &Signer| {
         let exp = json!(START_S + 1_000_000);
         let jwt = Jwt::parse(&signer.sign(&claims("exp", exp))).unwrap();
         issuers.prepare(&view, &jwt, Duration::from_secs(1)).await;
-        // Keys that still work are renewed meanwhile.
+        // Let the background refresh of stale but usable keys run.
         tokio::task::yield_now().await;
         let known = issuers.caller(&view, &jwt, cluster.clock.wall_ms()).is_ok();
         (known, ASKED.load(Ordering::SeqCst))

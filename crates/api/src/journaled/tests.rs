@@ -16,7 +16,7 @@ fn encrypt(plaintext: &[u8]) -> v1::EncryptRequest {
     v1::EncryptRequest { key: "orders".to_owned(), plaintext, ..Default::default() }
 }
 
-/// Name, verdict, reason, key known, version, bytes: what a record says of a call.
+/// A summary of an audit record: operation, verdict, reason, whether it has a key, version and byte count.
 type Told = (&'static str, &'static str, String, bool, Option<u32>, u64);
 
 fn told(recorded: &Use) -> Told {
@@ -102,7 +102,7 @@ async fn refused_and_failed_calls_are_recorded_with_who_asked() {
     assert_ne!(records[2].principal, records[4].principal);
 }
 
-/// Neither what was encrypted nor what came of it, nor a credential.
+/// Audit records must not contain the plaintext, the ciphertext or a credential.
 #[tokio::test]
 async fn no_record_holds_a_plaintext() {
     let (cluster, admin, _) = FakeCluster::unsealed(1).await;
@@ -148,7 +148,7 @@ async fn without_a_journal_nothing_is_answered_and_the_node_says_so() {
         ("AUDIT_BLOCKED".into(), tonic::Code::Unavailable)
     );
     assert_eq!(services.readiness().await, Err(NotReady::AuditBlocked));
-    // Keys can be managed, and members need nothing of it.
+    // Key management still works, because it does not use the data-plane audit log.
     admin.disable_key(Actor::of_key("orders")).await.unwrap();
     admin.enable_key(Actor::of_key("orders")).await.unwrap();
 
@@ -157,7 +157,7 @@ async fn without_a_journal_nothing_is_answered_and_the_node_says_so() {
     assert_eq!(admin.open_up(&made).await.unwrap(), SECRET);
 }
 
-/// One runtime, many calls whose barriers open together.
+/// Many calls on one runtime pass their read barrier together and must share one audit log write.
 #[tokio::test]
 async fn calls_of_one_turn_share_a_write() {
     let (cluster, admin, _) = FakeCluster::unsealed(1).await;
@@ -180,8 +180,8 @@ async fn calls_of_one_turn_share_a_write() {
     assert_eq!(journal(&cluster).take_writes(), [1]);
 }
 
-/// Whoever began the batch goes away: the others still get theirs written, and so is the record of
-/// the call that nobody waits for.
+/// If the call that started a batch is cancelled, the records of the other calls are still written, and so is the
+/// cancelled call's own record.
 #[tokio::test]
 async fn a_batch_is_written_when_its_first_caller_goes_away() {
     let file = Arc::new(FakeJournal::default());
@@ -197,7 +197,7 @@ async fn a_batch_is_written_when_its_first_caller_goes_away() {
     assert_eq!(second.await, Ok(()));
 }
 
-/// Anybody can be refused, as often as he likes: that must not push out what was done with keys.
+/// Any client can cause unlimited refusals, so their records must not displace those of real key uses.
 #[tokio::test]
 async fn whoever_is_refused_has_a_record_elsewhere() {
     let [uses, refusals] = [(), ()].map(|()| Arc::new(FakeJournal::default()));
@@ -219,7 +219,7 @@ async fn whoever_is_refused_has_a_record_elsewhere() {
     }
 }
 
-/// True if each answer came after its record.
+/// Returns true if every response was sent only after its audit record was written.
 async fn records_come_first() -> bool {
     let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     admin.key("orders").await;

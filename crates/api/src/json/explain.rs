@@ -1,4 +1,4 @@
-//! What is wrong with a body that is not the message it should be. No value of it is repeated: it may be a secret.
+//! Explains why a JSON body does not match its message type. Errors never echo values, which may be secret.
 
 use crate::error::ApiError;
 use conclave_formats::nearest;
@@ -8,13 +8,13 @@ use serde_json::Value;
 
 use super::refused::Refused;
 
-/// A longer body is not read a second time to say what is wrong with it.
+/// Maximum size in bytes of a body that is parsed a second time to produce a detailed error.
 const LONGEST: usize = 64 * 1024;
 
-/// So much is repeated of a name.
+/// Maximum number of characters of an unknown field name that an error echoes.
 const LONGEST_NAME: usize = 60;
 
-/// For a body that could not be read, with the error of the reader.
+/// Builds the error response for a JSON body that failed to parse as `message` with `error`.
 pub(super) fn explain(
     message: &MessageDescriptor,
     json: &[u8],
@@ -41,7 +41,7 @@ fn wrong(field: &str, what: String) -> Refused {
     ApiError::field(field, what).with_next(next).into()
 }
 
-/// Where something is wrong, and what.
+/// The path of an invalid field, and a description of the problem.
 type Wrong = (String, String);
 
 fn in_message(message: &MessageDescriptor, value: &Value, path: &str) -> Option<Wrong> {

@@ -1,4 +1,4 @@
-//! Messages in bodies: as JSON, by their descriptors (the proto3 mapping), or as they are.
+//! Converts between HTTP bodies (proto3 JSON or binary protobuf) and gRPC message frames.
 
 use super::explain::explain;
 use super::items;
@@ -13,14 +13,14 @@ use prost_reflect::{
 use tonic::Status;
 use tonic::codegen::Bytes;
 
-/// Before a message of gRPC: whether it is compressed, and its length.
+/// Size of the gRPC frame header: a compression flag and a four-byte length.
 const HEADER: usize = 5;
 
-/// How bodies hold messages.
+/// The encoding of the message in an HTTP body.
 #[derive(Clone, Copy)]
 pub(super) enum Codec {
     Json,
-    /// What clients made by a generator send unless they are told otherwise.
+    /// Binary protobuf, the default of generated Connect clients.
     Binary,
 }
 
@@ -41,7 +41,7 @@ impl From<Codec> for HeaderValue {
     }
 }
 
-/// What goes in and out of a call.
+/// The request and response message descriptors of one RPC.
 pub(super) struct Form {
     request: MessageDescriptor,
     answer: MessageDescriptor,
@@ -52,7 +52,7 @@ impl Form {
         Form { request: method.input(), answer: method.output() }
     }
 
-    /// The message in a body, as gRPC frames it.
+    /// Converts an HTTP request body to a gRPC frame.
     pub(super) fn read(&self, codec: Codec, body: &[u8]) -> Result<Bytes, Refused> {
         let mut framed;
         match codec {
@@ -69,7 +69,7 @@ impl Form {
         Ok(framed.into())
     }
 
-    /// No body is an empty message.
+    /// Parses a JSON request body. An empty body is treated as an empty message.
     fn read_json(&self, json: &[u8]) -> Result<DynamicMessage, Refused> {
         let json = if json.is_empty() { b"{}" } else { json };
         if items::has_too_many(json) {
@@ -83,7 +83,7 @@ impl Form {
         read.map_err(|error| explain(&self.request, json, &error))
     }
 
-    /// The body for an answer that gRPC has framed.
+    /// Converts a gRPC response frame to an HTTP response body.
     pub(super) fn write(&self, codec: Codec, framed: &Bytes) -> Result<Bytes, Refused> {
         if framed.len() < HEADER {
             return Err(broken());
@@ -95,7 +95,7 @@ impl Form {
         }
     }
 
-    /// With the fields that have their default values: a script can rely on each.
+    /// Encodes a response as JSON. Fields with default values are included, so that scripts can rely on every field.
     fn write_json(&self, message: &[u8]) -> Result<Bytes, Refused> {
         let decoded = DynamicMessage::decode(self.answer.clone(), message).map_err(|_| broken())?;
         let options = SerializeOptions::new().skip_default_fields(false);
@@ -106,7 +106,7 @@ impl Form {
     }
 }
 
-/// The header of a message of this length, and room for it.
+/// Returns a buffer that holds the gRPC frame header and has capacity for a message of `length` bytes.
 fn frame(length: usize) -> Vec<u8> {
     let mut framed = Vec::with_capacity(HEADER + length);
     framed.push(0);

@@ -1,4 +1,4 @@
-//! Refusals as the Connect protocol has them: an HTTP status, and a JSON object with code, message and details.
+//! Error responses in the Connect protocol format: an HTTP status and a JSON object with code, message and details.
 
 use crate::error::ApiError;
 use conclave_formats::limits::MAX_MESSAGE;
@@ -14,14 +14,14 @@ use tonic::codegen::StdError;
 use tonic::{Code, Status};
 use tonic_types::pb::{ErrorInfo, RetryInfo};
 
-/// What begins the type of a detail.
+/// The prefix of the type URL of an error detail.
 const TYPE: &str = "type.googleapis.com/";
 
-/// Why there is no answer.
+/// An error response in the Connect protocol: an HTTP status and the gRPC status to render as JSON.
 pub(super) struct Refused {
     http: StatusCode,
     status: Status,
-    /// The method that would be right.
+    /// The value of the `Allow` header, if the request used the wrong HTTP method.
     allowed: Option<&'static str>,
 }
 
@@ -31,7 +31,7 @@ impl Refused {
         Refused { http, status: error.into(), allowed: None }
     }
 
-    /// There is nothing at this path.
+    /// Returns a 404 error for an unknown path, suggesting the closest RPC path if there is one.
     pub(super) fn unknown<'a>(path: &str, calls: impl Iterator<Item = &'a String>) -> Refused {
         let calls: Vec<&str> = calls.map(String::as_str).collect();
         let next = match nearest(path, &calls) {
@@ -76,7 +76,7 @@ impl Refused {
         .into()
     }
 
-    /// The whole answer.
+    /// Builds the HTTP response, with the error as its JSON body.
     pub(super) fn into_http(self) -> Response<Body> {
         let body = json!({
             "code": name(self.status.code()),
@@ -106,14 +106,14 @@ impl From<ApiError> for Refused {
     }
 }
 
-/// A body that did not arrive.
+/// Converts a failure to receive a body into an error response.
 impl From<StdError> for Refused {
     fn from(error: StdError) -> Refused {
         Status::from_error(error).into()
     }
 }
 
-/// In the form of the protocol, and beside it readable.
+/// Renders the status details as Connect requires (type and base64 value), plus a readable `debug` form.
 fn details(status: &Status) -> Vec<Value> {
     let all = tonic_types::Status::decode(status.details()).unwrap_or_default().details;
     let shown = all.into_iter().map(|detail| {
@@ -142,7 +142,7 @@ fn readable(kind: &str, value: &[u8]) -> Option<Value> {
     }
 }
 
-/// The protocol's word for a code, and its HTTP status.
+/// Maps each gRPC code to its Connect protocol name and HTTP status.
 pub(super) const CODES: [(Code, &str, StatusCode); 16] = [
     (Code::Cancelled, "canceled", StatusCode::REQUEST_TIMEOUT),
     (Code::Unknown, "unknown", StatusCode::INTERNAL_SERVER_ERROR),

@@ -1,5 +1,5 @@
-//! Each call answers over JSON what it answers over gRPC: two clusters that draw the same random numbers get the same
-//! requests, one in each form.
+//! Checks that every RPC responds identically over JSON and gRPC. Two clusters with the same random seed receive the
+//! same requests, one over each protocol.
 
 use super::Front;
 use crate::testing::{Actor, FakeCluster};
@@ -24,7 +24,7 @@ use tonic_types::pb::ErrorInfo;
 use tower::ServiceExt;
 use uuid::Uuid;
 
-/// A cluster, and how to ask it.
+/// A test cluster with its HTTP front end and an admin client.
 struct Side {
     front: Front,
     admin: Actor,
@@ -49,7 +49,7 @@ impl Side {
         self.front.clone().oneshot(request.body(body).unwrap()).await.unwrap()
     }
 
-    /// What the call has left behind: the log, and the journal of uses.
+    /// Returns the side effects of a call: the replicated log and the data-plane audit records.
     fn traces(&self) -> (String, Vec<Use>) {
         let entries = format!("{:?}", self.cluster.entries_after(0));
         (entries, self.cluster.nodes[0].journal.take())
@@ -64,10 +64,10 @@ fn convert(extensions: tonic::Extensions) -> http::Extensions {
     converted
 }
 
-/// Code, message and details.
+/// The code, message and details of an error.
 type Refusal = (Code, String, Vec<String>);
 
-/// A detail, readable; the facts in it come in any order.
+/// Formats an error detail for comparison. Metadata entries are sorted, because their order is arbitrary.
 fn detail(kind: &str, value: &[u8]) -> String {
     match ErrorInfo::decode(value) {
         Ok(info) if kind == "google.rpc.ErrorInfo" => {
@@ -129,13 +129,13 @@ fn path_of(method: &MethodDescriptor) -> String {
     format!("/{}/{}", method.parent_service().full_name(), method.name())
 }
 
-/// What stands in the fields of a request.
+/// The kind of values with which a generated request is populated.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Filling {
     Nothing,
-    /// What a caller would write.
+    /// Plausible values that a real caller would send.
     Fitting,
-    /// The largest numbers, and texts that look like something else.
+    /// Maximum numbers, and strings that resemble values of other types.
     Hostile,
 }
 
@@ -228,7 +228,7 @@ async fn every_call_answers_over_json_what_it_answers_over_grpc() {
     assert!(done as usize > methods.len() / 2, "{done} of {} calls did something", methods.len());
 }
 
-/// Clients made by a generator send the message itself; refusals are JSON for them, too.
+/// Generated Connect clients send binary protobuf, but still receive errors as JSON.
 #[tokio::test]
 async fn a_body_may_be_the_message_itself() {
     let side = Side::new().await;
@@ -248,7 +248,7 @@ async fn a_body_may_be_the_message_itself() {
     assert_ne!(broken.status(), StatusCode::OK);
 }
 
-/// What is wrong, without the value.
+/// The error must explain the problem without echoing the offending value.
 #[tokio::test]
 async fn a_body_that_does_not_fit_is_explained() {
     let side = Side::new().await;
@@ -289,7 +289,7 @@ async fn what_is_no_call_is_not_found() {
     }
 }
 
-/// `docs/openapi.json` is what every node serves.
+/// `docs/openapi.json` must match the OpenAPI description that nodes serve.
 #[test]
 fn the_description_in_the_documentation_is_that_of_this_build() {
     let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/openapi.json");

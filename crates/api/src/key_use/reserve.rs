@@ -1,4 +1,4 @@
-//! Usage limits: a node encrypts with such a key only out of a block of uses that the cluster has counted before.
+//! Enforces key usage limits. A node encrypts only within a block of uses that it has reserved through the log.
 
 use super::KeyUse;
 use crate::call::Call;
@@ -16,17 +16,17 @@ use conclave_formats::Reason;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 
-/// The uses that this node has reserved and not made yet. Only in memory: what is lost stays counted.
+/// The key uses that this node has reserved but not made yet. Held only in memory; lost ones still count as used.
 pub(super) struct Blocks(Vec<Shard>);
 
-/// The primary version of a key, and its limit.
+/// The primary version and usage limit for which a reservation is valid.
 type Term = (u32, Option<UsageLimit>);
 
 #[derive(Default)]
 struct Shard {
-    /// For each key: what its block is good for, and how much of it is left.
+    /// For each key: the version and limit of its reservation, and the number of uses left.
     left: Mutex<BTreeMap<KeyId, (Term, u64)>>,
-    /// Held by whoever asks for a block: one serves all calls that wait.
+    /// Held while a block of uses is requested, so that one reservation serves all waiting calls.
     turn: tokio::sync::Mutex<()>,
 }
 
@@ -37,12 +37,12 @@ impl Default for Blocks {
 }
 
 impl Blocks {
-    /// Takes one use of the primary version, if it needs one; false: there is none.
+    /// Consumes one reserved use if the key has a usage limit. Returns false if no reserved use is left.
     pub(super) fn take(&self, key: &KeyRecord) -> bool {
         self.take_some(key, 1)
     }
 
-    /// Whether it could.
+    /// Returns whether `take` would succeed, without consuming a use.
     pub(super) fn has(&self, key: &KeyRecord) -> bool {
         self.take_some(key, 0)
     }
@@ -70,7 +70,7 @@ impl Blocks {
 }
 
 impl KeyUse {
-    /// Gets the next block, or a new version if there is none. The caller decides again afterwards.
+    /// Reserves the next block of uses, or rotates the key if it rotates at its limit. The caller then reauthorizes.
     pub(super) async fn reserve(&self, call: &Call, id: KeyId) -> Result<(), ApiError> {
         let late = || ApiError::no_quorum("the node could not reserve a use of the key in time");
         let turn =
@@ -98,21 +98,21 @@ impl KeyUse {
         let applied =
             self.mutations.propose_own(Caller::Cluster, command, call.deadline.remaining()).await;
         let applied = applied.map_err(|error| match error {
-            // Whatever became of it, nothing was encrypted.
+            // Whether or not the reservation committed, nothing was encrypted, so a retry is safe.
             ProposeError::Unknown => late(),
             ProposeError::Unavailable(_) => error.into(),
         })?;
         match applied.outcome {
             Outcome::Done(Effect::UsesReserved { uses }) => self.blocks.put(&key, uses),
-            // A new version, or another node was faster.
+            // Either the key was rotated, or another node's proposal committed first.
             Outcome::Done(_) | Outcome::Refused(Refusal::Superseded | Refusal::NotDue) => {}
             Outcome::Refused(refusal) => return Err(refusal.into()),
         }
-        // Whoever has the next turn must not ask for the same again.
+        // Wait until the entry is applied locally, so that the next lock holder does not repeat the proposal.
         self.gate.state_at(applied.index, &call.deadline).await.map(drop).map_err(|_| late())
     }
 
-    /// The key as it is now, with its limit and what nodes can still reserve.
+    /// Returns the current key record, its usage limit and the number of uses that nodes can still reserve.
     fn limited(&self, id: KeyId) -> Option<(KeyRecord, UsageLimit, u64)> {
         let state = self.gate.replica().state();
         let key = State(&*state).key(id)?;

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 
 const ENCRYPT: Purpose = Purpose::Encrypt { bytes: 0 };
 
-/// Node 3 of a cluster, warm: its tables and keyring have served administrator and reader.
+/// A cluster whose follower, node 3, has warm caches after serving an administrator and a reader.
 struct Follower {
     cluster: Arc<FakeCluster>,
     admin: Actor,
@@ -19,7 +19,7 @@ struct Follower {
     key: String,
 }
 
-/// From now on the follower applies only what a barrier asks it to.
+/// Returns a cluster whose follower applies new entries only when a read barrier requires them.
 async fn lagging_follower() -> Follower {
     let (cluster, admin, _) = FakeCluster::unsealed(3).await;
     let key = admin.key("orders").await;
@@ -41,7 +41,7 @@ async fn use_after_disable() -> Result<Vec<u8>, tonic::Status> {
     there.seal_up(&key, b"too late").await
 }
 
-/// The follower gets the disable as part of a snapshot.
+/// Uses a key on a follower that learned of the key's disabling through a snapshot.
 async fn use_after_install() -> Result<Vec<u8>, tonic::Status> {
     let Follower { cluster, admin, there, key, .. } = lagging_follower().await;
     admin.disable_key(Actor::of_key(&key)).await.unwrap();
@@ -59,7 +59,7 @@ async fn use_after_revocation() -> Result<Vec<u8>, tonic::Status> {
 
 async fn use_after_seal() -> Result<Vec<u8>, tonic::Status> {
     let Follower { cluster, admin, there, key, .. } = lagging_follower().await;
-    // Node 3 cannot be reached by the seal, so it has not applied it when the seal returns.
+    // Node 3 is down while the cluster is sealed, so it has not applied the seal when the call returns.
     cluster.nodes[2].set_up(false);
     let request = v1::SealRequest { request_id: crate::testing::request_id() };
     admin.seal(request).await.unwrap();
@@ -92,7 +92,7 @@ async fn after_a_seal_no_node_uses_keys() {
     assert_eq!(reason(&use_after_seal().await.unwrap_err()), "SEALED");
 }
 
-/// The tests above are worth something only if these fail them.
+/// Checks that the stale-read tests are effective: they must fail when these mutants are active.
 #[cfg(debug_assertions)]
 #[test]
 fn mutants_use_what_was_disabled_revoked_or_sealed() {
@@ -104,7 +104,7 @@ fn mutants_use_what_was_disabled_revoked_or_sealed() {
                 runtime.block_on(use_after_revocation()).is_ok(),
                 "{mutant:?} and a revocation"
             );
-            // A barrier, however late, brings the seal, and that wipes the keys.
+            // Even a late read barrier applies the seal, which wipes the keys.
             let no_barrier = mutant == Mutant::NoReadBarrier;
             assert_eq!(runtime.block_on(use_after_seal()).is_ok(), no_barrier, "{mutant:?}");
         });
@@ -158,7 +158,7 @@ fn call(shared: &Shared, actor: &Actor) -> Call {
     shared.gate.call(&actor.request(())).unwrap()
 }
 
-/// A record that is newer than the view, or a state that is older, is no basis for a decision.
+/// A key use must not be authorized from a record newer than the view, or from a state older than the view.
 #[tokio::test]
 async fn view_and_key_are_one_state() {
     let (cluster, admin, _) = FakeCluster::unsealed(1).await;
@@ -206,7 +206,7 @@ async fn a_permit_made_before_a_disable_does_not_fill_the_keyring() {
     let call = call(&shared, &admin);
     let decision = shared.key_use.permit_use(&call, &ENCRYPT, &target, &mut draft()).await.unwrap();
     admin.disable_key(Actor::of_key(&key)).await.unwrap();
-    // The request was ordered before the disable and may finish; nothing of it stays.
+    // The request was ordered before the disable and may finish, but must not leave the key cached.
     shared.key_use.with_key(&decision, |_| ()).unwrap();
     assert_eq!(shared.key_use.unwrapped.len(), 0);
 
@@ -250,8 +250,8 @@ async fn an_installed_snapshot_empties_what_is_cached_and_keeps_the_node_open() 
     assert_eq!(shared.key_use.unwrapped.len(), 1);
 }
 
-/// Threads race for the tables and the keyring while the key is switched off and on: none of them
-/// leaves anything behind that outlives a disable.
+/// Threads race to fill the record and key caches while the key is repeatedly disabled and enabled. No cache entry may
+/// outlive a disable.
 #[test]
 fn a_disable_holds_under_concurrent_load() {
     const ROUNDS: usize = 200;
@@ -283,6 +283,6 @@ fn a_disable_holds_under_concurrent_load() {
         stop.store(true, Ordering::SeqCst);
         loads.map(|load| load.join().unwrap())
     });
-    // The load was real.
+    // Confirm that the load threads really used the key.
     assert!(used.iter().sum::<usize>() > ROUNDS, "{used:?}");
 }

@@ -1,4 +1,4 @@
-//! Changing keys: what needs no material.
+//! RPCs that change a key's state or metadata and need no new key material.
 
 use super::KeysService;
 use crate::call::{Asked, Call};
@@ -17,7 +17,7 @@ use conclave_formats::Reason;
 use conclave_proto::rpc::{self, Rpc};
 use conclave_proto::v1;
 
-/// A change of one key: what was asked, of which key, and what it needs.
+/// A request to change one key: its idempotency data, the target key and the action to authorize.
 struct Change<'a> {
     asked: Asked,
     key: &'a KeySelector,
@@ -79,7 +79,7 @@ impl KeysService {
         self.move_key::<rpc::PurgeKey>(call, request, Action::PurgeKey, command).await
     }
 
-    /// Requests that name a key and nothing else.
+    /// Runs a lifecycle command whose request has no parameter other than the key.
     async fn move_key<R: Rpc<Request = v1::KeyRequest>>(
         &self,
         call: &Call,
@@ -159,7 +159,7 @@ impl KeysService {
         let change = Change { asked, key: &key, action };
         let done = self
             .change_key(call, change, &|basis, key| {
-                // Looked up where the call looks names up; one of another instance is unknown to the key.
+                // The ring is resolved in the call's instance. A ring outside the key's instance counts as not found.
                 let ring = ring.as_ref().map(|ring| basis.ring(ring)).transpose()?;
                 Ok(Command::UpdateKey(UpdateKey {
                     key,
@@ -170,7 +170,7 @@ impl KeysService {
                 }))
             })
             .await;
-        // A ring that the caller may not see is found only by the state machine, which has no names.
+        // Only the state machine rejects a ring that the caller may not see, and its error lacks the name. Add it.
         done.map_err(|error| match (&ring, error.reason()) {
             (Some(ring), Some(Reason::NotFound)) if error.metadata().is_empty() => {
                 error.naming(ring)

@@ -1,4 +1,4 @@
-//! Keys whose material comes from outside.
+//! RPCs that import externally generated key material.
 
 use super::KeysService;
 use crate::call::Call;
@@ -26,12 +26,12 @@ use std::time::Duration;
 use uuid::Uuid;
 use zeroize::Zeroize;
 
-/// How long parameters for imports are good for, in seconds.
+/// Allowed lifetime of import parameters, in seconds.
 const VALID_S: RangeInclusive<u64> = 60..=7 * 24 * 3_600;
 const VALID_DEFAULT_S: u64 = 24 * 3_600;
-/// When somebody comes again who waited for others for too long.
+/// Retry delay suggested to a caller that timed out waiting for the RSA lock.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
-/// How often they can be looked at, as Key Protect has it.
+/// Allowed limit on the number of retrievals of import parameters, as in IBM Key Protect.
 const RETRIEVALS: RangeInclusive<u32> = 1..=500;
 
 impl KeysService {
@@ -44,7 +44,7 @@ impl KeysService {
             Some(Material::Plain(mut plain)) => {
                 let secret = SecretBytes::copy_from(&plain);
                 plain.zeroize();
-                // A digest of the request stands in the log: nobody may try out there what a short secret is.
+                // Exclude the material from the request digest, which is logged and would allow guessing a secret.
                 request.material = Some(Material::Plain(Vec::new()));
                 Given::Plain(secret)
             }
@@ -81,7 +81,7 @@ impl KeysService {
         self.rotate(call, asked, &into, Some(given)).await
     }
 
-    /// The material itself. Whoever may not import it has nothing opened.
+    /// Returns the plaintext material to import. Wrapped material is unwrapped only after the caller is authorized.
     pub(super) async fn opened(
         &self,
         call: &Call,
@@ -99,7 +99,7 @@ impl KeysService {
             let state = self.gate.replica().state();
             let state = State(&*state);
             point.judge_to_ask(call, action, &state, on)?;
-            // What was wrapped for this instance is only for those who can get its parameters.
+            // Only callers who can fetch the instance's import parameters may use material wrapped under them.
             point.judge_to_ask(call, Action::CreateKey, &state, Target::Here)?;
             let instance = point.within(call)?;
             let params = good_params(&point, &state, instance, &wrapped.params)?;
@@ -211,7 +211,7 @@ impl KeysService {
         Ok(render::keys::import_params(params, done.index))
     }
 
-    /// Works with an RSA key, one at a time. If the caller goes, what has begun still keeps the others waiting.
+    /// Runs an RSA operation on a blocking thread, one at a time. It keeps the lock even if the caller cancels.
     async fn with_rsa<R: Send + 'static>(
         &self,
         call: &Call,
@@ -232,7 +232,7 @@ impl KeysService {
     }
 }
 
-/// Where the private key of parameters is kept.
+/// Returns the context to which the wrapped private key of a set of import parameters is bound.
 fn place(keyspace: KeyspaceId, instance: InstanceId, id: ImportId) -> ImportContext {
     ImportContext { keyspace_id: keyspace.0, instance: instance.0, id: id.0 }
 }
@@ -242,7 +242,7 @@ fn new_pair() -> Option<Pair> {
     Pair::generate().ok()
 }
 
-/// One is enough for all tests, and two clusters in the same state answer the same.
+/// Returns one RSA key pair shared by all tests, so that two clusters in the same state respond identically.
 #[cfg(test)]
 fn new_pair() -> Option<Pair> {
     static MADE: std::sync::OnceLock<Pair> = std::sync::OnceLock::new();
@@ -251,13 +251,13 @@ fn new_pair() -> Option<Pair> {
     Some(Pair { public: made.public.clone(), private })
 }
 
-/// Material as a caller gives it.
+/// Key material that a caller supplies for import, in plaintext or wrapped.
 pub(super) enum Given {
     Plain(SecretBytes),
     Wrapped(v1::WrappedMaterial),
 }
 
-/// The parameters that are named, or the newest ones, if they are still good.
+/// Returns the import parameters with this id, or the newest ones if `id` is empty. Fails if they have expired.
 fn good_params(
     point: &ReadPoint,
     state: &State<'_>,
@@ -290,7 +290,7 @@ fn scheme(given: v1::ImportScheme) -> Result<Scheme, ApiError> {
     }
 }
 
-/// Material of this algorithm, if it has a length that the algorithm takes.
+/// Converts imported bytes to key material, checking that their length is valid for `algorithm`.
 pub(super) fn material(
     algorithm: Algorithm,
     secret: &SecretBytes,

@@ -1,4 +1,4 @@
-//! Lists of keys, as time has left them.
+//! RPCs that list and search keys. Keys are shown with all due lifecycle timers applied.
 
 use super::KeysService;
 use crate::call::Call;
@@ -20,9 +20,9 @@ use conclave_proto::v1;
 use std::collections::BTreeSet;
 use uuid::Uuid;
 
-/// Keys read from the state at once.
+/// Number of key ids read from the state per batch.
 const PAGE: usize = 256;
-/// Aliases read from the state at once.
+/// Number of aliases read from the state per batch.
 const ALIASES: usize = 4_096;
 
 impl KeysService {
@@ -99,7 +99,7 @@ impl KeysService {
     }
 }
 
-/// The states that were asked for; all but Destroyed if none.
+/// Returns the key states to list. The default is every state except `Destroyed`.
 fn states(request: &v1::ListKeysRequest) -> Result<Vec<KeyState>, ApiError> {
     if request.states.is_empty() {
         let shown = |state: &KeyState| *state != KeyState::Destroyed;
@@ -117,19 +117,19 @@ fn states(request: &v1::ListKeysRequest) -> Result<Vec<KeyState>, ApiError> {
     })
 }
 
-/// What belongs into a list.
+/// The criteria that a key must meet to appear in a listing.
 struct Listed {
     instance: InstanceId,
     ring: Option<RingId>,
     states: Vec<KeyState>,
-    /// Part of an alias, or an id.
+    /// The search string: a substring of an alias, or a key id. Empty matches every key.
     wanted: String,
     held: Held,
     now_ms: u64,
 }
 
 impl Listed {
-    /// Ids above `after`, ascending.
+    /// Returns the next batch of key ids after `after`, in ascending order.
     fn ids(&self, state: &State<'_>, after: Option<KeyId>) -> Vec<KeyId> {
         match self.ring {
             Some(ring) => state.keys_in(ring, after, PAGE),
@@ -137,7 +137,7 @@ impl Listed {
         }
     }
 
-    /// The key as time has left it, if the caller may see it and wants to.
+    /// Returns the key with due timers applied, if the caller may list it and it matches the filter.
     fn select(&self, key: &KeyRecord) -> Option<KeyRecord> {
         self.held.permit(Action::ListKeys, Resource::of_key(key)).ok()?;
         let key = timers::as_of(key, self.now_ms)?;
@@ -149,8 +149,8 @@ impl Listed {
     }
 }
 
-/// At most `limit` keys, and where the next page starts. A page ends early when many keys that do not
-/// belong into it had to be looked at.
+/// Returns up to `limit` keys and the cursor of the next page. The page may be short if many non-matching keys had to
+/// be scanned.
 fn page(
     state: &State<'_>,
     mut after: Option<KeyId>,
@@ -165,7 +165,7 @@ fn page(
             return (found, None);
         }
         for id in ids {
-            // Only a key that stands after a full page makes another page.
+            // Return a cursor only if another key follows the full page.
             if found.len() == limit || registrations >= LIST_REGISTRATIONS {
                 return (found, after);
             }
@@ -178,8 +178,8 @@ fn page(
     (found, after)
 }
 
-/// The key with this id; or at most `limit` keys with an alias that contains this text, in order of the aliases, and after which
-/// alias the next page starts. Only for those who see the whole instance: it may be the alias of any key.
+/// Returns the key whose id is `text`, or up to `limit` keys with an alias containing `text`, in alias order, and the
+/// next cursor. Only for callers who can see the whole instance, because the cursor may be any key's alias.
 fn search(
     state: &State<'_>,
     text: &str,
@@ -209,7 +209,7 @@ fn search(
                     );
                 }
                 read += 1;
-                // One with several such aliases stands at the first.
+                // A key with several matching aliases is listed once, under the first of them.
                 let is_first = |key: &KeyRecord| {
                     let first = key.aliases.iter().filter(|it| contains(it, text)).min();
                     first.is_some_and(|first| first == entry.name())
@@ -228,7 +228,7 @@ fn search(
     (found, Some(after))
 }
 
-/// Whether a name contains a text, whatever their case.
+/// Returns whether `name` contains `text`, ignoring ASCII case.
 fn contains(name: &str, text: &str) -> bool {
     let mut parts = name.as_bytes().windows(text.len().max(1));
     parts.any(|part| part.eq_ignore_ascii_case(text.as_bytes()))

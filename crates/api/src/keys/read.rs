@@ -1,4 +1,4 @@
-//! Reading keys: a barrier, then the state at or above it, as time has left it by then.
+//! RPCs that read a key: a read barrier, then a lookup in the state with all due lifecycle timers applied.
 
 use super::KeysService;
 use crate::call::Call;
@@ -13,7 +13,7 @@ use conclave_core::state::State;
 use conclave_core::timers;
 use conclave_proto::v1;
 
-/// A key that a caller may look at, and where it was found.
+/// A key that the caller may read, with the read point and state snapshot in which it was found.
 pub(super) struct VisibleKey {
     pub(super) point: ReadPoint,
     pub(super) snapshot: Box<dyn StateRead>,

@@ -144,7 +144,7 @@ async fn what_does_not_exist_is_not_found_and_a_taken_name_is_taken() {
     assert!(taken.message().contains("orders"), "{}", taken.message());
 }
 
-/// Whether a key exists is nothing to somebody who may not use keys.
+/// A caller without permission must not learn whether a key exists.
 #[tokio::test]
 async fn who_may_not_gets_one_answer_for_every_key() {
     let (_, admin, _) = FakeCluster::unsealed(1).await;

@@ -1,4 +1,4 @@
-//! How much a key is used, and by whom.
+//! The `GetUsage` RPC: reports how often a key was used, and by which principals.
 
 use super::KeysService;
 use super::read::VisibleKey;

@@ -1,4 +1,4 @@
-//! Making keys and versions: what needs fresh material.
+//! RPCs that create keys and key versions, which need new key material.
 
 use super::KeysService;
 use super::import::{self, Given};
@@ -27,7 +27,7 @@ impl KeysService {
         self.create(call, asked, request, None).await
     }
 
-    /// Makes a key, of new material or of what the caller brings.
+    /// Creates a key from generated material, or from imported material if `given` is set.
     pub(super) async fn create(
         &self,
         call: &Call,
@@ -92,7 +92,7 @@ impl KeysService {
         self.rotate(call, asked, &validate::key(&request.key)?, None).await
     }
 
-    /// Makes a new version, of new material or of what the caller brings.
+    /// Creates a key version from generated material, or from imported material if `given` is set.
     pub(super) async fn rotate(
         &self,
         call: &Call,
@@ -124,8 +124,8 @@ impl KeysService {
         self.key_answer(call, done, None).await
     }
 
-    /// `made` is the key that this very call wanted to make: if the answer names it, it is no repeat,
-    /// even if the proposal had to be sent twice.
+    /// Builds the response to a key mutation. `made` is the key id that this call generated: if the effect has that id,
+    /// the response is not marked as replayed, even if the proposal was sent twice.
     pub(super) async fn key_answer(
         &self,
         call: &Call,
@@ -145,7 +145,7 @@ impl KeysService {
     }
 }
 
-/// Names what exists already, if that is why there is no new key.
+/// Adds the conflicting alias to an `ALREADY_EXISTS` error from key creation.
 pub(super) fn taken(error: ApiError, alias: Option<&str>) -> ApiError {
     match (alias, error.reason()) {
         (Some(alias), Some(Reason::AlreadyExists)) => error.naming(alias),

@@ -21,7 +21,7 @@ async fn a_repeat_gets_the_first_answer() {
     let repeat = admin.at(&cluster.nodes[1]).create_key(create("orders", &id)).await.unwrap();
     assert!(repeat.replayed);
     assert_eq!(repeat.log_index, first.log_index);
-    // As it was then, not as it is now.
+    // The replay shows the key as it was after the first request, not its current state.
     assert_eq!(repeat.key, Some(key));
 }
 
@@ -80,7 +80,7 @@ async fn rotations_at_the_same_time_all_happen() {
     let key = admin.key("orders").await;
     cluster.nodes[1].set_lagging(true);
     cluster.nodes[2].set_lagging(true);
-    // Nodes 2 and 3 prepare for version 2 although it is taken, are told so, and prepare again.
+    // Nodes 2 and 3 prepare version 2 from stale state, are refused because it exists, and prepare again.
     for node in [0, 1, 2] {
         let there = admin.at(&cluster.nodes[node]);
         there.rotate_key(Actor::of_key(&key)).await.unwrap();

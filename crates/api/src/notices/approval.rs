@@ -1,4 +1,4 @@
-//! What a notification tells an approver about a request.
+//! The summary of an approval request that is included in notifications to approvers.
 
 use super::words::{minute, prefixed};
 use crate::read_point::ReadPoint;
@@ -10,10 +10,10 @@ use conclave_core::state::State;
 use conclave_proto::v1;
 use serde_json::{Value, json};
 
-/// Most uses, and most registrations, in one notification. `approval show` has the rest.
+/// Maximum number of uses, and of registrations, listed in one notification. `approval show` lists all.
 const LISTED: usize = 10;
 
-/// A request, and the impact on its key if it has one.
+/// An approval request and, if it targets a key, that key's recent uses and registrations.
 pub(super) struct Summary {
     request: v1::Approval,
     impact: Option<v1::ImpactAnswer>,
@@ -27,7 +27,7 @@ impl Summary {
         }
     }
 
-    /// The lines of a mail. Every line with user text has a prefix, so that it cannot pose as a line of Conclave.
+    /// Renders the summary for a mail. Lines with user input are prefixed, so they cannot pose as Conclave's own.
     pub(super) fn text(&self) -> String {
         let request = &self.request;
         let field = |label: &str, value: &str| match value {
@@ -50,7 +50,7 @@ impl Summary {
         text
     }
 
-    /// The same for a webhook.
+    /// Renders the summary as JSON fields for a webhook.
     pub(super) fn facts(&self) -> impl Iterator<Item = (String, Value)> {
         let request = &self.request;
         let text = |text: &str| json!(Some(text).filter(|text| !text.is_empty()));

@@ -1,4 +1,4 @@
-//! What leaves the node for one recipient: a mail about all events at hand, or a message to a webhook for each.
+//! Builds and sends the notifications for one recipient: one mail for all events, or one webhook request per event.
 
 use super::words::{self, Reader, Said};
 use crate::courier::{Mail, Post};
@@ -17,49 +17,49 @@ use data_encoding::{BASE64, BASE64URL_NOPAD};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long a webhook may take to answer.
+/// Timeout for one webhook request.
 const POST_TAKES: Duration = Duration::from_secs(15);
-/// After so long others have a turn.
+/// How long a delivery may keep sending to one webhook before it yields its slot to other recipients.
 const TURN: Duration = Duration::from_secs(5);
-/// How long a mail server may take for a mail. If it is left before it answers, the mail may come twice: RFC 5321 has clients
-/// wait ten minutes for the answer.
+/// Timeout for submitting a mail. Disconnecting before the server replies may duplicate the mail, so RFC 5321 tells
+/// clients to wait ten minutes for the reply.
 const MAIL_TAKES: Duration = Duration::from_secs(660);
-/// What went wrong if that was not enough.
+/// The error message for a delivery that timed out.
 const NO_ANSWER: &str = "it does not answer";
 
-/// Where notices are made ready.
+/// Builds the mail or webhook requests for a recipient's events.
 pub(crate) struct Desk<'a> {
     pub(crate) gate: &'a Gate,
     pub(crate) key_use: &'a KeyUse,
     pub(crate) point: &'a ReadPoint,
 }
 
-/// Ready to go out.
+/// A mail or a series of webhook requests for one recipient, ready to be sent.
 pub(crate) struct Outgoing {
     pub(super) recipient: RecipientId,
     by: Way,
 }
 
 enum Way {
-    /// With the number of the next event.
+    /// A mail, and the sequence number of the first event after those that it covers.
     Mail(Mail, u64),
     Webhook(Webhook, Vec<Message>),
 }
 
-/// About one event.
+/// The webhook message for one event.
 struct Message {
     next: u64,
     id: String,
     body: String,
 }
 
-/// Where the wrapped webhook of a subscription belongs.
+/// Returns the context to which a subscription's encrypted webhook URL and secret are bound.
 pub(crate) fn webhook_at(keyspace: KeyspaceId, id: RecipientId) -> WebhookContext {
     WebhookContext { keyspace_id: keyspace.0, id: id.0 }
 }
 
 impl Desk<'_> {
-    /// Tells a recipient of these events. `has_missed`: some before them are lost.
+    /// Builds the notification of `events` for a recipient. `has_missed` means that earlier events were lost.
     pub(super) fn prepare(
         &self,
         state: &State<'_>,
@@ -81,9 +81,9 @@ impl Desk<'_> {
         self.outgoing(recipient.id, &recipient.to, &reader, said, has_missed)
     }
 
-    /// A message that is about nothing.
+    /// Builds a test notification for a subscription.
     pub(crate) fn test(&self, record: &SubscriptionRecord) -> Result<Outgoing, ApiError> {
-        // Each test has an id of its own: receivers drop what they have seen before.
+        // Use the time as the sequence number, so that receivers do not drop a repeated test as a duplicate.
         let now_ms = self.point.now.at_ms;
         let said = vec![(now_ms, words::test(&record.name, now_ms))];
         self.outgoing(record.id, &record.to, &Reader::Subscription(&record.name), said, false)
@@ -98,8 +98,8 @@ impl Desk<'_> {
         has_missed: bool,
     ) -> Result<Outgoing, ApiError> {
         let cluster = &self.gate.config.cluster_name;
-        // The same if it is sent again, and another one after a restore, which begins other events with the same numbers. How
-        // much has happened to others is nobody's business.
+        // The id is stable across retries, but includes the lineage because a restore reuses sequence numbers. It is
+        // hashed so that it does not reveal how many events other recipients have had.
         let machine = State(&*self.gate.replica().state()).machine();
         let lineage = machine.lineage.unwrap_or_default();
         let id = |seq: u64| {
@@ -144,10 +144,10 @@ impl Outgoing {
         matches!(self.by, Way::Mail(..))
     }
 
-    /// Sends it. `next` is the number of the first event that has not arrived.
+    /// Sends the notification, and advances `next` to the sequence number of the first undelivered event.
     ///
     /// # Errors
-    /// What went wrong.
+    /// Returns a description of the delivery failure.
     pub(crate) async fn send(self, gate: &Gate, next: &mut u64) -> Result<(), String> {
         let courier = gate.config.notices.0.as_ref();
         let courier = courier.ok_or_else(|| "this node sends nothing".to_owned())?;

@@ -10,17 +10,17 @@ use parking_lot::Mutex;
 use serde_json::Value;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Keeps what it is to carry.
+/// A fake notification transport that records the mails and webhook requests it is given.
 #[derive(Default)]
 struct Box {
     mails: Mutex<Vec<Mail>>,
     posts: Mutex<Vec<Post>>,
-    /// No webhook answers.
+    /// While set, every webhook request fails.
     is_down: AtomicBool,
 }
 
 thread_local! {
-    /// That of the test which runs on this thread.
+    /// The fake transport of the test that runs on this thread.
     static BOX: Arc<Box> = Arc::default();
 }
 
@@ -53,7 +53,7 @@ impl Courier for Box {
 }
 
 impl Box {
-    /// What the webhook was told: the id of the message, what it is about, and the new state of the key.
+    /// Returns the message id, event type and new key state of each recorded webhook request.
     fn told(&self) -> Vec<(String, String, String)> {
         let posts = self.posts.lock();
         let facts = posts.iter().map(|post| {
@@ -78,7 +78,7 @@ async fn unsealed() -> (Arc<FakeCluster>, Actor, Vec<String>) {
     (cluster, admin, shares)
 }
 
-/// All nodes look for alarms, and for what is to be told, for so long.
+/// Runs the alarm monitor and the notifier on all nodes for `seconds`.
 async fn run_for(cluster: &FakeCluster, seconds: u64) {
     let tellers: Vec<_> = cluster.nodes.iter().map(|node| node.shared().teller()).collect();
     let work = join_all(tellers.iter().map(|teller| async {
@@ -115,7 +115,7 @@ async fn a_webhook_is_told_of_everything_in_order_whoever_tells_it() {
     check_nothing_is_left_out().await.unwrap();
 }
 
-/// A webhook is down for a while, and the node that tells is sealed meanwhile.
+/// Checks that no event is lost when a webhook is down for a while and the delivering node is sealed meanwhile.
 async fn check_nothing_is_left_out() -> Result<(), String> {
     let (cluster, admin, _) = unsealed().await;
     let courier = BOX.with(Arc::clone);
@@ -229,7 +229,7 @@ async fn a_recipient_learns_that_it_missed_something_whenever_it_is_back() {
     let courier = BOX.with(Arc::clone);
     admin.add_subscription(hook("https://good.example/hook")).await.unwrap();
     admin.key("orders").await;
-    // Nobody could tell for so long: the cluster was sealed.
+    // Simulate eight days without deliveries, as if the cluster had been sealed.
     cluster.clock.advance_ms(8 * 24 * 3_600_000);
     toggle(&admin, "orders", 1).await;
     courier.is_down.store(true, Ordering::SeqCst);

@@ -1,4 +1,4 @@
-//! Events in words, for people, and as JSON, for programs.
+//! Renders events as prose for mail and as JSON for webhooks.
 
 use super::approval::Summary;
 use crate::read_point::ReadPoint;
@@ -17,27 +17,27 @@ use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 use uuid::Uuid;
 
-/// Characters of a line: what a terminal shows, and a reply quotes, without breaking it.
+/// Maximum line length in a mail, so that terminals and quoted replies do not rewrap it.
 const LINE: usize = 76;
 
-/// Events about one thing in one mail.
+/// Maximum number of events about one subject, such as a key, in one mail.
 const MOST_OF_A_THING: usize = 5;
-/// Events in one mail.
+/// Maximum number of events in one mail.
 const MOST_OF_A_MAIL: usize = 500;
 
-/// An event in words.
+/// A human-readable description of an event, with its structured fields.
 pub(super) struct Said {
     topic: &'static str,
     at_ms: u64,
-    /// What has happened, as the beginning of a sentence.
+    /// A one-clause summary of the event, without an initial capital or a full stop.
     headline: String,
-    /// What that means: whole sentences, or nothing.
+    /// The consequences of the event in whole sentences; may be empty.
     meaning: String,
     /// Lines that a mail shows below the sentences, already wrapped.
     details: String,
-    /// What the reader may want to do.
+    /// CLI commands that the reader may want to run.
     commands: Vec<String>,
-    /// The facts, for programs.
+    /// The machine-readable fields for the webhook payload.
     facts: Map<String, Value>,
 }
 
@@ -80,7 +80,7 @@ impl Said {
         text
     }
 
-    /// The message to a webhook.
+    /// Builds the JSON payload for a webhook.
     pub(super) fn json(mut self, cluster: &str, has_missed: bool) -> Value {
         let text = self.sentences();
         self = self.fact("cluster", cluster).fact("text", text);
@@ -91,7 +91,7 @@ impl Said {
     }
 }
 
-/// Tells of an event.
+/// Builds the description of an event.
 pub(super) fn say(state: &State<'_>, point: &ReadPoint, event: &EventRecord) -> Said {
     let by = event.by.map(|id| name_of(state, id));
     let said = match event.key.filter(|_| event.kind.topic().is_about_a_key()) {
@@ -104,7 +104,7 @@ pub(super) fn say(state: &State<'_>, point: &ReadPoint, event: &EventRecord) -> 
         None => of_cluster(state, event, &by_whom(by.as_deref())),
     };
     let mut said = said.fact("by", by);
-    // Only principals who can approve a request are told of it, and they may see the details of its key.
+    // Only principals who can approve the request receive this event, and they may see the details of its key.
     if let EventKind::ApprovalWaits { approval } = event.kind
         && let Some(record) = state.approval(approval)
     {
@@ -115,7 +115,7 @@ pub(super) fn say(state: &State<'_>, point: &ReadPoint, event: &EventRecord) -> 
     said
 }
 
-/// Tells of many events in one mail.
+/// Describes the events that fit into one mail, noting how many were omitted.
 pub(super) fn say_briefly(
     state: &State<'_>,
     point: &ReadPoint,
@@ -132,8 +132,8 @@ pub(super) fn say_briefly(
     said.collect()
 }
 
-/// What one mail tells: of each thing the last events, and with the first of these how many there were before. Somebody who
-/// changes one key all the time must not hide what happens to another one. What does not fit comes with the next mail.
+/// Selects the events for one mail: the last few per subject, the first of them with the count omitted before it. This
+/// keeps one busy key from hiding events about others. Events that do not fit go into the next mail.
 fn selected(events: &[EventRecord]) -> Vec<(&EventRecord, usize)> {
     let mut counts = BTreeMap::<Option<Uuid>, usize>::new();
     let mut told = 0;
@@ -155,7 +155,7 @@ fn selected(events: &[EventRecord]) -> Vec<(&EventRecord, usize)> {
     events.into_iter().filter_map(with_what_was_before).collect()
 }
 
-/// What an event is about: each request for approval, and each recovery, is a thing of its own.
+/// Returns the subject by which events are grouped: an approval request, a recovery or a key.
 fn thing(event: &EventRecord) -> Option<Uuid> {
     match &event.kind {
         EventKind::ApprovalWaits { approval } => Some(approval.0),
@@ -164,7 +164,7 @@ fn thing(event: &EventRecord) -> Option<Uuid> {
     }
 }
 
-/// Shows that notices arrive.
+/// Builds the description for a test notification.
 pub(super) fn test(name: &str, now_ms: u64) -> Said {
     Said::new("test", now_ms, format!("this is a test of the subscription {name}"))
         .meaning("Nothing has happened.")
@@ -178,14 +178,14 @@ fn name_of(state: &State<'_>, id: PrincipalId) -> String {
     state.principal(id).map_or_else(|| id.to_string(), |record| record.name)
 }
 
-/// How a key is called.
+/// The names by which a notification refers to a key.
 struct KeyName {
     present: Option<KeyRecord>,
     alias: Option<String>,
     instance: Option<String>,
-    /// In sentences.
+    /// The form used in sentences, such as "the key orders".
     full: String,
-    /// In commands.
+    /// The form used in CLI commands: an alias or the key id.
     short: String,
 }
 
@@ -255,7 +255,7 @@ fn of_key(state: &State<'_>, event: &EventRecord, name: &KeyName, by: &str) -> S
     }
 }
 
-/// A key has come from one state into another one.
+/// Describes a key's transition from one lifecycle state to another.
 fn changed(
     event: &EventRecord,
     name: &KeyName,
@@ -344,7 +344,7 @@ fn of_cluster(state: &State<'_>, event: &EventRecord, by: &str) -> Said {
             said(format!("only the shares of epoch {epoch} are valid now")).fact("epoch", *epoch)
         }
         EventKind::Recovery { goal, news } => recovery(event, *goal, *news, by),
-        // Those about keys have a key.
+        // Key events always carry a key id and are handled by `of_key`, so this is only a fallback.
         _ => said(event.kind.topic().name().to_owned()),
     }
 }
@@ -387,7 +387,7 @@ fn waiting(state: &State<'_>, event: &EventRecord, record: &ApprovalRecord) -> (
     (headline, meaning)
 }
 
-/// `node 2: disk slow`
+/// Formats an alarm's subject and kind, for example `node 2: disk slow`.
 fn about(alarm: &StandingAlarm) -> String {
     let what = alarm.kind.replace('_', " ");
     if alarm.node == 0 {
@@ -397,13 +397,13 @@ fn about(alarm: &StandingAlarm) -> String {
     }
 }
 
-/// Why somebody gets mail: its name tells how to change that.
+/// The principal or subscription that a mail is for. The footer uses its name to explain how to change delivery.
 pub(super) enum Reader<'a> {
     Principal(&'a str),
     Subscription(&'a str),
 }
 
-/// The subject of a mail about all of this.
+/// Returns the subject line of a mail about these events.
 pub(super) fn subject(cluster: &str, said: &[Said]) -> String {
     let first = said.first().map_or_else(String::new, |said| capital(&said.headline));
     match said.len() {
@@ -412,7 +412,7 @@ pub(super) fn subject(cluster: &str, said: &[Said]) -> String {
     }
 }
 
-/// The text of that mail.
+/// Returns the body of a mail about these events.
 pub(super) fn mail(cluster: &str, to: &Reader<'_>, said: &[Said], has_missed: bool) -> String {
     let mut text = String::new();
     if has_missed {
@@ -435,7 +435,7 @@ pub(super) fn mail(cluster: &str, to: &Reader<'_>, said: &[Said], has_missed: bo
         }
         text.push('\n');
     }
-    // What follows this line is a signature: readers show it in grey, and replies leave it out.
+    // The standard signature separator: mail clients dim the text after it and omit it from replies.
     text.push_str("-- \n");
     let (why, command) = match to {
         Reader::Principal(name) => (
@@ -452,12 +452,12 @@ pub(super) fn mail(cluster: &str, to: &Reader<'_>, said: &[Said], has_missed: bo
     text
 }
 
-/// Lines that are not too long. Words are never broken.
+/// Wraps `text` at the mail line length, without breaking words.
 fn wrapped(text: &str) -> String {
     wrapped_at(text, LINE)
 }
 
-/// The same with a prefix before each line: `first` before the first, and `rest`, of the same width, before the others.
+/// Wraps `text`, prefixing the first line with `first` and the others with `rest`, which has the same width.
 pub(super) fn prefixed(first: &str, rest: &str, text: &str) -> String {
     let lines = wrapped_at(text, LINE - first.len());
     let prefixes = std::iter::once(first).chain(std::iter::repeat(rest));
@@ -524,7 +524,7 @@ mod tests {
 
     #[test]
     fn a_mail_tells_the_last_events_of_each_key_and_counts_the_others() {
-        // Key 1 changes eight times, key 2 once in between.
+        // Key 1 changes eight times, and key 2 once in between.
         let events: Vec<_> = (0..9).map(|seq| event(seq, if seq == 1 { 2 } else { 1 })).collect();
         let told: Vec<_> =
             selected(&events).into_iter().map(|(event, before)| (event.seq, before)).collect();

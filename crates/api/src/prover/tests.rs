@@ -7,7 +7,7 @@ use conclave_core::state::State;
 use conclave_proto::v1;
 use std::sync::Arc;
 
-/// Unsealed, with a command key from its init on.
+/// Returns an unsealed cluster that has had a command key since its initialization.
 async fn proving(nodes: u32) -> (Arc<FakeCluster>, Actor, Vec<String>) {
     let cluster = FakeCluster::new(nodes);
     cluster.upgrade();
@@ -51,7 +51,7 @@ async fn what_nobody_has_proven_is_refused_whoever_proposes_it() {
     assert_eq!(cluster.commit(forged).outcome, Outcome::Refused(Refusal::NotProven));
 }
 
-/// Those that wait together share a signature.
+/// Concurrent proposals share one signature.
 #[tokio::test]
 async fn many_commands_at_once_are_all_proven() {
     let (cluster, admin, _) = proving(1).await;
@@ -62,7 +62,7 @@ async fn many_commands_at_once_are_all_proven() {
     assert_eq!(most, Some(40));
 }
 
-/// A cluster that was made by an older release gets its command key at the next unseal.
+/// A cluster that was initialized by an older release gets its command key at the next unseal.
 #[tokio::test]
 async fn an_upgraded_cluster_proves_from_the_next_unseal_on() {
     let (cluster, admin, shares) = FakeCluster::unsealed(2).await;
@@ -72,7 +72,7 @@ async fn an_upgraded_cluster_proves_from_the_next_unseal_on() {
     cluster.upgrade();
     admin.key("orders").await;
     assert!(!has_key());
-    // Although nobody is sealed.
+    // The shares are accepted although no node is sealed.
     for share in &shares[..3] {
         cluster.submit(1, share).await.unwrap();
     }

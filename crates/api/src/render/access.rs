@@ -1,4 +1,4 @@
-//! Principals, tokens, role bindings.
+//! Converts principals, tokens, issuers and role bindings to API messages.
 
 use super::timestamp;
 use conclave_core::command::{Grant, Scope, Subject};
@@ -11,7 +11,7 @@ use conclave_core::view::View;
 use conclave_proto::v1;
 use std::fmt::Write;
 
-/// A principal with its credentials. `tokens` may hold those of others.
+/// Renders a principal with its credentials. Entries of `tokens` that belong to other principals are ignored.
 pub(crate) fn principal(record: PrincipalRecord, tokens: &[TokenRecord]) -> v1::Principal {
     let credentials = record.credentials().map(|credential| v1::Credential {
         kind: kind(&credential).to_owned(),
@@ -43,7 +43,7 @@ fn kind(credential: &Credential) -> &'static str {
     }
 }
 
-/// An issuer of JWTs.
+/// Renders a JWT issuer.
 pub(crate) fn issuer(record: &IssuerRecord) -> v1::Issuer {
     v1::Issuer {
         name: record.name.clone(),
@@ -54,7 +54,7 @@ pub(crate) fn issuer(record: &IssuerRecord) -> v1::Issuer {
     }
 }
 
-/// A token; never its secret, which nobody has but its holder.
+/// Renders a token's metadata. The secret is never included: only the token's holder has it.
 pub(crate) fn token(state: &State<'_>, record: &TokenRecord) -> v1::Token {
     v1::Token {
         id: record.id.to_string(),
@@ -67,7 +67,7 @@ pub(crate) fn token(state: &State<'_>, record: &TokenRecord) -> v1::Token {
     }
 }
 
-/// A role binding.
+/// Renders a role binding.
 pub(crate) fn binding(state: &State<'_>, view: &View, record: &BindingRecord) -> v1::Binding {
     let Grant { role, subject, scope } = &record.grant;
     v1::Binding {
@@ -82,7 +82,7 @@ pub(crate) fn binding(state: &State<'_>, view: &View, record: &BindingRecord) ->
     }
 }
 
-/// Where a role holds: by name, or by id where the object is gone.
+/// Formats a scope. Instances and rings are shown by name, or by id if they no longer exist.
 pub(super) fn scope_text(state: &State<'_>, view: &View, scope: Scope) -> String {
     let instance_name = |id: InstanceId| {
         view.instance(id).map_or_else(|| id.to_string(), |instance| instance.name.clone())
@@ -98,7 +98,7 @@ pub(super) fn scope_text(state: &State<'_>, view: &View, scope: Scope) -> String
     }
 }
 
-/// The name of a principal; its id if it is gone.
+/// Returns a principal's name, or its id if the principal no longer exists.
 fn name_of(state: &State<'_>, id: PrincipalId) -> String {
     state.principal(id).map_or_else(|| id.to_string(), |record| record.name)
 }

@@ -1,4 +1,4 @@
-//! Approval policies, and what waits for approvals.
+//! Converts approval policies and approval requests to API messages.
 
 use super::access::{hex, scope_text};
 use super::description::description;
@@ -19,7 +19,7 @@ use conclave_core::timers;
 use conclave_core::view::View;
 use conclave_proto::v1;
 
-/// Who must agree to what in a scope.
+/// Renders a scope's approval policy: the actions that it covers and who must approve them.
 pub(crate) fn policy(
     state: &State<'_>,
     view: &View,
@@ -44,7 +44,7 @@ pub(crate) fn policy(
     }
 }
 
-/// A role or credential that lacks acceptance.
+/// Renders an approver's role or credential that has not been accepted yet.
 pub(crate) fn entitlement(view: &View, entitlement: &Entitlement) -> v1::Entitlement {
     v1::Entitlement {
         principal: name_of(view, entitlement.principal),
@@ -53,7 +53,7 @@ pub(crate) fn entitlement(view: &View, entitlement: &Entitlement) -> v1::Entitle
     }
 }
 
-/// A request for approvals as of a point, for a caller.
+/// Renders an approval request as of `point`, including whether it awaits the vote of `caller`.
 pub(crate) fn approval(
     state: &State<'_>,
     point: &ReadPoint,
@@ -117,10 +117,10 @@ pub(crate) fn approval(
     }
 }
 
-/// A request with the details of its key, if the caller may see them.
+/// Renders an approval request, with the details of its key if the caller may see them.
 ///
-/// A principal who can approve the request sees them whatever its role is, since the policy asks it to judge the
-/// command. Anybody else needs a role that permits reading the key.
+/// A principal who can approve the request sees them regardless of role, because the policy asks it to review the
+/// command. Any other caller needs a role that permits reading the key.
 pub(crate) fn detailed(
     state: &State<'_>,
     point: &ReadPoint,
@@ -134,7 +134,7 @@ pub(crate) fn detailed(
     v1::Approval { key_details, ..shown }
 }
 
-/// The key of an open request, with its recent uses and registrations. The caller of this function checks access.
+/// Renders the key of an open request, with its recent uses and registrations. Does not check access.
 pub(crate) fn key_details(
     state: &State<'_>,
     point: &ReadPoint,

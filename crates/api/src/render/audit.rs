@@ -1,4 +1,4 @@
-//! Audit records. They hold ids; names are looked up when a record is read.
+//! Converts audit records to API messages. Records store ids; names are looked up when a record is read.
 
 use super::access::scope_text;
 use super::keys::{approver, name_of};
@@ -14,7 +14,7 @@ use conclave_core::view::{NoRecords, View};
 use conclave_proto::v1;
 use std::collections::BTreeMap;
 
-/// Records with the present names of their keys.
+/// Renders audit records with the current instance name and aliases of their keys.
 pub(crate) fn records(state: &State<'_>, view: &View, records: &[Record]) -> Vec<v1::AuditRecord> {
     let mut names = BTreeMap::new();
     let named = |one: &Record| {
@@ -25,7 +25,7 @@ pub(crate) fn records(state: &State<'_>, view: &View, records: &[Record]) -> Vec
     records.iter().map(named).collect()
 }
 
-/// A record without the names of keys, which costs no read of the state: a sink gets every use.
+/// Renders a record for an audit sink. Omits key names to avoid a state read, since a sink receives every key use.
 pub(crate) fn for_sink(view: &View, one: &Record) -> v1::AuditRecord {
     record(&State(&NoRecords), view, one)
 }
@@ -66,7 +66,7 @@ fn record(state: &State<'_>, view: &View, record: &Record) -> v1::AuditRecord {
     }
 }
 
-/// The name of a key's instance, and its aliases; empty for a purged key.
+/// Returns a key's instance name and aliases; both are empty for a purged key.
 fn key_names(state: &State<'_>, view: &View, id: KeyId) -> (String, Vec<String>) {
     let names = state
         .key(id)
@@ -74,7 +74,7 @@ fn key_names(state: &State<'_>, view: &View, id: KeyId) -> (String, Vec<String>)
     names.unwrap_or_default()
 }
 
-/// The facts that have no field of their own, with names in place of ids where the object still exists.
+/// Formats the record details that have no field of their own, with names instead of ids for existing objects.
 fn facts_text(state: &State<'_>, view: &View, facts: &Facts) -> String {
     let named = |name: &str, value: &str| match (name, value.split_once(':')) {
         ("principal", _) => Some(name_of(view, PrincipalId(value.parse().ok()?))),

@@ -1,4 +1,4 @@
-//! The command of a request for approvals in words, with the names and figures that the cluster knows.
+//! Describes the command of an approval request in prose, using names and counts from the state.
 
 use super::rfc3339;
 use conclave_core::approvals::ApprovalRecord;
@@ -8,7 +8,7 @@ use conclave_core::ids::{InstanceId, KeyId, PrincipalId, RingId};
 use conclave_core::limits::REOPEN_MS;
 use conclave_core::state::State;
 
-/// Describes the command of a request. `instance` is the instance in which it acts.
+/// Describes the command of an approval request. `instance` is the instance in which the command acts.
 pub(super) fn description(
     state: &State<'_>,
     record: &ApprovalRecord,
@@ -36,7 +36,7 @@ pub(super) fn description(
     }
 }
 
-/// Names from the state. An object that is gone keeps its id.
+/// Resolves ids to display names from the state. A deleted object is shown by its id.
 struct StateNames<'a> {
     state: &'a State<'a>,
     instance: Option<InstanceId>,

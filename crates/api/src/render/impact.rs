@@ -1,4 +1,4 @@
-//! Who depends on a key: shown before somebody disables or deletes it, or approves that.
+//! Reports what depends on a key, for review before the key is disabled or deleted.
 
 use super::{keys, timestamp};
 use crate::read_point::ReadPoint;
@@ -13,7 +13,7 @@ use conclave_proto::v1;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-/// The days of usage that an impact covers.
+/// Number of days of key usage that an impact report covers.
 pub(crate) const RECENT_DAYS: u32 = 30;
 
 /// The recent uses and the registrations of a key, and when a deletion would take effect.
@@ -32,13 +32,13 @@ pub(crate) fn impact(state: &State<'_>, point: &ReadPoint, key: &KeyRecord) -> v
     }
 }
 
-/// How a key was used on the last days.
+/// Returns a key's usage records for the last `days` days, including today.
 pub(crate) fn usage_of(state: &State<'_>, key: KeyId, now_ms: u64, days: u32) -> Vec<UsageRecord> {
     let today = u32::try_from(now_ms / DAY_MS).unwrap_or(u32::MAX);
     state.usage(key, today.saturating_sub(days - 1))
 }
 
-/// The name in a usage record. It is empty for uses that were counted without their principal.
+/// Returns the principal name for a usage record; empty for uses that were counted without a principal.
 pub(crate) fn user_name(view: &View, principal: PrincipalId) -> String {
     match principal {
         PrincipalId::NOBODY => String::new(),
@@ -46,7 +46,7 @@ pub(crate) fn user_name(view: &View, principal: PrincipalId) -> String {
     }
 }
 
-/// Who has used a key lately, and for what; the newest use first.
+/// Returns a key's recent uses by principal and operation, most recent first.
 fn recent(state: &State<'_>, view: &View, key: KeyId, now_ms: u64) -> Vec<v1::RecentUse> {
     let mut by_kind = BTreeMap::<(PrincipalId, Operation), (u64, u64)>::new();
     for record in usage_of(state, key, now_ms, RECENT_DAYS) {
@@ -67,7 +67,7 @@ fn recent(state: &State<'_>, view: &View, key: KeyId, now_ms: u64) -> Vec<v1::Re
     shown.collect()
 }
 
-/// What stands in the way of a deletion, in the order in which it is refused.
+/// Returns the conditions that block deleting the key, in the order in which they are checked.
 fn blocked_by(key: &KeyRecord, now_ms: u64) -> Vec<String> {
     let at = key.situation(now_ms);
     let by_state = lifecycle::transition(&key.policy, at, KeyAction::Delete).is_err();
@@ -79,8 +79,8 @@ fn blocked_by(key: &KeyRecord, now_ms: u64) -> Vec<String> {
     reasons.into_iter().filter(|(_, blocks)| *blocks).map(|(name, _)| name.to_owned()).collect()
 }
 
-/// When a deletion destroys and when it purges: the one under way, or one that is requested now. What
-/// would happen at once has no time.
+/// Returns the destruction and purge times of the pending deletion, or of one requested at `now_ms`. For a hypothetical
+/// deletion, a step that would happen immediately is `None`.
 fn planned(key: &KeyRecord, now_ms: u64) -> (Option<u64>, Option<u64>) {
     let requested_ms = key.deletion.as_ref().map(|deletion| deletion.requested_at_ms);
     let destroyed_ms = key.deletion.as_ref().and_then(|deletion| deletion.destroyed_at_ms);

@@ -1,4 +1,4 @@
-//! Instances and key rings.
+//! Converts instances and key rings to API messages.
 
 use super::keys::{key_state, name_of, policy};
 use super::timestamp;
@@ -8,7 +8,7 @@ use conclave_core::state::State;
 use conclave_core::view::View;
 use conclave_proto::v1;
 
-/// An instance with how many keys and versions it has in each state.
+/// Renders an instance with its number of keys and versions in each state.
 pub(crate) fn instance(state: &State<'_>, view: &View, record: &InstanceRecord) -> v1::Instance {
     let counts = state.counts(record.id);
     let each = KeyState::ALL.into_iter().zip(counts.keys.into_iter().zip(counts.versions));
@@ -37,12 +37,12 @@ pub(crate) fn instance(state: &State<'_>, view: &View, record: &InstanceRecord) 
     }
 }
 
-/// An instance for a caller who sees only a part of it: its id and name, and nothing else.
+/// Renders only the id and name of an instance, for a caller who can see only part of it.
 pub(crate) fn instance_of_a_part(record: &InstanceRecord) -> v1::Instance {
     v1::Instance { id: record.id.to_string(), name: record.name.clone(), ..v1::Instance::default() }
 }
 
-/// A key ring.
+/// Renders a key ring.
 pub(crate) fn ring(view: &View, record: &RingRecord) -> v1::KeyRing {
     v1::KeyRing {
         id: record.id.to_string(),

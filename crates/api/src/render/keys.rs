@@ -1,4 +1,4 @@
-//! Keys and their versions.
+//! Converts keys and key versions to API messages.
 
 use super::timestamp;
 use conclave_core::access::AccessFacts;
@@ -14,9 +14,9 @@ use conclave_core::timers::DeletionTimes;
 use conclave_core::view::View;
 use conclave_proto::v1;
 
-/// The key that a mutation was about, and how it was right after it; nothing of one that is purged.
-/// `state` may be newer; what the mutation decided (state, primary version, revision) comes from its
-/// effect, so that a repeat shows the same.
+/// Returns the id of the key that a mutation changed, and the key as it was right afterwards (`None` if purged).
+/// `state` may be newer, so the lifecycle state, primary version and revision are taken from `effect`. A retry
+/// therefore shows the same values.
 pub(crate) fn key_after(
     state: &State<'_>,
     view: &View,
@@ -37,13 +37,13 @@ pub(crate) fn key_after(
     Some((key, Some(key_of(state, view, record, versions))))
 }
 
-/// A key as it is in `state`.
+/// Renders a key with all its versions in `state`.
 pub(crate) fn key(state: &State<'_>, view: &View, record: KeyRecord) -> v1::Key {
     let versions = state.versions(record.id);
     key_of(state, view, record, versions)
 }
 
-/// The state on the wire.
+/// Converts a key's lifecycle state to the protobuf enum.
 pub(crate) fn key_state(state: KeyState) -> v1::KeyState {
     match state {
         KeyState::Enabled => v1::KeyState::Enabled,
@@ -102,12 +102,12 @@ fn key_of(
     }
 }
 
-/// The name of a principal; its id if it is gone.
+/// Returns a principal's name, or its id if the principal no longer exists.
 pub(crate) fn name_of(view: &View, id: PrincipalId) -> String {
     view.principal(id).map_or_else(|| id.to_string(), |record| record.name)
 }
 
-/// Custodians who have stood in are no principal; no name of one has brackets.
+/// Returns an approver's name, or `(custodians)` for approval by recovery. Principal names cannot have parentheses.
 pub(super) fn approver(view: &View, id: PrincipalId) -> String {
     if id == PrincipalId::NOBODY { "(custodians)".to_owned() } else { name_of(view, id) }
 }
@@ -147,7 +147,7 @@ fn deletion(view: &View, key: &KeyRecord, deletion: &Deletion) -> v1::Deletion {
     }
 }
 
-/// A policy.
+/// Renders a deletion policy.
 pub(crate) fn policy(policy: &DeletionPolicy) -> v1::DeletionPolicy {
     v1::DeletionPolicy {
         preset: policy.preset_name().to_owned(),
@@ -170,7 +170,7 @@ pub(crate) fn policy(policy: &DeletionPolicy) -> v1::DeletionPolicy {
     }
 }
 
-/// The resources that a key protects.
+/// Renders the resources that are registered as protected by a key.
 pub(crate) fn registrations(
     state: &State<'_>,
     view: &View,
@@ -191,7 +191,7 @@ fn registered(view: &View, record: RegistrationRecord) -> v1::Registration {
     }
 }
 
-/// An entry of a history.
+/// Renders an entry of a key's history.
 pub(crate) fn history(view: &View, record: HistoryRecord) -> v1::HistoryEntry {
     let by_itself = record.principal == PrincipalId::NOBODY;
     let state = |state: Option<KeyState>| state.map_or(v1::KeyState::Unspecified, key_state).into();
@@ -208,7 +208,7 @@ pub(crate) fn history(view: &View, record: HistoryRecord) -> v1::HistoryEntry {
     }
 }
 
-/// Parameters for imports, with the index of the entry that was last about them.
+/// Renders import parameters. `log_index` is the index of the entry that created or retrieved them.
 pub(crate) fn import_params(params: ImportParams, log_index: u64) -> v1::ImportParamsAnswer {
     v1::ImportParamsAnswer {
         id: params.id.to_string(),

@@ -5,7 +5,7 @@ use conclave_proto::v1;
 use futures::future::join_all;
 use std::sync::Arc;
 
-/// An administrator and a key `orders` that rotates every day; nobody looks for what is due yet.
+/// Sets up an administrator and a key `orders` that rotates daily. The rotation task is not running yet.
 async fn scheduled(nodes: u32) -> (Arc<FakeCluster>, Actor, Vec<String>) {
     let (cluster, admin, shares) = FakeCluster::unsealed(nodes).await;
     daily(&admin, "orders").await;
@@ -22,7 +22,7 @@ async fn daily(actor: &Actor, alias: &str) -> KeyId {
     KeyId(actor.create_key(request).await.unwrap().key_id.parse().unwrap())
 }
 
-/// All nodes look for what is due, for so long on every clock.
+/// Runs the rotation task on all nodes while every clock advances by `ms`.
 async fn run_for(cluster: &FakeCluster, ms: u64) {
     let step = LOOK_EVERY.as_millis() as u64;
     let nodes: Vec<_> = cluster.nodes.iter().map(|node| node.shared().rotations()).collect();
@@ -62,7 +62,7 @@ async fn what_is_due_is_rotated_once() {
     let history = admin.get_history(request).await.unwrap().entries;
     let last = history.last().unwrap();
     assert_eq!((last.action.as_str(), last.principal.as_str()), ("ScheduledRotation", ""));
-    // The new version is good for use at once, on every node.
+    // The new version is usable immediately on every node.
     for node in &cluster.nodes {
         let there = admin.at(node);
         let ciphertext = there.seal_up("orders", b"plain").await.unwrap();
@@ -87,7 +87,7 @@ async fn what_was_due_many_times_while_nobody_could_runs_once() {
     assert_eq!(version(&admin, "orders").await, 2);
 }
 
-/// The leader is sealed: the others take over, each in its turn.
+/// If the leader is sealed, another node rotates the key after its staggered delay.
 #[tokio::test(start_paused = true)]
 async fn another_node_takes_over_a_little_later() {
     let (cluster, admin, _) = scheduled(3).await;
@@ -96,7 +96,7 @@ async fn another_node_takes_over_a_little_later() {
     let index = cluster.index();
     run_for(&cluster, 2 * TURN_MS - 1_000).await;
     assert_eq!((version(&admin, "orders").await, cluster.index()), (1, index));
-    // Waiting begins anew with each run.
+    // Each `run_for` restarts the staggered delay.
     run_for(&cluster, 2 * TURN_MS + 1_500).await;
     assert_eq!((version(&admin, "orders").await, cluster.index()), (2, index + 1));
 }

@@ -1,5 +1,5 @@
-//! What unsealed nodes do by themselves once custodians have acted: bring a new wrapping key into use, rewrap, and complete
-//! a recovery. All progress is in the state, so any node goes on where another one has stopped.
+//! Background steps that unsealed nodes take after custodians have acted: activate a new wrapping key, rewrap stored
+//! secrets and complete a recovery. All progress is replicated, so any node can resume another node's work.
 
 use super::Ceremonies;
 use super::next_key::Ready;
@@ -18,30 +18,30 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// How often a node looks while it waits for people, for time or for another node.
+/// Polling interval while waiting for custodians, for a delay to pass or for another node.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
-/// Pause after a step that has failed.
+/// Delay before retrying a failed step.
 const AFTER_A_FAILURE: Duration = Duration::from_secs(2);
-/// After each step a node rests so many times as long as the step took: a busy cluster is rewrapped more slowly.
+/// After each step, the node pauses for this multiple of the step's duration, so a busy cluster rewraps more slowly.
 const RESTS: u32 = 9;
-/// But no longer than this, or the next node would take over.
+/// Maximum pause between steps. With a longer one, the next node would take over the work.
 const LONGEST_REST: Duration = Duration::from_secs(1);
-/// How long a new wrapping key waits for a member that does not have it. Then that member is sealed.
+/// How long activation of a new wrapping key waits for members that lack it. Those members are then sealed.
 const PATIENCE_MS: u64 = 10_000;
-/// How long the old wrapping key stays after the last page: calls that have just read the old record still need it.
+/// How long the old wrapping key is kept after rewrapping, for in-flight calls that have read an old record.
 const LAST_CALLS_MS: u64 = 500;
-/// A node completes a recovery only after it has served for so long during the delay: while a cluster is sealed, nobody
-/// can stop one.
+/// How long a node must have been unsealed during a recovery's delay before it completes the recovery. A recovery
+/// cannot be stopped while the cluster is sealed.
 const SERVED_MS: u64 = HOUR_MS;
 
-/// What a node has seen since it was unsealed.
+/// The progress of a renewal or recovery that this node has observed since it was unsealed.
 #[derive(Default)]
 pub(super) struct Seen {
-    /// The renewal, and since when it is so by the elapsed clock.
+    /// The last observed renewal record, and the monotonic time since which it has been unchanged.
     renewal: Option<(Renewal, u64)>,
-    /// Whether this node made its last step.
+    /// Whether this node committed the renewal's previous step.
     drives: bool,
-    /// Cluster time since which it knows of a public delay.
+    /// The cluster time at which this node first observed a recovery in its delay period.
     delay_ms: Option<u64>,
 }
 
@@ -50,11 +50,11 @@ pub(super) fn has_work(seal: &SealRecord) -> bool {
 }
 
 impl Ceremonies {
-    /// Does what is due, for as long as it is polled.
+    /// Runs the loop that advances renewals and recoveries. Never returns.
     pub(crate) async fn keep_advancing(&self) {
         loop {
             let (mut seen, mut pause) = (Seen::default(), Duration::ZERO);
-            // Not the view: that follows a moment after the call that wakes this.
+            // Read the state, not the view, which is updated only just after this task is woken.
             while State(&*self.gate.replica().state()).seal().is_some_and(|seal| has_work(&seal)) {
                 sleep(pause).await;
                 let begun = Instant::now();
@@ -71,7 +71,7 @@ impl Ceremonies {
         }
     }
 
-    /// Makes the next step, if one is due and it is this node's turn.
+    /// Takes the next step of a renewal or recovery, if one is due and it is this node's turn.
     pub(super) async fn advance(&self, seen: &mut Seen) -> Result<(), ApiError> {
         let point = self.gate.local();
         let Some(seal) = point.view.seal().filter(|_| self.key_use.seal.is_open()) else {
@@ -88,7 +88,7 @@ impl Ceremonies {
         let by = match &renewal.stage {
             _ if seal.renewal_at(point.now.rights_ms()).is_none() => Advance::Expire,
             _ if self.key_use.seal.lacks_next(seal) => {
-                // Patience with others begins when this node has the key.
+                // Start the wait for other members only once this node has the next key itself.
                 seen.renewal = None;
                 return self.fetch_next_key(seal).await;
             }
@@ -97,7 +97,7 @@ impl Ceremonies {
             Stage::Distributing(_) => match self.ready().await {
                 Ready::Majority if waited_ms < PATIENCE_MS => return Ok(()),
                 Ready::All | Ready::Majority => Advance::UseKey,
-                // This node may be the one that is cut off: that time does not count.
+                // This node may be the partitioned one, so restart the wait for other members.
                 Ready::TooFew => {
                     seen.renewal = None;
                     return Ok(());
@@ -145,17 +145,17 @@ impl Ceremonies {
         if point.now.at_ms > due_ms.max(since_ms + SERVED_MS) {
             let command = CompleteRecovery { recovery: recovery.goal.id() };
             if !self.give(Command::CompleteRecovery(command)).await? {
-                // It cannot be done now: again in a minute.
+                // The recovery cannot be completed now; retry in a minute.
                 seen.delay_ms = Some(point.now.at_ms - SERVED_MS + 60_000);
             }
         }
         Ok(())
     }
 
-    /// Whether it was done; if not, another node was faster, or it is not due.
+    /// Proposes a step. Returns false if it was refused because another node was faster or it is not due.
     async fn give(&self, command: Command) -> Result<bool, ApiError> {
         let applied = self.mutations.propose_own(Caller::Cluster, command, RECORD_TIMEOUT).await?;
-        // The next step is made from what this one has done.
+        // Wait until the view includes this step, because the next step is computed from it.
         if self.gate.view.load().index() < applied.index {
             self.gate.barrier(RECORD_TIMEOUT).await?;
         }

@@ -1,4 +1,4 @@
-//! The collector: records good shares and holds them until there are enough.
+//! The collector's side of a ceremony: records valid shares and holds them until the threshold is reached.
 
 use super::Ceremonies;
 use super::message::{Reply, not_signed, unexpected};
@@ -26,10 +26,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::OwnedMutexGuard;
 
-/// The right to take a share in; see [`super::Ceremonies`].
+/// The lock guard that permits processing one share; see [`super::Ceremonies`].
 pub(super) type Turn = OwnedMutexGuard<()>;
 
-/// The call that brought a share, possibly to another node.
+/// The deadline and source of the call that submitted a share, possibly through another node.
 #[derive(Clone, Copy)]
 pub(super) struct Submission<'a> {
     pub(super) deadline: &'a Deadline,
@@ -37,15 +37,15 @@ pub(super) struct Submission<'a> {
     pub(super) source: Option<IpAddr>,
 }
 
-/// What became of a share.
+/// The result of giving a share to the local collector.
 pub(super) enum Collected {
     Taken(Taken),
-    /// The ceremony has changed under it: look again who collects.
+    /// The ceremony changed concurrently. The share is handed back so that the caller can route it again.
     Again(Share),
 }
 
 impl Ceremonies {
-    /// Waits for the turn to take a share in.
+    /// Acquires the lock that serializes share processing.
     pub(super) async fn turn(&self, deadline: &Deadline) -> Result<Turn, ApiError> {
         let turn = self.turn.clone().lock_owned();
         tokio::time::timeout(deadline.remaining(), turn).await.map_err(|_| {
@@ -54,7 +54,7 @@ impl Ceremonies {
         })
     }
 
-    /// Takes a checked share in. With the one that completes the threshold the cluster opens, or the renewal gets its keys.
+    /// Accepts a verified share. Reaching the threshold unseals the cluster or generates a renewal's new keys.
     pub(super) async fn collect(
         self: &Arc<Self>,
         turn: Turn,
@@ -92,8 +92,8 @@ impl Ceremonies {
         Ok(Collected::Taken(Taken { have, needed, ..done }))
     }
 
-    /// The ceremony that this node collects for, if it is the running one. A share that is held
-    /// already is refused.
+    /// Returns the running ceremony if this node is its collector. Fails if the share with `index` has already been
+    /// collected.
     fn current_ceremony(
         &self,
         seal: &SealRecord,
@@ -141,7 +141,7 @@ impl Ceremonies {
             ProposeError::Unknown => share_unknown(error.to_string()),
             ProposeError::Unavailable(unavailable) => unavailable.into(),
         })?;
-        // Whoever collects must see its own ceremony, or an older seal record would wipe the shares.
+        // Wait until the entry is applied locally, or applying an older seal record would wipe the shares.
         self.gate
             .state_at(applied.index, deadline)
             .await
@@ -152,7 +152,7 @@ impl Ceremonies {
             Outcome::Refused(refusal @ Refusal::ShareRepeated { .. }) => {
                 Ok(Recorded::Repeated(refusal))
             }
-            // It was signed for a state that has moved on.
+            // The ceremony state has changed since the command was built and signed.
             Outcome::Refused(
                 Refusal::CeremonyElsewhere { .. } | Refusal::CeremonyOver | Refusal::NotProven,
             ) => Ok(Recorded::Elsewhere),
@@ -160,7 +160,7 @@ impl Ceremonies {
         }
     }
 
-    /// This node collects from now on. The shares are wiped when the ceremony lapses.
+    /// Makes this node the collector of `ceremony`, and schedules wiping the shares when the ceremony expires.
     fn open_collection(self: &Arc<Self>, seal: &SealRecord, ceremony: CeremonyId) {
         let key = HandoverKey::generate(&*self.entropy);
         let (seal_generation, shares) = (seal.generation, Vec::new());
@@ -174,7 +174,7 @@ impl Ceremonies {
         });
     }
 
-    /// Keeps a recorded share; gives how many there are, and all of them when that is enough.
+    /// Stores a recorded share. Returns the share count and, once the threshold is reached, all the shares.
     fn hold(
         &self,
         ceremony: CeremonyId,
@@ -183,7 +183,7 @@ impl Ceremonies {
     ) -> Result<(u8, Option<Collection>), ApiError> {
         let mut collection = self.collection.lock();
         let mine = collection.as_mut().filter(|mine| mine.ceremony == ceremony);
-        // A seal, or another ceremony, came between: the share is wiped with the others.
+        // A seal or another ceremony intervened, so this share is wiped like the others.
         let mine = mine.ok_or(Refusal::CeremonyOver)?;
         mine.shares.push(share);
         let have = u8::try_from(mine.shares.len()).unwrap_or(u8::MAX);
@@ -191,7 +191,7 @@ impl Ceremonies {
         Ok((have, complete))
     }
 
-    /// Its key for the ceremony, signed.
+    /// Returns the collector's signed public key, to which peers encrypt the shares that they forward.
     pub(super) fn offer_ceremony_key(&self, ceremony: CeremonyId, seal_generation: u64) -> Reply {
         let Some(context) = self.share_context(ceremony, seal_generation) else {
             return Reply::NotCollecting;
@@ -203,7 +203,7 @@ impl Ceremonies {
         }
     }
 
-    /// Takes a share that another node has checked, and checks it again.
+    /// Decrypts, verifies again and collects a share that another node has forwarded.
     pub(super) async fn take_forwarded(
         self: &Arc<Self>,
         ceremony: CeremonyId,
@@ -241,7 +241,7 @@ impl Ceremonies {
         Ok(Reply::Taken { have, needed, left_sealed: Some(left_sealed), dealt })
     }
 
-    /// Whether this node holds the shares of a ceremony, or is working with them.
+    /// Returns whether this node holds the shares of a ceremony or is currently processing a share.
     pub(super) fn is_collecting(&self, ceremony: CeremonyId) -> bool {
         self.turn.try_lock().is_err() || self.collects(ceremony)
     }
@@ -260,7 +260,7 @@ impl Ceremonies {
         Share::from_bytes(&bytes).map(Some).map_err(|_| unexpected())
     }
 
-    /// What shares to this node are bound to; `None`: it does not collect for this ceremony.
+    /// Returns the encryption context for shares forwarded to this node; `None` if it is not the collector.
     fn share_context(&self, ceremony: CeremonyId, seal_generation: u64) -> Option<HandoverContext> {
         let view = self.gate.view.load();
         let seal = view.seal().filter(|seal| seal.generation == seal_generation)?;
@@ -273,8 +273,8 @@ impl Ceremonies {
 
 enum Recorded {
     Yes,
-    /// The state has it. If this node collects but does not hold it, an earlier answer was lost: the
-    /// share is good and is taken now.
+    /// The state already records this share. If this node is the collector but does not hold it, the response to an
+    /// earlier proposal was lost, and the share is accepted now.
     Repeated(Refusal),
     Elsewhere,
 }

@@ -1,4 +1,4 @@
-//! What init and rekey share: how many shares there are to be, and in which form their custodians get them.
+//! Helpers for init and rekey: validate the share count, threshold and recipients, and encode the new shares.
 
 use crate::error::ApiError;
 use crate::validate;
@@ -7,7 +7,7 @@ use conclave_crypto::shamir::SharePlan;
 use conclave_crypto::share_file;
 use conclave_proto::v1;
 
-/// How many shares, and how many are needed; 0 stands for the default.
+/// Validates the share count and threshold in `given`. A value of 0 selects the one in `default`.
 pub(super) fn share_plan(
     given: (u32, u32),
     default: (u32, u32),
@@ -41,7 +41,7 @@ pub(super) fn check_recipients(recipients: &[String], shares: u8) -> Result<(), 
     recipients.iter().try_for_each(check)
 }
 
-/// The shares as their custodians get them.
+/// Encodes the shares for their custodians, encrypting each to its recipient if recipients were given.
 pub(super) fn hand_out(
     dealt: &[DealtShare],
     recipients: &[String],

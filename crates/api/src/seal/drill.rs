@@ -1,4 +1,4 @@
-//! Proofs: a custodian shows that a share is there, or decides something with it, without giving it.
+//! Share proofs: a custodian signs a challenge with a share, to prove possession or to vote, without revealing it.
 
 use super::Ceremonies;
 use super::share::{check_header, damaged, is_bad_share, wrong};
@@ -18,7 +18,7 @@ use conclave_proto::v1;
 use std::sync::Arc;
 
 impl Ceremonies {
-    /// What a share is to sign. Nothing is kept of it: this node knows its own challenges again.
+    /// Issues a challenge for a share to sign. It is not stored, because this node can derive it again.
     pub(crate) async fn challenge(
         &self,
         call: &Call,
@@ -34,7 +34,7 @@ impl Ceremonies {
         })
     }
 
-    /// Takes what a share has signed. Needs no login, so bad ones are limited by their source, and never reach the log.
+    /// Verifies and records a share proof. Needs no login, so invalid proofs are rate limited and never reach the log.
     pub(crate) async fn drill(
         &self,
         call: &Call,
@@ -73,14 +73,14 @@ impl Ceremonies {
         }
     }
 
-    /// The same for a decision.
+    /// Verifies and records a share proof that carries a decision, such as cancelling a rekey or starting a recovery.
     pub(crate) async fn submit_proof(
         &self,
         call: &Call,
         request: v1::SubmitProofRequest,
     ) -> Result<v1::DrillAnswer, ApiError> {
         let intent = intent(request.intent)?;
-        // A sealed cluster tells nobody, so the delay would not be public.
+        // A sealed cluster sends no notifications, so the recovery's delay would pass unnoticed.
         if matches!(intent, Intent::StartRecovery(_) | Intent::Recover(_))
             && !self.key_use.seal.is_open()
         {
@@ -103,7 +103,7 @@ impl Ceremonies {
         Ok(ProveShare { epoch: request.epoch, index, challenge, signature, intent })
     }
 
-    /// What is wrong with a proof, by what the cluster knows now.
+    /// Checks a proof's signature and freshness against the current seal record, after a read barrier.
     async fn examine_proof(&self, call: &Call, proof: &ProveShare) -> Result<(), ApiError> {
         let point = self.gate.barrier(call.deadline.remaining()).await?.point;
         let seal = confirmed(point.view.seal())?;

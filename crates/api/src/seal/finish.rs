@@ -1,4 +1,4 @@
-//! The threshold is met: recover the root key for a moment, open this node, hand over, record.
+//! Completes a ceremony at the threshold: recovers the root key briefly, unseals the nodes and records the unseal.
 
 use super::Ceremonies;
 use super::collect::Turn;
@@ -20,8 +20,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 impl Ceremonies {
-    /// Opens the cluster, or makes the keys of a renewal. Runs as a task of its own: a custodian who hangs up must not leave it half
-    /// done. The turn is held to the end, so that no other share starts a ceremony beside it.
+    /// Unseals the cluster or generates a renewal's keys. Runs as a separate task, so that a custodian who disconnects
+    /// cannot leave it half done. Holds the share lock throughout, so that no other share starts a second ceremony.
     pub(super) async fn finish(
         self: &Arc<Self>,
         turn: Turn,
@@ -43,7 +43,7 @@ impl Ceremonies {
         match tokio::time::timeout(timeout, task).await {
             Ok(Ok(opened)) => opened,
             Ok(Err(_)) => Err(ApiError::alarm("the ceremony has ended unexpectedly")),
-            // It goes on; only the caller's time is over.
+            // Only the caller's deadline has passed; the task continues.
             Err(_) => {
                 Err(ApiError::outcome_unknown("there are enough shares, the ceremony goes on")
                     .with_next("see `Status` for what has come of it"))
@@ -60,7 +60,7 @@ impl Ceremonies {
         let deadline = Deadline::after(&self.gate.clock, timeout);
         let ceremony = collection.ceremony;
         let (root, keys) = recover(seal, &collection.shares)?;
-        // Perhaps no node has it any more.
+        // Also recover a pending wrapping key, which all nodes may have lost in restarts.
         let next = match seal.renewal.as_ref().map(|renewal| &renewal.stage) {
             Some(Stage::Distributing(next)) => root.open(&next.wrapped).ok().map(|key| (next, key)),
             _ => None,
@@ -70,7 +70,7 @@ impl Ceremonies {
             .ok_or_else(|| ApiError::alarm("the wrapping keys are not in order"))?;
         let fact = self.proven_fact(seal, &collection, &keys);
         drop(collection);
-        // First this node: whatever happens to the others, the custodians' work is not lost.
+        // Unseal this node first, so that the custodians' work is not lost if the hand-over fails.
         self.key_use
             .seal
             .open(seal.generation, seal.keyspace, keys)
@@ -78,7 +78,7 @@ impl Ceremonies {
         tracing::info!(%ceremony, generation = seal.generation, "unsealed by a ceremony");
         let left_sealed = self.hand_over_to_all(seal, ceremony, &encoded).await;
         drop(encoded);
-        // Not before: it would come into use while the others still get the keys of before.
+        // Store the pending key only now. Otherwise it could be activated while peers still receive the old keys.
         if let Some((next, key)) = next {
             self.key_use.seal.keep_next(next, key);
         }
@@ -86,7 +86,7 @@ impl Ceremonies {
         Ok(Taken { left_sealed, ..Taken::default() })
     }
 
-    /// What the cluster is told, signed by the shares where it can be. A cluster that has no command key yet gets one.
+    /// Builds the `CompleteUnseal` command. If supported, signs it with the shares and adds a missing command key.
     fn proven_fact(
         &self,
         seal: &SealRecord,
@@ -111,7 +111,7 @@ impl Ceremonies {
         fact
     }
 
-    /// Records the fact. Without a quorum it follows as soon as there is one.
+    /// Commits the `CompleteUnseal` command. Without a quorum, retries in the background until there is one.
     async fn record_unseal(
         self: &Arc<Self>,
         fact: CompleteUnseal,
@@ -137,7 +137,7 @@ impl Ceremonies {
         }
     }
 
-    /// Whether the ceremony is still the one in the state: a seal or another one ends it.
+    /// Returns whether `ceremony` is still the current one. Sealing, or another ceremony, ends it.
     fn is_running(&self, ceremony: CeremonyId) -> bool {
         let view = self.gate.view.load();
         let running = view.seal().and_then(|seal| seal.ceremony.as_ref());
@@ -155,7 +155,7 @@ impl Ceremonies {
     }
 }
 
-/// The root key, and the wrapping keys that are in use.
+/// Reconstructs the root key from the shares, and uses it to unwrap the wrapping keys in use.
 pub(super) fn recover(
     seal: &SealRecord,
     shares: &[Share],
@@ -169,7 +169,7 @@ pub(super) fn recover(
     let keys: Result<Vec<_>, _> = seal.wrapping_keys.iter().map(|key| root.open(key)).collect();
     let keys =
         keys.map_err(|_| ApiError::alarm("a wrapping key does not open under the root key"))?;
-    // Or somebody has made up the state that was restored here.
+    // The command key must unwrap too. If it does not, the state was forged and then restored here.
     let is_made_up = seal.command_key.as_ref().zip(keys.last()).is_some_and(|(key, newest)| {
         command_key::CommandSigner::unwrap(key, keyspace_id, newest).is_err()
     });
@@ -181,7 +181,7 @@ pub(super) fn recover(
     Ok((root, keys))
 }
 
-/// A repeat of the proposal finds the ceremony over: it is recorded, or a later one took its place.
+/// Treats `CeremonyOver` as success: the unseal is already recorded, or a later ceremony has replaced it.
 fn recorded(outcome: Outcome) -> Result<(), ApiError> {
     match outcome {
         Outcome::Done(_) | Outcome::Refused(Refusal::CeremonyOver) => Ok(()),

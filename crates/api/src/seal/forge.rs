@@ -1,4 +1,4 @@
-//! A member that lies when it hands over, for the simulator; never in a release.
+//! Fault injection for the simulator: a Byzantine member that hands over forged keys. Not in release builds.
 
 use super::Ceremonies;
 use crate::Services;
@@ -7,14 +7,14 @@ use std::sync::atomic::Ordering;
 use zeroize::Zeroizing;
 
 impl Services {
-    /// Whether this node hands wrapping keys of its own making to sealed members, from now on.
+    /// Sets whether this node hands forged wrapping keys to sealed members.
     pub fn hand_over_foreign_keys(&self, lies: bool) {
         self.ceremonies().lies.store(lies, Ordering::Relaxed);
     }
 }
 
 impl Ceremonies {
-    /// Other keys of the same generations, while this node lies.
+    /// Returns forged wrapping keys with the same generations as `encoded`, if fault injection is on.
     pub(super) fn forged(&self, encoded: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
         let known =
             wrapping_keys::decode(encoded).ok().filter(|_| self.lies.load(Ordering::Relaxed));

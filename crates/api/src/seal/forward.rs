@@ -1,4 +1,4 @@
-//! Giving a share to the collector of the running ceremony, encrypted to the key it made for it.
+//! Forwards a share to the node that collects for the running ceremony, encrypted to that node's ceremony key.
 
 use super::Ceremonies;
 use super::collect::Submission;
@@ -15,15 +15,15 @@ use conclave_crypto::share::Share;
 use conclave_proto::v1;
 use prost::Message;
 
-/// What became of a share that was given to the collector.
+/// The result of forwarding a share to the collector.
 pub(super) enum Forwarded {
     Taken(Taken),
-    /// The collector does not answer or has lost the shares: why.
+    /// The collector is unreachable or has lost its shares. The string gives the reason.
     Lost(String),
 }
 
 impl Ceremonies {
-    /// Gives a checked share to the collector. The node keeps nothing of it.
+    /// Encrypts a verified share and forwards it to the collector. This node keeps no copy.
     pub(super) async fn forward(
         &self,
         Submission { deadline, source }: Submission<'_>,
@@ -56,7 +56,7 @@ impl Ceremonies {
             source,
         };
         let answer = self.gate.replica().send_seal_message(collector, ask.encode(), timeout).await;
-        // It may have been taken, and the collector may have fallen over it.
+        // The outcome is unknown: the collector may have accepted the share and then failed.
         let answer = answer.map_err(|error| share_unknown(error.to_string()))?;
         match Reply::decode(&answer) {
             Some(Reply::Taken { have, needed, left_sealed, dealt }) => {
@@ -73,7 +73,7 @@ impl Ceremonies {
         }
     }
 
-    /// The collector's key for this ceremony; the inner error says why it counts as lost.
+    /// Fetches the collector's key for this ceremony. The inner error explains why the collector is considered lost.
     async fn collector_key(
         &self,
         deadline: &Deadline,
@@ -96,7 +96,7 @@ impl Ceremonies {
         }
     }
 
-    /// Whether the shares of the running ceremony are gone. Anybody may ask, so one answer of the collector serves many.
+    /// Returns whether the running ceremony's shares are lost. Cached, because anonymous callers can trigger this.
     pub(crate) async fn is_collector_lost(&self) -> bool {
         let mut last = self.collector_lost.lock().await;
         let running = self.gate.view.load().seal().and_then(|seal| seal.ceremony.clone());

@@ -1,5 +1,5 @@
-//! Handing the wrapping keys to sealed members: each gets them encrypted to a fresh key that it signed
-//! with its node key for this ceremony, itself and this seal generation.
+//! Hands the wrapping keys to sealed members. Each member receives them encrypted to an ephemeral key that it signed
+//! with its node key, bound to the ceremony, its member id and the seal generation.
 
 use super::Ceremonies;
 use super::message::{Ask, Reply, unexpected};
@@ -24,11 +24,11 @@ use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Versions among which one with material is looked for, to try the keys on.
+/// Maximum number of key versions scanned to find wrapped material on which to test received wrapping keys.
 const SAMPLED: usize = 1_000;
 
 impl Ceremonies {
-    /// The collector's side: opens every sealed member that answers, all at the same time. Gives why others stay sealed.
+    /// On the collector: unseals all sealed members concurrently. Returns the reason for each one that stays sealed.
     pub(super) async fn hand_over_to_all(
         &self,
         seal: &SealRecord,
@@ -103,7 +103,7 @@ impl Ceremonies {
         Reply::decode(&answer).ok_or_else(unexpected)
     }
 
-    /// The sealed member's side: a fresh key for the collector of the running ceremony.
+    /// On a sealed member: generates an ephemeral key and offers it to the collector of the running ceremony.
     pub(super) async fn offer_handover_key(
         &self,
         from: MemberId,
@@ -123,7 +123,7 @@ impl Ceremonies {
         Ok(Reply::key(&offer))
     }
 
-    /// The sealed member's side: opens, checks and uses the wrapping keys. The offered key serves once.
+    /// On a sealed member: decrypts and verifies the wrapping keys, then unseals. The offered key is single-use.
     pub(super) fn take_wrapping_keys(
         &self,
         from: MemberId,
@@ -151,8 +151,8 @@ impl Ceremonies {
         Ok(Reply::Opened)
     }
 
-    /// The seal, if `from` collects for this ceremony under this seal generation. A member that is
-    /// behind first catches up, or refuses.
+    /// Returns the seal record if `from` is the collector of this ceremony and seal generation. Waits for a read
+    /// barrier first, and fails if this member cannot catch up within `timeout`.
     async fn ceremony_of(
         &self,
         from: MemberId,
@@ -174,8 +174,8 @@ impl Ceremonies {
     }
 }
 
-/// Checks received wrapping keys: exactly the generations that the state has, and each opens what the state holds under
-/// it: the command key; in a cluster of an older release some key, if there is one yet.
+/// Verifies received wrapping keys: they must have exactly the generations in use, and each must unwrap the command
+/// key. A cluster from an older release has no command key, so one stored key version, if any, is tried instead.
 pub(super) fn check_keys(
     records: &dyn RecordsRead,
     seal: &SealRecord,
@@ -183,7 +183,7 @@ pub(super) fn check_keys(
 ) -> Result<(), ApiError> {
     let wrong = || ApiError::alarm("the wrapping keys that were handed over are not the cluster's");
     let expected = seal.wrapping_keys.iter().map(|key| key.generation);
-    // The oldest one may have been retired while they were on their way.
+    // The oldest key may have been retired while the keys were in transit.
     let oldest = expected.clone().next().unwrap_or_default();
     let keys = &keys[keys.partition_point(|key| key.generation() < oldest)..];
     if !expected.eq(keys.iter().map(WrappingKey::generation)) {
@@ -212,7 +212,7 @@ pub(super) fn check_keys(
     Ok(())
 }
 
-/// The material of the version under this key of the table, unless it is erased.
+/// Returns the context and wrapped material of the key version at table key `place`, unless it is erased.
 fn sample(
     records: &dyn RecordsRead,
     seal: &SealRecord,

@@ -1,4 +1,4 @@
-//! Init: the root key is made, dealt and forgotten; the cluster keeps commitments.
+//! Cluster initialization: generates the root key, splits it into shares and keeps only their commitments.
 
 use super::Ceremonies;
 use super::deal::{check_recipients, hand_out, share_plan};
@@ -35,16 +35,16 @@ use conclave_proto::v1;
 /// Generation of the first wrapping key.
 const FIRST_GENERATION: u32 = 1;
 
-/// What an init was asked for, checked.
+/// The validated parameters of an `Init` request.
 struct Plan {
     shares: SharePlan,
-    /// One age recipient a share, or none at all.
+    /// One age recipient per share, or empty to return the shares unencrypted.
     recipients: Vec<String>,
-    /// Life of the first credential; `None`: for ever.
+    /// Lifetime of the initial admin token; `None` if it never expires.
     ttl_ms: Option<u64>,
 }
 
-/// What one attempt made. Dropped with everything secret in it unless the cluster takes it.
+/// The command, shares and admin token of one init attempt. All are discarded unless the command is accepted.
 struct Prepared {
     command: InitializeSeal,
     shares: Vec<v1::DealtShare>,
@@ -52,7 +52,7 @@ struct Prepared {
 }
 
 impl Ceremonies {
-    /// Makes the root key, deals its shares and gives them out. This node keeps nothing.
+    /// Generates the root key, splits it into shares and returns them. This node keeps neither the key nor the shares.
     pub(crate) async fn init(
         &self,
         call: &Call,
@@ -83,7 +83,7 @@ impl Ceremonies {
                     });
                 }
                 Outcome::Done(_) => return Err(crate::mutate::unexpected_effect()),
-                // Another init came first; deal again for what is there now.
+                // A concurrent init committed first. Generate new shares against the updated state.
                 Outcome::Refused(Refusal::Superseded) => {}
                 Outcome::Refused(refusal) => return Err(refusal.into()),
             }
@@ -91,8 +91,8 @@ impl Ceremonies {
         Err(Refusal::Superseded.into())
     }
 
-    /// Refuses an init at once while a new cluster waits for nodes that do not run: waiting longer does not
-    /// start them.
+    /// Fails immediately if a new cluster is still waiting for nodes that are not running, because waiting longer would
+    /// not start them.
     async fn refuse_before_the_cluster(&self) -> Result<(), ApiError> {
         let replica = self.gate.replica();
         if replica.report(None, REPORT_TIMEOUT).await.cluster_id.is_some() {
@@ -134,7 +134,7 @@ impl Ceremonies {
         Ok(())
     }
 
-    /// Who may initialize: the holder of an operator certificate that the configuration accepts.
+    /// Returns the caller's operator name. Only an operator certificate that the configuration accepts may initialize.
     fn initializer(&self, call: &Call) -> Result<String, ApiError> {
         match credential::operator_of(&call.peer, &self.gate.config, &*self.gate.clock)? {
             Some(name) => Ok(name),
@@ -204,7 +204,7 @@ impl Ceremonies {
         }
     }
 
-    /// The id of the cluster, as replication knows it; empty if it does not know one.
+    /// Returns the cluster id from the replication layer, or an empty string if it is not known.
     async fn cluster_id(&self, deadline: &Deadline) -> String {
         let report = self.gate.replica().report(None, deadline.at_most(REPORT_TIMEOUT)).await;
         report.cluster_id.map_or_else(String::new, |id| id.to_string())

@@ -1,5 +1,5 @@
-//! What nodes say to each other about the seal, and about what they have recorded. The channel is mutually authenticated; what is secret
-//! is encrypted once more, to a key made for the ceremony.
+//! Messages between nodes for seal ceremonies and audit queries. The channel is mutually authenticated, and secrets are
+//! additionally encrypted to an ephemeral key.
 
 use crate::error::ApiError;
 use conclave_core::codec::{self, Stored};
@@ -10,10 +10,10 @@ use conclave_formats::Reason;
 use minicbor::{Decode, Encode};
 use std::collections::BTreeMap;
 
-/// A question to a member.
+/// A seal ceremony or audit request that one member sends to another.
 #[derive(Debug, Encode, Decode)]
 pub(crate) enum Ask {
-    /// To the collector: the key to which shares are encrypted.
+    /// Requests the collector's public key, to which forwarded shares are encrypted.
     #[n(0)]
     CeremonyKey {
         #[n(0)]
@@ -21,7 +21,7 @@ pub(crate) enum Ask {
         #[n(1)]
         seal_generation: u64,
     },
-    /// To the collector: an encrypted share, and how long the sender waits for the answer.
+    /// Forwards an encrypted share to the collector, with the time that the sender will wait for the reply.
     #[n(1)]
     Share {
         #[n(0)]
@@ -32,14 +32,14 @@ pub(crate) enum Ask {
         sealed: Vec<u8>,
         #[n(3)]
         timeout_ms: u64,
-        /// In a renewal: the key to which new shares are encrypted on their way back.
+        /// In a renewal: the key to which the collector encrypts the new shares in its reply.
         #[cbor(n(4), with = "minicbor::bytes")]
         reply_key: Option<[u8; 32]>,
-        /// The custodian's address, for the audit chain.
+        /// The custodian's address, for the audit log.
         #[n(5)]
         source: Option<std::net::IpAddr>,
     },
-    /// To a sealed member: a fresh key to which wrapping keys can be encrypted.
+    /// Requests an ephemeral key from a sealed member, to which the wrapping keys can be encrypted.
     #[n(2)]
     HandoverKey {
         #[n(0)]
@@ -47,7 +47,7 @@ pub(crate) enum Ask {
         #[n(1)]
         seal_generation: u64,
     },
-    /// To a sealed member: the encrypted wrapping keys.
+    /// Delivers the encrypted wrapping keys to a sealed member.
     #[n(3)]
     WrappingKeys {
         #[n(0)]
@@ -57,7 +57,7 @@ pub(crate) enum Ask {
         #[cbor(n(2), with = "minicbor::bytes")]
         sealed: Vec<u8>,
     },
-    /// To an unsealed member, from one that has restarted: a fresh key to which the wrapping keys can be encrypted.
+    /// Sent by a restarted member to an unsealed one: requests the wrapping keys, encrypted to this ephemeral key.
     #[n(4)]
     Readmit {
         #[n(0)]
@@ -67,32 +67,32 @@ pub(crate) enum Ask {
         #[cbor(n(2), with = "minicbor::bytes")]
         signature: Vec<u8>,
     },
-    /// To any member: what it has recorded of uses, the newest first.
+    /// Searches the receiver's data-plane audit log, newest record first.
     #[n(5)]
     Uses(#[n(0)] Search),
-    /// The same in order.
+    /// Reads the receiver's data-plane audit log in log order.
     #[n(6)]
     ReadUses(#[n(0)] Reading),
-    /// To the collector: whether it still has the shares of this ceremony.
+    /// Queries whether the collector still holds the shares of this ceremony.
     #[n(7)]
     Collects(#[n(0)] CeremonyId),
-    /// To an unsealed member, from another one: a fresh key to which the next wrapping key can be encrypted.
+    /// Sent between unsealed members: requests the next wrapping key, encrypted to this ephemeral key.
     #[n(8)]
     NextKey {
         #[cbor(n(0), with = "minicbor::bytes")]
         public_key: [u8; 32],
         #[cbor(n(1), with = "minicbor::bytes")]
         signature: [u8; 64],
-        /// By the command key: whoever asks is unsealed.
+        /// A signature by the command key, which proves that the requester is unsealed.
         #[cbor(n(2), with = "minicbor::bytes")]
         proof: [u8; 64],
     },
-    /// To any member: whether it is unsealed and has not got the next wrapping key.
+    /// Queries whether the receiver is unsealed but lacks the next wrapping key.
     #[n(9)]
     LacksNextKey,
 }
 
-/// An answer.
+/// A member's response to a seal ceremony or audit request.
 #[derive(Debug, Encode, Decode)]
 pub(crate) enum Reply {
     /// A public key, signed by the node for this ceremony, member and seal generation.
@@ -103,7 +103,7 @@ pub(crate) enum Reply {
         #[cbor(n(1), with = "minicbor::bytes")]
         signature: Vec<u8>,
     },
-    /// The share was taken.
+    /// The collector accepted the share.
     #[n(1)]
     Taken {
         #[n(0)]
@@ -115,30 +115,30 @@ pub(crate) enum Reply {
         #[cbor(n(3), with = "minicbor::bytes")]
         dealt: Option<Vec<u8>>,
     },
-    /// This node does not hold the shares of that ceremony (any more).
+    /// This node does not hold, or no longer holds, the shares of the requested ceremony.
     #[n(2)]
     NotCollecting,
-    /// The wrapping keys were checked and the member is open.
+    /// The member verified the wrapping keys and is now unsealed.
     #[n(3)]
     Opened,
     /// The encrypted wrapping keys.
     #[n(5)]
     WrappingKeys(#[cbor(n(0), with = "minicbor::bytes")] Vec<u8>),
-    /// What was found.
+    /// The result of an audit log search.
     #[n(6)]
     Uses(#[n(0)] Found),
-    /// What was read.
+    /// The records from a sequential read of the audit log.
     #[n(7)]
     ReadUses(#[n(0)] Portion),
-    /// Yes or no.
+    /// The result of a yes/no query.
     #[n(8)]
     Whether(#[n(0)] bool),
-    /// Understood and denied.
+    /// The request failed with this error.
     #[n(4)]
     Refused(#[n(0)] WireError),
 }
 
-/// An [`ApiError`] between nodes.
+/// The serialized form in which an [`ApiError`] is sent between nodes.
 #[derive(Debug, Encode, Decode)]
 pub(crate) struct WireError {
     #[n(0)]
@@ -160,7 +160,7 @@ impl Ask {
         codec::encode(self)
     }
 
-    /// `None`: damaged, or of another release.
+    /// Decodes a request. Returns `None` if the bytes are corrupt or from an incompatible release.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Ask> {
         codec::decode(bytes).ok()
     }
@@ -171,7 +171,7 @@ impl Reply {
         codec::encode(self)
     }
 
-    /// `None`: damaged, or of another release.
+    /// Decodes a response. Returns `None` if the bytes are corrupt or from an incompatible release.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Reply> {
         codec::decode(bytes).ok()
     }
@@ -184,7 +184,7 @@ impl Reply {
         Reply::Key { public_key: offer.public_key, signature: offer.signature.to_vec() }
     }
 
-    /// The offer in a [`Reply::Key`].
+    /// Extracts the key offer from a [`Reply::Key`]. Any other response becomes an error.
     pub(crate) fn into_offer(self) -> Result<HandoverOffer, ApiError> {
         match self {
             Reply::Key { public_key, signature } => {
@@ -197,7 +197,7 @@ impl Reply {
     }
 }
 
-/// The member answered with something that does not belong to the question.
+/// Returns the error for a peer message that cannot be decoded or does not match the request.
 pub(crate) fn unexpected() -> ApiError {
     ApiError::no_quorum("a member answered in another way than this release understands")
         .with_next("run the same release on all nodes")
@@ -227,7 +227,7 @@ impl From<WireError> for ApiError {
     }
 }
 
-/// A hand-over that could not be made or opened.
+/// Logs and converts a failure to verify, encrypt or decrypt a hand-over of shares.
 pub(super) fn not_signed(error: conclave_crypto::handover::HandoverError) -> ApiError {
     tracing::error!(%error, "a hand-over between members failed");
     ApiError::no_quorum(format!("the collector cannot be given the share: {error}"))

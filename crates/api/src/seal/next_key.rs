@@ -1,4 +1,4 @@
-//! Unsealed members pass the next wrapping key on to each other before it comes into use, so none of them stops serving.
+//! Distributes the next wrapping key among unsealed members before it is activated, so that none stops serving.
 
 use super::handover::failed;
 use super::message::{Ask, Reply, unexpected};
@@ -14,7 +14,7 @@ use conclave_crypto::renewal::{pack, unpack};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 
-/// How many members would go on as they are if the key came into use.
+/// How many members would be unaffected if the next wrapping key were activated now.
 pub(super) enum Ready {
     All,
     Majority,
@@ -22,7 +22,7 @@ pub(super) enum Ready {
 }
 
 impl Ceremonies {
-    /// Asks all others for it, and takes the first good answer.
+    /// Requests the next wrapping key from all other members, and stores the first valid response.
     pub(super) async fn fetch_next_key(&self, seal: &SealRecord) -> Result<(), ApiError> {
         let (next, context) = next_for(seal, self.gate.replica().member_id())?;
         let key = HandoverKey::generate(&*self.entropy);
@@ -47,7 +47,7 @@ impl Ceremonies {
         Err(ApiError::no_quorum("no node that answers has the next wrapping key"))
     }
 
-    /// The other side of that.
+    /// Serves a peer's request for the next wrapping key, after verifying that the peer is unsealed.
     pub(super) async fn give_next_key(
         &self,
         to: MemberId,
@@ -59,7 +59,7 @@ impl Ceremonies {
         let (next, context) = next_for(seal, to)?;
         let member = self.member(to).ok_or_else(unexpected)?;
         offer.verify(&member.node_key, &context).map_err(failed)?;
-        // A sealed member could keep the answer until it finds old shares.
+        // Require a command key signature: a sealed member could keep the reply until it obtains old shares.
         if !seal
             .command_key
             .as_ref()
@@ -77,7 +77,7 @@ impl Ceremonies {
             .map_err(failed)
     }
 
-    /// Which members say that they have the key, or are sealed anyway.
+    /// Polls the other members to find how many have the next wrapping key or are sealed anyway.
     pub(super) async fn ready(&self) -> Ready {
         let mut others: Vec<_> = self.ask_others(&Ask::LacksNextKey).collect().await;
         others.retain(|(_, reply)| !matches!(reply, Ok(Reply::Whether(false))));
@@ -89,7 +89,7 @@ impl Ceremonies {
         }
     }
 
-    /// The other side of that.
+    /// Serves a peer's `LacksNextKey` query: whether this node is unsealed but lacks the next wrapping key.
     pub(super) async fn lacks_next_key(&self) -> Result<bool, ApiError> {
         let point = self.gate.barrier(CATCH_UP_TIMEOUT).await?.point;
         Ok(point.view.seal().is_some_and(|seal| self.key_use.seal.lacks_next(seal)))
@@ -110,12 +110,12 @@ impl Ceremonies {
     }
 }
 
-/// What the command key signs, with words in front that nothing else begins with.
+/// Returns the message that the command key signs in a next-key request, with a domain separation prefix.
 fn request(public_key: &[u8; 32]) -> Vec<u8> {
     [b"conclave next wrapping key v1\n", &public_key[..]].concat()
 }
 
-/// The next wrapping key, and what its hand-over to a member is bound to.
+/// Returns the record of the next wrapping key, and the context that binds its hand-over to `receiver`.
 fn next_for(
     seal: &SealRecord,
     receiver: MemberId,

@@ -1,4 +1,4 @@
-//! Answers the seal messages of other members.
+//! Handles the seal ceremony and audit requests of other members.
 
 use super::Ceremonies;
 use super::message::{Ask, Reply, unexpected};
@@ -9,7 +9,7 @@ use conclave_core::replica::{BoxFuture, PeerSeal, Started};
 use conclave_crypto::handover::HandoverOffer;
 use std::sync::Arc;
 
-/// The node's side of the seal protocol; exists before the replica does.
+/// Serves the seal protocol to other members. It is created before the replica is attached.
 pub(crate) struct PeerSide(pub(crate) Arc<Ceremonies>);
 
 impl PeerSeal for PeerSide {

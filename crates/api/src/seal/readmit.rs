@@ -1,5 +1,5 @@
-//! Readmission: a member that has restarted gets the wrapping keys from one that is unsealed, if the configuration of
-//! both permits it. When all have restarted, it takes custodians.
+//! Readmission (peer-assisted unseal): a restarted member gets the wrapping keys from an unsealed one, if both are
+//! configured to allow it. If all members have restarted, custodians must unseal the cluster.
 
 use super::Ceremonies;
 use super::handover::{check_keys, failed};
@@ -19,18 +19,18 @@ use conclave_formats::Reason;
 use std::time::Duration;
 use uuid::Uuid;
 
-/// How often a sealed member asks.
+/// Interval at which a sealed member requests the wrapping keys.
 const ASK_EVERY: Duration = Duration::from_millis(250);
-/// How long it waits after it was refused: nothing but a person changes that.
+/// Delay after a refused request. It is long because only an operator can remove the cause.
 const AFTER_A_REFUSAL: Duration = Duration::from_secs(30);
 
 impl Ceremonies {
-    /// Asks for the wrapping keys whenever this member is sealed, for as long as it is polled.
+    /// Runs the loop that requests the wrapping keys from peers whenever this member is sealed. Never returns.
     pub(crate) async fn keep_asking_back_in(&self) {
         if self.gate.config.readmissions_per_day == 0 {
             return std::future::pending().await;
         }
-        // The same until it has served: who asks again after a lost answer is not counted twice.
+        // Reuse the key until it succeeds, so that a retry after a lost response does not count twice.
         let mut key = HandoverKey::generate(&*self.entropy);
         let mut refused: Option<String> = None;
         loop {
@@ -44,7 +44,7 @@ impl Ceremonies {
                     refused = None;
                 }
                 Ok(false) => {}
-                // It answers again later, or another one does.
+                // The failure is transient: this peer or another one will respond later.
                 Err(error) if error.reason() == Some(Reason::NoQuorum) => {}
                 Err(error) => {
                     let text = error.to_string();
@@ -58,7 +58,7 @@ impl Ceremonies {
         }
     }
 
-    /// Asks one unsealed member after the other; false: there is none, or nothing to open, or this one has no vote.
+    /// Tries each unsealed peer. Returns false if there is none, init is unconfirmed or this node is not a voter.
     async fn ask_back_in(&self, key: &HandoverKey) -> Result<bool, ApiError> {
         let replica = self.gate.replica();
         let me = replica.member_id();
@@ -87,7 +87,7 @@ impl Ceremonies {
                 Ok(_) => Err(unexpected()),
                 Err(error) => Err(error),
             };
-            // One that gives foreign keys does not keep this member from asking the others.
+            // Continue after a failure, so that a peer that sends forged keys cannot block the unseal.
             if answer.is_ok() {
                 break;
             }
@@ -116,14 +116,14 @@ impl Ceremonies {
         drop(plain);
         check_keys(&*self.gate.replica().state(), seal, &keys)?;
         let opened = self.key_use.seal.open(seal.generation, seal.keyspace, keys);
-        // A seal came between: the next round finds out.
+        // If the cluster was sealed in the meantime, this fails and the next attempt detects it.
         if opened.is_ok() {
             tracing::info!(generation = seal.generation, "unsealed by another member");
         }
         Ok(true)
     }
 
-    /// The unsealed member's side: hands the wrapping keys over once a committed command permits it.
+    /// On the unsealed member: returns the encrypted wrapping keys once a `ReadmitMember` command has committed.
     pub(super) async fn readmit(
         &self,
         from: Started,
@@ -148,7 +148,7 @@ impl Ceremonies {
             key: offer.public_key,
             per_day,
         };
-        // What is refused anyway is not proposed.
+        // Check against a copy of the local state first, to avoid proposing a command that would be refused.
         point.view.members().clone().readmit(&readmit, point.now.unscaled_ms)?;
         if !Mutant::ReadmitsInSecret.active() {
             self.record_readmission(readmit).await?;
@@ -161,7 +161,7 @@ impl Ceremonies {
     }
 }
 
-/// What the hand-over is bound to; there is no ceremony.
+/// Builds the context that binds a readmission hand-over. There is no ceremony, so the ceremony id is nil.
 fn context(seal: &SealRecord, receiver: MemberId) -> HandoverContext {
     HandoverContext {
         purpose: Purpose::Readmission,

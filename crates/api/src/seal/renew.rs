@@ -1,4 +1,4 @@
-//! What principals say about renewals and recoveries, and the moment in which the collector makes new keys.
+//! RPCs that start or end a renewal (rekey or wrapping-key rotation) or stop a recovery, and renewal key generation.
 
 use super::deal::{check_recipients, hand_out, share_plan};
 use super::finish::recover;
@@ -97,7 +97,7 @@ impl Ceremonies {
         answer(self.mutations.run(mutation, prepare).await?)
     }
 
-    /// Enough shares are there: makes the new keys, and has the cluster write them down.
+    /// Generates the renewal's new keys once the share threshold is reached, and commits them to the log.
     pub(super) async fn stage(
         &self,
         seal: &SealRecord,
@@ -118,7 +118,7 @@ impl Ceremonies {
         }
     }
 
-    /// The old shares and both root keys end here.
+    /// Builds the `StageRenewal` command and any new shares. The old shares and both root keys are wiped on return.
     fn make_keys(
         &self,
         seal: &SealRecord,
@@ -135,7 +135,7 @@ impl Ceremonies {
             }
         };
         let (secret, key) = root.generate(&*self.entropy, seal.wrapping_generation() + 1);
-        // Before the command is given: its answer may be lost.
+        // Store the key before proposing, because the proposal may commit even if its response is lost.
         self.key_use.seal.keep_next(&key, secret);
         let indexes = shares.iter().map(Share::index).collect();
         let mut command =
@@ -146,7 +146,7 @@ impl Ceremonies {
         Ok((command, dealt))
     }
 
-    /// A new root key with its shares. The key that wraps is the one that those shares give back: so it is known that they do.
+    /// Generates and splits a new root key. Wraps with the key reconstructed from the new shares, to prove they work.
     fn deal(
         &self,
         seal: &SealRecord,

@@ -11,9 +11,9 @@ use conclave_core::roles::Action;
 use conclave_proto::{rpc, v1};
 
 impl Ceremonies {
-    /// Raises the seal generation and waits until each member that can be reached has applied that,
-    /// which wipes its keys before it says so. The others seal when they apply the entry and cannot
-    /// serve before, because of the read barrier.
+    /// Raises the seal generation and waits until every reachable member has applied it. A member wipes its keys before
+    /// it confirms. Unreachable members seal when they apply the entry, and the read barrier keeps them from serving
+    /// until then.
     pub(crate) async fn seal_cluster(
         &self,
         call: &Call,

@@ -1,4 +1,4 @@
-//! Whether a share is a good one, and what is wrong with it.
+//! Validates a custodian's share against the seal record, and builds the errors for invalid shares.
 
 use crate::error::ApiError;
 use conclave_core::model::{Renewal, SealRecord};
@@ -8,8 +8,8 @@ use conclave_crypto::share::Share;
 use conclave_formats::Reason;
 use conclave_formats::share_text::{ShareHeader, ShareTextError};
 
-/// Checks a share against the seal; gives its index. The order is that of the answers: keyspace,
-/// epoch, commitment. A forwarded share comes without the words around it.
+/// Verifies a share against the seal record and returns its index. Checks the keyspace, the epoch and the commitment,
+/// in that order. A share forwarded by a peer has no `header`.
 pub(super) fn check(
     seal: &SealRecord,
     header: Option<&ShareHeader>,
@@ -27,7 +27,7 @@ pub(super) fn check(
     })
 }
 
-/// The share that has signed is not the one with this index.
+/// Returns the error for a proof that was not signed by the share with this index.
 pub(super) fn wrong(index: u8) -> ApiError {
     wrong_share(index, CommitmentError::Wrong { index }.to_string())
 }
@@ -37,7 +37,7 @@ fn wrong_share(index: u8, message: String) -> ApiError {
     ApiError::new(Reason::ShareWrong, message, next).with("index", index.to_string())
 }
 
-/// Whether the first line is that of a share which is valid, or which a rekey has just dealt.
+/// Checks that a share's header names this keyspace, and the current epoch or that of a rekey in progress.
 pub(super) fn check_header(seal: &SealRecord, header: &ShareHeader) -> Result<(), ApiError> {
     if header.keyspace8 != ShareHeader::short_keyspace(seal.keyspace.0) {
         let message = "the share belongs to another keyspace than this cluster's";
@@ -90,7 +90,7 @@ pub(super) fn damaged_share(message: String) -> ApiError {
     ApiError::new(Reason::ShareDamaged, message, next)
 }
 
-/// Whether a refusal says that the share is a bad one.
+/// Returns whether an error reason means that the share itself is invalid.
 pub(super) fn is_bad_share(reason: Reason) -> bool {
     matches!(
         reason,

@@ -1,4 +1,4 @@
-//! Taking a share from a custodian: check it, find out who collects, give it there.
+//! The `SubmitShare` RPC: verifies a custodian's share and routes it to the node that collects the shares.
 
 use super::collect::{Collected, Submission};
 use super::forward::Forwarded;
@@ -23,23 +23,23 @@ use std::sync::Arc;
 use std::time::Duration;
 use zeroize::Zeroizing;
 
-/// Who takes the share.
+/// The node that should collect a submitted share.
 enum Route {
-    /// This node; `replaces` names a ceremony whose shares are lost.
+    /// This node. `replaces` names an earlier ceremony that is abandoned, for example because its shares are lost.
     Here { replaces: Option<CeremonyId>, restarted: String },
     /// The collector of the running ceremony.
     There { collector: MemberId, ceremony: CeremonyId },
 }
 
-/// From where a share came that was counted as a bad one, and when.
+/// A charge against the invalid-share rate limit, kept so that it can be refunded.
 pub(super) struct BadShare {
     source: Option<IpAddr>,
     now_ms: u64,
 }
 
 impl Ceremonies {
-    /// Takes a share. Needs no login, so bad ones are limited by their source. A good one always gets
-    /// through: custodians may share an address with whoever sends the bad ones.
+    /// Handles a submitted share. Needs no login, so invalid shares are rate limited by source address. Valid shares
+    /// bypass the limit, because a custodian may have the same address as an attacker.
     pub(crate) async fn submit_share(
         self: &Arc<Self>,
         call: &Call,
@@ -51,7 +51,7 @@ impl Ceremonies {
             return self.submit(call, &text, renewal).await;
         }
         let counted = self.count_bad(call)?;
-        // Bad ones do not stand in the line in which good ones wait.
+        // Verify before taking the share lock, so that invalid shares do not delay valid ones.
         let answer = match self.examine(call, &text).await {
             Ok(()) => self.submit(call, &text, renewal).await,
             Err(error) => Err(error),
@@ -62,7 +62,7 @@ impl Ceremonies {
         answer
     }
 
-    /// Counts a share that does not seem to be good.
+    /// Counts a share that appears to be invalid against the rate limit of its source address.
     pub(super) fn count_bad(&self, call: &Call) -> Result<BadShare, ApiError> {
         let source = call.peer.source.map(|address| network_of(address.ip()));
         let now_ms = self.gate.clock.elapsed_ms();
@@ -70,19 +70,19 @@ impl Ceremonies {
         Ok(BadShare { source, now_ms })
     }
 
-    /// It was not a bad one after all.
+    /// Refunds the rate limit charge for a share that did not turn out to be invalid.
     pub(super) fn take_back(&self, counted: BadShare) {
         self.bad_shares.take_back(&counted.source, counted.now_ms);
     }
 
-    /// Whether a share is one of this cluster's, by all that this node knows.
+    /// Returns whether a share is valid according to this node's local, possibly stale, view.
     fn is_good(&self, text: &str) -> bool {
         let view = self.gate.view.load();
         let (Some(seal), Ok(text)) = (view.seal(), ShareText::parse(text)) else { return false };
         Share::from_text(&text).is_ok_and(|share| check(seal, Some(text.header()), &share).is_ok())
     }
 
-    /// What is wrong with a share, by what the cluster knows now.
+    /// Verifies a share against the current seal record, after a read barrier.
     async fn examine(&self, call: &Call, text: &str) -> Result<(), ApiError> {
         let text = ShareText::parse(text).map_err(damaged)?;
         let share = Share::from_text(&text).map_err(|error| damaged_share(error.to_string()))?;
@@ -125,7 +125,7 @@ impl Ceremonies {
                     }
                 }
                 Route::There { collector, ceremony } => {
-                    // The collector takes its own turn; two nodes must not wait for each other.
+                    // Release the lock first: the collector takes its own, and two nodes could deadlock.
                     drop(turn);
                     match self.forward(submission, &seal, collector, ceremony, &given).await? {
                         Forwarded::Taken(taken) => {
@@ -142,11 +142,11 @@ impl Ceremonies {
         Err(over())
     }
 
-    /// Whether an unseal would do anything.
+    /// Returns whether an unseal ceremony would have any effect.
     async fn needs_unseal(&self, call: &Call, seal: &SealRecord) -> bool {
-        // A cluster of an older release gets its command key from a ceremony, whether or not anybody is sealed.
+        // A cluster from an older release gets its command key from an unseal, even if no node is sealed.
         let lacks_command_key = seal.command_key.is_none() && self.are_shares_signed(seal);
-        // In the same way it gets the next wrapping key back, if all nodes that had it have restarted.
+        // An unseal also recovers the next wrapping key if all nodes that held it have restarted.
         let is_due =
             matches!(seal.renewal.as_ref().map(|it| &it.stage), Some(Stage::Distributing(_)));
         lacks_command_key
@@ -155,7 +155,7 @@ impl Ceremonies {
             || self.is_anybody_sealed(&call.deadline).await
     }
 
-    /// Whether this caller can give a share for a renewal here and now.
+    /// Checks that this caller may submit a share for the renewal `id` on this node now.
     async fn may_renew(
         &self,
         call: &Call,
@@ -168,7 +168,7 @@ impl Ceremonies {
         if !self.key_use.seal.is_open() {
             return Err(ApiError::sealed());
         }
-        // Whoever gives the last share gets the new ones. One custodian must not walk away with all of them.
+        // The last submitter receives all new shares. If they are unencrypted, that must be the rekey's initiator.
         if renewal.shares.as_ref().is_some_and(|plan| plan.recipients.is_empty()) {
             self.gate.prepare(call, point).await;
             if !point
@@ -221,13 +221,13 @@ impl Ceremonies {
         replace("this node collected the shares and no longer has them")
     }
 
-    /// Whether any member that answers is sealed.
+    /// Returns whether any reachable member is sealed.
     async fn is_anybody_sealed(&self, deadline: &Deadline) -> bool {
         let members = self.member_seals(None, deadline.at_most(REPORT_TIMEOUT)).await;
         members.iter().any(|member| member.sealed == Some(true))
     }
 
-    /// A good share, but there is nothing to unseal.
+    /// Builds the response for a valid share that is not needed because no node is sealed.
     fn not_needed(&self, seal: &SealRecord, header: &ShareHeader) -> v1::SubmitShareAnswer {
         v1::SubmitShareAnswer {
             accepted: false,

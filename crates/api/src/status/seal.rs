@@ -1,4 +1,4 @@
-//! The seal and its ceremonies in a status.
+//! Renders the seal and its ceremonies for the `Status` response.
 
 use crate::read_point::ReadPoint;
 use crate::render::timestamp;
@@ -7,7 +7,7 @@ use conclave_core::model::{CeremonyRecord, Recovery, RecoveryGoal, Renewal, Seal
 use conclave_proto::v1;
 use std::collections::BTreeSet;
 
-/// What custodians need, who have no login.
+/// Returns the public part of the seal status, which custodians need and can read without a login.
 pub(super) fn public(seal: &SealRecord, point: &ReadPoint, reports: &Reports) -> v1::SealStatus {
     let now_ms = point.now.rights_ms();
     v1::SealStatus {
@@ -30,7 +30,7 @@ pub(super) fn full(seal: &SealRecord, point: &ReadPoint, reports: &Reports) -> v
         shares: seal.shares().into(),
         wrapping_generation: seal.wrapping_generation(),
         custodians: (1..).zip(seal.proven_ms()).map(custodian).collect(),
-        // Keys are made meanwhile.
+        // Keys created during the rewrap can push `done` above the initial total.
         rewrap: seal
             .rewrap()
             .map(|it| v1::RewrapProgress { done: it.done, total: it.total.max(it.done) }),

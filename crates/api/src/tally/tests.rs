@@ -9,7 +9,7 @@ async fn unsealed() -> (Arc<FakeCluster>, Actor, Vec<String>) {
     cluster.opened().await
 }
 
-/// `operation version count` of a key, as the cluster knows it.
+/// Returns a key's replicated usage counts, each formatted as `operation version count`.
 async fn counted(actor: &Actor, key: &str) -> Vec<String> {
     let request = v1::GetKeyRequest { key: key.to_owned() };
     let days = actor.get_usage(request).await.unwrap().days.into_iter();
@@ -32,7 +32,7 @@ async fn each_use_that_was_granted_counts_once_even_if_an_answer_is_lost() {
     cluster.lose_answer.store(true, Ordering::SeqCst);
     for node in &cluster.nodes {
         let reporter = node.shared().reporter;
-        // The first attempt of the first node has no answer.
+        // The response to the first node's first report is lost, so report twice.
         reporter.report_all().await;
         reporter.report_all().await;
     }

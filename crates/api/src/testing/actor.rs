@@ -1,4 +1,4 @@
-//! Somebody who calls a node: with a token, a certificate, or nothing.
+//! A test client that calls a node with a token, a certificate or no credential.
 
 use super::cluster::{CLUSTER, FakeCluster};
 use super::node::FakeNode;
@@ -28,7 +28,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use tonic::{Request, Status};
 use uuid::Uuid;
 
-/// Tokens that outlive what the tests let keys go through.
+/// A token lifetime, in seconds, that outlasts the key lifecycles that the tests simulate.
 const YEAR_S: u64 = 31_536_000;
 
 /// A new request id.
@@ -37,19 +37,19 @@ pub(crate) fn request_id() -> String {
     Uuid::from_u128(u128::from(NEXT.fetch_add(1, Ordering::SeqCst)) | 1 << 100).to_string()
 }
 
-/// A caller at one node.
+/// A test client with its credentials, connected to one node.
 #[derive(Clone)]
 pub(crate) struct Actor {
-    /// Nodes know their cluster weakly; whoever calls one keeps it.
+    /// Keeps the cluster alive, because nodes hold only a weak reference to it.
     _cluster: Arc<FakeCluster>,
     node: Arc<FakeNode>,
     token: Option<String>,
     peer: PeerIdentity,
-    /// Metadata of every request.
+    /// gRPC metadata that is added to every request.
     pub(crate) metadata: Vec<(&'static str, String)>,
 }
 
-/// The services of a node.
+/// Accessors for a fake node's gRPC services.
 impl FakeNode {
     fn keys(&self) -> KeysService {
         self.shared().keys()
@@ -88,7 +88,7 @@ impl FakeNode {
     }
 }
 
-/// One method an API call: request in, answer or status out.
+/// Generates one `Actor` method per RPC, which takes the request and returns the response or error status.
 macro_rules! calls {
     ($service:ident; $($method:ident($request:ident) -> $answer:ident: $rpc:ident;)*) => {
         impl Actor {
@@ -115,13 +115,13 @@ conclave_proto::events_calls! { calls events }
 conclave_proto::bench_calls! { calls bench }
 
 impl Actor {
-    /// Shows nothing.
+    /// Creates a client without a credential.
     pub(crate) fn nobody(node: &Arc<FakeNode>) -> Actor {
         let (token, peer, metadata) = (None, PeerIdentity::default(), Vec::new());
         Actor { _cluster: node.cluster(), node: node.clone(), token, peer, metadata }
     }
 
-    /// Shows a client certificate with this SAN URI.
+    /// Creates a client that presents a certificate with this SAN URI.
     pub(crate) fn with_certificate(node: &Arc<FakeNode>, uri: &str) -> Actor {
         let name = Some(CertName::parse(uri).unwrap());
         let certificate = Some(CertificateIdentity {
@@ -134,39 +134,39 @@ impl Actor {
         Actor { peer, ..Actor::nobody(node) }
     }
 
-    /// The same caller, whose certificate ends then.
+    /// Sets the expiry time of the client's certificate.
     pub(crate) fn until_ms(mut self, over_ms: u64) -> Actor {
         self.peer.certificate.as_mut().expect("shows one").over_ms = over_ms;
         self
     }
 
-    /// The same caller from this address.
+    /// Sets the client's source address.
     pub(crate) fn from(mut self, address: &str) -> Actor {
         self.peer.source = Some(format!("{address}:4711").parse().expect("an address"));
         self
     }
 
-    /// The operator that the configuration names.
+    /// Creates a client with the operator certificate that the test configuration accepts.
     pub(crate) fn operator(node: &Arc<FakeNode>) -> Actor {
         Actor::with_certificate(node, &format!("conclave://{CLUSTER}/operator/olga"))
     }
 
-    /// Shows a token.
+    /// Creates a client that presents an API token.
     pub(crate) fn with_token(node: &Arc<FakeNode>, token: &str) -> Actor {
         Actor { token: Some(token.to_owned()), ..Actor::nobody(node) }
     }
 
-    /// The same caller at another node.
+    /// Returns a copy of this client that calls another node.
     pub(crate) fn at(&self, node: &Arc<FakeNode>) -> Actor {
         Actor { node: node.clone(), ..self.clone() }
     }
 
-    /// The same caller with another token.
+    /// Returns a copy of this client that presents another token.
     pub(crate) fn showing(&self, token: &str) -> Actor {
         Actor { token: Some(token.to_owned()), ..self.clone() }
     }
 
-    /// The same caller with one more entry of metadata.
+    /// Adds a metadata entry to all of the client's requests.
     pub(crate) fn with_metadata(mut self, name: &'static str, value: &str) -> Actor {
         self.metadata.push((name, value.to_owned()));
         self
@@ -183,9 +183,9 @@ impl Actor {
     }
 }
 
-/// Ways to a cluster in use.
+/// Helpers that set up an initialized or unsealed cluster.
 impl FakeCluster {
-    /// Initialized with 5 shares and threshold 3; gives the answer.
+    /// Creates a cluster initialized with 5 shares and threshold 3, and returns it with the `Init` response.
     pub(crate) async fn initialized(count: u32) -> (Arc<FakeCluster>, v1::InitAnswer) {
         let cluster = FakeCluster::new(count);
         let init = cluster.init(v1::InitRequest::default()).await;
@@ -196,12 +196,12 @@ impl FakeCluster {
         Actor::operator(&self.nodes[0]).init(request).await.unwrap()
     }
 
-    /// Unsealed, with the administrator at node 1.
+    /// Creates an unsealed cluster. Also returns an administrator client at node 1, and the shares.
     pub(crate) async fn unsealed(count: u32) -> (Arc<FakeCluster>, Actor, Vec<String>) {
         FakeCluster::new(count).opened().await
     }
 
-    /// The same for a cluster that exists.
+    /// Initializes and unseals this cluster. Also returns an administrator client and the shares.
     pub(crate) async fn opened(self: Arc<Self>) -> (Arc<FakeCluster>, Actor, Vec<String>) {
         let cluster = self;
         let request = v1::InitRequest { admin_ttl_s: YEAR_S, ..Default::default() };
@@ -214,7 +214,7 @@ impl FakeCluster {
         (cluster, admin, shares)
     }
 
-    /// Submits a share at a node (from 1).
+    /// Submits a share to a node. Nodes are numbered from 1.
     pub(crate) async fn submit(
         &self,
         node: usize,
@@ -226,9 +226,9 @@ impl FakeCluster {
     }
 }
 
-/// Short ways to what most tests need.
+/// Shortcuts for the calls that most tests need.
 impl Actor {
-    /// Creates a key; gives its id.
+    /// Creates a key and returns its id.
     pub(crate) async fn key(&self, alias: &str) -> String {
         let request = v1::CreateKeyRequest {
             request_id: request_id(),
@@ -254,12 +254,12 @@ impl Actor {
         self.decrypt(request).await.map(|answer| answer.plaintext)
     }
 
-    /// A request that names a key.
+    /// Builds a `KeyRequest` for `key` with a new request id.
     pub(crate) fn of_key(key: &str) -> v1::KeyRequest {
         v1::KeyRequest { request_id: request_id(), key: key.to_owned() }
     }
 
-    /// A principal with a role and a token.
+    /// Creates a principal with a role and a token, and returns a client for it.
     pub(crate) async fn colleague(&self, name: &str, role: &str) -> Actor {
         let request = v1::CreatePrincipalRequest {
             request_id: request_id(),
@@ -274,7 +274,7 @@ impl Actor {
         self.showing(&token.secret)
     }
 
-    /// Binds a role in the cluster.
+    /// Binds a role to a principal at cluster scope.
     pub(crate) async fn bind(&self, role: &str, name: &str) -> Result<v1::BindingAnswer, Status> {
         self.bind_in("cluster", role, name).await
     }
@@ -296,32 +296,32 @@ impl Actor {
         .await
     }
 
-    /// A principal with a role in a scope, and a token.
+    /// Creates a principal with a token and a role in `scope`, and returns a client for it.
     pub(crate) async fn colleague_in(&self, scope: &str, name: &str, role: &str) -> Actor {
         let colleague = self.colleague(name, "").await;
         self.bind_in(scope, role, name).await.unwrap();
         colleague
     }
 
-    /// The same caller in another instance than the default one.
+    /// Returns a copy of this client that selects `instance` instead of the default instance.
     pub(crate) fn in_instance(&self, instance: &str) -> Actor {
         self.clone().with_metadata("x-conclave-instance", instance)
     }
 
-    /// Creates an instance whose policy differs from the default one by `policy`; gives its id.
+    /// Creates an instance with `policy` applied to the default deletion policy, and returns its id.
     pub(crate) async fn instance(&self, name: &str, policy: v1::PolicyChange) -> String {
         let (request_id, name) = (request_id(), name.to_owned());
         let request = v1::CreateInstanceRequest { request_id, name, policy: Some(policy) };
         self.create_instance(request).await.unwrap().instance.unwrap().id
     }
 
-    /// Creates a key ring; gives its id.
+    /// Creates a key ring and returns its id.
     pub(crate) async fn ring(&self, name: &str) -> String {
         let request = v1::KeyRingRequest { request_id: request_id(), name: name.to_owned() };
         self.create_key_ring(request).await.unwrap().ring.unwrap().id
     }
 
-    /// Creates a key in a ring; gives its id.
+    /// Creates a key in a ring and returns its id.
     pub(crate) async fn key_in(&self, ring: &str, alias: &str) -> String {
         let request = v1::CreateKeyRequest {
             request_id: request_id(),
@@ -332,19 +332,19 @@ impl Actor {
         self.create_key(request).await.unwrap().key.unwrap().id
     }
 
-    /// A key as it is now.
+    /// Fetches a key with `GetKey`.
     pub(crate) async fn look(&self, key: &str) -> Result<v1::Key, Status> {
         let request = v1::GetKeyRequest { key: key.to_owned() };
         Ok(self.get_key(request).await?.key.unwrap())
     }
 
-    /// Requests deletion.
+    /// Requests the deletion of a key.
     pub(crate) async fn delete(&self, key: &str, force: bool) -> Result<v1::KeyAnswer, Status> {
         let (request_id, key) = (request_id(), key.to_owned());
         self.delete_key(v1::DeleteKeyRequest { request_id, key, force }).await
     }
 
-    /// Registers a resource.
+    /// Registers a resource as protected by a key.
     pub(crate) async fn register(
         &self,
         key: &str,

@@ -1,4 +1,4 @@
-//! Short ways through renewals and recoveries.
+//! Test helpers that drive rekeys, wrapping-key rotations and recoveries.
 
 use super::{Actor, FakeCluster, request_id};
 use conclave_core::command::{Challenge, Intent, ProveShare};
@@ -14,7 +14,7 @@ use std::time::Duration;
 use tonic::Status;
 
 impl FakeCluster {
-    /// Unsealed, with all that this release can do.
+    /// Creates an unsealed cluster at this release's feature level.
     pub(crate) async fn current(count: u32) -> (Arc<FakeCluster>, Actor, Vec<String>) {
         let cluster = FakeCluster::new(count);
         cluster.upgrade();
@@ -25,7 +25,7 @@ impl FakeCluster {
         State(&self.newest().0).seal().unwrap()
     }
 
-    /// The nodes that are up do their part while so much time passes, in 100 steps. Needs a paused runtime.
+    /// Runs the ceremony task on all live nodes while `span_ms` passes in 100 steps. Needs a paused runtime.
     pub(crate) async fn work_for_ms(&self, span_ms: u64) {
         let up = self.nodes.iter().filter(|node| node.is_up());
         let work = up.map(async |node| node.services().keep_advancing_ceremonies().await);
@@ -41,7 +41,7 @@ impl FakeCluster {
         }
     }
 
-    /// A whole rotation of the wrapping key.
+    /// Runs a wrapping-key rotation to completion.
     pub(crate) async fn rotate_wrapping_key(&self, admin: &Actor, shares: &[String]) {
         let generation = self.seal().wrapping_generation();
         admin.give(admin.start_rotation().await.unwrap(), &shares[..3]).await.unwrap();
@@ -53,7 +53,7 @@ impl FakeCluster {
         self.seal().wrapping_keys.iter().map(|key| key.generation).collect()
     }
 
-    /// These shares sign for something, a moment after each other.
+    /// Submits a proof for `intent` from each share, a moment apart.
     pub(crate) async fn sign(&self, shares: &[String], intent: Intent) -> Result<(), Status> {
         use v1::submit_proof_request::Intent as Wire;
         let wire = match intent {
@@ -82,7 +82,7 @@ impl FakeCluster {
         Ok(())
     }
 
-    /// Enough custodians sign a recovery.
+    /// Starts a recovery and signs it with enough shares to reach the threshold.
     pub(crate) async fn recover(&self, shares: &[String], goal: RecoveryGoal) {
         self.sign(&shares[..1], Intent::StartRecovery(goal)).await.unwrap();
         self.sign(&shares[1..3], Intent::Recover(goal.id())).await.unwrap();
@@ -90,7 +90,7 @@ impl FakeCluster {
 }
 
 impl Actor {
-    /// What a custodian sends after a node has answered with a challenge.
+    /// Fetches a challenge and returns the request in which a custodian submits the share's signature of it.
     pub(crate) async fn signed(
         &self,
         share: &str,
@@ -109,7 +109,7 @@ impl Actor {
         Ok(v1::DrillRequest { epoch, index: index.into(), challenge: asked.challenge, signature })
     }
 
-    /// Starts a rekey to three shares, of which two are needed.
+    /// Starts a rekey to three shares with a threshold of two.
     pub(crate) async fn start_rekey(&self) -> Result<CeremonyId, Status> {
         let request = v1::RekeyRequest {
             request_id: request_id(),
@@ -125,7 +125,7 @@ impl Actor {
         Ok(CeremonyId(self.rotate_wrapping_key(request).await?.id.parse().unwrap()))
     }
 
-    /// Gives shares for a renewal; gets the new ones, if there are any.
+    /// Submits shares for a renewal, and returns the new shares, if any.
     pub(crate) async fn give(
         &self,
         id: CeremonyId,
@@ -139,7 +139,7 @@ impl Actor {
         Ok(dealt.into_iter().map(|share| share.text).collect())
     }
 
-    /// From now on this action takes two Managers, everywhere.
+    /// Sets a cluster-wide approval policy that requires two Managers for `action`.
     pub(crate) async fn guard(&self, action: &str) {
         let request = v1::SetApprovalPolicyRequest {
             request_id: request_id(),
@@ -152,7 +152,7 @@ impl Actor {
         self.set_approval_policy(request).await.unwrap();
     }
 
-    /// Agrees to what waits; gives its state.
+    /// Approves the request named in an `APPROVAL_REQUIRED` error, and returns the request's new state.
     pub(crate) async fn agree(&self, waits: &Status) -> Result<String, Status> {
         let request = v1::ApproveRequest {
             request_id: request_id(),

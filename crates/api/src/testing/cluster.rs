@@ -1,4 +1,4 @@
-//! A cluster without Raft: one log, nodes that apply it at once or only when they must.
+//! A fake cluster without Raft: one shared log, which nodes apply either immediately or only on a read barrier.
 
 use super::clock::ManualClock;
 use super::node::{FakeNode, Settings};
@@ -19,7 +19,7 @@ use std::sync::{Arc, Weak};
 
 pub(crate) const CLUSTER: &str = "test";
 
-/// A message of the seal protocol as it went over the wire.
+/// A captured seal protocol message and its recipient.
 #[derive(Clone)]
 pub(crate) struct Sent {
     pub(crate) to: MemberId,
@@ -29,19 +29,19 @@ pub(crate) struct Sent {
 pub(crate) struct FakeCluster {
     pub(crate) nodes: Vec<Arc<FakeNode>>,
     pub(crate) clock: Arc<ManualClock>,
-    /// How fast cluster time passes against the clock, from the next entry on.
+    /// The speed of cluster time relative to the test clock. Takes effect with the next log entry.
     pub(crate) clock_rate: AtomicU32,
     /// How far the wall clocks of most nodes are ahead of cluster time.
     pub(crate) ahead_ms: AtomicU64,
-    /// Whether anything can be decided.
+    /// Whether the cluster has a quorum.
     pub(crate) quorum: AtomicBool,
-    /// The next proposal takes effect and its answer is lost.
+    /// If set, the next proposal commits but its response is lost.
     pub(crate) lose_answer: AtomicBool,
-    /// Every proposal is sent twice, as a forwarder does whose leader went away.
+    /// If set, every proposal is sent twice, as when a follower forwards it again after losing the leader.
     pub(crate) send_twice: AtomicBool,
-    /// Log indexes whose application is followed by the loss of the quorum.
+    /// The log index after which the cluster loses its quorum.
     pub(crate) lose_quorum_after: AtomicU64,
-    /// Runs before the next proposal is committed: another request comes first.
+    /// A future that runs before the next proposal commits, to simulate a concurrent request that wins the race.
     pub(crate) overtaken: Mutex<Option<BoxFuture<'static, ()>>>,
     pub(crate) sent: Mutex<Vec<Sent>>,
     committed: Mutex<Committed>,
@@ -55,7 +55,7 @@ struct Committed {
 }
 
 impl FakeCluster {
-    /// Nodes 1 to `count`, all of them up, none of them initialized.
+    /// Creates an uninitialized cluster with nodes 1 to `count`, all running.
     pub(crate) fn new(count: u32) -> Arc<FakeCluster> {
         FakeCluster::of(count, |_| ())
     }
@@ -65,7 +65,7 @@ impl FakeCluster {
         FakeCluster::of(1, |config| config.development = true)
     }
 
-    /// The same with these settings.
+    /// Creates an uninitialized cluster of `count` nodes, with `settings` applied to each node's configuration.
     pub(crate) fn of(count: u32, settings: Settings) -> Arc<FakeCluster> {
         let clock = Arc::new(ManualClock::new());
         let cluster = Arc::new_cyclic(|cluster: &Weak<FakeCluster>| FakeCluster {
@@ -92,13 +92,13 @@ impl FakeCluster {
         self.committed.lock().log.len() as u64
     }
 
-    /// The state after all entries.
+    /// Returns the records, state digest and log index after all committed entries.
     pub(super) fn newest(&self) -> (MemoryRecords, StateDigest, u64) {
         let committed = self.committed.lock();
         (committed.records.clone(), committed.digest, committed.log.len() as u64)
     }
 
-    /// The entries from an index (exclusive) on.
+    /// Returns the log entries after `index`, each with its index.
     pub(crate) fn entries_after(&self, index: u64) -> Vec<(u64, Entry)> {
         let committed = self.committed.lock();
         let entries = (1..).zip(committed.log.iter().cloned());
@@ -123,7 +123,7 @@ impl FakeCluster {
         applied
     }
 
-    /// The leader's time now.
+    /// Returns the leader's current cluster time.
     pub(crate) fn time(&self) -> Stamp {
         self.time_after(&self.committed.lock().records)
     }
@@ -134,12 +134,12 @@ impl FakeCluster {
         now.seen_at(self.clock.wall_ms() + self.ahead_ms.load(Ordering::SeqCst))
     }
 
-    /// Timers that are due get an entry.
+    /// Commits a `Tick` entry, which runs the timers that are due.
     pub(crate) fn tick(&self) -> Applied {
         self.commit_own(Command::Tick(Tick))
     }
 
-    /// Every node runs this release, and the cluster has noticed.
+    /// Raises the cluster's feature level to the highest that this release supports.
     pub(crate) fn upgrade(&self) {
         let level = features::SUPPORTED;
         self.commit_own(Command::RaiseFeatureLevel(RaiseFeatureLevel { level }));
@@ -166,7 +166,7 @@ impl FakeCluster {
         self.nodes.iter().find(|node| node.member_id() == member)
     }
 
-    /// What went to and fro, decoded by the test.
+    /// Returns the seal protocol messages that were sent to `node`.
     pub(crate) fn messages_to(&self, node: u32) -> Vec<Sent> {
         let member = self.nodes[node as usize - 1].member_id();
         let sent = self.sent.lock();

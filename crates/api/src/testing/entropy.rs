@@ -1,4 +1,4 @@
-//! Entropy from a seed.
+//! A deterministic, seeded entropy source for tests.
 
 use conclave_core::canonical::Canonical;
 use conclave_core::seams::Entropy;

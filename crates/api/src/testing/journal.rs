@@ -1,4 +1,4 @@
-//! A journal in memory that can refuse to be written.
+//! An in-memory audit log for tests, whose writes can be made to fail.
 
 use conclave_core::journal::{JournalBlocked, Use, UseJournal};
 use parking_lot::Mutex;
@@ -6,23 +6,23 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 #[derive(Default)]
 pub(crate) struct FakeJournal {
-    /// What was written, one element a write.
+    /// The records written so far, one inner vector per write.
     writes: Mutex<Vec<Vec<Use>>>,
     blocked: AtomicBool,
 }
 
 impl FakeJournal {
-    /// From now on writes fail, or no longer.
+    /// Sets whether writes fail.
     pub(crate) fn set_blocked(&self, blocked: bool) {
         self.blocked.store(blocked, Ordering::SeqCst);
     }
 
-    /// How many records each write had, since this was asked last.
+    /// Drains the log and returns the number of records in each write.
     pub(crate) fn take_writes(&self) -> Vec<usize> {
         std::mem::take(&mut *self.writes.lock()).iter().map(Vec::len).collect()
     }
 
-    /// The records, since they were taken last.
+    /// Drains the log and returns its records.
     pub(crate) fn take(&self) -> Vec<Use> {
         std::mem::take(&mut *self.writes.lock()).into_iter().flatten().collect()
     }

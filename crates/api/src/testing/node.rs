@@ -31,7 +31,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use uuid::Uuid;
 
-/// What the configuration says beside what every node has.
+/// A function that customizes the default configuration of a test node.
 pub(crate) type Settings = fn(&mut ApiConfig);
 
 pub(crate) struct FakeNode {
@@ -43,19 +43,19 @@ pub(crate) struct FakeNode {
     state: Mutex<Applying>,
     up: AtomicBool,
     lagging: AtomicBool,
-    /// Barriers wait while this is false.
+    /// Read barriers block while this is false.
     pub(crate) barriers_open: watch::Sender<bool>,
-    /// Barriers that were asked for.
+    /// The number of read barriers requested so far.
     pub(crate) barriers: AtomicUsize,
     restarts: AtomicUsize,
-    /// What is wrong with the node.
+    /// The alarms that this node reports.
     pub(crate) alarms: Alarms,
-    /// Those that want to take part.
+    /// The nodes that are waiting to join the cluster.
     pub(crate) applicants: Mutex<Vec<Member>>,
     pub(crate) journal: Arc<FakeJournal>,
 }
 
-/// What a restart loses.
+/// The in-memory parts of a fake node, which a restart discards.
 #[derive(Clone)]
 struct Running {
     shared: Shared,
@@ -70,7 +70,7 @@ struct Applying {
 }
 
 impl FakeNode {
-    /// What a copy of its state has, whatever is in that: more than two parts of an answer.
+    /// Returns the dummy bytes that serve as this node's state copy. They span more than two backup chunks.
     pub(crate) fn copied(&self) -> Vec<u8> {
         (0..(5 << 19)).map(|at: u32| at.to_le_bytes()[at as usize % 4]).collect()
     }
@@ -119,7 +119,7 @@ impl FakeNode {
         running.services = Some(Services::new(running.shared.clone(), replica));
     }
 
-    /// The process ends and starts again: only the replicated state is still there.
+    /// Simulates a process restart, which only the replicated state survives.
     pub(crate) fn restart(self: &Arc<Self>) {
         let restarts = self.restarts.fetch_add(1, Ordering::SeqCst) as u64 + 1;
         let fresh = Running {
@@ -132,7 +132,7 @@ impl FakeNode {
         self.catch_up();
     }
 
-    /// Somebody has changed the seal in the files of this node; it starts on them.
+    /// Restarts the node on a seal record that `change` has tampered with, as if its files had been modified.
     pub(crate) fn start_on_a_forged(self: &Arc<Self>, change: impl FnOnce(&mut SealRecord)) {
         {
             let records = &mut self.state.lock().records;
@@ -174,7 +174,7 @@ impl FakeNode {
         self.up.load(Ordering::SeqCst)
     }
 
-    /// A lagging node applies only what a barrier asks it to.
+    /// Sets whether the node lags. A lagging node applies entries only when a read barrier requires them.
     pub(crate) fn set_lagging(&self, lagging: bool) {
         self.lagging.store(lagging, Ordering::SeqCst);
     }
@@ -187,7 +187,7 @@ impl FakeNode {
         self.peer_seal().is_sealed()
     }
 
-    /// Applies what is committed, telling the observer in log order.
+    /// Applies all committed entries and notifies the observer in log order.
     pub(crate) fn catch_up(&self) {
         let mut state = self.state.lock();
         let observer = self.running.read().shared.observer();
@@ -199,7 +199,7 @@ impl FakeNode {
         }
     }
 
-    /// Takes the newest state as a snapshot, in place of the entries that lead to it.
+    /// Installs the latest state as a snapshot instead of applying the entries.
     pub(crate) fn install_newest(&self) {
         let mut state = self.state.lock();
         let (records, digest, index) = self.cluster().newest();
@@ -224,8 +224,8 @@ impl FakeNode {
     }
 
     fn report_now(&self) -> NodeReport {
-        // With or without a quorum: the leader that is left goes on believing that it leads, and the
-        // others go on naming one that is dead.
+        // Roles do not depend on the quorum: an isolated leader still reports itself as leader, and followers still
+        // name a dead one.
         let role = if self.id == 1 { NodeRole::Leader } else { NodeRole::Follower };
         let state = self.state.lock();
         NodeReport {
@@ -265,7 +265,7 @@ fn node_key(id: u32) -> NodeKey {
 
 struct FakeReplica(Arc<FakeNode>);
 
-/// A copy that has the length of one.
+/// A fake state copy with dummy contents of a realistic length.
 struct Copied {
     index: u64,
     bytes: Vec<u8>,

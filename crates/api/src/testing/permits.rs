@@ -1,4 +1,4 @@
-//! Permits for tests of what only takes permits.
+//! Builds `UsePermit` values for tests of code that requires one.
 
 use conclave_core::access::{AccessFacts, Resource, authenticate, authorize};
 use conclave_core::command::{Algorithm, Grant, Scope, Subject, WrappedMaterial};
@@ -14,7 +14,7 @@ use uuid::Uuid;
 const SOMEBODY: PrincipalId = PrincipalId(Uuid::from_u128(1));
 const URI: &str = "conclave://test/principal/somebody";
 
-/// One principal that may encrypt.
+/// Fake access data with a single principal that may encrypt.
 struct Facts;
 
 impl AccessFacts for Facts {

@@ -5,7 +5,7 @@ use conclave_crypto::{Algorithm, KeyMaterial};
 use uuid::Uuid;
 
 const KEY: KeyId = KeyId(Uuid::from_u128(1));
-/// In the same shard as `KEY`.
+/// A key id that maps to the same shard as `KEY`.
 const NEIGHBOUR: KeyId = KeyId(Uuid::from_u128(1 << 64 | 1));
 
 fn data_key() -> DataKey {
@@ -23,7 +23,7 @@ fn is_held(keys: &UnwrappedKeys, permit: &UsePermit, generation: u64) -> bool {
     keys.with(permit, generation, |_| ()).is_ok()
 }
 
-/// What may happen between the decision (view at 10, seal generation 3) and the insert.
+/// Tries each event that can occur between authorization (view at index 10, seal generation 3) and the insert.
 #[test]
 fn an_insert_is_refused_when_anything_has_moved_on() {
     type Event = fn(&SealState, &UnwrappedKeys);

@@ -1,4 +1,4 @@
-//! Approval policies and decisions, as callers give them.
+//! Validates the request fields for approval policies and approval decisions.
 
 use super::role;
 use crate::error::ApiError;
@@ -44,7 +44,7 @@ pub(crate) fn approval_policy(
     Ok(policy)
 }
 
-/// An action that others can be asked about before it is done.
+/// Parses an action that an approval policy can cover: one that changes state or uses a key.
 fn guarded(name: &str) -> Result<Action, ApiError> {
     let action: Action =
         super::action(name).map_err(|error| ApiError::field("actions", error.message()))?;
@@ -76,7 +76,7 @@ pub(crate) fn signature(given: Option<&v1::Signature>) -> Result<Option<Signatur
     }))
 }
 
-/// The name of a state; empty is none.
+/// Validates the name of an approval request state. An empty string yields `None`.
 pub(crate) fn approval_state(text: &str) -> Result<Option<&str>, ApiError> {
     match text {
         "" => Ok(None),

@@ -1,4 +1,4 @@
-//! Credentials and issuers, as callers give them.
+//! Validates the request fields for credentials and JWT issuers.
 
 use super::{cert_san, group};
 use crate::config::ApiConfig;
@@ -14,12 +14,12 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-/// Who the tokens of an issuer must be for, unless something else is said.
+/// The default audience (`aud`) that an issuer's JWTs must have.
 const AUDIENCE: &str = "conclave";
-/// What nearly every issuer signs by.
+/// The signature algorithms allowed by default, which cover nearly every issuer.
 const ALGORITHMS: [JwtAlgorithm; 3] =
     [JwtAlgorithm::EdDSA, JwtAlgorithm::ES256, JwtAlgorithm::RS256];
-/// Most characters of a subject or a group of an issuer, as OpenID Connect has it for subjects.
+/// Maximum characters in a JWT subject or group name. This is the OpenID Connect limit for subjects.
 const MAX_ASSERTED: usize = 255;
 
 pub(crate) fn credential(
@@ -52,7 +52,7 @@ pub(crate) fn credential(
     }
 }
 
-/// A group that has roles: one of this cluster, or `ISSUER:GROUP`.
+/// Validates the group of a role binding: a local group name, or `ISSUER:GROUP` for a group asserted in JWTs.
 pub(crate) fn group_with_roles(text: &str) -> Result<String, ApiError> {
     match text.contains(':') {
         true => of_issuer("group", text).map(|_| text.to_owned()),
@@ -60,7 +60,7 @@ pub(crate) fn group_with_roles(text: &str) -> Result<String, ApiError> {
     }
 }
 
-/// `ISSUER:NAME`, where the name is whatever the issuer says.
+/// Parses `ISSUER:NAME`, where `NAME` is a subject or group as the issuer spells it.
 fn of_issuer(field: &str, text: &str) -> Result<(String, String), ApiError> {
     let found = text.split_once(':').filter(|(issuer, name)| {
         let is_named = (1..=MAX_ASSERTED).contains(&name.chars().count());
@@ -103,7 +103,7 @@ pub(crate) fn issuer(given: &v1::AddIssuerRequest) -> Result<IssuerRecord, ApiEr
     })
 }
 
-/// Whether nobody on the way can answer in the place of an issuer that is asked at this URL.
+/// Returns whether an issuer URL is safe from spoofing: HTTPS or loopback HTTP, with no query, fragment or user.
 #[must_use]
 pub fn is_safe_url(url: &str) -> bool {
     let Ok(uri) = url.parse::<Uri>() else { return false };
@@ -114,7 +114,7 @@ pub fn is_safe_url(url: &str) -> bool {
     is_plain && (uri.scheme_str() == Some("https") || uri.scheme_str() == Some("http") && is_here)
 }
 
-/// A key set that holds public keys only: it is kept in the open.
+/// Validates a JSON Web Key Set. It must contain only public keys, because it is stored unencrypted.
 fn key_set(text: &str) -> Result<String, ApiError> {
     let wrong = |sentence: &str| ApiError::field("jwks", sentence);
     let not_one = |_| wrong("a JSON Web Key Set is needed: {\"keys\": […]}");

@@ -1,4 +1,4 @@
-//! Instances, key rings and scopes, as callers name them.
+//! Parses the names and ids by which requests refer to instances, key rings and scopes.
 
 use super::{KeySelector, key};
 use crate::error::ApiError;
@@ -8,7 +8,7 @@ use conclave_formats::names;
 use std::fmt;
 use uuid::Uuid;
 
-/// How a caller names an instance.
+/// A caller's reference to an instance, by id or name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum InstanceSelector {
     Id(InstanceId),
@@ -24,7 +24,7 @@ impl fmt::Display for InstanceSelector {
     }
 }
 
-/// How a caller names a key ring of the instance at hand.
+/// A caller's reference to a key ring in the call's instance, by id or name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum RingSelector {
     Id(RingId),
@@ -40,7 +40,7 @@ impl fmt::Display for RingSelector {
     }
 }
 
-/// Where a role is to hold, still by name.
+/// A caller's reference to the scope of a role binding or approval policy, before names are resolved.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ScopeSelector {
     Cluster,
@@ -50,7 +50,7 @@ pub(crate) enum ScopeSelector {
 }
 
 impl fmt::Display for ScopeSelector {
-    /// The canonical form: what request digests cover.
+    /// Writes the canonical form, such as `cluster` or `instance:NAME`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             ScopeSelector::Cluster => f.write_str("cluster"),
@@ -73,7 +73,7 @@ pub(crate) fn instance(field: &str, text: &str) -> Result<InstanceSelector, ApiE
     }
 }
 
-/// A key ring; empty is `default`.
+/// Parses a key ring id or name. An empty string selects the ring `default`.
 pub(crate) fn ring(text: &str) -> Result<RingSelector, ApiError> {
     if text.is_empty() {
         return Ok(RingSelector::Name(DEFAULT.to_owned()));
@@ -89,7 +89,7 @@ pub(crate) fn ring(text: &str) -> Result<RingSelector, ApiError> {
     }
 }
 
-/// The name of a new instance or key ring.
+/// Validates the name of a new instance or key ring.
 pub(crate) fn group_name(text: &str) -> Result<String, ApiError> {
     names::group_name(text).map_err(|error| ApiError::field("name", error))?;
     Ok(text.to_owned())

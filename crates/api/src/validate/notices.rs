@@ -1,4 +1,4 @@
-//! Where notices go, and about what, as callers give it.
+//! Validates the request fields for notifications: subscription names, topics, mail addresses and webhooks.
 
 use crate::error::ApiError;
 use conclave_core::limits::URL_BYTES;
@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use zeroize::Zeroizing;
 
-/// Before a secret in base64, as Standard Webhooks writes it.
+/// The prefix of a base64 webhook secret in the Standard Webhooks format.
 const SECRET_PREFIX: &str = "whsec_";
 
 pub(crate) fn subscription(name: &str) -> Result<(), ApiError> {
@@ -36,12 +36,12 @@ pub(crate) fn mail(field: &str, address: &str) -> Result<String, ApiError> {
     Ok(address.to_owned())
 }
 
-/// The mail address of a principal, if it is to have one.
+/// Validates a principal's optional mail address. An empty string yields `None`.
 pub(crate) fn optional_mail(address: &str) -> Result<Option<String>, ApiError> {
     if address.is_empty() { Ok(None) } else { mail("email", address).map(Some) }
 }
 
-/// The secret of a webhook, and the host that its address names.
+/// Validates a webhook's URL and secret. Returns the decoded secret and the URL's host.
 pub(crate) fn webhook(url: &str, secret: &str) -> Result<(SecretBytes, String), ApiError> {
     let wrong_url = || {
         let allowed = "allowed is https://HOST/PATH; http only for a loopback address";

@@ -1,10 +1,10 @@
-//! Policies as callers give them.
+//! Validates the request fields that change a key deletion policy.
 
 use crate::error::ApiError;
 use conclave_core::lifecycle::{PolicyChange, Preset, RestoreTo};
 use conclave_proto::v1;
 
-/// Seconds as milliseconds.
+/// Converts seconds to milliseconds, failing on overflow.
 pub(crate) fn millis(field: &str, seconds: u64) -> Result<u64, ApiError> {
     seconds
         .checked_mul(1_000)

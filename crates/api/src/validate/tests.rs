@@ -1,4 +1,4 @@
-//! Every wrong field of every mutation, as a caller sees it.
+//! Tests the error that a caller gets for each invalid field of each mutation.
 
 use crate::testing::{Actor, FakeCluster, fact, reason, request_id};
 use conclave_proto::v1;
@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use tonic::Status;
 use uuid::Uuid;
 
-/// One line: which field, and the sentence.
+/// Asserts that an error is `INVALID_ARGUMENT` and names its field, and formats it as one line.
 fn line(label: &str, status: &Status) -> String {
     assert_eq!(reason(status), "INVALID_ARGUMENT", "{label}: {status:?}");
     assert!(status.message().starts_with(&fact(status, "field")), "{status:?}");

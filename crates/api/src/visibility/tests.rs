@@ -1,4 +1,4 @@
-//! Roles in a part of the cluster: what lies outside of it answers as what does not exist.
+//! Tests that objects outside the scope of a caller's roles are indistinguishable from nonexistent ones.
 
 use crate::testing::{Actor, FakeCluster, Told, reason, request_id};
 use conclave_proto::v1;
@@ -7,15 +7,15 @@ use tonic::Status;
 
 const UNKNOWN: &str = "00000000-0000-4000-8000-000000000000";
 
-/// Keys in three places, each with a ciphertext under it.
+/// A fixture with keys in three different rings across two instances, each with a ciphertext.
 struct World {
     _cluster: Arc<FakeCluster>,
     admin: Actor,
-    /// `orders` in the ring `payroll` of the default instance.
+    /// The key `orders` in the ring `payroll` of the default instance.
     orders: Key,
-    /// `hidden` in the ring `default` beside it.
+    /// The key `hidden` in the ring `default` of the default instance.
     hidden: Key,
-    /// `orders` in the instance `team`.
+    /// The key `orders` in the instance `team`.
     team: Key,
 }
 
@@ -41,7 +41,7 @@ async fn world() -> World {
     }
 }
 
-/// The ciphertext as if another key had made it.
+/// Returns a copy of the ciphertext whose header names `key` instead of the original key.
 fn under(key: &str, ciphertext: &[u8]) -> Vec<u8> {
     let id: uuid::Uuid = key.parse().unwrap();
     let mut changed = ciphertext.to_vec();
@@ -49,7 +49,7 @@ fn under(key: &str, ciphertext: &[u8]) -> Vec<u8> {
     changed
 }
 
-/// What every call that names a key answers to an actor: each refusal in full.
+/// Calls every RPC that takes a key, and returns each result with its full error.
 async fn answers(actor: &Actor, key: &str) -> Vec<(&'static str, Result<(), Told>)> {
     let given = || key.to_owned();
     let get = || v1::GetKeyRequest { key: given() };
@@ -110,7 +110,7 @@ async fn listed(actor: &Actor, ring: &str) -> Result<Vec<String>, Status> {
     Ok(ids)
 }
 
-/// The scopes in which only `orders` lies.
+/// Returns the ring scope and the key scope that contain only the key `orders`.
 fn scopes(world: &World) -> [String; 2] {
     ["ring:payroll".to_owned(), format!("key:{}", world.orders.id)]
 }
@@ -180,14 +180,14 @@ async fn a_ciphertext_of_an_unseen_key_is_one_of_no_key() {
         for key in [hidden, team] {
             let told = decrypted(&reader, &key.ciphertext, "").await.unwrap_err();
             assert_eq!(Told::of(&told, &key.id), Told::of(&never, UNKNOWN));
-            // The caller names a key that it may not see, or that is not there.
+            // Naming an invisible key must give the same error as naming a nonexistent one.
             for ciphertext in [&orders.ciphertext, &key.ciphertext, &of_none] {
                 let unseen = decrypted(&reader, ciphertext, &key.id).await.unwrap_err();
                 let absent = decrypted(&reader, ciphertext, UNKNOWN).await.unwrap_err();
                 assert_eq!(Told::of(&unseen, &key.id), Told::of(&absent, UNKNOWN));
                 assert_eq!(reason(&absent), "NOT_FOUND");
             }
-            // The caller names its own key: whether the other one exists is not looked at.
+            // If the caller names a visible key, the error must not reveal whether the ciphertext's key exists.
             let wrong = decrypted(&reader, &key.ciphertext, &orders.id).await.unwrap_err();
             let none = decrypted(&reader, &of_none, &orders.id).await.unwrap_err();
             assert_eq!(reason(&wrong), "CIPHERTEXT_WRONG_KEY");
@@ -199,7 +199,7 @@ async fn a_ciphertext_of_an_unseen_key_is_one_of_no_key() {
     }
 }
 
-/// What every call that names a key ring answers to an actor.
+/// Calls every RPC that takes a key ring, and returns the errors.
 async fn answers_on_ring(actor: &Actor, ring: &str) -> Vec<(&'static str, Told)> {
     let given = || ring.to_owned();
     let create =
@@ -222,7 +222,7 @@ async fn answers_on_ring(actor: &Actor, ring: &str) -> Vec<(&'static str, Told)>
     ]
 }
 
-/// What every call that names an instance, or lists one, answers to an actor.
+/// Calls every RPC that takes an instance or lists its contents, and returns the errors.
 async fn answers_on_instance(actor: &Actor, instance: &str) -> Vec<(&'static str, Told)> {
     let there = actor.in_instance(instance);
     let rings = v1::ListKeyRingsRequest::default();
@@ -264,7 +264,7 @@ async fn rings_and_instances_outside_are_unknown_too() {
                 actor.list_instances(v1::ListInstancesRequest::default()).await.unwrap().instances;
             let names: Vec<_> = list.iter().map(|instance| instance.name.as_str()).collect();
             assert_eq!(names, ["default"], "{role} in {scope}");
-            // How many keys the others have, and what their policy is, is not told by the list either.
+            // The list must not reveal the instance's key counts or policy either.
             let v1::Instance { id, name, .. } = list[0].clone();
             assert_eq!(
                 list,
@@ -300,7 +300,7 @@ async fn a_reader_of_an_instance_has_all_of_it_and_nothing_else() {
     assert_eq!(rings.len(), 1);
 }
 
-/// A role follows the key: what is moved out of a ring is out of sight of who reads the ring.
+/// A key that is moved out of a ring becomes invisible to callers whose role is scoped to that ring.
 #[tokio::test]
 async fn a_key_that_is_moved_away_goes_out_of_sight() {
     let world = world().await;
@@ -319,7 +319,7 @@ async fn a_key_that_is_moved_away_goes_out_of_sight() {
     assert_eq!(listed(&reader, "").await.unwrap(), [] as [String; 0]);
 }
 
-/// Whether a key, a ring or an instance exists is nothing to somebody without a role.
+/// A caller without any role must not learn whether a key, ring or instance exists.
 #[tokio::test]
 async fn without_any_role_everything_is_denied() {
     let world = world().await;
@@ -353,7 +353,7 @@ async fn without_any_role_everything_is_denied() {
     }
 }
 
-/// Roles that hold in a part are shown with their part, and can be taken away where it is gone.
+/// Scoped role bindings are listed with their scope, and can be removed after that scope has been deleted.
 #[tokio::test]
 async fn bindings_name_their_part() {
     let world = world().await;

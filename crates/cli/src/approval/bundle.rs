@@ -1,4 +1,4 @@
-//! Signed approvals in a file, and checking them without a cluster.
+//! Approval bundles: files of signed approvals that can be verified offline.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -24,19 +24,19 @@ use crate::table;
 
 const FORMAT: &str = "conclave approval bundle v1";
 
-/// What `approval show --bundle` writes. All but the names and the description is under the signatures.
+/// The file written by `approval show --bundle`. The signatures cover all but the names and the description.
 #[derive(Debug, Serialize, Deserialize)]
 struct Bundle {
     format: String,
     approval: Uuid,
     keyspace: Uuid,
-    /// Base64 of the command as the log has it.
+    /// The command in its Raft log encoding, as Base64.
     command: String,
     description: String,
     requested_by: Uuid,
     approvers: u8,
     expires_at_ms: u64,
-    /// Hexadecimal.
+    /// Hex digest of the key state and policies that the approvals depend on.
     basis: String,
     signatures: Vec<Signed>,
 }
@@ -44,13 +44,13 @@ struct Bundle {
 #[derive(Debug, Serialize, Deserialize)]
 struct Signed {
     principal: String,
-    /// The Ed25519 key, its public half, hexadecimal.
+    /// The Ed25519 public key, in hexadecimal.
     key: String,
-    /// Base64.
+    /// The Ed25519 signature, as Base64.
     signature: String,
 }
 
-/// What an approval of a request agrees to, built from its parts: a digest that a node names is not believed.
+/// Builds the statement that approvers sign from the request's fields: the node's own digest is not trusted.
 pub(super) fn statement(approval: &v1::Approval) -> Option<Statement> {
     let given = approval.statement.as_ref()?;
     Some(Statement {
@@ -64,7 +64,7 @@ pub(super) fn statement(approval: &v1::Approval) -> Option<Statement> {
     })
 }
 
-/// The command in words, with all of its parameters. It comes from the signed bytes alone, so objects appear as ids.
+/// Describes the command with all of its parameters. Uses only the signed bytes, so objects appear as ids.
 pub(super) fn command(statement: &Statement) -> Option<String> {
     codec::decode::<Command>(&statement.command).ok().map(|command| describe(&command, &Ids))
 }
@@ -78,7 +78,7 @@ impl Names for Ids {
     }
 }
 
-/// A node that is older than this command line.
+/// The error for a node of an older release, which does not return the statement that approvers sign.
 pub(super) fn unsaid() -> Error {
     let text = "the node does not say what approvers agree to";
     Error::new(Reason::ApprovalDenied, text, "upgrade all nodes, then try again")
@@ -115,7 +115,7 @@ pub(super) fn write(approval: &v1::Approval, path: &Path) -> Result<(), Failure>
     Ok(())
 }
 
-/// Checks the signatures in a bundle against the keys of those who are trusted.
+/// Verifies the signatures in a bundle against the trusted public keys in the file `trust`.
 pub(super) fn verify(bundle: &Path, trust: &Path) -> Outcome {
     let path = bundle;
     let damaged = || {
@@ -184,7 +184,7 @@ fn parts(bundle: &Bundle) -> Option<(Statement, Vec<Signature>)> {
     (bundle.format == FORMAT).then_some((statement, signatures))
 }
 
-/// Names by key. The file is one of `allowed_signers` (see ssh-keygen): NAME ssh-ed25519 KEY, one a line.
+/// Reads signer names by public key from an ssh-keygen `allowed_signers` file (`NAME ssh-ed25519 KEY` lines).
 fn trusted(path: &Path) -> Result<BTreeMap<[u8; 32], String>, Failure> {
     let content = files::read(path)?;
     let text = String::from_utf8_lossy(&content);
@@ -195,7 +195,7 @@ fn trusted(path: &Path) -> Result<BTreeMap<[u8; 32], String>, Failure> {
             continue;
         }
         let found = line.split_once(char::is_whitespace).and_then(|(name, rest)| {
-            // A key with options, as ssh-keygen has them, is trusted for some things only. It is refused.
+            // A key with ssh-keygen options is trusted only for some purposes, so such lines are rejected.
             Some((signing::of_openssh(rest.trim())?, name.to_owned()))
         });
         let (key, name) = found.ok_or_else(|| {
@@ -217,7 +217,7 @@ mod tests {
 
     use super::*;
 
-    /// A request that two have signed.
+    /// Returns an approval request signed by `signers`.
     fn signed(signers: &[u8]) -> v1::Approval {
         let key = KeyId(Uuid::from_u128(1));
         let command = Command::DeleteKey(DeleteKey { key, force: false });

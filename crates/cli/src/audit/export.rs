@@ -1,4 +1,4 @@
-//! `conclave audit export`: all records, in files.
+//! `conclave audit export`: writes all audit records to files.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -39,7 +39,7 @@ pub(super) async fn run(args: ExportArgs, globals: &Globals) -> Outcome {
     }
     let parent = out.parent().filter(|parent| !parent.as_os_str().is_empty());
     let failed = |error: std::io::Error| Failure::file(&out, "written", &error);
-    // Removed again unless all is written.
+    // Write to a temporary directory, which is removed if the export does not complete.
     let folder = tempfile::Builder::new()
         .prefix(".conclave-")
         .tempdir_in(parent.unwrap_or(Path::new(".")))
@@ -56,7 +56,7 @@ pub(super) async fn run(args: ExportArgs, globals: &Globals) -> Outcome {
         v1::ReadAuditRequest { filter: Some(filter), after: Vec::new(), only_new: false };
     let made_at = Since::Ago(0).time();
     let mut files = BTreeMap::new();
-    // It is there even if nothing has changed.
+    // The file of the control-plane audit log is created even if it will be empty.
     files.insert((0, 0), Lines::create(folder.path(), 0, 0).map_err(failed)?);
     let mut damaged = BTreeSet::new();
     let missing = loop {
@@ -97,7 +97,7 @@ pub(super) async fn run(args: ExportArgs, globals: &Globals) -> Outcome {
     (&file).write_all(format!("{about}\n").as_bytes()).map_err(failed)?;
     file.sync_all().map_err(failed)?;
     fs::rename(folder.path(), &out).map_err(failed)?;
-    // It has its name: nothing is left to remove.
+    // The temporary directory was renamed to `out`, so disable its cleanup.
     let _ = folder.keep();
     if !missing.is_empty() {
         output::warn(&format!("uses are missing of {}", nodes_text(&missing)));
@@ -114,7 +114,7 @@ pub(super) async fn run(args: ExportArgs, globals: &Globals) -> Outcome {
     Ok(Answer::new(json, text))
 }
 
-/// A file of records.
+/// One JSON Lines file of an audit export, with its record count.
 struct Lines {
     name: String,
     file: BufWriter<File>,

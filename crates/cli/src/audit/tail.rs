@@ -1,4 +1,4 @@
-//! `conclave audit tail`: the newest records, and those that follow.
+//! `conclave audit tail`: prints the newest audit records and optionally follows new ones.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -13,7 +13,7 @@ use crate::failure::Failure;
 use crate::globals::{Format, Globals};
 use crate::output::{self, Answer, Outcome};
 
-/// How often it is looked for new records.
+/// Interval between polls for new audit records.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 /// Arguments of `audit tail`.
@@ -32,7 +32,7 @@ pub struct TailArgs {
 pub(super) async fn run(args: TailArgs, globals: &Globals) -> Outcome {
     let client = globals.client()?;
     let filter = args.filter.request();
-    // What comes while the newest are looked for is in both.
+    // Start following before listing, so no record is missed. Records returned by both are deduplicated.
     let mut reading =
         v1::ReadAuditRequest { filter: Some(filter.clone()), after: Vec::new(), only_new: true };
     if args.follow {
@@ -66,7 +66,7 @@ pub(super) async fn run(args: TailArgs, globals: &Globals) -> Outcome {
     }
 }
 
-/// Waits for as long as the cluster cannot be reached.
+/// Reads the next page of audit records, retrying for as long as the cluster is unavailable.
 async fn next(
     client: &Client,
     reading: &v1::ReadAuditRequest,
@@ -88,7 +88,7 @@ async fn next(
     }
 }
 
-/// Says once that nodes are missing.
+/// Warns about nodes whose audit records are missing, but only when that set of nodes changes.
 fn tell_missing(known: &mut Vec<u32>, missing: Vec<u32>) {
     if missing != *known && !missing.is_empty() {
         output::warn(&format!("uses are missing of {}", nodes_text(&missing)));
@@ -99,7 +99,7 @@ fn tell_missing(known: &mut Vec<u32>, missing: Vec<u32>) {
 fn print(records: &[v1::AuditRecord], globals: &Globals) -> Result<(), Failure> {
     let lines = records.iter().map(|record| match globals.output {
         Format::Json => format!("{}\n", record_json(record)),
-        // As wide as they mostly are: nobody knows what comes.
+        // Use typical column widths, because the widths of future records are unknown.
         Format::Table => {
             let [time, who, action, about, outcome, node, source] = line(record);
             let text = format!(

@@ -15,7 +15,7 @@ use crate::input::AadArgs;
 use crate::output::{Answer, Outcome};
 use crate::table;
 
-/// Most bytes of a data key (the API's limit).
+/// Maximum length of a data key in bytes (the API's limit).
 const MAX_BYTES: i64 = 64;
 
 /// Arguments of `data-key`.
@@ -59,7 +59,7 @@ pub(crate) async fn run(args: DataKeyArgs, globals: &Globals) -> Outcome {
         file.write(&plain)?;
         file.finish(Existing::Replace)?;
     }
-    // Last: a plain data key without its wrapped form is useless, so it is removed if this fails.
+    // Finish the wrapped key last. If that fails, remove the plaintext key, which is useless without it.
     if let Err(failure) = wrapped_file.finish(Existing::Replace) {
         if let Some(path) = &args.plain_out {
             std::fs::remove_file(path).ok();

@@ -21,7 +21,7 @@ use crate::globals::Globals;
 use crate::input::{AadArgs, Input, Start};
 use crate::output::{Answer, Outcome};
 
-/// Longest text form that is read, bytes: the longest envelope, and generous blanks around it.
+/// Maximum size of a text-form ciphertext in bytes: the longest envelope plus ample surrounding whitespace.
 const MAX_TEXT: usize = ciphertext::TEXT_PREFIX.len() + MAX_ENVELOPE.div_ceil(3) * 4 + 4096;
 
 const UNKNOWN_FORM: &str = "it has none of the formats that `conclave encrypt` writes";
@@ -66,11 +66,11 @@ pub(crate) async fn run(args: DecryptArgs, globals: &Globals) -> Outcome {
     Ok(done(of_file, &answer.key_id, answer.version))
 }
 
-/// A ciphertext, in whichever form it comes.
+/// A ciphertext read from the input, in any supported format.
 pub(super) enum Given {
-    /// The binary envelope, and the form in which it was.
+    /// The binary envelope, and the format (text or binary) in which it was read.
     Envelope(Vec<u8>, Form),
-    /// The beginning of a stream, and the rest.
+    /// A streaming ciphertext: the bytes already read, and the remaining input.
     Stream(Zeroizing<Vec<u8>>, Input),
 }
 
@@ -98,7 +98,7 @@ impl Given {
     }
 }
 
-/// What of an encrypted file is sent to the cluster: a long one is opened here, with the data key in its header.
+/// Returns the part of an encrypted file that the cluster decrypts: the envelope, or a stream's wrapped data key.
 pub(crate) async fn envelope_of(path: &Path) -> Result<Vec<u8>, Failure> {
     let (Start::Whole(start) | Start::Partial(start, _)) =
         Input::open(Some(path))?.start(MAX_TEXT).await?;
@@ -110,7 +110,7 @@ pub(crate) async fn envelope_of(path: &Path) -> Result<Vec<u8>, Failure> {
     }
 }
 
-/// What stands before the chunks of a stream.
+/// Parses the header that precedes the chunks of a streaming ciphertext.
 pub(super) fn header_of(start: &[u8]) -> Result<StreamHeader, Failure> {
     StreamHeader::read_from(&mut &start[..]).map_err(|error| invalid(&error.to_string()))
 }
@@ -132,7 +132,7 @@ async fn decrypt_stream(
     }
     let kept = Kept::new();
     let outcome = client.decrypt_stream(key, aad, stream, kept.clone()).await;
-    // The writer notices that there is too much, but the stream reports an error of its own.
+    // Check for overflow first: the stream would report it only as a generic write error.
     let Some(plain) = kept.take() else { return Err(too_large()) };
     let (summary, _) = outcome?;
     let text = Value::from(BASE64.encode(&plain));
@@ -171,7 +171,7 @@ fn too_large() -> Failure {
     .into()
 }
 
-/// Keeps what is written, up to what JSON output holds.
+/// A writer that buffers plaintext in memory, up to the size limit of JSON output.
 #[derive(Clone)]
 struct Kept(Arc<Mutex<Content>>);
 
@@ -186,7 +186,7 @@ impl Kept {
         Kept(Arc::new(Mutex::new(Content::Fits(room))))
     }
 
-    /// What was written; `None` if it was too much.
+    /// Takes the buffered plaintext; `None` if it exceeded the limit.
     fn take(&self) -> Option<Zeroizing<Vec<u8>>> {
         let mut content = self.0.lock();
         match std::mem::replace(&mut *content, Content::TooMuch) {

@@ -89,7 +89,7 @@ fn shape(ciphertext: Value, key_id: &str, version: u32, format: &str) -> Value {
     json!({"ciphertext": ciphertext, "key_id": key_id, "version": version, "format": format})
 }
 
-/// The bytes, without a copy. The request does not wipe them; the allocator of the binary does.
+/// Moves the bytes out without copying. The request does not zeroize them, but the binary's allocator does.
 fn take(mut bytes: Zeroizing<Vec<u8>>) -> Vec<u8> {
     std::mem::take(&mut *bytes)
 }
@@ -103,7 +103,7 @@ fn too_large() -> Failure {
     .into()
 }
 
-/// The stream form is neither JSON nor for a terminal.
+/// Fails if stdout cannot accept binary output, because JSON was requested or stdout is a terminal.
 fn stdout_must_take_binary(globals: &Globals) -> Result<(), Failure> {
     if globals.json() {
         return Err(Error::new(

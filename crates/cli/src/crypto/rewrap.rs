@@ -44,7 +44,7 @@ pub(crate) async fn run(args: RewrapArgs, globals: &Globals) -> Outcome {
                     "name a file with --out",
                 ));
             }
-            // The data key is bound to the data, so the data goes through here: out of the old stream, into the new one.
+            // The data key is bound to the data, so the client must decrypt the stream and re-encrypt it.
             let new_key = header_of(&start)?.key_id.to_string();
             let (stream, _cancel) = rest.stream(start);
             let (reader, writer) = std::io::pipe().map_err(|error| {
@@ -52,7 +52,7 @@ pub(crate) async fn run(args: RewrapArgs, globals: &Globals) -> Outcome {
             })?;
             let decrypts = async {
                 let (old, pipe) = client.decrypt_stream(key, aad.clone(), stream, writer).await?;
-                // Closes it: the other side waits for the end.
+                // Close the pipe: the encrypting side is waiting for EOF.
                 drop(pipe);
                 Ok(old)
             };

@@ -1,4 +1,4 @@
-//! Instances in JSON and for people.
+//! Formats instances as JSON and as human-readable text.
 
 use conclave_client::v1;
 use serde_json::{Map, Value, json};
@@ -85,7 +85,7 @@ pub(super) fn list(instances: &[v1::Instance]) -> String {
     table::table(["NAME", "ID", "PRESET", "KEYS", "CREATED", "CLOSED"], rows)
 }
 
-/// What `instance close` shows before it asks.
+/// Returns the impact summary that `instance close` shows before asking for confirmation.
 pub(super) fn close_impact(instance: &v1::Instance) -> String {
     let total: u64 = instance.counts.iter().map(|count| count.keys).sum();
     format!(
@@ -98,7 +98,7 @@ pub(super) fn close_impact(instance: &v1::Instance) -> String {
     )
 }
 
-/// What `instance delete` shows before it asks.
+/// Returns the impact summary that `instance delete` shows before asking for confirmation.
 pub(super) fn delete_impact(instance: &v1::Instance) -> String {
     let total: u64 = instance.counts.iter().map(|count| count.keys).sum();
     let keys = match total {
@@ -116,7 +116,7 @@ pub(super) fn delete_impact(instance: &v1::Instance) -> String {
     )
 }
 
-/// A number for each state, also if it is 0; `null` if the caller may not see them.
+/// Returns a count for every key state as JSON, zeros included; `null` if the caller may not see the counts.
 fn in_each_state(instance: &v1::Instance, number: impl Fn(&v1::StateCount) -> u64) -> Value {
     if instance.counts.is_empty() {
         return Value::Null;
@@ -131,7 +131,7 @@ fn in_each_state(instance: &v1::Instance, number: impl Fn(&v1::StateCount) -> u6
     )
 }
 
-/// `3 Enabled, 1 Destroyed`; states without any are left out.
+/// Formats the counts per key state, such as `3 Enabled, 1 Destroyed`. States with a count of zero are omitted.
 fn counts_text(instance: &v1::Instance, number: impl Fn(&v1::StateCount) -> u64) -> String {
     let shown = instance.counts.iter().filter(|count| number(count) > 0);
     let texts = shown.filter_map(|count| {

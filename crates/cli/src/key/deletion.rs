@@ -1,4 +1,4 @@
-//! `conclave key disable|delete|delete-now|purge`: what is asked before it is done.
+//! `conclave key disable|delete|delete-now|purge`: the key commands that ask for confirmation first.
 
 use clap::Args;
 use conclave_client::{Client, Error, Reason, v1};
@@ -53,7 +53,7 @@ pub(super) async fn purge(args: SureArgs, globals: &Globals, client: &Client) ->
 }
 
 impl SureArgs {
-    /// Asks on the terminal, with the key and its impact in view, unless `--yes` was given.
+    /// Shows the key and the command's impact, and asks for confirmation, unless `--yes` was given.
     async fn ask(
         &self,
         command: &str,

@@ -12,9 +12,9 @@ use crate::output::{self, Answer, Outcome};
 use crate::table;
 use crate::values::counted;
 
-/// Keys on one page of a list. A key can have many versions and registrations, and a response is bounded.
+/// Page size for listing keys. Responses are limited in size, and a key can have many versions and registrations.
 const PAGE: u32 = 100;
-/// Keys that are listed before the question; a longer list would hide it.
+/// Maximum number of keys listed before the confirmation prompt; a longer list would bury the prompt.
 const SHOWN: usize = 20;
 
 /// Arguments of `key enable`.
@@ -37,18 +37,18 @@ struct DisabledKey {
     aliases: Vec<String>,
 }
 
-/// What became of the keys.
+/// The per-key results of `key enable --all`.
 #[derive(Default)]
 struct Report {
     enabled: Vec<DisabledKey>,
-    /// With the id of the request for approvals.
+    /// Keys whose enabling is waiting for approval, each with the id of its approval request.
     waiting: Vec<(DisabledKey, String)>,
     failed: Vec<(DisabledKey, Error)>,
     /// Keys that were not tried, because the cluster became unavailable.
     skipped: Vec<DisabledKey>,
 }
 
-/// Enables all disabled keys. A refusal does not stop the others.
+/// Enables all disabled keys. If one key is refused, the remaining keys are still tried.
 pub(super) async fn all(yes: bool, globals: &Globals, client: &Client) -> Outcome {
     let question = Question { yes, command: "key enable --all" };
     question.must_be_answerable()?;
@@ -59,7 +59,7 @@ pub(super) async fn all(yes: bool, globals: &Globals, client: &Client) -> Outcom
     let mut report = Report::default();
     let mut keys = keys.into_iter();
     for key in keys.by_ref() {
-        // The client makes a request id for each key.
+        // The request id is left empty, so the client generates a new one for each key.
         match client.enable_key(v1::KeyRequest { key: key.id.clone(), ..Default::default() }).await
         {
             Ok(_) => report.enabled.push(key),
@@ -69,7 +69,7 @@ pub(super) async fn all(yes: bool, globals: &Globals, client: &Client) -> Outcom
                     .push((key, error.metadata.get("approval").cloned().unwrap_or_default()));
             }
             Err(error) => {
-                // Every further call would wait for its timeout.
+                // Stop if the cluster is unavailable: every further call would wait for its timeout.
                 let is_unavailable = error.is_unavailable();
                 report.failed.push((key, error));
                 if is_unavailable {
@@ -82,7 +82,7 @@ pub(super) async fn all(yes: bool, globals: &Globals, client: &Client) -> Outcom
     Ok(Answer::new(report.json(), report.text()).with_code(report.exit_code()))
 }
 
-/// The disabled keys of the instance that was named, or of all instances whose keys the caller may list.
+/// Lists the disabled keys in `--instance` or, without it, in all instances whose keys the caller may list.
 async fn find(globals: &Globals, client: &Client) -> Result<Vec<DisabledKey>, Failure> {
     if globals.instance.as_deref().is_some_and(|instance| !instance.is_empty()) {
         return Ok(list(client).await?);

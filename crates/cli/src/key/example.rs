@@ -1,4 +1,4 @@
-//! What the tests of this noun show.
+//! Fixtures for the tests of the `key` commands.
 
 use conclave_client::v1;
 
@@ -8,7 +8,7 @@ fn time(seconds: i64, nanos: i32) -> Option<prost_types::Timestamp> {
     Some(prost_types::Timestamp { seconds: 1_795_255_200 + seconds, nanos })
 }
 
-/// A key with two versions, the second disabled, as a release without policies shows it.
+/// A disabled key with two versions, the second disabled, as returned by a release without key policies.
 pub(super) fn example() -> v1::Key {
     let version = |version, enabled, created_at| v1::KeyVersion {
         version,
@@ -37,7 +37,7 @@ pub(super) fn example() -> v1::Key {
     }
 }
 
-/// The same key with everything that a key can have, PendingDeletion.
+/// The `example` key in state `PendingDeletion`, with expiry, rotation, deletion policy and registrations.
 pub(super) fn full() -> v1::Key {
     const DAY: i64 = 86_400;
     let mut key = example();
@@ -63,7 +63,7 @@ pub(super) fn full() -> v1::Key {
     }
 }
 
-/// One that prevents deletion, and one that does not.
+/// Two resource registrations: one that prevents deletion and one that does not.
 pub(super) fn registrations() -> Vec<v1::Registration> {
     let registration =
         |resource: &str, prevent_deletion, version, description: &str| v1::Registration {
@@ -77,7 +77,7 @@ pub(super) fn registrations() -> Vec<v1::Registration> {
     vec![registration("arn:disk/1", true, 1, "the disk"), registration("arn:disk/2", false, 2, "")]
 }
 
-/// What the deletion of [`full`] meets.
+/// The impact report for deleting the key returned by [`full`].
 pub(super) fn impact() -> v1::ImpactAnswer {
     let deletion = full().deletion.unwrap_or_default();
     v1::ImpactAnswer {

@@ -22,7 +22,7 @@ pub(super) async fn run(key: &str, client: &Client) -> Outcome {
 
 fn heading(history: &v1::HistoryAnswer) -> String {
     match (history.key_id.as_str(), &history.aliases[..]) {
-        // Nodes of older releases do not name the key.
+        // Nodes of older releases do not return the key id.
         ("", _) => String::new(),
         (id, []) => format!("key {id}\n\n"),
         (id, aliases) => format!("key {id} ({})\n\n", aliases.join(", ")),
@@ -61,7 +61,7 @@ fn text(entries: &[v1::HistoryEntry]) -> String {
     table::table(["AT", "PRINCIPAL", "ACTION", "VERDICT", "STATE", "VERSION", "APPROVED BY"], rows)
 }
 
-/// `Enabled -> Disabled`, or the one state if it stayed.
+/// Formats the state transition, such as `Enabled -> Disabled`, or just the state if it did not change.
 fn change(entry: &v1::HistoryEntry) -> String {
     match (state_name(entry.from()), state_name(entry.to())) {
         (Some(from), Some(to)) if from != to => format!("{from} -> {to}"),

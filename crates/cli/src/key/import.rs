@@ -1,6 +1,6 @@
 //! `conclave key import-params`, `import` and `export`.
 //!
-//! A file of parameters is a public key in PEM with one line in front of it, which other tools skip.
+//! An import parameters file is a PEM public key preceded by one header line, which other tools ignore.
 
 use std::path::PathBuf;
 
@@ -19,9 +19,9 @@ use crate::output::{Answer, Outcome};
 use crate::table;
 use crate::values::{time_json, time_text};
 
-/// First word of a file of parameters.
+/// The first word of an import parameters file, which identifies the format.
 const MAGIC: &str = "conclave-import-params-v1";
-/// Characters of a line in PEM.
+/// Number of characters per line in PEM.
 const PEM_LINE: usize = 64;
 
 /// Arguments of `key import-params`.
@@ -154,7 +154,7 @@ pub(super) async fn export(args: ExportArgs, client: &Client) -> Outcome {
     Ok(Answer::new(json, shown))
 }
 
-/// Id and scheme in a file of parameters.
+/// Reads the parameter id and the wrapping scheme from an import parameters file.
 fn read_params(path: &std::path::Path) -> Result<(String, v1::ImportScheme), Failure> {
     let bytes = files::read(path)?;
     let text = String::from_utf8_lossy(&bytes);
@@ -176,7 +176,7 @@ fn read_params(path: &std::path::Path) -> Result<(String, v1::ImportScheme), Fai
     }
 }
 
-/// The name that the command line has for it.
+/// Returns the command-line name of the wrapping scheme.
 fn scheme_name(scheme: Scheme) -> String {
     scheme.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
 }

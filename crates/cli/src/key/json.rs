@@ -1,4 +1,4 @@
-//! Keys in JSON: every field of the contract, `null` for what a key does not have.
+//! Formats keys as JSON. Every documented field is present, with `null` where a key has no value.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use super::state_name;
 use crate::policy::policy_json;
 use crate::values::{backup_json, text_json, time_json};
 
-/// The answer of every key verb. `purged` is there only if the key is gone.
+/// Formats the response of a `key` command as JSON. `purged` is present only if the key no longer exists.
 pub(super) fn answer(answer: &v1::KeyAnswer) -> Value {
     match &answer.key {
         Some(shown) => json!({

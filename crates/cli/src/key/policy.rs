@@ -72,12 +72,12 @@ async fn dual_auth(args: PolicyArgs, globals: &Globals, client: &Client) -> Outc
             let v1::ApprovalPolicyAnswer { log_index, replayed, .. } = done;
             answer_of(&v1::KeyAnswer { log_index, replayed, ..shown })
         }
-        // It is done all the same: an Administrator may set it and not see the key.
+        // The policy was set even if the key cannot be read: an Administrator may set it without seeing the key.
         Err(_) => approval_policy::shown(&scope, &done),
     })
 }
 
-/// A number of uses, or 0 for `off`.
+/// Parses a positive number of uses, or `off` as 0.
 fn parse_uses(text: &str) -> Result<u64, &'static str> {
     match text.parse() {
         Ok(uses @ 1..) => Ok(uses),
@@ -86,7 +86,7 @@ fn parse_uses(text: &str) -> Result<u64, &'static str> {
     }
 }
 
-/// A period in seconds, or 0 for `off`.
+/// Parses a duration into seconds, or `off` as 0.
 fn parse_period(text: &str) -> Result<u64, String> {
     if text == "off" {
         return Ok(0);

@@ -1,4 +1,4 @@
-//! What is shown before a verb disables or destroys a key.
+//! The impact summaries shown in the confirmation prompt before a key is disabled or destroyed.
 
 use conclave_client::{Error, v1};
 use conclave_core::codec;
@@ -9,7 +9,7 @@ use super::text::state;
 use super::usage::recent_text;
 use crate::values::{counted, seconds_text, time_text};
 
-/// So many registrations are shown before the question; a longer list hides it.
+/// Maximum number of registrations shown before the confirmation prompt; a longer list would bury the prompt.
 const SHOWN_REGISTRATIONS: usize = 10;
 
 pub(super) fn disable(key: &v1::Key, impact: &v1::ImpactAnswer) -> String {
@@ -79,8 +79,8 @@ pub(super) fn purge(key: &v1::Key, impact: &v1::ImpactAnswer) -> String {
     )
 }
 
-/// What an approver is shown about the key of a request: the same as the requester was. `None` if the node has sent
-/// no details.
+/// Returns the impact summary that an approver sees for the key of a request, the same one the requester saw. `None` if
+/// the node sent no key details.
 pub(crate) fn for_approver(approval: &v1::Approval) -> Option<String> {
     let details = approval.key_details.as_ref()?;
     let impact = details.impact.as_ref()?;
@@ -95,7 +95,7 @@ pub(crate) fn for_approver(approval: &v1::Approval) -> Option<String> {
     })
 }
 
-/// In place of the above, if the caller may not look at the key.
+/// Returns the text shown instead of the impact summary when the caller may not read the key.
 pub(super) fn unseen(command: &str, key: &str, why: &Error) -> String {
     format!(
         "You may not see key {key}: {}.\n`{command}` can run all the same, but its impact cannot \
@@ -104,7 +104,7 @@ pub(super) fn unseen(command: &str, key: &str, why: &Error) -> String {
     )
 }
 
-/// `Key orders (0b0e…): Enabled, 2 versions, 1 registration`.
+/// Returns a one-line summary such as `Key orders (0b0e…): Enabled, 2 versions, 1 registration`.
 fn present(key: &v1::Key) -> String {
     let name = match key.aliases.first() {
         Some(alias) => format!("{alias} ({})", key.id),
@@ -118,7 +118,7 @@ fn present(key: &v1::Key) -> String {
     format!("Key {name}: {}, {versions}{registrations}", state(key))
 }
 
-/// The resources that are registered, the first ones of many.
+/// Returns a table of the registered resources, truncated to `SHOWN_REGISTRATIONS` rows.
 fn registrations(impact: &v1::ImpactAnswer) -> String {
     if impact.registrations.is_empty() {
         return String::new();
@@ -139,8 +139,8 @@ fn in_the_way<'a>(obstacles: impl Iterator<Item = &'a str>) -> String {
     }
 }
 
-/// How long a destroyed key can be restored, and when it is purged: at a known time, or so long after its
-/// destruction.
+/// Describes how long the destroyed key can be restored and when it will be purged: at the time `purged` if that is
+/// known, otherwise relative to its destruction.
 fn after_destruction(key: &v1::Key, purged: Option<String>) -> String {
     let policy = policy(key);
     if policy.auto_purge_s == 0 {
@@ -196,7 +196,7 @@ mod tests {
     #[test]
     fn a_policy_without_delays_is_said() {
         let none = v1::ImpactAnswer::default();
-        // A node gives the present moment, which is of no use to a reader.
+        // Without a grace period the node reports the current time as the destruction time, which is not worth showing.
         let now = v1::ImpactAnswer { registrations: Vec::new(), ..impact() };
         for (impact, lines) in [(&none, 3), (&now, 6)] {
             let text = delete(&example(), impact, false);

@@ -1,4 +1,4 @@
-//! `conclave key register|unregister`, and registrations in results.
+//! `conclave key register|unregister`, and the formatting of resource registrations.
 
 use clap::Args;
 use conclave_client::v1;
@@ -80,7 +80,7 @@ pub(super) fn registrations_text(registrations: &[v1::Registration]) -> String {
     table::table(header, rows)
 }
 
-/// `2 registrations, 1 of them prevents deletion`; empty: there are none.
+/// Returns a summary such as `2 registrations, 1 of them prevents deletion`; empty if there are none.
 pub(super) fn registrations_count(registrations: &[v1::Registration]) -> String {
     let preventing = registrations.iter().filter(|it| it.prevent_deletion).count();
     let all = counted(registrations.len() as u64, "registration");

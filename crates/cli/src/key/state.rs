@@ -1,9 +1,9 @@
-//! The states of a key, as they are written everywhere.
+//! Key states and the names used for them in all CLI input and output.
 
 use clap::ValueEnum;
 use conclave_client::v1::KeyState;
 
-/// All states, in the order of a key's life.
+/// All key states, in lifecycle order.
 pub(crate) const STATES: [KeyState; 5] = [
     KeyState::Enabled,
     KeyState::Disabled,
@@ -12,7 +12,7 @@ pub(crate) const STATES: [KeyState; 5] = [
     KeyState::Destroyed,
 ];
 
-/// The name of a state; `None`: absent, or from a later release.
+/// Returns the name of a key state; `None` if it is unspecified or comes from a later release.
 pub(crate) fn state_name(state: KeyState) -> Option<&'static str> {
     match state {
         KeyState::Enabled => Some("Enabled"),

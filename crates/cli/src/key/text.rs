@@ -1,4 +1,4 @@
-//! Keys for people.
+//! Formats keys as human-readable text.
 
 use conclave_client::v1;
 
@@ -8,7 +8,7 @@ use crate::policy::windows_text;
 use crate::table;
 use crate::values::{backup_text, minute_text, seconds_text, time_text, yes_no};
 
-/// The answer of every key verb.
+/// Formats the response of a `key` command as human-readable text.
 pub(super) fn answer(answer: &v1::KeyAnswer) -> String {
     match &answer.key {
         Some(shown) => key(shown),
@@ -36,7 +36,7 @@ pub(super) fn state(key: &v1::Key) -> String {
     state_name(key.state()).unwrap_or("unknown").to_owned()
 }
 
-/// What happens next to a key if nobody does anything, and when.
+/// Describes the key's next scheduled event (expiry, rotation, destruction, erasure or purge) and its time.
 pub(super) fn next(key: &v1::Key) -> String {
     let (state, deletion) = (key.state(), key.deletion.clone().unwrap_or_default());
     let policy = key.deletion_policy.clone().unwrap_or_default();
@@ -100,7 +100,7 @@ fn key(key: &v1::Key) -> String {
     table::fields(&fields)
 }
 
-/// What a deletion has led to and leads to next.
+/// Returns the past and scheduled steps of a key's deletion as labelled fields.
 fn deletion(deletion: &v1::Deletion) -> [(&'static str, String); 8] {
     let requested = match deletion.requested_by.as_str() {
         "" => time(deletion.requested_at.as_ref()),
@@ -140,7 +140,7 @@ fn rotation(rotation: &v1::Rotation) -> String {
     }
 }
 
-/// A time, or nothing for one that is absent.
+/// Formats a timestamp; empty if it is absent.
 fn time(time: Option<&prost_types::Timestamp>) -> String {
     time_text(time).unwrap_or_default()
 }
@@ -196,7 +196,7 @@ mod tests {
         );
     }
 
-    /// The earliest event that can happen in this state.
+    /// The next event shown for a key is the earliest one that is possible in the key's state.
     #[test]
     fn what_comes_next_depends_on_the_state() {
         use v1::KeyState as S;

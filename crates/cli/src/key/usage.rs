@@ -1,4 +1,4 @@
-//! `conclave key usage`, and the recent uses that other verbs show.
+//! `conclave key usage`, and the formatting of recent key uses for other commands.
 
 use conclave_client::{Client, v1};
 use serde_json::{Value, json};
@@ -7,7 +7,7 @@ use crate::output::{Answer, Outcome};
 use crate::table;
 use crate::values::{text_json, time_json, time_text};
 
-/// So many recent uses are shown before a question; a longer list hides it.
+/// Maximum number of recent uses shown before a confirmation prompt; a longer list would bury the prompt.
 const SHOWN: usize = 10;
 
 pub(super) async fn run(key: &str, client: &Client) -> Outcome {
@@ -65,7 +65,7 @@ pub(super) fn recent_json(recent: &[v1::RecentUse]) -> Vec<Value> {
     shown.collect()
 }
 
-/// Who uses a key, before somebody takes it away.
+/// Formats the recent uses of a key, shown before the key is disabled or deleted.
 pub(super) fn recent_text(impact: &v1::ImpactAnswer) -> String {
     if impact.recent.is_empty() {
         return "Nobody has used it in the last 30 days.\n".to_owned();

@@ -22,7 +22,7 @@ pub struct RevokeArgs {
     yes: bool,
 }
 
-/// One after the other: if the files of one node are wrong, the next ones keep theirs.
+/// Reloads the certificates one node at a time and stops at the first failure, so later nodes keep theirs.
 pub(super) async fn reload(globals: &Globals) -> Outcome {
     let (mut nodes, mut text) = (Vec::new(), String::new());
     for client in globals.client_of_each()? {

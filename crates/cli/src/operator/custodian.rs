@@ -1,4 +1,4 @@
-//! What all verbs of custodians share: a look at the seal, and signatures of a share that stays on this machine.
+//! Helpers for custodian commands: reading the seal status, and signing with a share that stays on this machine.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -16,12 +16,12 @@ use crate::globals::Globals;
 use crate::offline::{Offline, Work};
 use crate::output;
 
-/// So often a challenge is asked for: behind one address there may be several nodes, and each knows only its own.
+/// Maximum attempts to sign a challenge: one address may front several nodes, and each knows only its own.
 const ATTEMPTS: u32 = 5;
-/// How often a terminal that waits asks how far a ceremony is.
+/// Interval between status polls while waiting for a ceremony to progress.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
-/// Somebody who has a share, and needs no login.
+/// The client of a custodian (a share holder), who needs no credentials and signs locally with the share.
 pub(super) struct Custodian {
     pub(super) client: Client,
     offline: Offline,
@@ -36,7 +36,7 @@ impl Custodian {
         Ok(seal(&self.client).await?)
     }
 
-    /// Signs for something, or for nothing in a drill.
+    /// Signs a node's challenge with `share` and submits the proof for `intent`. Without an intent, this is a drill.
     pub(super) async fn sign(
         &self,
         share: ShareText,
@@ -84,7 +84,7 @@ impl Custodian {
     }
 }
 
-/// The seal as it is now. Without a quorum a node may tell of an old one.
+/// Returns the current seal status. Fails without a quorum, because the node's view could then be stale.
 pub(super) async fn seal(client: &Client) -> Result<v1::SealStatus, Error> {
     let status = client.status(None).await?;
     let seal = status.seal.filter(|_| status.cluster.is_some_and(|cluster| cluster.quorum));
@@ -93,7 +93,7 @@ pub(super) async fn seal(client: &Client) -> Result<v1::SealStatus, Error> {
     })
 }
 
-/// Shows each change of `progress` until there is none to show; gives the seal then. Nodes may come and go meanwhile.
+/// Polls the seal status, printing `progress` until it is `None`; returns that status. Tolerates node outages.
 pub(super) async fn follow(
     client: &Client,
     progress: impl Fn(&v1::SealStatus) -> Option<String>,
@@ -118,7 +118,7 @@ pub(super) async fn follow(
     }
 }
 
-/// The id of a ceremony, as a node has told it.
+/// Parses a ceremony id returned by a node.
 pub(super) fn id(text: &str) -> Result<CeremonyId, Failure> {
     text.parse().map(CeremonyId).map_err(|_| not_understood())
 }

@@ -8,7 +8,7 @@ use crate::globals::Globals;
 use crate::output::{Answer, Outcome};
 use crate::table;
 
-/// Every node looks for itself. One that cannot be asked is a finding, too.
+/// Has each node run its own diagnostics. An unavailable node is reported as a finding too.
 pub(super) async fn run(globals: &Globals) -> Outcome {
     let mut found: Vec<(String, v1::Finding)> = Vec::new();
     for (client, addr) in globals.client_of_each()?.iter().zip(globals.addrs()) {

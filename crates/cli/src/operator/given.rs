@@ -1,4 +1,4 @@
-//! Shares that people give: in files, or typed on a terminal, where they are not shown.
+//! Reads shares of the root key from files, or from a terminal with echo turned off.
 
 use std::path::{Path, PathBuf};
 
@@ -13,9 +13,9 @@ use crate::input::{Input, Start};
 use crate::output;
 use crate::prompt::{self, Hidden};
 
-/// Longest file of shares that is read, bytes.
+/// Maximum size of a share file, in bytes.
 const MAX_FILE: usize = MAX_SHARES as usize * MAX_SHARE_TEXT;
-/// Lines of a share after its first one.
+/// Number of lines in a share after its header line.
 const NUMBERED_LINES: usize = 3;
 
 /// Where the shares of a command come from.
@@ -28,12 +28,12 @@ pub struct Given {
 }
 
 impl Given {
-    /// Refuses before any node is asked, if no share can come.
+    /// Fails if there is neither a share file nor a terminal. Call before contacting any node.
     pub(super) fn check(&self) -> Result<(), Failure> {
         if self.share_files.is_empty() { needs_terminal() } else { Ok(()) }
     }
 
-    /// All shares are read and checked before the first is used.
+    /// Reads and validates all shares, so that a damaged one is found before any is used.
     pub(super) async fn read(&self) -> Result<Vec<ShareText>, Failure> {
         self.check()?;
         let mut shares = Vec::new();
@@ -46,7 +46,7 @@ impl Given {
         Ok(shares)
     }
 
-    /// For what one custodian does alone.
+    /// Reads exactly one share, for actions that a single custodian performs.
     pub(super) async fn read_one(&self) -> Result<ShareText, Failure> {
         let mut shares = self.read().await?;
         let only = shares.pop().filter(|_| shares.is_empty());
@@ -54,7 +54,7 @@ impl Given {
     }
 }
 
-/// Refuses to go on where nobody can type.
+/// Fails unless there is a terminal on which a share can be typed.
 fn needs_terminal() -> Result<(), Failure> {
     if output::can_ask() {
         return Ok(());
@@ -65,7 +65,7 @@ fn needs_terminal() -> Result<(), Failure> {
     ))
 }
 
-/// The shares in a file, or on stdin.
+/// Reads the shares in a file, or from stdin if `path` is `-`.
 async fn in_file(path: &Path) -> Result<Vec<ShareText>, Failure> {
     let name = if path == Path::new("-") { "stdin".to_owned() } else { path.display().to_string() };
     let Start::Whole(bytes) = Input::open(Some(path))?.start(MAX_FILE).await? else {
@@ -74,7 +74,7 @@ async fn in_file(path: &Path) -> Result<Vec<ShareText>, Failure> {
     parse_shares(&name, &bytes)
 }
 
-/// The shares in a text, each checked line by line.
+/// Parses the shares in `bytes` and validates each line. `name` identifies the source in errors.
 fn parse_shares(name: &str, bytes: &[u8]) -> Result<Vec<ShareText>, Failure> {
     let text = std::str::from_utf8(bytes)
         .map_err(|_| damaged(&format!("{name} does not contain shares in text form")))?;
@@ -118,10 +118,10 @@ async fn ask_line(place: usize) -> Result<Zeroizing<String>, Failure> {
     }
 }
 
-/// The lines of a share as they were typed; an empty one is to be typed (again).
+/// The lines of a share typed so far. An empty line has yet to be typed, or was wrong and must be retyped.
 struct Typed {
     lines: [Zeroizing<String>; NUMBERED_LINES + 1],
-    /// The numbered line that was found wrong last.
+    /// The number of the line that most recently failed validation.
     wrong: Option<u8>,
 }
 
@@ -130,12 +130,12 @@ impl Typed {
         Typed { lines: std::array::from_fn(|_| Zeroizing::new(String::new())), wrong: None }
     }
 
-    /// The place of the line to type next.
+    /// Returns the index of the line to type next.
     fn next(&self) -> usize {
         self.lines.iter().position(|line| line.is_empty()).unwrap_or_default()
     }
 
-    /// Takes a line; gives the share when it is complete. An error says what is to be typed again.
+    /// Stores the line at index `place` and returns the share once complete. An error says which lines to retype.
     fn take(&mut self, place: usize, line: Zeroizing<String>) -> Result<Option<ShareText>, String> {
         self.lines[place] = line;
         let text = self.text();
@@ -146,7 +146,7 @@ impl Typed {
         checked.map_err(|error| self.forget(error))
     }
 
-    /// The text up to the first line that is missing. A numbered line may be typed without its number.
+    /// Joins the lines before the first missing one, adding any line numbers that the user left out.
     fn text(&self) -> Zeroizing<String> {
         let mut text = Zeroizing::new(String::with_capacity(MAX_SHARE_TEXT));
         for (place, line) in self.lines.iter().take_while(|line| !line.is_empty()).enumerate() {
@@ -159,11 +159,11 @@ impl Typed {
         text
     }
 
-    /// Forgets what the error says is wrong, and says what that is.
+    /// Clears the lines that `error` implicates and returns the message for the user.
     fn forget(&mut self, error: ShareTextError) -> String {
         use ShareTextError as E;
         match error {
-            // Lines are checked against the first one, so that can be the wrong one, too.
+            // Line checksums depend on the first line, so a repeated failure may mean that the first line is wrong.
             E::LineCheck { line } if self.wrong == Some(line) => {
                 self.clear(0);
                 self.clear(usize::from(line));
@@ -195,7 +195,7 @@ impl Typed {
     }
 }
 
-/// Whether a line begins with its number: groups of base32 are longer.
+/// Whether a line starts with its line number (at most two digits; Base32 groups are longer).
 fn is_numbered(line: &str) -> bool {
     let first = line.split_ascii_whitespace().next().unwrap_or_default();
     first.len() <= 2 && first.bytes().all(|c| c.is_ascii_digit())
@@ -223,7 +223,7 @@ mod tests {
         ShareText::new(header, &bytes).unwrap().encode().to_string()
     }
 
-    /// The share with another last character in the numbered line.
+    /// Returns the share with the last character of line `line` changed.
     fn mistyped(text: &str, line: usize) -> String {
         let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
         let last = lines[line].pop().unwrap();
@@ -254,7 +254,7 @@ mod tests {
         assert!(parse_shares("s.txt", &[0xff, 0xfe]).is_err());
     }
 
-    /// Types lines, each where one is asked for; gives the places, and the share if they make one.
+    /// Enters `lines` at successive prompts. Returns the line indexes prompted for, and the share if it is complete.
     fn typed(lines: &[&str]) -> (Vec<usize>, Option<ShareText>) {
         let (mut typed, mut asked) = (Typed::new(), Vec::new());
         for line in lines {
@@ -287,7 +287,7 @@ mod tests {
         assert!(share.is_some());
     }
 
-    /// A first line that could be one, but of another share, shows in the line after it.
+    /// A well-formed first line from a different share is detected only by the checksum of the next line.
     #[test]
     fn a_first_line_that_does_not_fit_is_asked_for_again_too() {
         let text = share(4);

@@ -180,7 +180,7 @@ fn summary(answer: &v1::InitAnswer, shares: &[String], token: Option<&Path>) -> 
     text
 }
 
-/// The cluster has created shares that nobody has saved. Harmless: no unseal has confirmed them yet.
+/// Returns the error for shares that were created but not saved. Harmless: no unseal has confirmed them yet.
 fn not_kept(failure: Failure) -> Failure {
     let error = failure.error();
     Error::new(

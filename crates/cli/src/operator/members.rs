@@ -173,7 +173,7 @@ async fn change(node: u32, to: v1::MemberChange, globals: &Globals, client: &Cli
     Ok(Answer::new(json, text))
 }
 
-/// The nodes that take part, in JSON and for people.
+/// Lists the cluster members, as JSON and as a table.
 async fn members(client: &Client) -> Result<(Vec<Value>, String), conclave_client::Error> {
     let status = client.status(None).await?;
     let newest = status.nodes.iter().filter_map(|node| node.last_log_index).max();

@@ -1,4 +1,4 @@
-//! A share as a QR code, for a terminal.
+//! Renders a share as a QR code for a terminal.
 
 use conclave_client::{Error, Reason};
 use qrcode::QrCode;
@@ -6,7 +6,7 @@ use qrcode::render::unicode::Dense1x2;
 
 use crate::failure::Failure;
 
-/// The code in half-block characters, light modules on dark as most terminals have it.
+/// Renders `text` as a QR code in half-block characters, inverted for the dark background of most terminals.
 pub(super) fn render(text: &str) -> Result<String, Failure> {
     let code = QrCode::new(text.as_bytes()).map_err(|error| {
         let reason = Reason::Other("INTERNAL".into());

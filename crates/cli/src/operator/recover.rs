@@ -99,7 +99,7 @@ pub(super) async fn run(verb: RecoverVerb, globals: &Globals, offline: Offline) 
         RecoverVerb::Status => (json!({}), String::new()),
     };
     let now = match custodian.seal().await {
-        // It is done all the same.
+        // The action itself succeeded, so a failure to read the seal status afterwards is not an error.
         Err(_) if json.get("id").is_some() => None,
         now => Some(now?),
     };
@@ -122,7 +122,7 @@ async fn start(
     };
     custodian.sign(args.given.read_one().await?, Some(Intent::StartRecovery(goal))).await?;
     let path = token.map(|(file, token)| write_token(file, &token.encode())).transpose()?;
-    // Worked out here, so no node can make the others sign for a token of its own.
+    // Compute the id locally, so that a malicious node cannot get the other custodians to sign for its own token.
     let id = goal.id().to_string();
     let mut text = format!("read this id to the other custodians: {id}\n");
     if let Some(path) = &path {
@@ -134,7 +134,7 @@ async fn start(
     Ok((json!({"id": id, "token_file": path.map(|path| path.display().to_string())}), text))
 }
 
-/// A token of which the cluster learns only the hash.
+/// Generates an Administrator recovery token locally; the cluster receives only the hash of its secret.
 fn new_token() -> Result<(RecoveryGoal, Token), Failure> {
     let mut secret = Box::new(Zeroizing::new([0; SECRET_LEN]));
     aws_lc_rs::rand::fill(&mut secret[..]).map_err(|_| {
@@ -146,7 +146,7 @@ fn new_token() -> Result<(RecoveryGoal, Token), Failure> {
     Ok((RecoveryGoal::Admin { token: TokenId(id), hash }, Token::new(id, secret)))
 }
 
-/// Signs for or against a recovery, until enough have; gives its id.
+/// Signs for or against a recovery with the given shares, stopping at the threshold. Returns the recovery's id.
 async fn sign(custodian: &Custodian, args: &SignArgs, is_for: bool) -> Result<String, Failure> {
     args.given.check()?;
     let now = custodian.seal().await?;

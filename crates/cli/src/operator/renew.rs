@@ -20,7 +20,7 @@ use crate::offline::Offline;
 use crate::output::{self, Answer, Outcome};
 use crate::status::seal::{self, REKEY, ROTATE};
 
-/// Where encrypted shares go if nobody says so: the current directory may hold the old ones.
+/// Default directory for new encrypted shares. The current directory is avoided: it may hold the old shares.
 const NEW_SHARES: &str = "new-shares";
 
 /// Verbs of `operator rekey`.
@@ -156,7 +156,7 @@ pub(super) async fn rotate(verb: RotateVerb, globals: &Globals, offline: Offline
     }
 }
 
-/// Somebody who takes part in a renewal of one kind.
+/// Runs the CLI side of one kind of renewal ceremony: a rekey or a wrapping-key rotation.
 struct Terminal<'a> {
     kind: &'static str,
     globals: &'a Globals,
@@ -192,7 +192,7 @@ impl Terminal<'_> {
             )
             .into());
         }
-        // Any share may be the last one, so the place for the new ones is ready before it is sent.
+        // This share may reach the threshold, so prepare the output for the new shares before sending it.
         let is_plain = renewal.recipients.is_empty();
         let dir = args.shares_dir.as_deref().or((!is_plain).then_some(Path::new(NEW_SHARES)));
         if dir.is_none() && !shares::can_show(self.globals) {
@@ -254,7 +254,7 @@ impl Terminal<'_> {
     }
 
     async fn status(&self, waits: bool) -> Outcome {
-        // Only who has a login learns how many keys there are.
+        // Prefer the authenticated client: only authenticated callers see the key counts of the rewrap progress.
         let client = match self.globals.client() {
             Ok(client) if client.status(None).await.is_ok() => client,
             _ => self.custodian.client.clone(),
@@ -273,7 +273,7 @@ impl Terminal<'_> {
         Ok(seal::answer(Some(&now), json!({}), none))
     }
 
-    /// The renewal of this kind, while it waits for custodians.
+    /// Returns the running rekey or rotation (per `kind`). Fails unless it awaits custodians and matches `id`.
     async fn running(&self, id: Option<Uuid>) -> Result<v1::Renewal, Failure> {
         let verb = seal::verb(self.kind);
         let renewal = self.custodian.seal().await?.renewal.filter(|it| it.kind == self.kind);
@@ -305,13 +305,13 @@ impl Terminal<'_> {
             .ok_or_else(|| Error::new(Reason::TooEarly, "no new shares are dealt yet", next))?)
     }
 
-    /// What was done, and how far it is now if a node tells.
+    /// Builds the output of a completed step, followed by the ceremony's progress if a node can report it.
     async fn done(&self, json: Value, text: &str) -> Answer {
         seal::answer(self.custodian.seal().await.ok().as_ref(), json, text)
     }
 }
 
-/// Says what the shares are for, and gives them until there are enough.
+/// Shows what the renewal will do, then submits shares until the threshold is reached or none are left.
 async fn give(
     client: &Client,
     renewal: &v1::Renewal,

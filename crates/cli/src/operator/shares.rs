@@ -19,7 +19,7 @@ pub(super) struct ShareFiles {
 }
 
 impl ShareFiles {
-    /// Opens `share-1.ENDING` to `share-N.ENDING` in `dir`, which is made (0700) if need be.
+    /// Opens `share-1.ENDING` to `share-N.ENDING` in `dir`, creating `dir` with mode 0700 if necessary.
     pub(super) fn create(dir: &Path, count: u32, ending: &str) -> Result<Self, Failure> {
         files::make_private_dir(dir)?;
         let open =
@@ -27,7 +27,7 @@ impl ShareFiles {
         Ok(ShareFiles { files: (1..=count).map(open).collect::<Result<_, _>>()? })
     }
 
-    /// Writes each share to its file. If one cannot be written, none is left.
+    /// Writes each share to its file. If one write fails, the files already written are removed.
     fn write(self, shares: &[DealtShare]) -> Result<Vec<PathBuf>, Failure> {
         let mut written: Vec<PathBuf> = Vec::new();
         for (mut file, share) in self.files.into_iter().zip(shares) {
@@ -47,12 +47,12 @@ impl ShareFiles {
     }
 }
 
-/// Whether a secret that is printed goes to a person, and nowhere else.
+/// Whether secrets may be printed: only on an interactive terminal, never to a pipe, a file or JSON output.
 pub(super) fn can_show(globals: &Globals) -> bool {
     output::stdout_is_terminal() && output::can_ask() && !globals.json()
 }
 
-/// Writes the shares to their files and gives the paths, or shows them.
+/// Writes the shares to `files` and returns the paths or, without files, shows the shares on the terminal.
 pub(super) async fn hand_out(
     files: Option<ShareFiles>,
     shares: &[DealtShare],
@@ -70,7 +70,7 @@ pub(super) async fn hand_out(
 /// sees only their own.
 async fn show(shares: &[DealtShare], with_qr: bool) -> Result<(), Failure> {
     for share in shares {
-        // Whoever has pressed Enter must not see the next one.
+        // Prompt first, so that the previous custodian, who just pressed Enter, does not see the next share.
         let call = format!(
             "Custodian {} of {}: press Enter when only you can see the screen. ",
             share.index,
@@ -93,13 +93,13 @@ async fn show(shares: &[DealtShare], with_qr: bool) -> Result<(), Failure> {
     Ok(())
 }
 
-/// A share is shown on the terminal. When this is dropped, on Ctrl-C too, the share leaves the screen and what
-/// can be scrolled back to.
+/// A guard held while a share is shown on the terminal. Dropping it, also on Ctrl-C, clears the screen and the
+/// scrollback buffer.
 struct OnScreen;
 
 impl Drop for OnScreen {
     fn drop(&mut self) {
-        // If the terminal accepts no more text, nobody is reading it.
+        // Ignore errors: if the terminal cannot be written to, it is no longer being read.
         print("\x1b[2J\x1b[3J\x1b[H").ok();
     }
 }

@@ -96,7 +96,7 @@ pub(super) async fn run(verb: SnapshotVerb, globals: &Globals, offline: Offline)
     Ok(Answer::new(json, text))
 }
 
-/// The first node that can make a backup makes it.
+/// Downloads a backup from the first node that can create one, verifies it and saves it to `out`.
 async fn save(out: &Path, globals: &Globals, offline: Offline) -> Outcome {
     let mut file = OutFile::create(out, Existing::Replace)?;
     let mut refused = None;
@@ -128,7 +128,7 @@ async fn save(out: &Path, globals: &Globals, offline: Offline) -> Outcome {
     Err(refused.unwrap_or_else(nobody).into())
 }
 
-/// Gets all parts of a backup, from the first answer on; gives the last one.
+/// Passes all chunks of a backup to `write`, starting with the one in `answer`. Returns the last response.
 async fn fetch(
     client: &Client,
     mut answer: v1::ReadBackupAnswer,

@@ -55,7 +55,7 @@ pub(super) async fn run(args: &UnsealArgs, globals: &Globals, offline: Offline) 
     Ok(Answer::new(answer_json(&answer), answer_text(&answer)))
 }
 
-/// The unseal that is under way.
+/// Returns the unseal or init ceremony that is in progress, if any.
 fn running(seal: &v1::SealStatus) -> Option<&v1::Ceremony> {
     seal.ceremony.as_ref().filter(|it| matches!(it.kind.as_str(), "unseal" | "init"))
 }
@@ -69,13 +69,13 @@ async fn cancel(custodian: &Custodian, given: &Given) -> Outcome {
     Ok(Answer::new(json!({"cancelled": id}), text))
 }
 
-/// Waits for as long as the ceremony has this share.
+/// Waits while the ceremony holds the submitted share. Fails unless all nodes are unsealed afterwards.
 async fn wait(
     client: &Client,
     mine: v1::SubmitShareAnswer,
 ) -> Result<v1::SubmitShareAnswer, Failure> {
     let has_it = |it: &&v1::Ceremony| it.accepted.contains(&mine.index) && !it.collector_lost;
-    // With the last share the ceremony lasts for a moment more; there is nothing to say then.
+    // The ceremony remains briefly after its last share arrives; print no progress during that time.
     let text = |it: &v1::Ceremony| {
         if it.accepted.len() < it.needed as usize { ceremony_text(it) } else { String::new() }
     };
@@ -138,7 +138,7 @@ fn answer_text(answer: &v1::SubmitShareAnswer) -> String {
     text
 }
 
-/// One line on stderr for each share.
+/// Reports the result of one share submission on stderr.
 pub(super) fn report(answer: &v1::SubmitShareAnswer) {
     if !answer.restarted.is_empty() {
         output::warn(&format!("the ceremony started again: {}", answer.restarted));
@@ -147,7 +147,7 @@ pub(super) fn report(answer: &v1::SubmitShareAnswer) {
     output::note(&format!("share {} {word}: {} of {}", answer.index, answer.have, answer.needed));
 }
 
-/// How far the ceremony is, if a node tells.
+/// Prints the ceremony's progress on stderr, if a node can report it.
 async fn show_progress(client: &Client) {
     if let Ok(status) = client.status(None).await
         && let Some(seal) = &status.seal

@@ -1,4 +1,4 @@
-//! The authority of a cluster.
+//! Creates and loads the certificate authority (CA) of a cluster.
 
 use std::path::Path;
 use std::time::Duration;
@@ -20,12 +20,12 @@ use super::{CertFiles, internal, write_pair};
 const CA_DAYS: u32 = 3650;
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// Makes the authority of the cluster named `cluster`: `ca.pem` and `ca.key` in `dir`, which is
-/// made (0700) if need be.
+/// Creates the CA of the cluster named `cluster` as `ca.pem` and `ca.key` in `dir`. Creates `dir` with mode 0700 if
+/// necessary.
 ///
 /// # Errors
-/// `INVALID_ARGUMENT` for a name that no cluster may have or if one of the files exists;
-/// `LOCAL_FILE` if they cannot be written.
+/// `INVALID_ARGUMENT` for an invalid cluster name or if one of the files exists; `LOCAL_FILE` if the files cannot be
+/// written.
 pub fn init(dir: &Path, cluster: &str) -> Result<CertFiles, Error> {
     names::cluster_name(cluster).map_err(|error| {
         Error::new(Reason::InvalidArgument, error.to_string(), "choose another name")
@@ -39,11 +39,11 @@ pub fn init(dir: &Path, cluster: &str) -> Result<CertFiles, Error> {
     write_pair(dir, "ca", &cert.pem(), &pem_of(&key))
 }
 
-/// An authority read from its files.
+/// A cluster's CA, loaded from `ca.pem` and `ca.key`.
 pub(super) struct Authority {
     pub(super) cluster: String,
     pub(super) issuer: Issuer<'static, KeyPair>,
-    /// End of its own certificate, seconds since 1970.
+    /// Expiry time of the CA certificate, in seconds since the Unix epoch.
     pub(super) ends_s: i64,
 }
 
@@ -78,8 +78,8 @@ impl Authority {
     }
 }
 
-/// What all certificates have in common. They are valid from a day ago, so that a machine whose clock is
-/// behind accepts them.
+/// Returns the parameters common to all certificates. Validity starts one day in the past, so that machines with slow
+/// clocks accept them.
 pub(super) fn params(cluster: &str, name: &str, days: u32) -> Result<CertificateParams, Error> {
     let mut params = CertificateParams::default();
     params.distinguished_name = DistinguishedName::new();

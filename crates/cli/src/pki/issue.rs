@@ -11,28 +11,28 @@ use rcgen::{ExtendedKeyUsagePurpose, KeyUsagePurpose, SanType};
 use super::authority::{self, Authority};
 use super::{CertFiles, internal, write_pair};
 
-/// Whom a certificate is for.
+/// The holder of a certificate to be issued.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Subject {
-    /// A node, as server and as client of its peers.
+    /// A node, which uses the certificate both as a TLS server and as a client of its peers.
     Node {
-        /// `node.id` of its configuration, from 1.
+        /// The `node.id` in the node's configuration, starting at 1.
         id: u64,
-        /// DNS names and IP addresses under which it is reached; at least one.
+        /// DNS names and IP addresses at which the node is reached; at least one.
         hosts: Vec<String>,
     },
-    /// A person who may initialise the cluster.
+    /// An operator, by name: a person who may initialise the cluster.
     Operator(String),
-    /// A principal.
+    /// A principal, by name, that authenticates with the certificate.
     Principal(String),
 }
 
-/// Issues a certificate that is good for `days` days: `node-N`, `NAME` (operator or principal)
-/// `.pem` and `.key` in `dir`, signed by the `ca.pem` and `ca.key` there.
+/// Issues a certificate valid for `days` days, signed by the CA in `dir`. Writes `.pem` and `.key` files to `dir`,
+/// named `node-N` for a node and after the holder for an operator or principal.
 ///
 /// # Errors
-/// `INVALID_ARGUMENT` for a wrong name or host, an authority that cannot be used or ends earlier,
-/// or if one of the files exists; `LOCAL_FILE` if a file cannot be read or written.
+/// `INVALID_ARGUMENT` for an invalid name or host, for a CA that is unusable or would expire first, or if one of the
+/// files exists; `LOCAL_FILE` if a file cannot be read or written.
 pub fn issue(dir: &Path, subject: &Subject, days: u32) -> Result<CertFiles, Error> {
     let authority = Authority::read(dir)?;
     check_end(&authority, days)?;
@@ -54,7 +54,7 @@ pub fn issue(dir: &Path, subject: &Subject, days: u32) -> Result<CertFiles, Erro
 }
 
 impl Subject {
-    /// The stem of the file names, which is the common name too, and the name in the SAN.
+    /// Returns the file name stem, which is also the certificate's common name, and the identity for its URI SAN.
     fn names(&self, cluster: &str) -> Result<(String, CertName), Error> {
         let cluster = cluster.to_owned();
         match self {

@@ -6,7 +6,7 @@ use conclave_client::v1;
 
 use crate::values::parse_seconds;
 
-/// Names of the flags of [`WindowArgs`], for a group of which one is required.
+/// Argument ids of the [`WindowArgs`] flags, for clap groups that require at least one of them.
 pub(crate) const WINDOW_FLAGS: [&str; 4] = ["grace", "restore_window", "purge_floor", "auto_purge"];
 
 /// Names of the flags of [`DeletionPolicyArgs`], without those of [`WindowArgs`].
@@ -84,7 +84,7 @@ enum RestoreTo {
 }
 
 impl WindowArgs {
-    /// The change that the flags ask for; `None`: no flag was given.
+    /// Returns the policy change that the flags describe, or `None` if no flag was given.
     pub(crate) fn change(&self) -> Option<v1::PolicyChange> {
         let change = v1::PolicyChange {
             grace_s: self.grace,
@@ -98,7 +98,7 @@ impl WindowArgs {
 }
 
 impl DeletionPolicyArgs {
-    /// The change that the flags ask for; `None`: no flag was given.
+    /// Returns the policy change that the flags describe, or `None` if no flag was given.
     pub(crate) fn change(self) -> Option<v1::PolicyChange> {
         let restore_to = self.restore_to.map(|state| match state {
             RestoreTo::Prior => v1::RestoreTo::Prior.into(),

@@ -1,4 +1,4 @@
-//! Principals, tokens, roles.
+//! Scenarios for the principal, token and role commands.
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,4 @@
-//! Encryption, decryption, data keys, random bytes.
+//! Scenarios for encryption, decryption, data keys and random bytes.
 
 use serde_json::{Value, json};
 
@@ -65,7 +65,7 @@ async fn what_is_encrypted_again_keeps_its_form_and_comes_back() {
         let ran = world.run(line).await;
         assert_eq!((ran.code, ran.reason.as_str()), (1, "CIPHERTEXT_INVALID"), "{line}");
     }
-    // All of a long file must be authentic before any of it is good.
+    // A stream is authenticated only once fully read, so rewrapping it to stdout is refused.
     assert_eq!(world.run("rewrap @new --aad a").await.code, 2);
     assert_eq!(world.files(), before);
 }

@@ -1,4 +1,4 @@
-//! Keys on their way out and back, and what holds them up.
+//! Scenarios for deleting, restoring and purging keys, and for the conditions that block a deletion.
 
 use serde_json::{Value, json};
 

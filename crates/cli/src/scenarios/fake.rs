@@ -1,4 +1,4 @@
-//! A node that keeps keys in memory, behind real TLS: enough of a cluster for the verbs.
+//! A fake in-memory node behind real TLS, implementing just enough of the API to test the CLI commands.
 
 mod access;
 mod crypto;
@@ -30,7 +30,7 @@ pub(super) use operator::share;
 
 type Answer<T> = Result<Response<T>, Status>;
 
-/// The node's state.
+/// The in-memory state of the fake node.
 #[derive(Default)]
 pub(super) struct State {
     pub(super) keys: Vec<v1::Key>,
@@ -40,18 +40,18 @@ pub(super) struct State {
     pub(super) submitted: Vec<String>,
     pub(super) calls: usize,
     pub(super) principals: u32,
-    /// `x-conclave-instance` of each call, in their order.
+    /// The `x-conclave-instance` header of each call received, in order.
     pub(super) named: Vec<Option<String>>,
 }
 
 #[derive(Clone, Default)]
 pub(super) struct Fake(Arc<Mutex<State>>);
 
-/// What serves a [`Fake`].
+/// Implements the gRPC services by delegating to a [`Fake`].
 struct Served(Fake);
 
 impl Fake {
-    /// Serves on a free port, with a certificate from `pki` in `dir`.
+    /// Starts the fake node on a free port, with a CA and a node certificate that are created in `dir`.
     pub(super) async fn serve(dir: &std::path::Path) -> (Fake, SocketAddr) {
         pki::init(dir, "test").unwrap();
         let subject = Subject::Node { id: 1, hosts: vec!["127.0.0.1".into()] };
@@ -81,7 +81,7 @@ impl Fake {
         self.0.lock()
     }
 
-    /// Notes which instance the call names.
+    /// Records the instance header of a call.
     fn note(&self, call: Request<()>) -> Result<Request<()>, Status> {
         let name = call.metadata().get("x-conclave-instance");
         self.state().named.push(name.map(|name| name.to_str().unwrap().to_owned()));
@@ -98,7 +98,7 @@ impl Fake {
     }
 }
 
-/// The log index that a look at the node shows.
+/// The log index that the fake node reports in health check responses.
 pub(super) const INDEX: u64 = 41;
 
 #[tonic::async_trait]
@@ -133,7 +133,7 @@ fn not_faked<T>() -> Answer<T> {
     Err(Status::unimplemented("not part of this fake"))
 }
 
-/// The policy after a change; the preset is only a name here.
+/// Applies `change` to a deletion policy. In this fake, a preset sets only the name, not the values.
 fn changed(present: v1::DeletionPolicy, change: v1::PolicyChange) -> v1::DeletionPolicy {
     let preset = if change.preset.is_empty() { present.preset } else { change.preset };
     v1::DeletionPolicy {

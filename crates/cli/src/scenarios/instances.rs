@@ -1,4 +1,4 @@
-//! Instances, key rings, and the instance that a command names.
+//! Scenarios for instances, key rings and the `--instance` option.
 
 use serde_json::json;
 

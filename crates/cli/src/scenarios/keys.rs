@@ -1,4 +1,4 @@
-//! Keys in use: from creation to a new ring.
+//! Scenarios for creating, listing, rotating and updating keys.
 
 use serde_json::{Value, json};
 

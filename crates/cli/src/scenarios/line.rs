@@ -1,4 +1,4 @@
-//! The command line itself: what exists, what is refused, what completes.
+//! Tests of argument parsing: which commands exist, which command lines are rejected, and shell completions.
 
 use clap::{CommandFactory, Parser};
 
@@ -251,7 +251,7 @@ fn completions_know_the_verbs() {
     for shell in [Shell::Bash, Shell::Zsh, Shell::Fish] {
         let script = crate::completions::script(shell, &mut Line::command());
         for word in ["conclave", "unseal", "data-key", "cancel-deletion", "--token-file"] {
-            // fish leaves the dashes out.
+            // The fish completion script lists options without their leading dashes.
             assert!(script.contains(word.trim_start_matches('-')), "{shell} {word}");
         }
     }

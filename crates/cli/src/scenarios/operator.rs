@@ -1,4 +1,4 @@
-//! Init, unseal, seal, status.
+//! Scenarios for `operator init`, `unseal`, `seal` and `status`.
 
 use serde_json::json;
 

@@ -1,11 +1,11 @@
-//! The cluster's state in JSON.
+//! Formats the cluster status as JSON.
 
 use conclave_client::v1;
 use serde_json::{Value, json};
 
 use crate::values::{text_json, time_json};
 
-/// The whole shape; without credentials most of it is `null` or empty.
+/// Formats the status with all fields present. For unauthenticated callers most are `null` or empty.
 pub(super) fn status(status: &v1::StatusAnswer) -> Value {
     let full = !status.short_form;
     let of_cluster = status.cluster.clone().unwrap_or_default();
@@ -70,7 +70,7 @@ fn node(node: &v1::NodeStatus) -> Value {
     })
 }
 
-/// The name of a node's state, as it is written everywhere.
+/// Returns the name of a node's state, as used in all CLI output.
 pub(crate) fn state(node: &v1::NodeStatus) -> &'static str {
     match node.state() {
         v1::NodeState::Unreachable => "unreachable",

@@ -1,4 +1,4 @@
-//! The seal and its ceremonies, for people and in JSON.
+//! Formats the seal status and its ceremonies as text and as JSON.
 
 use conclave_client::v1;
 use serde_json::{Value, json};
@@ -6,18 +6,18 @@ use serde_json::{Value, json};
 use crate::output::Answer;
 use crate::values::{counted, text_json, time_json, time_text};
 
-/// The kinds of renewals.
+/// The values of `Renewal::kind`: a rekey, or a rotation of the wrapping key.
 pub(crate) const REKEY: &str = "rekey";
 pub(crate) const ROTATE: &str = "rotate";
 
-/// What a verb has done, and after it how the seal is now.
+/// Builds a command's output from its own result (`json`, `text`) and the current seal status `now`.
 pub(crate) fn answer(now: Option<&v1::SealStatus>, mut json: Value, text: &str) -> Answer {
     json["seal"] = now.map(|now| seal_json(now, now.shares > 0)).into();
     let now = now.map_or_else(|| "next: see how far it is: conclave status".to_owned(), seal_text);
     Answer::new(json, format!("{text}{now}\n"))
 }
 
-/// Epoch and threshold, how far each ceremony is, and what comes next.
+/// Describes the seal's epoch and threshold, the progress of each ceremony, and the next step.
 pub(crate) fn seal_text(seal: &v1::SealStatus) -> String {
     let mut text =
         format!("seal epoch {}, {} needed", seal.epoch, counted(seal.threshold.into(), "share"));
@@ -44,7 +44,7 @@ pub(crate) fn ceremony_text(ceremony: &v1::Ceremony) -> String {
     format!("{kind} ceremony on node {collector}: {so_far}, until {expiry}")
 }
 
-/// What a custodian agrees to by giving a share.
+/// Describes the rekey or wrapping-key rotation that a custodian agrees to by submitting a share.
 pub(crate) fn plan(renewal: &v1::Renewal) -> String {
     let v1::Renewal { id, shares, threshold, recipients, .. } = renewal;
     if renewal.kind != REKEY {
@@ -109,12 +109,12 @@ fn next(renewal: &v1::Renewal) -> String {
     }
 }
 
-/// The command for a kind of renewal.
+/// Returns the CLI command for a kind of renewal: rekey or wrapping-key rotation.
 pub(crate) fn verb(kind: &str) -> &'static str {
     if kind == REKEY { "conclave operator rekey" } else { "conclave operator rotate-wrapping-key" }
 }
 
-/// What a custodian agrees to by signing.
+/// Describes the effect of the recovery that a custodian agrees to by signing.
 pub(crate) fn goal(recovery: &v1::Recovery) -> String {
     let v1::Recovery { id, approval, started_by, .. } = recovery;
     match approval.is_empty() {
@@ -145,7 +145,7 @@ fn recovery_text(recovery: &v1::Recovery, needed: u32) -> String {
     }
 }
 
-/// `2 of 3 accepted (shares 1, 4)`
+/// Formats the progress of a ceremony, such as `2 of 3 accepted (shares 1, 4)`.
 fn so_far(indexes: &[u32], needed: u32, what: &str) -> String {
     let which: Vec<String> = indexes.iter().map(u32::to_string).collect();
     let which = match &which[..] {

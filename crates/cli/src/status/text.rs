@@ -1,4 +1,4 @@
-//! The cluster's state for people.
+//! Formats the cluster status as human-readable text.
 
 use conclave_client::v1;
 
@@ -51,7 +51,7 @@ fn headline(status: &v1::StatusAnswer, cluster: &v1::ClusterStatus) -> String {
     )
 }
 
-/// Before the first start of the whole cluster: which nodes it waits for.
+/// Returns the headline for a new cluster that has not started yet, naming the nodes it is waiting for.
 fn not_begun(status: &v1::StatusAnswer, waits_for: &[u32]) -> String {
     let missing = waits_for.iter().map(|id| {
         let node = status.nodes.iter().find(|node| node.id == *id);
@@ -64,7 +64,7 @@ fn not_begun(status: &v1::StatusAnswer, waits_for: &[u32]) -> String {
     )
 }
 
-/// What is missing, and which nodes to start.
+/// Returns the headline for a cluster without a quorum: how many voters respond, and which nodes to start.
 fn no_quorum(status: &v1::StatusAnswer) -> String {
     if status.short_form {
         return "NO QUORUM: too few voters answer, or none of them leads. Nothing is served.\n\
@@ -89,7 +89,7 @@ fn no_quorum(status: &v1::StatusAnswer) -> String {
     )
 }
 
-/// How many voters there are, and how many of them answer.
+/// Returns the total number of voters and the number that are reachable.
 fn voters(status: &v1::StatusAnswer) -> (usize, usize) {
     let voters = || status.nodes.iter().filter(|node| node.voter);
     (voters().count(), voters().filter(|node| !is_silent(node)).count())
@@ -99,13 +99,13 @@ fn is_silent(node: &v1::NodeStatus) -> bool {
     node.state() == v1::NodeState::Unreachable
 }
 
-/// A node and where to find it.
+/// Formats a node's id and host, such as `node 2 (h2)`.
 fn named(node: &v1::NodeStatus) -> String {
     let host = node.api.rsplit_once(':').map_or(node.api.as_str(), |(host, _)| host);
     format!("node {} ({host})", node.id)
 }
 
-/// `needed` of these, in words.
+/// Phrases a choice of `needed` out of `nodes`: `a and b`, `a or b`, or `2 of a, b, c`.
 fn some_of(needed: usize, nodes: &[String]) -> String {
     match needed {
         _ if needed >= nodes.len() => nodes.join(" and "),
@@ -114,7 +114,7 @@ fn some_of(needed: usize, nodes: &[String]) -> String {
     }
 }
 
-/// Whether the nodes that answer can use keys.
+/// Summarizes the seal state of the reachable nodes: `sealed`, `unsealed` or, for example, `1 of 2 unsealed`.
 fn seal(nodes: &[v1::NodeStatus]) -> String {
     let answering = nodes.iter().filter_map(|node| node.sealed);
     let (sealed, open): (Vec<bool>, Vec<bool>) = answering.partition(|sealed| *sealed);
@@ -151,7 +151,7 @@ fn nodes(nodes: &[v1::NodeStatus]) -> String {
     table::table(header, rows)
 }
 
-/// The day on which a certificate expires.
+/// Formats the date part of a timestamp, as shown for certificate expiry.
 fn date(at: Option<&prost_types::Timestamp>) -> String {
     time_text(at).map_or(String::new(), |time| time.chars().take(10).collect())
 }
@@ -171,7 +171,7 @@ pub(super) mod tests {
         }
     }
 
-    /// Three voters: one unreachable, the leader, a sealed follower.
+    /// Returns the status of a cluster with three voters: one unreachable, the leader, and a sealed follower.
     pub(in crate::status) fn example() -> v1::StatusAnswer {
         let time = Some(prost_types::Timestamp { seconds: 1_795_255_200, nanos: 0 });
         let alive = |id, state, sealed, index, digest: &str, skew| v1::NodeStatus {
@@ -260,7 +260,7 @@ pub(super) mod tests {
 
     #[test]
     fn without_a_quorum_it_says_what_is_missing_and_what_to_start() {
-        // Each letter a voter: a answers, x does not.
+        // Each letter is one voter: `a` is reachable, `x` is not.
         let table = [
             (
                 "axx",

@@ -1,4 +1,4 @@
-//! What hangs on a key, and what happened to it.
+//! Calls for a key's registered resources, its history and the impact of deleting it.
 
 use conclave_proto::{rpc, v1};
 
@@ -7,11 +7,11 @@ use crate::error::Error;
 
 /// Calls of `conclave.v1.Keys` about resources, history and impact.
 impl Client {
-    /// Registers a resource that the key protects, or changes a registration.
+    /// Registers a resource that the key protects, or updates its registration.
     ///
     /// # Errors
-    /// `NOT_FOUND`, `KEY_STATE`, `RETENTION` for a registration of somebody else that prevents deletion,
-    /// `INVALID_ARGUMENT`; what every call may meet.
+    /// `NOT_FOUND`, `KEY_STATE`, `RETENTION` for another principal's registration that prevents deletion,
+    /// `INVALID_ARGUMENT`, or an error common to all calls.
     pub async fn register_resource(
         &self,
         request: v1::RegisterResourceRequest,
@@ -19,10 +19,10 @@ impl Client {
         self.change::<rpc::RegisterResource>(request).await
     }
 
-    /// Ends a registration. One that prevents deletion is lifted only by who registered it.
+    /// Removes a resource registration. One that prevents deletion can be removed only by its creator.
     ///
     /// # Errors
-    /// `NOT_FOUND` for the key or the registration, `KEY_STATE`, `RETENTION`; what every call may meet.
+    /// `NOT_FOUND` for the key or the registration, `KEY_STATE`, `RETENTION`, or an error common to all calls.
     pub async fn unregister_resource(
         &self,
         request: v1::UnregisterResourceRequest,
@@ -30,19 +30,19 @@ impl Client {
         self.change::<rpc::UnregisterResource>(request).await
     }
 
-    /// What happened to the key, refused commands included, oldest first.
+    /// Returns the history of a key, oldest entry first, including refused commands.
     ///
     /// # Errors
-    /// `NOT_FOUND`; what every call may meet.
+    /// `NOT_FOUND`, or an error common to all calls.
     pub async fn get_history(&self, key: &str) -> Result<v1::HistoryAnswer, Error> {
         let request = v1::GetKeyRequest { key: key.to_owned() };
         self.call::<rpc::GetHistory>(request).await
     }
 
-    /// What a deletion of the key would meet, and when it would lead where.
+    /// Returns the impact of deleting a key: its users, any blockers, and the destruction and purge times.
     ///
     /// # Errors
-    /// `NOT_FOUND`; what every call may meet.
+    /// `NOT_FOUND`, or an error common to all calls.
     pub async fn get_impact(&self, key: &str) -> Result<v1::ImpactAnswer, Error> {
         let request = v1::GetKeyRequest { key: key.to_owned() };
         self.call::<rpc::GetImpact>(request).await

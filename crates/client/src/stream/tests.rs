@@ -60,8 +60,8 @@ fn no_two_streams_of_the_same_bytes_are_equal() {
     assert_ne!(sealed(b"same"), sealed(b"same"));
 }
 
-/// Every single changed byte, header included. (A change inside the wrapped data key is noticed
-/// here too, though the cluster would refuse it before.)
+/// Changing any single byte is detected, including in the header. (This also holds for the wrapped data key, although
+/// in practice the cluster would reject that first.)
 #[test]
 fn every_changed_byte_is_noticed() {
     let stream = sealed(&pattern(CHUNK + 3));
@@ -146,7 +146,7 @@ fn failing_readers_and_writers_are_local() {
     assert_eq!((error.reason, error.message.contains("gone")), (Reason::LocalFile, true));
 }
 
-/// A stream is read chunk by chunk: never more than two chunks ahead of what was written.
+/// A stream is processed chunk by chunk: reading is never more than two chunks ahead of writing.
 #[test]
 fn memory_is_bounded() {
     use std::cell::Cell;

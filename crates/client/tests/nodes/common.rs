@@ -1,4 +1,4 @@
-//! Scripted nodes behind real TLS: what each answers to its next calls, and what it was sent.
+//! Scripted fake nodes behind real TLS. Each follows a list of responses and records the requests it receives.
 
 use std::collections::{HashMap, VecDeque};
 use std::net::SocketAddr;
@@ -23,20 +23,20 @@ use tonic_types::{ErrorDetails, StatusExt};
 use v1::keys_server::{Keys, KeysServer};
 use v1::operator_server::{Operator, OperatorServer};
 
-/// What a node does with one call.
+/// A scripted node's reaction to one call.
 #[derive(Debug, Clone)]
 pub enum Step {
-    /// Answers, with this log index.
+    /// Responds successfully, reporting this log index.
     Answer(u64),
-    /// Refuses.
+    /// Rejects the call with this gRPC code and reason.
     Refuse(Code, &'static str),
-    /// Refuses because more is forgotten than the caller has seen; with this log index.
+    /// Rejects the call with `REQUEST_TOO_OLD` (the client's index is stale), reporting this log index.
     TooOld(u64),
-    /// Takes the call and never answers.
+    /// Accepts the call and never responds.
     Hang,
 }
 
-/// What a node was sent.
+/// A request that a scripted node received.
 #[derive(Debug, Clone)]
 pub struct Seen {
     pub request_id: String,
@@ -45,7 +45,7 @@ pub struct Seen {
 
 #[derive(Clone, Default)]
 pub struct Script {
-    /// The log index that a look at the node shows; 0: none.
+    /// The log index that the node reports in health check responses; 0 for none.
     pub index: Arc<AtomicU64>,
     steps: Arc<Mutex<VecDeque<Step>>>,
     seen: watch::Sender<Vec<Seen>>,
@@ -77,7 +77,7 @@ impl Script {
     }
 }
 
-/// A running node, in a thread of its own. Dropped, its connections break.
+/// A scripted node running on its own thread. Dropping it breaks its connections.
 pub struct Node {
     pub addr: SocketAddr,
     pub script: Script,
@@ -117,7 +117,7 @@ impl Node {
         Node { addr, script, running: Some((stop, thread)) }
     }
 
-    /// Breaks all connections, as the end of a process does.
+    /// Stops the node and breaks all of its connections, as if its process had exited.
     pub fn kill(&mut self) {
         if let Some((stop, thread)) = self.running.take() {
             stop.send(()).ok();
@@ -132,7 +132,7 @@ impl Drop for Node {
     }
 }
 
-/// An authority, a node's certificate for 127.0.0.1, and a client's.
+/// A test PKI: a CA, a node certificate for 127.0.0.1, and a client certificate.
 pub struct Pki {
     pub dir: tempfile::TempDir,
     ca_cert: String,
@@ -207,7 +207,7 @@ fn not_scripted<T>() -> Result<Response<T>, Status> {
 
 type Answer<T> = Result<Response<T>, Status>;
 
-/// What serves a [`Script`].
+/// Implements the gRPC services by delegating to a [`Script`].
 struct Served(Script);
 
 conclave_proto::keys_calls! { served_in_part Keys for Served(Script) }

@@ -1,4 +1,4 @@
-//! Which node is asked, how often, with which request id, and what is known when time is over.
+//! Tests of retries and failover: node order, attempt counts, request ids, and the error at the deadline.
 
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -124,7 +124,7 @@ async fn without_an_answer_a_change_is_unknown_and_a_read_too_late() {
     assert_eq!(client.get_key("k").await.unwrap_err().reason, Reason::DeadlineExceeded);
 }
 
-/// Whatever the nodes say while it is tried: what a repeat needs was seen before the first attempt.
+/// Every attempt and retry of a mutation carries the log index seen before the first attempt, not a later one.
 #[tokio::test]
 async fn a_change_says_what_was_seen_before_it_was_first_sent() {
     let pki = Pki::new();
@@ -161,7 +161,7 @@ async fn a_client_that_has_seen_little_says_so_only_of_repeats() {
     node.script.index.store(9, Ordering::Relaxed);
     let client = pki.client(&[node.addr], LONG).build().unwrap();
     assert_eq!(create(&client).await.unwrap().log_index, 71, "it was new");
-    // An id that was given can be that of a change that ran and is forgotten.
+    // A caller-supplied id may belong to a mutation that ran and was since forgotten, so it is not retried.
     for seen_index in [Some(60), None] {
         let request_id = RequestId { id: Uuid::now_v7(), seen_index }.to_string();
         let repeat = v1::CreateKeyRequest { request_id, ..Default::default() };

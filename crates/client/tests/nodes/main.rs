@@ -1,4 +1,4 @@
-//! The SDK against nodes that answer by a script, over real TLS.
+//! Tests the SDK against scripted nodes over real TLS.
 #![allow(clippy::unwrap_used, clippy::panic)]
 
 mod common;

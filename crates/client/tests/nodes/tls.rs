@@ -1,4 +1,4 @@
-//! Who is trusted, and what is shown.
+//! Tests of which servers the client trusts and which credentials it presents.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -79,7 +79,7 @@ async fn a_node_under_another_name_is_not_trusted() {
     assert_eq!(error.reason, Reason::Unreachable);
 }
 
-/// TLS 1.3 alone is spoken.
+/// The client supports only TLS 1.3.
 #[tokio::test]
 async fn an_older_tls_is_refused() {
     let pki = Pki::new();

@@ -1,4 +1,4 @@
-//! Who there is, which roles they have, and their tokens.
+//! The access page: principals, role bindings and tokens.
 
 use crate::answer::Answer;
 use crate::frame::{Frame, Said};
@@ -10,9 +10,9 @@ use conclave_core::roles::Role;
 use conclave_proto::{Caller, rpc, v1};
 use futures::try_join;
 
-/// Principals on a page.
+/// Number of principals per page.
 const PAGE: u32 = 100;
-/// Role bindings and tokens on a page.
+/// Number of role bindings, and of tokens, per page.
 const LONG_PAGE: u32 = 500;
 
 #[derive(Template)]
@@ -26,7 +26,7 @@ struct Access {
     tokens: Vec<Token>,
     next_tokens: Option<u64>,
     roles: Vec<String>,
-    /// What was typed, if it could not be done.
+    /// The submitted form values, shown again if the submission was rejected.
     typed: Typed,
 }
 
@@ -48,7 +48,7 @@ struct Principal {
 struct Token {
     id: String,
     principal: String,
-    /// Whether it is the session of the reader.
+    /// Whether this token is the current user's session.
     is_own: bool,
     kind: &'static str,
     created: Option<Time>,
@@ -124,7 +124,7 @@ pub(super) async fn show(visit: &Visit) -> Result<Answer, Trouble> {
     }))
 }
 
-/// Where a role holds. A ring is shown with its instance: `ring:shop/billing`.
+/// Returns the caller and scope for the form's role binding. A ring includes its instance: `ring:shop/billing`.
 fn place(visit: &Visit) -> Result<(Caller, String), Trouble> {
     let scope = visit.form("scope");
     let (caller, scope) = match scope.strip_prefix("ring:").and_then(|ring| ring.split_once('/')) {

@@ -1,4 +1,4 @@
-//! What waits for several people, and what became of it.
+//! The approvals pages: pending and finished approval requests.
 
 use super::recent_uses::RecentUses;
 use crate::answer::Answer;
@@ -10,14 +10,14 @@ use askama::Template;
 use conclave_proto::{rpc, v1};
 use futures::try_join;
 
-/// Requests on a page.
+/// Number of approval requests per page.
 const PAGE: u32 = 200;
 
 #[derive(Template)]
 #[template(path = "approvals.html")]
 struct Approvals {
     frame: Frame,
-    /// Those that wait for the reader.
+    /// Open requests that are waiting for the current user's approval.
     mine: Vec<Row>,
     others: Vec<Row>,
     over: Vec<Row>,
@@ -62,7 +62,7 @@ fn row(asked: &v1::Approval) -> Row {
     }
 }
 
-/// To ask is to agree, but where approvals are signed.
+/// Returns the number of approvals that count. The requester counts as one, unless signatures are required.
 fn agreed(asked: &v1::Approval) -> usize {
     let given = asked.agreements.len() + usize::from(!asked.signed);
     asked.missing.map_or(given, |missing| asked.needed.saturating_sub(missing) as usize)

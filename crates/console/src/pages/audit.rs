@@ -1,4 +1,4 @@
-//! Who did what.
+//! The audit log page and its export.
 
 use crate::answer::Answer;
 use crate::frame::Frame;
@@ -17,7 +17,7 @@ use serde_json::json;
 use tonic::body::Body;
 use tonic::codegen::Bytes;
 
-/// Records on a page, and in a part of a file.
+/// Number of audit records per page (`PAGE`) and per chunk of an export (`PORTION`).
 const PAGE: u32 = 50;
 const PORTION: u32 = 1_000;
 
@@ -25,7 +25,7 @@ const PORTION: u32 = 1_000;
 #[template(path = "audit.html")]
 struct Audit {
     frame: Frame,
-    /// As they were given.
+    /// The filter values from the query string, shown again in the form.
     who: String,
     key: String,
     action: String,
@@ -35,7 +35,7 @@ struct Audit {
     older: Option<String>,
     export: String,
     missing: String,
-    /// What can be looked for.
+    /// The action names offered in the filter form.
     actions: Vec<String>,
 }
 
@@ -44,22 +44,22 @@ struct Row {
     who: String,
     what: String,
     key: String,
-    /// Its instance and alias, or else its id.
+    /// The key's display name: `instance/alias`, or its id if it has no alias.
     key_name: String,
     approved_by: String,
     source: String,
-    /// Beside the key.
+    /// Details of the action's target other than the key.
     about: String,
     refused: String,
-    /// Whether others must agree first.
+    /// Whether the action was deferred because it required approval.
     waits: bool,
     node: String,
 }
 
-/// The records that somebody asks for.
+/// Builds the audit request from the filters in the query string.
 fn filter(visit: &Visit, limit: u32) -> Result<v1::ListAuditRequest, Trouble> {
     let before = match visit.query("before") {
-        // The day is part of it.
+        // The `until` date is inclusive, so end the range at the start of the next day.
         "" => day(visit.query("until"))?
             .map(|at| Timestamp { seconds: at.seconds + 24 * 3_600, ..at }),
         ms => ms.parse::<i64>().ok().map(|ms| Timestamp {
@@ -78,7 +78,7 @@ fn filter(visit: &Visit, limit: u32) -> Result<v1::ListAuditRequest, Trouble> {
     })
 }
 
-/// People write what they read: "Disable key" is `DisableKey`.
+/// Converts a displayed action name to its API name: "Disable key" becomes `DisableKey`.
 fn named(words: &str) -> String {
     let capital = |word: &str| {
         let mut letters = word.chars();
@@ -101,7 +101,7 @@ pub(super) async fn show(visit: &Visit) -> Result<Answer, Trouble> {
     let (from, is_all) = (request.from, request.from.is_none());
     let mut frame = Frame::of(visit, "audit").await?;
     let found = match visit.call::<rpc::ListAudit>(request).await {
-        // There is nobody of that name, or no such key.
+        // The user may read the audit log, so show the error (such as an unknown principal or key) on this page.
         Err(Trouble::Refused(refused)) if frame.may.has("ReadAudit") => {
             frame.refused = Some(refused);
             v1::ListAuditAnswer::default()
@@ -161,12 +161,12 @@ fn row(record: &v1::AuditRecord) -> Row {
     }
 }
 
-/// All records that fit, one JSON object a line: as they are read, so that memory does not follow their number. Where nodes do
-/// not answer, a line says so.
+/// Exports all matching records as JSON Lines, streamed so that memory use stays bounded. If nodes are unreachable, a
+/// `missing_nodes` line says so.
 pub(super) async fn export(visit: &Visit) -> Result<Answer, Trouble> {
     let filter = filter(visit, PORTION)?;
     let caller = visit.caller.clone();
-    // Whoever may not read them is told so on a page.
+    // Fetch the first chunk before starting the download, so that a permission error is shown as a page.
     let request = v1::ReadAuditRequest { filter: Some(filter.clone()), ..Default::default() };
     let first = caller.call::<rpc::ReadAudit>(request).await?;
     let parts = stream::try_unfold(Some(first), move |portion| {

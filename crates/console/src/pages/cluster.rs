@@ -1,4 +1,4 @@
-//! The cluster: its nodes, what is wrong, its backups and its seal.
+//! The cluster page: nodes, alarms, backups and seal status.
 
 use crate::answer::Answer;
 use crate::frame::Frame;
@@ -20,7 +20,7 @@ struct Cluster {
     nodes: Vec<Node>,
     seal: v1::SealStatus,
     custodians: Vec<(u32, Option<Time>)>,
-    /// How often, and until when the newest reaches; `None`: the reader may not know.
+    /// The backup interval and the time that the newest backup covers; `None` if the user may not see them.
     backups: Option<(Option<String>, Option<Time>)>,
     time: Option<Time>,
 }
@@ -31,19 +31,19 @@ struct Node {
     state: &'static str,
     is_silent: bool,
     seal: &'static str,
-    /// Log entries behind the leader.
+    /// Number of committed log entries that this node has not applied yet.
     behind: Option<u64>,
     version: String,
     certificate: Option<Time>,
 }
 
-/// Whether all is well, in a sentence.
+/// A one-sentence summary of the cluster's health.
 pub(super) struct Health {
     pub(super) is_good: bool,
     pub(super) sentence: String,
 }
 
-/// What is wrong, and what to do.
+/// A cluster alarm prepared for display: the problem and the recommended next step.
 pub(super) struct Alarm {
     pub(super) text: String,
     pub(super) next: String,
@@ -121,7 +121,7 @@ pub(super) async fn show(visit: &Visit) -> Result<Answer, Trouble> {
         Frame::of(visit, "cluster"),
         visit.call::<rpc::Status>(v1::StatusRequest::default()),
     )?;
-    // To ask without the right to know would leave a record each time.
+    // Check the permission first: a denied call would add an audit record on every page load.
     let backups = match frame.may.has("ManageMembers") {
         true => Some(visit.call::<rpc::GetBackupSchedule>(v1::GetBackupScheduleRequest {}).await?),
         false => None,
@@ -161,7 +161,7 @@ async fn name_and_threshold(visit: &Visit) -> Result<(String, u32), Trouble> {
     Ok((status.cluster.unwrap_or_default().name, threshold))
 }
 
-/// Before the cluster is sealed.
+/// Shows the confirmation page for sealing the cluster.
 pub(super) async fn ask(visit: &Visit) -> Result<Answer, Trouble> {
     let (frame, (name, threshold)) =
         try_join!(Frame::of(visit, "cluster"), name_and_threshold(visit))?;

@@ -1,4 +1,4 @@
-//! What can be done with a key: who is asked what before it is done.
+//! Lifecycle actions on a key: their confirmation pages and their execution.
 
 use super::if_permitted;
 use super::recent_uses::RecentUses;
@@ -11,20 +11,20 @@ use askama::Template;
 use conclave_proto::{rpc, v1};
 use futures::try_join;
 
-/// Something that can be done with a key.
+/// A lifecycle action on a key that the console offers, such as rotate or disable.
 struct Deed {
-    /// In the address.
+    /// The action's segment in the URL path.
     code: &'static str,
-    /// On the button.
+    /// The button label.
     title: &'static str,
-    /// What a role must permit.
+    /// The permission that the user needs for this action.
     action: &'static str,
-    /// What the state of the key must allow.
+    /// The lifecycle transition that the key's state must allow.
     allowed: &'static str,
-    /// Whether it takes something from those who use the key.
+    /// Whether the action cuts off the key's users. If so, the user must type the key's name to confirm.
     is_dangerous: bool,
     what: &'static str,
-    /// What the next page says.
+    /// The code of the status message shown after the action.
     said: &'static str,
 }
 
@@ -103,7 +103,7 @@ const DEEDS: [Deed; 8] = [
     },
 ];
 
-/// A button on the page of a key.
+/// An action button on a key's page.
 pub(super) struct Choice {
     pub(super) code: &'static str,
     pub(super) title: &'static str,
@@ -111,7 +111,7 @@ pub(super) struct Choice {
     pub(super) approvers: u32,
 }
 
-/// What somebody may do now, or ask others for.
+/// Returns the buttons for the actions that the user may perform or request in the key's current state.
 pub(super) fn choices(may: &Permissions, allowed: &[String]) -> Vec<Choice> {
     let is_possible = |deed: &&Deed| {
         may.has(deed.action) && allowed.iter().any(|allowed| allowed == deed.allowed)
@@ -133,7 +133,7 @@ struct Ask {
     id: String,
     name: String,
     approvers: u32,
-    /// What can be taken back, and until when.
+    /// Explains whether and how the action can be undone.
     way_back: String,
     back_until: Option<Time>,
     uses: RecentUses,
@@ -149,7 +149,7 @@ pub(super) async fn ask(visit: &Visit, key: &str, deed: &str) -> Result<Answer, 
     let deed = find(deed)?;
     let named = || v1::GetKeyRequest { key: key.to_owned() };
     let scope = format!("key:{key}");
-    // Whoever may only purge sees nothing of the key.
+    // A user with only the purge permission cannot read the key, so tolerate denied reads.
     let (frame, found, (_, may, _), impact) = try_join!(
         Frame::of(visit, "keys"),
         async { if_permitted(visit.call::<rpc::GetKey>(named()).await) },
@@ -173,7 +173,7 @@ pub(super) async fn ask(visit: &Visit, key: &str, deed: &str) -> Result<Answer, 
     }))
 }
 
-/// What can be taken back, and until when.
+/// Returns an explanation of how the action can be undone, and the deadline for that, if any.
 fn way_back(deed: &Deed, key: &v1::Key, destroys: Option<Time>) -> (String, Option<Time>) {
     let policy = key.deletion_policy.clone().unwrap_or_default();
     let restore = match policy.restore_window_s {
@@ -193,7 +193,7 @@ fn way_back(deed: &Deed, key: &v1::Key, destroys: Option<Time>) -> (String, Opti
 
 pub(super) async fn act(visit: &Visit, key: &str, deed: &str) -> Result<Answer, Trouble> {
     let deed = find(deed)?;
-    // Whoever may only purge sees nothing of the key.
+    // A user with only the purge permission cannot read the key, so tolerate a denied read.
     let request = v1::GetKeyRequest { key: key.to_owned() };
     let found = if_permitted(visit.call::<rpc::GetKey>(request).await)?.key;
     let name = found.as_ref().map_or(key, name_of);
@@ -217,7 +217,7 @@ pub(super) async fn act(visit: &Visit, key: &str, deed: &str) -> Result<Answer, 
     };
     let said = Said::done(deed.said, answer.replayed);
     match deed.code {
-        // Nothing is left to show.
+        // A purged key has no page, so redirect to the key list.
         "purge" => {
             let instance = found.map_or_else(String::new, |key| key.instance);
             Ok(Answer::go(format!("{ROOT}/keys?instance={instance}&said={said}")))

@@ -1,4 +1,4 @@
-//! Instances, and what the windows of their deletion policies mean, beside the presets.
+//! The instance pages, which explain each deletion policy and compare it with the presets.
 
 use super::if_permitted;
 use crate::answer::Answer;
@@ -30,7 +30,7 @@ struct InstancePage {
     closes: Option<Time>,
     policy: Comparison,
     rings: Vec<(String, String)>,
-    /// What several people must agree to: which actions, how many, in which role.
+    /// The instance's approval policy: covered actions, number of approvers, and their required role.
     approvals: Option<(String, u32, String)>,
 }
 
@@ -41,10 +41,10 @@ struct Row {
     is_closed: bool,
 }
 
-/// Policies side by side.
+/// A table that compares deletion policies side by side.
 struct Comparison {
     names: Vec<String>,
-    /// Name, meaning, and the value in each policy.
+    /// One row per setting: its name, its explanation, and its value in each policy.
     rows: Vec<(&'static str, &'static str, Vec<String>)>,
 }
 
@@ -114,7 +114,7 @@ pub(super) async fn show(visit: &Visit, name: &str) -> Result<Answer, Trouble> {
 }
 
 impl Comparison {
-    /// The presets, and before them the policy at hand.
+    /// Builds the comparison of all presets, preceded by the instance's own policy if one is given.
     fn with(own: Option<(String, v1::DeletionPolicy)>) -> Comparison {
         let own = own.map(|(name, policy)| (format!("this instance ({name})"), policy));
         let presets =
@@ -132,7 +132,7 @@ fn yes(is: bool) -> String {
     if is { "yes" } else { "no" }.to_owned()
 }
 
-/// What a policy says, and what that means.
+/// Returns the deletion policy settings to show, each with a name, an explanation and a value formatter.
 fn windows() -> [Window; 9] {
     [
         (
@@ -186,7 +186,7 @@ fn windows() -> [Window; 9] {
     ]
 }
 
-/// A preset as calls show it.
+/// Converts a preset's policy to its API form, which uses seconds instead of milliseconds.
 fn in_seconds(policy: &DeletionPolicy) -> v1::DeletionPolicy {
     let restore_to = match policy.restore_to {
         RestoreTo::Enabled => v1::RestoreTo::Enabled,

@@ -1,4 +1,4 @@
-//! A key: what it is, what it was, who uses it, and what can be done with it.
+//! The page of one key: its properties, versions, history, usage and available actions.
 
 use super::deeds::{self, Choice};
 use super::{if_permitted, upcoming};
@@ -14,14 +14,14 @@ use futures::try_join;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-/// Days in the chart.
+/// Number of days in the usage chart.
 const DAYS: u64 = 30;
 const DAY_MS: u64 = 24 * 3_600 * 1_000;
-/// Entries of the history that are shown; the audit records have all.
+/// Maximum number of history entries shown; the audit log has all of them.
 const HISTORY: usize = 30;
-/// Colours of the chart, one for each of those who use a key most.
+/// Number of colours in the usage chart, assigned to the principals that use the key most.
 const COLOURS: usize = 5;
-/// Height of the chart, and the width of a day in it.
+/// Height of the usage chart (`HEIGHT`) and width of one day in it (`WIDTH`).
 const HEIGHT: u64 = 80;
 const WIDTH: usize = 20;
 
@@ -52,7 +52,7 @@ struct Past {
     at: Option<Time>,
     what: String,
     by: String,
-    /// Whether others had to agree first.
+    /// Whether the action was deferred because it required approval.
     waits: bool,
     refused: String,
     approvals: String,
@@ -61,13 +61,13 @@ struct Past {
 #[derive(Default)]
 struct Usage {
     bars: Vec<Bar>,
-    /// In which colour, who, for what, how often.
+    /// The legend rows: colour index, principal, operation and use count.
     users: Vec<(usize, String, String, u64)>,
     total: u64,
     data_keys: u64,
 }
 
-/// What somebody did on a day.
+/// One segment of a stacked bar in the usage chart: the uses of one colour's principals on one day.
 struct Bar {
     x: usize,
     y: u64,
@@ -114,7 +114,7 @@ pub(super) async fn show(visit: &Visit, key: &str) -> Result<Answer, Trouble> {
     }))
 }
 
-/// An entry of the history as something that has happened.
+/// Describes a history entry in the past tense, such as "Rotated". Refused entries keep their action name.
 fn happened(entry: &v1::HistoryEntry) -> String {
     const WORDS: [(&str, &str); 17] = [
         ("CreateKey", "Created"),
@@ -177,7 +177,7 @@ fn facts(key: &v1::Key) -> Vec<(&'static str, String)> {
     facts.into_iter().filter(|(_, value)| !value.is_empty()).collect()
 }
 
-/// The uses of the last days, by day and by whom.
+/// Builds the usage chart and its legend for the last `DAYS` days, grouped by day and principal.
 fn counted(usage: &v1::UsageAnswer, now_ms: u64) -> Usage {
     let day = |back: u64| Time::ms(now_ms.saturating_sub(back * DAY_MS)).map(Time::day);
     let days: Vec<_> = (0..DAYS).rev().map(|back| day(back).unwrap_or_default()).collect();
@@ -190,7 +190,7 @@ fn counted(usage: &v1::UsageAnswer, now_ms: u64) -> Usage {
     users.iter().for_each(|((who, _), count)| *people.entry(*who).or_insert(0) += count);
     let mut people: Vec<_> = people.into_iter().collect();
     people.sort_by_key(|(_, count)| Reverse(*count));
-    // Whoever uses it less has the last colour together with others.
+    // The less active principals all share the last colour.
     let colour =
         |who: &String| people.iter().position(|it| it.0 == who).unwrap_or(0).min(COLOURS - 1);
 
@@ -205,7 +205,7 @@ fn counted(usage: &v1::UsageAnswer, now_ms: u64) -> Usage {
     let bars = counts.iter().zip(&days).enumerate().flat_map(|(at, (counts, day))| {
         let mut y = HEIGHT;
         counts.iter().enumerate().filter(|(_, count)| **count > 0).map(move |(colour, count)| {
-            // A day with a single use can be seen.
+            // Round up, so that even a single use is visible.
             let height = (count * HEIGHT).div_ceil(most);
             y = y.saturating_sub(height);
             Bar { x: at * WIDTH, y, height, colour, day: day.clone(), count: *count }

@@ -10,10 +10,10 @@ use askama::Template;
 use conclave_proto::{rpc, v1};
 use futures::try_join;
 
-/// Keys on a page.
+/// Number of keys per page.
 const PAGE: u32 = 25;
 const DAY_S: u64 = 24 * 3_600;
-/// The instance that every cluster has.
+/// The name of the default instance, which every cluster has.
 const DEFAULT: &str = "default";
 
 #[derive(Template)]
@@ -25,12 +25,12 @@ struct Keys {
     state: String,
     states: [State; 5],
     rows: Vec<Row>,
-    /// The address of the next page.
+    /// The URL of the next page, if there is one.
     next: Option<String>,
     is_first: bool,
 }
 
-/// An instance, and perhaps a ring, out of those that there are.
+/// The selected instance and optional key ring, the available choices, and the user's permissions there.
 struct Place {
     instance: String,
     ring: String,
@@ -61,7 +61,7 @@ struct NewKey {
 }
 
 impl Place {
-    /// The instance that somebody asks for; or else the default one, if they see that, or else the first that they see.
+    /// Selects `instance` or, if it is empty, the default instance if visible, or else the first visible one.
     async fn of(visit: &Visit, instance: &str, ring: &str) -> Result<Place, Trouble> {
         let found = visit.call::<rpc::ListInstances>(v1::ListInstancesRequest::default()).await;
         let instances: Vec<_> =
@@ -141,7 +141,7 @@ fn row(key: &v1::Key) -> Row {
 }
 
 pub(super) async fn new(visit: &Visit) -> Result<Answer, Trouble> {
-    // What was typed is there again if it could not be done.
+    // Prefer the submitted values, so that the form stays filled in after a rejected submission.
     let given = |name: &str| match visit.form(name) {
         "" => visit.query(name).to_owned(),
         typed => typed.to_owned(),

@@ -1,4 +1,4 @@
-//! The first page: whether all is well, what waits for the reader, what comes.
+//! The overview page: cluster health, requests awaiting the user's approval, and upcoming events.
 
 use super::{if_permitted, upcoming};
 use crate::answer::Answer;
@@ -11,11 +11,11 @@ use askama::Template;
 use conclave_proto::{rpc, v1};
 use futures::try_join;
 
-/// So many rows say what comes; the rest is on the pages of the keys.
+/// Maximum number of upcoming events shown; the rest are on the pages of the individual keys.
 const SOON: usize = 8;
-/// Certificates of nodes that end within this time are mentioned.
+/// Node certificates that expire within this time are listed as upcoming events.
 const CERTIFICATE_SOON_MS: u64 = 30 * 24 * 3_600 * 1_000;
-/// Requests for approval that are looked at.
+/// Maximum number of open approval requests fetched for the overview.
 const REQUESTS: u32 = 200;
 
 #[derive(Template)]

@@ -4,12 +4,12 @@ use crate::show::{Time, time};
 use crate::trouble::words;
 use conclave_proto::v1;
 
-/// Most rows: a longer table would push the form out of sight.
+/// Maximum number of rows: a longer table would push the confirmation form off the screen.
 const ROWS: usize = 10;
 
-/// The values of `recent-uses.html`.
+/// A key's recent uses, as rendered by the `recent-uses.html` template.
 pub(super) struct RecentUses {
-    /// Whether the reader may know who uses the key.
+    /// Whether the user is allowed to see the key's usage.
     pub(super) is_known: bool,
     /// Principal, operation, last use and count.
     pub(super) recent: Vec<(String, String, Option<Time>, u64)>,
@@ -17,7 +17,7 @@ pub(super) struct RecentUses {
 }
 
 impl RecentUses {
-    /// `impact` is `None` if the reader may not see it.
+    /// Extracts the recent uses from `impact`, which is `None` if the user may not see it.
     pub(super) fn of(impact: Option<&v1::ImpactAnswer>) -> RecentUses {
         let recent = impact.iter().flat_map(|impact| &impact.recent).take(ROWS).map(|used| {
             (

@@ -1,9 +1,9 @@
-//! What time will do to keys.
+//! Upcoming scheduled events of a key: rotation, expiry, destruction and purge.
 
 use crate::show::{Time, time};
 use conclave_proto::v1::{Key, KeyState};
 
-/// What comes, the earliest first.
+/// Returns the key's future events with their descriptions, earliest first.
 pub(super) fn of(key: &Key, now_ms: u64) -> Vec<(Time, &'static str)> {
     let deletion = key.deletion.clone().unwrap_or_default();
     let rotation = key.rotation.as_ref().filter(|rotation| rotation.on);

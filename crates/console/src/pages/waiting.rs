@@ -1,4 +1,4 @@
-//! What everybody sees while the cluster has no keys: what it waits for, and how far that is.
+//! The page shown instead of sign-in while the cluster is uninitialized, sealed or without a quorum.
 
 use crate::answer::Answer;
 use crate::show::{Time, time};
@@ -13,15 +13,15 @@ struct Waiting {
     is_initialized: bool,
     has_quorum: bool,
     threshold: u32,
-    /// Shares that were accepted, and until when the others are waited for.
+    /// The number of shares accepted so far, and the time at which the ceremony expires.
     progress: Option<(usize, Option<Time>)>,
 }
 
-/// Whether somebody can sign in now.
+/// Whether the cluster is ready for users to sign in.
 pub(crate) enum Door {
-    /// Not now: this page says why.
+    /// Sign-in is unavailable; the page explains why.
     Closed(Answer),
-    /// Yes; and whether their client certificate counts.
+    /// Sign-in is available. `has_certificate` says whether the browser's client certificate was accepted.
     Open { has_certificate: bool },
 }
 

@@ -1,9 +1,9 @@
-//! Which approvers a policy has accepted.
+//! Tracks which approvers an approval policy has accepted.
 //!
-//! An Administrator can create principals, give them roles, and create credentials for anybody, without asking a
-//! tenant. So a vote counts only if every [`Entitlement`] behind it is older than the policy, or was accepted by the
-//! policy's approvers. Two kinds need no acceptance, because the command that makes them waits for the policy: a role
-//! bound inside the instance, and, under the cluster's policy, everything about a holder of a cluster-wide role.
+//! An Administrator can create principals, roles and credentials without a tenant's consent. A vote therefore counts
+//! only if every [`Entitlement`] behind it is older than the policy or was accepted by the policy's approvers. Two
+//! kinds need no acceptance, because the command that creates them already needs the policy's approval: a role bound
+//! inside the instance and, under the cluster's policy, all entitlements of a holder of a cluster-wide role.
 
 use super::needs::{Need, Source, bindings_with_groups, in_force_within};
 use super::statement::Signature;
@@ -25,22 +25,22 @@ use std::collections::BTreeSet;
 use std::fmt;
 use uuid::Uuid;
 
-/// Something that a principal's vote depends on, and that an Administrator can give without a tenant's approval.
+/// A role, group or credential that a vote depends on and that an Administrator can grant without tenant approval.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub struct Entitlement {
-    /// Who has it.
+    /// The principal that holds the entitlement.
     #[n(0)]
     pub principal: PrincipalId,
-    /// Log index of the entry that gave it. A credential that its holder created has the index of the credential that
-    /// was used for that, so that it is accepted exactly when that one is.
+    /// The log index of the entry that granted the entitlement. A credential that its holder created inherits the index
+    /// of the credential used to create it, so that both are accepted together.
     #[n(1)]
     pub index: u64,
-    /// What it is.
+    /// The role, group or credential.
     #[n(2)]
     pub kind: EntitlementKind,
 }
 
-/// What an [`Entitlement`] is.
+/// The kind of an [`Entitlement`].
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub enum EntitlementKind {
     /// A cluster-wide role, held directly or through a group.
@@ -79,15 +79,15 @@ pub struct AcceptedRecord(#[n(0)] pub BTreeSet<u64>);
 
 impl Stored for AcceptedRecord {}
 
-/// Whether the cluster's feature level has acceptances.
+/// Whether the cluster's feature level requires approvers to be accepted.
 pub(crate) fn is_required(state: &State<'_>) -> bool {
     state.machine().feature_level() >= features::ACCEPTED_APPROVERS
 }
 
-/// What one policy has accepted of one principal.
+/// The entitlements of one principal that one approval policy has accepted.
 pub(super) struct Accepted {
     source: Source,
-    /// Entitlements before this log index count anyway.
+    /// Entitlements granted before this log index need no acceptance.
     from: u64,
     indexes: BTreeSet<u64>,
 }
@@ -97,7 +97,7 @@ impl Accepted {
         let upgraded_at = state.machine().acceptances_since;
         let from = match (need.source, upgraded_at) {
             (Source::BuiltIn, _) | (_, None) => u64::MAX,
-            // Until the upgrade, the commands themselves waited for the policy.
+            // Before the upgrade, commands that granted entitlements needed the policy's approval themselves.
             (_, Some(upgraded_at)) => need.policy.set_at.unwrap_or(upgraded_at),
         };
         let instance = Resource::of_scope(state, need.place).instance().map(|id| id.0);
@@ -106,7 +106,7 @@ impl Accepted {
         Accepted { source: need.source, from, indexes: indexes.collect() }
     }
 
-    /// What lacks acceptance for a vote through a binding, with credentials that have these entitlements.
+    /// Returns the unaccepted entitlements behind a vote cast through `binding` with `credentials`.
     pub(super) fn lacks(
         &self,
         who: &PrincipalRecord,
@@ -154,7 +154,7 @@ pub(super) fn of_credential(
     found
 }
 
-/// The entitlements behind the credential of a call, and behind a signature.
+/// The entitlements behind the credential that the caller presented and behind the key of `signature`.
 pub(super) fn of_call(
     state: &State<'_>,
     who: &PrincipalRecord,
@@ -200,7 +200,7 @@ pub(crate) fn inherited(
     Some(of_call(&state, owner, shown, None).iter().map(|it| it.index).collect())
 }
 
-/// Whether a principal has this entitlement now. Approvers are shown its kind, but only its index is stored.
+/// Whether the principal still holds this entitlement. Approvers see its kind, but only its index is stored.
 pub(crate) fn is_held(state: &State<'_>, entitlement: &Entitlement) -> bool {
     let Some(who) = state.principal(entitlement.principal) else { return false };
     let held: Vec<Entitlement> = match &entitlement.kind {
@@ -227,8 +227,8 @@ pub(crate) fn accept(step: &mut Step<'_, '_>, id: Uuid, entitlements: &[Entitlem
     }
 }
 
-/// Approvers who give a principal that is newer than their policy its first role accept it, with the logins that it had
-/// when they were asked. Call this after the request was carried out.
+/// When approvers grant a first role to a principal that is newer than their policy, accepts that principal with the
+/// login credentials that it had at request time. Call this after the request has executed.
 pub(crate) fn accept_newcomer(step: &mut Step<'_, '_>, request: &ApprovalRecord) {
     let state = step.read();
     let (Stake::Role(role, scope), true) = (&request.stake, is_required(&state)) else { return };
@@ -242,7 +242,7 @@ pub(crate) fn accept_newcomer(step: &mut Step<'_, '_>, request: &ApprovalRecord)
     let Some(who) = state.principal(*principal) else { return };
     let needs = in_force_within(&state, place);
     let all_have_agreed = needs.iter().all(|need| need.policy.counts(*role));
-    // Otherwise an Administrator could unbind a known approver, make a token for it, and ask for the role again.
+    // Otherwise an Administrator could unbind a known approver, create a token for it and request the role again.
     let is_unknown = |need: &Need| {
         let accepted = Accepted::by(&state, need, who.id);
         accepted.indexes.is_empty() && who.since.is_some_and(|since| since >= accepted.from)
@@ -255,7 +255,7 @@ pub(crate) fn accept_newcomer(step: &mut Step<'_, '_>, request: &ApprovalRecord)
     let tokens = super::roster::live_tokens(&state, step.time.rights_ms());
     found.extend(tokens.get(&who.id).into_iter().flatten().flat_map(of_token));
     found.retain(|it| it.index < request.requested_index);
-    // From now on the principal is known here, even if it has no login yet.
+    // Mark the principal as known in this scope, even if it has no login credential yet.
     found.extend(each(who.id, [step.index], &EntitlementKind::Role(*role)));
     accept(step, id, &found);
 }

@@ -1,4 +1,4 @@
-//! Commands in words, for the people who approve or sign them.
+//! Human-readable descriptions of commands, for the people who approve or sign them.
 //!
 //! Nodes and offline verifiers use the same description and differ only in their [`Names`]. Every pattern below names
 //! all fields of its command, so a new command or field does not compile until it is described.
@@ -13,7 +13,7 @@ use crate::model::{Destination, Origin};
 use crate::replica::Member;
 use settings::{counted, duration, hex, list, quoted};
 
-/// How a description refers to objects. The defaults print ids, which is all that a reader without a cluster has.
+/// Resolves ids to names in command descriptions. The defaults print ids, as an offline verifier must.
 pub trait Names {
     /// Formats a time given in milliseconds since the Unix epoch.
     fn time(&self, at_ms: u64) -> String;
@@ -301,7 +301,7 @@ pub fn describe(command: &Command, names: &dyn Names) -> String {
     }
 }
 
-/// Noun phrases made of [`Names`].
+/// Builds the phrases of a command description from [`Names`].
 struct Words<'a>(&'a dyn Names);
 
 impl Words<'_> {

@@ -1,5 +1,5 @@
-//! Sweeps over the keys of an instance, a bounded number in each log entry. A sweep indexes policies that are older than
-//! the index of key policies, and can extend the instance's policy to existing keys.
+//! Background sweeps over the keys of an instance, a bounded number per log entry. A sweep adds older keys' approval
+//! policies to the policy index, and can extend the instance's policy to its existing keys.
 
 use super::policy::ApprovalPolicy;
 use crate::ids::InstanceId;
@@ -8,7 +8,7 @@ use crate::limits;
 use crate::model::{InstanceRecord, KeyRecord, PolicySweep};
 use crate::step::Step;
 
-/// Starts the index, in the entry that raises the feature level.
+/// Starts building the index of key policies. Called by the entry that raises the feature level.
 pub(crate) fn start_index(step: &mut Step<'_, '_>) {
     for instance in step.read().instances() {
         if instance.key_approvals.is_some() {
@@ -38,7 +38,7 @@ pub(crate) fn sweep_next(step: &mut Step<'_, '_>) {
     }
     let mut waiting = step.read().instances();
     waiting.retain(|instance| instance.sweep.is_some());
-    // In turns, so that a large instance does not hold up the others.
+    // Round-robin, so that a large instance does not delay the others.
     let turn = step.index.checked_rem(waiting.len() as u64).unwrap_or_default() as usize;
     let is_done = waiting.get(turn).is_none_or(|instance| sweep(step, instance.id));
     if is_done && waiting.len() <= 1 {
@@ -46,7 +46,7 @@ pub(crate) fn sweep_next(step: &mut Step<'_, '_>) {
     }
 }
 
-/// Returns whether the instance's sweep is finished.
+/// Processes the next batch of an instance's keys. Returns whether the sweep is finished.
 fn sweep(step: &mut Step<'_, '_>, id: InstanceId) -> bool {
     let Some(mut instance) = step.read().instance(id) else { return true };
     let Some(PolicySweep { after, covers }) = instance.sweep else { return true };

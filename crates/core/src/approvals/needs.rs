@@ -1,4 +1,4 @@
-//! Which policies a command must satisfy.
+//! Determines which approval policies a command must satisfy.
 
 use super::policy::{ApprovalPolicy, Covered};
 use super::{Guarded, Stake, acceptance};
@@ -8,30 +8,30 @@ use crate::mutants::Mutant;
 use crate::roles::{Action, Role};
 use crate::state::State;
 
-/// A policy that a command must satisfy.
+/// An approval policy that a command must satisfy, with the scope in which it applies.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Need {
     /// The policy.
     pub policy: ApprovalPolicy,
-    /// Where approvers need their role.
+    /// The scope in which approvers must hold the policy's role.
     pub place: Scope,
-    /// Whose policy it is.
+    /// The owner of the policy.
     pub source: Source,
 }
 
-/// Whose policy a [`Need`] has.
+/// The owner of the policy in a [`Need`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Source {
-    /// The cluster's.
+    /// The cluster-wide policy.
     Cluster,
-    /// An instance's or a key's.
+    /// The policy of an instance or a key.
     Tenant,
-    /// Nobody's: the command always requires two principals.
+    /// A built-in rule: the command always requires two principals.
     BuiltIn,
 }
 
 impl Need {
-    /// The need that the policy stored in a scope has there.
+    /// Creates the requirement for the policy that is stored in the scope `place`.
     pub fn of(place: Scope, policy: ApprovalPolicy) -> Need {
         let source = if place == Scope::Cluster { Source::Cluster } else { Source::Tenant };
         Need { policy, place, source }
@@ -62,7 +62,7 @@ pub(super) fn needs(state: &State<'_>, command: Guarded<'_>) -> Vec<Need> {
         Stake::As(subject) => {
             let mut bindings = bindings_with_groups(state, subject);
             if acceptance::is_required(state) {
-                // Tenants choose the other bindings, and must not decide whether a cluster-wide command waits.
+                // Tenants control the other bindings, and must not be able to delay a cluster-wide command.
                 bindings.retain(|binding| binding.grant.scope == Scope::Cluster);
             }
             needs.extend(bindings.iter().flat_map(|it| counting(it.grant.role, it.grant.scope)));
@@ -80,7 +80,7 @@ pub(super) fn needs(state: &State<'_>, command: Guarded<'_>) -> Vec<Need> {
     needs
 }
 
-/// Whether a command on a key would get around a policy that does not name its action.
+/// Whether a command on a key would bypass a policy that does not cover the command's own action.
 fn evades(stake: &Stake, need: &Need) -> bool {
     match stake {
         Stake::Material => need.policy.covers(Action::Decrypt),
@@ -104,7 +104,7 @@ pub(super) fn in_force(state: &State<'_>, scope: Scope, key: Option<&KeyRecord>)
     of_cluster(state, scope).into_iter().chain(own.map(|policy| Need::of(scope, policy))).collect()
 }
 
-/// The policies that a command on a whole scope must satisfy: those of an instance include its keys'.
+/// The policies that a command on a whole scope must satisfy. For an instance, this includes its keys' policies.
 pub(super) fn in_force_within(state: &State<'_>, scope: Scope) -> Vec<Need> {
     let instances = match scope {
         Scope::Cluster if acceptance::is_required(state) => Vec::new(),
@@ -129,7 +129,7 @@ fn of_cluster(state: &State<'_>, place: Scope) -> Option<Need> {
     state.approval_policy().map(|policy| Need { policy, place, source: Source::Cluster })
 }
 
-/// The bindings of a subject, and of the cluster's groups that it is in.
+/// The role bindings of a subject, including those of its groups that are stored in the cluster.
 pub(super) fn bindings_with_groups(state: &State<'_>, subject: &Subject) -> Vec<BindingRecord> {
     let groups = match subject {
         Subject::Principal(id) => state.principal(*id).map(|found| found.groups),

@@ -1,4 +1,4 @@
-//! What an approval policy says: for which actions several principals must agree, and which.
+//! Approval policies: which actions need the approval of several principals, and who may approve.
 
 use crate::codec::Stored;
 use crate::roles::{Action, Role};
@@ -7,22 +7,22 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 
-/// How many distinct principals must agree, whoever asks included. Fewer than two cannot be expressed.
+/// The number of distinct principals that must approve, including the requester. Always at least two.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Quorum(u8);
 
 impl Quorum {
-    /// The least there is.
+    /// The smallest quorum.
     pub const TWO: Quorum = Quorum(2);
-    /// The most: more people than that are seldom awake in one week.
+    /// The largest quorum: more approvers are rarely available within one week.
     pub const MOST: u8 = 8;
 
-    /// 2 to 8.
+    /// Returns `None` unless `principals` is between 2 and 8.
     pub fn new(principals: u8) -> Option<Quorum> {
         (Quorum::TWO.0..=Quorum::MOST).contains(&principals).then_some(Quorum(principals))
     }
 
-    /// How many principals.
+    /// The number of principals.
     pub fn get(self) -> u8 {
         self.0
     }
@@ -46,14 +46,14 @@ impl<'b, C> Decode<'b, C> for Quorum {
     }
 }
 
-/// A policy by name. What is added to Conclave later falls under it, too.
+/// A named set of actions that need approval. It also covers matching actions that later releases add.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
 pub enum ApprovalPreset {
     /// Deletion of keys.
     #[n(0)]
     DualDelete,
-    /// Everything that destroys, or weakens what protects from that.
+    /// Every action that destroys keys or weakens the protection against their destruction.
     #[n(1)]
     DualDestructive,
 }
@@ -102,33 +102,33 @@ impl FromStr for ApprovalPreset {
     }
 }
 
-/// For which actions.
+/// The actions that an approval policy covers.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub enum Covered {
-    /// Those of a preset.
+    /// The actions of a preset.
     #[n(0)]
     Preset(#[n(0)] ApprovalPreset),
-    /// These.
+    /// An explicit set of actions.
     #[n(1)]
     Actions(#[n(0)] BTreeSet<Action>),
 }
 
-/// Who must agree to what.
+/// Specifies which actions need approval, by how many principals and with which role.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub struct ApprovalPolicy {
-    /// To what.
+    /// The actions that need approval.
     #[n(0)]
     pub covered: Covered,
-    /// How many.
+    /// The number of principals that must approve, including the requester.
     #[n(1)]
     pub quorum: Quorum,
-    /// The role that those need who agree after the first.
+    /// The role that approvers other than the requester must hold.
     #[n(2)]
     pub role: Role,
-    /// How long a request waits for them.
+    /// How long a request stays open for approvals, in milliseconds.
     #[n(3)]
     pub life_ms: u64,
-    /// Whether only signed agreements count, that of whoever asks included.
+    /// Whether only signed approvals count. If so, the requester must sign too.
     #[n(4)]
     pub signed: bool,
     /// Log index at which the scope first got a policy: later approvers need [`super::acceptance`]. Set by `apply`;
@@ -140,17 +140,17 @@ pub struct ApprovalPolicy {
 impl Stored for ApprovalPolicy {}
 
 impl ApprovalPolicy {
-    /// Seven days, as in IBM Key Protect.
+    /// The default lifetime of a request: seven days, as in IBM Key Protect.
     pub const LIFE_MS: u64 = 7 * 24 * 3_600 * 1_000;
 
-    /// Two principals, the second one a Manager, within seven days.
+    /// A dual-control policy: the requester and one Manager must approve within seven days.
     pub fn dual(covered: Covered) -> ApprovalPolicy {
         let (quorum, role, life_ms) = (Quorum::TWO, Role::Manager, ApprovalPolicy::LIFE_MS);
         ApprovalPolicy { covered, quorum, role, life_ms, signed: false, set_at: None }
     }
 
-    /// Whether it asks for approvals of an action. Whoever has the material decrypts without asking, so a policy for
-    /// decryption is one for exports, too.
+    /// Whether the policy requires approval for `action`. Exported key material can decrypt without approval, so a
+    /// policy that covers decryption also covers export.
     pub fn covers(&self, action: Action) -> bool {
         match &self.covered {
             Covered::Preset(preset) => preset.covers(action),
@@ -161,12 +161,12 @@ impl ApprovalPolicy {
         }
     }
 
-    /// Whether it covers every action that another policy covers.
+    /// Whether this policy covers every action that `other` covers.
     pub fn covers_all_of(&self, other: &ApprovalPolicy) -> bool {
         Action::ALL.into_iter().all(|action| self.covers(action) || !other.covers(action))
     }
 
-    /// Whether it asks for at least as much as another one, in a cluster at this feature level.
+    /// Whether this policy is at least as strict as `other`, for the actions known at feature level `level`.
     pub fn includes(&self, other: &ApprovalPolicy, level: u32) -> bool {
         Action::known_at(level).all(|action| self.covers(action) || !other.covers(action))
             && self.quorum >= other.quorum
@@ -174,7 +174,7 @@ impl ApprovalPolicy {
             && self.signed >= other.signed
     }
 
-    /// Asks for what either of two asks for, in a cluster at this feature level: all members must write the same.
+    /// Merges two policies, taking the stricter settings. Uses only actions known at `level`, so all members agree.
     #[must_use]
     pub fn with(&self, other: &ApprovalPolicy, level: u32) -> ApprovalPolicy {
         let covered = Action::known_at(level).filter(|it| self.covers(*it) || other.covers(*it));
@@ -186,7 +186,7 @@ impl ApprovalPolicy {
         }
     }
 
-    /// Whether a role lets its holder be one of those who agree: by approving, or by requesting.
+    /// Whether a holder of `role` can count towards the quorum, as an approver or as the requester.
     pub fn counts(&self, role: Role) -> bool {
         let is_asked = |action: &Action| action.is_use() && self.covers(*action);
         let mut uses = Action::ALL.iter().filter(|action| is_asked(action));

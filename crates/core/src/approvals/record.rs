@@ -1,4 +1,4 @@
-//! What is kept of a request for approvals.
+//! The stored form of an approval request.
 
 use super::policy::Quorum;
 use super::stake::Stake;
@@ -13,67 +13,67 @@ use crate::roles::Action;
 use crate::wrapped::WrappedMaterial;
 use minicbor::{Decode, Encode};
 
-/// A command that waits for approvals, or has waited.
+/// An approval request: a command that is waiting for approvals, or has finished waiting.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ApprovalRecord {
-    /// Its id.
+    /// The id of the request.
     #[n(0)]
     pub id: ApprovalId,
-    /// The command as it was given, encoded.
+    /// The encoded command, exactly as it was submitted.
     #[cbor(n(1), with = "minicbor::bytes")]
     pub command: Vec<u8>,
-    /// What the command is called.
+    /// The name of the command.
     #[n(2)]
     pub name: String,
-    /// What it does, as policies see it.
+    /// The command's action, which approval policies match against.
     #[n(3)]
     pub action: Action,
-    /// On what it acts.
+    /// The target of the command.
     #[n(4)]
     pub scope: Scope,
-    /// What it means for those who may approve.
+    /// The command's privilege impact at request time.
     #[n(5)]
     pub stake: Stake,
-    /// Who has asked for it.
+    /// The requester.
     #[n(6)]
     pub requested_by: PrincipalId,
-    /// When, in milliseconds since the Unix epoch.
+    /// When the request was made, in milliseconds since the Unix epoch.
     #[n(7)]
     pub requested_at_ms: u64,
-    /// Log index of that entry: whoever approves could do so before.
+    /// The log index of the request. An approver's role and credential must be older than this.
     #[n(8)]
     pub requested_index: u64,
-    /// How many had to agree then, who has asked included.
+    /// The quorum required at request time, including the requester.
     #[n(9)]
     pub quorum: Quorum,
-    /// When it lapses, in milliseconds since the Unix epoch.
+    /// When the request expires, in milliseconds since the Unix epoch.
     #[n(10)]
     pub expires_at_ms: u64,
-    /// Who has agreed since, in order.
+    /// The approvals received so far, in order.
     #[n(11)]
     pub approvals: Vec<Approval>,
-    /// What it rests on: if that changes, nobody has agreed to this.
+    /// A hash of the request's preconditions, such as key state and policies. If they change, the request is void.
     #[cbor(n(12), with = "minicbor::bytes")]
     pub basis: [u8; 32],
-    /// What became of it.
+    /// The state of the request.
     #[n(13)]
     pub state: ApprovalState,
-    /// Since when it is over, in milliseconds since the Unix epoch.
+    /// When the request reached a final state, in milliseconds since the Unix epoch.
     #[n(14)]
     pub over_ms: Option<u64>,
-    /// Under which request id it was asked for.
+    /// The request id (idempotency key) of the original command.
     #[n(15)]
     pub request: RequestId,
-    /// With which credential it was asked for: if that is revoked, nobody has asked.
+    /// The requester's credential. If it is revoked, the command no longer executes.
     #[n(16)]
     pub credential: CredentialRef,
-    /// The secret in the command, under a newer wrapping key. The command itself stays as approvers have signed it.
+    /// The command's secret, rewrapped under a newer wrapping key. `command` stays as the approvers signed it.
     #[n(17)]
     pub rewrapped: Option<WrappedMaterial>,
-    /// When custodians have stood in for the missing approvals, in milliseconds since the Unix epoch.
+    /// When a custodian recovery replaced the missing approvals, in milliseconds since the Unix epoch.
     #[n(18)]
     pub recovered_at_ms: Option<u64>,
-    /// Until when custodians' recovery keeps it from expiring, in milliseconds since the Unix epoch.
+    /// Until when a custodian recovery keeps the request from expiring, in milliseconds since the Unix epoch.
     #[n(19)]
     pub held_until_ms: Option<u64>,
     /// Why the requester wants the command. It is not part of the [`Statement`], so that clients of earlier releases
@@ -85,7 +85,7 @@ pub struct ApprovalRecord {
 impl Stored for ApprovalRecord {}
 
 impl ApprovalRecord {
-    /// What is agreed to, in the cluster with this keyspace.
+    /// Returns the statement that approvers sign, bound to the cluster with this keyspace.
     pub fn statement(&self, keyspace: KeyspaceId) -> Statement {
         Statement {
             keyspace,
@@ -98,17 +98,17 @@ impl ApprovalRecord {
         }
     }
 
-    /// What was asked for.
+    /// Decodes the requested command.
     pub fn command(&self) -> Command {
         codec::decode(&self.command).expect("only apply writes it, and it has read it before")
     }
 
-    /// When it expires, a recovery considered.
+    /// When the request expires, including any extension by a custodian recovery.
     pub(crate) fn ends_at_ms(&self) -> u64 {
         self.expires_at_ms.max(self.held_until_ms.unwrap_or_default())
     }
 
-    /// When time changes something about it: it lapses, and some time later nothing is left of it.
+    /// The request's next deadline: its expiry or, once it has finished, the deletion of its record.
     pub fn next_ms(&self) -> u64 {
         match self.over_ms {
             None => self.ends_at_ms(),
@@ -117,79 +117,79 @@ impl ApprovalRecord {
     }
 }
 
-/// Somebody's agreement.
+/// One principal's approval of a request.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Approval {
-    /// Whose.
+    /// The approver.
     #[n(0)]
     pub principal: PrincipalId,
-    /// When, in milliseconds since the Unix epoch.
+    /// When the approval was given, in milliseconds since the Unix epoch.
     #[n(1)]
     pub at_ms: u64,
-    /// By which signature, if it is signed.
+    /// The approver's signature, for a signed approval.
     #[n(2)]
     pub signature: Option<Signature>,
-    /// With which credential: if that is revoked, it does not count.
+    /// The approver's credential. If it is revoked, the approval no longer counts.
     #[n(3)]
     pub credential: CredentialRef,
 }
 
-/// What became of a request for approvals.
+/// The state of an approval request.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum ApprovalState {
-    /// It waits.
+    /// The request is waiting for approvals.
     #[n(0)]
     Open,
-    /// The command was carried out.
+    /// The command was executed.
     #[n(1)]
     Executed {
-        /// In this log entry.
+        /// The index of the log entry that executed the command.
         #[n(0)]
         index: u64,
     },
-    /// All had agreed, and the command was refused.
+    /// The request was fully approved, but the command was refused.
     #[n(2)]
     Failed {
-        /// The reason.
+        /// The reason code of the refusal.
         #[n(0)]
         reason: String,
     },
-    /// Somebody who could have approved has said no.
+    /// An eligible approver rejected the request.
     #[n(3)]
     Rejected {
-        /// Who.
+        /// The principal that rejected the request.
         #[n(0)]
         by: PrincipalId,
     },
-    /// It was taken back.
+    /// The request was withdrawn.
     #[n(4)]
     Withdrawn {
-        /// By whom.
+        /// The principal that withdrew the request.
         #[n(0)]
         by: PrincipalId,
     },
-    /// Its time was over first.
+    /// The request expired before it was executed.
     #[n(5)]
     Expired,
-    /// What it rested on has changed.
+    /// The request's preconditions, such as the key state or the policies, have changed.
     #[n(6)]
     Void,
-    /// All have agreed, and whoever has asked may do it once, until it expires: what happens outside of the state.
+    /// A key use was approved. The requester may perform it once, on a node, before the request expires.
     #[n(7)]
     Granted,
 }
 
 impl ApprovalState {
-    /// The names of all.
+    /// The names of all states.
     pub const NAMES: [&'static str; 8] =
         ["open", "granted", "executed", "failed", "rejected", "withdrawn", "expired", "void"];
 
-    /// Whether something can still become of it.
+    /// Whether this state is final.
     pub fn is_over(&self) -> bool {
         !matches!(self, ApprovalState::Open | ApprovalState::Granted)
     }
 
-    /// Its name.
+    /// The name of this state.
     pub fn name(&self) -> &'static str {
         match self {
             ApprovalState::Open => "open",

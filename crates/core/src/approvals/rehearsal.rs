@@ -1,5 +1,5 @@
-//! Whether a command would work if everybody agreed: tried on top of the state, which stays as it is. Nobody is asked
-//! about what is refused anyway.
+//! Dry run of a command as if it were fully approved, on an overlay that leaves the state unchanged. This spares
+//! approvers from requests that would be refused anyway.
 
 use crate::access::Authenticated;
 use crate::ids::PrincipalId;
@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 
 /// # Errors
-/// Why it would be refused.
+/// The refusal that the command would get.
 pub(crate) fn rehearse(
     step: &Step<'_, '_>,
     who: &Authenticated,
@@ -29,7 +29,7 @@ pub(crate) fn rehearse(
     command.apply(&mut rehearsal, who).map(|_| ())
 }
 
-/// Records on top of others. `None`: removed.
+/// A copy-on-write layer over other records. `None` in `changed` marks a deleted record.
 struct Overlay<'a> {
     under: &'a dyn RecordsRead,
     changed: BTreeMap<(Table, Vec<u8>), Option<Vec<u8>>>,
@@ -58,7 +58,7 @@ impl RecordsRead for Overlay<'_> {
         let changed = changed.take_while(|((of, key), _)| *of == table && is_before(key, to));
         let changed: Vec<_> =
             changed.filter(|((_, key), _)| from != Bound::Excluded(key)).collect();
-        // As many more as were removed.
+        // Read one extra record from the base for each record that the overlay has deleted.
         let removed = changed.iter().filter(|(_, value)| value.is_none()).count();
         let below = self.under.range(table, from, to, limit.saturating_add(removed));
         let mut found: BTreeMap<_, _> = below.into_iter().collect();
@@ -95,7 +95,7 @@ mod tests {
     use super::*;
     use crate::records::MemoryRecords;
 
-    /// What was put, replaced and removed on top reads like the same in one place; what is below stays.
+    /// Inserts, updates and deletes in the overlay read as if made in place, and leave the base unchanged.
     #[test]
     fn an_overlay_reads_like_records_that_were_changed() {
         let mut below = MemoryRecords::default();

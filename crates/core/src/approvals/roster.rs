@@ -1,4 +1,4 @@
-//! Who could approve under a policy, and who lacks acceptance.
+//! Finds the principals that could approve under a policy, and those that the policy has not accepted yet.
 
 use super::acceptance::{self, Accepted, Entitlement};
 use super::needs::{Need, bindings_with_groups, in_force_within};
@@ -22,7 +22,7 @@ pub struct Roster<'a> {
 }
 
 impl<'a> Roster<'a> {
-    /// Reads the roster as of `now_ms` on the clock for rights.
+    /// Reads the roster as of `now_ms`, on the clock by which credentials and roles expire.
     pub fn read(state: &'a State<'a>, now_ms: u64) -> Roster<'a> {
         let (mut principals, mut bindings) = (BTreeMap::new(), BTreeMap::<_, Vec<_>>::new());
         for who in state.principals(None, usize::MAX) {
@@ -38,7 +38,7 @@ impl<'a> Roster<'a> {
         Roster { state, principals, bindings, tokens: live_tokens(state, now_ms) }
     }
 
-    /// How many approvers a policy lacks in the cluster or an instance. An approver needs the role and a valid login, both accepted.
+    /// How many approvers a cluster or instance policy lacks. Each needs an accepted role and login credential.
     pub fn shortfall(&self, need: &Need) -> usize {
         let quorum = usize::from(need.policy.quorum.get());
         let mut able = BTreeSet::new();
@@ -57,7 +57,7 @@ impl<'a> Roster<'a> {
         quorum - able.len()
     }
 
-    /// What the policies in an instance, or of a key, have not accepted of principals who could vote there.
+    /// The entitlements of potential voters that the policies in `scope` (an instance or key) have not accepted.
     pub fn unaccepted(&self, scope: Scope) -> Vec<Entitlement> {
         let needs = in_force_within(self.state, scope);
         let near = self.bindings.iter().filter(|(at, _)| overlaps(self.state, **at, scope));
@@ -94,7 +94,7 @@ impl<'a> Roster<'a> {
     }
 }
 
-/// Whether any policy has too few approvers at `now_ms` on the clock for rights.
+/// Whether any policy has too few approvers at `now_ms`, on the clock by which credentials and roles expire.
 pub fn has_unsatisfiable_policy(state: &State<'_>, now_ms: u64) -> bool {
     if !acceptance::is_required(state) {
         return false;
@@ -116,7 +116,7 @@ fn signing_keys(state: &State<'_>, who: &PrincipalRecord) -> Vec<Vec<Entitlement
     keys.map(|key| acceptance::of_credential(state, who, &key)).collect()
 }
 
-/// The valid tokens of each principal, without sessions: a session votes with the credential that began it.
+/// The valid tokens of each principal, excluding sessions: a session votes with its sign-in credential.
 pub(super) fn live_tokens(
     state: &State<'_>,
     now_ms: u64,
@@ -131,7 +131,7 @@ pub(super) fn live_tokens(
     tokens
 }
 
-/// Refuses a policy that has too few approvers from the start. Logins are not required yet.
+/// Refuses a new policy that has too few approvers. They do not need login credentials yet.
 pub(crate) fn check_satisfiable(step: &Step<'_, '_>, need: &Need) -> Result<(), Refusal> {
     let (state, policy) = (step.read(), &need.policy);
     let on = Resource::of_scope(&state, need.place);
@@ -155,7 +155,7 @@ pub(crate) fn check_satisfiable(step: &Step<'_, '_>, need: &Need) -> Result<(), 
         };
         (after, looked_at) = (Some(last.id), looked_at + page.len());
         if looked_at > limits::PRINCIPALS_LOOKED_AT {
-            // The check only guards against mistakes, and every member pays for it.
+            // Stop searching: the check only guards against mistakes, and costs time on every replica.
             return Ok(());
         }
         let able =

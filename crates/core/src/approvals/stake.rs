@@ -1,37 +1,37 @@
-//! What a command means for those who may approve.
+//! The privilege impact of a command: how it could weaken or bypass approval policies.
 
 use crate::grant::{Scope, Subject};
 use crate::roles::Role;
 use minicbor::{Decode, Encode};
 
-/// Why a command needs approvals although no policy names its action.
+/// A command's privilege impact: why it can need approval even if no policy covers its action.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Stake {
-    /// It does not.
+    /// The command has no such impact.
     #[n(0)]
     Nothing,
-    /// It gives somebody this role here: an approver, perhaps.
+    /// The command grants this role in this scope, which could create an approver.
     #[n(1)]
     Role(#[n(0)] Role, #[n(1)] Scope),
-    /// It lets somebody act as this principal or member of this group, who may be an approver.
+    /// The command lets someone act as this principal or as a member of this group, which may be an approver.
     #[n(2)]
     As(#[n(0)] Subject),
-    /// It changes which approvals are needed here.
+    /// The command changes which approvals are required in this scope.
     #[n(3)]
     Policy(#[n(0)] Scope),
-    /// It brings keys here under others, or removes them.
+    /// The command moves or removes keys in this scope.
     #[n(4)]
     Keys(#[n(0)] Scope),
-    /// It breaks what was promised to somebody: it needs two in any case.
+    /// The command overrides a guarantee, such as a retention or grace period. Always needs two principals.
     #[n(5)]
     Promise,
-    /// It destroys all keys here: it needs two in any case.
+    /// The command destroys all keys in this scope. Always needs two principals.
     #[n(6)]
     AllKeys(#[n(0)] Scope),
-    /// It gives a key material that somebody outside knows, who decrypts without asking from then on.
+    /// The command imports key material, so an outsider who knows the material can decrypt without approval.
     #[n(7)]
     Material,
-    /// It frees an alias, so that applications could be led to a key without the policy.
+    /// The command frees an alias, which could then direct applications to a key without the policy.
     #[n(8)]
     Alias,
 }

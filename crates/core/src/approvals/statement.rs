@@ -1,4 +1,4 @@
-//! What is agreed to, in a form that can be signed and checked without a cluster.
+//! The statement that approvers sign. It can be verified offline, without a cluster.
 
 use super::policy::Quorum;
 use crate::canonical::Canonical;
@@ -6,27 +6,27 @@ use crate::ids::{ApprovalId, KeyspaceId, PrincipalId};
 use aws_lc_rs::signature::{ED25519, UnparsedPublicKey};
 use minicbor::{Decode, Encode};
 
-/// What is agreed to: the command with all of its parameters, on whose behalf, and what it rests on.
+/// The content of a signed approval: the command with all parameters, its requester and its preconditions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Statement {
-    /// In which cluster: it cannot be meant for another one.
+    /// The cluster's keyspace, which prevents replay in another cluster.
     pub keyspace: KeyspaceId,
-    /// Id of the request.
+    /// The id of the approval request.
     pub approval: ApprovalId,
     /// The command, encoded.
     pub command: Vec<u8>,
-    /// Who has asked for it.
+    /// The requester.
     pub requested_by: PrincipalId,
-    /// How many principals must agree.
+    /// The number of principals that must approve.
     pub quorum: Quorum,
-    /// When the request lapses, in milliseconds since the Unix epoch.
+    /// When the request expires, in milliseconds since the Unix epoch.
     pub expires_at_ms: u64,
-    /// See [`super::ApprovalRecord::basis`].
+    /// The hash of the request's preconditions, see [`super::ApprovalRecord::basis`].
     pub basis: [u8; 32],
 }
 
 impl Statement {
-    /// Stands for all of it: it differs if anything does.
+    /// Returns a hash over all fields.
     pub fn digest(&self) -> [u8; 32] {
         Canonical::new("conclave approval v1")
             .bytes(self.keyspace.bytes())
@@ -39,16 +39,16 @@ impl Statement {
             .finish()
     }
 
-    /// What is signed: the digest, with words in front that no other protocol signs.
+    /// The bytes to sign: a domain separation prefix followed by the digest.
     pub fn message(&self) -> Vec<u8> {
         [b"conclave approval v1\n", &self.digest()[..]].concat()
     }
 }
 
-/// Somebody's signature under a [`Statement`].
+/// An approver's signature over a [`Statement`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Signature {
-    /// The Ed25519 key that made it, its public half.
+    /// The signer's Ed25519 public key.
     #[cbor(n(0), with = "minicbor::bytes")]
     pub key: [u8; 32],
     /// The signature.
@@ -57,7 +57,7 @@ pub struct Signature {
 }
 
 impl Signature {
-    /// Whether the key has signed this.
+    /// Whether this is a valid signature over `statement`.
     pub fn is_of(&self, statement: &Statement) -> bool {
         let key = UnparsedPublicKey::new(&ED25519, &self.key);
         key.verify(&statement.message(), &self.signature).is_ok()

@@ -1,4 +1,4 @@
-//! Whose votes count for a request, and whether they are enough.
+//! Determines which votes count for an approval request, and whether they reach the quorum.
 
 use super::acceptance::{self, Accepted, Entitlement};
 use super::needs::{Need, Source, bindings_with_groups};
@@ -25,7 +25,7 @@ struct Vote<'a> {
     now: Stamp,
     request: &'a ApprovalRecord,
     who: &'a PrincipalRecord,
-    /// `None`: a vote that the principal might still give.
+    /// The voter's credential; `None` when evaluating a vote that has not been cast yet.
     credential: Option<&'a CredentialRef>,
     signature: Option<&'a Signature>,
 }
@@ -58,13 +58,13 @@ impl Vote<'_> {
         })
     }
 
-    /// The request itself is a vote, so an invented requester would stand in for one approver.
+    /// Checks the requester like a voter: its request counts as a vote, so a fake requester would replace an approver.
     fn as_requester(self, need: &Need) -> Verdict {
         if need.source == Source::BuiltIn || !acceptance::is_required(self.state) {
             return Verdict::Counts;
         }
         let on = Resource::of_scope(self.state, self.request.scope);
-        // See `may_ask`.
+        // Permission to create keys is enough to request a deletion, see `may_ask`.
         let action = match self.request.action {
             Action::DeleteKey => Action::CreateKey,
             other => other,
@@ -114,7 +114,7 @@ pub(crate) fn check_session(state: &State<'_>, who: &Authenticated) -> Result<()
     }
 }
 
-/// Whether a request waits for this principal: it could approve, and has not.
+/// Whether a request is waiting for this principal, which could approve it and has not done so yet.
 pub fn awaits(
     state: &State<'_>,
     who: &PrincipalRecord,
@@ -129,7 +129,7 @@ pub fn awaits(
         && request.needs(state).iter().any(|need| vote.as_approver(need) == Verdict::Counts)
 }
 
-/// Whether the caller may decide on a request.
+/// Checks that the caller may approve or reject a request.
 ///
 /// # Errors
 /// [`Refusal::NoApprover`] or [`Refusal::NotAccepted`].
@@ -222,7 +222,7 @@ pub(crate) fn awaits_requester(step: &Step<'_, '_>, request: &ApprovalRecord) ->
     request.needs(&step.read()).iter().any(|need| need.policy.signed)
 }
 
-/// Whether the requester could make the request without the groups that a JWT asserts. An issuer could invent those.
+/// Whether the requester is authorized without the groups that its JWT asserts, which an issuer could forge.
 fn asks_by_itself(state: &State<'_>, now: Stamp, request: &ApprovalRecord) -> bool {
     if request.credential.asserted().is_empty() {
         return true;
@@ -233,7 +233,7 @@ fn asks_by_itself(state: &State<'_>, now: Stamp, request: &ApprovalRecord) -> bo
         .is_ok()
 }
 
-/// Whether every policy has enough votes, or custodians stand in for them.
+/// Whether every policy has enough votes, or a custodian recovery has replaced the missing ones.
 pub(crate) fn is_agreed(step: &Step<'_, '_>, request: &ApprovalRecord) -> bool {
     let is_recovered = request.recovered_at_ms.is_some();
     let missing = request.missing_votes(&step.read(), step.time);
@@ -241,7 +241,7 @@ pub(crate) fn is_agreed(step: &Step<'_, '_>, request: &ApprovalRecord) -> bool {
 }
 
 impl ApprovalRecord {
-    /// How many more votes the policy that lacks most requires; `None` if no policy applies any more.
+    /// The largest number of votes that any applicable policy still lacks; `None` if no policy applies any more.
     pub fn missing_votes(&self, state: &State<'_>, now: Stamp) -> Option<usize> {
         let missing = |need: &Need| {
             usize::from(need.policy.quorum.get()).saturating_sub(count(state, now, self, need))

@@ -16,14 +16,14 @@ use minicbor::{Decode, Encode};
 
 const NAME: &str = "AcceptApprovers";
 
-/// Lets roles and credentials count for the policies in an instance, or for the policy of one key. It waits for the
-/// approvals of those policies.
+/// Lets the listed roles and credentials vote under the approval policies of an instance or a key. This command itself
+/// needs approval under those policies.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct AcceptApprovers {
     /// An instance or a key.
     #[n(0)]
     pub scope: Scope,
-    /// Exactly what is accepted: anything that a principal gets meanwhile is not.
+    /// The exact entitlements to accept. Any that a principal gains while approval is pending are not accepted.
     #[n(1)]
     pub entitlements: Vec<Entitlement>,
 }

@@ -1,4 +1,4 @@
-//! Believing wall clocks that are ahead.
+//! Accepting a forward jump of the wall clocks.
 
 use crate::access::Authenticated;
 use crate::approvals::Stake;
@@ -10,11 +10,10 @@ use crate::rules::{About, Rules};
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Somebody says that the wall clocks are right and cluster time is not: it goes on from what they show.
+/// Confirms that the wall clocks are right, and advances cluster time to match them.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct AcceptTime {
-    /// So far ahead are they as whoever says so has seen it, in milliseconds. If they have gone further since, the rest is not
-    /// accepted.
+    /// How far ahead the caller saw the wall clocks, in milliseconds. Any further jump since then is not accepted.
     #[n(0)]
     pub ahead_ms: u64,
 }
@@ -25,7 +24,7 @@ impl Rules for AcceptTime {
     }
 
     fn stake(&self, _: &Step<'_, '_>) -> Stake {
-        // Keys are destroyed by then of which it was said that they can be taken back.
+        // The jump can destroy keys whose deletion was guaranteed to be reversible.
         Stake::Promise
     }
 
@@ -38,7 +37,7 @@ impl Rules for AcceptTime {
     }
 }
 
-/// Cluster time is so much later from now on. Where nothing is held, it follows the clocks anyway.
+/// Advances cluster time by `ahead_ms` if a clock jump is unconfirmed. Otherwise it already follows the clocks.
 pub(super) fn follow(step: &mut Step<'_, '_>, ahead_ms: u64) -> Effect {
     if step.machine.held.take().is_some() || Mutant::AcceptedTwice.active() {
         step.machine.reach(step.time.skip(ahead_ms));

@@ -1,4 +1,4 @@
-//! Giving a principal one more credential.
+//! Adding a credential to a principal.
 
 use crate::access::Authenticated;
 use crate::approvals::{Stake, acceptance};
@@ -14,13 +14,13 @@ use crate::rules::{About, Rules};
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Gives a principal one more credential; tokens are made by themselves.
+/// Adds a credential other than a token to a principal. Tokens have their own command.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct AddCredential {
-    /// Whose.
+    /// The principal that gets the credential.
     #[n(0)]
     pub principal: PrincipalId,
-    /// What stands for it from now on.
+    /// The credential to add.
     #[n(1)]
     pub credential: Credential,
 }
@@ -31,8 +31,8 @@ impl Rules for AddCredential {
     }
 
     fn stake(&self, step: &Step<'_, '_>) -> Stake {
-        // A signing key is what the thief of a token lacks, so it is never added unseen. A login of one's own gives
-        // nothing new.
+        // A signing key is the second factor that a token thief lacks, so adding one is subject to approval. Adding a
+        // login credential for oneself grants no new privilege.
         if self.is_signing_key() && acceptance::is_required(&step.read()) {
             return Stake::Policy(Scope::Cluster);
         }

@@ -1,4 +1,4 @@
-//! Saying whose JWTs are believed.
+//! Trusting a JWT issuer.
 
 use crate::access::Authenticated;
 use crate::approvals::{Stake, acceptance};
@@ -27,7 +27,7 @@ impl Rules for AddIssuer {
     }
 
     fn stake(&self, _: &Step<'_, '_>) -> Stake {
-        // It says who is whoever has a login there, now and later.
+        // An issuer can authenticate as any principal that has, or later gets, a login with it.
         Stake::Policy(Scope::Cluster)
     }
 
@@ -42,7 +42,7 @@ impl Rules for AddIssuer {
     fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
         seal::confirmed(step.state)?;
         let issuer = &self.issuer;
-        // It stands before a colon in the ids of credentials, and these outlive it.
+        // The name precedes a colon in credential ids, and credentials outlive their issuer.
         let had_it = step.read().issuer_ever(&issuer.name);
         let is_anothers = had_it.as_ref().is_some_and(|former| former.url != issuer.url);
         if issuer.name.contains(':') || is_anothers {
@@ -56,12 +56,12 @@ impl Rules for AddIssuer {
         let mut others = step.read().issuers();
         others.retain(|other| other.name != issuer.name);
         Bounded::Issuers.check(others.len() + 1, limits::ISSUERS)?;
-        // Under two names the same person could be two principals without anybody noticing.
+        // With one issuer under two names, the same person could be two principals unnoticed.
         if others.iter().any(|other| other.url == issuer.url) {
             return Err(Refusal::AlreadyExists { what: ObjectKind::Issuer });
         }
         let with = |changed_at| IssuerRecord { changed_at, ..issuer.clone() };
-        // Repeating the same settings must not cost approvers their acceptance.
+        // Resubmitting the same settings must not invalidate the acceptance of approvers.
         let unchanged = had_it.filter(|former| *former == with(former.changed_at));
         let now = acceptance::is_required(&step.read()).then_some(step.index);
         step.state.put_issuer(&unchanged.unwrap_or_else(|| with(now)));

@@ -1,4 +1,4 @@
-//! Letting a node take part that the cluster does not know yet.
+//! Adding a new node to the cluster.
 
 use crate::access::Authenticated;
 use crate::facts::Facts;
@@ -10,10 +10,10 @@ use crate::rules::{About, Rules};
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Lets a node take part. It is only a wish: the leader adds the member, and whoever leads after it goes on.
+/// Adds a node to the desired membership. The current or a later leader then changes the Raft membership.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct AddMember {
-    /// As it has introduced itself, its key included.
+    /// The member as it identified itself, including its node key.
     #[n(0)]
     pub member: Member,
 }
@@ -29,7 +29,7 @@ impl Rules for AddMember {
 
     fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
         let mut members = step.read().members();
-        // A node that was emptied once more comes as somebody else.
+        // A node whose data was wiped again has a new member id, which replaces its pending entry.
         members.awaits(Member { voter: false, ..self.member.clone() }, step.index)?;
         step.state.put_members(&members);
         Ok(Effect::Member { node_id: self.member.node_id })

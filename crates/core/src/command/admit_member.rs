@@ -1,4 +1,4 @@
-//! A node has come with a join token.
+//! Admitting a node that presents a join token.
 
 use crate::access::Authenticated;
 use crate::facts::Facts;
@@ -8,13 +8,13 @@ use crate::rules::{About, Rules};
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Lets a node take part that has shown the secret of its join token. That is used up.
+/// Adds a node that presented a valid join token to the desired membership, and consumes the token.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct AdmitMember {
-    /// As it has introduced itself, its key included.
+    /// The member as it identified itself, including its node key.
     #[n(0)]
     pub member: Member,
-    /// SHA-256 of what it has shown.
+    /// The hash of the token secret that the node presented.
     #[cbor(n(1), with = "minicbor::bytes")]
     pub hash: [u8; 32],
 }

@@ -1,4 +1,4 @@
-//! What nodes do by themselves in a renewal.
+//! The automatic steps of a renewal (a rekey or wrapping-key rotation).
 
 use crate::access::Authenticated;
 use crate::facts::Facts;
@@ -14,37 +14,37 @@ use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 use std::collections::BTreeMap;
 
-/// The next step of a renewal. Any unsealed node may give it; if another one was faster, it is superseded.
+/// Advances a rekey or wrapping-key rotation. Any unsealed node may propose a step; duplicates are superseded.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct AdvanceRenewal {
-    /// Which renewal.
+    /// The id of the renewal.
     #[n(0)]
     pub renewal: CeremonyId,
-    /// Which step.
+    /// The step to take.
     #[n(1)]
     pub by: Advance,
 }
 
-/// A step of a renewal that needs no custodian.
+/// A step of a rekey or wrapping-key rotation that needs no custodian.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Advance {
-    /// The custodians were not done in time: what was staged goes.
+    /// Discards the staged keys because the custodians did not finish in time.
     #[n(0)]
     Expire,
-    /// From now on the new wrapping key wraps, and its command key proves commands.
+    /// Activates the new wrapping key and the command-signing key that comes with it.
     #[n(1)]
     UseKey,
-    /// One page moves to the new wrapping key.
+    /// Rewraps one page of records under the new wrapping key.
     #[n(2)]
     Rewrap {
         /// Where the page begins.
         #[n(0)]
         from: Cursor,
-        /// Its secrets, by the keys of their records.
+        /// The page's rewrapped secrets, indexed by record key.
         #[n(1)]
         wrapped: BTreeMap<ByteVec, WrappedMaterial>,
     },
-    /// Nothing needs the old wrapping key any more: it goes.
+    /// Removes the old wrapping key, which no record needs any more.
     #[n(3)]
     RetireKey,
 }
@@ -77,7 +77,7 @@ impl Rules for AdvanceRenewal {
             {
                 rewrap_page(step, &mut rewrap, generation, from, wrapped)?;
                 seal.enter(Stage::Rewrapping(rewrap), step.time.unscaled_ms);
-                // The audit chain has the beginning and the end, not each page.
+                // Audit only the start and end of the rewrap, not each page.
                 effect = Effect::Ticked { keys: 0, lapsed: 0 };
             }
             (Advance::RetireKey, Stage::Rewrapping(Rewrap { cursor: None, .. })) => {
@@ -108,7 +108,7 @@ fn use_key(
     Ok(())
 }
 
-/// The cursor passes a record only when that needs the old wrapping key no more. What was erased meanwhile stays erased.
+/// Stores a rewrapped page. The cursor passes only records that no longer need the old key. Erased secrets stay erased.
 fn rewrap_page(
     step: &mut Step<'_, '_>,
     rewrap: &mut Rewrap,

@@ -1,4 +1,4 @@
-//! Writing down how far audit records are kept outside of the state.
+//! Recording how much audit data the members have written to files.
 
 use crate::access::Authenticated;
 use crate::audit::{self, ANCHOR, JournalEnd, NewRecord};
@@ -9,16 +9,16 @@ use crate::rules::{About, ActsOn, GivenBy, Rules};
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Journals in one record.
+/// The maximum number of data-plane audit log heads in one anchor record.
 const MOST_JOURNALS: usize = 1_000;
 
-/// The leader has heard how far the members have written their files.
+/// Records how far the members have written their audit files, as reported to the leader.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct AnchorAudit {
-    /// Enough members have the records of changes before this number.
+    /// Enough members have stored the control-plane audit records before this sequence number.
     #[n(0)]
     pub kept: u64,
-    /// Where the journals of uses stand that have grown.
+    /// The heads of the data-plane audit logs that have grown.
     #[n(1)]
     pub journals: Vec<JournalEnd>,
 }
@@ -28,10 +28,10 @@ impl Rules for AnchorAudit {
         About { name: ANCHOR, given_by: GivenBy::Cluster, acts_on: ActsOn::Place(Scope::Cluster) }
     }
 
-    /// Leaves a record only if journals have grown: an idle cluster must not fill its chain with this.
+    /// Appends an audit record only if a data-plane log has grown, so an idle cluster does not fill its audit log.
     fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
         audit::kept_elsewhere(step.machine, self.kept);
-        // More would make a record that no file takes. Honest members have some dozen.
+        // More would make the record too large for an audit file. Correct members report a few dozen.
         let journals: Vec<_> = self.journals.iter().take(MOST_JOURNALS).copied().collect();
         if !journals.is_empty() {
             let (index, principal, request) = (step.index, step.principal, step.request);

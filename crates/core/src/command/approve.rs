@@ -1,4 +1,4 @@
-//! Agreeing to what somebody else has asked for.
+//! Approving a pending request.
 
 use crate::access::Authenticated;
 use crate::approvals::statement::Signature;
@@ -15,13 +15,13 @@ use crate::seal;
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Agrees. Once enough principals have, the command is carried out in the same entry.
+/// Approves a request. If this completes the quorum, the requested command executes in the same log entry.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Approve {
-    /// To what.
+    /// The request to approve.
     #[n(0)]
     pub approval: ApprovalId,
-    /// Under [`crate::approvals::statement::Statement`], by one of the caller's signing keys.
+    /// A signature over the [`crate::approvals::statement::Statement`] by one of the caller's signing keys.
     #[n(1)]
     pub signature: Option<Signature>,
 }
@@ -45,14 +45,14 @@ impl Rules for Approve {
             return Err(Refusal::ApprovalOver { state: record.state.name().to_owned() });
         }
         if step.time.approvals_ms() >= record.expires_at_ms {
-            // Only a recovery keeps it open.
+            // Voting has closed; only a custodian recovery keeps the request open.
             return Err(Refusal::ApprovalOver { state: ApprovalState::Expired.name().to_owned() });
         }
         can_carry_out(step, &record)?;
         let principal = step.principal;
         let is_requester = record.requested_by == principal;
         let has_agreed = record.approvals.iter().any(|approval| approval.principal == principal);
-        // To ask is to agree, but where it takes a signature.
+        // Making the request counts as the requester's approval, unless a policy requires a signature.
         let has_agreed =
             has_agreed || (is_requester && !approvals::awaits_requester(step, &record));
         if has_agreed && !Mutant::SamePrincipal.active() {
@@ -73,7 +73,7 @@ impl Rules for Approve {
     }
 }
 
-/// Refuses while the command would fail for a reason that passes: nobody could ask for it again with these agreements.
+/// Refuses the approval while the command would fail for a transient reason, which would waste the collected votes.
 pub(super) fn can_carry_out(step: &Step<'_, '_>, record: &ApprovalRecord) -> Result<(), Refusal> {
     if !matches!(record.command(), Command::AcceptTime(_)) {
         step.can_count()?;

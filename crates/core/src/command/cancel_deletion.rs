@@ -1,4 +1,4 @@
-//! Taking a requested deletion back.
+//! Cancelling a pending key deletion.
 
 use crate::access::Authenticated;
 use crate::ids::KeyId;
@@ -10,10 +10,10 @@ use crate::rules::{About, Rules};
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Takes a requested deletion back.
+/// Cancels the pending deletion of a key.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct CancelDeletion {
-    /// Which key.
+    /// The key whose deletion to cancel.
     #[n(0)]
     pub key: KeyId,
 }

@@ -1,4 +1,4 @@
-//! Changing what a member is.
+//! Promoting or removing a member, or transferring leadership to it.
 
 use crate::access::Authenticated;
 use crate::facts::Facts;
@@ -10,29 +10,29 @@ use crate::rules::{About, Rules};
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Changes what a member is. It is only a wish, and takes the place of what was wished for it before: the leader
-/// carries it out, and whoever leads after it goes on.
+/// Records a desired change for a member, replacing any pending one. The current or a later leader then performs the
+/// change in Raft.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ChangeMember {
-    /// Which.
+    /// The member to change.
     #[n(0)]
     pub member: Member,
-    /// What it is to be.
+    /// The desired change.
     #[n(1)]
     pub to: MemberChange,
 }
 
-/// What a member is to be.
+/// A desired change to a cluster member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
 pub enum MemberChange {
-    /// One that votes.
+    /// Promote the member to a voter.
     #[n(0)]
     Voter,
-    /// None any more, for good.
+    /// Remove the member permanently.
     #[n(1)]
     Removed,
-    /// The leader.
+    /// Transfer leadership to the member.
     #[n(2)]
     Leader,
 }

@@ -13,10 +13,10 @@ use crate::rules::{About, Rules};
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Closes an instance: from now on no key in it can be used, and when it cannot be reopened any more, ticks purge them.
+/// Closes an instance. Its keys become unusable at once, and are purged when the window for reopening has passed.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct CloseInstance {
-    /// Which.
+    /// The instance to close.
     #[n(0)]
     pub instance: InstanceId,
 }
@@ -56,7 +56,7 @@ impl Rules for CloseInstance {
     }
 }
 
-/// How many keys a resource protects from deletion. Only what was made before this was counted is looked through.
+/// Counts the instance's keys under retention. Scans the keys only if the instance predates the stored counter.
 fn protected_keys(step: &Step<'_, '_>, id: InstanceId) -> u64 {
     let state = step.read();
     state.counts(id).protected.unwrap_or_else(|| {

@@ -1,4 +1,4 @@
-//! The public delay of a recovery is over, and nobody has stopped it.
+//! Completing a custodian recovery whose public delay has passed without a veto.
 
 use super::approve::can_carry_out;
 use crate::access::Authenticated;
@@ -20,10 +20,10 @@ use crate::step::Step;
 use minicbor::{Decode, Encode};
 use std::collections::BTreeSet;
 
-/// Does what the custodians have signed for. If that is no longer possible, the recovery just ends.
+/// Performs the recovery that the custodians signed. If that is no longer possible, the recovery ends without effect.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct CompleteRecovery {
-    /// Which.
+    /// The recovery to complete.
     #[n(0)]
     pub recovery: CeremonyId,
 }
@@ -57,7 +57,7 @@ impl Rules for CompleteRecovery {
     }
 }
 
-/// A principal of its own: any that exists may have other roles, and credentials that somebody else holds.
+/// Creates a new Administrator. An existing principal could have other roles, or credentials held by someone else.
 fn add_admin(
     step: &mut Step<'_, '_>,
     token: TokenId,
@@ -101,7 +101,7 @@ fn add_admin(
         former: None,
         inherited: None,
     });
-    // The role has no end: what the principal has asked for in its hour can be approved later.
+    // The binding does not expire, so requests made during the principal's one-hour life can be approved later.
     let (role, subject) = (Role::Administrator, Subject::Principal(principal));
     let grant = Grant { role, subject, scope: Scope::Cluster };
     step.state.put_binding(&BindingRecord {
@@ -113,7 +113,7 @@ fn add_admin(
     Ok(Some(Effect::Principal(principal)))
 }
 
-/// The request is carried out as after its last approval: everything else about it is judged again.
+/// Marks a request as approved by custodians. It then executes as after a final approval, with all checks repeated.
 fn stand_in(step: &mut Step<'_, '_>, approval: ApprovalId) -> Result<Option<Effect>, Refusal> {
     if let Some(Scope::Key(key)) = step.read().approval(approval).map(|request| request.scope) {
         step.settle(key);
@@ -122,7 +122,7 @@ fn stand_in(step: &mut Step<'_, '_>, approval: ApprovalId) -> Result<Option<Effe
     can_carry_out(step, &request).map_err(|_| Refusal::NotDue)?;
     request.recovered_at_ms = Some(step.now_ms);
     step.state.put_approval(&request);
-    // A granted use of a key must still be made.
+    // Keep the request alive so that the requester has time to perform a granted key use.
     recovery::hold(step, request, limits::DAY_MS);
     Ok(Some(Effect::Approval { approval, complete: true }))
 }

@@ -1,4 +1,4 @@
-//! The fact of an unseal.
+//! Recording a completed unseal.
 
 use crate::access::Authenticated;
 use crate::codec;
@@ -13,7 +13,7 @@ use crate::step::Step;
 use minicbor::bytes::ByteArray;
 use minicbor::{Decode, Encode};
 
-/// The collector has recombined the root key and opened; the first time, that confirms the init.
+/// Records that the collecting node has reconstructed the root key. The first unseal confirms the initialization.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct CompleteUnseal {
     /// The ceremony that is complete.
@@ -25,16 +25,16 @@ pub struct CompleteUnseal {
     /// Indexes of the shares that were recombined.
     #[cbor(n(2), with = "minicbor::bytes")]
     pub indexes: Vec<u8>,
-    /// What proves commands from now on, if the cluster has no such key yet.
+    /// The command-signing key to install if the cluster has none yet.
     #[n(3)]
     pub command_key: Option<CommandKey>,
-    /// By these shares in their order, each under [`CompleteUnseal::message`].
+    /// One signature over [`CompleteUnseal::message`] per share, in the order of `indexes`.
     #[n(4)]
     pub signatures: Option<Vec<ByteArray<64>>>,
 }
 
 impl CompleteUnseal {
-    /// What the shares sign.
+    /// The message that each share signs.
     pub fn message(&self, seal: &SealRecord) -> Vec<u8> {
         let mut form = seal::signed("conclave unseal v1", seal, self.ceremony);
         form.bytes(&self.indexes);

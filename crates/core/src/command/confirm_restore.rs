@@ -9,7 +9,7 @@ use crate::rules::{About, Rules};
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Restarts the timers that a restore holds, each with its full window. Succeeds if there are none.
+/// Restarts the deletion timers that a restore paused, each with its full window. Succeeds if there are none.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ConfirmRestore;
 

@@ -1,4 +1,4 @@
-//! Taking over how often a member has used keys.
+//! Adding a member's key usage counts to the replicated statistics.
 
 use crate::access::Authenticated;
 use crate::grant::Scope;
@@ -13,39 +13,39 @@ use crate::step::Step;
 use minicbor::{Decode, Encode};
 use std::collections::BTreeMap;
 
-/// A member has used keys since its last report. A report that comes twice counts once.
+/// Adds a member's key usage since its last report. A duplicate report is counted only once.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct CountUses {
-    /// Which member.
+    /// The reporting member.
     #[n(0)]
     pub member: MemberId,
-    /// Which report.
+    /// Identifies the report, for deduplication.
     #[n(1)]
     pub report: Report,
-    /// What it says.
+    /// The usage counts in the report.
     #[n(2)]
     pub counts: Vec<Count>,
 }
 
-/// How often somebody has used a version of a key for one purpose, within one hour.
+/// How often a principal used one key version for one operation within one hour.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Count {
     /// The key.
     #[n(0)]
     pub key: KeyId,
-    /// Its version.
+    /// The key version.
     #[n(1)]
     pub version: u32,
-    /// The purpose.
+    /// The operation.
     #[n(2)]
     pub operation: Operation,
-    /// Who.
+    /// The principal that used the key.
     #[n(3)]
     pub principal: PrincipalId,
-    /// How often.
+    /// The number of uses.
     #[n(4)]
     pub count: u64,
-    /// When last, in milliseconds since the Unix epoch.
+    /// The time of the last use, in milliseconds since the Unix epoch.
     #[n(5)]
     pub last_ms: u64,
 }
@@ -56,7 +56,7 @@ impl Rules for CountUses {
         About { name: "CountUses", given_by: GivenBy::Cluster, acts_on }
     }
 
-    /// Leaves no audit record: each use has one already.
+    /// Writes no audit record, because each use is already in a data-plane audit log.
     fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
         let mut reports = step.read().reports();
         let Report { process, number } = self.report;
@@ -67,7 +67,7 @@ impl Rules for CountUses {
         }
         reports.0.insert(self.member.0, self.report);
         while reports.0.len() > limits::REPORTING_MEMBERS {
-            // Which one does not matter: hardly any cluster has ever had so many.
+            // Evict an arbitrary other member: hardly any cluster ever has this many.
             let other = reports.0.keys().copied().find(|member| *member != self.member.0);
             other.map(|member| reports.0.remove(&member));
         }
@@ -82,13 +82,13 @@ impl Rules for CountUses {
 }
 
 fn add(step: &mut Step<'_, '_>, id: KeyId, counts: &[&Count]) {
-    // Of a purged key nothing is kept.
+    // Keep no statistics for a purged key.
     let Some(key) = step.read().key(id) else { return };
     let mut last = step.read().last_use(id).unwrap_or_default();
     let day_before = hour_of(last.at_ms) / HOURS;
     let mut records = BTreeMap::new();
     for count in counts {
-        // A clock that is wrong must not use a key before it was made, or tomorrow.
+        // Clamp the time, so that a wrong clock cannot date a use before the key's creation or in the future.
         let last_ms = count.last_ms.min(step.now_ms).max(key.created_at_ms);
         let (hour, version) = (hour_of(last_ms), count.version);
         let day = hour / HOURS;

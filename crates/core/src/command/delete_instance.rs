@@ -14,11 +14,11 @@ use crate::rules::{About, Rules};
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Deletes an instance without keys, or with destroyed keys past their purge floor if the caller may purge
-/// them.
+/// Deletes an empty instance. The instance may still contain destroyed keys past their purge floor if the caller may
+/// purge them.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct DeleteInstance {
-    /// Which instance.
+    /// The instance to delete.
     #[n(0)]
     pub instance: InstanceId,
 }

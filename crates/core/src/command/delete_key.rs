@@ -12,13 +12,13 @@ use crate::rules::{About, Rules};
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Requests deletion.
+/// Requests the deletion of a key, which then follows the key's deletion policy.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct DeleteKey {
-    /// Which key.
+    /// The key to delete.
     #[n(0)]
     pub key: KeyId,
-    /// Whether registrations do not hold it up.
+    /// Whether to delete the key even if resources are registered. This does not override retention.
     #[n(1)]
     pub force: bool,
 }
@@ -48,8 +48,7 @@ impl Rules for DeleteKey {
     }
 }
 
-/// What must not stand in the way of a deletion: retention, which nothing passes, and registrations,
-/// which force does.
+/// Refuses to delete a key that is under retention, or that has registered resources unless `force` is set.
 pub(super) fn unprotected(key: &KeyRecord, force: bool) -> Result<(), Refusal> {
     if key.protecting > 0 && !Mutant::ForceRetention.active() {
         return Err(Refusal::Retention { registrations: key.protecting });

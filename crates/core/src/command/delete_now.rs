@@ -1,4 +1,4 @@
-//! Skipping the rest of the grace period.
+//! Destroying a key before its deletion grace period ends.
 
 use super::delete_key::unprotected;
 use crate::access::Authenticated;
@@ -11,10 +11,10 @@ use crate::rules::{About, Rules};
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Skips the rest of the grace period.
+/// Destroys a key that is pending deletion, skipping the rest of its grace period.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct DeleteNow {
-    /// Which key.
+    /// The key to destroy.
     #[n(0)]
     pub key: KeyId,
 }
@@ -27,7 +27,7 @@ impl Rules for DeleteNow {
     fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
         on_key(step, self, |step, key| {
             let next = decide(key, KeyAction::DeleteNow, step.now_ms)?;
-            // Something may have been registered since deletion was asked for.
+            // Resources may have been registered since the deletion was requested.
             unprotected(key, key.deletion.as_ref().is_some_and(|deletion| deletion.force))?;
             step.can_count()?;
             Ok(next)

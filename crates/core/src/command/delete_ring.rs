@@ -18,13 +18,13 @@ use minicbor::{Decode, Encode};
 /// Deletes a key ring without live keys.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct DeleteRing {
-    /// Where.
+    /// The instance that contains the key ring.
     #[n(0)]
     pub instance: InstanceId,
-    /// Which ring.
+    /// The key ring to delete.
     #[n(1)]
     pub ring: RingId,
-    /// Whether destroyed keys in it move to `default`.
+    /// Whether to move the ring's destroyed keys to the ring `default` instead of refusing.
     #[n(2)]
     pub force: bool,
 }

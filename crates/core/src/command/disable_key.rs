@@ -1,4 +1,4 @@
-//! Enabled -> Disabled.
+//! Disabling a key.
 
 use crate::access::Authenticated;
 use crate::ids::KeyId;
@@ -13,7 +13,7 @@ use minicbor::{Decode, Encode};
 /// Disables a key: from then on no node uses it.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct DisableKey {
-    /// Which key.
+    /// The key to disable.
     #[n(0)]
     pub key: KeyId,
 }

@@ -12,10 +12,10 @@ use crate::seal;
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Switches all credentials of a principal off.
+/// Disables a principal, which invalidates all of its credentials.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct DisablePrincipal {
-    /// Who.
+    /// The principal to disable.
     #[n(0)]
     pub principal: PrincipalId,
 }

@@ -1,4 +1,4 @@
-//! Disabled -> Enabled.
+//! Enabling a disabled key.
 
 use crate::access::Authenticated;
 use crate::ids::KeyId;
@@ -13,7 +13,7 @@ use minicbor::{Decode, Encode};
 /// Enables a disabled key.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct EnableKey {
-    /// Which key.
+    /// The key to enable.
     #[n(0)]
     pub key: KeyId,
 }

@@ -1,4 +1,4 @@
-//! Ending the wait for custodians who do not come.
+//! Cancelling or force-finishing a renewal (a rekey or wrapping-key rotation) that is waiting for custodians.
 
 use crate::access::Authenticated;
 use crate::approvals::Stake;
@@ -13,13 +13,13 @@ use crate::seal;
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Cancels a renewal, or lets a rekey go on without all of its proofs. It always takes two principals.
+/// Cancels a renewal, or finishes a rekey before all new shares are proven. Always requires two principals.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct EndRenewal {
-    /// Which.
+    /// The id of the renewal.
     #[n(0)]
     pub renewal: CeremonyId,
-    /// The shares of this epoch become valid, if as many are proven as it takes to unseal; `None`: it is cancelled.
+    /// The epoch of the new shares to activate, if a threshold of them is proven; `None` cancels the renewal.
     #[n(1)]
     pub accept_epoch: Option<u32>,
 }

@@ -1,4 +1,4 @@
-//! Init: the first shares and the first credential.
+//! Cluster initialization: the first root key shares and the first credential.
 
 use crate::access::Authenticated;
 use crate::caller::Caller;
@@ -18,36 +18,36 @@ use minicbor::{Decode, Encode};
 use std::collections::BTreeSet;
 use uuid::Uuid;
 
-/// Writes the commitments of freshly dealt shares. Holds commitments and wrapped keys, never shares.
-/// Before the first unseal confirms them, a crash or a lost answer leaves a cluster that can be initialized
-/// again; after it, never twice.
+/// Initializes the seal with share commitments and wrapped keys; the command never contains shares. Until the first
+/// unseal confirms the shares, the cluster can be initialized again, for example after a crash or a lost response.
+/// After that, it cannot.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct InitializeSeal {
-    /// The keyspace; a repeat before confirmation keeps the first one.
+    /// The keyspace id. A repeated initialization keeps the original id.
     #[n(0)]
     pub keyspace: KeyspaceId,
-    /// The epoch the shares were dealt for: one more than that of the record it replaces, 1 at first.
+    /// The epoch of the new shares: 1 at first, and one higher for each repeated initialization.
     #[n(1)]
     pub epoch: u32,
-    /// How many shares are needed.
+    /// The number of shares needed to unseal.
     #[n(2)]
     pub threshold: u8,
     /// Ed25519 public key per share, in order of the index (1 first).
     #[cbor(n(3), with = "crate::codec::hashes")]
     pub commitments: Vec<[u8; 32]>,
-    /// Lets a recombined root key be recognised.
+    /// A check value for verifying a reconstructed root key.
     #[cbor(n(4), with = "minicbor::bytes")]
     pub check_value: Vec<u8>,
     /// The first wrapping key, wrapped by the root key.
     #[n(5)]
     pub wrapping_key: WrappedWrappingKey,
-    /// The first credential.
+    /// The first administrator and its credentials.
     #[n(6)]
     pub admin: FirstAdmin,
-    /// Id of the instance `default`; a repeat before confirmation keeps the first one.
+    /// The id of the instance `default`. A repeated initialization keeps the original id.
     #[n(7)]
     pub instance: InstanceId,
-    /// What proves commands from the first unseal on; `None` below feature level 4.
+    /// The key that signs commands after the first unseal; `None` below feature level 4.
     #[n(8)]
     pub command_key: Option<CommandKey>,
 }
@@ -68,7 +68,7 @@ impl Rules for InitializeSeal {
         let epoch = before.as_ref().map_or(1, |seal| seal.epoch + 1);
         let keyspace = before.as_ref().map_or(self.keyspace, |seal| seal.keyspace);
         seal::check_plan(self.commitments.len(), self.threshold)?;
-        // The node prepared the command for what it saw; another init came first.
+        // Another initialization was applied after the node prepared this command.
         if self.epoch != epoch || self.keyspace != keyspace {
             return Err(Refusal::Superseded);
         }
@@ -109,16 +109,16 @@ pub struct FirstAdmin {
     /// Id of principal `admin`.
     #[n(0)]
     pub principal: PrincipalId,
-    /// SAN URI that stands for it (development only).
+    /// The SAN URI of the principal's client certificates (development only).
     #[n(1)]
     pub certificate: Option<String>,
-    /// Its token.
+    /// The id of the principal's token.
     #[n(2)]
     pub token: TokenId,
     /// SHA-256 of the token's secret.
     #[cbor(n(3), with = "minicbor::bytes")]
     pub token_hash: [u8; 32],
-    /// Life of the token; `None`: does not expire (development only).
+    /// The token's lifetime in milliseconds; `None` means it never expires (development only).
     #[n(4)]
     pub ttl_ms: Option<u64>,
 }
@@ -155,15 +155,15 @@ fn add_first_admin(step: &mut Step<'_, '_>, admin: &FirstAdmin) -> Option<u64> {
     });
     for (role, mark) in FIRST_ROLES {
         let grant = first_grant(admin.principal, role);
-        // Derived, because a command carries no more ids than it needs and apply draws none.
+        // Derive the id: `apply` has no randomness, and the command need not carry another id.
         let id = Uuid::from_u128(admin.principal.0.as_u128() ^ mark);
         step.state.put_binding(&BindingRecord { id, grant, until_ms: None, since: None });
     }
     expires_at_ms
 }
 
-/// The first credential administers; it is also Manager until it is replaced. Each with a number that makes
-/// the id of its binding.
+/// The roles of the first principal, which is also a Manager until it is replaced. Each number is XORed with the
+/// principal's id to derive the binding's id.
 const FIRST_ROLES: [(Role, u128); 2] = [(Role::Administrator, 8), (Role::Manager, 4)];
 
 fn first_grant(principal: PrincipalId, role: Role) -> Grant {

@@ -1,4 +1,4 @@
-//! A join token.
+//! Creating a join token for a new node.
 
 use crate::access::Authenticated;
 use crate::facts::Facts;
@@ -11,10 +11,10 @@ use crate::rules::{About, Rules};
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Lets a new node come once, with a token. A token that was made for it before is worth nothing any more.
+/// Creates a single-use join token for a new node, and invalidates any earlier token for that node.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct InviteMember {
-    /// The number of the node.
+    /// The node id of the new node.
     #[n(0)]
     pub node_id: u32,
     /// SHA-256 of the secret in the token.

@@ -1,4 +1,4 @@
-//! Noting a backup that somebody saved by hand.
+//! Recording the time of a manual backup.
 
 use crate::access::Authenticated;
 use crate::outcome::{Effect, Refusal};

@@ -1,4 +1,4 @@
-//! Writing down how far recipients have been told of events.
+//! Recording the progress of notification delivery.
 
 use crate::access::Authenticated;
 use crate::grant::Scope;
@@ -10,10 +10,10 @@ use crate::rules::{About, ActsOn, GivenBy, Rules};
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// A member has told recipients of events. It says so afterwards: whoever takes over may repeat some, and leaves none out.
+/// Records delivery progress after notifications are sent. Delivery is thus at least once across a failover.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct NoteDeliveries {
-    /// How far.
+    /// Each recipient's new position in the event queue.
     #[n(0)]
     pub told: Vec<(RecipientId, DeliveryRecord)>,
 }
@@ -26,7 +26,7 @@ impl Rules for NoteDeliveries {
 
     fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
         for (id, told) in self.told.iter().take(limits::PLACES_PER_ENTRY) {
-            // It may be gone, or another member has come further.
+            // The recipient may have been removed, or another member may have delivered further.
             let before = step.read().delivery(*id);
             let next = told.next.min(step.machine.next_event);
             if before.is_some_and(|before| before.next <= next) {

@@ -1,4 +1,4 @@
-//! What a custodian does with a share that stays on their machine: a drill, and every decision in a ceremony.
+//! Custodian actions that are signed with a share without revealing it: drills and decisions in ceremonies.
 
 use crate::access::Authenticated;
 use crate::canonical::Canonical;
@@ -16,7 +16,7 @@ use crate::seal;
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// A share has signed a fresh challenge. It never left its custodian.
+/// Proves possession of a share by a signature over a fresh challenge. The share never leaves its custodian.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ProveShare {
     /// Epoch of the share.
@@ -25,39 +25,39 @@ pub struct ProveShare {
     /// Index of the share.
     #[n(1)]
     pub index: u8,
-    /// What it was asked to sign.
+    /// The challenge that the share signed.
     #[n(2)]
     pub challenge: Challenge,
-    /// By the share, under [`ProveShare::message`].
+    /// The share's signature over [`ProveShare::message`].
     #[cbor(n(3), with = "minicbor::bytes")]
     pub signature: [u8; 64],
-    /// What the custodian wants; `None`: it is a drill.
+    /// The action that the custodian authorizes; `None` for a drill, which only proves possession.
     #[n(4)]
     pub intent: Option<Intent>,
 }
 
-/// What a custodian signs for.
+/// The action that a custodian authorizes by signing with a share.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Intent {
-    /// End this unseal or renewal.
+    /// Cancel this unseal, rekey or wrapping-key rotation.
     #[n(0)]
     Cancel(#[n(0)] CeremonyId),
-    /// I have my new share of this rekey.
+    /// Confirm receipt of a new share from this rekey.
     #[n(1)]
     NewShare(#[n(0)] CeremonyId),
     /// Start this recovery.
     #[n(2)]
     StartRecovery(#[n(0)] RecoveryGoal),
-    /// I agree to this recovery.
+    /// Vote for this recovery.
     #[n(3)]
     Recover(#[n(0)] CeremonyId),
-    /// Stop this recovery.
+    /// Vote to stop this recovery.
     #[n(4)]
     StopRecovery(#[n(0)] CeremonyId),
 }
 
 impl Intent {
-    /// Its name, which is signed and audited, and the ceremony that it is about.
+    /// Returns the intent's name, which is signed and audited, and the id of its ceremony.
     fn parts(self) -> (&'static str, CeremonyId) {
         match self {
             Intent::Cancel(id) => ("CancelCeremony", id),
@@ -69,19 +69,19 @@ impl Intent {
     }
 }
 
-/// What nobody could sign before a node said it.
+/// An unpredictable value that a node issues for a share to sign, so that the signature is fresh.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Challenge {
-    /// Cluster time then, on the clock that no development clock rate speeds up.
+    /// When the challenge was issued, in unscaled cluster time (unaffected by the development clock rate).
     #[n(0)]
     pub at_ms: u64,
-    /// Not to be guessed.
+    /// The unpredictable part of the challenge.
     #[cbor(n(1), with = "minicbor::bytes")]
     pub secret: [u8; 32],
 }
 
 impl Challenge {
-    /// As it travels.
+    /// Encodes the challenge for the wire.
     pub fn to_bytes(&self) -> [u8; 40] {
         let mut bytes = [0; 40];
         bytes[..8].copy_from_slice(&self.at_ms.to_be_bytes());
@@ -89,7 +89,7 @@ impl Challenge {
         bytes
     }
 
-    /// From those bytes.
+    /// Decodes the output of `to_bytes`; `None` if the length is wrong.
     pub fn from_bytes(bytes: &[u8]) -> Option<Challenge> {
         let (at_ms, secret) = bytes.split_first_chunk()?;
         let (at_ms, secret) = (u64::from_be_bytes(*at_ms), secret.try_into().ok()?);
@@ -98,7 +98,7 @@ impl Challenge {
 }
 
 impl ProveShare {
-    /// What the share signs.
+    /// The message that the share signs.
     pub fn message(&self, keyspace: KeyspaceId) -> Vec<u8> {
         let mut form = Canonical::new("conclave drill v1");
         form.bytes(keyspace.bytes()).number(self.epoch.into()).number(self.index.into());
@@ -111,10 +111,10 @@ impl ProveShare {
         form.finish().to_vec()
     }
 
-    /// Whether the share that was dealt has signed. A new share of a rekey can prove itself, and nothing else.
+    /// Verifies the signature against the share's commitment. A pending rekey's new share may only confirm its receipt.
     ///
     /// # Errors
-    /// It is of another epoch, or [`Refusal::NotProven`].
+    /// The share belongs to the wrong epoch, or [`Refusal::NotProven`].
     pub fn check_signature(&self, seal: &SealRecord) -> Result<(), Refusal> {
         let next = seal.renewal.as_ref().and_then(Renewal::next_epoch);
         let commitments = match (self.intent, next.filter(|next| next.epoch == self.epoch)) {
@@ -132,7 +132,7 @@ impl ProveShare {
         )
     }
 
-    /// Whether it counts now. A signature counts once, and soon: whoever has kept one cannot use it later.
+    /// Whether the challenge is recent and newer than the share's last proof, which prevents replay.
     pub fn is_fresh(&self, seal: &SealRecord, now_ms: u64) -> bool {
         let asked_ms = self.challenge.at_ms;
         let proven_ms = seal.proven_ms().nth(usize::from(self.index).wrapping_sub(1)).flatten();
@@ -198,7 +198,7 @@ fn cancel(
         return Err(CeremonyProblem::CancelsTooOften.into());
     }
     cancels.push((index, now_ms));
-    // Shares that were given have signed these dates: now nobody can open the ceremony again with what they signed.
+    // Share signatures cover these times, so changing one prevents a replay from reopening the ceremony.
     if let Some(proven_ms) = seal.last_proven_ms.get_mut(usize::from(index).wrapping_sub(1)) {
         *proven_ms = Some(now_ms);
     }

@@ -1,4 +1,4 @@
-//! Removing a destroyed key.
+//! Purging a destroyed key.
 
 use crate::access::Authenticated;
 use crate::ids::KeyId;
@@ -10,10 +10,10 @@ use crate::rules::{About, Rules};
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Removes everything of a destroyed key but a tombstone.
+/// Removes all data of a destroyed key, leaving only a tombstone.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct PurgeKey {
-    /// Which key.
+    /// The key to purge.
     #[n(0)]
     pub key: KeyId,
 }

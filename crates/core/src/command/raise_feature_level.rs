@@ -1,4 +1,4 @@
-//! The feature level of the cluster.
+//! Raising the cluster's feature level.
 
 use crate::access::Authenticated;
 use crate::approvals::key_policies;
@@ -9,10 +9,10 @@ use crate::rules::{About, Rules};
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Raises the feature level, since every member supports this one. It never falls.
+/// Raises the feature level to one that every member supports. The level never decreases.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RaiseFeatureLevel {
-    /// To this.
+    /// The new feature level.
     #[n(0)]
     pub level: u32,
 }
@@ -28,7 +28,7 @@ impl Rules for RaiseFeatureLevel {
     }
 }
 
-/// Raises the feature level to at least `level`, starts what the new level needs, and returns it.
+/// Raises the feature level to at least `level`, starts any migrations for it, and returns the resulting level.
 pub(crate) fn raise_level(step: &mut Step<'_, '_>, level: u32) -> u32 {
     let level = step.machine.feature_level().max(level);
     if step.machine.feature_level() < features::TENANT_BOUNDS && level >= features::TENANT_BOUNDS {

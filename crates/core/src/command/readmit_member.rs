@@ -1,4 +1,4 @@
-//! A member gets the wrapping keys back after a restart.
+//! Readmission (peer-assisted unseal): a restarted member receives the wrapping keys from a peer.
 
 use crate::access::Authenticated;
 use crate::ids::MemberId;
@@ -8,25 +8,25 @@ use crate::seal;
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Permits an unsealed member to hand the wrapping keys to one that has restarted, once.
+/// Authorizes an unsealed member to send the wrapping keys to a restarted member, once.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ReadmitMember {
-    /// Who gets them.
+    /// The restarted member that receives the keys.
     #[n(0)]
     pub member: MemberId,
-    /// How often its data directory was started, this time included.
+    /// The receiver's start count: how often a node has started on its data directory, including this start.
     #[n(1)]
     pub start: u64,
-    /// Who hands them over.
+    /// The unsealed member that sends the keys.
     #[n(2)]
     pub by: MemberId,
-    /// The seal generation under which the keys were opened.
+    /// The seal generation in which the sender's keys were unwrapped.
     #[n(3)]
     pub seal_generation: u64,
-    /// To which they are encrypted.
+    /// The receiver's public key, to which the wrapping keys are encrypted.
     #[cbor(n(5), with = "minicbor::bytes")]
     pub key: [u8; 32],
-    /// How often a member may get them within a day, by the configuration of whoever hands them over.
+    /// The maximum number of readmissions per member and day, from the sender's configuration.
     #[n(4)]
     pub per_day: u32,
 }

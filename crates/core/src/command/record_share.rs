@@ -1,4 +1,4 @@
-//! A share of a ceremony.
+//! Recording a share that a custodian submitted to a ceremony.
 
 use crate::access::Authenticated;
 use crate::features;
@@ -12,14 +12,14 @@ use crate::step::Step;
 use minicbor::{Decode, Encode};
 use std::collections::BTreeSet;
 
-/// Records a good share with its ceremony; opens the ceremony if there is none. The share itself never comes
-/// here, but it has signed: no member can open or take over a ceremony without one.
+/// Records a valid share's index in its ceremony, and opens the ceremony if needed. The command contains a signature by
+/// the share, never the share itself, so no member can open or take over a ceremony without a share.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RecordShare {
     /// The ceremony that the collector runs.
     #[n(0)]
     pub ceremony: CeremonyId,
-    /// Who collects.
+    /// The member that collects the shares.
     #[n(1)]
     pub collector: MemberId,
     /// Epoch of the share.
@@ -28,19 +28,19 @@ pub struct RecordShare {
     /// Index of the share.
     #[n(3)]
     pub index: u8,
-    /// A ceremony whose collector is lost and which this one replaces.
+    /// A ceremony that this one replaces because its collector is lost.
     #[n(4)]
     pub replaces: Option<CeremonyId>,
-    /// By the share, under [`RecordShare::message`].
+    /// The share's signature over [`RecordShare::message`].
     #[cbor(n(5), with = "minicbor::bytes")]
     pub signature: Option<[u8; 64]>,
-    /// The renewal that the share is for; `None`: it unseals.
+    /// The rekey or wrapping-key rotation that the share is for; `None` for an unseal.
     #[n(6)]
     pub renewal: Option<CeremonyId>,
 }
 
 impl RecordShare {
-    /// What the share signs. It is worthless after the next unseal or seal.
+    /// The message that the share signs. The next seal or unseal invalidates the signature.
     pub fn message(&self, seal: &SealRecord) -> Vec<u8> {
         let mut form = seal::signed("conclave share v1", seal, self.ceremony);
         form.bytes(&self.collector.0.to_be_bytes()).number(self.index.into());
@@ -91,7 +91,7 @@ impl Rules for RecordShare {
                 let (collector, ceremony) = (running.collector, running.id);
                 return Err(Refusal::CeremonyElsewhere { collector, ceremony });
             }
-            // None, expired, or its collector is lost: this share opens a new one.
+            // No ceremony is running, or it has expired or lost its collector: this share opens a new one.
             _ => CeremonyRecord {
                 id: self.ceremony,
                 collector: self.collector,

@@ -16,16 +16,16 @@ use minicbor::{Decode, Encode};
 /// Registers a resource that the key protects, or changes a registration.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RegisterResource {
-    /// Which key.
+    /// The key that protects the resource.
     #[n(0)]
     pub key: KeyId,
     /// Name of the resource.
     #[n(1)]
     pub resource: String,
-    /// Free text.
+    /// A free-form description.
     #[n(2)]
     pub description: String,
-    /// Whether the key must not be deleted while it stands.
+    /// Whether the registration is a retention, which prevents deleting the key even with `force`.
     #[n(3)]
     pub prevent_deletion: bool,
 }
@@ -67,7 +67,7 @@ impl Rules for RegisterResource {
     }
 }
 
-/// What prevents deletion is lifted only by the principal that registered it, or if another one agrees.
+/// Only the principal that registered a retention may lift it, unless a second principal approves.
 pub(super) fn may_lift(
     step: &Step<'_, '_>,
     registration: Option<&RegistrationRecord>,

@@ -1,4 +1,4 @@
-//! Saying no to what somebody else has asked for.
+//! Rejecting an approval request.
 
 use crate::access::Authenticated;
 use crate::approvals::{self, ApprovalState};
@@ -9,10 +9,10 @@ use crate::rules::{About, ActsOn, GivenBy, Rules};
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Ends a request for approvals, for everybody: one who could approve is enough.
+/// Rejects an approval request. One eligible approver's rejection is final.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RejectApproval {
-    /// Which.
+    /// The request to reject.
     #[n(0)]
     pub approval: ApprovalId,
 }

@@ -1,4 +1,4 @@
-//! Believing somebody's JWTs no more.
+//! Removing a trusted JWT issuer.
 
 use crate::access::Authenticated;
 use crate::facts::Facts;
@@ -10,10 +10,10 @@ use crate::rules::{About, Rules};
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Removes an issuer of JWTs: none of them opens anything from now on.
+/// Removes a JWT issuer. Its JWTs are no longer accepted.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RemoveIssuer {
-    /// Its name.
+    /// The name of the issuer.
     #[n(0)]
     pub name: String,
 }

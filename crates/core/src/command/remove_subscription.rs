@@ -1,4 +1,4 @@
-//! Being told of events no more.
+//! Unsubscribing from events.
 
 use crate::access::{Authenticated, Held, Resource};
 use crate::facts::Facts;
@@ -13,10 +13,10 @@ use minicbor::{Decode, Encode};
 /// Removes a subscription of the caller, or of anybody if the caller manages principals.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RemoveSubscription {
-    /// Its name.
+    /// The name of the subscription.
     #[n(0)]
     pub name: String,
-    /// Its id: another one with the same name stays.
+    /// The id of the subscription. Other subscriptions with the same name are not removed.
     #[n(1)]
     pub id: RecipientId,
 }

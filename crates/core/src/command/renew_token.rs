@@ -1,4 +1,4 @@
-//! Giving a token a new secret and a later end.
+//! Renewing an API token.
 
 use crate::access::Authenticated;
 use crate::caller::{Caller, CredentialRef};
@@ -10,16 +10,16 @@ use crate::rules::{About, ActsOn, GivenBy, Rules};
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Gives the caller's own token a new secret and a later end. It stays the same token: as old, and revoked with it.
+/// Replaces the secret of the caller's token and extends its expiry. The token keeps its id and creation time.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RenewToken {
-    /// SHA-256 of the secret that the caller has shown.
+    /// The SHA-256 hash of the secret that the caller presented.
     #[cbor(n(0), with = "minicbor::bytes")]
     pub shown: [u8; 32],
-    /// SHA-256 of the new one.
+    /// The SHA-256 hash of the new secret.
     #[cbor(n(1), with = "minicbor::bytes")]
     pub hash: [u8; 32],
-    /// Life from the stamp on.
+    /// The new lifetime in milliseconds, counted from the timestamp of the log entry.
     #[n(2)]
     pub ttl_ms: u64,
 }
@@ -37,10 +37,10 @@ impl Rules for RenewToken {
         let now_ms = step.time.rights_ms();
         let token = step.read().token(*id);
         let token = token.filter(|token| token.hashes(now_ms).any(|hash| hash == self.shown));
-        // Whoever has stolen a session must not keep it.
+        // Sessions cannot be renewed, so a stolen session cannot be kept alive.
         let token = token.filter(|token| token.session.is_none());
         let mut token = token.ok_or(Refusal::CredentialInvalid)?;
-        // Somebody who has found the former secret must not get the next one.
+        // After a short retry window, a leaked previous secret must not obtain a new one.
         let is_late = token.former.is_some_and(|former| {
             now_ms > former.replaced_ms.saturating_add(limits::RENEW_AGAIN_MS)
         });
@@ -49,7 +49,7 @@ impl Rules for RenewToken {
         }
         let longest_ms = token.created_at_ms.saturating_add(limits::TOKEN_LIFE_MS);
         let end_ms = step.end_of_right(self.ttl_ms)?.min(longest_ms);
-        // Whoever shows the former secret never got the newest one.
+        // A caller that presents the previous secret never received the current one, so keep the previous one valid.
         if self.shown == token.hash {
             let until_ms = now_ms.saturating_add(limits::FORMER_SECRET_MS);
             let until_ms = token.expires_at_ms.map_or(until_ms, |end| until_ms.min(end));

@@ -1,4 +1,4 @@
-//! Reopening an instance that closes.
+//! Reopening a closed instance.
 
 use crate::access::Authenticated;
 use crate::facts::Facts;
@@ -11,10 +11,10 @@ use crate::rules::{About, Rules};
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Takes the closing of an instance back: its keys are as they were. One that is open stays open.
+/// Reopens a closed instance with its keys unchanged. Does nothing if the instance is open.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ReopenInstance {
-    /// Which.
+    /// The instance to reopen.
     #[n(0)]
     pub instance: InstanceId,
 }

@@ -1,4 +1,4 @@
-//! A node takes a block of uses before it encrypts with a key that has a usage limit.
+//! Usage reservations: a node reserves a block of uses before it encrypts with a key that has a usage limit.
 
 use crate::access::Authenticated;
 use crate::facts::Facts;
@@ -10,24 +10,24 @@ use crate::rules::{About, ActsOn, GivenBy, Rules};
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// A block is this part of the limit, and at least so many uses: a command costs as much as ten encryptions.
+/// A block is the limit divided by this, but at least this many uses: one command costs as much as ten encryptions.
 const BLOCK: u64 = 1_000;
-/// But it is at most this part of what is left, so that a node that dies or idles keeps little from the others.
+/// A block is at most the remaining uses divided by this, so a crashed or idle node strands few of them.
 const OF_THE_REST: u64 = 16;
 
-/// Counts uses before they happen. Nothing is given back: a crash can make the count too high, never too low.
+/// Reserves a block of key uses in advance. Uses are never returned, so a crash can overcount but not undercount.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ReserveUses {
-    /// Which key.
+    /// The key to reserve uses of.
     #[n(0)]
     pub key: KeyId,
-    /// Its primary version.
+    /// The key's primary version.
     #[n(1)]
     pub version: u32,
-    /// Under which limit, see [`crate::model::UsageLimit::set_at`].
+    /// Identifies the usage limit that the node saw, see [`crate::model::UsageLimit::set_at`].
     #[n(2)]
     pub set_at: u64,
-    /// What was left when the node asked: a command that comes twice takes one block.
+    /// The remaining uses that the node saw. A duplicate command no longer matches, so it reserves nothing.
     #[n(3)]
     pub left: u64,
 }

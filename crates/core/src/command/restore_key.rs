@@ -1,4 +1,4 @@
-//! Bringing a destroyed key back.
+//! Restoring a destroyed key.
 
 use crate::access::Authenticated;
 use crate::ids::KeyId;
@@ -11,10 +11,10 @@ use crate::rules::{About, Rules};
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Brings a destroyed key back.
+/// Restores a destroyed key within its restore window.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RestoreKey {
-    /// Which key.
+    /// The key to restore.
     #[n(0)]
     pub key: KeyId,
 }
@@ -28,7 +28,7 @@ impl Rules for RestoreKey {
         on_key(step, self, |step, key| {
             let now_ms = step.now_ms;
             let next = match decide(key, KeyAction::Restore, now_ms) {
-                // The lost cluster may have restored the key before it expired, and then it still decrypted.
+                // After a backup restore: the lost cluster may have restored the key before expiry and kept decrypting.
                 Err(Refusal::Expired) if key.is_held() => Next::State(KeyState::Deactivated),
                 next => next?,
             };

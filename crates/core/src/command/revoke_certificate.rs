@@ -1,4 +1,4 @@
-//! Refusing a certificate.
+//! Revoking a certificate.
 
 use crate::access::Authenticated;
 use crate::grant::Scope;
@@ -10,10 +10,10 @@ use crate::rules::{About, Rules};
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// From now on nobody is known by this certificate: no node, no principal, no operator.
+/// Revokes a certificate, so that it no longer authenticates any node, principal or operator.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RevokeCertificate {
-    /// Which.
+    /// The certificate to revoke.
     #[n(0)]
     pub certificate: RevokedCertificate,
 }

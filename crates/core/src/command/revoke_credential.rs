@@ -1,4 +1,4 @@
-//! Taking a credential away.
+//! Revoking a credential.
 
 use crate::access::Authenticated;
 use crate::facts::Facts;
@@ -10,10 +10,10 @@ use crate::rules::{About, Rules};
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Takes a credential away from its principal; tokens are revoked by themselves.
+/// Removes a credential other than a token from its principal. Tokens have their own command.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RevokeCredential {
-    /// Its id, see [`crate::credentials::Credential::id`].
+    /// The id of the credential, see [`crate::credentials::Credential::id`].
     #[n(0)]
     pub credential: String,
 }

@@ -12,10 +12,10 @@ use crate::seal;
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Revokes a token. Revoking twice is no error: the second caller wants the same.
+/// Revokes a token. Revoking an already revoked token succeeds.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RevokeToken {
-    /// Which.
+    /// The token to revoke.
     #[n(0)]
     pub token: TokenId,
 }

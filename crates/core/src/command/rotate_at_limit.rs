@@ -1,4 +1,4 @@
-//! Rotation at a usage limit.
+//! Automatic key rotation at a usage limit.
 
 use super::rotate_key::RotateKey;
 use crate::access::Authenticated;
@@ -10,7 +10,7 @@ use crate::seal;
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Adds a primary version because the one before is used up. The schedule of rotations stays as it is.
+/// Rotates a key whose primary version has reached its usage limit. The rotation schedule is unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(transparent)]
 pub struct RotateAtLimit(#[n(0)] pub RotateKey);

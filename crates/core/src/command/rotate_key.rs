@@ -1,4 +1,4 @@
-//! Rotation by hand.
+//! Manual key rotation.
 
 use crate::access::Authenticated;
 use crate::approvals::Stake;
@@ -16,20 +16,20 @@ use crate::step::Step;
 use crate::wrapped::WrappedMaterial;
 use minicbor::{Decode, Encode};
 
-/// Adds a primary version.
+/// Rotates a key by adding a new primary version.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RotateKey {
-    /// Which key.
+    /// The key to rotate.
     #[n(0)]
     pub key: KeyId,
-    /// The number that the material is bound to; if another rotation came first the command is
-    /// refused as superseded and the node wraps again.
+    /// The version number that the wrapped material is bound to. If another rotation came first, the command is refused
+    /// as superseded and the node wraps the material again.
     #[n(1)]
     pub version: u32,
     /// Material of the new version.
     #[n(2)]
     pub material: WrappedMaterial,
-    /// Whether the material comes from outside; `None`: it does not.
+    /// Whether the material is imported; `None` means that the cluster generated it.
     #[n(3)]
     pub imported: Option<bool>,
 }
@@ -78,8 +78,8 @@ impl RotateKey {
         self.imported == Some(true)
     }
 
-    /// Refuses a new version that was prepared for a state that has moved on: its material is bound to a
-    /// version number, and another rotation in between makes it useless.
+    /// Refuses a version that was prepared for a stale state. Its material is bound to a version number and a wrapping
+    /// key, so a rotation in between makes it unusable.
     pub(super) fn accept(&self, seal: &SealRecord, key: &KeyRecord) -> Result<(), Refusal> {
         if self.version != key.next_version() {
             return Err(Refusal::Superseded);

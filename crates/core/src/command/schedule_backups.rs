@@ -1,4 +1,4 @@
-//! Backups that nodes make by themselves.
+//! Configuring scheduled backups.
 
 use crate::access::Authenticated;
 use crate::facts::Facts;
@@ -12,10 +12,10 @@ use crate::rules::{About, Rules};
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Says how often nodes make backups, and where to.
+/// Sets how often nodes write backups, and to which directory.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ScheduleBackups {
-    /// `None`: they make none.
+    /// The new schedule; `None` disables scheduled backups.
     #[n(0)]
     pub schedule: Option<BackupSchedule>,
 }

@@ -1,4 +1,4 @@
-//! Rotation by schedule.
+//! Scheduled key rotation.
 
 use super::rotate_key::RotateKey;
 use crate::access::Authenticated;
@@ -13,7 +13,7 @@ use crate::step::Step;
 use crate::timers;
 use minicbor::{Decode, Encode};
 
-/// Adds a primary version because the schedule says so; at the limit the schedule turns itself off instead.
+/// Rotates a key whose scheduled rotation is due. At the version limit, disables the schedule instead.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(transparent)]
 pub struct ScheduledRotation(#[n(0)] pub RotateKey);
@@ -57,8 +57,7 @@ impl Rules for ScheduledRotation {
     }
 }
 
-/// The due date after the one that is worked off at `now_ms`. One that was missed by more than a period
-/// is not made up for.
+/// Returns the next due time after a rotation at `now_ms`. Periods that were missed entirely are skipped, not caught up.
 fn following(rotation: &Rotation, restarts: bool, now_ms: u64) -> u64 {
     if restarts {
         return now_ms.saturating_add(rotation.every_ms);

@@ -9,8 +9,8 @@ use crate::rules::{About, Rules};
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Every node forgets its keys: what was unwrapped under an older seal generation is worthless on every node
-/// that applies this.
+/// Seals the cluster by incrementing the seal generation. Every node that applies this command discards the keys that
+/// it unwrapped in an older generation.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Seal;
 

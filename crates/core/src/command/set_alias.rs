@@ -15,7 +15,7 @@ use minicbor::{Decode, Encode};
 /// Adds or removes an alias.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct SetAlias {
-    /// Which key.
+    /// The key whose aliases change.
     #[n(0)]
     pub key: KeyId,
     /// The alias.
@@ -60,7 +60,7 @@ impl Rules for SetAlias {
     }
 }
 
-/// Whether nobody has an alias. Who has it may be due to be purged, which frees it.
+/// Checks that an alias is unused. Runs its owner's due timers first, since a purge would free the alias.
 pub(super) fn is_free(
     step: &mut Step<'_, '_>,
     instance: InstanceId,

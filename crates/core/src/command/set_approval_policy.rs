@@ -1,4 +1,4 @@
-//! Who must agree to what.
+//! Setting or removing an approval policy.
 
 use crate::access::Authenticated;
 use crate::approvals::policy::{ApprovalPolicy, Covered};
@@ -18,13 +18,13 @@ use crate::seal;
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Sets the approval policy of the cluster, of an instance or of a key, or removes it. That of a key stays for good.
+/// Sets or removes the approval policy of the cluster, an instance or a key. A key's policy can only be tightened.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct SetApprovalPolicy {
-    /// Where.
+    /// The cluster, instance or key whose policy changes.
     #[n(0)]
     pub scope: Scope,
-    /// `None`: nobody is asked any more.
+    /// The new policy; `None` removes the policy.
     #[n(1)]
     pub policy: Option<ApprovalPolicy>,
     /// Whether the policy of an instance also covers its existing keys.
@@ -102,7 +102,7 @@ impl SetApprovalPolicy {
         if !limits::APPROVAL_LIFE_MS.contains(&policy.life_ms) {
             return Err(Refusal::ApprovalLife);
         }
-        // Changing a policy accepts nobody.
+        // Keep `set_at`, so that changing a policy does not implicitly accept newer approvers.
         let now = acceptance::is_required(&step.read()).then_some(step.index);
         let set_at = former.map_or(now, |former| former.set_at);
         let need = Need::of(self.scope, ApprovalPolicy { set_at, ..policy.clone() });

@@ -1,4 +1,4 @@
-//! The deletion floor of the cluster.
+//! Setting the cluster's deletion floor: the minimum time for which a key deletion stays reversible.
 
 use crate::access::Authenticated;
 use crate::facts::Facts;
@@ -12,11 +12,11 @@ use crate::seal;
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Sets the least time from a request to delete a key until its material is out of reach. Policies that
-/// are there stay: what is promised to a key is not changed behind its back.
+/// Sets the minimum time from a key's deletion request until its material is unrecoverable. Existing deletion policies
+/// are not affected, so a key's guarantees never change implicitly.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct SetDeletionFloor {
-    /// In milliseconds.
+    /// The minimum time, in milliseconds.
     #[n(0)]
     pub floor_ms: u64,
 }

@@ -1,4 +1,4 @@
-//! Members of groups.
+//! Changing group membership.
 
 use crate::access::Authenticated;
 use crate::approvals::{Stake, acceptance};
@@ -16,13 +16,13 @@ use crate::seal;
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Adds to or removes from a group.
+/// Adds a principal to a group or removes it from the group.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct SetGroupMember {
     /// Name of the group.
     #[n(0)]
     pub group: String,
-    /// Who.
+    /// The principal to add or remove.
     #[n(1)]
     pub principal: PrincipalId,
     /// Add (true) or remove (false).
@@ -47,7 +47,7 @@ impl Rules for SetGroupMember {
     }
 
     fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
-        // Joining a group takes over its roles: a way around the rule that nobody binds a role to themselves.
+        // Joining a group confers its roles, which would bypass the rule against granting roles to oneself.
         if self.principal == step.principal && !Mutant::SelfGrant.active() {
             return Err(Refusal::SelfGrant);
         }

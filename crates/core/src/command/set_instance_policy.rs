@@ -1,4 +1,4 @@
-//! The policy of an instance.
+//! Changing the deletion policy of an instance.
 
 use crate::access::Authenticated;
 use crate::facts::Facts;
@@ -12,13 +12,13 @@ use crate::rules::{About, Rules};
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Changes the policy that new keys copy.
+/// Changes an instance's deletion policy, which new keys copy.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct SetInstancePolicy {
-    /// Which instance.
+    /// The instance to change.
     #[n(0)]
     pub instance: InstanceId,
-    /// The change.
+    /// The changes to the deletion policy.
     #[n(1)]
     pub policy: PolicyChange,
 }

@@ -1,4 +1,4 @@
-//! A key's own policy: its rotation schedule, its usage limit and its windows.
+//! Changing a key's rotation schedule, usage limit and deletion windows.
 
 use crate::access::Authenticated;
 use crate::approvals::Stake;
@@ -13,16 +13,16 @@ use crate::rules::{About, Rules};
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Changes the rotation schedule and the usage limit, and lengthens the key's own windows.
+/// Changes a key's rotation schedule and usage limit, and lengthens its deletion windows.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct SetKeyPolicy {
-    /// Which key.
+    /// The key to change.
     #[n(0)]
     pub key: KeyId,
     /// The schedule, if it changes.
     #[n(1)]
     pub rotation: Option<RotationChange>,
-    /// Longer windows.
+    /// Changes to the key's deletion policy. Anything but lengthening a window needs approval.
     #[n(2)]
     pub windows: PolicyChange,
     /// The usage limit, if it changes.
@@ -85,10 +85,10 @@ impl Rules for SetKeyPolicy {
 /// A change of a rotation schedule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum RotationChange {
-    /// Rotate after each such period, in milliseconds, from now on.
+    /// Rotate at this interval, in milliseconds, counted from now.
     #[n(0)]
     Every(#[n(0)] u64),
-    /// Do not rotate by schedule.
+    /// Disable scheduled rotation.
     #[n(1)]
     Off,
 }
@@ -96,15 +96,15 @@ pub enum RotationChange {
 /// A new [`UsageLimit`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct LimitChange {
-    /// How often each version may encrypt; 0: no limit.
+    /// The number of encryptions allowed per key version; 0 means no limit.
     #[n(0)]
     pub uses: u64,
-    /// Whether the key then gets a new version.
+    /// Whether the key rotates automatically when it reaches the limit.
     #[n(1)]
     pub rotates: bool,
 }
 
-/// Only the four windows may differ, and none may be shorter: anything else needs an approval.
+/// Checks that the new policy only lengthens the four deletion windows. Any other change needs approval.
 fn check_longer(present: &DeletionPolicy, new: &DeletionPolicy) -> Result<(), PolicyProblem> {
     let windows = |policy: &DeletionPolicy| {
         [policy.grace_ms, policy.restore_window_ms, policy.purge_floor_ms, policy.auto_purge_ms]

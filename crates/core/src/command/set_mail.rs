@@ -1,4 +1,4 @@
-//! Saying where a principal gets mail.
+//! Setting a principal's mail address.
 
 use crate::access::Authenticated;
 use crate::facts::Facts;
@@ -14,13 +14,13 @@ use crate::seal;
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Gives a principal a mail address, another one, or none.
+/// Sets, replaces or removes the mail address at which a principal receives notifications.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct SetMail {
-    /// Who.
+    /// The principal to change.
     #[n(0)]
     pub principal: PrincipalId,
-    /// `None`: it gets no mail.
+    /// The new address; `None` removes the address.
     #[n(1)]
     pub mail: Option<String>,
 }
@@ -47,7 +47,7 @@ impl Rules for SetMail {
     }
 }
 
-/// Whoever gets an address is told of what happens from now on. The principal itself still has to be written.
+/// Sets the address in `record`, which the caller must store. A new recipient is notified of future events only.
 pub(super) fn set_mail(
     step: &mut Step<'_, '_>,
     record: &mut PrincipalRecord,

@@ -1,4 +1,4 @@
-//! What an instance may take of the cluster.
+//! Setting the resource quota of an instance.
 
 use crate::access::Authenticated;
 use crate::facts::Facts;
@@ -12,16 +12,16 @@ use crate::rules::{About, Rules};
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Sets the quota of an instance. Whoever makes instances does that, not whoever manages one.
+/// Sets an instance's quota. Requires permission to create instances; managing the instance is not enough.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct SetQuota {
-    /// Which instance.
+    /// The instance to change.
     #[n(0)]
     pub instance: InstanceId,
-    /// `None`: as before.
+    /// The maximum number of keys; `None` keeps the current value.
     #[n(1)]
     pub keys: Option<u64>,
-    /// `None`: as before.
+    /// The maximum request rate; `None` keeps the current value.
     #[n(2)]
     pub calls_per_second: Option<u32>,
 }

@@ -1,4 +1,4 @@
-//! The switch of one version of a key.
+//! Enabling or disabling a key version.
 
 use crate::access::Authenticated;
 use crate::facts::Facts;
@@ -12,16 +12,16 @@ use crate::rules::{About, Rules};
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Switches one version on or off.
+/// Enables or disables one version of a key.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct SetVersionEnabled {
-    /// Which key.
+    /// The key that the version belongs to.
     #[n(0)]
     pub key: KeyId,
-    /// Which version.
+    /// The version number.
     #[n(1)]
     pub version: u32,
-    /// On or off.
+    /// Whether to enable (true) or disable (false) the version.
     #[n(2)]
     pub enabled: bool,
 }

@@ -1,4 +1,4 @@
-//! The leader has done what was wished for a member.
+//! Recording that the leader has completed a desired membership change.
 
 use super::change_member::MemberChange;
 use crate::access::Authenticated;
@@ -8,14 +8,14 @@ use crate::rules::{About, Rules};
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Says that a member is what it was wished to be: the membership has it so. If it was to leave, nobody comes with the
-/// number of its node again.
+/// Records that the Raft membership reflects the desired change for a member. The node id of a removed member can never
+/// join again.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct SettleMember {
-    /// Its member id.
+    /// The member id.
     #[n(0)]
     pub member: u64,
-    /// What was wished for it; `None`: to take part. Another wish may have come since.
+    /// The completed change; `None` for a join. It may since have been replaced by another desired change.
     #[n(1)]
     pub was_to: Option<MemberChange>,
 }
@@ -30,7 +30,7 @@ impl Rules for SettleMember {
         let is_it = |member: &&Member| member.member == self.member;
         let settled = match self.was_to {
             Some(MemberChange::Leader) => {
-                // It leads, or could not.
+                // Clear the request, whether the leadership transfer succeeded or failed.
                 members
                     .successor
                     .take_if(|wished| *wished == self.member)

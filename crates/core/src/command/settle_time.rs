@@ -1,4 +1,4 @@
-//! Believing wall clocks after the machines were off.
+//! Accepting a wall clock jump automatically after the machines were powered off.
 
 use super::accept_time::follow;
 use crate::access::Authenticated;
@@ -7,8 +7,8 @@ use crate::rules::{About, Rules};
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Most machines have started since the last entry, so nobody could count how long they were off; and the wall clocks
-/// have agreed for a while: cluster time goes on from what they show.
+/// Advances cluster time to the wall clocks. Proposed when most machines have rebooted since the last entry, so that
+/// none could measure the downtime, and their wall clocks have agreed for a while.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct SettleTime;
 

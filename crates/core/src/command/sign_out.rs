@@ -10,7 +10,7 @@ use crate::rules::{About, ActsOn, GivenBy, Rules};
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Ends a session of the caller. Whoever has other tokens can revoke them only if they manage principals.
+/// Ends one of the caller's sessions. Revoking other tokens requires permission to manage principals.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct SignOut {
     /// The token of the session.
@@ -34,7 +34,7 @@ impl Rules for SignOut {
         let token = own.ok_or(Refusal::NotFound { what: ObjectKind::Token })?;
         let expires_at_ms = token.expires_at_ms;
         principals::end(step.state, token, step.time.unscaled_ms);
-        // People do that all day, and nobody asks why it ended.
+        // Delete the token at once: sign-outs are frequent, and no client needs to learn why the session ended.
         step.state.delete_token(self.token);
         Ok(Effect::Token { token: self.token, expires_at_ms })
     }

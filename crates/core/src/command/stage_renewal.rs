@@ -1,4 +1,4 @@
-//! The new keys of a renewal.
+//! Staging the new keys of a renewal (a rekey or wrapping-key rotation).
 
 use crate::access::Authenticated;
 use crate::codec;
@@ -13,17 +13,17 @@ use minicbor::bytes::ByteArray;
 use minicbor::{Decode, Encode};
 use std::collections::BTreeSet;
 
-/// Writes what the collector has made beside the keys that are in use. If a rekey has dealt shares before, those are void, and
-/// the proofs begin again.
+/// Stores the collector's newly generated keys next to the active ones. If the rekey has dealt shares before, they
+/// become invalid and the custodians must prove the new ones.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct StageRenewal {
     /// The ceremony in which the shares were collected.
     #[n(0)]
     pub ceremony: CeremonyId,
-    /// The renewal.
+    /// The id of the rekey or wrapping-key rotation.
     #[n(1)]
     pub renewal: CeremonyId,
-    /// In a rekey: the new shares.
+    /// For a rekey: the public data of the new share set.
     #[n(2)]
     pub epoch: Option<NextEpoch>,
     /// The new wrapping key.
@@ -32,13 +32,13 @@ pub struct StageRenewal {
     /// Indexes of the shares that were recombined.
     #[cbor(n(4), with = "minicbor::bytes")]
     pub indexes: Vec<u8>,
-    /// By these shares in their order, each under [`StageRenewal::message`].
+    /// One signature over [`StageRenewal::message`] per share, in the order of `indexes`.
     #[n(5)]
     pub signatures: Vec<ByteArray<64>>,
 }
 
 impl StageRenewal {
-    /// What the shares sign.
+    /// The message that each share signs.
     pub fn message(&self, seal: &SealRecord) -> Vec<u8> {
         let mut form = seal::signed("conclave renewal v1", seal, self.ceremony);
         form.bytes(self.renewal.bytes()).bytes(&self.indexes).bytes(&codec::encode(&self.key));

@@ -15,10 +15,10 @@ use crate::seal;
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Says what custodians are asked to give their shares for. Nothing else changes.
+/// Starts a rekey or wrapping-key rotation, for which custodians then submit shares. No key changes yet.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct StartRenewal {
-    /// What a rekey deals; `None`: only the wrapping key is replaced.
+    /// The parameters of the new share set, for a rekey; `None` replaces only the wrapping key.
     #[n(0)]
     pub shares: Option<NewShares>,
 }

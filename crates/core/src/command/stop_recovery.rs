@@ -1,4 +1,4 @@
-//! A Manager says no to a recovery of authority.
+//! A Manager's veto of a custodian recovery.
 
 use crate::access::{Authenticated, Held, Resource};
 use crate::facts::Facts;
@@ -13,10 +13,10 @@ use crate::seal;
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Ends a recovery. One Manager of what it concerns is enough, and no policy makes them wait for others.
+/// Stops a custodian recovery. One Manager of an affected scope is enough, and no approval policy applies.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct StopRecovery {
-    /// Which.
+    /// The recovery to stop.
     #[n(0)]
     pub recovery: CeremonyId,
 }

@@ -1,4 +1,4 @@
-//! Looking at parameters for imports that can be looked at only so often.
+//! Retrieving import parameters that have a retrieval limit.
 
 use crate::access::Authenticated;
 use crate::grant::Scope;
@@ -10,13 +10,13 @@ use crate::rules::{About, Rules};
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Counts that somebody looks at parameters for imports.
+/// Counts one retrieval of key import parameters against their limit.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct TakeImportParams {
-    /// Where.
+    /// The instance that owns the parameters.
     #[n(0)]
     pub instance: InstanceId,
-    /// Which.
+    /// The id of the parameters.
     #[n(1)]
     pub id: ImportId,
 }

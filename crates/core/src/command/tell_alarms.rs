@@ -1,4 +1,4 @@
-//! Telling of alarms.
+//! Turning alarms into notification events.
 
 use crate::access::Authenticated;
 use crate::grant::Scope;
@@ -9,10 +9,10 @@ use crate::rules::{About, ActsOn, GivenBy, Rules};
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// A member says which alarms stand now. What is new becomes an event.
+/// Reports the active alarms. Each alarm that was raised or cleared since the last report becomes an event.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct TellAlarms {
-    /// All of them.
+    /// All currently active alarms.
     #[n(0)]
     pub standing: Vec<StandingAlarm>,
 }

@@ -1,4 +1,4 @@
-//! What is due by time alone.
+//! Periodic, time-driven housekeeping.
 
 use crate::access::Authenticated;
 use crate::approvals;
@@ -14,7 +14,7 @@ use crate::rules::{About, Rules};
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Runs timers that are due, and forgets what is old: a bounded number of each kind, the earliest first.
+/// Runs due timers and removes expired records: a bounded number of each kind, the earliest first.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Tick;
 
@@ -36,7 +36,7 @@ impl Rules for Tick {
     }
 }
 
-/// The audit chain says once that cluster time does not follow the wall clocks.
+/// Writes one audit record when cluster time stops following the wall clocks because they jumped ahead.
 fn note_held(step: &mut Step<'_, '_>) {
     if let Some(held) = step.machine.held.as_mut().filter(|held| !held.noted) {
         held.noted = true;

@@ -1,4 +1,4 @@
-//! Taking a role away.
+//! Removing a role binding.
 
 use super::bind_role::check_grant;
 use crate::access::Authenticated;
@@ -10,10 +10,10 @@ use crate::rules::{About, Rules};
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Takes a role away.
+/// Removes a role binding.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct UnbindRole {
-    /// What was bound to whom.
+    /// The role, subject and scope of the binding to remove.
     #[n(0)]
     pub grant: Grant,
 }

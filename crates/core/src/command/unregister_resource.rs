@@ -12,10 +12,10 @@ use crate::rules::{About, Rules};
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Removes a registration.
+/// Removes the registration of a resource from a key.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct UnregisterResource {
-    /// Which key.
+    /// The key that protects the resource.
     #[n(0)]
     pub key: KeyId,
     /// The resource.

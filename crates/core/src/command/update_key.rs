@@ -1,4 +1,4 @@
-//! Description, labels and ring of a key.
+//! Updating a key's description, labels and key ring.
 
 use crate::access::{Authenticated, Held, Resource};
 use crate::approvals::Stake;
@@ -13,10 +13,10 @@ use crate::step::Step;
 use minicbor::{Decode, Encode};
 use std::collections::BTreeMap;
 
-/// Changes description, labels and ring.
+/// Changes a key's description, labels and key ring.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct UpdateKey {
-    /// Which key.
+    /// The key to update.
     #[n(0)]
     pub key: KeyId,
     /// New description, if it changes.
@@ -70,7 +70,7 @@ impl Rules for UpdateKey {
 }
 
 impl UpdateKey {
-    /// A key is moved by who may create keys where it goes.
+    /// Checks that the caller may create keys in the destination key ring.
     fn may_move(&self, step: &Step<'_, '_>, who: &Authenticated) -> Result<(), Refusal> {
         let Some(ring) = self.ring else { return Ok(()) };
         let Some(key) = &step.key else { return Ok(()) };

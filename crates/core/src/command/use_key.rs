@@ -1,4 +1,4 @@
-//! Using a key once where others must agree to that. The use itself happens on a node, outside of the state.
+//! Authorizing a single key use that needs approval. The operation itself runs on a node, outside the state machine.
 
 use crate::access::Authenticated;
 use crate::features;
@@ -12,70 +12,69 @@ use crate::usage;
 use aws_lc_rs::digest::{SHA256, digest};
 use minicbor::{Decode, Encode};
 
-/// Uses a key once. A node gives it before it does so, and only where a policy names uses.
+/// Authorizes one use of a key. A node proposes it before the operation, only if an approval policy covers the use.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct UseKey {
-    /// Which.
+    /// The key to use.
     #[n(0)]
     pub key: KeyId,
-    /// For what.
+    /// The operation to authorize.
     #[n(1)]
     pub purpose: Purpose,
 }
 
-/// For what a key is used, as those see it who must agree. No digest of a plaintext stands here: whoever reads it
-/// could try out what they suspect.
+/// A key use as approvers see it. It never contains a hash of plaintext, which would let a reader test guesses.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Purpose {
-    /// To encrypt.
+    /// Encrypt data.
     #[n(0)]
     Encrypt {
-        /// So many bytes.
+        /// The size of the plaintext in bytes.
         #[n(0)]
         bytes: u64,
     },
-    /// To make a data key.
+    /// Generate a data key.
     #[n(1)]
     DataKey {
-        /// Of so many bytes.
+        /// The size of the data key in bytes.
         #[n(0)]
         bytes: u64,
     },
-    /// To decrypt.
+    /// Decrypt a ciphertext.
     #[n(2)]
     Decrypt {
-        /// The ciphertext with this SHA-256.
+        /// The SHA-256 hash of the ciphertext.
         #[cbor(n(0), with = "minicbor::bytes")]
         ciphertext: [u8; 32],
     },
-    /// To encrypt again, under the newest version.
+    /// Re-encrypt a ciphertext under the newest key version.
     #[n(3)]
     Rewrap {
-        /// The ciphertext with this SHA-256.
+        /// The SHA-256 hash of the ciphertext.
         #[cbor(n(0), with = "minicbor::bytes")]
         ciphertext: [u8; 32],
     },
-    /// To give out its material.
+    /// Export the key material.
     #[n(4)]
     Export {
-        /// That of this version.
+        /// The key version to export.
         #[n(0)]
         version: u32,
     },
 }
 
 impl Purpose {
-    /// To decrypt this.
+    /// Describes the decryption of `ciphertext`.
     pub fn decrypt(ciphertext: &[u8]) -> Purpose {
         Purpose::Decrypt { ciphertext: sha256(ciphertext) }
     }
 
-    /// To encrypt this again.
+    /// Describes the re-encryption of `ciphertext`.
     pub fn rewrap(ciphertext: &[u8]) -> Purpose {
         Purpose::Rewrap { ciphertext: sha256(ciphertext) }
     }
 
-    /// What the caller must be permitted to do.
+    /// The action that the caller's roles must permit.
     pub fn action(&self) -> Action {
         match self {
             Purpose::Encrypt { .. } | Purpose::DataKey { .. } => Action::Encrypt,
@@ -110,7 +109,7 @@ impl Rules for UseKey {
         let closing = step.read().instance(key.instance).and_then(|instance| instance.closing);
         usage::check_key(&key, closing, action, step.now_ms)?;
         if !step.approved_by.is_empty() {
-            // Who has agreed to it stands in the history of the key, like all that others agree to.
+            // Record the approvers in the key's history, as for any other approved command.
             keys::note_unchanged(step, key, self.about().name, None);
         }
         Ok(Effect::MayUse { key: self.key, action })

@@ -1,4 +1,4 @@
-//! Taking back what one has asked for.
+//! Withdrawing an approval request.
 
 use crate::access::Authenticated;
 use crate::approvals::{self, ApprovalState};
@@ -9,11 +9,11 @@ use crate::rules::{About, ActsOn, GivenBy, Rules};
 use crate::step::Step;
 use minicbor::{Decode, Encode};
 
-/// Ends a request for approvals: whoever has asked may, and whoever could have asked for the same change. To use a key
-/// is everybody's own.
+/// Withdraws an approval request. The requester may do so, as may any principal that could request the same change. A
+/// request to use a key can be withdrawn only by its requester.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct WithdrawApproval {
-    /// Which.
+    /// The request to withdraw.
     #[n(0)]
     pub approval: ApprovalId,
 }

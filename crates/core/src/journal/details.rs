@@ -1,5 +1,5 @@
-//! The optional fields of a journal record. Readers get them as [`Facts`], which members and clients of older releases
-//! pass on unchanged.
+//! The optional fields of a data-plane audit record. Readers get them as [`Facts`], which members and clients of older
+//! releases pass on unchanged.
 
 use super::frame::take;
 use crate::facts::Facts;
@@ -13,15 +13,15 @@ const IPV4: u8 = 0x10;
 const IPV6: u8 = 0x20;
 const INSTANCE: u8 = 0x40;
 const RECIPIENT: u8 = 0x80;
-/// All of these flags.
+/// The mask of all optional-field flags.
 pub(super) const FLAGS: u8 = IPV4 | IPV6 | INSTANCE | RECIPIENT;
-/// The size of all fields together.
+/// The maximum size of all optional fields together, in bytes.
 pub(super) const MOST_BYTES: usize = 16 + 16 + 4;
 
 const INSTANCE_FACT: &str = "instance";
 const RECIPIENT_FACT: &str = "to_node";
 
-/// The optional fields of a journal record.
+/// The optional fields of a data-plane audit record.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Details {
     /// The caller's address.
@@ -54,7 +54,7 @@ impl Details {
         flags
     }
 
-    /// Reads the fields that `flags` announce.
+    /// Reads the optional fields that `flags` marks as present.
     pub(super) fn read(flags: u8, rest: &mut &[u8]) -> Option<Details> {
         let source = match flags & (IPV4 | IPV6) {
             0 => None,
@@ -72,7 +72,7 @@ impl Details {
         Some(details)
     }
 
-    /// The fields that are present; `None` if there are none.
+    /// Converts the fields that are present to audit attributes; `None` if there are none.
     pub(super) fn facts(&self) -> Option<Facts> {
         let facts = Facts::default()
             .with_source(self.source)
@@ -81,7 +81,7 @@ impl Details {
         (!facts.0.is_empty()).then_some(facts)
     }
 
-    /// The inverse of [`Details::facts`]; `None` if no record has exactly these facts.
+    /// The inverse of [`Details::facts`]; `None` if no record could produce exactly these attributes.
     pub(super) fn of_facts(facts: Option<&Facts>) -> Option<Details> {
         let details = Details {
             source: parsed(facts, Facts::SOURCE),

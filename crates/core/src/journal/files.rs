@@ -1,38 +1,38 @@
-//! The seam behind which a node's files of audit records are read. All of it blocks.
+//! The trait for reading a node's audit files. All methods block.
 
 use super::search::{Found, Portion, Reading, Search};
 use crate::audit::AuditRecord;
 use std::io;
 
-/// The audit records that a node has in files: the chain of changes, and its own journals of uses.
+/// Read access to a node's audit files: the control-plane audit log and the node's own data-plane audit logs.
 pub trait AuditStore: Send + Sync + 'static {
-    /// The newest uses that are looked for.
+    /// Returns the newest data-plane records that match `search`.
     ///
     /// # Errors
-    /// Whatever the disk answers.
+    /// Reading the files fails.
     fn uses(&self, search: &Search) -> io::Result<Found>;
 
-    /// Uses in the order in which they were recorded.
+    /// Reads data-plane records in the order in which they were written.
     ///
     /// # Errors
-    /// Whatever the disk answers.
+    /// Reading the files fails.
     fn read_uses(&self, reading: &Reading) -> io::Result<Portion>;
 
-    /// The newest changes before this number that are looked for.
+    /// Returns the newest control-plane records before sequence number `before` that match `search`.
     ///
     /// # Errors
-    /// Whatever the disk answers.
+    /// Reading the files fails.
     fn changes(&self, before: u64, search: &Search) -> io::Result<Found>;
 
-    /// Changes from this number on, in order, a bounded number of them. If some are in no file, those behind them.
+    /// Reads a bounded number of control-plane records in order, from sequence number `from`. Skips missing records.
     ///
     /// # Errors
-    /// Whatever the disk answers.
+    /// Reading the files fails.
     fn read_changes(&self, from: u64) -> io::Result<Vec<AuditRecord>>;
 
-    /// Whether something cannot be written: then the node serves nobody.
+    /// Whether an audit file cannot be written, in which case the node serves no requests.
     fn is_blocked(&self) -> bool;
 
-    /// Number of the first change that can be of this time or later.
+    /// The sequence number of the first control-plane record that can be from `from_ms` or later.
     fn first_change(&self, from_ms: u64) -> u64;
 }

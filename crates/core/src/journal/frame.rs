@@ -1,57 +1,57 @@
-//! The bytes of a record: length, fixed fields, optional fields, reason, link. All numbers are little endian.
+//! Data-plane audit record encoding: length, fixed fields, optional fields, reason, chain hash. Little endian.
 
 use super::details::{self, Details};
 use super::{LINK_BYTES, Operation, Position, Use, Verdict, link};
 use crate::ids::{KeyId, PrincipalId, RequestId};
 use uuid::Uuid;
 
-/// Bytes of the length.
+/// The size of the length prefix, in bytes.
 const LENGTH_BYTES: usize = 2;
-/// Bytes of the fields that every record has.
+/// The size of the fixed fields, in bytes.
 const FIELDS_BYTES: usize = 86;
-/// Bytes of a reason at most; longer ones are cut. No reason of ours is half as long.
+/// The maximum size of a reason; longer ones are truncated. Conclave's reason codes are under half of this.
 const MOST_REASON_BYTES: usize = 64;
 
-/// Bytes between the length and the link at most.
+/// The maximum number of bytes between the length prefix and the chain hash.
 const MOST_LENGTH: usize = FIELDS_BYTES + details::MOST_BYTES + MOST_REASON_BYTES;
 
-/// Bytes of a record without a reason and without optional fields.
+/// The size of a record without a reason and without optional fields, in bytes.
 pub const LEAST_FRAME_BYTES: usize = LENGTH_BYTES + FIELDS_BYTES + LINK_BYTES;
-/// Bytes of the longest record.
+/// The maximum size of a record, in bytes.
 pub const MOST_FRAME_BYTES: usize = LENGTH_BYTES + MOST_LENGTH + LINK_BYTES;
 
-/// A record as it was read.
+/// A decoded data-plane audit record with its position in the hash chain.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Frame {
     /// Number of the record in its chain, from 0.
     pub seq: u64,
-    /// What it says.
+    /// The recorded operation.
     pub recorded: Use,
-    /// Its link.
+    /// The record's chain hash.
     pub link: [u8; LINK_BYTES],
-    /// Its bytes in the file.
+    /// The size of the record in the file, in bytes.
     pub bytes: usize,
 }
 
-/// Why bytes are no record.
+/// An error in decoding a data-plane audit record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
-    /// The bytes end within it.
+    /// The input ends in the middle of the record.
     #[error("the file ends within a record")]
     Short,
-    /// No record is so short or so long.
+    /// The length prefix is out of range.
     #[error("a record with an impossible length")]
     Length,
-    /// The link is not that of these bytes and the link before.
+    /// The chain hash does not match the record and the previous chain hash.
     #[error("a record whose link does not match")]
     Link,
-    /// A field holds what this release does not know.
+    /// A field has a value that this release does not know.
     #[error("a record with an unknown field")]
     Field,
 }
 
-/// Appends the record of a use to `chained`, which ends with the last link, and moves the position
-/// on. Writes into spare capacity: whoever keeps the buffer allocates nothing.
+/// Appends a record to `chained`, which must end with the previous chain hash, and advances `position`. Does not
+/// allocate if the caller reuses a buffer with spare capacity.
 pub fn append_frame(chained: &mut Vec<u8>, position: &mut Position, recorded: &Use) {
     let before = chained.len() - LINK_BYTES;
     let reason = recorded.reason.as_deref().unwrap_or_default().as_bytes();
@@ -72,7 +72,7 @@ pub fn append_frame(chained: &mut Vec<u8>, position: &mut Position, recorded: &U
     let flags = recorded.details.append(chained);
     chained[verdict_at] |= flags;
     chained.extend_from_slice(reason);
-    // At most `MOST_LENGTH`.
+    // The length is at most `MOST_LENGTH`, so it fits in a `u16`.
     let length = (chained.len() - length_at - LENGTH_BYTES) as u16;
     chained[length_at..][..LENGTH_BYTES].copy_from_slice(&length.to_le_bytes());
     let head = link(&chained[before..]);
@@ -80,11 +80,10 @@ pub fn append_frame(chained: &mut Vec<u8>, position: &mut Position, recorded: &U
     *position = Position { next_seq: position.next_seq + 1, head };
 }
 
-/// Reads the record at the beginning of what follows the link in `chained`: the link before, then
-/// the bytes from the record on.
+/// Decodes a record and verifies its chain hash. `chained` must start with the previous chain hash, followed by the record.
 ///
 /// # Errors
-/// Why it is no whole record.
+/// The record is truncated, corrupt or has an unknown field.
 pub fn read_frame(chained: &[u8]) -> Result<Frame, FrameError> {
     let (covered, stored) = cut(chained.get(LINK_BYTES..).ok_or(FrameError::Short)?)?;
     if link(&chained[..LINK_BYTES + covered.len()]) != *stored {
@@ -93,15 +92,15 @@ pub fn read_frame(chained: &[u8]) -> Result<Frame, FrameError> {
     frame(covered, stored)
 }
 
-/// The same without a look at the link, for whoever searches: these bytes were written by this node, or checked before.
+/// Decodes a record without verifying its chain hash, for searching data that this node wrote or has verified.
 ///
 /// # Errors
-/// Why it is no whole record.
+/// The record is truncated or malformed.
 pub fn parse_frame(bytes: &[u8]) -> Result<Frame, FrameError> {
     cut(bytes).and_then(|(covered, stored)| frame(covered, stored))
 }
 
-/// A record up to its link, and the link.
+/// Splits the first record in `bytes` into its contents and its chain hash.
 fn cut(bytes: &[u8]) -> Result<(&[u8], &[u8; LINK_BYTES]), FrameError> {
     let length = bytes.first_chunk().map(|length| u16::from_le_bytes(*length));
     let length = usize::from(length.ok_or(FrameError::Short)?);
@@ -150,7 +149,7 @@ fn number(rest: &mut &[u8]) -> Option<u64> {
     take(rest).map(u64::from_le_bytes)
 }
 
-/// Zeros stand for no id: no id of ours is nil.
+/// Reads an optional id. All zeros means `None`, since real ids are never nil.
 fn id(rest: &mut &[u8]) -> Option<Option<Uuid>> {
     let id = Uuid::from_bytes(take(rest)?);
     Some((!id.is_nil()).then_some(id))
@@ -162,7 +161,7 @@ pub(super) fn take<const N: usize>(rest: &mut &[u8]) -> Option<[u8; N]> {
     Some(*taken)
 }
 
-/// Part of the format: numbers are only added.
+/// The verdict's number in the file format. Existing numbers must never change.
 const fn verdict_number(verdict: Verdict) -> u8 {
     match verdict {
         Verdict::Ok => 1,

@@ -1,5 +1,4 @@
-//! Looking for records: in the journals of uses, and in the chain of changes. What several places have found is put
-//! together by time, the newest first.
+//! Searching the data-plane and control-plane audit logs. Results from several sources are merged by time, newest first.
 
 use super::{Details, Frame, LINK_BYTES, Operation, Position, Use, Verdict, append_frame};
 use crate::audit::{ANCHOR, AuditRecord, JournalEnd};
@@ -10,159 +9,159 @@ use minicbor::{Decode, Encode};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-/// Records of one millisecond, which stay together.
+/// How far a result may exceed the limit, because records of the same millisecond are returned together.
 const AT_ONCE: usize = 10_000;
-/// Threads of a node, former ones included.
+/// The maximum number of worker threads of a node, including those of earlier runs.
 const MOST_THREADS: usize = 200;
 
-/// What is looked for: all that is given must hold.
+/// An audit log query. A record must match all criteria that are set.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Search {
-    /// At this time or later, in milliseconds since the Unix epoch.
+    /// The inclusive start of the time range, in milliseconds since the Unix epoch.
     #[n(0)]
     pub from_ms: u64,
-    /// Before this time.
+    /// The exclusive end of the time range, in milliseconds since the Unix epoch.
     #[n(1)]
     pub before_ms: u64,
-    /// On behalf of this principal.
+    /// Matches only records of this principal.
     #[n(2)]
     pub principal: Option<PrincipalId>,
-    /// About this key.
+    /// Matches only records about this key.
     #[n(3)]
     pub key: Option<KeyId>,
-    /// Name of the command or operation.
+    /// Matches only the command or operation with this name.
     #[n(4)]
     pub action: Option<String>,
-    /// About so many, the newest: what happened in one millisecond stays together.
+    /// The approximate number of records to return. Records of the same millisecond are never split.
     #[n(5)]
     pub limit: u32,
-    /// Also what the cluster writes down every few seconds to hold the records together.
+    /// Whether to include the anchor records that the cluster writes every few seconds to link the logs.
     #[n(6)]
     pub anchors: Option<bool>,
 }
 
-/// A record of any chain.
+/// A record from either the control-plane or a data-plane audit log, as queries return it.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Record {
-    /// Whose chain it is, if it is one of uses; `None`: that of the changes of the cluster.
+    /// The data-plane log that contains the record; `None` for the control-plane log.
     #[n(0)]
     pub chain: Option<UseChain>,
-    /// Its number in the chain, from 0.
+    /// The record's sequence number in its log, from 0.
     #[n(1)]
     pub seq: u64,
-    /// Hash of the record before.
+    /// The hash of the previous record.
     #[cbor(n(2), with = "minicbor::bytes")]
     pub prev: [u8; LINK_BYTES],
-    /// Its hash.
+    /// The hash of this record.
     #[cbor(n(3), with = "minicbor::bytes")]
     pub hash: [u8; LINK_BYTES],
-    /// When, in milliseconds since the Unix epoch: by cluster time, or by the clock of the node.
+    /// The time in milliseconds since the Unix epoch: cluster time for commands, the node's clock for operations.
     #[n(4)]
     pub at_ms: u64,
-    /// Log index of the command, or of the view that the use was judged from.
+    /// The log index of the command, or of the state against which the operation was authorized.
     #[n(5)]
     pub index: u64,
-    /// On whose behalf.
+    /// The acting principal.
     #[n(6)]
     pub principal: PrincipalId,
     /// Name of the command, timer or operation.
     #[n(7)]
     pub action: String,
-    /// The key it was about.
+    /// The key that was used or changed.
     #[n(8)]
     pub key: Option<KeyId>,
-    /// Its version.
+    /// The key version.
     #[n(9)]
     pub version: Option<u32>,
-    /// What became of it.
+    /// The outcome.
     #[n(10)]
     pub verdict: Verdict,
-    /// Why not.
+    /// The reason for a refusal or failure.
     #[n(11)]
     pub reason: Option<String>,
     /// The caller's request id.
     #[n(12)]
     pub request: Option<RequestId>,
-    /// Size of what was given or asked for.
+    /// The size of the input or the requested output, in bytes.
     #[n(13)]
     pub bytes: Option<u64>,
-    /// How far journals of uses had come.
+    /// In an anchor record: the chain heads of data-plane audit logs.
     #[n(14)]
     pub journals: Option<Vec<JournalEnd>>,
-    /// What it was about beside the key.
+    /// Further attributes of the command or operation.
     #[n(15)]
     pub about: Option<Facts>,
 }
 
-/// A chain of uses.
+/// Identifies the data-plane audit log of one worker thread on one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub struct UseChain {
-    /// The node that has written it.
+    /// The id of the node that wrote the log.
     #[n(0)]
     pub node: u32,
-    /// Number of its thread.
+    /// The number of the worker thread.
     #[n(1)]
     pub worker: u32,
 }
 
-/// How far somebody has read a chain of records.
+/// A reader's position in an audit log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub struct Place {
     /// Number of the file.
     #[n(0)]
     pub file: u64,
-    /// Bytes before the next record; 0: it is the first one.
+    /// The byte offset of the next record in the file; 0 means the first record.
     #[n(1)]
     pub offset: u64,
 }
 
-/// Where somebody goes on in the journals of a node, by the number of the thread.
+/// A reader's positions in a node's data-plane audit logs, by worker thread number.
 pub type Places = BTreeMap<u32, Place>;
 
-/// What somebody wants who reads records in the order in which they were written.
+/// A request to read audit records in the order in which they were written.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Reading {
-    /// Which records. About as many as it says come at once.
+    /// The filter. Its `limit` is the approximate page size.
     #[n(0)]
     pub search: Search,
-    /// Where to go on; `None`: this is the first time.
+    /// The positions to resume from; `None` for the first request.
     #[n(1)]
     pub places: Option<Places>,
-    /// The first time: only what comes from now on.
+    /// For the first request: whether to skip all existing records.
     #[n(2)]
     pub only_new: bool,
 }
 
-/// Some records in order.
+/// One page of audit records from a sequential read.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Portion {
-    /// Those of each chain are in its order.
+    /// The records. Those from the same log are in that log's order.
     #[n(0)]
     pub records: Vec<Record>,
-    /// Where to go on.
+    /// The positions from which to read the next page.
     #[n(1)]
     pub places: Places,
-    /// There are no more now.
+    /// Whether the reader has reached the current end of the logs.
     #[n(2)]
     pub is_end: bool,
-    /// Some records are damaged, and left out.
+    /// Whether corrupt records were skipped.
     #[n(3)]
     pub damaged: Option<bool>,
 }
 
-/// What was found, and how far back.
+/// The result of an audit log search, with the time range that it covers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Found {
-    /// The newest first.
+    /// The matching records, newest first.
     #[n(0)]
     pub records: Vec<Record>,
-    /// Everything at this time or later was looked at.
+    /// The search covered all records at this time or later.
     #[n(1)]
     pub looked_back_to_ms: u64,
-    /// Something older had to make room; 0: nothing.
+    /// Records older than this time may have been deleted to free space; 0 if none were.
     #[n(2)]
     pub kept_since_ms: u64,
-    /// Some records are damaged, and left out.
+    /// Whether corrupt records were skipped.
     #[n(3)]
     pub damaged: Option<bool>,
 }
@@ -173,7 +172,7 @@ impl Stored for Reading {}
 impl Stored for Portion {}
 
 impl Record {
-    /// A record of a chain of uses, which stands after this link.
+    /// Converts a data-plane record whose predecessor has the hash `prev`.
     pub fn of_use(chain: UseChain, prev: [u8; LINK_BYTES], frame: Frame) -> Record {
         let recorded = frame.recorded;
         let (action, reason) = recorded.names();
@@ -200,10 +199,10 @@ impl Record {
 }
 
 impl Record {
-    /// What its hash must be, by all that it says; `None`: it says what no record says.
+    /// Recomputes the record's hash from its fields; `None` if no valid record can have these fields.
     pub fn proper_hash(&self) -> Option<[u8; LINK_BYTES]> {
         if self.chain.is_none() {
-            // What became of a change follows from the reason.
+            // The hash of a control-plane record omits the verdict, so the verdict must agree with the reason.
             let is_refused = self.verdict == Verdict::Refused;
             return (is_refused == self.reason.is_some()).then(|| self.as_change().hash());
         }
@@ -279,7 +278,7 @@ impl From<AuditRecord> for Record {
 }
 
 impl Found {
-    /// Whether another node can have found this in its own journal.
+    /// Validates a peer's response: whether `node` could have produced this result from its own audit log.
     pub fn can_be_of(&self, node: u32, search: &Search) -> bool {
         let has_looked = |record: &Record| record.at_ms >= self.looked_back_to_ms;
         self.records.iter().all(has_looked)
@@ -287,16 +286,16 @@ impl Found {
             && self.records.iter().all(|record| record.can_be_of(node, search))
     }
 
-    /// Whether it ends before enough was found. Of another node this must not hide what others have found before that.
+    /// Whether the search stopped short of its limit and start time. A peer must not hide others' results that way.
     pub fn stops_early(&self, search: &Search) -> bool {
         self.records.len() < search.limit as usize && self.looked_back_to_ms > search.from_ms
     }
 }
 
 impl Portion {
-    /// Whether another node can have read this in its own journal.
+    /// Validates a peer's response: whether `node` could have read this page from its own audit log.
     pub fn can_be_of(&self, node: u32, search: &Search) -> bool {
-        // Each thread may give a little more than its share.
+        // Each worker's log may contribute slightly more than its share of the limit.
         self.places.len() <= MOST_THREADS
             && self.records.len() <= 2 * search.limit as usize + self.places.len()
             && self.records.iter().all(|record| record.can_be_of(node, search))
@@ -304,10 +303,10 @@ impl Portion {
 }
 
 impl Search {
-    /// More than anybody is given at once.
+    /// The upper bound on the number of records requested at once.
     pub const MOST: u32 = 1_000;
 
-    /// Whether a record is looked for.
+    /// Whether a record with these fields matches the query.
     pub fn wants(&self, at_ms: u64, who: PrincipalId, key: Option<KeyId>, action: &str) -> bool {
         (self.from_ms..self.before_ms).contains(&at_ms)
             && self.principal.is_none_or(|principal| principal == who)
@@ -319,19 +318,19 @@ impl Search {
     }
 }
 
-/// Keeps the newest of the records that it is given in any order.
+/// Collects the newest audit records, up to a limit, from input in any order.
 pub struct Newest {
     limit: usize,
     count: usize,
     by_time: BTreeMap<u64, Vec<Record>>,
-    /// Nothing older is kept.
+    /// Records older than this time are discarded.
     back_to_ms: u64,
     kept_since_ms: u64,
     damaged: bool,
 }
 
 impl Newest {
-    /// For what a search looks for.
+    /// Creates a collector with the limit and start time of `search`.
     pub fn of(search: &Search) -> Newest {
         let limit = search.limit.max(1) as usize;
         Newest {
@@ -344,22 +343,22 @@ impl Newest {
         }
     }
 
-    /// A record cannot be read.
+    /// Notes that a corrupt record was skipped.
     pub fn is_damaged(&mut self) {
         self.damaged = true;
     }
 
-    /// From when on all is kept.
+    /// The time from which the collected records are complete.
     pub fn back_to_ms(&self) -> u64 {
         self.back_to_ms
     }
 
-    /// What is older had to make room, at least in part.
+    /// Notes that records older than `at_ms` may have been deleted to free space.
     pub fn kept_since(&mut self, at_ms: u64) {
         self.kept_since_ms = self.kept_since_ms.max(at_ms);
     }
 
-    /// Nothing before this time was looked at.
+    /// Notes that a source was not searched before `at_ms`, and discards older records.
     pub fn ends_at(&mut self, at_ms: u64) {
         self.back_to_ms = self.back_to_ms.max(at_ms);
         let kept = self.by_time.split_off(&self.back_to_ms);
@@ -367,14 +366,14 @@ impl Newest {
         self.count = self.by_time.values().map(Vec::len).sum();
     }
 
-    /// Takes one more.
+    /// Adds a record, and evicts the oldest ones beyond the limit.
     pub fn add(&mut self, record: Record) {
         if record.at_ms < self.back_to_ms {
             return;
         }
         self.by_time.entry(record.at_ms).or_default().push(record);
         self.count += 1;
-        // The oldest millisecond goes if there are enough without it.
+        // Drop the oldest millisecond if the remaining records still reach the limit.
         while let Some(oldest) = self.by_time.first_entry()
             && self.count - oldest.get().len() >= self.limit
         {
@@ -383,10 +382,10 @@ impl Newest {
         }
     }
 
-    /// All that was kept.
+    /// Returns the collected records as a search result.
     pub fn found(self) -> Found {
         let mut records: Vec<Record> = self.by_time.into_values().flatten().collect();
-        // Within a millisecond each chain says what came first.
+        // Within one millisecond, order the records of each log by sequence number.
         records.sort_by_key(|record| Reverse((record.at_ms, record.chain, record.seq)));
         Found {
             records,
@@ -397,7 +396,7 @@ impl Newest {
     }
 }
 
-/// Puts together what several places have found: as far back as all of them have looked.
+/// Merges search results from several sources, limited to the time range that all of them cover.
 pub fn merged(search: &Search, all: impl IntoIterator<Item = Found>) -> Found {
     let mut newest = Newest::of(search);
     for found in all {
@@ -466,7 +465,7 @@ mod tests {
         }
     }
 
-    /// One place has looked back to 31 only: what another has found before may not be all.
+    /// One source has searched back only to time 31, so older results from the others may be incomplete.
     #[test]
     fn pages_of_several_places_leave_nothing_out() {
         let places: [&[u64]; 3] = [&[20, 30, 40, 50], &[15, 45], &[]];

@@ -44,7 +44,7 @@ fn from_ipv4() -> Use {
     Use { details: Details { source, ..Details::default() }, ..encrypted() }
 }
 
-/// The head, then the records of these uses.
+/// Encodes the initial chain hash followed by the records of `uses`.
 fn chained(uses: &[Use]) -> (Vec<u8>, Position) {
     let mut position = Position::START;
     let mut bytes = position.head.to_vec();
@@ -106,8 +106,8 @@ fn a_long_reason_is_cut() {
     assert_eq!(read_frame(&bytes).unwrap().recorded.reason, Some("R".repeat(64).into()));
 }
 
-/// What is stored: a change of it is a change of the format. The links were made by another
-/// implementation of BLAKE3.
+/// Pins the on-disk format: changing these bytes changes the format. The expected hashes come from an independent
+/// BLAKE3 implementation.
 #[test]
 fn the_form_is_golden() {
     let (bytes, _) = chained(&[encrypted(), refused()]);

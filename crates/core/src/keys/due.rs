@@ -1,4 +1,4 @@
-//! Timers of keys that are due: before a command on a key decides, and in ticks.
+//! Runs due key timers, both before a command on the key and during ticks.
 
 use super::store;
 use crate::audit::{self, NewRecord};
@@ -12,7 +12,7 @@ use crate::timers::{self, Fired};
 use uuid::Uuid;
 
 impl Step<'_, '_> {
-    /// The key with this id, brought up to the time of the step: timers that are due run first.
+    /// Runs a key's due timers and returns the updated key; `None` if it does not exist or was purged.
     pub(crate) fn settle(&mut self, id: KeyId) -> Option<KeyRecord> {
         let key = self.read().key(id)?;
         if !timers::is_behind(&key, self.now_ms) {
@@ -22,10 +22,10 @@ impl Step<'_, '_> {
     }
 }
 
-/// Runs all timers of a key that are due, each with its own records in audit and history. The key as
-/// they leave it, if they leave it.
+/// Runs all due timers of a key, each with its own audit and history record. Returns the updated key, or `None` if it
+/// was purged.
 pub(crate) fn run(step: &mut Step<'_, '_>, key: &KeyRecord) -> Option<KeyRecord> {
-    // Time does this, whoever gives the command before which it is done.
+    // Timers are attributed to no principal, even when a caller's command triggers them.
     let caller = std::mem::replace(&mut step.principal, PrincipalId::NOBODY);
     let left = run_all(step, key);
     step.principal = caller;
@@ -81,8 +81,7 @@ fn audit_of(step: &mut Step<'_, '_>, key: &KeyRecord, fired: &Fired) {
     audit::append(step.state, step.machine, draft);
 }
 
-/// Works off timers that are due: a bounded number of keys, the earliest first.
-/// Gives how many keys.
+/// Runs the due timers of a bounded number of keys, the earliest first. Returns the number of keys.
 pub(crate) fn tick(step: &mut Step<'_, '_>) -> u32 {
     let due = step.read().due_timers(step.now_ms, limits::KEYS_PER_TICK);
     let (mut keys, mut records) = (0, 0);
@@ -110,7 +109,7 @@ pub(crate) fn records_of(key: &KeyRecord) -> usize {
         + key.registrations as usize
 }
 
-/// Tells of keys that expire soon: of a bounded number, the earliest first. Gives how many.
+/// Raises expiry warnings for a bounded number of keys, the earliest first. Returns how many were processed.
 pub(crate) fn warn(step: &mut Step<'_, '_>) -> u32 {
     plan_old_warnings(step);
     let due = step.read().due(Table::Warnings, step.now_ms, limits::WARNINGS_PER_TICK);
@@ -130,7 +129,7 @@ pub(crate) fn warn(step: &mut Step<'_, '_>) -> u32 {
     told
 }
 
-/// Keys from before there were warnings get theirs, a bounded number at a time.
+/// Schedules expiry warnings for keys that older releases created, a bounded number at a time.
 fn plan_old_warnings(step: &mut Step<'_, '_>) {
     if !step.machine.has_unplanned_warnings() {
         return;

@@ -1,4 +1,4 @@
-//! Versions of a key and the schedule of their rotation: what commands share.
+//! Helpers for key versions and rotation schedules, shared by several commands.
 
 use crate::ids::KeyId;
 use crate::limits;
@@ -7,7 +7,7 @@ use crate::outcome::Refusal;
 use crate::step::Step;
 use crate::wrapped::WrappedMaterial;
 
-/// Material must be wrapped under the newest generation, or it could not be rewrapped in time.
+/// Refuses material that is not wrapped under the newest wrapping key, since a running rewrap could miss it.
 pub(crate) fn accept_generation(
     seal: &SealRecord,
     material: &WrappedMaterial,

@@ -1,5 +1,4 @@
-//! Writing a key with all that is derived from it: the only place where tables beside `Keys` follow a
-//! key.
+//! Stores keys and maintains their derived records. This is the only place that keeps other tables in step with `Keys`.
 
 use crate::approvals;
 use crate::bindings;
@@ -14,8 +13,8 @@ use crate::state::StateMut;
 use crate::step::Step;
 use crate::timers;
 
-/// Writes a changed key and what follows from the change at `at_ms`: registrations go when it is
-/// destroyed, material when it is erased, and subscribers are told.
+/// Stores a key that changed at `at_ms`. Removes its registrations on destruction and its material on erasure, and
+/// raises the corresponding events.
 pub(super) fn change(step: &mut Step<'_, '_>, before: &KeyRecord, after: &KeyRecord, at_ms: u64) {
     let destroyed = |key: &KeyRecord| key.state == KeyState::Destroyed;
     if destroyed(after) && !destroyed(before) && before.registrations > 0 {
@@ -37,7 +36,7 @@ fn remove_registrations(state: &mut StateMut<'_>, key: &KeyRecord) {
     }
 }
 
-/// The material of all versions goes; what they are called stays.
+/// Erases the material of all versions of a key, but keeps their metadata.
 fn erase(step: &mut Step<'_, '_>, key: &KeyRecord, at_ms: u64) {
     if !Mutant::KeepMaterial.active() {
         for mut version in step.read().versions(key.id) {
@@ -49,7 +48,7 @@ fn erase(step: &mut Step<'_, '_>, key: &KeyRecord, at_ms: u64) {
     step.raise(key, at_ms, EventKind::MaterialErased);
 }
 
-/// Writes a key with what is looked up by its fields: next timer, next rotation, ring and counts.
+/// Stores a key and updates its indexes: next timer, next rotation, key ring and counts.
 pub(crate) fn put(state: &mut StateMut<'_>, before: Option<&KeyRecord>, after: &KeyRecord) {
     state.put(Table::Keys, after.id.bytes(), after);
     index(state, after.id, before, Some(after));
@@ -68,7 +67,7 @@ fn index(
         (before.and_then(timers::rotation_due_ms), after.and_then(timers::rotation_due_ms));
     state.move_instant(Table::Rotations, id.0, was, is);
     let (was, is) = (before.and_then(timers::warning_ms), after.and_then(timers::warning_ms));
-    // Members of older releases would not write it.
+    // Members of older releases do not maintain this table.
     if was != is && state.read().machine().feature_level() >= features::NOTICES {
         state.move_instant(Table::Warnings, id.0, was, is);
     }
@@ -88,7 +87,7 @@ fn index(
     count(state, before, after);
 }
 
-/// Moves a key whose ring is deleted.
+/// Moves a key to `ring` because its own key ring is being deleted.
 pub(crate) fn move_to(step: &mut Step<'_, '_>, key: &KeyRecord, ring: RingId) {
     let mut moved = KeyRecord { ring, changed_at: step.index, ..key.clone() };
     moved.revision += 1;
@@ -134,7 +133,7 @@ fn count(state: &mut StateMut<'_>, before: Option<&KeyRecord>, after: Option<&Ke
     state.put_counts(instance, &counts);
 }
 
-/// A new key, where all of an instance are found.
+/// Stores a new key and adds it to the alias and instance indexes.
 pub(super) fn add(state: &mut StateMut<'_>, key: &KeyRecord) {
     for alias in &key.aliases {
         state.put_alias(key.instance, alias, key.id);
@@ -143,8 +142,7 @@ pub(super) fn add(state: &mut StateMut<'_>, key: &KeyRecord) {
     put(state, None, key);
 }
 
-/// Removes everything of a key but a tombstone, and tells subscribers. Ticks remove what is left of a long
-/// history.
+/// Purges a key, leaving a tombstone, and raises an event. Later ticks remove the rest of a long history.
 pub(crate) fn remove(step: &mut Step<'_, '_>, key: &KeyRecord, at_ms: u64) {
     let state = &mut *step.state;
     for alias in &key.aliases {
@@ -169,8 +167,8 @@ pub(crate) fn remove(step: &mut Step<'_, '_>, key: &KeyRecord, at_ms: u64) {
     step.raise(key, at_ms, kind);
 }
 
-/// Removes at most `limit` records of the past of a purged key, and says how many. If there are more, the key is due
-/// at `at_ms`, and a tick goes on: purging many keys with a long past is no single long entry.
+/// Removes up to `limit` history and usage records of a purged key, and returns how many. If more remain, schedules a
+/// tick at `at_ms` to continue, so that no single log entry takes long.
 pub(super) fn forget(
     state: &mut StateMut<'_>,
     id: KeyId,

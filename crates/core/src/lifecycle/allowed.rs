@@ -1,9 +1,9 @@
-//! A set of actions, as compact as refusals need it.
+//! A compact bit set of key actions, for use in refusals.
 
 use super::KeyAction;
 use minicbor::{Decode, Encode};
 
-/// The actions that a key allowed when another one was refused.
+/// The set of actions that a key's state allowed when another action was refused.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(transparent)]
 pub struct Allowed(#[n(0)] u32);
@@ -16,8 +16,8 @@ impl Allowed {
         KeyAction::ALL.into_iter().filter(move |action| self.0 & bit(*action) != 0)
     }
 
-    /// Their names, separated. Reading is always possible and not worth mentioning, and no caller gives
-    /// a scheduled rotation.
+    /// Joins the action names with `separator`. Omits reading, which is always allowed, and scheduled rotation, which
+    /// callers cannot request.
     pub fn list(self, separator: &str) -> String {
         let told =
             |action: &KeyAction| !matches!(action, KeyAction::Read | KeyAction::ScheduledRotation);

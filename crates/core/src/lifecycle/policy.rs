@@ -1,5 +1,5 @@
-//! What happens to a key between the request to delete it and its purge: one pipeline, four durations,
-//! and what else the two reference services do differently.
+//! Deletion policies: the four durations between a key's deletion request and its purge, plus the other settings in
+//! which NAVER Cloud KMS and IBM Key Protect differ.
 
 use crate::limits;
 use minicbor::{Decode, Encode};
@@ -14,67 +14,67 @@ const DAY: u64 = 24 * HOUR;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
 pub enum RestoreTo {
-    /// In the state that deletion was asked from, Enabled or Disabled.
+    /// The state in which deletion was requested: Enabled or Disabled.
     #[n(0)]
     AskedFrom,
-    /// Enabled.
+    /// Always Enabled.
     #[n(1)]
     Enabled,
 }
 
-/// The policy of an instance; a key copies it at creation. All durations are in milliseconds.
+/// The deletion policy of an instance, which each key copies at creation. All durations are in milliseconds.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct DeletionPolicy {
-    /// Time in PendingDeletion; 0: a request destroys at once.
+    /// The time spent in PendingDeletion; 0 destroys the key as soon as deletion is requested.
     #[n(0)]
     pub grace_ms: u64,
-    /// From destruction: how long a key can be restored; then its material is erased. 0: never.
+    /// How long after destruction a key can be restored before its material is erased; 0 disallows restoring.
     #[n(1)]
     pub restore_window_ms: u64,
-    /// From destruction: the earliest purge by a user.
+    /// The minimum time after destruction before a user may purge the key.
     #[n(2)]
     pub purge_floor_ms: u64,
-    /// From destruction: purge by itself; 0: destruction purges at once.
+    /// The time from destruction to the automatic purge; 0 purges the key on destruction.
     #[n(3)]
     pub auto_purge_ms: u64,
     /// Whether the rest of the grace period may be skipped.
     #[n(4)]
     pub delete_now: bool,
-    /// Whether scheduled rotations go on while the key is Disabled.
+    /// Whether scheduled rotations continue while the key is Disabled.
     #[n(5)]
     pub rotate_while_disabled: bool,
-    /// Whether scheduled rotations go on while the key is PendingDeletion.
+    /// Whether scheduled rotations continue while the key is PendingDeletion.
     #[n(6)]
     pub rotate_while_pending: bool,
-    /// What a restored key becomes.
+    /// The state to which a restored key returns.
     #[n(7)]
     pub restore_to: RestoreTo,
     /// Whether a Deactivated key can be disabled.
     #[n(8)]
     pub disable_deactivated: bool,
-    /// Enable is refused for so long after a disable.
+    /// The minimum time between disabling a key and enabling it again.
     #[n(9)]
     pub enable_cooldown_ms: u64,
-    /// Restore is refused for so long after destruction.
+    /// The minimum time between destroying a key and restoring it.
     #[n(10)]
     pub restore_cooldown_ms: u64,
-    /// Rotation by hand is refused for so long after the last rotation.
+    /// The minimum time between the last rotation and a manual rotation.
     #[n(11)]
     pub rotate_cooldown_ms: u64,
-    /// Whether the schedule counts from the last rotation, so that one by hand restarts it; otherwise it
-    /// counts from the due date.
+    /// Whether the rotation period counts from the last rotation, so that a manual rotation restarts it. Otherwise it
+    /// counts from the previous due time.
     #[n(12)]
     pub rotation_restarts: bool,
 }
 
-/// A policy with a name.
+/// A named, predefined deletion policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Preset {
     /// Both safety nets: a grace period, then a restore window.
     #[n(0)]
     Layered,
-    /// As NAVER Cloud KMS: 72 hours of grace, then nothing is left.
+    /// Like NAVER Cloud KMS: a 72-hour grace period, after which the key is purged.
     #[n(1)]
     Scheduled,
     /// As IBM Key Protect: destroyed at once, restorable for 30 days, purged after 90.
@@ -95,7 +95,7 @@ impl Preset {
         }
     }
 
-    /// The policy.
+    /// Returns the deletion policy that this preset defines.
     pub const fn policy(self) -> DeletionPolicy {
         match self {
             Preset::Layered => DeletionPolicy {
@@ -113,7 +113,7 @@ impl Preset {
                 rotate_cooldown_ms: 0,
                 rotation_restarts: true,
             },
-            // Service documentation: request, 72 h, zeroised; rotation goes on in every state.
+            // Per NAVER's documentation: zeroised 72 h after the request; rotation continues in every state.
             Preset::Scheduled => DeletionPolicy {
                 restore_window_ms: 0,
                 purge_floor_ms: 0,
@@ -122,8 +122,8 @@ impl Preset {
                 rotation_restarts: false,
                 ..Preset::Layered.policy()
             },
-            // Service documentation: restore within 30 days and not before 30 s, purge from 4 h on, by
-            // itself after 90 days; one rotation an hour.
+            // Per IBM's documentation: restorable from 30 s to 30 days, purgeable after 4 h, purged automatically after
+            // 90 days; at most one rotation per hour.
             Preset::SoftDelete => DeletionPolicy {
                 grace_ms: 0,
                 delete_now: false,
@@ -146,7 +146,7 @@ impl fmt::Display for Preset {
     }
 }
 
-/// A name that stands for no preset.
+/// The error for an unknown preset name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("there is no preset {0:?}; the presets are layered, scheduled, soft-delete")]
 pub struct UnknownPreset(pub String);
@@ -166,37 +166,37 @@ impl Default for DeletionPolicy {
     }
 }
 
-/// Why a policy is not accepted.
+/// Why a deletion policy is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode, thiserror::Error)]
 pub enum PolicyProblem {
-    /// A key could be restored after it was purged.
+    /// The restore window would extend past the automatic purge.
     #[error("the restore window is longer than the time to the automatic purge")]
     #[n(0)]
     RestoreAfterPurge,
-    /// A user could never purge.
+    /// The automatic purge would happen before a user is allowed to purge.
     #[error("the purge floor is longer than the time to the automatic purge")]
     #[n(1)]
     FloorAfterPurge,
-    /// Longer than any window may be.
+    /// A duration exceeds the maximum.
     #[error("a window is longer than {} days", limits::LONGEST_WINDOW_MS / DAY)]
     #[n(2)]
     TooLong,
-    /// Material would be out of reach sooner than the cluster allows.
+    /// Key material would become unrecoverable sooner than the cluster's deletion floor allows.
     #[error("grace and restore window together are shorter than the floor of the cluster, {} s", floor_ms / SECOND)]
     #[n(3)]
     UnderFloor {
-        /// The floor, in milliseconds.
+        /// The cluster's deletion floor, in milliseconds.
         #[n(0)]
         floor_ms: u64,
     },
-    /// The windows of a key are only lengthened; shortening them needs an approval.
+    /// A key's deletion windows can only be lengthened; shortening them needs approval.
     #[error("a window of a key can be lengthened, and nothing else of its policy changed")]
     #[n(4)]
     Shortened,
 }
 
 impl DeletionPolicy {
-    /// The preset that this policy is, if it is one unchanged.
+    /// Returns the preset that equals this policy, if any.
     pub fn preset(&self) -> Option<Preset> {
         Preset::ALL.into_iter().find(|preset| preset.policy() == *self)
     }
@@ -206,8 +206,8 @@ impl DeletionPolicy {
         self.preset().map_or("custom", Preset::name)
     }
 
-    /// Checks the policy by itself and against the floor of the cluster: the least time from a request
-    /// until the material is out of reach.
+    /// Checks that the policy is consistent and respects `floor_ms`, the cluster's minimum time from a deletion request
+    /// until the material is unrecoverable.
     ///
     /// # Errors
     /// [`PolicyProblem`].
@@ -237,7 +237,7 @@ impl DeletionPolicy {
     }
 }
 
-/// What is changed of a policy; what is `None` stays.
+/// A partial update of a deletion policy. Fields that are `None` keep their value.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct PolicyChange {
     /// Start from this preset instead of the present policy.
@@ -285,7 +285,7 @@ pub struct PolicyChange {
 }
 
 impl PolicyChange {
-    /// The policy after the change.
+    /// Applies the update to `present` and returns the resulting policy.
     pub fn of(&self, present: &DeletionPolicy) -> DeletionPolicy {
         let base = self.preset.map_or_else(|| present.clone(), Preset::policy);
         DeletionPolicy {

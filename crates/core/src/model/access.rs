@@ -1,4 +1,4 @@
-//! Principals, their tokens, and the roles that are bound.
+//! Records of principals, their tokens and their role bindings.
 
 use crate::caller::CredentialRef;
 use crate::codec::Stored;
@@ -10,40 +10,40 @@ use minicbor::{Decode, Encode};
 use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
 
-/// A principal.
+/// A principal: a person or workload that can authenticate and hold roles.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct PrincipalRecord {
-    /// Its id.
+    /// The principal's id.
     #[n(0)]
     pub id: PrincipalId,
-    /// Its unique name.
+    /// The principal's unique name.
     #[n(1)]
     pub name: String,
-    /// Whether its credentials are switched off.
+    /// Whether the principal is disabled, in which case all its credentials are rejected.
     #[n(2)]
     pub disabled: bool,
-    /// Groups kept in the cluster.
+    /// The cluster-managed groups that the principal belongs to.
     #[n(3)]
     pub groups: BTreeSet<String>,
-    /// SAN URI of client certificates that stand for it.
+    /// The SAN URI of client certificates that authenticate as this principal.
     #[n(4)]
     pub certificate: Option<String>,
-    /// How many tokens it has that were not revoked and have not expired.
+    /// The number of the principal's tokens that are neither revoked nor expired.
     #[n(5)]
     pub tokens: u32,
-    /// Log index at which it was made, or last joined a group without `joined`; `None`: before there were approvals.
+    /// Log index of creation, or of the last group join not recorded in `joined`. `None` if it predates approvals.
     #[n(6)]
     pub since: Option<u64>,
-    /// What else stands for it, the oldest first.
+    /// The principal's additional credentials, oldest first.
     #[n(7)]
     pub credentials: Option<Vec<CredentialRecord>>,
-    /// Where it gets mail.
+    /// The email address for notifications.
     #[n(8)]
     pub mail: Option<String>,
-    /// From when on none of its credentials works, in milliseconds since the Unix epoch. Only a recovery sets it.
+    /// When all the principal's credentials expire, in milliseconds since the Unix epoch. Set only by a recovery.
     #[n(9)]
     pub until_ms: Option<u64>,
-    /// Log index at which it joined each group; older releases did not record it.
+    /// The log index at which the principal joined each group. Older releases did not record it.
     #[n(10)]
     pub joined: Option<BTreeMap<String, u64>>,
 }
@@ -56,85 +56,85 @@ impl PrincipalRecord {
     }
 }
 
-/// A token.
+/// An API token or a console session token.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct TokenRecord {
-    /// Its id.
+    /// The token's id.
     #[n(0)]
     pub id: TokenId,
-    /// Whose it is.
+    /// The principal that owns the token.
     #[n(1)]
     pub principal: PrincipalId,
     /// SHA-256 of the secret.
     #[cbor(n(2), with = "minicbor::bytes")]
     pub hash: [u8; 32],
-    /// When it was made, in milliseconds since the Unix epoch.
+    /// The creation time, in milliseconds since the Unix epoch.
     #[n(3)]
     pub created_at_ms: u64,
-    /// When it ends; `None`: never (development only).
+    /// The expiry time, or `None` if the token never expires (development only).
     #[n(4)]
     pub expires_at_ms: Option<u64>,
-    /// Whether it was revoked.
+    /// Whether the token was revoked.
     #[n(5)]
     pub revoked: bool,
-    /// Since when it does not count among those of its principal, in milliseconds since the Unix epoch.
+    /// When the token stopped counting towards its owner's token limit, in milliseconds since the Unix epoch.
     #[n(6)]
     pub over_ms: Option<u64>,
-    /// SHA-256 of the client certificate it is bound to.
+    /// SHA-256 of the client certificate that the token is bound to.
     #[cbor(n(7), with = "minicbor::bytes")]
     pub bound_certificate: Option<[u8; 32]>,
-    /// Log index at which it was made; `None`: before there were approvals.
+    /// The log index at which the token was created. `None` if it predates approvals.
     #[n(8)]
     pub since: Option<u64>,
-    /// The secret that was replaced last: it works for a while.
+    /// The secret that the last renewal replaced, which stays valid for a short time.
     #[n(9)]
     pub former: Option<FormerSecret>,
-    /// If it is a session: what that hangs on.
+    /// The conditions for the session's validity, if this is a session token.
     #[n(10)]
     pub session: Option<Box<Session>>,
-    /// If its holder created it: see [`crate::approvals::acceptance::Entitlement::index`].
+    /// Inherited log indexes, if the owner created the token; see [`crate::approvals::acceptance::Entitlement::index`].
     #[n(11)]
     pub inherited: Option<BTreeSet<u64>>,
 }
 
 impl Stored for TokenRecord {}
 
-/// What a session hangs on, beside its own end.
+/// The conditions on which a console session depends, in addition to its own expiry time.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Session {
-    /// What its holder has signed in with: the session is over with that.
+    /// The credential used to sign in. The session becomes invalid when that credential does.
     #[n(0)]
     pub begun_with: CredentialRef,
-    /// Generation of the seal then: the session is over with the next seal.
+    /// The seal generation at sign-in. Sealing the cluster invalidates the session.
     #[n(1)]
     pub generation: u64,
-    /// The network from which alone it works, as nodes name it; `None`: it is bound to a certificate.
+    /// The only client network from which the session is valid, as nodes format it. `None` if bound to a certificate.
     #[n(2)]
     pub network: Option<String>,
 }
 
-/// A secret that was replaced by another one of the same token.
+/// A token's previous secret, which a renewal has replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct FormerSecret {
-    /// Its SHA-256.
+    /// SHA-256 of the previous secret.
     #[cbor(n(0), with = "minicbor::bytes")]
     pub hash: [u8; 32],
-    /// From when on it does not work any more, in milliseconds since the Unix epoch.
+    /// When the previous secret stops being valid, in milliseconds since the Unix epoch.
     #[n(1)]
     pub until_ms: u64,
-    /// When it was replaced, in milliseconds since the Unix epoch.
+    /// When the secret was replaced, in milliseconds since the Unix epoch.
     #[n(2)]
     pub replaced_ms: u64,
 }
 
 impl TokenRecord {
-    /// The hashes of the secrets that work at a time in milliseconds since the Unix epoch.
+    /// Returns the hashes of the secrets that are valid at `now_ms`, in milliseconds since the Unix epoch.
     pub fn hashes(&self, now_ms: u64) -> impl Iterator<Item = [u8; 32]> {
         let former = self.former.filter(|former| now_ms < former.until_ms);
         [self.hash].into_iter().chain(former.map(|former| former.hash))
     }
 
-    /// When time changes something about it: it ends, and some days later nothing is left of it.
+    /// Returns the token's next deadline: its expiry or, once it is expired or revoked, the deletion of its record.
     pub fn next_ms(&self) -> Option<u64> {
         match self.over_ms {
             None => self.expires_at_ms,
@@ -146,16 +146,16 @@ impl TokenRecord {
 /// A role binding.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct BindingRecord {
-    /// Its id.
+    /// The binding's id.
     #[cbor(n(0), with = "crate::codec::uuid")]
     pub id: Uuid,
-    /// What is bound to whom, where.
+    /// The role, subject and scope of the binding.
     #[n(1)]
     pub grant: Grant,
-    /// When it ends, in milliseconds since the Unix epoch.
+    /// When the binding expires, in milliseconds since the Unix epoch.
     #[n(2)]
     pub until_ms: Option<u64>,
-    /// Log index at which it was bound; `None`: before there were approvals.
+    /// The log index at which the binding was created. `None` if it predates approvals.
     #[n(3)]
     pub since: Option<u64>,
 }
@@ -163,7 +163,7 @@ pub struct BindingRecord {
 impl Stored for BindingRecord {}
 
 impl BindingRecord {
-    /// Whether it has not expired at a time in milliseconds since the Unix epoch.
+    /// Whether the binding is still valid at `now_ms`, in milliseconds since the Unix epoch.
     pub fn is_current(&self, now_ms: u64) -> bool {
         self.until_ms.is_none_or(|end| now_ms < end)
     }

@@ -7,43 +7,43 @@ use crate::lifecycle::DeletionPolicy;
 use crate::wrapped::WrappedMaterial;
 use minicbor::{Decode, Encode};
 
-/// An instance.
+/// An instance: the tenant boundary around a set of keys, with its own policies and names.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct InstanceRecord {
-    /// Its id.
+    /// The instance's id.
     #[n(0)]
     pub id: InstanceId,
-    /// Its unique name.
+    /// The instance's unique name.
     #[n(1)]
     pub name: String,
-    /// What new keys copy.
+    /// The deletion policy that new keys copy.
     #[n(2)]
     pub policy: DeletionPolicy,
-    /// When it was created, in milliseconds since the Unix epoch.
+    /// The creation time, in milliseconds since the Unix epoch.
     #[n(3)]
     pub created_at_ms: u64,
-    /// By whom.
+    /// The principal that created the instance.
     #[n(4)]
     pub created_by: PrincipalId,
-    /// How many key rings it has, `default` included.
+    /// The number of key rings in the instance, including `default`.
     #[n(5)]
     pub rings: u32,
-    /// Who must agree to what is done to it; new keys copy it.
+    /// The instance's approval policy, which new keys copy.
     #[n(6)]
     pub approvals: Option<ApprovalPolicy>,
-    /// The policies that its keys have ever had, merged for each role. The index of key policies replaces this.
+    /// All approval policies that the instance's keys ever had, merged by role. Superseded by the key policy index.
     #[n(7)]
     pub key_approvals: Option<Vec<ApprovalPolicy>>,
-    /// Whether it closes: then no key in it can be used, and in the end all are purged.
+    /// Set while the instance is closing: its keys cannot be used and will be purged.
     #[n(8)]
     pub closing: Option<Closing>,
-    /// Log index at which it was last closed or reopened.
+    /// The log index at which the instance was last closed or reopened.
     #[n(9)]
     pub turned_at: Option<u64>,
-    /// What it may take of the cluster; `None`: the defaults.
+    /// The instance's resource limits, or `None` for the defaults.
     #[n(10)]
     pub quota: Option<Quota>,
-    /// The sweep over its keys' policies that is under way.
+    /// The progress of a running sweep over the approval policies of the instance's keys.
     #[n(11)]
     pub sweep: Option<PolicySweep>,
 }
@@ -51,7 +51,7 @@ pub struct InstanceRecord {
 /// The progress of a sweep over the keys of an instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct PolicySweep {
-    /// The last key that is done.
+    /// The last key that the sweep has processed.
     #[n(0)]
     pub after: Option<KeyId>,
     /// Whether keys get the instance's policy. Otherwise their own policies are only indexed.
@@ -62,43 +62,43 @@ pub struct PolicySweep {
 impl Stored for InstanceRecord {}
 
 impl InstanceRecord {
-    /// Whether it was closed and cannot be reopened any more.
+    /// Whether the instance is closed and the period for reopening it has passed.
     pub(crate) fn is_over(&self, now_ms: u64) -> bool {
         self.closing.is_some_and(|closing| !closing.is_held() && now_ms > closing.ends_at_ms)
     }
 }
 
-/// What an instance may take of the cluster. 0: the default, which is [`crate::limits::KEYS_PER_INSTANCE`] keys and any
-/// number of calls.
+/// The resource limits of an instance. A value of 0 selects the default: [`crate::limits::KEYS_PER_INSTANCE`] keys and
+/// no rate limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Quota {
-    /// How many keys may be in it, in whatever state: they count until they are purged.
+    /// The maximum number of keys. Keys in any state count until they are purged.
     #[n(0)]
     pub keys: u64,
-    /// How many calls about it a node answers in a second.
+    /// The maximum number of requests per second that each node serves for the instance.
     #[n(1)]
     pub calls_per_second: u32,
 }
 
-/// An instance on its way out. All times are in milliseconds since the Unix epoch.
+/// The state of a closed instance that awaits deletion. All times are in milliseconds since the Unix epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Closing {
-    /// When it was closed.
+    /// When the instance was closed.
     #[n(0)]
     pub closed_at_ms: u64,
-    /// On whose behalf.
+    /// The principal that closed the instance.
     #[n(1)]
     pub closed_by: PrincipalId,
-    /// Until when it can be reopened.
+    /// The deadline for reopening the instance.
     #[n(2)]
     pub ends_at_ms: u64,
-    /// Set by a restore: the instance can be reopened past that time, until the restore is confirmed.
+    /// Set by a restore from backup. The instance can then be reopened after `ends_at_ms`, until confirmation.
     #[n(3)]
     pub held: Option<bool>,
 }
 
 impl Closing {
-    /// Whether the purge waits for the confirmation of a restore.
+    /// Whether the purge is paused until a restore from backup is confirmed.
     pub fn is_held(self) -> bool {
         self.held == Some(true)
     }
@@ -107,85 +107,85 @@ impl Closing {
 /// How many keys and versions an instance has in each state, in the order of [`crate::lifecycle::KeyState::ALL`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Counts {
-    /// Keys.
+    /// The number of keys in each state.
     #[n(0)]
     pub keys: [u64; 5],
-    /// Their versions.
+    /// The number of key versions, by the state of their key.
     #[n(1)]
     pub versions: [u64; 5],
-    /// How many keys are protected from deletion by a resource; `None`: older than that count.
+    /// The number of keys that a registered resource protects from deletion. `None` if the record predates this field.
     #[n(2)]
     pub protected: Option<u64>,
-    /// How many keys were purged since [`crate::features::TENANT_BOUNDS`]; `None`: none.
+    /// The number of keys purged since [`crate::features::TENANT_BOUNDS`]. `None` means zero.
     #[n(3)]
     pub purged: Option<u64>,
 }
 
 impl Stored for Counts {}
 
-/// A key ring.
+/// A key ring: a named group of keys in an instance.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RingRecord {
-    /// Its id.
+    /// The key ring's id.
     #[n(0)]
     pub id: RingId,
-    /// The instance it belongs to.
+    /// The instance that contains the key ring.
     #[n(1)]
     pub instance: InstanceId,
-    /// Its name, unique in the instance.
+    /// The key ring's name, unique in the instance.
     #[n(2)]
     pub name: String,
-    /// When it was created, in milliseconds since the Unix epoch.
+    /// The creation time, in milliseconds since the Unix epoch.
     #[n(3)]
     pub created_at_ms: u64,
-    /// By whom.
+    /// The principal that created the key ring.
     #[n(4)]
     pub created_by: PrincipalId,
-    /// How many keys lie in it.
+    /// The number of keys in the key ring.
     #[n(5)]
     pub keys: u64,
 }
 
 impl Stored for RingRecord {}
 
-/// Parameters for imports into an instance: with them others wrap what they bring, and prove that they have it.
+/// A key pair and nonce with which a client wraps key material for import and proves that it has the material.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ImportParams {
-    /// Their id; the newest ones have the highest.
+    /// The id of the parameters. Newer parameters have higher ids.
     #[n(0)]
     pub id: ImportId,
     /// The public key, as the DER of its SubjectPublicKeyInfo.
     #[cbor(n(1), with = "minicbor::bytes")]
     pub public: Vec<u8>,
-    /// The private one.
+    /// The wrapped private key.
     #[n(2)]
     pub private: WrappedMaterial,
-    /// What somebody encrypts under the material to show that they have it.
+    /// The nonce that a client encrypts under the imported material to prove that it has the material.
     #[cbor(n(3), with = "minicbor::bytes")]
     pub nonce: [u8; 12],
-    /// When they were made, in milliseconds since the Unix epoch.
+    /// The creation time, in milliseconds since the Unix epoch.
     #[n(4)]
     pub created_at_ms: u64,
-    /// By whom.
+    /// The principal that created the parameters.
     #[n(5)]
     pub created_by: PrincipalId,
-    /// When they end, by the clock for rights, in milliseconds since the Unix epoch.
+    /// The expiry time, in milliseconds since the Unix epoch, on the clock that credentials expire by.
     #[n(6)]
     pub expires_at_ms: u64,
-    /// How often they can be looked at; `None`: always.
+    /// The limit on how often the parameters can be retrieved, or `None` for no limit.
     #[n(7)]
     pub retrievals: Option<Retrievals>,
 }
 
 impl Stored for ImportParams {}
 
-/// How often something can be looked at.
+/// A limit on how many times key import parameters can be retrieved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Retrievals {
-    /// In all …
+    /// The total number of retrievals allowed.
     #[n(0)]
     pub most: u32,
-    /// … and from now on.
+    /// The number of retrievals remaining.
     #[n(1)]
     pub left: u32,
 }

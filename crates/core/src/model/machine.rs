@@ -1,4 +1,4 @@
-//! Counters of the machine, and what it remembers.
+//! The state machine's cluster-wide counters and settings, and the summaries of the idempotency table.
 
 use crate::approvals::policy::ApprovalPolicy;
 use crate::codec::Stored;
@@ -7,16 +7,16 @@ use crate::{features, limits};
 use minicbor::{Decode, Encode};
 use uuid::Uuid;
 
-/// What is remembered of the requests of one principal.
+/// A summary of one principal's entries in the idempotency table.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct MemoryRecord {
-    /// How many.
+    /// The number of idempotency records stored for the principal.
     #[n(0)]
     pub requests: u64,
-    /// Log index of the newest one that was forgotten.
+    /// The log index of the newest record that was evicted.
     #[n(1)]
     pub floor: u64,
-    /// None is older than this, on the unscaled clock.
+    /// A lower bound on the time of the principal's oldest record, in unscaled cluster time.
     #[n(2)]
     pub oldest_ms: u64,
 }
@@ -24,33 +24,33 @@ pub struct MemoryRecord {
 impl Stored for MemoryRecord {}
 
 impl MemoryRecord {
-    /// From when on a tick looks for requests that are too old: at full hours, or each request of a principal
-    /// that is never heard of again would cost an entry of its own.
+    /// Returns when a tick should next evict expired records. Rounded up to a full hour, because otherwise each request
+    /// of an inactive principal would need its own log entry to be evicted.
     pub fn next_ms(&self) -> Option<u64> {
         let end_ms = self.oldest_ms.checked_add(limits::REQUEST_MEMORY_MS);
         end_ms?.checked_next_multiple_of(limits::HOUR_MS).filter(|_| self.requests > 0)
     }
 }
 
-/// Counters of the machine itself.
+/// The state machine's cluster-wide counters and settings.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct MachineRecord {
-    /// The newest stamp: cluster time.
+    /// The cluster time of the newest applied entry.
     #[n(0)]
     pub cluster_time_ms: u64,
-    /// The newest stamp on the clock that no development clock rate speeds up.
+    /// The time of the newest applied entry without the development clock speed-up.
     #[n(1)]
     pub unscaled_ms: u64,
-    /// The clock rate of that stamp; 1 but in development.
+    /// The clock rate of the newest applied entry. Always 1 outside development.
     #[n(2)]
     pub clock_rate: u32,
-    /// The least time from a request to delete a key until its material is out of reach.
+    /// The minimum time from a deletion request until the key's material becomes unrecoverable.
     #[n(3)]
     pub deletion_floor_ms: u64,
-    /// Number of the next event.
+    /// The sequence number of the next event.
     #[n(4)]
     pub next_event: u64,
-    /// How many requests are remembered, of all principals.
+    /// The total number of records in the idempotency table.
     #[n(5)]
     pub remembered: u64,
     /// Sequence number of the next audit record.
@@ -62,29 +62,29 @@ pub struct MachineRecord {
     /// See [`MachineRecord::feature_level`].
     #[n(8)]
     pub feature_level: Option<u32>,
-    /// Who must agree to what in the whole cluster.
+    /// The cluster-wide approval policy.
     #[n(9)]
     pub approvals: Option<ApprovalPolicy>,
     /// How many instances are closing.
     #[n(10)]
     pub closing: Option<u32>,
-    /// Since when cluster time does not follow the wall clocks of a majority, because nothing explains how far they are
-    /// ahead.
+    /// Set during an unconfirmed clock jump: the wall clocks of a majority are implausibly far ahead, and cluster time
+    /// does not follow them.
     #[n(11)]
     pub held: Option<HeldTime>,
-    /// The public half of the key that proves commands, see [`super::SealRecord::command_key`].
+    /// The public key that verifies command signatures; see [`super::SealRecord::command_key`].
     #[cbor(n(12), with = "minicbor::bytes")]
     pub command_key: Option<[u8; 32]>,
     /// See [`super::SealRecord::lineage`].
     #[cbor(n(13), with = "minicbor::bytes")]
     pub lineage: Option<[u8; 16]>,
-    /// How often nodes make backups by themselves; `None`: never.
+    /// The schedule of automatic backups, or `None` if they are off.
     #[n(14)]
     pub backups: Option<BackupSchedule>,
-    /// `None`: members have no files for audit records yet.
+    /// The range of audit records retained in the state. `None` until members copy audit records to files.
     #[n(15)]
     pub kept_audit: Option<KeptAudit>,
-    /// Keys up to this one have their warnings planned: members of older releases did not.
+    /// The last key covered by the backfill of expiry warnings, which older releases did not schedule.
     #[n(16)]
     pub warnings_planned: Option<KeyId>,
     /// Log index at which the cluster reached [`features::ACCEPTED_APPROVERS`].
@@ -93,52 +93,52 @@ pub struct MachineRecord {
     /// Present while an instance may have a [`super::PolicySweep`].
     #[n(18)]
     pub sweeps_policies: Option<bool>,
-    /// Set while ticks release the keys that a confirmed restore still holds.
+    /// Set while ticks are still resuming the deletion timers of keys after a restore was confirmed.
     #[n(19)]
     pub releases_holds: Option<bool>,
-    /// When a backup was last saved by hand, in cluster time.
+    /// When the last manual backup was saved, in cluster time.
     #[n(20)]
     pub backup_saved_ms: Option<u64>,
 }
 
-/// Which audit records are in the state.
+/// The range of control-plane audit records that the replicated state retains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct KeptAudit {
-    /// Number of the oldest one.
+    /// The sequence number of the oldest record in the state.
     #[n(0)]
     pub first: u64,
-    /// Those before this number are in files of the members.
+    /// Members have copied all records before this sequence number to their audit files.
     #[n(1)]
     pub floor: u64,
 }
 
-/// When each unsealed node makes a backup of its own, and where to.
+/// The interval and destination of the automatic backups that each unsealed node makes.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct BackupSchedule {
     /// The time from one backup to the next, in milliseconds.
     #[n(0)]
     pub every_ms: u64,
-    /// How many of them each node keeps.
+    /// The number of backups that each node keeps.
     #[n(1)]
     pub keep: u32,
-    /// An absolute path on the host of each node.
+    /// The backup directory: an absolute path on each node's host.
     #[n(2)]
     pub folder: String,
 }
 
-/// Wall clocks that cluster time does not follow.
+/// An unconfirmed forward jump of the wall clocks, which cluster time does not follow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct HeldTime {
-    /// Cluster time since which they agree, in milliseconds since the Unix epoch.
+    /// The cluster time since which the size of the jump has been stable, in milliseconds since the Unix epoch.
     #[n(0)]
     pub since_ms: u64,
-    /// The time of the entry before: machines that have started since cannot tell how long they were off.
+    /// The time of the last entry before the jump. Machines booted since then cannot measure their downtime.
     #[n(1)]
     pub last_ms: u64,
-    /// About how far they are ahead, in milliseconds.
+    /// The approximate lead of the wall clocks over cluster time, in milliseconds.
     #[n(2)]
     pub ahead_ms: u64,
-    /// Whether the audit chain says so.
+    /// Whether the jump has been recorded in the control-plane audit log.
     #[n(3)]
     pub noted: bool,
 }
@@ -151,18 +151,18 @@ impl MachineRecord {
         self.clock_rate > 1 || self.cluster_time_ms > self.unscaled_ms
     }
 
-    /// Number of the oldest audit record in the state.
+    /// Returns the sequence number of the oldest audit record in the state.
     pub fn audit_begins(&self) -> u64 {
         let newest = self.next_audit.saturating_sub(limits::AUDIT_RECORDS);
         self.kept_audit.map_or(newest, |kept| kept.first)
     }
 
-    /// What every member understands, see [`crate::features`].
+    /// Returns the feature level of the cluster, which every member supports; see [`crate::features`].
     pub fn feature_level(&self) -> u32 {
         self.feature_level.unwrap_or(1)
     }
 
-    /// Whether keys of older releases are still to get their warnings.
+    /// Whether expiry warnings still have to be scheduled for keys that older releases created.
     pub fn has_unplanned_warnings(&self) -> bool {
         let is_done = self.warnings_planned == Some(KeyId(Uuid::max()));
         self.feature_level() >= features::NOTICES && !is_done
@@ -178,7 +178,7 @@ impl MachineRecord {
         }
     }
 
-    /// Goes on to this time.
+    /// Advances the stored cluster time to `time`.
     pub(crate) fn reach(&mut self, time: crate::stamp::Stamp) {
         self.cluster_time_ms = time.at_ms;
         self.unscaled_ms = time.unscaled_ms;

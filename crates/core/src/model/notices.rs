@@ -1,4 +1,4 @@
-//! Who is told of events, and how far they have been told.
+//! Records of notification subscriptions and their delivery progress.
 
 use crate::codec::Stored;
 use crate::ids::{PrincipalId, RecipientId};
@@ -7,62 +7,62 @@ use crate::wrapped::WrappedMaterial;
 use minicbor::{Decode, Encode};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Events that somebody has asked to be told of.
+/// A subscription that delivers events to a webhook or an email address.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct SubscriptionRecord {
-    /// Its id.
+    /// The subscription's id.
     #[n(0)]
     pub id: RecipientId,
-    /// Its unique name.
+    /// The subscription's name, unique for its owner.
     #[n(1)]
     pub name: String,
-    /// Whose it is: it tells of what this principal may know.
+    /// The owning principal. The subscription delivers only events that this principal may see.
     #[n(2)]
     pub owner: PrincipalId,
-    /// Where they go.
+    /// Where notifications are sent.
     #[n(3)]
     pub to: Destination,
-    /// Only these; none: all.
+    /// The topics to deliver. An empty set selects all topics.
     #[n(4)]
     pub topics: BTreeSet<Topic>,
-    /// When it was made, in milliseconds since the Unix epoch.
+    /// The creation time, in milliseconds since the Unix epoch.
     #[n(5)]
     pub created_at_ms: u64,
 }
 
 impl Stored for SubscriptionRecord {}
 
-/// Where events go.
+/// The destination of a subscription's notifications.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Destination {
-    /// To a program.
+    /// An HTTP webhook.
     #[n(0)]
     Webhook {
-        /// Where it runs.
+        /// The host of the webhook's URL.
         #[n(0)]
         host: String,
-        /// Its address, which often has a secret in it, and what messages are signed with.
+        /// The wrapped webhook URL, which often contains a secret, and the secret that signs messages.
         #[n(1)]
         wrapped: WrappedMaterial,
     },
-    /// To this mail address.
+    /// An email address.
     #[n(1)]
     Mail(#[n(0)] String),
 }
 
-/// How far a recipient has been told.
+/// The notification delivery progress of one recipient.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct DeliveryRecord {
-    /// Number of the next event.
+    /// The sequence number of the next event to deliver.
     #[n(0)]
     pub next: u64,
-    /// When last some had to make room, or became too old, before they arrived; in milliseconds since the Unix epoch.
+    /// When undelivered events were last dropped for lack of space or for age, in milliseconds since the Unix epoch.
     #[n(1)]
     pub missed_ms: Option<u64>,
-    /// What is in the way.
+    /// The current delivery failure, if any.
     #[n(2)]
     pub failing: Option<Failing>,
-    /// Whether the recipient does not know yet that it missed some.
+    /// Whether the recipient still has to be notified that it missed events.
     #[n(3)]
     pub owes_gap: bool,
 }
@@ -70,47 +70,47 @@ pub struct DeliveryRecord {
 impl Stored for DeliveryRecord {}
 
 impl DeliveryRecord {
-    /// For a recipient that is told from an event on.
+    /// Creates the record for a recipient whose deliveries start at event number `next`.
     pub fn from(next: u64) -> DeliveryRecord {
         DeliveryRecord { next, missed_ms: None, failing: None, owes_gap: false }
     }
 }
 
-/// Why a recipient cannot be told.
+/// An ongoing failure to deliver notifications to a recipient.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Failing {
-    /// Since when, in milliseconds since the Unix epoch.
+    /// When deliveries started to fail, in milliseconds since the Unix epoch.
     #[n(0)]
     pub since_ms: u64,
-    /// What went wrong the first time.
+    /// The error of the first failed attempt.
     #[n(1)]
     pub why: String,
 }
 
-/// An alarm, as recipients are told of it.
+/// Identifies an alarm in notifications, by node and kind.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub struct StandingAlarm {
-    /// The node; 0: the cluster as a whole.
+    /// The id of the affected node, or 0 for the cluster as a whole.
     #[n(0)]
     pub node: u32,
-    /// What it is about. Its text comes from the node, and goes to nobody: a node may lie.
+    /// The kind of alarm. The node's own message is never forwarded, because the node may be compromised.
     #[n(1)]
     pub kind: String,
 }
 
-/// Of which alarms recipients have been told lately.
+/// The alarms for which notifications were raised recently.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct ToldAlarms(#[n(0)] pub BTreeMap<StandingAlarm, ToldAlarm>);
 
 impl Stored for ToldAlarms {}
 
-/// An alarm of which recipients have been told.
+/// The notification state of one alarm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ToldAlarm {
-    /// When, in milliseconds since the Unix epoch.
+    /// When the notification was raised, in milliseconds since the Unix epoch.
     #[n(0)]
     pub at_ms: u64,
-    /// Whether they know that it is over.
+    /// Whether recipients were notified that the alarm has cleared.
     #[n(1)]
     pub over: bool,
 }

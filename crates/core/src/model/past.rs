@@ -1,4 +1,4 @@
-//! What has happened to keys, and what is left of them.
+//! Records of past activity: key history, events and tombstones.
 
 use super::notices::StandingAlarm;
 use super::recovery::RecoveryGoal;
@@ -7,28 +7,28 @@ use crate::ids::{ApprovalId, InstanceId, KeyId, PrincipalId, RequestId, RingId};
 use crate::lifecycle::KeyState;
 use minicbor::{Decode, Encode};
 
-/// An entry in the history of a key: a command, a refused one too, or a timer.
+/// An entry in a key's history: a successful command, a refused command or a timer.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct HistoryRecord {
-    /// When, in milliseconds since the Unix epoch.
+    /// The time of the entry, in milliseconds since the Unix epoch.
     #[n(0)]
     pub at_ms: u64,
-    /// On whose behalf; [`PrincipalId::NOBODY`] for the cluster itself.
+    /// The calling principal, or [`PrincipalId::NOBODY`] for the cluster itself.
     #[n(1)]
     pub principal: PrincipalId,
     /// Name of the command or of the timer.
     #[n(2)]
     pub action: String,
-    /// Reason of a refusal; `None`: done.
+    /// The reason code if the command was refused, or `None` if it succeeded.
     #[n(3)]
     pub refused: Option<String>,
-    /// The state before.
+    /// The key's state before the action.
     #[n(4)]
     pub from: Option<KeyState>,
-    /// The state after.
+    /// The key's state after the action.
     #[n(5)]
     pub to: Option<KeyState>,
-    /// The primary version after it.
+    /// The key's primary version after the action.
     #[n(6)]
     pub version: u32,
     /// The caller's request id.
@@ -37,54 +37,54 @@ pub struct HistoryRecord {
     /// Log index of the entry.
     #[n(8)]
     pub index: u64,
-    /// Who else has agreed to it.
+    /// The principals other than the requester who approved the command.
     #[n(9)]
     pub approved_by: Option<Vec<PrincipalId>>,
 }
 
 impl Stored for HistoryRecord {}
 
-/// What is left of a purged key.
+/// The record that remains of a purged key or a deleted instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Tombstone {
-    /// The instance it belonged to.
+    /// The instance that the key belonged to.
     #[n(0)]
     pub instance: InstanceId,
     /// Log index of the purge.
     #[n(1)]
     pub index: u64,
-    /// When it was purged, in milliseconds since the Unix epoch.
+    /// The time of the purge, in milliseconds since the Unix epoch.
     #[n(2)]
     pub purged_at_ms: u64,
 }
 
 impl Stored for Tombstone {}
 
-/// Something that subscribers of a key are to learn.
+/// An event in the queue from which notifications are delivered.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct EventRecord {
-    /// Its number, from 0.
+    /// The event's sequence number, starting at 0.
     #[n(0)]
     pub seq: u64,
-    /// When, in milliseconds since the Unix epoch.
+    /// When the event occurred, in milliseconds since the Unix epoch.
     #[n(1)]
     pub at_ms: u64,
-    /// The key, if it is about one.
+    /// The key that the event concerns, if any.
     #[n(2)]
     pub key: Option<KeyId>,
-    /// Its instance.
+    /// The instance of the key that the event concerns.
     #[n(3)]
     pub instance: Option<InstanceId>,
     /// What happened.
     #[n(4)]
     pub kind: EventKind,
-    /// The ring of the key.
+    /// The key ring of the key that the event concerns.
     #[n(5)]
     pub ring: Option<RingId>,
-    /// Who has done it; `None`: the cluster itself, or before that was written down.
+    /// The principal that caused the event. `None` for the cluster itself, or if the event predates this field.
     #[n(6)]
     pub by: Option<PrincipalId>,
-    /// When it came into the queue, if that was later: a timer tells when it was due.
+    /// When the event was queued, if later than `at_ms`. Timer events carry their deadline in `at_ms`.
     #[n(7)]
     pub queued_at_ms: Option<u64>,
 }
@@ -92,59 +92,59 @@ pub struct EventRecord {
 impl Stored for EventRecord {}
 
 impl EventRecord {
-    /// For how long it has been in the queue.
+    /// Returns how long the event has been in the queue, in milliseconds.
     pub fn waited_ms(&self, now_ms: u64) -> u64 {
         now_ms.saturating_sub(self.queued_at_ms.unwrap_or(self.at_ms))
     }
 }
 
-/// What happened, to a key or to the cluster.
+/// The kinds of events about a key or the cluster, with their details.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum EventKind {
-    /// Its state changed; `from` is `None` for a new key, `to` for a purged one.
+    /// The key's state changed. `from` is `None` for a new key, and `to` is `None` for a purged key.
     #[n(0)]
     StateChanged {
-        /// Before.
+        /// The previous state.
         #[n(0)]
         from: Option<KeyState>,
-        /// After.
+        /// The new state.
         #[n(1)]
         to: Option<KeyState>,
     },
-    /// It has a new primary version, with at least 90 of the 100 it can have.
+    /// The key was rotated and has at least 90 of its maximum of 100 versions.
     #[n(1)]
     VersionsNearLimit {
-        /// How many it has.
+        /// The number of versions that the key has.
         #[n(0)]
         versions: u32,
     },
-    /// Its schedule turned itself off: it has as many versions as it can have.
+    /// The key's rotation schedule was turned off because the key has the maximum number of versions.
     #[n(2)]
     RotationStopped,
-    /// The material of all versions is gone.
+    /// The material of all the key's versions was erased.
     #[n(3)]
     MaterialErased,
-    /// Its deletion was called off at the end of the grace period: something protects it. An alarm.
+    /// An alarm: the deletion was cancelled at the end of the grace period because a resource protects the key.
     #[n(4)]
     DeletionHeld,
-    /// One of its versions was disabled.
+    /// A version of the key was disabled.
     #[n(5)]
     VersionDisabled {
-        /// Which.
+        /// The number of the disabled version.
         #[n(0)]
         version: u32,
     },
-    /// Soon it only decrypts.
+    /// The key will expire soon, after which it can only decrypt.
     #[n(6)]
     ExpiresSoon {
-        /// From then on, in milliseconds since the Unix epoch.
+        /// The expiry time, in milliseconds since the Unix epoch.
         #[n(0)]
         at_ms: u64,
     },
-    /// A command waits until others agree.
+    /// A command is waiting for approvals.
     #[n(7)]
     ApprovalWaits {
-        /// As this.
+        /// The id of the approval request.
         #[n(0)]
         approval: ApprovalId,
     },
@@ -154,69 +154,69 @@ pub enum EventKind {
     /// Custodians have unsealed the cluster.
     #[n(9)]
     Unsealed,
-    /// There is an alarm.
+    /// An alarm was raised.
     #[n(10)]
     AlarmRaised {
-        /// Which.
+        /// The alarm that was raised.
         #[n(0)]
         alarm: StandingAlarm,
     },
-    /// An alarm is over.
+    /// An alarm was cleared.
     #[n(11)]
     AlarmOver {
-        /// Which.
+        /// The alarm that was cleared.
         #[n(0)]
         alarm: StandingAlarm,
     },
-    /// A version of a key has reached nine tenths of its usage limit, or all of it.
+    /// A key version has reached 90% or 100% of its usage limit.
     #[n(12)]
     UsageLimit {
-        /// Which.
+        /// The number of the key version.
         #[n(0)]
         version: u32,
-        /// The limit.
+        /// The maximum number of encryptions per version.
         #[n(1)]
         limit: u64,
-        /// What nodes can still reserve.
+        /// The number of encryptions that nodes can still reserve.
         #[n(2)]
         left: u64,
         /// Whether the key gets a new version at the limit.
         #[n(3)]
         rotates: bool,
     },
-    /// Custodians recover authority.
+    /// A break-glass recovery by the custodians has changed its status.
     #[n(13)]
     Recovery {
-        /// For what.
+        /// The goal of the recovery.
         #[n(0)]
         goal: RecoveryGoal,
-        /// How far it is.
+        /// The new status of the recovery.
         #[n(1)]
         news: RecoveryNews,
     },
     /// A rekey has started, or its shares have become valid.
     #[n(14)]
     Rekey {
-        /// Their epoch; `None`: it has only started.
+        /// The epoch of the new shares once they are valid, or `None` if the rekey has just started.
         #[n(0)]
         epoch: Option<u32>,
     },
 }
 
-/// What has become of a recovery.
+/// The status of a break-glass recovery, as reported in an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum RecoveryNews {
-    /// Its public delay has begun.
+    /// The recovery was announced, and the delay before it takes effect has started.
     #[n(0)]
     Begun {
-        /// Until then, in milliseconds since the Unix epoch.
+        /// The end of the delay, in milliseconds since the Unix epoch.
         #[n(0)]
         due_at_ms: u64,
     },
-    /// It has ended without effect.
+    /// The recovery ended without taking effect.
     #[n(1)]
     Stopped,
-    /// It has taken effect.
+    /// The recovery has taken effect.
     #[n(2)]
     Done,
 }

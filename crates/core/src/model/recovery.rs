@@ -1,53 +1,53 @@
-//! A recovery of authority: custodians stand in for people who are gone.
+//! Break-glass recovery: custodians act in place of an Administrator or approvers who are no longer available.
 
 use crate::canonical::Canonical;
 use crate::ids::{ApprovalId, CeremonyId, TokenId};
 use minicbor::{Decode, Encode};
 use std::collections::BTreeSet;
 
-/// A recovery that custodians sign, or whose public delay runs.
+/// A break-glass recovery that is collecting custodian signatures or waiting out its announced delay.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Recovery {
-    /// What it does.
+    /// The effect of the recovery once it completes.
     #[n(0)]
     pub goal: RecoveryGoal,
-    /// Index of the share that has started it.
+    /// The index of the share that started the recovery.
     #[n(1)]
     pub started_by: u8,
-    /// Indexes of the shares that have signed for it …
+    /// The indexes of the shares that have signed in favour of the recovery.
     #[n(2)]
     pub signed: BTreeSet<u8>,
-    /// … and against it.
+    /// The indexes of the shares that have signed against the recovery.
     #[n(3)]
     pub against: BTreeSet<u8>,
-    /// By when enough must have signed, in milliseconds since the Unix epoch.
+    /// The deadline for collecting enough signatures, in milliseconds since the Unix epoch.
     #[n(4)]
     pub expires_at_ms: u64,
-    /// Cluster time at which the public delay ends; `None`: too few have signed.
+    /// The cluster time at which the announced delay ends, or `None` until enough shares have signed.
     #[n(5)]
     pub due_at_ms: Option<u64>,
 }
 
-/// All that a recovery can do.
+/// The possible effects of a break-glass recovery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum RecoveryGoal {
-    /// Whoever has this token is an Administrator for an hour.
+    /// Grants the Administrator role for one hour to the holder of this token.
     #[n(0)]
     Admin {
-        /// Its id.
+        /// The token's id.
         #[n(0)]
         token: TokenId,
-        /// SHA-256 of its secret.
+        /// SHA-256 of the token's secret.
         #[cbor(n(1), with = "minicbor::bytes")]
         hash: [u8; 32],
     },
-    /// This request needs no further approvals.
+    /// Waives the remaining approvals of this approval request.
     #[n(1)]
     Approval(#[n(0)] ApprovalId),
 }
 
 impl RecoveryGoal {
-    /// The id of a recovery is a hash of its goal: a custodian who signs the id signs nothing else.
+    /// Returns the recovery's id. It is a hash of the goal, so a signature on the id authorizes only this goal.
     pub fn id(&self) -> CeremonyId {
         let mut form = Canonical::new("conclave recovery id v1");
         match self {

@@ -1,4 +1,4 @@
-//! A renewal: a new wrapping key, and in a rekey also a new root key with new shares.
+//! Records of a renewal: a new wrapping key and, in a rekey, also a new root key with new shares.
 
 use crate::codec::Stored;
 use crate::ids::{CeremonyId, PrincipalId};
@@ -10,38 +10,38 @@ use std::collections::BTreeSet;
 /// A rekey, or a rotation of the wrapping key.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Renewal {
-    /// A hash of what was asked for, and when. Shares sign it, so nobody can exchange the parameters.
+    /// A hash of the renewal's parameters and start time. Shares sign it, so the parameters cannot be substituted.
     #[n(0)]
     pub id: CeremonyId,
-    /// Who has started it.
+    /// The principal that started the renewal.
     #[n(1)]
     pub by: PrincipalId,
-    /// What a rekey deals; `None`: the shares stay.
+    /// The parameters of the new shares in a rekey, or `None` if the shares stay the same.
     #[n(2)]
     pub shares: Option<NewShares>,
-    /// By when the custodians must be done, in milliseconds since the Unix epoch.
+    /// The deadline for the custodians' steps, in milliseconds since the Unix epoch.
     #[n(3)]
     pub expires_at_ms: u64,
-    /// When it last made progress, in milliseconds since the Unix epoch.
+    /// When the renewal last made progress, in milliseconds since the Unix epoch.
     #[n(4)]
     pub moved_ms: u64,
-    /// How far it is.
+    /// The current stage of the renewal.
     #[n(5)]
     pub stage: Stage,
 }
 
 impl Renewal {
-    /// Whether people still have to act. Until they have, nothing has changed; afterwards the nodes do the rest.
+    /// Whether custodians still have to act. Nothing changes until they have; the nodes then finish on their own.
     pub fn waits_for_custodians(&self) -> bool {
         matches!(self.stage, Stage::Collecting | Stage::Proving { .. })
     }
 
-    /// Whether this old share can neither be given for it, nor cancel or disturb it.
+    /// Whether the old share `index` is barred from contributing to, cancelling or interfering with this renewal.
     pub fn excludes(&self, index: u8) -> bool {
         self.shares.as_ref().is_some_and(|plan| plan.excluded.contains(&index))
     }
 
-    /// The wrapping key that exists and is not in use yet.
+    /// Returns the new wrapping key if it has been generated but is not in use yet.
     pub fn next_key(&self) -> Option<&NextWrappingKey> {
         match &self.stage {
             Stage::Proving { key, .. } | Stage::Distributing(key) => Some(key),
@@ -49,7 +49,7 @@ impl Renewal {
         }
     }
 
-    /// The shares that are dealt and not valid yet.
+    /// Returns the new set of shares if it has been generated but is not valid yet.
     pub fn next_epoch(&self) -> Option<&NextEpoch> {
         match &self.stage {
             Stage::Proving { epoch, .. } => Some(epoch),
@@ -58,62 +58,62 @@ impl Renewal {
     }
 }
 
-/// The stages of a renewal, in their order.
+/// The stages of a rekey or wrapping-key rotation, in order.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Stage {
-    /// Custodians give their shares.
+    /// Custodians are submitting their current shares.
     #[n(0)]
     Collecting,
     /// Only in a rekey: the new custodians prove that they have their shares. The old shares are still the valid ones.
     #[n(1)]
     Proving {
-        /// The new shares.
+        /// The public data of the new shares.
         #[n(0)]
         epoch: NextEpoch,
         /// The new wrapping key, under the new root key.
         #[n(1)]
         key: NextWrappingKey,
-        /// Indexes of the new shares that are proven.
+        /// The indexes of the new shares whose custodians have proven possession.
         #[n(2)]
         proven: BTreeSet<u8>,
     },
     /// Unsealed members pass the new wrapping key on to each other.
     #[n(2)]
     Distributing(#[n(0)] NextWrappingKey),
-    /// The new wrapping key is in use, and everything moves to it.
+    /// The new wrapping key is in use, and all wrapped secrets are being rewrapped under it.
     #[n(3)]
     Rewrapping(#[n(0)] Rewrap),
 }
 
-/// The shares that a rekey is to deal.
+/// The parameters of the shares that a rekey will generate.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct NewShares {
-    /// How many.
+    /// The number of shares.
     #[n(0)]
     pub shares: u8,
-    /// How many are needed.
+    /// The number of shares needed to reconstruct the root key.
     #[n(1)]
     pub threshold: u8,
-    /// One age recipient for each share, or none at all.
+    /// One age recipient (public key) per share to encrypt it to, or empty.
     #[n(2)]
     pub recipients: Vec<String>,
-    /// Indexes of old shares that take no part: their thief must not get in the way.
+    /// The indexes of old shares that are barred from the rekey, so that a stolen share cannot obstruct it.
     #[n(3)]
     pub excluded: BTreeSet<u8>,
 }
 
 impl Stored for NewShares {}
 
-/// What the seal says of the root key after a rekey.
+/// The values that the seal record will have for the new root key once a rekey completes.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct NextEpoch {
-    /// Its number.
+    /// The epoch of the new shares.
     #[n(0)]
     pub epoch: u32,
     /// Ed25519 public key per share, in order of the index (1 first).
     #[cbor(n(1), with = "crate::codec::hashes")]
     pub commitments: Vec<[u8; 32]>,
-    /// Lets the new root key be recognised.
+    /// The key check value that identifies the new root key.
     #[cbor(n(2), with = "minicbor::bytes")]
     pub check_value: Vec<u8>,
     /// The wrapping keys that are in use, under the new root key.
@@ -123,32 +123,32 @@ pub struct NextEpoch {
 
 impl Stored for NextEpoch {}
 
-/// A new wrapping key. It brings a new command key: whoever knows the old wrapping key knows the old command key.
+/// A new wrapping key with a new command signing key, needed because the old wrapping key reveals the old one.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct NextWrappingKey {
-    /// Under the root key; in a rekey only ever under the new one.
+    /// The new wrapping key, wrapped by the root key. In a rekey it is only ever wrapped by the new root key.
     #[n(0)]
     pub wrapped: WrappedWrappingKey,
-    /// Under the new wrapping key alone.
+    /// The new command signing key, wrapped only by the new wrapping key.
     #[n(1)]
     pub command_key: CommandKey,
 }
 
 impl Stored for NextWrappingKey {}
 
-/// How far everything has moved to the new wrapping key.
+/// The progress of rewrapping all secrets under the new wrapping key.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Rewrap {
-    /// Proves no command any more. A member that is handed the old wrapping key recognises it by this.
+    /// The old command key. It no longer signs commands, but lets a member verify the old wrapping key in a handover.
     #[n(0)]
     pub former_command_key: CommandKey,
-    /// Where it goes on; `None`: nothing is left.
+    /// The position at which the rewrap continues, or `None` if no records remain.
     #[n(1)]
     pub cursor: Option<Cursor>,
-    /// Key versions that it has passed.
+    /// The number of key versions processed so far.
     #[n(2)]
     pub done: u64,
-    /// Key versions that there were when it began.
+    /// The number of key versions that existed when the rewrap started.
     #[n(3)]
     pub total: u64,
 }

@@ -1,4 +1,4 @@
-//! How much keys are used.
+//! Records of key usage statistics.
 
 use crate::codec::Stored;
 use crate::ids::PrincipalId;
@@ -11,7 +11,7 @@ use uuid::Uuid;
 /// Hours of a day.
 pub(crate) const HOURS: u32 = 24;
 
-/// How a version of a key was used on one day.
+/// The usage counters of one key version for one day.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct UsageRecord {
     /// The day, counted from the Unix epoch.
@@ -20,24 +20,24 @@ pub struct UsageRecord {
     /// The version.
     #[n(1)]
     pub version: u32,
-    /// By whom and for what, in the order in which they came.
+    /// The counters by principal and operation, in order of first use.
     #[n(2)]
     pub uses: Vec<Used>,
 }
 
-/// What one principal did of one kind.
+/// The usage counter for one principal and one operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Used {
-    /// Who; [`PrincipalId::NOBODY`] stands for all those for whom there was no room.
+    /// The principal. [`PrincipalId::NOBODY`] aggregates all principals beyond the daily limit.
     #[n(0)]
     pub principal: PrincipalId,
-    /// What.
+    /// The operation that is counted.
     #[n(1)]
     pub operation: Operation,
-    /// How often.
+    /// The number of operations.
     #[n(2)]
     pub count: u64,
-    /// When last, in milliseconds since the Unix epoch.
+    /// The time of the last operation, in milliseconds since the Unix epoch.
     #[n(3)]
     pub last_ms: u64,
 }
@@ -68,13 +68,13 @@ impl UsageRecord {
     }
 }
 
-/// When a key was used last, and how many data keys are out there.
+/// The time of a key's last use, and the number of data keys that it generated recently.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct LastUse {
-    /// When, in milliseconds since the Unix epoch.
+    /// The time of the last use, in milliseconds since the Unix epoch.
     #[n(0)]
     pub at_ms: u64,
-    /// How many data keys it has given out in an hour, counted from the Unix epoch; only of the last day.
+    /// The number of data keys generated in each hour since the Unix epoch. Only the last day is kept.
     #[n(1)]
     pub data_keys: BTreeMap<u32, u64>,
 }
@@ -89,31 +89,31 @@ impl LastUse {
         self.data_keys.retain(|hour, _| newest - hour <= HOURS);
     }
 
-    /// How many data keys it has given out in the 24 hours before this time, and in the hour in which they begin.
+    /// Returns the number of data keys generated in the 24 hours before `now_ms`, rounded out to full hours.
     pub fn data_keys_since_yesterday(&self, now_ms: u64) -> u64 {
         let first = hour_of(now_ms).saturating_sub(HOURS);
         self.data_keys.range(first..).map(|(_, count)| count).sum()
     }
 }
 
-/// The hour of a time in milliseconds since the Unix epoch, counted from there.
+/// Converts milliseconds since the Unix epoch to whole hours since the Unix epoch.
 pub fn hour_of(at_ms: u64) -> u32 {
     u32::try_from(at_ms / limits::HOUR_MS).unwrap_or(u32::MAX)
 }
 
-/// Which reports of uses are counted already.
+/// The last usage report counted for each member, which prevents counting a report twice.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct ReportsRecord(#[n(0)] pub BTreeMap<u64, Report>);
 
 impl Stored for ReportsRecord {}
 
-/// The newest report of a member.
+/// Identifies the newest usage report of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Report {
-    /// The process that has made it: a random number.
+    /// The random id of the process that made the report.
     #[cbor(n(0), with = "crate::codec::uuid")]
     pub process: Uuid,
-    /// Its number; each process begins with 1.
+    /// The report's sequence number, which starts at 1 in each process.
     #[n(1)]
     pub number: u64,
 }

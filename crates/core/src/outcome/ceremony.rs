@@ -1,51 +1,51 @@
-//! Why a step of a ceremony is denied.
+//! Reasons for refusing a step of a custodian ceremony.
 
 use conclave_formats::Reason;
 use minicbor::{Decode, Encode};
 
-/// Why a step of a renewal or a recovery is denied.
+/// Why a step of a renewal (rekey or wrapping-key rotation) or a custodian recovery is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode, thiserror::Error)]
 #[cbor(index_only)]
 pub enum CeremonyProblem {
-    /// It never began, or it is over.
+    /// The ceremony never started or has ended.
     #[error(
         "no such ceremony is under way: it was completed, cancelled or stopped, or has expired"
     )]
     #[n(0)]
     NotRunning,
-    /// There is one renewal at a time.
+    /// Another rekey or wrapping-key rotation is running.
     #[error("a rekey or a rotation of the wrapping key is already under way")]
     #[n(1)]
     RenewalRuns,
-    /// There is one public delay at a time.
+    /// Another recovery is already in its public delay.
     #[error("the public delay of a recovery is already running")]
     #[n(2)]
     RecoveryRuns,
-    /// Nodes collect shares for one thing at a time.
+    /// An unseal is collecting shares, and only one ceremony can do so at a time.
     #[error("custodians are unsealing a node, and that comes first")]
     #[n(3)]
     UnsealRuns,
-    /// It takes no more shares, and cannot be cancelled.
+    /// The renewal accepts no more shares and can no longer be cancelled.
     #[error("the custodians have done their part, and the nodes are doing the rest")]
     #[n(4)]
     CustodiansDone,
-    /// Only new shares are proven in a rekey.
+    /// The share is not one of the new shares of the running rekey.
     #[error("this share is not from the rekey's newest set")]
     #[n(5)]
     NoNewShare,
-    /// Until a rekey is proven, only the old shares count.
+    /// The share belongs to an unfinished rekey. Only the old shares are valid until it finishes.
     #[error("this share is from a rekey that is not finished, so it is not valid")]
     #[n(6)]
     NotValidYet,
-    /// Nobody knows that the new shares could unseal.
+    /// Too few new shares are proven to guarantee that they can unseal the cluster.
     #[error("fewer new shares are proven than it takes to unseal")]
     #[n(7)]
     TooFewProofs,
-    /// See [`crate::limits::CANCELS_PER_DAY`].
+    /// The share has exceeded [`crate::limits::CANCELS_PER_DAY`].
     #[error("this share has cancelled too many ceremonies within a day")]
     #[n(8)]
     CancelsTooOften,
-    /// The recovery would come too late.
+    /// The approval request would expire before the recovery's public delay ends.
     #[error("the request expires before the public delay of 24 hours would end")]
     #[n(9)]
     RequestExpiresFirst,
@@ -55,15 +55,15 @@ pub enum CeremonyProblem {
     )]
     #[n(10)]
     NoManager,
-    /// An older release has made the cluster.
+    /// The cluster has no command-signing key: an older release created it, and it has not been unsealed since.
     #[error("the cluster has not been unsealed since its upgrade")]
     #[n(11)]
     NoCommandKey,
-    /// The rekey names it as lost or stolen.
+    /// The running rekey excludes the share as lost or stolen.
     #[error("the rekey that is under way excludes this share")]
     #[n(12)]
     Excluded,
-    /// Whoever has a copy of a share must not exchange its custodian's recovery for their own.
+    /// The share already started a recovery. A stolen copy must not be able to replace it with another.
     #[error("this share has already started another recovery")]
     #[n(13)]
     StartedAnother,

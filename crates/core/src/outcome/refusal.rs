@@ -1,4 +1,4 @@
-//! Why a command is denied: a closed list, in the order of precedence.
+//! The reasons for refusing a command, in order of precedence.
 
 use super::ceremony::CeremonyProblem;
 use super::words::{Bounded, KindProblem, NotReadmitted, ObjectKind, VersionProblem};
@@ -11,25 +11,25 @@ use conclave_formats::Reason;
 use minicbor::{Decode, Encode};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Why a command was denied. When several apply, the one that stands first here is the answer.
-/// What belongs to a key (a version, an alias, a registration, the ring it is to go to) is looked up only
-/// if the state of the key allows the action at all: of a refused action its state is told.
+/// Why a command was refused. If several reasons apply, the first one listed here is returned. Objects that belong to a
+/// key (version, alias, registration, destination key ring) are looked up only if the key's state allows the action;
+/// otherwise the refusal reports the state.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode, thiserror::Error)]
 pub enum Refusal {
-    /// Some member would not understand the command. Said before it enters the log.
+    /// A member would not understand the command. This is checked before the command enters the log.
     #[error(
         "not every node runs a release that knows this yet (feature level {needed}; the cluster is at {level})"
     )]
     #[n(35)]
     FeatureLevel {
-        /// The level that it needs.
+        /// The feature level that the command needs.
         #[n(0)]
         needed: u32,
         /// The level of the cluster.
         #[n(1)]
         level: u32,
     },
-    /// Whoever gave it to the cluster is sealed, or no member, or has held it back. The caller was not asked.
+    /// The command signature is missing, invalid or expired. The caller's credential was not checked.
     #[error("no unsealed member stands behind the command")]
     #[n(50)]
     NotProven,
@@ -37,19 +37,19 @@ pub enum Refusal {
     #[error("the credential is not valid (unknown, revoked, or its principal is disabled)")]
     #[n(0)]
     CredentialInvalid,
-    /// The credential's time is over.
+    /// The credential has expired.
     #[error("the credential has expired")]
     #[n(1)]
     CredentialExpired,
-    /// The request id was used for another body.
+    /// The request id was already used with a different request body.
     #[error("this request id was used before for a different request")]
     #[n(2)]
     RequestIdReused,
-    /// The request id may have been forgotten.
+    /// The request id may have been evicted from the idempotency table.
     #[error("the request is older than what the cluster remembers (floor: log index {floor})")]
     #[n(3)]
     RequestTooOld {
-        /// Log index below which requests are forgotten.
+        /// The log index up to which idempotency records were evicted.
         #[n(0)]
         floor: u64,
     },
@@ -61,19 +61,19 @@ pub enum Refusal {
         #[n(0)]
         action: Action,
     },
-    /// The command cannot be given by this kind of caller.
+    /// This kind of caller cannot submit the command.
     #[error("this caller cannot do this; it takes an operator certificate of the cluster")]
     #[n(5)]
     WrongCaller,
-    /// Whoever has copied a session would keep what it opens.
+    /// A session cannot create credentials, or a stolen session could be turned into lasting access.
     #[error("a session gives nobody a credential")]
     #[n(52)]
     InSession,
-    /// Nobody binds or unbinds a role of their own, nor joins or leaves a group by themselves.
+    /// Principals cannot change their own role bindings or group memberships.
     #[error("nobody changes their own roles or groups")]
     #[n(6)]
     SelfGrant,
-    /// Nobody grants a role they do not hold.
+    /// The caller holds no role that may grant this role.
     #[error("the caller may not grant the role {role}")]
     #[n(7)]
     GrantNotHeld {
@@ -81,7 +81,7 @@ pub enum Refusal {
         #[n(0)]
         role: Role,
     },
-    /// The role means nothing in a part of the cluster.
+    /// The role can be bound only in the cluster scope.
     #[error("the role {role} is bound in the cluster, not in a part of it")]
     #[n(8)]
     RoleScope {
@@ -89,43 +89,43 @@ pub enum Refusal {
         #[n(0)]
         role: Role,
     },
-    /// Nobody agrees twice, and whoever has asked has agreed.
+    /// The caller has already approved. Making the request counts as the requester's approval.
     #[error("the caller has agreed already; each principal counts once, the requester included")]
     #[n(36)]
     AgreedBefore,
-    /// The caller cannot approve this.
+    /// The caller is not an eligible approver of the request.
     #[error(
         "an approver needs the role {role} there; role and credential must be older than the request"
     )]
     #[n(37)]
     NoApprover {
-        /// The role.
+        /// The role that approvers need.
         #[n(0)]
         role: Role,
     },
-    /// Something that the caller's vote depends on is newer than the policy.
+    /// A role or credential behind the caller's vote is newer than the policy and has not been accepted.
     #[error("the policy's approvers have not accepted {what}, which is newer than the policy")]
     #[n(54)]
     NotAccepted {
-        /// What lacks acceptance.
+        /// The role or credential that needs acceptance.
         #[n(0)]
         what: EntitlementKind,
     },
-    /// The policy asks for signatures.
+    /// The policy requires signed approvals.
     #[error("an approval policy in force here asks for signed approvals")]
     #[n(43)]
     Unsigned,
-    /// The signature does not count.
+    /// The approval's signature is invalid, or its signing key is not older than the request.
     #[error(
         "the signature does not match this request, or the caller did not have its signing key before the request"
     )]
     #[n(44)]
     SignatureInvalid,
-    /// A request for approvals ends once.
+    /// The approval request is no longer open.
     #[error("the request for approvals is over: {state}")]
     #[n(38)]
     ApprovalOver {
-        /// What became of it.
+        /// The state of the request.
         #[n(0)]
         state: String,
     },
@@ -152,18 +152,18 @@ pub enum Refusal {
     #[error("another node collects the shares of the running ceremony")]
     #[n(12)]
     CeremonyElsewhere {
-        /// Its member id.
+        /// The member id of the collecting node.
         #[n(0)]
         collector: MemberId,
         /// The running ceremony.
         #[n(1)]
         ceremony: CeremonyId,
     },
-    /// The ceremony is over or was replaced.
+    /// The ceremony has expired or was replaced.
     #[error("the ceremony has expired or was replaced")]
     #[n(13)]
     CeremonyOver,
-    /// A renewal or a recovery does not allow this step.
+    /// A rekey, wrapping-key rotation or custodian recovery does not allow this step.
     #[error("{0}")]
     #[n(53)]
     Ceremony(
@@ -171,14 +171,14 @@ pub enum Refusal {
         #[from]
         CeremonyProblem,
     ),
-    /// Fewer different shares were recombined than the threshold asks for.
+    /// Fewer distinct shares were combined than the threshold requires.
     #[error("{given} different shares of this epoch were recombined; {needed} are needed")]
     #[n(14)]
     ThresholdNotMet {
         /// How many different shares of the epoch were named.
         #[n(0)]
         given: u8,
-        /// How many are needed.
+        /// The number of shares needed.
         #[n(1)]
         needed: u8,
     },
@@ -186,29 +186,29 @@ pub enum Refusal {
     #[error("share {index} was already given")]
     #[n(15)]
     ShareRepeated {
-        /// Its index.
+        /// The index of the share.
         #[n(0)]
         index: u8,
-        /// Indexes recorded so far.
+        /// The indexes of the shares recorded so far.
         #[n(1)]
         accepted: BTreeSet<u8>,
-        /// How many are needed.
+        /// The number of shares needed.
         #[n(2)]
         needed: u8,
     },
-    /// Something that the command names does not exist.
+    /// An object that the command names does not exist.
     #[error("there is no {what} with this name or id")]
     #[n(16)]
     NotFound {
-        /// What was looked for.
+        /// The kind of the missing object.
         #[n(0)]
         what: ObjectKind,
     },
-    /// A name is taken.
+    /// An object with this name or id already exists.
     #[error("this {what} exists already")]
     #[n(17)]
     AlreadyExists {
-        /// What was to be made.
+        /// The kind of the object.
         #[n(0)]
         what: ObjectKind,
     },
@@ -219,99 +219,99 @@ pub enum Refusal {
     )]
     #[n(18)]
     KeyState {
-        /// Its state.
+        /// The key's state.
         #[n(0)]
         state: KeyState,
-        /// What was asked.
+        /// The refused action.
         #[n(1)]
         action: KeyAction,
-        /// What could be asked instead.
+        /// The actions that the state allows.
         #[n(2)]
         allowed: Allowed,
     },
-    /// The key was made for something else.
+    /// The key's type or origin does not support the action.
     #[error("the key {problem}")]
     #[n(51)]
     KeyKind {
-        /// What it cannot do.
+        /// The restriction that applies.
         #[n(0)]
         problem: KindProblem,
     },
-    /// Nothing is done in an instance that closes.
+    /// The instance is closing and allows no operations.
     #[error("the instance is closing: no key in it can be used or changed")]
     #[n(46)]
     InstanceClosing {
-        /// Until when it can be reopened, in milliseconds since the Unix epoch.
+        /// Until when the instance can be reopened, in milliseconds since the Unix epoch.
         #[n(0)]
         ends_at_ms: u64,
     },
-    /// What has expired is not restored.
+    /// The key has expired and cannot be restored.
     #[error("the key has expired; what has expired is not restored")]
     #[n(19)]
     Expired,
-    /// The restore window is over and the material erased.
+    /// The window for restoring the key, or for reopening the instance, has passed.
     #[error("the restore window is over; the material of the key is erased")]
     #[n(20)]
     WindowOver {
-        /// When it was over, in milliseconds since the Unix epoch.
+        /// When the window ended, in milliseconds since the Unix epoch.
         #[n(0)]
         over_ms: u64,
     },
-    /// A registration prevents deletion; not even force passes it.
+    /// A registered resource has a retention, which prevents deletion even with `force`.
     #[error("a registered resource prevents the deletion of the key ({registrations} of them)")]
     #[n(21)]
     Retention {
-        /// How many such registrations stand in the way.
+        /// The number of registrations with a retention.
         #[n(0)]
         registrations: u32,
     },
-    /// Resources are registered.
+    /// Resources are registered for the key, so deleting it requires `force`.
     #[error("resources are registered that the key protects ({registrations} of them)")]
     #[n(22)]
     Registered {
-        /// How many.
+        /// The number of registered resources.
         #[n(0)]
         registrations: u32,
     },
-    /// The version's own switch is off.
+    /// The key version is disabled.
     #[error("version {version} of the key is disabled")]
     #[n(23)]
     VersionDisabled {
-        /// Its number.
+        /// The version number.
         #[n(0)]
         version: u32,
     },
-    /// The key has all the versions it can have.
+    /// The key has reached the maximum number of versions.
     #[error("the key has {limit} versions, the most a key can have", limit = limits::VERSIONS_PER_KEY)]
     #[n(24)]
     VersionLimit,
-    /// The switch of a version cannot be put so.
+    /// The key version cannot be enabled or disabled as requested.
     #[error("version {version} {problem}")]
     #[n(25)]
     VersionSwitch {
-        /// Its number.
+        /// The version number.
         #[n(0)]
         version: u32,
-        /// Why.
+        /// Why the version cannot be changed.
         #[n(1)]
         problem: VersionProblem,
     },
-    /// It comes sooner than the policy of the key allows.
+    /// A waiting period in the key's policy has not passed yet.
     #[error("{action} is not allowed yet")]
     #[n(26)]
     TooEarly {
-        /// What was asked.
+        /// The refused action.
         #[n(0)]
         action: KeyAction,
-        /// From when on, in milliseconds since the Unix epoch.
+        /// The earliest time at which the action is allowed, in milliseconds since the Unix epoch.
         #[n(1)]
         from_ms: u64,
     },
-    /// No rotation by schedule is due.
+    /// The automatic action, such as a scheduled rotation, is not due.
     #[error("no scheduled rotation of the key is due")]
     #[n(27)]
     NotDue,
-    /// It is always there.
+    /// The default instance and default key rings cannot be deleted.
     #[error("the {what} `default` cannot be deleted")]
     #[n(28)]
     Permanent {
@@ -319,7 +319,7 @@ pub enum Refusal {
         #[n(0)]
         what: ObjectKind,
     },
-    /// Something is still in it.
+    /// The instance or key ring still contains keys.
     #[error("there are keys in the {what}")]
     #[n(29)]
     NotEmpty {
@@ -327,28 +327,28 @@ pub enum Refusal {
         #[n(0)]
         what: ObjectKind,
     },
-    /// The policy cannot be.
+    /// The deletion policy is invalid.
     #[error("{0}")]
     #[n(30)]
     PolicyInvalid(#[n(0)] PolicyProblem),
-    /// Nobody could ever agree.
+    /// Too few principals could approve, so the policy could never be satisfied.
     #[error(
         "the policy needs {needed} principals with the role {role}; those who could approve: {}",
         if approvers.is_empty() { "nobody".to_owned() } else { approvers.join(", ") }
     )]
     #[n(39)]
     TooFewApprovers {
-        /// How many are needed.
+        /// The number of approvers needed.
         #[n(0)]
         needed: u8,
-        /// With this role.
+        /// The role that approvers need.
         #[n(1)]
         role: Role,
-        /// Names of those who have it.
+        /// The names of the principals that could approve.
         #[n(2)]
         approvers: Vec<String>,
     },
-    /// A key is not released from its policy.
+    /// A key's approval policy cannot be removed or weakened.
     #[error(
         "the approval policy of a key cannot be removed; a new one must ask for as much, or more"
     )]
@@ -358,15 +358,15 @@ pub enum Refusal {
     #[error("there is nothing to accept, or a named role or credential has changed")]
     #[n(55)]
     NothingToAccept,
-    /// Key rings have none.
+    /// Key rings cannot have an approval policy.
     #[error("a key ring has no approval policy of its own")]
     #[n(41)]
     NoPolicyHere,
-    /// A request would live too briefly or too long.
+    /// The policy's lifetime for approval requests is out of range.
     #[error("a request for approvals waits 1 hour to 90 days")]
     #[n(42)]
     ApprovalLife,
-    /// A colon ends the issuer's name in the id of a credential, and credentials outlive issuers.
+    /// The issuer name contains a colon, the separator in credential ids, or was used for another URL.
     #[error("this name has a colon in it, or an issuer with another URL has it or had it")]
     #[n(45)]
     IssuerName,
@@ -378,47 +378,47 @@ pub enum Refusal {
     #[error("the expiry date lies in the past")]
     #[n(32)]
     ExpiryInThePast,
-    /// A bound of the state would be crossed.
+    /// The command would exceed a limit of the replicated state.
     #[error("the limit is {limit} {what}")]
     #[n(33)]
     Limit {
-        /// Of what.
+        /// The quantity that is limited.
         #[n(0)]
         what: Bounded,
-        /// How many are allowed.
+        /// The maximum allowed.
         #[n(1)]
         limit: u64,
     },
-    /// The number is that of a node that has left for good.
+    /// The node id belongs to a permanently removed node.
     #[error("node {node_id} was removed; its certificates are refused for good")]
     #[n(47)]
     NodeRemoved {
-        /// The number.
+        /// The id of the removed node.
         #[n(0)]
         node_id: u32,
     },
-    /// A member does not get the wrapping keys without custodians.
+    /// A restarted member may not receive the wrapping keys from a peer; custodians must unseal it.
     #[error("the member stays sealed: {why}")]
     #[n(48)]
     NotReadmitted {
-        /// Why.
+        /// Why the readmission was refused.
         #[n(0)]
         why: NotReadmitted,
     },
-    /// Nobody can say when something would end that begins now.
+    /// A clock jump is unconfirmed, so the end of a period that starts now cannot be determined.
     #[error(
         "the clocks of most nodes are far ahead of cluster time: nobody can tell when it would end"
     )]
     #[n(49)]
     TimeHeld,
-    /// The command was prepared for a state that has moved on: prepare it again. Not remembered.
+    /// The command was prepared for a stale state and must be prepared again. Not stored for retries.
     #[error("the key was changed by another request at the same time")]
     #[n(34)]
     Superseded,
 }
 
 impl Refusal {
-    /// The stable reason.
+    /// The stable reason code that clients see.
     pub fn reason(&self) -> Reason {
         match self {
             Refusal::CredentialInvalid => Reason::Unauthenticated,
@@ -474,7 +474,7 @@ impl Refusal {
         }
     }
 
-    /// Facts for programs.
+    /// Machine-readable details of the refusal.
     pub fn metadata(&self) -> BTreeMap<&'static str, String> {
         let mut facts = BTreeMap::new();
         match self {
@@ -546,22 +546,20 @@ impl Refusal {
         facts
     }
 
-    /// Whether a repeat of the request gets this answer again. What depends on the credential or on
-    /// how the request was prepared is decided anew each time.
+    /// Whether the refusal is stored in the idempotency table and returned to retries. Refusals that depend on the
+    /// credential or on how the node prepared the command are evaluated again each time.
     pub(crate) fn is_remembered(&self) -> bool {
         let is_decided_anew =
             matches!(self, Refusal::RequestIdReused | Refusal::Superseded | Refusal::NotDue);
         self.speaks_for_earlier_attempts() && !is_decided_anew
     }
 
-    /// Whether "nothing has changed" is said of every attempt under the same request id, not only of
-    /// the one that was answered.
+    /// Whether the refusal guarantees that no attempt with the same request id took effect, rather than only this attempt.
     ///
-    /// Not by what is decided before the request memory is asked, and not where the memory no longer
-    /// reaches back: an earlier attempt may have been done. Whatever is decided afterwards has not found
-    /// it there, and an attempt that is still under way gets the remembered answer. That which is not
-    /// remembered is no exception: a reused id stays taken, and the state for which a superseded command
-    /// was prepared never comes back.
+    /// This is false for refusals made before the idempotency table is consulted, and when the table no longer reaches
+    /// back far enough: an earlier attempt may have succeeded. Any later refusal implies that the table had no such
+    /// attempt, and an attempt still in flight gets the stored response. The guarantee also holds for refusals that are
+    /// not stored: a reused id stays taken, and the state for which a superseded command was prepared never returns.
     pub fn speaks_for_earlier_attempts(&self) -> bool {
         !matches!(
             self,
@@ -574,14 +572,14 @@ impl Refusal {
     }
 }
 
-/// `the role A`, or `one of the roles A, B or C`.
+/// Formats roles as `the role A` or `one of the roles A, B or C`.
 fn one_of(roles: impl Iterator<Item = Role>) -> String {
     let names: Vec<String> = roles.map(|role| role.to_string()).collect();
     let word = if names.len() == 1 { "the role" } else { "one of the roles" };
     format!("{word} {}", one_or_other(names.into_iter()))
 }
 
-/// `A, B or C`.
+/// Joins names as `A, B or C`.
 pub fn one_or_other(names: impl Iterator<Item = String>) -> String {
     let mut names: Vec<String> = names.collect();
     let last = names.pop().unwrap_or_default();
@@ -589,7 +587,7 @@ pub fn one_or_other(names: impl Iterator<Item = String>) -> String {
 }
 
 impl Bounded {
-    /// Refuses more than `limit` of it.
+    /// Refuses if `count` exceeds `limit`.
     pub(crate) fn check(self, count: usize, limit: usize) -> Result<(), Refusal> {
         if count > limit {
             return Err(Refusal::Limit { what: self, limit: limit as u64 });

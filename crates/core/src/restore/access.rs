@@ -1,4 +1,4 @@
-//! Reapplies what a ledger knows about access: roles, principals, credentials and the cluster's own settings.
+//! Reapplies access changes from a ledger (revocation log): roles, principals, credentials and cluster settings.
 
 use super::fact::{self, Fact};
 use super::merge::{Merge, earlier};
@@ -47,7 +47,7 @@ pub(super) fn cluster(step: &mut Step<'_, '_>, merge: &mut Merge<'_>) {
     {
         merge.report.was_rekeyed =
             epoch > seal.epoch || wrapping_generation > seal.wrapping_generation();
-        // Shares of the lost epochs still exist, and new ones must not look like them.
+        // Shares of the lost epochs still exist, so new shares must not reuse those epoch numbers.
         let dealt_epoch = seal.dealt_epoch.max(dealt_epoch);
         merge.set(Reapplied::SkippedEpochs, &mut seal.dealt_epoch, dealt_epoch);
         step.state.put_seal(&seal);
@@ -70,7 +70,7 @@ pub(super) fn binding(step: &mut Step<'_, '_>, merge: &mut Merge<'_>, key: &[u8]
     }
 }
 
-/// An issuer that was replaced is removed too: its old keys may be the reason, and a ledger cannot vouch for new ones.
+/// Removes an issuer that was later removed or replaced: its old keys may be compromised, and ledgers are unsigned.
 pub(super) fn issuer(step: &mut Step<'_, '_>, merge: &mut Merge<'_>, key: &[u8], value: &[u8]) {
     let issuer: IssuerRecord = decode_record(value);
     let is_same = merge.fact(Table::Issuers, key) == Some(fact::issuer(&issuer));
@@ -105,7 +105,7 @@ pub(super) fn principal(step: &mut Step<'_, '_>, merge: &mut Merge<'_>, key: &[u
     note_administrator(step, merge, &principal);
 }
 
-/// Finds out whether anybody can still administer the cluster.
+/// Records whether this principal is an Administrator that can still log in after the restore.
 fn note_administrator(step: &Step<'_, '_>, merge: &mut Merge<'_>, principal: &PrincipalRecord) {
     let state = step.read();
     let roles = Held::by(&state, principal.id, &principal.groups, step.time.rights_ms());
@@ -123,7 +123,7 @@ fn note_administrator(step: &Step<'_, '_>, merge: &mut Merge<'_>, principal: &Pr
     }
 }
 
-/// A token that was renewed is revoked too: the restored state has the secret that the renewal replaced.
+/// Revokes a token that was later revoked or renewed: the restored state has the secret from before the renewal.
 pub(super) fn token(step: &mut Step<'_, '_>, merge: &mut Merge<'_>, key: &[u8], value: &[u8]) {
     let token: TokenRecord = decode_record(value);
     if token.revoked {

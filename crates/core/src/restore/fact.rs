@@ -1,4 +1,4 @@
-//! Facts: the part of a record that revokes a right or adds a protection. A ledger holds the facts of one state.
+//! Ledger facts: the parts of a record that revoke a right or add a protection, which a restore must not lose.
 //!
 //! A fact never contains key material, a secret or the hash of one.
 
@@ -19,10 +19,10 @@ use crate::state::{MACHINE, MEMBERS, SEAL, decode_record};
 use minicbor::{Decode, Encode};
 use std::collections::BTreeSet;
 
-/// What a ledger keeps of one record.
+/// The part of one record that the ledger (revocation log) stores.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(super) enum Fact {
-    /// A tombstone or a key ring, which matter by existing.
+    /// A tombstone or a key ring, for which only existence matters.
     #[n(0)]
     Exists,
     #[n(1)]
@@ -69,11 +69,11 @@ pub(super) enum Fact {
         approvals: Option<ApprovalPolicy>,
         #[n(3)]
         quota: Option<Quota>,
-        /// Whether its approval policy is still being extended to its existing keys.
+        /// Whether the instance's approval policy is still being extended to its existing keys.
         #[n(4)]
         covers_keys: bool,
     },
-    /// How many keys an instance has, to tell how many a backup lacks.
+    /// The number of keys in an instance, used to report how many a backup lacks.
     #[n(8)]
     KeyCount(#[n(0)] u64),
     #[n(9)]
@@ -87,13 +87,13 @@ pub(super) enum Fact {
         disabled: bool,
         #[n(1)]
         groups: BTreeSet<String>,
-        /// Ids of its certificates, subjects and signing keys.
+        /// The ids of the principal's certificates, JWT subjects and signing keys.
         #[n(2)]
         credentials: BTreeSet<String>,
         #[n(3)]
         mail: Option<String>,
     },
-    /// A renewal replaces the secret, and shows in the two times.
+    /// A token's status. A renewal, which replaces the secret, is detected by a change in the two times.
     #[n(11)]
     Token {
         #[n(0)]
@@ -117,7 +117,7 @@ pub(super) enum Fact {
 
 impl Stored for Fact {}
 
-/// What a ledger keeps of a key that has changed since its creation.
+/// The ledger's data about a key that has changed since its creation.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(super) struct KeyFact {
     #[n(0)]
@@ -168,7 +168,7 @@ impl Windows {
         Windows { grace_ms, restore_window_ms, purge_floor_ms, auto_purge_ms, delete_now }
     }
 
-    /// `policy` with each window at least as long as here.
+    /// Returns `policy` with each window lengthened to at least the value in `self`.
     pub(super) fn lengthen(self, policy: &DeletionPolicy) -> DeletionPolicy {
         DeletionPolicy {
             grace_ms: policy.grace_ms.max(self.grace_ms),
@@ -181,7 +181,7 @@ impl Windows {
     }
 }
 
-/// Derives the fact of a record from its key and value. `None`: there is nothing to keep.
+/// Derives a record's ledger fact from its key and value; `None` if the ledger need not store anything.
 pub(super) type Derive = fn(&[u8], &[u8]) -> Option<Fact>;
 
 /// How the facts of a table are derived; `None` if it has none.
@@ -228,7 +228,7 @@ pub(super) fn of_table(table: Table) -> Option<Derive> {
         Table::Subscriptions => {
             |_, value| Some(Fact::Subscription(decode_record::<SubscriptionRecord>(value).id))
         }
-        // A restore voids all requests, whatever became of them.
+        // A restore voids all pending approval requests, regardless of their later outcome.
         Table::Approvals | Table::ApprovalsOf | Table::ApprovalEnds => return None,
         // Indexes of the tables above.
         Table::Aliases
@@ -245,9 +245,9 @@ pub(super) fn of_table(table: Table) -> Option<Derive> {
         | Table::ScopeBindings
         | Table::BindingEnds
         | Table::Warnings => return None,
-        // Acceptances only grant.
+        // Acceptances only grant rights, and a restore takes no grants from a ledger.
         Table::Accepted => return None,
-        // Records of the past, which neither grant nor protect.
+        // Historical records, which neither grant rights nor protect keys.
         Table::Requests
         | Table::RequestOrder
         | Table::Memories
@@ -281,7 +281,7 @@ fn meta(name: &[u8], value: &[u8]) -> Option<Fact> {
     }
 }
 
-/// Most keys never change, and any backup that has such a key has it as it is. A key that has a fact keeps one.
+/// Returns a key's fact, or `None` if it never changed, so that any backup has it as is. Never reverts to `None`.
 fn key(key: &KeyRecord) -> Option<Fact> {
     if key.revision <= 1 && key.approvals.is_none() && key.skipped_versions.is_none() {
         return None;

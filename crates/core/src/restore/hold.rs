@@ -1,7 +1,7 @@
-//! Holds: after a restore, destroyed keys and closed instances wait until an Administrator confirms the restore.
+//! Restore holds: destroyed keys and closed instances are not purged until an Administrator confirms the restore.
 //!
-//! A held key stays in the table of deadlines at [`crate::timers::HELD`], which is how ticks find it. Its windows start
-//! again when it is released, so a confirmation destroys nothing at once, however old the backup is.
+//! A held key stays in the deadline table at [`crate::timers::HELD`], where ticks find it. Its deletion windows restart
+//! on release, so a confirmation destroys nothing immediately, however old the backup is.
 
 use crate::ids::KeyId;
 use crate::instances;
@@ -11,7 +11,7 @@ use crate::model::{Closing, Hold, InstanceRecord};
 use crate::state::State;
 use crate::step::Step;
 
-/// What waits for the confirmation of a restore.
+/// Counts of the keys and instances whose deletion is paused until a restore is confirmed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Waiting {
     /// Destroyed keys, counted up to the limit given to [`Waiting::of`].
@@ -21,7 +21,7 @@ pub struct Waiting {
 }
 
 impl Waiting {
-    /// `None` if nothing waits.
+    /// Counts the held keys and instances; `None` if there are none.
     pub fn of(state: &State<'_>, key_limit: usize) -> Option<Waiting> {
         let machine = state.machine();
         if machine.releases_holds.is_some() {
@@ -38,7 +38,7 @@ fn held_instances(state: &State<'_>) -> Vec<InstanceRecord> {
     state.instances().into_iter().filter(is_held).collect()
 }
 
-/// Releases all instances and the first keys. Ticks release the remaining keys.
+/// Releases the hold on all instances and on the first batch of keys. Ticks release the remaining keys.
 pub(crate) fn confirm(step: &mut Step<'_, '_>) {
     let ends_at_ms = instances::reopen_until_ms(step);
     for instance in held_instances(&step.read()) {

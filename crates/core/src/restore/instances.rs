@@ -1,4 +1,4 @@
-//! Reapplies what a ledger knows about instances, their key rings and their import parameters.
+//! Reapplies changes from a ledger (revocation log) to instances, key rings and import parameters.
 
 use super::fact::Fact;
 use super::merge::Merge;
@@ -58,7 +58,7 @@ fn lower_quota(earlier: Quota, later: Quota) -> Option<Quota> {
     Some(Quota { keys, calls_per_second }).filter(|quota| *quota != Quota::default())
 }
 
-/// A deleted ring stays if the restored state has keys in it. Default rings go with their instance.
+/// Reapplies a key ring's deletion, unless the ring has keys. Default rings are deleted with their instance.
 pub(super) fn ring(step: &mut Step<'_, '_>, merge: &mut Merge<'_>, key: &[u8], value: &[u8]) {
     let ring: RingRecord = decode_record(value);
     let can_go = ring.keys == 0 && ring.id != ring.instance.default_ring();

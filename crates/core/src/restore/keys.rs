@@ -1,4 +1,4 @@
-//! Reapplies what a ledger knows about a key, and stops its deletion.
+//! Reapplies changes from a ledger (revocation log) to a key, and pauses or cancels its deletion.
 
 use super::fact::{Fact, KeyFact};
 use super::ledger::v1::Fate;
@@ -50,7 +50,7 @@ pub(super) fn key(step: &mut Step<'_, '_>, merge: &mut Merge<'_>, place: &[u8], 
     }
 }
 
-/// Whether the key must not come back. Also counts it off the ledger's keys, which leaves those that are missing.
+/// Whether the key was later purged or erased. Also deducts it from the count of keys missing from the backup.
 fn is_purged(merge: &mut Merge<'_>, key: &KeyRecord, later: Option<&KeyFact>) -> bool {
     let has_tombstone = merge.fact(Table::Tombstones, key.id.bytes()).is_some();
     if let Some(missing) = merge.report.missing_keys.as_mut().filter(|_| !has_tombstone) {
@@ -64,10 +64,10 @@ fn is_purged(merge: &mut Merge<'_>, key: &KeyRecord, later: Option<&KeyFact>) ->
     is_purged && !Mutant::PurgedComesBack.active()
 }
 
-/// The state in which a key comes back. No pending deletion continues, because it may have been cancelled.
+/// Returns the key's state after the restore. Pending deletions are dropped, as they may have been cancelled.
 fn state(merge: &mut Merge<'_>, key: &KeyRecord, later: Option<&KeyFact>) -> KeyState {
     use KeyState::{Deactivated, Destroyed, Disabled, Enabled, PendingDeletion};
-    // The roles on its old ring no longer reached the key, and a ledger cannot vouch for the new ring.
+    // The key left a ring with role bindings, and an unsigned ledger cannot be trusted to name the new ring.
     let has_left_roles =
         later.is_some_and(|it| it.ring != key.ring && merge.bound_rings.contains(&key.ring));
     let is_off = has_left_roles || merge.fates.contains_key(&key.id);
@@ -170,7 +170,7 @@ fn versions(step: &mut Step<'_, '_>, merge: &mut Merge<'_>, key: &KeyRecord) -> 
     is_changed
 }
 
-/// Reserves the version numbers that lost rotations have used or, if no ledger knows, may have used.
+/// Skips the version numbers that lost rotations used or, if no ledger covers them, may have used.
 fn skip_versions(merge: &mut Merge<'_>, key: &mut KeyRecord, later: Option<&KeyFact>) {
     let first = key.next_version();
     let possible = (first - 1) + limits::VERSIONS_PER_KEY.saturating_sub(key.version_count());

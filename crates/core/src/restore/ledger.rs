@@ -1,8 +1,8 @@
-//! The ledger: a text file in which each node keeps the facts of its state that a restore of an older backup needs.
+//! The ledger (revocation log): a text file on each node with the revocations and protections that a restore reapplies.
 //!
-//! The file starts with all facts of one state and continues with the facts that changed. Each batch ends with a
-//! [`Position`]. Reading a file up to a position gives the facts of the state at that log index, so all nodes' ledgers
-//! say the same, whether a node followed the log or installed a snapshot.
+//! The file starts with all facts of one state, followed by batches of changed facts, each ending with a [`Position`].
+//! Reading up to a position yields the facts of the state at that log index, so all nodes' ledgers agree, whether a
+//! node followed the log or installed a snapshot.
 
 mod line;
 pub(super) mod v1;
@@ -18,21 +18,21 @@ use line::Line;
 use std::collections::BTreeMap;
 use uuid::Uuid;
 
-/// Why a ledger cannot be used.
+/// Why a ledger (revocation log) cannot be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LedgerError {
-    /// Its first line does not name this cluster.
+    /// The ledger's first line does not name this cluster.
     #[error("it is not a ledger of the cluster that the state is from")]
     OtherCluster,
-    /// The line with this number has changed.
+    /// The line with this number is corrupt.
     #[error("line {0} is damaged")]
     Damaged(usize),
-    /// It ends before its first position.
+    /// The ledger ends before its first complete batch.
     #[error("it is incomplete: the copy was cut off")]
     Incomplete,
 }
 
-/// What the ledgers given to a restore know.
+/// The combined contents of the ledgers (revocation logs) supplied to a restore.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Ledgers {
     newest: Option<Ledger>,
@@ -75,7 +75,7 @@ impl Ledgers {
             .unwrap_or(0)
     }
 
-    /// Whether a ledger reaches to about this time. One that a crash has ended may lag by the interval of its marks.
+    /// Whether a ledger covers roughly up to `state_ms`. After a crash it may lag by the interval of its time marks.
     pub fn reach(&self, state_ms: u64) -> bool {
         const LAG_MS: u64 = 30_000;
         self.until_ms() > 0 && self.until_ms().saturating_add(LAG_MS) >= state_ms
@@ -91,16 +91,16 @@ impl Ledgers {
     }
 }
 
-/// The facts of one state.
+/// A parsed ledger (revocation log): the facts of the state at one log index.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Ledger {
     pub(super) position: Position,
-    /// Encoded, which takes a fraction of the memory.
+    /// The facts, kept encoded because that needs a fraction of the memory.
     facts: BTreeMap<(Table, Vec<u8>), Vec<u8>>,
 }
 
 impl Ledger {
-    /// Reads numbered lines up to the last position, and also returns how many bytes those are.
+    /// Reads numbered lines up to the last complete batch. Also returns the size of those lines in bytes.
     fn read<'a>(
         lines: impl Iterator<Item = (usize, &'a str)>,
     ) -> Result<(Ledger, usize), LedgerError> {

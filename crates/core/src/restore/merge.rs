@@ -1,4 +1,4 @@
-//! What the passes of a restore share.
+//! The context that all passes of a restore share.
 
 use super::fact::Fact;
 use super::ledger::v1::Fate;
@@ -18,10 +18,10 @@ pub(super) struct Merge<'a> {
     pub(super) action: &'static str,
     /// The newest ledger, unless the restored state is newer.
     pub(super) ledger: Option<&'a Ledger>,
-    /// What ledgers of format 1 know about keys.
+    /// The key events from format 1 ledgers.
     pub(super) fates: BTreeMap<KeyId, Fate>,
     pub(super) disables_keys: bool,
-    /// Whether rotations after the restored state are on record.
+    /// Whether a ledger covers the key rotations after the restored state.
     pub(super) knows_rotations: bool,
     /// Rings that a role is bound to.
     pub(super) bound_rings: BTreeSet<RingId>,
@@ -64,7 +64,7 @@ impl<'a> Merge<'a> {
         }
     }
 
-    /// What the ledger says about a record.
+    /// Returns the ledger's fact for a record.
     pub(super) fn fact(&self, table: Table, key: &[u8]) -> Option<Fact> {
         self.ledger?.fact(table, key)
     }
@@ -104,7 +104,7 @@ impl<'a> Merge<'a> {
             }
             _ => later,
         };
-        // Changing a policy accepts nobody. The restored cluster uses the lost log indexes again.
+        // Changing a policy must not accept newer approvers. Cap the index, as the restored cluster reuses lost ones.
         let set_at = match policy {
             Some(earlier) => earlier.set_at,
             None => merged.set_at.map(|index| index.min(step.index)),
@@ -114,7 +114,7 @@ impl<'a> Merge<'a> {
     }
 }
 
-/// The earlier of two ends, where `None` means never.
+/// The earlier of two expiry times, where `None` means never.
 pub(super) fn earlier(one: Option<u64>, other: Option<u64>) -> Option<u64> {
     one.into_iter().chain(other).min()
 }

@@ -4,7 +4,7 @@ use super::rule::Reapplied;
 use crate::ids::KeyId;
 use std::collections::BTreeMap;
 
-/// What a restore has done, and how much it knew. Times are in milliseconds since the Unix epoch.
+/// What a restore changed, and how far its ledgers reached. Times are in milliseconds since the Unix epoch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Report {
     /// Keys of the restored state that were purged or erased later.
@@ -25,9 +25,9 @@ pub struct Report {
     pub void_requests: u64,
     /// Log index up to which a ledger was applied; `None` if no ledger of format 2 is as new as the restored state.
     pub ledger_index: Option<u64>,
-    /// Until when that ledger knows.
+    /// The time up to which the applied ledger is complete.
     pub ledger_until_ms: Option<u64>,
-    /// Until when a ledger of format 1 knows, which covers only disabled and purged keys.
+    /// The time up to which a format 1 ledger is complete. That format covers only disabled and purged keys.
     pub keys_until_ms: Option<u64>,
     /// Whether the shares or the wrapping key were replaced later. A restore cannot repeat that.
     pub was_rekeyed: bool,

@@ -1,5 +1,5 @@
-//! What a restore does with each command that it has lost. A new command does not compile until it is listed here, and
-//! the tests compare each declaration with what a restore really does.
+//! How a restore treats each command that was applied after the backup. A new command does not compile until it is
+//! listed here, and tests compare each declaration with the actual behaviour of a restore.
 
 use crate::command::Command;
 
@@ -8,12 +8,12 @@ use crate::command::Command;
 pub enum OnRestore {
     /// The command only grants, creates or reports. It is lost.
     Lost,
-    /// The command can revoke a right, add a protection or make a key usable again. Those effects hold as far as a ledger
-    /// knows; anything else that it grants is lost.
+    /// The command can revoke a right, add a protection or make a key usable again. Those effects are reapplied if a
+    /// ledger recorded them; anything else that the command grants is lost.
     Holds(&'static [Reapplied]),
     /// The command decides a request or drives a ceremony, or ends sessions. Every restore voids all of those.
     Voided,
-    /// The request is void. If the command carried the request out, the rule of the requested command applies.
+    /// The approval request is voided. If the command executed the request, the requested command's rule applies.
     AsRequested,
     /// The command replaces keys that only custodians can open. The restore reports that it must be repeated, and
     /// skips the epoch of its shares.
@@ -21,7 +21,7 @@ pub enum OnRestore {
 }
 
 impl Command {
-    /// The rule for this command.
+    /// Returns how a restore treats this command if the restored state predates it.
     pub fn on_restore(&self) -> OnRestore {
         use OnRestore::{AsRequested, Holds, Lost, Reported, Voided};
         use Reapplied as R;
@@ -137,14 +137,14 @@ macro_rules! reapplied {
             /// All kinds.
             pub const ALL: &[Reapplied] = &[$(Reapplied::$variant,)*];
 
-            /// Its name in JSON.
+            /// The name of this kind in JSON output.
             pub const fn name(self) -> &'static str {
                 match self {
                     $(Reapplied::$variant => $name,)*
                 }
             }
 
-            /// Its description for people.
+            /// A human-readable description of this kind.
             pub const fn text(self) -> &'static str {
                 match self {
                     $(Reapplied::$variant => $text,)*

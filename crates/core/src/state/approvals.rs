@@ -1,4 +1,4 @@
-//! The index of key policies, and accepted approvers.
+//! Access to the index of per-key approval policies and to the records of accepted approvers.
 
 use super::places::{pair_key, prefix_end};
 use super::{State, StateMut, decode_record, key_id_of};
@@ -11,14 +11,14 @@ use crate::roles::Action;
 use std::ops::Bound;
 use uuid::Uuid;
 
-/// A position in the index has the instance id, then the class of the policy …
+/// End offset of the policy class in an index key, which starts with the instance id and the class.
 const CLASS_END: usize = 16 + 4;
-/// … then the log index at which the policy was set, then the key id.
+/// End offset, in an index key, of the log index at which the policy was set. The key id follows.
 const SET_AT_END: usize = CLASS_END + 8;
 
-/// A key with an approval policy.
+/// An entry in the index of per-key approval policies.
 pub struct KeyPolicyEntry {
-    /// Its position in the index.
+    /// The entry's table key in the index.
     pub position: Vec<u8>,
     /// The key.
     pub key: KeyId,
@@ -27,7 +27,7 @@ pub struct KeyPolicyEntry {
 }
 
 impl KeyPolicyEntry {
-    /// A position after the other keys that have this policy from the same command, as far as the index can tell.
+    /// Returns an index position past all keys that are known to have received this policy from the same command.
     pub fn after_copies(&self) -> Vec<u8> {
         if self.policy.set_at.is_some() { self.after(SET_AT_END) } else { self.position.clone() }
     }
@@ -40,7 +40,7 @@ impl KeyPolicyEntry {
 }
 
 impl State<'_> {
-    /// At most `limit` keys of an instance that have a policy, after a position; empty is the start.
+    /// Returns up to `limit` policy entries of an instance after position `after`, or from the start if that is empty.
     pub fn key_policies(
         &self,
         instance: InstanceId,
@@ -60,8 +60,8 @@ impl State<'_> {
         entries.collect()
     }
 
-    /// The oldest key policy of each class in an instance. Policies of one class ask the same principals, and the oldest
-    /// accepts the fewest of them, so votes that satisfy these policies satisfy those of all keys.
+    /// Returns the oldest key policy of each class in an instance. Policies of one class require the same approvers and
+    /// the oldest accepts the fewest of them, so votes that satisfy these policies satisfy those of all keys.
     pub(crate) fn key_policy_classes(&self, instance: InstanceId) -> Vec<KeyPolicyEntry> {
         let next = |after: &[u8]| self.key_policies(instance, after, 1).pop();
         std::iter::successors(next(&[]), |entry| next(&entry.after(CLASS_END))).collect()
@@ -80,14 +80,14 @@ impl State<'_> {
         }
     }
 
-    /// What was accepted of a principal in the instance, or for the key, with this id.
+    /// Returns the entitlements of `principal` that were accepted for approving in the instance or key `id`.
     pub(crate) fn accepted(&self, id: Uuid, principal: PrincipalId) -> AcceptedRecord {
         self.read(Table::Accepted, &pair_key(id.as_bytes(), principal.bytes())).unwrap_or_default()
     }
 }
 
 impl StateMut<'_> {
-    /// Moves a key in the index of key policies.
+    /// Updates the index of per-key approval policies for a key that changes from `before` to `after`.
     pub(crate) fn index_key_policy(
         &mut self,
         before: Option<&KeyRecord>,
@@ -110,7 +110,7 @@ impl StateMut<'_> {
         self.put(Table::Accepted, &pair_key(id.as_bytes(), principal.bytes()), record);
     }
 
-    /// Removes the acceptances of an instance or a key.
+    /// Removes all records of accepted approvers for an instance or a key.
     pub(crate) fn delete_accepted(&mut self, id: Uuid) {
         let end = prefix_end(id.as_bytes());
         let to = end.as_deref().map_or(Bound::Unbounded, Bound::Excluded);

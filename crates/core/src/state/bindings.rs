@@ -17,7 +17,7 @@ use uuid::Uuid;
 /// A record of [`Table::ScopeBindings`].
 #[derive(Encode, Decode)]
 struct IndexEntry {
-    /// The instance whose bound the binding counts against. It outlives the key that the grant may name.
+    /// The instance whose binding limit this counts against. Stored because the grant's key may be purged first.
     #[n(0)]
     instance: InstanceId,
     #[n(1)]
@@ -60,7 +60,7 @@ impl State<'_> {
         }
     }
 
-    /// The instance whose bound an existing binding counts against.
+    /// Returns the instance whose binding limit an existing binding counts against.
     pub(crate) fn binding_counts_in(&self, grant: &Grant) -> Option<InstanceId> {
         let entry: IndexEntry = self.read(Table::ScopeBindings, &index_key(grant)?)?;
         Some(entry.instance)

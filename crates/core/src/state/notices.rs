@@ -1,4 +1,4 @@
-//! Who has used a key, and who was told of what.
+//! Access to key usage counters, subscriptions and notification delivery state.
 
 use super::places::{numbered_key, usage_key};
 use super::{State, StateMut};
@@ -16,41 +16,41 @@ const REPORTS: &[u8] = b"reports";
 const ALARMS: &[u8] = b"alarms";
 
 impl State<'_> {
-    /// How a key was used from a day on, in order of days and versions.
+    /// Returns a key's usage records from day `from` onwards, ordered by day and version.
     pub fn usage(&self, key: KeyId, from: u32) -> Vec<UsageRecord> {
         let (from, to) = (usage_key(key, from, 0), numbered_key(key.bytes(), u64::MAX));
         self.page(Table::Usage, Bound::Included(&from), Bound::Included(&to), usize::MAX)
     }
 
-    /// How a version of a key was used on a day.
+    /// Returns the usage record of a key version for one day, which is empty if there was no use.
     pub(crate) fn usage_on(&self, key: KeyId, day: u32, version: u32) -> UsageRecord {
         let found = self.read(Table::Usage, &usage_key(key, day, version));
         found.unwrap_or_else(|| UsageRecord { day, version, uses: Vec::new() })
     }
 
-    /// When a key was used last, if it ever was.
+    /// Returns the record of a key's last use, or `None` if it was never used.
     pub fn last_use(&self, key: KeyId) -> Option<LastUse> {
         self.read(Table::LastUses, key.bytes())
     }
 
-    /// Which reports of uses are counted already.
+    /// Returns the last usage report that was counted for each member.
     pub(crate) fn reports(&self) -> ReportsRecord {
         self.read(Table::Meta, REPORTS).unwrap_or_default()
     }
 
-    /// Of which alarms recipients have been told lately.
+    /// Returns the alarms for which notifications were raised recently.
     pub fn told_alarms(&self) -> ToldAlarms {
         self.read(Table::Meta, ALARMS).unwrap_or_default()
     }
 
-    /// The subscriptions with this name: at most one of each principal.
+    /// Returns the subscriptions with this name. Each principal has at most one.
     pub fn subscriptions_named(&self, name: &str) -> Vec<SubscriptionRecord> {
         let to = [name.as_bytes(), &[1]].concat();
         let (from, to) = (Bound::Included(name.as_bytes()), Bound::Excluded(&to[..]));
         self.page(Table::Subscriptions, from, to, usize::MAX)
     }
 
-    /// The key of a subscription: its name, as in older releases, unless another subscription had that key first.
+    /// Returns a subscription's table key: its name, as in older releases, with its id appended if the name was taken.
     fn subscription_key(&self, subscription: &SubscriptionRecord) -> Vec<u8> {
         let name = subscription.name.as_bytes();
         let qualified = [name, &[0], subscription.id.bytes()].concat();
@@ -67,7 +67,7 @@ impl State<'_> {
         self.page(Table::Subscriptions, Bound::Unbounded, Bound::Unbounded, usize::MAX)
     }
 
-    /// Recipients that could not be told for so long: at most `limit`, and since when.
+    /// Returns up to `limit` delivery records of recipients whose deliveries have failed since `since_ms` or earlier.
     pub fn untold(&self, since_ms: u64, limit: usize) -> Vec<DeliveryRecord> {
         let all = self.page(Table::Deliveries, Bound::Unbounded, Bound::Unbounded, usize::MAX);
         let is_untold = |told: &DeliveryRecord| {
@@ -76,19 +76,19 @@ impl State<'_> {
         all.into_iter().filter(is_untold).take(limit).collect()
     }
 
-    /// How far a recipient has been told of events.
+    /// Returns a recipient's notification delivery progress.
     pub fn delivery(&self, id: RecipientId) -> Option<DeliveryRecord> {
         self.read(Table::Deliveries, id.bytes())
     }
 }
 
 impl StateMut<'_> {
-    /// Writes how a version of a key was used on a day.
+    /// Writes the usage record of a key version for one day.
     pub(crate) fn put_usage(&mut self, key: KeyId, usage: &UsageRecord) {
         self.put(Table::Usage, &usage_key(key, usage.day, usage.version), usage);
     }
 
-    /// Forgets how a key was used before a day: some of it, and more the next time.
+    /// Deletes a bounded number of a key's usage records from before `day`. Later calls delete the rest.
     pub(crate) fn delete_usage_before(&mut self, key: KeyId, day: u32) {
         let (from, to) = (usage_key(key, 0, 0), usage_key(key, day, 0));
         let (from, to) = (Bound::Included(&from[..]), Bound::Excluded(&to[..]));
@@ -97,17 +97,17 @@ impl StateMut<'_> {
         }
     }
 
-    /// Writes when a key was used last.
+    /// Writes the record of a key's last use.
     pub(crate) fn put_last_use(&mut self, key: KeyId, last: &LastUse) {
         self.put(Table::LastUses, key.bytes(), last);
     }
 
-    /// Writes which reports of uses are counted.
+    /// Writes the last usage report that was counted for each member.
     pub(crate) fn put_reports(&mut self, reports: &ReportsRecord) {
         self.put(Table::Meta, REPORTS, reports);
     }
 
-    /// Writes of which alarms recipients have been told.
+    /// Writes the alarms for which notifications were raised.
     pub(crate) fn put_told_alarms(&mut self, told: &ToldAlarms) {
         self.put(Table::Meta, ALARMS, told);
     }
@@ -118,19 +118,19 @@ impl StateMut<'_> {
         self.put(Table::Subscriptions, &key, subscription);
     }
 
-    /// Removes a subscription, and how far it has been told.
+    /// Removes a subscription and its delivery progress.
     pub(crate) fn delete_subscription(&mut self, subscription: &SubscriptionRecord) {
         let key = self.read().subscription_key(subscription);
         self.0.delete(Table::Subscriptions, &key);
         self.delete_delivery(subscription.id);
     }
 
-    /// Writes how far a recipient has been told.
+    /// Writes a recipient's notification delivery progress.
     pub(crate) fn put_delivery(&mut self, id: RecipientId, delivery: &DeliveryRecord) {
         self.put(Table::Deliveries, id.bytes(), delivery);
     }
 
-    /// There is no such recipient any more.
+    /// Removes the delivery progress of a recipient that no longer exists.
     pub(crate) fn delete_delivery(&mut self, id: RecipientId) {
         self.0.delete(Table::Deliveries, id.bytes());
     }

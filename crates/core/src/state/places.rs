@@ -1,10 +1,10 @@
-//! Under which keys records stand in their tables.
+//! Encoding and decoding of table keys.
 
 use crate::grant::{Grant, Scope, Subject};
 use crate::ids::{InstanceId, KeyId, PrincipalId};
 use uuid::Uuid;
 
-/// The key of a version record.
+/// Returns the table key of a key version record.
 pub fn version_key(key: KeyId, version: u32) -> [u8; 20] {
     let mut bytes = [0; 20];
     bytes[..16].copy_from_slice(key.bytes());
@@ -12,17 +12,17 @@ pub fn version_key(key: KeyId, version: u32) -> [u8; 20] {
     bytes
 }
 
-/// The key id at the start of the key of a key or version record.
+/// Extracts the key id from the table key of a key record or a version record.
 pub fn key_id_of(record_key: &[u8]) -> Option<KeyId> {
     Some(KeyId(Uuid::from_slice(record_key.get(..16)?).ok()?))
 }
 
-/// The key under which a name stands that is unique in an instance.
+/// Returns the table key for a name that is unique within an instance.
 pub(super) fn name_key(instance: InstanceId, name: &str) -> Vec<u8> {
     [&instance.bytes()[..], name.as_bytes()].concat()
 }
 
-/// The instance and the alias of an alias record.
+/// Extracts the instance id and the alias from the table key of an alias record.
 pub fn alias_of(record_key: &[u8]) -> Option<(InstanceId, String)> {
     let (instance, alias) = record_key.split_at_checked(16)?;
     let instance = InstanceId(Uuid::from_slice(instance).ok()?);
@@ -63,7 +63,7 @@ pub(super) fn instant_of(record_key: &[u8]) -> Option<(u64, Uuid)> {
     Some((u64::from_be_bytes(*at_ms), Uuid::from_slice(id).ok()?))
 }
 
-/// The end of all keys that begin with `prefix`: the least key above them.
+/// Returns the exclusive upper bound of all table keys that start with `prefix`, or `None` if there is none.
 pub(super) fn prefix_end(prefix: &[u8]) -> Option<Vec<u8>> {
     let last = prefix.iter().rposition(|byte| *byte != 0xff)?;
     let mut end = prefix[..=last].to_vec();
@@ -71,10 +71,10 @@ pub(super) fn prefix_end(prefix: &[u8]) -> Option<Vec<u8>> {
     Some(end)
 }
 
-// A longer name would share its length byte, and perhaps its bindings, with another one.
+// The length of a name must fit in one byte, or two subjects could share a prefix and so their bindings.
 const _: () = assert!(crate::limits::NAME_BYTES <= u8::MAX as usize);
 
-/// Length-prefixed, so that no subject is the prefix of another.
+/// Returns the prefix of a subject's binding keys. It includes the length, so no subject is a prefix of another.
 pub(super) fn subject_prefix(subject: &Subject) -> Vec<u8> {
     let (tag, name) = match subject {
         Subject::Principal(id) => (1, &id.bytes()[..]),
@@ -85,7 +85,7 @@ pub(super) fn subject_prefix(subject: &Subject) -> Vec<u8> {
     bytes
 }
 
-/// The subject at the start of the key of a binding.
+/// Extracts the subject from the table key of a role binding.
 pub(crate) fn subject_of(record_key: &[u8]) -> Option<Subject> {
     let (&[tag, length], rest) = record_key.split_first_chunk()?;
     let name = rest.get(..usize::from(length))?;

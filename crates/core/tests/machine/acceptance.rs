@@ -1,4 +1,4 @@
-//! Whose votes a policy of an instance or a key counts.
+//! Tests which approvers' votes count under the approval policy of an instance or a key.
 
 use crate::approvals::*;
 use crate::examples::issuer_record;
@@ -19,12 +19,12 @@ fn unaccepted(script: &Script, scope: Scope) -> Vec<Entitlement> {
     Roster::read(&script.machine.state(), script.now_ms).unaccepted(scope)
 }
 
-/// Accepts everything that lacks acceptance now.
+/// Builds a command that accepts all approver entitlements in `scope` that are not accepted yet.
 pub fn accept_all(script: &Script, scope: Scope) -> Command {
     Command::AcceptApprovers(AcceptApprovers { scope, entitlements: unaccepted(script, scope) })
 }
 
-/// The Administrator asks, and `approver` agrees.
+/// Submits `command` as the Administrator and has `approver` approve it.
 fn together(script: &mut Script, command: Command, approver: &str) {
     let id = waits(script.admin().send(command));
     assert_eq!(script.by(approver).send(approve(id)), agreed(id));
@@ -40,7 +40,7 @@ fn lacks(what: EntitlementKind) -> Answer {
     Err(Refusal::NotAccepted { what })
 }
 
-/// A request to delete a new key of the instance.
+/// Creates a key and returns the id of an approval request to delete it.
 fn request(script: &mut Script, alias: &str) -> ApprovalId {
     script.admin().create_key(alias).unwrap();
     waits(script.by("wendy").delete(alias))
@@ -189,7 +189,7 @@ fn a_changed_issuer_needs_acceptance_and_a_repeated_command_does_not() {
     let refused = lacks(EntitlementKind::Issuer("okta".into()));
     assert_eq!(script.by_jwt("mary", "okta", &[]).send(approve(id)), refused);
 
-    // What the Administrator did with JWTs of his own does not count once honest settings are accepted.
+    // Actions with JWTs that the Administrator forged do not count once legitimate issuer settings are accepted.
     script.admin().create_key("letters").unwrap();
     let forged = waits(script.by_jwt("mary", "okta", &[]).delete("letters"));
     script.by_jwt("mary", "okta", &[]).send(sign_in("forged", HOUR)).unwrap();
@@ -217,7 +217,7 @@ fn an_approved_first_role_accepts_the_logins_that_the_principal_had() {
         waits(script.admin().send(bind(grant_in(home_scope(), Role::Manager, "nina"), None)));
     script.admin().send(create_token("nina", "meanwhile", DAY)).unwrap();
     assert_eq!(script.by("max").send(approve(binding)), agreed(binding));
-    // Binding a known approver again is no way to have a token accepted unseen.
+    // Rebinding a known approver must not implicitly accept a token that was created in the meantime.
     let nina = grant_in(home_scope(), Role::Manager, "nina");
     for (name, old) in [("mary", grant(Role::Manager, "mary")), ("nina", nina)] {
         script.admin().send(unbind(old)).unwrap();
@@ -245,7 +245,7 @@ fn an_acceptance_holds_only_for_what_and_where_it_names() {
         assert_eq!(script.admin().send(command), Err(Refusal::NothingToAccept));
     }
     accept(&mut script, key);
-    // Changing a policy accepts nobody.
+    // Changing a policy does not accept any new approvers.
     together(&mut script, ask_for(home_scope(), ApprovalPreset::DualDestructive), "max");
     let other = request(&mut script, "bills");
     assert_eq!(script.by("nina").send(approve(other)), lacks(EntitlementKind::Role(Role::Manager)));

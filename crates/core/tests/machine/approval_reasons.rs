@@ -11,7 +11,7 @@ use conclave_core::outcome::Outcome;
 use conclave_core::proof;
 use conclave_core::roles::Role;
 
-/// Three Managers must agree to delete the key `orders`.
+/// Returns a cluster in which three Managers must approve the deletion of the key `orders`.
 fn cluster(level: u32) -> Script {
     let mut script = Script::unsealed();
     script.cluster().send(Command::RaiseFeatureLevel(RaiseFeatureLevel { level })).unwrap();
@@ -29,7 +29,7 @@ fn deletion(script: &mut Script, reason: Option<&str>) -> Proposal {
     Proposal { reason: reason.map(str::to_owned), ..script.by("mary").proposal(command) }
 }
 
-/// Requests the deletion, and returns the request with the reason that it has afterwards.
+/// Requests the deletion, and returns the approval request's id and stored reason.
 fn request(script: &mut Script, reason: Option<&str>) -> (ApprovalId, Option<String>) {
     let proposal = deletion(script, reason);
     let Outcome::Done(effect) = script.apply(proposal).outcome else { panic!("it is refused") };

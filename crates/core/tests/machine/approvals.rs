@@ -1,4 +1,4 @@
-//! What several principals must agree to.
+//! Tests of approval policies and approval requests.
 
 use crate::examples::issuer_record;
 use crate::script::*;
@@ -16,7 +16,7 @@ use conclave_core::roles::{Action, Role};
 
 const WEEK: u64 = 7 * DAY;
 
-/// A cluster that knows approvals, with people: Writer wendy, Managers mary and max.
+/// Returns a cluster that supports approvals, with the Writer wendy and the Managers mary and max.
 pub fn company() -> Script {
     let mut script = Script::unsealed();
     script.cluster().send(Command::RaiseFeatureLevel(RaiseFeatureLevel { level: 2 })).unwrap();
@@ -26,7 +26,7 @@ pub fn company() -> Script {
     script
 }
 
-/// The same at the newest feature level.
+/// Like `company`, but at the newest feature level.
 pub fn current_company() -> Script {
     let mut script = company();
     raise(&mut script, features::SUPPORTED);
@@ -37,7 +37,7 @@ pub fn raise(script: &mut Script, level: u32) {
     script.cluster().send(Command::RaiseFeatureLevel(RaiseFeatureLevel { level })).unwrap();
 }
 
-/// The same with key `orders`, for which approvals are asked.
+/// Like `current_company`, with a key `orders` that is covered by the approval policy `preset`.
 pub fn guarded(preset: ApprovalPreset) -> Script {
     let mut script = current_company();
     script.admin().send(ask_for(home_scope(), preset)).unwrap();
@@ -69,7 +69,7 @@ pub fn withdraw(approval: ApprovalId) -> Command {
     Command::WithdrawApproval(WithdrawApproval { approval })
 }
 
-/// The id under which a command waits.
+/// Asserts that the command is waiting for approvals, and returns the approval request's id.
 pub fn waits(answer: Answer) -> ApprovalId {
     match answer {
         Ok(Effect::Waits { approval }) => approval,
@@ -97,7 +97,7 @@ pub fn over(state: &str) -> Answer {
     Err(Refusal::ApprovalOver { state: state.to_owned() })
 }
 
-/// One person, whatever they show, is one principal.
+/// Checks that a principal counts as one approver, however many credentials it has.
 pub fn check_one_principal_agrees_once() -> Result<(), String> {
     let mut script = current_company();
     script.admin().send(create_token("mary", "second", DAY)).map_err(|why| format!("{why:?}"))?;
@@ -118,7 +118,7 @@ pub fn check_one_principal_agrees_once() -> Result<(), String> {
     }
 }
 
-/// Whoever agrees too late changes nothing.
+/// Checks that an approval that arrives after the command was executed has no effect.
 pub fn check_it_is_done_once() -> Result<(), String> {
     let mut script = current_company();
     let policy = ApprovalPolicy::dual(Covered::Actions([Action::UpdateKey].into()));
@@ -137,7 +137,7 @@ pub fn check_it_is_done_once() -> Result<(), String> {
     }
 }
 
-/// What a policy names is not done by one alone.
+/// Checks that one principal alone cannot perform an action that a policy covers.
 pub fn check_others_are_asked() -> Result<(), String> {
     let mut script = guarded(ApprovalPreset::DualDelete);
     let answer = script.by("mary").delete("orders");
@@ -163,7 +163,7 @@ fn one_asks_and_another_agrees() {
     assert_eq!(key.deletion.unwrap().requested_by, principal_id("wendy"));
     let last = script.history("orders").pop().unwrap();
     assert_eq!(last.approved_by, Some(vec![principal_id("mary")]));
-    // A Writer may ask, and no more.
+    // A Writer may request the deletion, but has no further rights.
     let other = waits(script.by("wendy").delete_now("orders"));
     assert_eq!(state(&script, other), ApprovalState::Open);
     assert!(script.by("wendy").cancel("orders").is_err());
@@ -177,7 +177,7 @@ fn a_manager_who_asks_does_not_agree_with_themselves() {
     assert_eq!(script.by("max").send(approve(id)), agreed(id));
 }
 
-/// Nobody who could not have agreed when it was asked can agree to it.
+/// Only principals that were eligible when the request was made can approve it.
 #[test]
 fn role_and_credential_are_older_than_what_they_approve() {
     let mut script = current_company();
@@ -186,7 +186,7 @@ fn role_and_credential_are_older_than_what_they_approve() {
     script.admin().send(ask_for(Scope::Cluster, ApprovalPreset::DualDelete)).unwrap();
     script.admin().create_key("orders").unwrap();
     let id = waits(script.by("wendy").delete("orders"));
-    // Two others agree to the binding, so it is a good one: but younger than what was asked.
+    // The binding is approved and therefore valid, but it is newer than the request.
     let binding = waits(script.admin().send(bind(grant(Role::Manager, "late"), None)));
     assert_eq!(script.by("mary").send(approve(binding)), agreed(binding));
     assert_eq!(script.by("late").send(approve(id)), no_approver());
@@ -215,7 +215,7 @@ fn who_has_lost_the_role_counts_no_more() {
     assert_eq!(script.admin().send(approve(id)), agreed(id));
 }
 
-/// Nobody is asked about what cannot be, and what has become impossible since is not done.
+/// A command that would be refused creates no approval request, and one that became invalid is not executed.
 #[test]
 fn what_is_refused_anyway_does_not_wait() {
     let mut script = guarded(ApprovalPreset::DualDelete);
@@ -234,7 +234,7 @@ fn what_is_refused_anyway_does_not_wait() {
     assert_eq!(script.state_of("orders"), Some(KeyState::Enabled));
 }
 
-/// Auditors look for what happened to a key by its id.
+/// Auditors search for a key's audit records by the key id.
 #[test]
 fn the_audit_chain_tells_who_asked_and_what_was_done() {
     let mut script = guarded(ApprovalPreset::DualDelete);
@@ -270,7 +270,7 @@ fn a_request_ends_once() {
     for (name, end) in ends {
         let mut script = guarded(ApprovalPreset::DualDelete);
         let id = waits(script.by("wendy").delete("orders"));
-        // None of this changes what was asked.
+        // These changes do not invalidate the approval request.
         script.admin().rotate("orders").unwrap();
         script.admin().send(add_alias("orders", "bills")).unwrap();
         assert_eq!(state(&script, id), ApprovalState::Open);
@@ -284,7 +284,7 @@ fn a_request_ends_once() {
     }
 }
 
-/// Nobody has agreed to it as it is now, though it looks like before.
+/// An invalidated request stays invalid even if the key returns to its earlier state.
 #[test]
 fn what_was_void_stays_so() {
     let mut script = guarded(ApprovalPreset::DualDelete);
@@ -309,7 +309,7 @@ fn what_is_over_is_forgotten_after_a_month() {
     assert_eq!(script.machine.state().approval(id), None);
 }
 
-/// As in IBM Key Protect: what an instance asks for holds for keys that are made afterwards.
+/// As in IBM Key Protect, an instance's approval policy applies only to keys that are created later.
 #[test]
 fn a_policy_is_not_retroactive_either_way() {
     let mut script = current_company();
@@ -340,7 +340,7 @@ fn a_key_keeps_its_policy() {
     assert!(matches!(state(&script, id), ApprovalState::Executed { .. }));
 }
 
-/// What was promised to somebody is broken by two, whatever policies say.
+/// Weakening a deletion safeguard, such as another principal's retention, needs two principals under any policy.
 #[test]
 fn promises_are_broken_by_two() {
     let mut script = current_company();
@@ -374,7 +374,7 @@ fn a_policy_that_nobody_could_satisfy_is_refused() {
     assert_eq!([0, 1, 9].map(Quorum::new), [None; 3]);
 }
 
-/// Under the cluster's policy, the commands that could make an approver wait.
+/// Under a cluster-wide policy, commands that could create an approver need approvals too.
 #[test]
 fn who_may_agree_is_guarded_too() {
     let mut script = current_company();
@@ -384,7 +384,7 @@ fn who_may_agree_is_guarded_too() {
     script.admin().send(create_ring("default", "mine")).unwrap();
     let attempts = [
         bind(grant(Role::Manager, "puppet"), None),
-        // Who requests counts, too.
+        // The requester counts as an approver, so roles that can request are guarded too.
         bind(grant(Role::Writer, "puppet"), None),
         bind(grant(Role::Administrator, "puppet"), None),
         bind(grant_in(home_scope(), Role::Manager, "puppet"), None),
@@ -404,7 +404,7 @@ fn who_may_agree_is_guarded_too() {
     assert!(matches!(script.by("puppet").delete("orders"), Err(Refusal::PermissionDenied { .. })));
 }
 
-/// The key with which somebody signs.
+/// Returns the signing key of the principal `name`.
 pub fn signing_key(name: &str) -> Ed25519KeyPair {
     let seed = [principal_id(name).bytes().as_slice(), token_id(name).bytes()].concat();
     Ed25519KeyPair::from_seed_unchecked(&seed).unwrap()
@@ -425,7 +425,7 @@ pub fn signed(approval: ApprovalId, signature: Signature) -> Command {
     Command::Approve(Approve { approval, signature: Some(signature) })
 }
 
-/// Where a policy asks for signatures, nothing else counts: not even that of whoever asks.
+/// If a policy requires signatures, unsigned approvals do not count, not even the requester's.
 #[test]
 fn signatures_count_where_they_are_asked_for() {
     let mut script = current_company();
@@ -459,7 +459,7 @@ fn signatures_count_where_they_are_asked_for() {
     assert_eq!(script.state_of("orders"), Some(KeyState::PendingDeletion));
 }
 
-/// What is signed for one cluster means nothing in another, nor for any other request.
+/// A signed approval is valid only for one request in one cluster.
 #[test]
 fn everything_about_a_request_is_signed() {
     let mut script = guarded(ApprovalPreset::DualDelete);
@@ -497,7 +497,7 @@ fn a_signing_key_is_older_than_what_it_signs() {
     assert_eq!(script.by("mary").send(signed(id, signature)), agreed(id));
 }
 
-/// Rights from a token let its holder ask, and never agree.
+/// Roles from the groups in a JWT allow requesting an action, but never approving one.
 #[test]
 fn groups_of_a_token_do_not_approve() {
     let mut script = current_company();
@@ -517,7 +517,7 @@ fn groups_of_a_token_do_not_approve() {
     assert_eq!(script.state_of("orders"), Some(KeyState::PendingDeletion));
 }
 
-/// What somebody did with a credential that was revoked since, nobody has done.
+/// Revoking a credential invalidates the approvals that were given with it.
 #[test]
 fn a_revoked_credential_takes_its_approvals_along() {
     let mut script = current_company();
@@ -542,7 +542,7 @@ fn a_revoked_credential_takes_its_approvals_along() {
     assert_eq!(script.state_of("orders"), Some(KeyState::Enabled));
 }
 
-/// Closing is the only thing that destroys many keys, and takes two in any case.
+/// Closing an instance is the only way to destroy many keys at once, and always needs two principals.
 #[test]
 fn an_instance_is_closed_by_two_and_purged_later() {
     let mut script = current_company();
@@ -573,7 +573,7 @@ fn an_instance_is_closed_by_two_and_purged_later() {
     script.wait_ms(3 * DAY + 1);
     let over = Err(Refusal::WindowOver { over_ms: script.now_ms - 1 });
     assert_eq!(script.by("mary").send(reopen), over);
-    // A bounded number in each tick.
+    // Each tick purges a bounded number of keys.
     assert_eq!([script.tick(), script.tick(), script.tick()], [64, 36, 0]);
     assert_eq!(script.machine.state().instance(shop), None);
     assert_eq!(script.state_of("k1"), None);

@@ -13,7 +13,7 @@ use conclave_core::limits;
 use conclave_core::records::{Records, Table};
 use uuid::Uuid;
 
-/// What an auditor does with the records and the head: the chain is whole, from `first` on.
+/// Verifies, as an auditor would, that the records form an unbroken hash chain that ends at `head`.
 fn verify(records: &[AuditRecord], next: u64, head: [u8; 32]) -> Result<(), String> {
     let last = records.last().ok_or("no records")?;
     if last.seq + 1 != next || last.hash() != head {
@@ -47,7 +47,7 @@ fn some_history() -> Script {
 
 type Tamper = fn(&mut AuditRecord);
 
-/// Every field of a record, changed.
+/// Returns one modification for each field of an audit record.
 fn tampers() -> [(&'static str, Tamper); 11] {
     [
         ("seq", |r| r.seq += 1),
@@ -74,8 +74,8 @@ fn tampers() -> [(&'static str, Tamper); 11] {
     ]
 }
 
-/// No field of any record can be changed, no record left out or swapped, without breaking the chain;
-/// not even by somebody who links the next record to the changed one.
+/// Checks that changing any field, dropping a record or swapping records breaks the hash chain, even if the next record
+/// is relinked to the changed one.
 pub fn check_every_change_breaks_the_chain() -> Result<(), String> {
     let script = some_history();
     let good = script.audit();
@@ -159,7 +159,7 @@ fn the_state_keeps_the_newest_records() {
         script.admin().create_key(name).unwrap();
     }
     let held = script.audit();
-    // As if 100 000 entries had gone by: the next record pushes out the one that falls behind.
+    // Simulate 100 000 entries, so that the next audit record evicts the oldest one.
     let next = limits::AUDIT_RECORDS + 2;
     let mut record = held.last().unwrap().clone();
     record.seq = next - 1;
@@ -179,7 +179,7 @@ fn the_state_keeps_the_newest_records() {
     verify_script(&script, &after[after.len() - 2..]).unwrap();
 }
 
-/// Until members have them in files, all stay.
+/// The state keeps all audit records until members have copied them to files.
 #[test]
 fn the_state_lets_go_of_what_members_have_in_files() {
     let mut script = some_history();

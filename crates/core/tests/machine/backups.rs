@@ -6,7 +6,7 @@ use conclave_core::features::TRACKED_BACKUPS;
 use conclave_core::model::BackupSchedule;
 use conclave_core::roles::Role;
 
-/// The facts in the audit record of a schedule, as `name=value`.
+/// Returns the details in the audit record for setting a backup schedule, as `name=value`.
 fn audited(level: u32, schedule: Option<BackupSchedule>) -> Vec<String> {
     let mut script = Script::unsealed();
     script.cluster().send(Command::RaiseFeatureLevel(RaiseFeatureLevel { level })).unwrap();

@@ -1,5 +1,5 @@
-//! What happens at an instant, a moment before it and a moment after it. Permissions include their
-//! boundary; what destroys comes strictly after it.
+//! Tests behaviour just before, at and just after each deadline. Time windows include their boundary, and destructive
+//! timers fire strictly after it.
 
 use crate::script::*;
 use conclave_core::command::{Command, CreateKey, RotationChange};
@@ -13,10 +13,10 @@ use std::panic::Location;
 /// 1 s before, 1 ms before, at, 1 ms after, 1 s after.
 const MOMENTS: [i64; 5] = [-1_000, -1, 0, 1, 1_000];
 
-/// Looks at key `k`, or does something with it, and says what came of it.
+/// A function that reads or acts on key `k` and describes the result.
 type Look = fn(&mut Script) -> String;
 
-/// `passed_ms` from now is the boundary. Whether a tick has run just before makes no difference.
+/// Checks `look` around a deadline `passed_ms` from now, both with and without a preceding tick.
 #[track_caller]
 fn at(script: &Script, passed_ms: u64, look: Look, expected: [&str; 5]) {
     let place = Location::caller();
@@ -63,7 +63,7 @@ const ENABLED: Look = |s| {
 const ROTATE: Look = |s| told(s.admin().rotate("k"));
 const BY_SCHEDULE: Look = |s| told(s.cluster().rotate_by_schedule("k"));
 
-/// An instance of a preset with key `k`, and a principal that may purge.
+/// Returns a cluster with key `k` under the preset `policy`, and a principal that may purge.
 fn of(policy: Preset) -> Script {
     with(policy, None, None)
 }
@@ -80,13 +80,13 @@ fn with(policy: Preset, expires_ms: Option<u64>, rotate_every_ms: Option<u64>) -
     s
 }
 
-/// Deletion requested now.
+/// Requests the deletion of key `k` at the current time.
 fn pending(mut s: Script) -> Script {
     s.admin().delete("k").unwrap();
     s
 }
 
-/// Destroyed now.
+/// Destroys key `k` at the current time.
 fn destroyed(s: Script) -> Script {
     let mut s = pending(s);
     if s.state_of("k") == Some(KeyState::PendingDeletion) {
@@ -139,7 +139,7 @@ fn the_restore_window_of_30_days() {
         let stays = "Destroyed";
         at(&s, 30 * DAY, STATE, [stays; 5]);
     }
-    // Counted from the destruction, which was at the end of the grace period whoever noticed it when.
+    // The restore window starts at the end of the grace period, regardless of when the timer was processed.
     let s = pending(of(Preset::Layered));
     at(&s, 33 * DAY, RESTORE, ["done", "done", "done", "WINDOW_OVER", "WINDOW_OVER"]);
 }
@@ -227,12 +227,12 @@ fn a_rotation_is_due_at_its_date() {
     let mut layered = with(Preset::Layered, None, Some(DAY));
     layered.admin().delete("k").unwrap();
     at(&layered, DAY, BY_SCHEDULE, due);
-    // What has expired is not rotated by itself.
+    // An expired key is not rotated automatically.
     at(&with(Preset::Layered, Some(DAY), Some(DAY)), DAY, BY_SCHEDULE, ["TOO_EARLY"; 5]);
 }
 
-/// An outage of several periods is made up for once. Where the schedule counts from the last rotation it
-/// starts anew; where it counts from the due date it keeps its rhythm.
+/// An outage of several periods causes only one rotation. A schedule that counts from the last rotation restarts; one
+/// that counts from the due date keeps its original dates.
 #[test]
 fn a_rotation_that_is_overdue_runs_once() {
     let period = 30 * DAY;
@@ -293,8 +293,8 @@ fn a_rotation_period_is_1_to_730_days() {
     assert_eq!(s.cluster().rotate_by_schedule("k"), Err(Refusal::NotDue));
 }
 
-/// From version 90 on subscribers are warned; the 101st is refused, and the schedule turns itself off in
-/// the entry that would have made it.
+/// Subscribers are warned from version 90 on. Version 101 is refused, and the entry that would have created it turns
+/// the schedule off.
 #[test]
 fn the_cap_of_100_versions() {
     let mut s = with(Preset::Layered, None, Some(DAY));

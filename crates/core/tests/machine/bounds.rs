@@ -1,4 +1,4 @@
-//! What a tenant can grow is bounded, and no tenant can exhaust a bound of another.
+//! Tests that every tenant's resources are limited, and that no tenant can exhaust the limits of another.
 
 use crate::script::*;
 use conclave_core::command::*;

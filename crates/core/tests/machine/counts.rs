@@ -1,4 +1,4 @@
-//! How often keys were used, as members report it.
+//! Tests of the key usage counters that members report.
 
 use crate::script::*;
 use conclave_core::command::{Command, Count, CountUses, RaiseFeatureLevel};
@@ -10,7 +10,7 @@ use conclave_core::model::Report;
 use conclave_core::records::{RecordsRead, Table};
 use std::ops::Bound;
 
-/// A cluster with a key that members may report uses of.
+/// Returns a cluster with a key, at a feature level that supports usage reports.
 fn shop() -> Script {
     let mut script = Script::unsealed();
     let level = features::NOTICES;
@@ -29,7 +29,7 @@ fn used(who: &str, operation: Operation, count: u64, last_ms: u64) -> Count {
     Count { key, version: 1, operation, principal, count, last_ms }
 }
 
-/// `day principal operation count`, days counted from that on which scripts begin.
+/// Formats the usage as `day principal operation count`, with days counted from `START_MS`.
 fn shown(script: &Script) -> Vec<String> {
     let first = (START_MS / DAY) as u32;
     let name = |id: PrincipalId| {
@@ -107,7 +107,7 @@ fn old_days_are_forgotten_and_a_purged_key_leaves_nothing() {
     script.wait_ms(400 * DAY);
     while script.tick() > 0 {}
     assert_eq!(script.state_of("orders"), None);
-    // Members may still have uses to report.
+    // A usage report can still arrive after the key was purged.
     let late = vec![used("ann", Operation::Encrypt, 1, START_MS)];
     script.cluster().send(report("a", 1_000, late)).unwrap();
     for table in [Table::Usage, Table::LastUses, Table::History] {

@@ -1,4 +1,4 @@
-//! Credentials are judged again at the entry's place in the log and at its time.
+//! Tests that credentials are checked again when an entry is applied, against the state and time of that entry.
 
 use crate::script::*;
 use conclave_core::outcome::Refusal;
@@ -8,7 +8,7 @@ const URI: &str = "conclave://test/principal/bob";
 
 type Attempt = fn(&mut Script) -> Answer;
 
-/// Credentials that are worth nothing, with the answer that each gets.
+/// Returns requests with invalid credentials, each with its expected refusal.
 fn dead_credentials() -> [(&'static str, Refusal, Attempt); 11] {
     let invalid = Refusal::CredentialInvalid;
     let expired = Refusal::CredentialExpired;
@@ -50,7 +50,7 @@ fn dead_credentials() -> [(&'static str, Refusal, Attempt); 11] {
     ]
 }
 
-/// `bob` is a Writer with a certificate and a token of 30 days.
+/// Returns a cluster in which `bob` is a Writer with a certificate and a token that is valid for 30 days.
 fn with_bob() -> Script {
     let mut script = Script::unsealed();
     script.admin().send(create_principal_with_certificate("bob", URI)).unwrap();
@@ -59,7 +59,7 @@ fn with_bob() -> Script {
     script
 }
 
-/// A credential that is worth nothing is refused and changes nothing.
+/// Checks that a request with an invalid credential is refused and changes nothing.
 pub fn check_dead_credentials_are_refused() -> Result<(), String> {
     for (what, refusal, attempt) in dead_credentials() {
         let mut script = with_bob();
@@ -144,7 +144,7 @@ fn a_principal_has_at_most_1000_live_tokens() {
     script.admin().send(create_token("bob", "one more", DAY)).unwrap();
 }
 
-/// A token that has expired does not count among those of its principal.
+/// Checks that an expired token does not count towards its principal's token limit.
 pub fn check_dead_tokens_do_not_count() -> Result<(), String> {
     let mut script = with_bob();
     script.wait_ms(30 * DAY);
@@ -168,7 +168,7 @@ fn a_job_that_makes_a_token_every_hour_is_never_refused() {
     }
     let (tokens, bob) = (script.machine.state().tokens(None, usize::MAX), principal_id("bob"));
     assert_eq!(script.machine.state().principal(bob).unwrap().tokens, 24);
-    // Those of a day live, those of the week before have left a trace. And there is that of `admin`.
+    // One day of valid tokens, one week of expired token records, and the token of `admin`.
     assert_eq!(tokens.len(), 24 + 7 * 24 + 1);
     script.machine.assert_recomputable();
 }
@@ -186,7 +186,7 @@ fn who_shows_a_dead_token_is_told_so_for_a_week() {
     script.wait_ms(1);
     script.tick();
     assert!(!is_there(&script, "revoked"));
-    // The end counts, not when somebody noticed it.
+    // The record is retained for a period after the expiry time, not after the tick that processed the expiry.
     script.wait_ms(30 * DAY - 1);
     script.tick();
     assert_eq!(script.by("bob").create_key("late"), Err(Refusal::CredentialExpired));

@@ -1,4 +1,4 @@
-//! Deletion: what holds it up, what it leaves, and what is told of it.
+//! Tests of key deletion: what blocks it, which records remain, and which events it raises.
 
 use crate::script::*;
 use conclave_core::command::{
@@ -13,7 +13,7 @@ use conclave_core::records::{RecordsRead, Table};
 use conclave_core::roles::{Action, Role};
 use std::ops::Bound;
 
-/// `bob` is a Manager, `purger` may purge; key `orders` is of the preset.
+/// Returns a cluster with the Manager `bob`, a `purger` who may purge, and key `orders` under the preset `policy`.
 fn shop(policy: Preset) -> Script {
     let mut s = Script::unsealed();
     s.add("bob", &[Role::Manager]);
@@ -30,7 +30,7 @@ fn destroyed() -> Script {
     s
 }
 
-/// What prevents deletion stands, whoever asks and however.
+/// Checks that a retention blocks deletion for every caller and every way of deleting.
 pub fn check_retention_holds() -> Result<(), String> {
     let mut s = shop(Preset::Layered);
     s.admin().register("orders", "urn:a", true).unwrap();
@@ -54,7 +54,7 @@ fn retention_holds_whoever_asks_and_however() {
     check_retention_holds().unwrap();
 }
 
-/// A destroyed key is not purged before its purge floor.
+/// Checks that a destroyed key cannot be purged before the minimum delay (`purge_floor_ms`) has passed.
 pub fn check_the_purge_floor() -> Result<(), String> {
     let mut s = destroyed();
     s.wait_ms(4 * HOUR - 1);
@@ -79,7 +79,7 @@ pub fn check_material_goes() -> Result<(), String> {
     s.admin().delete("orders").unwrap();
     let versions = s.machine.state().versions(key_id("orders"));
     assert!(versions.iter().all(|version| version.material.is_some()));
-    // Otherwise the check of all tables after each entry would notice first.
+    // Otherwise the consistency check after each entry would fail before this check does.
     s.unchecked = true;
     s.admin().delete_now("orders").unwrap();
     let versions = s.machine.state().versions(key_id("orders"));
@@ -153,12 +153,12 @@ fn a_key_has_at_most_1000_registrations() {
     );
 }
 
-/// Checked again at the end: no command brings a registration to a key in deletion, but another version
-/// of this program may.
+/// Registrations are checked again at the end of the grace period. No command in this release can register a resource
+/// during a deletion, but another release might.
 #[test]
 fn what_protects_a_key_at_the_end_of_the_grace_period_calls_the_deletion_off() {
     let cases = [
-        // Forced, prevents deletion, expires after; the state and whether it is an alarm.
+        // Columns: forced, prevents deletion, time to expiry, expected state, whether an alarm is raised.
         (false, true, None, KeyState::Disabled, true),
         (true, true, None, KeyState::Disabled, true),
         (false, false, None, KeyState::Disabled, true),
@@ -226,7 +226,7 @@ fn a_restored_key_becomes_what_the_policy_says() {
     }
 }
 
-/// What a refusal says that could be asked instead.
+/// Checks the list of allowed actions that a refusal includes.
 #[test]
 fn of_an_erased_key_no_restore_is_offered() {
     for (wait_ms, offered) in [(30 * DAY, "Restore,Purge"), (30 * DAY + 1, "Purge")] {
@@ -284,7 +284,7 @@ fn of_a_purged_key_only_a_tombstone_is_left() {
     assert_eq!(s.machine.state().alias(instance_id("shop"), "orders"), None);
 }
 
-/// Every command on a purged key answers as on one that never existed.
+/// Every command returns the same result for a purged key as for a key that never existed.
 #[test]
 fn a_purged_key_answers_as_one_that_never_was() {
     let mut s = destroyed();
@@ -334,7 +334,7 @@ fn the_id_of_a_purged_key_never_comes_back_but_its_alias_does() {
     assert_eq!(s.machine.state().alias(instance_id("shop"), "orders"), Some(key_id("new")));
 }
 
-/// A purge that nobody has noticed yet has freed the alias all the same.
+/// The alias is free as soon as the purge is due, even if no tick has processed it yet.
 #[test]
 fn an_alias_is_free_from_the_purge_on() {
     for (wait_ms, free) in [(93 * DAY, false), (93 * DAY + 1, true)] {
@@ -381,7 +381,7 @@ fn the_history_of_a_key_has_every_command_refused_ones_included() {
             )
         })
         .collect();
-    // What was prepared for another state is tried again, and who may not is told in the audit log.
+    // The history omits superseded commands, which are retried, and denied ones, which are in the audit log.
     assert_eq!(
         lines,
         [

@@ -1,5 +1,4 @@
-//! Tables that follow from others: what the state machine keeps step by step, computed from the keys
-//! alone.
+//! Recomputes the index tables from the key records, to check the state machine's incremental updates of them.
 
 use conclave_core::ids::{KeyId, PrincipalId};
 use conclave_core::lifecycle::KeyState;
@@ -24,7 +23,7 @@ pub fn assert_follow_from_the_keys(records: &dyn RecordsRead) {
     for (table, expected) in expected(&keys) {
         let mut found = all(table);
         match table {
-            // What is left of a purged key is due until it is gone.
+            // A purged key keeps its deadline entry until its remaining records are deleted.
             Table::Deadlines => found.retain(|place| !is_purged(&place[8..])),
             Table::History => found.retain(|place| !is_purged(&place[..16])),
             _ => {}
@@ -47,7 +46,7 @@ pub fn assert_follow_from_the_keys(records: &dyn RecordsRead) {
     assert_instances_and_rings(&state, &keys);
 }
 
-/// Once an instance's sweep is done, the index has exactly the policies of its keys. Acceptances end with their scope.
+/// Checks that after a sweep the index has exactly the keys' policies, and that no acceptance outlives its scope.
 fn assert_key_policies(
     state: &State<'_>,
     keys: &[KeyRecord],
@@ -68,7 +67,7 @@ fn assert_key_policies(
     }
 }
 
-/// Tables of which the places say everything.
+/// Returns the expected table keys of the index tables, whose values carry no information.
 fn expected(keys: &[KeyRecord]) -> BTreeMap<Table, BTreeSet<Vec<u8>>> {
     let instant = |at_ms: u64, id: KeyId| [&at_ms.to_be_bytes()[..], id.bytes()].concat();
     let mut tables = BTreeMap::from(

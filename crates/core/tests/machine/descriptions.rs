@@ -1,4 +1,4 @@
-//! Commands in words, as a signer without a cluster reads them.
+//! Tests the human-readable descriptions of commands that an offline signer sees.
 
 use crate::examples::commands;
 use crate::script::*;

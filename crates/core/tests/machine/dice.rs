@@ -1,4 +1,4 @@
-//! A small seeded generator (SplitMix64), so that a log is fully named by its seed.
+//! A small seeded RNG (SplitMix64), so that a seed fully determines a generated log.
 
 pub struct Dice(u64);
 
@@ -20,7 +20,7 @@ impl Dice {
         self.roll() % n
     }
 
-    /// True `percent` times in a hundred.
+    /// Returns `true` with a probability of `percent` percent.
     pub fn chance(&mut self, percent: u64) -> bool {
         self.below(100) < percent
     }

@@ -1,4 +1,4 @@
-//! The bytes of everything that is stored or replicated. A change here is a change of the format.
+//! Golden encodings of everything that is stored or replicated. A change here is a format change.
 
 use crate::examples::*;
 use crate::replay::{log_of, replay};
@@ -16,7 +16,7 @@ use conclave_core::roles::Role;
 use minicbor::{Decode, Encode};
 use proptest::prelude::*;
 
-/// Name and bytes, 32 to a line.
+/// Appends `name` and a hex dump of `bytes`, 32 bytes per line, to `table`.
 fn hex(table: &mut String, name: &str, bytes: &[u8]) {
     table.push_str(&format!("{name} ({} bytes)\n", bytes.len()));
     for line in bytes.chunks(32) {
@@ -31,7 +31,7 @@ fn commands_as_bytes() {
     for (place, command) in commands().iter().enumerate() {
         assert_eq!(place_of_command(command), place);
         assert!(command.since() <= features::SUPPORTED, "{command}: raise SUPPORTED");
-        // A list of the number and the fields.
+        // A command is encoded as an array of its number and its fields.
         let bytes = bytes_of(command);
         let mut parts = minicbor::Decoder::new(&bytes);
         assert_eq!(
@@ -106,7 +106,7 @@ fn records_as_bytes() {
     insta::assert_snapshot!("records", table);
 }
 
-/// Keys of all tables, the remembered request, and what a whole state comes to.
+/// Pins the encoding of a whole state: the keys of all tables, an idempotency record and the state digest.
 #[test]
 fn a_state_as_bytes() {
     let mut script = Script::unsealed();
@@ -135,13 +135,13 @@ fn a_state_as_bytes() {
     insta::assert_snapshot!("state", table);
 }
 
-/// Of the tables with a record for each entry, one is enough to see.
+/// Whether `key` is the last in its table. One sample is enough for tables that grow with every entry.
 fn is_last(script: &Script, table: Table, key: &[u8]) -> bool {
     let mut of_table = script.machine.dump().into_iter().filter(|(of, _)| *of == table);
     of_table.next_back().is_some_and(|(_, (last, _))| last == key)
 }
 
-/// A long log, in two numbers: whoever changes them changes what old logs come to.
+/// Pins the state digest and audit hash of a long log. If they change, existing logs replay to a different state.
 #[test]
 fn what_a_long_log_comes_to() {
     let machine = replay::<MemoryRecords>(&log_of(1, 2_000)).0;
@@ -166,7 +166,7 @@ fn other_versions_and_trailing_bytes_are_refused() {
     (1..good.len()).for_each(|end| assert!(is_damaged(&good[..end]), "{end}"));
 }
 
-/// What a later release adds is skipped by this one, and what it adds to a record is missing in old ones.
+/// Decoding skips fields that a later release adds, and treats them as absent in old records.
 #[test]
 fn records_can_grow() {
     #[derive(Debug, PartialEq, Encode, Decode)]
@@ -224,7 +224,7 @@ fn comes_back<T: Encode<()> + for<'b> Decode<'b, ()> + PartialEq + std::fmt::Deb
     assert_eq!(minicbor::decode::<T>(&bytes_of(value)).as_ref().ok(), Some(value));
 }
 
-/// Whatever bytes decode to is a value that encodes and comes back.
+/// Checks that any value that decodes from `bytes` survives an encoding round trip.
 fn total<T: Encode<()> + for<'b> Decode<'b, ()> + PartialEq + std::fmt::Debug>(bytes: &[u8]) {
     if let Ok(value) = minicbor::decode::<T>(bytes) {
         comes_back(&value);

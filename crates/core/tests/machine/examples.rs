@@ -1,4 +1,4 @@
-//! One example of everything that is encoded. A variant without an example does not compile here.
+//! One example of every encoded type. Adding a variant without an example is a compile error here.
 
 mod commands;
 mod outcomes;

@@ -1,11 +1,11 @@
-//! Who may bind which role to whom, and when a role ends.
+//! Tests who may bind which role to whom, and when role bindings expire.
 
 use crate::script::*;
 use conclave_core::limits;
 use conclave_core::outcome::{Bounded, ObjectKind, Refusal};
 use conclave_core::roles::{Action, Role};
 
-/// Nobody gives a role to themselves: not directly, not through a group.
+/// Checks that principals cannot grant roles to themselves, either directly or through a group.
 pub fn check_nobody_grants_to_themselves() -> Result<(), String> {
     let mut script = Script::unsealed();
     script.add("chief", &[Role::Administrator]);
@@ -38,7 +38,7 @@ fn nobody_grants_to_themselves() {
     check_nobody_grants_to_themselves().unwrap();
 }
 
-/// Rows: who grants. Columns: which role. Each cell is an attempt on a fresh principal.
+/// Rows are the granter's role and columns the granted role. Each cell is an attempt on a fresh principal.
 #[test]
 fn the_table_of_granting() {
     let mut table = format!("{:<13}", "granted by");

@@ -1,4 +1,4 @@
-//! What stands for a principal, and until when.
+//! Tests of the credentials that authenticate a principal, and of their lifetimes.
 
 use crate::examples::issuer_record;
 use crate::script::*;
@@ -10,7 +10,7 @@ use conclave_core::roles::Role;
 
 const PHONE: &str = "conclave://test/principal/bob.phone";
 
-/// A cluster of the present feature level, with bob, who may read, and the issuer `okta`.
+/// Returns a cluster at feature level 2 with the Writer bob and the JWT issuer `okta`.
 fn company() -> Script {
     let mut script = Script::unsealed();
     script.cluster().send(Command::RaiseFeatureLevel(RaiseFeatureLevel { level: 2 })).unwrap();
@@ -41,7 +41,7 @@ fn each_credential_works_until_it_is_revoked() {
     assert_eq!(script.admin().send(revoke_credential(PHONE)), unknown);
 }
 
-/// The certificate that a principal was made with is one like the others.
+/// The certificate that a principal was created with can be revoked like any other credential.
 #[test]
 fn the_first_certificate_can_be_replaced() {
     let mut script = company();
@@ -51,7 +51,7 @@ fn the_first_certificate_can_be_replaced() {
     script.admin().send(revoke_credential(first)).unwrap();
     let state = script.machine.state();
     assert_eq!((state.owner_of(first), state.owner_of(PHONE)), (None, Some(principal_id("eve"))));
-    // Nobody else is kept from it.
+    // The revoked certificate name is free for another principal.
     script.admin().send(add_credential("bob", certificate(first))).unwrap();
 }
 
@@ -89,7 +89,7 @@ fn a_jwt_ends_with_its_date_and_with_its_issuer() {
     assert_eq!(script.by_jwt("bob", "okta", &[]).create_key("x"), Err(Refusal::CredentialExpired));
 }
 
-/// Groups that a token asserts are no groups of the cluster: they have a name of their own, and end with the token.
+/// Groups asserted by a JWT have their own namespace, and their roles apply only while that JWT is valid.
 #[test]
 fn groups_of_a_token_give_their_roles_to_whoever_shows_it() {
     let mut script = company();
@@ -116,7 +116,7 @@ fn an_issuer_cannot_pass_for_another() {
     let alias = IssuerRecord { name: "alias".into(), ..issuer_record() };
     let twice = script.admin().send(Command::AddIssuer(AddIssuer { issuer: alias }));
     assert_eq!(twice, Err(Refusal::AlreadyExists { what: ObjectKind::Issuer }));
-    // Credentials and roles of groups outlive an issuer: they must not pass to another one.
+    // Credentials and group bindings outlive an issuer, so a new issuer must not reuse its name.
     script.admin().send(Command::RemoveIssuer(RemoveIssuer { name: "okta".into() })).unwrap();
     assert_eq!(script.admin().send(named("okta")), Err(Refusal::IssuerName));
     for n in 1..32 {
@@ -127,7 +127,7 @@ fn an_issuer_cannot_pass_for_another() {
     assert_eq!(script.admin().send(named("one-more")), full);
 }
 
-/// Whoever could assert a group has its roles.
+/// A principal whose issuer could assert the group would be granting the role to itself.
 #[test]
 fn nobody_binds_a_role_to_a_group_that_their_issuer_could_give_them() {
     let mut script = company();
@@ -149,7 +149,7 @@ fn renew(shown: u8, new: u8, ttl_ms: u64) -> Command {
     Command::RenewToken(RenewToken { shown: hash(shown), hash: hash(new), ttl_ms })
 }
 
-/// A row: after so many hours the caller shows this secret and asks for that one; whether it gets it.
+/// Each row: the hours to wait, the secret presented, the new secret, and whether the renewal succeeds.
 #[test]
 fn a_token_is_renewed_by_whoever_has_its_secret() {
     let rows = [
@@ -174,7 +174,7 @@ fn a_token_is_renewed_by_whoever_has_its_secret() {
     }
 }
 
-/// Whoever has found the former secret gets no other one with it.
+/// After one minute, a leaked previous secret can no longer be used to renew the token.
 #[test]
 fn a_former_secret_renews_for_a_minute() {
     let mut script = company();

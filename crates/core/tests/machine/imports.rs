@@ -1,4 +1,4 @@
-//! Keys that come from outside or can leave, and parameters for imports.
+//! Tests of imported and exportable keys, and of key import parameters.
 
 use crate::script::*;
 use conclave_core::command::*;
@@ -14,7 +14,7 @@ fn kind(problem: KindProblem) -> Answer {
     Err(Refusal::KeyKind { problem })
 }
 
-/// With the keys `theirs`, which was imported, and `ours`.
+/// Returns a cluster with the imported key `theirs` and the generated key `ours`.
 fn both() -> Script {
     let mut s = Script::unsealed();
     s.cluster()
@@ -27,7 +27,7 @@ fn both() -> Script {
     s
 }
 
-/// A schedule or a rotation by hand would put other material in the place of what somebody has brought.
+/// A scheduled or manual rotation must not replace imported material with generated material.
 #[test]
 fn the_versions_of_a_key_have_one_origin() {
     let mut s = both();

@@ -1,4 +1,4 @@
-//! Instances, key rings, policies: where keys lie, and what they copy.
+//! Tests of instances, key rings and the deletion policies that keys copy from their instance.
 
 use crate::script::*;
 use conclave_core::command::{
@@ -23,7 +23,7 @@ fn change(change: Change) -> PolicyChange {
     policy
 }
 
-/// With instances `shop` (layered) and `bank` (soft-delete), and a principal that may purge.
+/// Returns a cluster with instances `shop` (layered) and `bank` (soft-delete), and a principal that may purge.
 fn town() -> Script {
     let mut s = Script::unsealed();
     s.add("purger", &[Role::KeyPurge, Role::Manager, Role::Administrator]);
@@ -190,7 +190,7 @@ fn a_change_starts_from_the_present_policy_or_a_preset() {
     }
 }
 
-/// Policies that cannot be, and next to them some that can.
+/// Checks invalid policies alongside similar valid ones.
 #[test]
 fn policies_are_validated() {
     let too_long = limits::LONGEST_WINDOW_MS + 1;
@@ -242,7 +242,7 @@ fn the_floor_of_the_cluster_holds_for_new_policies() {
     let set = |floor_ms| Command::SetDeletionFloor(SetDeletionFloor { floor_ms });
     assert_eq!(s.admin().send(set(floor_ms)), Ok(Effect::DeletionFloor { floor_ms }));
     let under = Err(Refusal::PolicyInvalid(PolicyProblem::UnderFloor { floor_ms }));
-    // Grace and restore window together: 33, 3, 30 days.
+    // Grace period plus restore window: 33, 3 and 30 days for these presets.
     s.admin().send(create_instance("layered", preset(Preset::Layered))).unwrap();
     assert_eq!(s.admin().send(create_instance("scheduled", preset(Preset::Scheduled))), under);
     assert_eq!(s.admin().send(create_instance("soft", preset(Preset::SoftDelete))), under);
@@ -274,7 +274,7 @@ fn a_quota_leaves_room_for_so_many_keys_until_some_are_purged() {
     s.admin().send(more()).unwrap();
 }
 
-/// The windows of a key are lengthened, and nothing else of its policy is changed.
+/// A key's deletion windows can be lengthened, but no other part of its policy can be changed.
 #[test]
 fn a_key_lengthens_its_own_windows() {
     let present = Preset::Layered.policy();
@@ -394,7 +394,7 @@ fn a_ring_goes_when_no_live_key_is_in_it() {
     s.admin().send(again).expect("the name is free");
 }
 
-/// A purge that is due has emptied the ring, whether somebody has noticed or not.
+/// A key ring counts as empty once the purge of its keys is due, even if no tick has run yet.
 #[test]
 fn a_ring_is_empty_when_its_keys_are_due_to_be_purged() {
     let mut s = town();
@@ -441,7 +441,7 @@ fn an_instance_without_keys_is_deleted_and_its_id_never_comes_back() {
     s.admin().send(same_name).expect("the name is free");
 }
 
-/// Destroyed keys past their purge floor go with their instance, if the caller may purge them.
+/// Deleting an instance purges its destroyed keys if their purge delay has passed and the caller may purge.
 #[test]
 fn an_instance_is_deleted_with_destroyed_keys_by_who_may_purge() {
     let mut s = town();
@@ -514,7 +514,7 @@ fn a_ring_moves_at_most_256_keys_at_once() {
     assert_eq!(home.unwrap().keys, limit);
 }
 
-/// Written past all commands, so that the bounds are near.
+/// Writes instances and key rings directly to the state, bypassing commands, to get close to the limits.
 fn with_instances(count: u32, rings: u32) -> Script {
     let mut s = town();
     let template = s.machine.state().instance(instance_id("shop")).unwrap();
@@ -578,7 +578,7 @@ fn a_role_is_bound_to_a_place_that_is_there_and_to_one_that_it_means_something_i
     }
 }
 
-/// Who manages a part of the cluster grants in it, and nowhere else.
+/// A Manager can grant roles only within the scope of its own binding.
 #[test]
 fn a_manager_grants_inside_the_scope_of_the_role() {
     let mut s = town();
@@ -601,7 +601,7 @@ fn a_manager_grants_inside_the_scope_of_the_role() {
     assert_eq!(give(in_ring, Role::KeyPurge), Err(Refusal::GrantNotHeld { role: Role::KeyPurge }));
 }
 
-/// Without any role nothing is told of what exists.
+/// A principal without any role gets the same refusal whether or not the object exists.
 #[test]
 fn who_has_no_role_is_told_so_whatever_exists() {
     let mut s = town();

@@ -1,4 +1,4 @@
-//! Whatever the members of one instance do, every command outside it behaves the same.
+//! Tests tenant isolation: actions inside one instance never affect the result of a command outside it.
 
 use crate::acceptance::accept_all;
 use crate::approvals::*;
@@ -15,11 +15,11 @@ use conclave_core::roles::{Action, Role};
 
 /// Managers of the instance `shop`.
 const TENANTS: [&str; 3] = ["tina", "tom", "tara"];
-/// Principals that the tenants may give roles to. They act only outside.
+/// Principals to whom the tenants may grant roles. They submit commands only outside the instance `shop`.
 const OUTSIDERS: [&str; 6] = ["admin", "mary", "max", "wendy", "olga", "oscar"];
 
-/// Two clusters get the same commands outside `shop`. In one of them the tenants are busy; in the other they only cause
-/// empty log entries, so that indexes and ids stay comparable.
+/// Two clusters get the same commands outside `shop`. The tenants are active in one of them; in the other they produce
+/// only empty log entries, so that indexes and ids stay comparable.
 #[test]
 fn no_command_outside_an_instance_depends_on_its_members() {
     let (mut policies, mut waited, mut done) = (0, 0, 0);
@@ -69,7 +69,7 @@ fn cluster(has_policy: bool) -> Script {
     script.add("olga", &[Role::Reader]);
     script.add("oscar", &[Role::Operator]);
     script.admin().send(create_instance("shop", preset(Preset::SoftDelete))).unwrap();
-    // A caller without any role is refused in other words, so a tenant's binding must not be anybody's only one.
+    // A caller without any role gets a different refusal, so each outsider needs a binding that tenants do not control.
     script.admin().send(create_instance("other", preset(Preset::SoftDelete))).unwrap();
     for name in &OUTSIDERS[1..] {
         let other = Scope::Instance(instance_id("other"));

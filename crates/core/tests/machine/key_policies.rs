@@ -1,4 +1,4 @@
-//! Policies of keys: when they begin and end, and what they mean for the instance.
+//! Tests of per-key approval policies: when they start and stop applying, and how they affect the instance.
 
 use crate::approvals::*;
 use crate::script::*;
@@ -136,7 +136,7 @@ fn an_alias_leaves_a_key_only_with_the_approvals_of_its_policy() {
     assert_eq!(script.by("mary").send(approve(id)), agreed(id));
     assert_eq!(script.key("letters").aliases, ["mail"]);
 
-    // Under the cluster's policy the next key is covered too, but a Writer can import one that he knows.
+    // The cluster's policy covers the alias's next key too, but a Writer could import material that he knows.
     script.admin().send(add_alias("plain", "again")).unwrap();
     script.admin().send(set_policy(Scope::Cluster, Some(policy(Action::Decrypt, 2)))).unwrap();
     waits(script.by("wendy").send(remove_alias("plain", "again")));

@@ -1,4 +1,4 @@
-//! Keys: lifecycle, versions, names, bounds.
+//! Tests of keys: lifecycle, versions, aliases and limits.
 
 use crate::script::*;
 use conclave_core::command::{Command, CreateKey, ScheduledRotation, UpdateKey};
@@ -105,7 +105,7 @@ fn material_under_another_wrapping_generation_is_superseded() {
     }
 }
 
-/// The same holds for what the schedule asks for, and the next attempt is judged anew.
+/// A scheduled rotation with a stale version or wrapping key is refused, and a retry is evaluated from scratch.
 #[test]
 fn a_scheduled_rotation_prepared_for_another_state_is_superseded() {
     let mut script = Script::unsealed();
@@ -239,7 +239,7 @@ fn update_counts_the_labels_that_are_there_already() {
     assert_eq!(script.key("orders").labels.len(), limits::LABELS_PER_KEY);
 }
 
-/// Of a refusal by state: the state, and what was asked.
+/// Returns the key state and the attempted action of a `KeyState` refusal.
 fn refused(refusal: &Refusal) -> (KeyState, KeyAction) {
     match refusal {
         Refusal::KeyState { state, action, .. } => (*state, *action),

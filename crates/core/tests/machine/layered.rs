@@ -1,5 +1,5 @@
-//! A second, independent implementation of `Records`: one sorted list, and above it the writes that
-//! were not merged yet, as a database with a write-ahead buffer has them.
+//! A second, independent implementation of `Records`: a sorted list with an overlay of unmerged writes, like a database
+//! with a write buffer.
 
 use conclave_core::records::{Record, Records, RecordsRead, Table};
 use std::cmp::Ordering;
@@ -10,13 +10,13 @@ type Place = (u8, Vec<u8>);
 
 #[derive(Clone, Default)]
 pub struct LayeredRecords {
-    /// Ascending by place.
+    /// The merged records, sorted by table and key.
     merged: Vec<(Place, Vec<u8>)>,
-    /// `None`: removed.
+    /// The unmerged writes. `None` marks a deleted record.
     fresh: BTreeMap<Place, Option<Vec<u8>>>,
 }
 
-/// How many writes wait before they are merged: small and odd, so that merges fall inside entries.
+/// The number of buffered writes that triggers a merge. Small and odd, so that merges happen in mid-entry.
 const MERGE_AT: usize = 37;
 
 impl LayeredRecords {

@@ -1,4 +1,4 @@
-//! The lifecycle table against the golden file, which is written by hand from the design.
+//! Compares the lifecycle table with its golden file, which is derived from the design rather than generated.
 
 use conclave_core::lifecycle::{
     DeletionPolicy, Denied, KeyAction, KeyState, Next, Preset, Situation, Timer, on_timer,
@@ -7,7 +7,7 @@ use conclave_core::lifecycle::{
 
 const GOLDEN: &str = include_str!("../../../../tests/golden/lifecycle.txt");
 
-/// Whoever changes the table changes the golden file by hand, and says why.
+/// A change to the table requires a manual edit of the golden file, with a justification.
 #[test]
 fn the_table_is_that_of_the_golden_file() {
     let written: Vec<String> = GOLDEN.lines().filter_map(row).collect();
@@ -22,13 +22,13 @@ fn the_table_is_that_of_the_golden_file() {
     assert_eq!(written, rendered, "the same rows, in another order");
 }
 
-/// A row without the spaces that line up its columns; `None`: a comment.
+/// Returns a row without its alignment spaces, or `None` for a comment or an empty line.
 fn row(line: &str) -> Option<String> {
     let is_row = !line.is_empty() && !line.starts_with('#');
     is_row.then(|| line.split('|').map(str::trim).collect::<Vec<_>>().join(" | "))
 }
 
-/// State, whether it has expired, where deletion was asked from.
+/// Returns named combinations of key state, expiry and the state from which deletion was requested.
 fn situations() -> [(&'static str, Situation); 10] {
     use KeyState::{Deactivated, Destroyed, Disabled, Enabled, PendingDeletion};
     let at = |state, expired, asked_from| Situation { state, expired, asked_from };

@@ -1,4 +1,4 @@
-//! One person with every role, and as many invented principals as she likes, against an approval policy.
+//! Tests that one person with every role and any number of fake principals cannot bypass an approval policy.
 
 use crate::acceptance::accept_all;
 use crate::approvals::*;
@@ -13,7 +13,7 @@ use conclave_core::lifecycle::{KeyState, Preset};
 use conclave_core::outcome::Refusal;
 use conclave_core::roles::Role;
 
-/// Mallory is `admin`, a Manager and an Administrator. The other approver, alice, never agrees to anything. Where the
+/// Mallory is `admin`, a Manager and an Administrator. The other approver, alice, never approves anything. If the
 /// policy requires signatures, Mallory also has a copy of alice's token, and alice is an Administrator too.
 #[test]
 fn nobody_destroys_alone_by_any_path() {
@@ -104,7 +104,7 @@ impl Attack {
         answer
     }
 
-    /// Something that might help to destroy `orders`, or to lead applications to another key.
+    /// Returns a random command that might help to destroy `orders` or to redirect applications to another key.
     fn command(&mut self, voter: &str, fresh: &str) -> Command {
         let (key, dice) = (key_id("orders"), &mut self.dice);
         let puppet = dice.pick(&self.logins).0.clone();

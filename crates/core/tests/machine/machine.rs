@@ -1,5 +1,5 @@
-//! A state machine on any records. [`Machine::step`] is the only caller of `apply`; it checks after
-//! every entry what must hold after every entry.
+//! A test state machine over any record store. [`Machine::step`] is the only caller of `apply`, and checks the
+//! invariants after every entry.
 
 use crate::derived;
 use conclave_core::apply::{Changes, apply};
@@ -45,7 +45,7 @@ impl<R: Records> Machine<R> {
         self.state().machine()
     }
 
-    /// All records in the order of a snapshot.
+    /// Returns all records in snapshot order.
     pub fn dump(&self) -> Vec<(Table, Record)> {
         let all = |table| {
             let records = self.records.range(table, Bound::Unbounded, Bound::Unbounded, usize::MAX);
@@ -54,7 +54,7 @@ impl<R: Records> Machine<R> {
         Table::ALL.into_iter().flat_map(all).collect()
     }
 
-    /// What was kept step by step equals what is computed from nothing.
+    /// Asserts that the incrementally maintained digest, view and indexes equal those recomputed from scratch.
     pub fn assert_recomputable(&self) {
         assert_eq!(self.digest, StateDigest::of(&self.records), "digest at {}", self.index);
         assert_eq!(self.view, View::load(&self.records, self.index), "view at {}", self.index);
@@ -62,11 +62,11 @@ impl<R: Records> Machine<R> {
     }
 }
 
-/// What an entry finds.
+/// The relevant state before an entry is applied, for comparison afterwards.
 struct Before {
     machine: MachineRecord,
     key: Option<KeyRecord>,
-    /// Keys with timers that are due: they run whatever the command comes to.
+    /// Keys with due timers, which run regardless of the command's outcome.
     due: BTreeSet<KeyId>,
 }
 
@@ -79,8 +79,8 @@ impl Before {
         Before { machine, key, due }
     }
 
-    /// A refused command changes nothing but counters, audit, request memory and the history of its key;
-    /// a replay only counters.
+    /// Asserts that a refused command changes only counters, the audit log, the idempotency table and its key's
+    /// history, and that a replayed request changes only counters.
     fn assert_may_touch(&self, after: &State<'_>, applied: &Applied, touched: &Touched) {
         let key = key_id_of(&touched.key);
         let may = match touched.table {
@@ -97,7 +97,7 @@ impl Before {
     }
 }
 
-/// The key is what it was but for one more entry in its history.
+/// Whether the key is unchanged except for one new history entry.
 fn is_only_noted(before: &KeyRecord, after: &State<'_>) -> bool {
     let noted = KeyRecord { history: before.history + 1, ..before.clone() };
     after.key(before.id) == Some(noted)

@@ -1,5 +1,4 @@
-//! The state machine, seen from outside. `script` is the only caller of `apply`; everything else is
-//! written in its words.
+//! Black-box tests of the state machine. The tests use the helpers in `script` and never call `apply` directly.
 
 #![allow(clippy::unwrap_used, clippy::panic, missing_docs)]
 

@@ -1,4 +1,4 @@
-//! What is to become of the members, and who may not come.
+//! Tests of the desired membership and of barring nodes from joining.
 
 use crate::examples::{member, members_record};
 use crate::script::*;
@@ -59,7 +59,7 @@ fn nobody_comes_with_the_number_of_a_node_that_was_removed() {
     assert_eq!(s.by("olga").send(Command::AddMember(AddMember { member: member(4) })), refused);
 }
 
-/// The leader has read the wish, done it, and says so when another one has come.
+/// The leader reports a membership change as complete after a newer change for that node has replaced it.
 #[test]
 fn only_the_wish_that_came_true_is_settled() {
     let mut s = operated();
@@ -80,14 +80,14 @@ fn the_last_wish_for_a_node_counts() {
     s.by("olga").send(change(4, MemberChange::Removed)).unwrap();
     let members = s.machine.state().members();
     assert_eq!((members.leaving.len(), members.coming.len()), (1, 0));
-    // It has begun anew.
+    // The node rejoins with a new member id.
     let anew = Member { member: 44, ..member(4) };
     s.by("olga").send(Command::AddMember(AddMember { member: anew })).unwrap();
     let members = s.machine.state().members();
     assert_eq!((members.leaving.len(), members.coming.len()), (0, 1));
 }
 
-/// A leader may have begun to carry it out, and members judge that by their own state.
+/// A leader may already have started the withdrawn change, and members validate it against their own state.
 #[test]
 fn a_wish_that_was_taken_back_is_remembered_for_a_while() {
     let mut s = operated();
@@ -130,7 +130,7 @@ fn a_revoked_certificate_stands_for_nobody() {
     asks(&mut s, [2; 32]).unwrap();
 }
 
-/// Each start once, three times a day, and only while nobody has sealed the cluster.
+/// Peer-assisted unseal is allowed once per node start, three times a day, and not after the cluster was sealed.
 #[test]
 fn a_member_gets_the_wrapping_keys_back_only_so_often() {
     let mut s = Script::unsealed();

@@ -1,5 +1,5 @@
-//! The state machine against an independent model of the lifecycle: random commands and clock steps,
-//! and after each the same answer and the same key. A seed names a whole episode.
+//! Compares the state machine with an independent model of the key lifecycle. After each random command or clock step,
+//! both must have the same result and key. A seed determines a whole episode.
 
 mod compare;
 mod episode;
@@ -10,7 +10,7 @@ use conclave_core::lifecycle::KeyState;
 use episode::{Asked, Episode};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How many commands an episode gives.
+/// The number of commands in an episode.
 const STEPS: u64 = 500;
 
 #[allow(clippy::disallowed_methods, reason = "tests read their scale from the environment")]
@@ -30,7 +30,7 @@ fn the_state_machine_is_the_model() {
     }
     let table: Vec<_> = asked.iter().map(|(what, n)| format!("{n:>7} {what:?}")).collect();
     println!("{}", table.join("\n"));
-    // Otherwise all that would say little.
+    // Check the coverage, without which the comparison would prove little.
     let of = |state: &str, name: &str| -> u64 {
         let is_it = |asked: &&Asked| (asked.0, asked.1) == (state, name);
         asked.keys().filter(is_it).filter_map(|what| asked.get(what)).sum()
@@ -44,7 +44,7 @@ fn the_state_machine_is_the_model() {
     assert_eq!(came_to, BTreeSet::from(ANSWERS));
 }
 
-/// All that a command can come to.
+/// All possible results of a command.
 const ANSWERS: [&str; 14] = [
     "done",
     "NOT_FOUND",
@@ -62,7 +62,7 @@ const ANSWERS: [&str; 14] = [
     "NOT_DUE",
 ];
 
-/// Each cell of the table, flipped, is noticed. What chance would notice only by reading is listed.
+/// Flipping any cell of the lifecycle table must be detected, except for the cells in `out_of_reach`.
 #[cfg(debug_assertions)]
 #[test]
 fn each_flipped_cell_of_the_table_is_noticed() {
@@ -94,7 +94,7 @@ fn each_flipped_cell_of_the_table_is_noticed() {
 #[cfg(debug_assertions)]
 const MUTANT_EPISODES: u64 = 30;
 
-/// Cells of which no command shows what they say; the golden file holds them.
+/// Returns the table cells that no command in an episode can observe. The golden file covers them.
 #[cfg(debug_assertions)]
 fn out_of_reach() -> Vec<conclave_core::mutants::TableCell> {
     use conclave_core::lifecycle::KeyAction;
@@ -102,13 +102,13 @@ fn out_of_reach() -> Vec<conclave_core::mutants::TableCell> {
 
     let mut cells = Vec::new();
     for state in KeyState::ALL {
-        // A move is an update, and where it is refused, that is refused first.
+        // A move is part of an update, and in these states the update is refused first.
         if matches!(state, KeyState::PendingDeletion | KeyState::Destroyed) {
             cells.push(TableCell::Action(state, KeyAction::Move));
         }
-        // No command reads: reading is judged by roles alone.
+        // No command reads a key, and reads are authorized by roles alone.
         cells.push(TableCell::Action(state, KeyAction::Read));
-        // The model decrypts, for which the same states will do.
+        // The model has only decryption, which the same states allow.
         cells.push(TableCell::Action(state, KeyAction::Rewrap));
         cells.push(TableCell::Action(state, KeyAction::Export));
     }

@@ -1,10 +1,10 @@
-//! Each known bug of this crate is caught by an ordinary check: the one that holds without it.
+//! Tests that each mutant of this crate is caught by a regular check, which passes when the mutant is off.
 
 use conclave_core::mutants::Mutant;
 
 type Check = fn() -> Result<(), String>;
 
-/// The bugs of this crate with the check that catches each.
+/// The mutants of this crate, each with the check that catches it.
 const CAUGHT_BY: [(Mutant, Check); 19] = [
     (Mutant::ForgetRequests, crate::requests::check_a_repeat_has_one_effect),
     (Mutant::ForeignFloor, crate::requests::check_each_principal_has_a_floor_of_its_own),

@@ -1,4 +1,4 @@
-//! Who is told of what.
+//! Tests which recipients are notified of which events.
 
 use crate::approvals::{approve, set_policy, waits};
 use crate::examples::{recipient_id, standing_alarm};
@@ -15,7 +15,7 @@ use conclave_core::outcome::{Bounded, Effect, ObjectKind, Refusal};
 use conclave_core::roles::Role;
 use conclave_core::topic::Topic;
 
-/// Somebody for each role, with a mail address.
+/// Returns a cluster with one principal per role, each with an email address.
 fn company() -> Script {
     let mut script = Script::unsealed();
     let level = features::NOTICES;
@@ -46,7 +46,7 @@ fn unsubscribe(name: &str) -> Command {
     Command::RemoveSubscription(RemoveSubscription { name: name.into(), id: recipient_id(name) })
 }
 
-/// The names of all who are told of an event now.
+/// Returns the names of all recipients that would currently be notified of `event`.
 fn told(script: &Script, event: &EventRecord) -> Vec<String> {
     let (state, now) = (script.machine.state(), Stamp::at(script.now_ms));
     let all = Recipient::all(&state, now).into_iter();
@@ -73,7 +73,7 @@ fn everybody_with_a_permission_on_a_key_is_told_of_its_state() {
     script.admin().send(unbind(grant(Role::Manager, "Manager"))).unwrap();
     assert_eq!(told(&script, &newest(&script)), ["Auditor", "KeyPurge", "ReaderPlus"]);
 
-    // What is left of a purged key: where it was.
+    // The recipients for a purged key are determined by the scope that contained it.
     script.admin().force_delete("orders").unwrap();
     script.wait_ms(400 * DAY);
     script.tick();

@@ -1,4 +1,4 @@
-//! The permission matrix, as it is written and as `authorize` answers.
+//! Tests the permission matrix, both as declared and as `authorize` evaluates it.
 
 use crate::script::*;
 use conclave_core::access::{Resource, authenticate, authorize};
@@ -41,7 +41,7 @@ fn the_matrix_of_roles_and_actions() {
     insta::assert_snapshot!("permissions", table);
 }
 
-/// The view and the records give the same answer.
+/// Returns the authorization result, and asserts that the view and the stored records agree on it.
 fn judged(script: &Script, caller: &Caller, action: Action, on: Resource) -> &'static str {
     let who = authenticate(&script.machine.view, caller, script.now_ms).unwrap();
     let by_view = authorize(&script.machine.view, &who, action, on, script.now_ms);
@@ -76,7 +76,7 @@ fn caller(name: &str) -> Caller {
     Caller::Principal { principal: principal_id(name), credential }
 }
 
-/// Key `orders` lies in ring `till` of instance `shop`, and there are other keys, rings and instances.
+/// Returns a cluster with key `orders` in ring `till` of instance `shop`, plus other keys, rings and instances.
 fn shop() -> Script {
     let mut script = Script::unsealed();
     script.admin().send(create_instance("shop", preset(Preset::Layered))).unwrap();
@@ -100,8 +100,8 @@ fn scopes() -> [(&'static str, Scope); 4] {
     ]
 }
 
-/// The matrix of scopes: columns say where a role is bound, rows on what something is done. A role that
-/// permits the action says "yes", one that does not "-"; "not found" says neither.
+/// Columns are the scope of the role binding, and rows the target. A cell is "yes" if the role permits the action, "-"
+/// if it does not, and "not found" if the target is hidden from the caller.
 #[test]
 fn the_matrix_of_scopes() {
     let script = shop();
@@ -122,7 +122,7 @@ fn the_matrix_of_scopes() {
         ("no key", Resource::UnknownKey),
     ];
     let mut table = String::new();
-    // Whoever has a role anywhere sees how the cluster is.
+    // Any role in any scope permits reading the cluster status.
     let asked = [
         (Role::Manager, Action::EnableKey),
         (Role::Reader, Action::EnableKey),
@@ -149,7 +149,7 @@ fn the_matrix_of_scopes() {
     insta::assert_snapshot!("scopes", table);
 }
 
-/// Roles that may give a command, as `apply` answers, by where they are bound.
+/// Tabulates the roles for which `apply` accepts each command, by the scope of the binding.
 #[test]
 fn apply_asks_for_the_action_of_the_command() {
     let mut table = String::new();
@@ -198,7 +198,7 @@ fn is_bound(role: Role, scope: Scope) -> bool {
 
 type Prepare = fn(&mut Script);
 
-/// Every command that a principal can try, on key `orders` or beside it, and what comes before it.
+/// Returns every command that a principal can submit, on or near key `orders`, each with its setup function.
 fn commands() -> Vec<(&'static str, Command, Prepare)> {
     let key = key_id("orders");
     let nothing: Prepare = |_| {};

@@ -1,4 +1,4 @@
-//! Uses of a key that others must agree to: each agreement is good for one.
+//! Tests of key operations that need approvals. Each approved request allows one use.
 
 use crate::approvals::*;
 use crate::script::*;
@@ -9,7 +9,7 @@ use conclave_core::outcome::{Effect, Refusal};
 use conclave_core::roles::{Action, Role};
 use conclave_core::usage::Consent;
 
-/// Key `orders`: to decrypt with it takes two. Reader rob may ask.
+/// Returns a cluster in which decrypting with key `orders` needs two principals. The Reader rob may request it.
 fn guarded() -> Script {
     let mut script = company();
     script.add("rob", &[Role::Reader]);
@@ -28,7 +28,7 @@ fn may_use() -> Answer {
     Ok(Effect::MayUse { key: key_id("orders"), action: Action::Decrypt })
 }
 
-/// One agreement, one use.
+/// Checks that an approved request allows exactly one use.
 pub fn check_a_permit_is_used_once() -> Result<(), String> {
     let mut script = guarded();
     let Ok(Effect::Waits { approval: id }) = script.by("rob").send(decrypt("letter")) else {
@@ -67,7 +67,7 @@ fn a_permit_is_for_one_caller_and_one_ciphertext() {
     assert_eq!(state(&script, id), ApprovalState::Granted);
 }
 
-/// Everything that ends a request ends what was granted and is not used yet.
+/// Anything that invalidates an approval request also invalidates a use that is approved but not yet made.
 #[test]
 fn a_permit_ends_with_what_it_rests_on() {
     type Change = fn(&mut Script);
@@ -109,7 +109,7 @@ fn a_key_that_cannot_be_used_asks_nobody() {
     assert!(script.machine.state().approvals(None, 1).is_empty());
 }
 
-/// Only uses that a policy names need more than a role.
+/// Only operations that a policy covers need approvals in addition to a role.
 #[test]
 fn consent_is_free_where_no_policy_names_the_use() {
     let script = guarded();
@@ -125,7 +125,7 @@ fn consent_is_free_where_no_policy_names_the_use() {
     assert_eq!(Consent::given(&Effect::Issuer), None);
 }
 
-/// Whoever could make somebody who asks could agree to it alone: also where another key had a policy first.
+/// Otherwise a Manager could create a requester and approve it alone. Also holds if another key's policy is older.
 #[test]
 fn a_reader_is_not_made_alone_where_reading_takes_two() {
     let mut script = company();
@@ -140,7 +140,7 @@ fn a_reader_is_not_made_alone_where_reading_takes_two() {
     }
 }
 
-/// What others agreed to stands in the history; asking, however often, does not.
+/// The key's history records approved uses, but not the requests for them.
 #[test]
 fn the_history_says_who_agreed_to_a_use() {
     let mut script = guarded();
@@ -156,7 +156,7 @@ fn the_history_says_who_agreed_to_a_use() {
     assert_eq!(entry.approved_by, Some(vec![principal_id("mary")]));
 }
 
-/// Any Reader could keep everybody else from using the key.
+/// Otherwise any Reader could keep everyone else from using the key.
 #[test]
 fn only_the_requester_takes_a_use_back() {
     let mut script = guarded();

@@ -1,4 +1,4 @@
-//! When several refusals apply, the one that stands first in the order of [`Refusal`] is the answer.
+//! Tests that when several refusals apply, the first in the order of [`Refusal`] is returned.
 
 mod lifecycle;
 
@@ -27,7 +27,7 @@ fn the_order_of_refusals_and_what_each_says() {
     insta::assert_snapshot!("refusals", table);
 }
 
-/// A situation with two faults, each of which can be left out.
+/// A scenario with two causes for refusal, each of which can be switched on separately.
 type Situation = fn(first: bool, second: bool) -> Answer;
 
 #[test]
@@ -265,7 +265,7 @@ fn labels(count: usize) -> BTreeMap<String, String> {
     (0..count).map(|n| (format!("label-{n}"), String::new())).collect()
 }
 
-/// Until no version is left.
+/// Rotates the key `present` until it has the maximum number of versions.
 fn rotate_to_the_end(script: &mut Script) {
     for _ in 1..limits::VERSIONS_PER_KEY {
         script.admin().rotate("present").unwrap();

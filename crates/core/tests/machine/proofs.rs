@@ -1,4 +1,4 @@
-//! Only unsealed members command in the name of others, and only shares open a ceremony.
+//! Tests of command signatures: only unsealed members can propose for a caller, and only shares start a ceremony.
 
 use crate::script::*;
 use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
@@ -14,7 +14,7 @@ use conclave_core::roles::Role;
 use conclave_core::view::View;
 use minicbor::bytes::ByteArray;
 
-/// The command key, or share 1 to 5.
+/// Returns a deterministic key pair: the command signing key, or the key of share 1 to 5.
 pub fn pair(number: u8) -> Ed25519KeyPair {
     Ed25519KeyPair::from_seed_unchecked(&[number; 32]).unwrap()
 }
@@ -41,13 +41,13 @@ fn initialized(command_key: Option<CommandKey>) -> Script {
     script
 }
 
-/// A share of a ceremony, signed by a share.
+/// Builds a `RecordShare` command signed by share `by`.
 pub fn signed_share(script: &Script, share: RecordShare, by: u8) -> Command {
     let signature = Some(sign(by, &share.message(&script.seal())));
     Command::RecordShare(RecordShare { signature, ..share })
 }
 
-/// The end of a ceremony, signed by these shares.
+/// Builds a `CompleteUnseal` command signed by the shares in `by`.
 fn signed_end(script: &Script, key: Option<CommandKey>, by: [u8; 3]) -> Command {
     let indexes = vec![1, 2, 3];
     let ceremony = ceremony_id("a");
@@ -72,7 +72,7 @@ fn unsealed() -> Script {
     script
 }
 
-/// Proves proposals, as a member does that gives them together.
+/// Signs proposals as one batch, as a member does when it submits them together.
 pub fn prove(script: &Script, by: u8, proposals: &mut [Proposal]) {
     let digests: Vec<_> = proposals.iter().map(proof::digest).collect();
     let (root, paths) = proof::tree(&digests);
@@ -131,7 +131,7 @@ pub fn check_commands_are_proven() -> Result<(), String> {
     let raise = s.cluster().proposal(Command::RaiseFeatureLevel(RaiseFeatureLevel { level }));
     expect("a level that no release has", is_done(&mut s, &raise), refused())?;
     assert_eq!(s.tick(), 0, "time passes for a sealed cluster, too");
-    // It would stand in the audit chain and in the request memory under this name.
+    // An unsigned tick would otherwise enter the audit log and the idempotency table under this principal's name.
     let named = s.admin().proposal(Command::Tick(Tick));
     expect("a tick in the name of somebody", is_done(&mut s, &named), refused())?;
     let tried = s.audit().into_iter().filter(|record| record.refused.as_deref() == Some("SEALED"));
@@ -142,7 +142,7 @@ pub fn check_commands_are_proven() -> Result<(), String> {
     Ok(())
 }
 
-/// What somebody has kept of the log of the old cluster commands nothing in the new one.
+/// Signed commands copied from the old cluster's log are invalid in the restored cluster.
 #[test]
 fn what_was_proven_before_a_restore_is_worthless() {
     let mut s = unsealed();
@@ -164,7 +164,7 @@ fn commands_are_proven() {
     assert_eq!(check_commands_are_proven(), Ok(()));
 }
 
-/// A role that was taken away again does not come back with the command that gave it.
+/// Checks that replaying the signed command that granted a role does not bring the role back after revocation.
 pub fn check_old_proofs_are_worthless() -> Result<(), String> {
     let mut s = unsealed();
     let mut give = |command| {
@@ -241,7 +241,7 @@ fn a_ceremony_brings_the_command_key() {
     assert_eq!(s.seal().command_key, Some(command_key()));
 }
 
-/// What a drill sends, by a share that signs for share 4.
+/// Builds the drill command for share 4, signed with the key of share `by`.
 fn drill(script: &Script, asked_ms: u64, by: u8) -> ProveShare {
     let challenge = Challenge { at_ms: asked_ms, secret: [9; 32] };
     proof_by(
@@ -284,7 +284,7 @@ fn a_drill_shows_that_a_share_is_there_and_counts_once() {
     }
     let proven = |s: &Script| s.seal().proven_ms().nth(3).flatten();
     assert_eq!(proven(&s), None);
-    // A drill does not spoil what other shares have signed for a ceremony.
+    // A drill does not invalidate signatures that other shares have made for a ceremony.
     let share = signed_share(&s, share_of("b", 1, 1), 1);
     let good = drill(&s, asked_ms, 4);
     let done = s.custodian().send(Command::ProveShare(good.clone()));

@@ -1,4 +1,4 @@
-//! Steps of renewals, recoveries and usage limits in random order, some of them late, with what must hold after each.
+//! Runs steps of renewals, recoveries and usage limits in random order, some late, and checks invariants after each.
 
 use crate::dice::Dice;
 use crate::machine::Machine;
@@ -14,7 +14,7 @@ use conclave_core::records::MemoryRecords;
 use conclave_core::rewrap;
 use std::collections::BTreeMap;
 
-/// More than one page of a rewrap.
+/// Enough keys that a rewrap needs more than one batch.
 const KEYS: u64 = 70;
 const USES: u64 = 40;
 
@@ -60,7 +60,7 @@ pub fn next_key(generation: u32) -> NextWrappingKey {
     NextWrappingKey { wrapped: WrappedWrappingKey { generation, wrapped: vec![2] }, command_key }
 }
 
-/// The number of the key with which a share signs.
+/// Returns the number of the test key pair with which a share signs.
 fn share(epoch: u32, index: u8) -> u8 {
     (epoch * 3 + u32::from(index)) as u8
 }
@@ -70,7 +70,7 @@ pub fn start(seed: u64) -> Machine<MemoryRecords> {
     Run::new(seed).script.machine
 }
 
-/// Runs a seed, and gives each entry with its answer.
+/// Runs the scenario for `seed`, and returns each log entry with its result.
 pub fn log(seed: u64) -> Vec<(Entry, Applied)> {
     let mut run = Run::new(seed);
     let mut made = Vec::new();
@@ -92,7 +92,7 @@ struct Run {
     script: Script,
     dice: Dice,
     log: Vec<(Entry, Applied)>,
-    /// Uses that nodes were given, by version.
+    /// The number of uses granted to nodes, by key version.
     granted: BTreeMap<u32, u64>,
 }
 
@@ -213,7 +213,7 @@ impl Run {
         }
     }
 
-    /// Now and then a node passes the signature of a drill off as a decision; the challenge tells when.
+    /// Builds a share proof. Some are drill signatures passed off as decisions, marked by a zero challenge secret.
     fn proof(&mut self, epoch: u32, intent: Intent) -> Command {
         let (index, is_honest) = (1 + self.dice.below(3) as u8, self.dice.chance(90));
         let challenge = Challenge { at_ms: self.script.now_ms, secret: [is_honest.into(); 32] };

@@ -1,5 +1,5 @@
-//! A log at random: every kind of command, by good and bad callers, repeated and reused request ids,
-//! time that stands, jumps and goes back. A seed names a log; a shorter log is a prefix of a longer.
+//! Generates random logs with every kind of command, valid and invalid callers, retried and reused request ids, and
+//! time that stalls, jumps and goes back. A seed determines a log; a shorter log is a prefix of a longer one.
 
 use crate::dice::Dice;
 use crate::machine::Machine;
@@ -25,7 +25,7 @@ use conclave_core::topic::Topic;
 use uuid::Uuid;
 
 const PEOPLE: [&str; 6] = ["ann", "bob", "cid", "dan", "eve", "fay"];
-/// After so many entries come other people and keys, or all would be disabled in the end.
+/// The number of entries after which fresh principals and keys are used; otherwise all would end up disabled.
 const ERA: u64 = 400;
 const KEYS: [&str; 12] = ["k0", "k1", "k2", "k3", "k4", "k5", "k6", "k7", "k8", "k9", "k10", "k11"];
 const GROUPS: [&str; 3] = ["shop", "books", "ops"];
@@ -34,7 +34,7 @@ const INSTANCES: [&str; 2] = ["shop", "bank"];
 const RINGS: [&str; 2] = ["till", "safe"];
 const CEREMONIES: [&str; 3] = ["c1", "c2", "c3"];
 
-/// Writes a log. It applies what it writes, because a sensible command depends on the state.
+/// Generates a random log. It applies each entry, because a sensible next command depends on the state.
 pub struct Author {
     dice: Dice,
     machine: Machine<MemoryRecords>,
@@ -58,7 +58,7 @@ impl Author {
         }
     }
 
-    /// An author whose cluster has the newest feature level from the first entry on.
+    /// Returns a generator whose cluster is at the newest feature level from the first entry on.
     pub fn upgraded(seed: u64) -> Self {
         Self { is_upgraded: true, ..Self::new(seed) }
     }
@@ -80,7 +80,7 @@ impl Author {
         entry
     }
 
-    /// Some logs are of development clusters whose clock runs fast.
+    /// Returns the next timestamp. Some logs simulate a development cluster with a fast clock.
     fn stamp(&self, back_ms: u64) -> Stamp {
         let passed = self.now_ms - START_MS;
         let ahead = if self.fast { passed } else { 0 };
@@ -136,7 +136,7 @@ impl Author {
         }
     }
 
-    /// Each era begins with two people who may do much: by chance alone few ever get that far.
+    /// Sets up two privileged principals at the start of each era, because random grants rarely produce any.
     fn hire(&mut self) -> Option<Command> {
         let (era, step) = (self.machine.index / ERA, (self.machine.index % ERA) as usize);
         let who = &format!("{}-{era}", PEOPLE[step % 2]);
@@ -165,7 +165,7 @@ impl Author {
                 | Command::NoteDeliveries(_)
                 | Command::TellAlarms(_)
         ) {
-            // Nobody else may; once in a while somebody tries.
+            // Only the cluster may submit these commands, but other callers occasionally try.
             return match self.dice.below(20) {
                 0 => self.first_admin(),
                 1 => Caller::Custodian,
@@ -232,7 +232,7 @@ impl Author {
         }
     }
 
-    /// Somebody who has this role, or any, of whatever era, with a token that is still good.
+    /// Picks a caller from any era that has a valid token and `role`, or any role if that is `None`.
     fn holder_of(&mut self, role: Option<Role>) -> Option<Caller> {
         let state = self.machine.state();
         let has_role = |token: &TokenRecord| {
@@ -260,7 +260,7 @@ impl Author {
         if !confirmed && self.dice.chance(60) {
             return self.seal_command();
         }
-        // It comes soon, or its token has ended.
+        // Admit an invited node soon, before its join token expires.
         let invited = self.machine.state().members().invited.pop();
         if let Some(invited) = invited.filter(|_| self.dice.chance(10)) {
             let member = crate::examples::member(invited.node_id);
@@ -362,7 +362,7 @@ impl Author {
         }
     }
 
-    /// The name of a key, mostly of one that is there.
+    /// Picks a key name, usually that of an existing key.
     fn key(&mut self) -> String {
         let name = self.named(&KEYS);
         let is_there = |name: &String| self.machine.state().key(key_id(name)).is_some();
@@ -436,7 +436,7 @@ impl Author {
         }
     }
 
-    /// A change of a policy: durations so short that something comes of them.
+    /// Returns a random policy change with durations short enough to elapse during the log.
     fn policy(&mut self) -> PolicyChange {
         let mut window = || self.dice.chance(60).then(|| self.dice.below(4) * HOUR);
         PolicyChange {
@@ -451,12 +451,12 @@ impl Author {
 
     fn approval_command(&mut self) -> Command {
         let waiting = self.machine.state().approvals(None, usize::MAX);
-        // Some of what is over, too.
+        // Include some approval requests that are no longer open.
         let recent = &waiting[waiting.len().saturating_sub(8)..];
         let known = (!recent.is_empty()).then(|| self.dice.pick(recent).id);
         let approval = known.unwrap_or(crate::examples::approval_id("unknown"));
         match self.dice.below(13) {
-            // Late: once approvals are asked for, little else happens by chance.
+            // Raise the feature level late: once approvals are required, few random commands take effect.
             0 => {
                 let level = match self.machine.index {
                     0..4_000 => 1,
@@ -566,7 +566,7 @@ impl Author {
         }
     }
 
-    /// What members report of uses, who is told of events, and how far.
+    /// Returns a random command about usage reports, subscriptions or delivery progress.
     fn notice_command(&mut self) -> Command {
         let (name, number) = (self.person(), self.machine.index / 2);
         let id = RecipientId(principal_id(&name).0);
@@ -590,7 +590,7 @@ impl Author {
             }
             3..=4 => {
                 let to = Destination::Mail(format!("{name}@shop.example"));
-                // The topics of level 8: with more, the log would change, and its digest would prove nothing.
+                // Only the topics of feature level 8: adding more would change the log and its pinned digest.
                 let topics = [*self.dice.pick(&Topic::ALL[..12])].into();
                 Command::AddSubscription(AddSubscription { id, name, to, topics })
             }
@@ -626,7 +626,7 @@ impl Author {
                 Command::SetDeletionFloor(SetDeletionFloor { floor_ms: self.dice.below(2) * HOUR })
             }
             7..=9 => {
-                // As nodes make them: no two instances have a ring of the same id.
+                // Key ring ids are unique across instances, as they are when nodes generate them.
                 let own = ring_id(&format!("{instance} {ring}"));
                 Command::CreateRing(CreateRing { id: own, instance: id, name: ring })
             }
@@ -764,7 +764,7 @@ fn id_of_process(number: u64) -> Uuid {
     id("process", &number.to_string())
 }
 
-/// A key that nobody has.
+/// Returns a public signing key for which no private key is known.
 fn signing_key(name: &str) -> Credential {
     Credential::SigningKey(Canonical::new("test").text(name).finish())
 }

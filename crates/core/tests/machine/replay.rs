@@ -1,4 +1,4 @@
-//! Equal log, equal bytes: one log through two implementations of the records.
+//! Tests determinism: the same log produces identical bytes in two implementations of the record store.
 
 use crate::examples::entry;
 use crate::layered::LayeredRecords;
@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use uuid::Uuid;
 
-/// How often states are compared as a whole and recomputed from nothing.
+/// The number of entries between full comparisons and recomputations of the state.
 const COMPARED_EVERY: usize = 200;
 
 pub fn log_of(seed: u64, length: usize) -> Vec<Entry> {
@@ -64,7 +64,7 @@ proptest! {
         assert_both_agree(seed, length);
     }
 
-    /// What requests decide from is the state, after every single entry.
+    /// The view from which requests are authorized matches the state after every entry.
     #[test]
     fn the_view_is_the_state_after_every_entry(seed in any::<u64>().no_shrink(), length in 1usize..300) {
         let mut machine = Machine::<LayeredRecords>::default();
@@ -75,7 +75,7 @@ proptest! {
     }
 }
 
-/// How much access there is does not matter to what a change of it costs the view.
+/// The cost of updating the view does not depend on the number of access control records.
 #[test]
 fn the_view_reads_what_was_touched_and_no_more() {
     let reads = [1, 500].map(|count| {
@@ -108,7 +108,7 @@ fn the_view_reads_what_was_touched_and_no_more() {
     assert_eq!(reads[0], reads[1]);
 }
 
-/// Records that count how many of them are read.
+/// A record store wrapper that counts the records read.
 struct Counted<'a> {
     records: &'a MemoryRecords,
     reads: Cell<usize>,
@@ -133,7 +133,7 @@ impl RecordsRead for Counted<'_> {
     }
 }
 
-/// A change of records, or a look at some of them.
+/// A write, delete or range read on a record store.
 #[derive(Clone, Debug)]
 enum Access {
     Put(u8, Vec<u8>, u8),
@@ -159,7 +159,7 @@ fn access() -> impl Strategy<Value = Access> {
 }
 
 proptest! {
-    /// The two implementations mean the same by every range, empty and inverted ones included.
+    /// Both implementations return the same records for every range, including empty and inverted ranges.
     #[test]
     fn both_records_answer_alike(accesses in prop::collection::vec(access(), 1..300)) {
         let (mut memory, mut layered) = (MemoryRecords::default(), LayeredRecords::default());
@@ -186,7 +186,7 @@ proptest! {
     }
 }
 
-/// Otherwise the properties above would say little.
+/// Checks the coverage of the random log, without which the property tests would prove little.
 #[test]
 fn the_random_log_reaches_what_can_be_reached() {
     let mut seen = Seen::default();
@@ -202,7 +202,7 @@ fn the_random_log_reaches_what_can_be_reached() {
             seen.note(&entry, &answer);
         }
     }
-    // It has no parameters to vary.
+    // `NoteBackup` has no parameters to vary, so it is submitted directly.
     let mut script = crate::script::Script::unsealed();
     let note = || Command::NoteBackup(conclave_core::command::NoteBackup);
     for proposal in [script.cluster().proposal(note()), script.admin().proposal(note())] {
@@ -236,8 +236,8 @@ fn the_random_log_reaches_what_can_be_reached() {
         .filter(|refusal| !seen.refusals.contains(&crate::examples::place_of_refusal(refusal)))
         .map(|refusal| format!("{refusal:?}"))
         .collect();
-    // Applying never uses a version, and chance does not rotate one key a hundred times. `lone_attacker` has the random
-    // votes of invented approvers.
+    // Applying never uses a key version, and a random log does not rotate one key 100 times. `lone_attacker` covers
+    // random votes by fake approvers.
     let expected = [
         "FeatureLevel { needed: 2, level: 1 }",
         "NotAccepted { what: Role(Manager) }",
@@ -247,7 +247,7 @@ fn the_random_log_reaches_what_can_be_reached() {
     assert_eq!(missing, expected);
 }
 
-/// What the commands of a log came to.
+/// The outcomes that the commands of random logs have produced.
 #[derive(Debug, Default)]
 struct Seen {
     done: BTreeMap<&'static str, u32>,

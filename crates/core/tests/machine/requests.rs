@@ -1,4 +1,4 @@
-//! The request memory: one request id, one effect, one answer.
+//! Tests of the idempotency table: each request id has one effect and one response.
 
 use crate::examples;
 use crate::machine::Machine;
@@ -17,7 +17,7 @@ use conclave_core::state::StateMut;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-/// A repeat of a request has no second effect and gets the first answer.
+/// Checks that a retried request has no second effect and gets the original response.
 pub fn check_a_repeat_has_one_effect() -> Result<(), String> {
     let mut script = Script::unsealed();
     script.admin().create_key("orders").unwrap();
@@ -95,8 +95,7 @@ fn what_depends_on_credential_or_preparation_is_decided_anew() {
     script.by_token("admin", "later").request(1_001).create_key("bills").unwrap();
 }
 
-/// The refusals that a request can get after it was done are those which say that they do not speak for
-/// earlier attempts, and no others.
+/// A retry of a successful request can get exactly those refusals for which `speaks_for_earlier_attempts` is false.
 #[test]
 fn only_a_refusal_that_does_not_speak_for_earlier_attempts_follows_a_done_one() {
     let mut follow = BTreeSet::new();
@@ -104,7 +103,7 @@ fn only_a_refusal_that_does_not_speak_for_earlier_attempts_follows_a_done_one() 
         follow.extend(refusals_after_done(seed));
     }
     let silent = examples::refusals();
-    // The leader alone says the one, and clusters with a command key the other.
+    // Only the leader returns `FeatureLevel`, and only clusters with a command key return `NotProven`.
     let of_apply =
         |refusal: &&Refusal| !matches!(refusal, Refusal::FeatureLevel { .. } | Refusal::NotProven);
     let silent = silent.iter().filter(of_apply);
@@ -112,8 +111,8 @@ fn only_a_refusal_that_does_not_speak_for_earlier_attempts_follows_a_done_one() 
     assert_eq!(follow, silent.map(examples::place_of_refusal).collect());
 }
 
-/// By place in the order of precedence. What was forgotten is a new request, unless its client says what
-/// it had seen.
+/// Returns the precedence positions of the refusals that retries of successful requests get. A retry whose record was
+/// evicted counts as a new request, unless the client sends the index it had seen.
 fn refusals_after_done(seed: u64) -> BTreeSet<usize> {
     let mut machine = Machine::<MemoryRecords>::default();
     let mut done = BTreeMap::new();
@@ -121,7 +120,7 @@ fn refusals_after_done(seed: u64) -> BTreeSet<usize> {
     for entry in log_of(seed, 4_000) {
         let proposal = &entry.proposal;
         if proposal.caller == Caller::Cluster {
-            // What the cluster does by itself is not remembered: it looks what is due, and asks anew.
+            // The cluster's own commands have no idempotency records: it checks what is due and proposes again.
             machine.step(&entry);
             continue;
         }
@@ -201,7 +200,7 @@ fn a_remembered_request_is_answered_even_below_the_floor() {
     assert!(script.admin().request(1_000).seen(0).submit(create_key("orders")).replayed);
 }
 
-/// What one principal has forgotten says nothing of another.
+/// Checks that evicting one principal's idempotency records does not affect another principal.
 pub fn check_each_principal_has_a_floor_of_its_own() -> Result<(), String> {
     let mut script = Script::unsealed();
     script.wait_ms(limits::REQUEST_MEMORY_MS);
@@ -248,7 +247,7 @@ fn when_all_remember_too_much_each_keeps_its_newest_1000() {
     assert!(script.admin().request(1_000).seen(0).submit(create_key("quiet")).replayed);
 }
 
-/// They are forgotten at a full hour, all that are too old by then.
+/// All expired idempotency records are evicted together at the next full hour.
 #[test]
 fn the_requests_of_a_principal_that_is_never_heard_of_again_are_forgotten() {
     let mut script = Script::unsealed();

@@ -1,4 +1,4 @@
-//! Restoring a state that is not the newest, with and without ledgers.
+//! Tests restoring an outdated backup, with and without revocation logs (ledgers).
 
 mod ledger;
 mod lifecycles;
@@ -34,7 +34,7 @@ type Node = Machine<MemoryRecords>;
 
 const CLUSTER: Uuid = Uuid::from_u128(7);
 
-/// The ledger that a node writes when it starts with this state.
+/// Returns the revocation log that a node writes when it starts with this state, and its writer.
 fn ledger_of(node: &Node) -> (LedgerWriter, String) {
     let mut text = String::new();
     let writer = LedgerWriter::start(&node.records, node.index, CLUSTER, |it| text.write_str(it));
@@ -59,7 +59,7 @@ fn restore(node: &mut Node, ledgers: &Ledgers, unknown: Unknown) -> Report {
     restore.report()
 }
 
-/// Restores `backup` with the ledger of `lost`, or without any.
+/// Restores `backup` with the revocation log of the cluster `lost`, or without one.
 fn restored(backup: &Script, lost: Option<&Script>) -> (Script, Report) {
     let mut script = lost.unwrap_or(backup).clone();
     script.machine = backup.machine.clone();
@@ -106,8 +106,8 @@ fn waiting(script: &Script) -> Option<Waiting> {
     Waiting::of(&script.machine.state(), usize::MAX)
 }
 
-/// Key `pending` awaits its deletion, `destroyed` is destroyed, and `stock` is in the closed instance `shop`. The feature
-/// level is far below that of holds.
+/// Returns a cluster in which key `pending` is pending deletion, `destroyed` is destroyed, and `stock` is in the closed
+/// instance `shop`. Its feature level predates the pausing of timers by a restore.
 fn deleting() -> Script {
     let mut s = company();
     s.admin().send(create_instance("shop", preset(Preset::Layered))).unwrap();
@@ -139,7 +139,7 @@ fn no_timer_destroys_anything_until_the_restore_is_confirmed() {
     rescued.admin().send(reopen("shop")).unwrap();
     assert_eq!(waiting(&rescued), None);
 
-    // Each window starts again at the confirmation.
+    // Each deletion window restarts when the restore is confirmed.
     assert_eq!(confirm(&mut s), Ok(Effect::RestoreConfirmed));
     assert_eq!(waiting(&s), None);
     pass_time(&mut s, limits::REOPEN_MS);
@@ -212,7 +212,7 @@ fn with_keys(aliases: &[&str]) -> Script {
     s
 }
 
-/// Of the keys `gone`, `off`, `toggled` and `on`.
+/// Returns the states of the keys `gone`, `off`, `toggled` and `on` after a restore, and the restore report.
 fn states_after_changes() -> ([Option<KeyState>; 4], Report) {
     let aliases = ["gone", "off", "toggled", "on"];
     let mut backup = with_keys(&aliases);
@@ -346,7 +346,7 @@ fn revocations_and_protections_hold() {
     lost.admin().send(set_policy(Scope::Cluster, dual_delete())).unwrap();
 
     let (mut s, report) = restored(&backup, Some(&lost));
-    // Other tests reach these.
+    // Other tests cover these kinds of reapplied change.
     let elsewhere = [
         Reapplied::EnabledKeys,
         Reapplied::ExpiredKeys,

@@ -1,5 +1,5 @@
-//! The language of these tests: `script.admin().create_key("orders")`. Ids follow from names, time
-//! stands still until `wait_ms`, and each request has a fresh id unless it is given one.
+//! The DSL of these tests: `script.admin().create_key("orders")`. Ids are derived from names, time advances only with
+//! `wait_ms`, and each request gets a fresh id unless the test sets one.
 
 mod commands;
 
@@ -40,15 +40,15 @@ pub const DAY: u64 = 24 * HOUR;
 pub struct Script {
     pub machine: Machine<MemoryRecords>,
     pub now_ms: u64,
-    /// Instead of `now_ms`, where the two clocks differ.
+    /// Overrides `now_ms` as the timestamp of entries, for tests in which the clocks differ.
     pub stamp: Option<Stamp>,
-    /// Long scripts leave out the checks of the whole state after each entry.
+    /// Skips the full state checks after each entry, to speed up long tests.
     pub unchecked: bool,
     requests: u128,
 }
 
 impl Script {
-    /// Before the first entry.
+    /// Returns a cluster with an empty log.
     pub fn empty() -> Self {
         Self {
             machine: Machine::default(),
@@ -59,21 +59,21 @@ impl Script {
         }
     }
 
-    /// Initialized, not confirmed: 5 shares, 3 needed, principal `admin` with token `admin`.
+    /// Returns an initialized cluster that was never unsealed: 5 shares, threshold 3, principal and token `admin`.
     pub fn initialized() -> Self {
         let mut script = Self::empty();
         script.operator().send(init(1)).unwrap();
         script
     }
 
-    /// Initialized and confirmed by a first unseal.
+    /// Returns an initialized cluster after its first unseal.
     pub fn unsealed() -> Self {
         let mut script = Self::initialized();
         script.unseal();
         script
     }
 
-    /// Runs a whole ceremony.
+    /// Runs a complete unseal ceremony.
     pub fn unseal(&mut self) {
         let epoch = self.seal().epoch;
         let ceremony = format!("ceremony at {}", self.machine.index);
@@ -83,7 +83,7 @@ impl Script {
         self.custodian().send(complete(&ceremony, &[1, 2, 3], epoch)).unwrap();
     }
 
-    /// Adds a principal with a token of its name (30 days) and roles.
+    /// Adds a principal with these roles and a 30-day token of the same name.
     pub fn add(&mut self, name: &str, roles: &[Role]) {
         self.admin().send(create_principal(name)).unwrap();
         self.admin().send(create_token(name, name, 30 * DAY)).unwrap();
@@ -104,12 +104,12 @@ impl Script {
         self.act(Caller::Custodian)
     }
 
-    /// The first principal, by its token.
+    /// Acts as the first principal, `admin`, using its token.
     pub fn admin(&mut self) -> Act<'_> {
         self.by("admin")
     }
 
-    /// A principal by the token that has its name.
+    /// Acts as the principal `name`, using the token of the same name.
     pub fn by(&mut self, name: &str) -> Act<'_> {
         self.by_token(name, name)
     }
@@ -124,7 +124,7 @@ impl Script {
         self.act(Caller::Principal { principal: principal_id(name), credential })
     }
 
-    /// By a JWT of an issuer, with its groups.
+    /// Acts as the principal `name`, using a JWT from `issuer` that asserts `groups`.
     pub fn by_jwt(&mut self, name: &str, issuer: &str, groups: &[&str]) -> Act<'_> {
         let credential = CredentialRef::Subject {
             issuer: issuer.into(),
@@ -135,12 +135,12 @@ impl Script {
         self.act(Caller::Principal { principal: principal_id(name), credential })
     }
 
-    /// The cluster itself.
+    /// Acts as the cluster itself.
     pub fn cluster(&mut self) -> Act<'_> {
         self.act(Caller::Cluster)
     }
 
-    /// Works off what is due.
+    /// Applies a `Tick` command and returns the number of keys that it processed.
     pub fn tick(&mut self) -> u32 {
         match self.cluster().send(Command::Tick(Tick)) {
             Ok(Effect::Ticked { keys, .. }) => keys,
@@ -178,12 +178,12 @@ impl Script {
         self.machine.state().key(key_id(alias)).expect("a key of this alias")
     }
 
-    /// The key as time has left it by now; `None`: purged, or never there.
+    /// Returns the key with all due timers applied, or `None` if it is purged or never existed.
     pub fn as_of_now(&self, alias: &str) -> Option<KeyRecord> {
         timers::as_of(&self.machine.state().key(key_id(alias))?, self.now_ms)
     }
 
-    /// The state of a key now; `None`: purged, or never there.
+    /// Returns the key's current state, or `None` if it is purged or never existed.
     pub fn state_of(&self, alias: &str) -> Option<KeyState> {
         self.as_of_now(alias).map(|key| key.state)
     }
@@ -196,7 +196,7 @@ impl Script {
         self.machine.state().events(0, usize::MAX)
     }
 
-    /// What subscribers of a key were told.
+    /// Returns the events that were raised for a key.
     pub fn told(&self, alias: &str) -> Vec<EventKind> {
         let of_key =
             |event: &EventRecord| (event.key == Some(key_id(alias))).then(|| event.kind.clone());
@@ -215,8 +215,8 @@ impl Script {
     }
 }
 
-/// Writes a registration past all commands, as if the state had come from elsewhere: no command brings
-/// one to a key in deletion.
+/// Writes a registration directly to the state, because no command can register a resource with a key that is being
+/// deleted.
 pub fn plant(script: &mut Script, alias: &str, resource: &str, prevent_deletion: bool) {
     let mut key = script.key(alias);
     key.registrations += 1;
@@ -244,7 +244,7 @@ fn changed_places(before: &MemoryRecords, after: &MemoryRecords) -> Vec<(Table, 
     all.filter(|place| before.get(place) != after.get(place)).cloned().collect()
 }
 
-/// A caller about to give a command.
+/// A builder that submits one command as a particular caller.
 pub struct Act<'a> {
     script: &'a mut Script,
     caller: Caller,
@@ -253,19 +253,19 @@ pub struct Act<'a> {
 }
 
 impl Act<'_> {
-    /// Under this request id.
+    /// Sets the request id.
     pub fn request(mut self, id: u128) -> Self {
         self.request = RequestId(Uuid::from_u128(id));
         self
     }
 
-    /// With the applied index that the client had seen when it made the request id.
+    /// Sets the applied index that the client had seen when it generated the request id.
     pub fn seen(mut self, index: u64) -> Self {
         self.seen_index = Some(index);
         self
     }
 
-    /// What a member gives to the cluster.
+    /// Builds the proposal that a member would submit to Raft for `command`.
     pub fn proposal(&self, command: Command) -> Proposal {
         Proposal {
             caller: self.caller.clone(),
@@ -279,13 +279,13 @@ impl Act<'_> {
         }
     }
 
-    /// Gives the command; the whole answer.
+    /// Applies the command and returns the full result.
     pub fn submit(self, command: Command) -> Applied {
         let proposal = self.proposal(command);
         self.script.apply(proposal)
     }
 
-    /// Gives the command; what it came to.
+    /// Applies the command and returns its effect or refusal.
     pub fn send(self, command: Command) -> Answer {
         match self.submit(command).outcome {
             Outcome::Done(effect) => Ok(effect),
@@ -297,14 +297,14 @@ impl Act<'_> {
         self.send(create_key(alias))
     }
 
-    /// Makes the version after the present one.
+    /// Rotates the key to its next version.
     pub fn rotate(self, alias: &str) -> Answer {
         let present = self.script.machine.state().key(key_id(alias));
         let next = present.map_or(2, |key| key.next_version());
         self.send(rotate(alias, next, 1))
     }
 
-    /// The rotation that the schedule asks for: makes the version after the present one.
+    /// Submits a scheduled rotation of the key to its next version.
     pub fn rotate_by_schedule(self, alias: &str) -> Answer {
         let present = self.script.machine.state().key(key_id(alias));
         let next = present.map_or(2, |key| key.next_version());

@@ -1,4 +1,4 @@
-//! Init, ceremonies, seal.
+//! Tests of init, unseal ceremonies and sealing.
 
 use crate::script::*;
 use conclave_core::command::{Command, FirstAdmin, InitializeSeal, RecordShare, Seal};
@@ -140,7 +140,7 @@ fn shares_are_counted_until_the_threshold() {
     assert_eq!(script.custodian().send(share("a", 5, 1)), recorded(&[1, 4, 5]));
 }
 
-/// What happens to a share while ceremony `a` of member 1 runs, which holds share 1.
+/// Tabulates the results of submitting a share while member 1 collects ceremony `a` and already has share 1.
 #[test]
 fn the_table_of_a_running_ceremony() {
     let running = |after_ms: u64, command: RecordShare| {
@@ -209,7 +209,7 @@ fn only_the_running_ceremony_completes() {
     assert_eq!(script.custodian().send(complete("a", &[1, 2, 3], 1)), over);
 }
 
-/// A node opens first; the fact follows when there is a quorum, be it after the ceremony's time.
+/// A node unseals first and commits the completion once there is a quorum, even if the ceremony has expired.
 #[test]
 fn the_fact_of_an_unseal_may_come_late() {
     let mut script = Script::initialized();

@@ -1,4 +1,4 @@
-//! Sessions of browsers: until when they last, and what they stand for.
+//! Tests of browser sessions: their lifetime and their permissions.
 
 use crate::approvals::{agreed, approve, company, set_policy, waits};
 use crate::script::*;
@@ -11,7 +11,7 @@ fn sign_out(token: &str) -> Command {
     Command::SignOut(SignOut { token: token_id(token) })
 }
 
-/// Managers mary and max; mary has signed in, for eight hours, and has a second token.
+/// Returns a cluster with the Managers mary and max. mary has an eight-hour session and a second token.
 fn signed_in() -> Script {
     let mut script = company();
     script.admin().send(create_token("mary", "second", DAY)).unwrap();
@@ -19,7 +19,7 @@ fn signed_in() -> Script {
     script
 }
 
-/// A row: what happens, and how a call in the session is refused then.
+/// Each row has an event and the refusal that a request in the session gets afterwards.
 #[test]
 fn a_session_is_over_with_whatever_it_hangs_on() {
     type Event = fn(&mut Script);
@@ -69,7 +69,7 @@ fn a_session_is_over_with_whatever_it_hangs_on() {
     }
 }
 
-/// Otherwise whoever has stolen a session could keep for ever what it opens.
+/// Otherwise an attacker with a stolen session could keep its access permanently.
 #[test]
 fn a_session_gives_no_credentials_and_is_not_renewed() {
     let mut script = signed_in();
@@ -91,7 +91,7 @@ fn a_session_gives_no_credentials_and_is_not_renewed() {
     by(&mut script, revoke("second")).unwrap();
 }
 
-/// It works for an hour after a token was renewed, for programs that have not heard of it.
+/// The previous secret stays valid for an hour after a renewal only for programs that still use it.
 #[test]
 fn a_former_secret_begins_no_session() {
     let mut script = signed_in();
@@ -108,7 +108,7 @@ fn people_end_only_sessions_and_only_their_own() {
     assert_eq!(script.by("mary").send(sign_out("second")), unknown);
 }
 
-/// A session is as old as what it was begun with, and what she has agreed to stays agreed when she signs out.
+/// For approvals, a session is as old as the credential that started it. Signing out does not revoke approvals.
 #[test]
 fn whoever_has_signed_in_can_ask_and_approve() {
     let mut script = signed_in();

@@ -1,4 +1,4 @@
-//! What time does: ticks, the clock, and that it does not matter who looks when.
+//! Tests of timers, ticks and clocks, and that the results do not depend on when timers are processed.
 
 use crate::examples;
 use crate::script::*;
@@ -13,7 +13,7 @@ use conclave_core::roles::Role;
 use conclave_core::timers;
 use uuid::Uuid;
 
-/// A key expires although nobody looks.
+/// Checks that a key expires even if no request touches it.
 pub fn check_timers_run() -> Result<(), String> {
     let mut s = Script::unsealed();
     let create = CreateKey { expires_at_ms: Some(START_MS + DAY), ..create_of("k") };
@@ -30,7 +30,7 @@ fn timers_run() {
     check_timers_run().unwrap();
 }
 
-/// Key `k` in deletion from now on, by the preset `layered`.
+/// Returns a cluster in which key `k`, under the preset `layered`, has just become pending deletion.
 fn pending() -> Script {
     let mut s = Script::unsealed();
     s.admin().create_key("k").unwrap();
@@ -38,8 +38,8 @@ fn pending() -> Script {
     s
 }
 
-/// However late it is noticed, an effect is dated at its deadline, and what is counted from it is counted
-/// from there.
+/// A timer's effect is dated at its deadline, however late it is processed, and subsequent periods count from that
+/// deadline.
 #[test]
 fn effects_are_dated_at_their_deadlines_whoever_notices_them_when() {
     let ticks: [&[u64]; 5] = [
@@ -68,7 +68,7 @@ fn effects_are_dated_at_their_deadlines_whoever_notices_them_when() {
     }
 }
 
-/// What is due by the time of a command has happened before it, tick or not; a refused command as well.
+/// Due timers run before a command is evaluated, even without a tick and even if the command is refused.
 #[test]
 fn timers_run_before_a_command_decides() {
     let mut s = pending();
@@ -86,7 +86,7 @@ fn timers_run_before_a_command_decides() {
     assert!(s.key("k").deletion.unwrap().erased, "also before one that nobody permits");
 }
 
-/// A reader works the effects out on a copy.
+/// A read computes the effects of due timers on a copy of the record.
 #[test]
 fn a_copy_of_a_record_shows_what_an_entry_would_write() {
     for hours in [0, 72, 73, 700, 33 * 24, 33 * 24 + 1, 93 * 24, 93 * 24 + 1] {
@@ -107,7 +107,7 @@ fn a_tick_runs_the_earliest_64_keys() {
     let mut s = Script::unsealed();
     let count = limits::KEYS_PER_TICK as u64 + 6;
     for n in 0..count {
-        // The ids say nothing about the order.
+        // The deadlines are in a different order from the key ids.
         let (name, late) = (format!("k{n}"), (n * 37) % count);
         let expires_at_ms = Some(START_MS + DAY + late);
         let create = CreateKey { expires_at_ms, ..create_of(&name) };
@@ -214,7 +214,7 @@ fn nobody_else_does_what_is_due() {
     }
 }
 
-/// What the cluster does by itself is not remembered: it is asked anew what is due.
+/// The cluster's own commands have no idempotency records, so each attempt checks again whether it is due.
 #[test]
 fn a_scheduled_rotation_is_judged_each_time() {
     let mut s = Script::unsealed();
@@ -227,7 +227,7 @@ fn a_scheduled_rotation_is_judged_each_time() {
     assert_eq!(s.key("orders").primary_version, 2);
 }
 
-/// Another node was faster: nothing was asked that had not been done.
+/// Such a refusal only means that another node rotated the key first, so it is not worth recording.
 #[test]
 fn a_rotation_that_is_not_due_or_superseded_leaves_no_record() {
     let mut s = Script::unsealed();
@@ -271,7 +271,7 @@ fn a_stamp_advances_both_clocks_at_its_rate() {
     assert_eq!((end.at_ms, end.unscaled_ms), (u64::MAX, u64::MAX));
 }
 
-/// Keys live by cluster time; rights that end, the request memory and ceremonies by real time.
+/// Keys follow cluster time. Credentials, role bindings, idempotency records and ceremonies expire by real time.
 #[test]
 fn a_fast_clock_speeds_up_keys_and_nothing_else() {
     let mut s = Script::unsealed();
@@ -301,7 +301,7 @@ fn a_fast_clock_speeds_up_keys_and_nothing_else() {
     assert_eq!(counters.time(), Stamp { unscaled_ms: end, ..stamp });
 }
 
-/// A cluster whose own time is far ahead from the beginning.
+/// Returns a cluster whose cluster time is far ahead of real time from the start.
 fn ahead() -> Script {
     let mut s = Script::empty();
     s.stamp = Some(Stamp {
@@ -327,7 +327,7 @@ fn what_is_no_key_is_dated_by_real_time() {
     assert_eq!(ceremony.expires_at_ms, START_MS + limits::CEREMONY_MS);
 }
 
-/// A role that has ended by the time of keys, but not by real time, holds for everything it is asked for.
+/// A role binding that has expired by cluster time but not by real time is still valid in every check.
 #[test]
 fn a_role_ends_by_real_time_wherever_it_is_asked() {
     let mut s = ahead();
@@ -393,7 +393,7 @@ fn a_token_ends_by_real_time() {
     s.by("bob").create_key("orders").unwrap();
 }
 
-/// Equal instants run in the order of the timers, and one of them does not hide the others.
+/// Timers with the same deadline all fire, in the order of the `Timer` enum.
 #[test]
 fn timers_of_one_instant_all_run() {
     let mut s = Script::unsealed();
@@ -414,7 +414,7 @@ fn timers_of_one_instant_all_run() {
     assert_eq!(s.state_of("k"), None);
 }
 
-/// An instant beyond the end of time never comes, and breaks nothing.
+/// A deadline at the maximum timestamp is never reached and causes no overflow.
 #[test]
 fn the_end_of_time_never_comes() {
     let mut s = Script::unsealed();
@@ -434,7 +434,7 @@ fn the_end_of_time_never_comes() {
     assert_eq!(s.machine.state().due_timers(u64::MAX, 10).len(), 2);
 }
 
-/// A leader asks before it tells anybody the time: what is due by then must be in the log.
+/// A leader checks for due timers before it reports a time, because their effects must be in the log by then.
 #[test]
 fn a_timer_that_has_not_run_is_due_however_late_the_last_entry_is() {
     let is_due = |s: &Script| s.machine.state().next_deadline_ms().is_some_and(|at| at <= s.now_ms);
@@ -445,7 +445,7 @@ fn a_timer_that_has_not_run_is_due_however_late_the_last_entry_is() {
     assert!(!is_due(&s));
     s.wait_ms(1);
     assert!(is_due(&s));
-    // An entry from then on that is about something else.
+    // A later entry about another key does not run the timer.
     s.admin().create_key("bills").unwrap();
     assert!(is_due(&s));
     s.tick();

@@ -1,4 +1,4 @@
-//! Whether a key may be used: permits.
+//! Tests of the permits that allow using a key.
 
 use crate::script::*;
 use conclave_core::access::{Authorized, Resource, authenticate, authorize};
@@ -9,7 +9,7 @@ use conclave_core::outcome::Refusal;
 use conclave_core::roles::{Action, Role};
 use conclave_core::usage::{Consent, UsePermit, permit_use};
 
-/// A disabled key gives no permit, for no version and no operation; enabled again, it does.
+/// Checks that a disabled key yields no permit for any version or operation until it is enabled again.
 pub fn check_a_disabled_key_is_not_used() -> Result<(), String> {
     let mut script = Script::unsealed();
     script.admin().create_key("orders").unwrap();
@@ -49,7 +49,7 @@ fn a_permit_names_key_version_and_last_change_of_the_version() {
     }
 }
 
-/// Whoever holds unwrapped material under an older number drops it.
+/// Nodes discard unwrapped material that they cached under an older `changed_at` index.
 #[test]
 fn whatever_happens_to_a_version_is_a_change_of_the_version() {
     let mut script = Script::unsealed();
@@ -138,12 +138,12 @@ fn ask(script: &Script, action: Action, version: u32) -> Result<UsePermit, Refus
     permit_use(authorized(script, action), consent, &key, &version, None, script.now_ms)
 }
 
-/// Nobody else has to agree.
+/// Returns the proof that the operation needs no approvals.
 fn free(key: &KeyRecord, action: Action) -> Consent {
     Consent::free(None, key, action).unwrap()
 }
 
-/// The proof of a principal that has every role, for the key.
+/// Returns the authorization for `action` on key `orders` of a principal that has every role.
 fn authorized(script: &Script, action: Action) -> Authorized {
     authorized_on(script, action, Resource::of_key(&script.key("orders")))
 }

@@ -1,4 +1,4 @@
-//! Wall clocks that are ahead of cluster time: rights end by them, keys do not, and somebody has to believe them.
+//! Tests of wall clocks ahead of cluster time: credentials expire by them, but keys wait for a confirmation.
 
 use crate::script::*;
 use conclave_core::approvals::ApprovalState;
@@ -12,12 +12,12 @@ use conclave_core::mutants::{self, Mutant};
 use conclave_core::outcome::{Effect, Refusal};
 use conclave_core::roles::Role;
 
-/// The wall clocks of most nodes show this much more than cluster time.
+/// Puts the wall clocks of a majority `ahead_ms` ahead of cluster time.
 fn clocks_are_ahead(s: &mut Script, ahead_ms: u64) {
     s.stamp = Some(Stamp::at(s.now_ms).seen_at(s.now_ms + ahead_ms));
 }
 
-/// Two Administrators who are Managers, and a key `orders` that is destroyed in 72 hours.
+/// Returns a cluster with two Administrators who are Managers, and key `orders` to be destroyed in 72 hours.
 fn deleted() -> Script {
     let mut s = Script::unsealed();
     s.cluster()
@@ -58,7 +58,7 @@ fn rights_end_by_the_later_clock_and_keys_by_cluster_time() {
     s.tick();
     assert_eq!(s.key("orders").state, KeyState::PendingDeletion);
     s.by("ann").cancel("orders").unwrap();
-    // Somebody has put them right.
+    // The wall clocks have been corrected.
     s.stamp = None;
     s.by_token("ann", "short").create_key("k").expect("its day is not over");
 }
@@ -135,7 +135,7 @@ fn who_has_believed_a_month_still_sees_what_became_of_the_request() {
     assert!(matches!(found.unwrap().state, ApprovalState::Executed { .. }));
 }
 
-/// Otherwise those who have agreed would have to begin anew.
+/// Otherwise the approvals collected so far would be lost.
 #[test]
 fn nobody_agrees_to_what_would_be_refused_now() {
     let mut s = deleted();
@@ -155,7 +155,7 @@ fn clocks_that_have_gone_further_are_not_believed_the_rest() {
     let asked = accept(&mut s, 2 * DAY);
     clocks_are_ahead(&mut s, 400 * DAY);
     s.tick();
-    // Requests end by the later clock, too.
+    // Approval requests also expire by the later of the two clocks.
     assert!(
         s.by("bob").send(Command::Approve(Approve { approval: asked, signature: None })).is_err()
     );

@@ -24,8 +24,7 @@ fn the_envelope_says_what_is_needed_to_decrypt() {
     assert_eq!(key(1).decrypt(&envelope, b"context").unwrap().as_slice(), b"plain");
 }
 
-/// Each bit of the encoded envelope, header included: either it no longer is an envelope, or it does
-/// not decrypt.
+/// Flips each bit of an encoded envelope, including the header. Either decoding or decryption must fail.
 #[test]
 fn each_changed_bit_is_noticed() {
     let encoded = encrypted(b"plain", b"context").encode();

@@ -8,7 +8,7 @@ fn dealing(seed: u64) -> Dealing {
     deal(&SeededEntropy::new(seed), KEYSPACE, 1, SharePlan::new(5, 3).unwrap())
 }
 
-/// The share as its custodian hands it in.
+/// Returns a share after a round trip through its text format, as a custodian would submit it.
 fn submitted(dealing: &Dealing, index: u8) -> Share {
     let dealt = &dealing.shares[usize::from(index) - 1];
     let text = ShareText::parse(&dealt.to_text().encode()).unwrap();

@@ -12,7 +12,7 @@ const CONTEXT: HandoverContext = HandoverContext {
     seal_generation: 4,
 };
 
-/// Each differs from [`CONTEXT`] in one field.
+/// Returns contexts that each differ from [`CONTEXT`] in one field.
 fn other_contexts() -> [HandoverContext; 5] {
     [
         HandoverContext { purpose: Purpose::Share, ..CONTEXT },
@@ -80,7 +80,7 @@ fn an_offer_holds_for_its_node_and_context_only() {
     assert_eq!(swapped.verify(&node.public_key(), &CONTEXT), Err(HandoverError::Offer));
 }
 
-/// A public key of small order would make the shared secret known to everybody.
+/// A small-order public key would make the shared secret predictable.
 #[test]
 fn a_weak_public_key_is_refused() {
     let mut one = [0; 32];

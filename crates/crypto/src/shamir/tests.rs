@@ -59,8 +59,8 @@ fn every_choice_of_enough_shares_gives_the_secret_and_fewer_do_not() {
     }
 }
 
-/// For each secret byte and each pair of indexes, the 65 536 polynomials of degree 2 give each of the
-/// 65 536 pairs of values exactly once: two of three shares say nothing at all.
+/// For each secret byte and each pair of indexes, the 65 536 polynomials of degree 2 produce each of the 65 536 pairs
+/// of values exactly once. So two shares reveal nothing if the threshold is three.
 #[test]
 fn fewer_shares_than_needed_say_nothing() {
     let is_full = std::env::var("CONCLAVE_TEST_SCALE").as_deref() == Ok("full");
@@ -79,8 +79,8 @@ fn fewer_shares_than_needed_say_nothing() {
     }
 }
 
-/// The flaw of `sharks` 0.5 (RUSTSEC-2024-0398) was that coefficients were never zero, so that each
-/// share excluded a value. Chi-square over what the real dealing yields from random bytes.
+/// In `sharks` 0.5 (RUSTSEC-2024-0398) coefficients were never zero, so each share ruled out one secret value. This
+/// runs a chi-square test on the output of the real `split`.
 #[test]
 fn the_values_of_one_share_are_uniform() {
     const ROUNDS: u32 = 256 * 200;
@@ -95,8 +95,8 @@ fn the_values_of_one_share_are_uniform() {
         let expected = f64::from(ROUNDS) / 256.0;
         let chi_square: f64 =
             counts.iter().map(|count| (count - expected).powi(2) / expected).sum();
-        // 255 degrees of freedom: 345 is exceeded once in 6 000 times. Coefficients without zero give
-        // at least 200 for the missing value alone, on top of the ordinary 255.
+        // With 255 degrees of freedom, 345 is exceeded once in 6 000 runs. Coefficients that exclude zero would add at
+        // least 200 for the missing value alone, on top of the expected 255.
         assert!(chi_square < 345.0, "chi-square {chi_square} for secret {secret_byte}");
     }
 }
@@ -145,7 +145,7 @@ proptest! {
         prop_assert_eq!(combined.expose(), bytes);
     }
 
-    /// The same shares, also inconsistent ones, give the same bytes on both sides.
+    /// This crate and `sharks` reconstruct the same bytes from the same shares, even from inconsistent ones.
     #[test]
     fn recovery_agrees_with_sharks_on_any_shares(
         values in proptest::collection::btree_map(1u8..=255, proptest::collection::vec(any::<u8>(), 5), 1..12),

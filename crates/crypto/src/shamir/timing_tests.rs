@@ -1,10 +1,10 @@
-//! Does the time of dealing and recovery depend on the secret? In the manner of dudect (Reparaz,
-//! Balasch, Verbauwhede 2017): two classes of inputs, all zeros and random, measured in random order, and
-//! Welch's t between their times. The same harness measures the same work done with the tables of
-//! `sharks` and must find them out: a test that could not see the flaw would prove nothing.
+//! Tests that the timing of splitting and combining does not depend on the secret. Follows dudect (Reparaz, Balasch,
+//! Verbauwhede 2017): two input classes, all zeros and random, are measured in random order and compared with Welch's
+//! t-test. As a positive control, the same harness must detect the leak in a table-based implementation like that of
+//! `sharks`.
 //!
-//! Before each measurement the caches are filled with other data, as another tenant of the machine
-//! would do it; then a table costs a cache miss for each of its lines that the secret touches.
+//! Before each measurement the caches are filled with other data, as a co-tenant of the machine would do. A lookup
+//! table then costs one cache miss for each of its cache lines that the secret touches.
 
 use std::hint::black_box;
 use std::ops::RangeInclusive;
@@ -21,14 +21,14 @@ use crate::testing::FixedEntropy;
 const INPUT: usize = 96;
 /// Measurements of both classes together in one round.
 const SAMPLES: usize = 6_000;
-/// The fewest rounds, and the most: how many it takes depends on the machine's caches and neighbours.
+/// The minimum and maximum number of rounds. The number needed depends on the machine's caches and other load.
 const ROUNDS: RangeInclusive<usize> = 5..=150;
-/// More than both private caches of a core.
+/// The size of the cache eviction buffer, in bytes: larger than a core's two private caches.
 const EVICTION: usize = 2 << 20;
 
-/// dudect calls |t| above 10 a certain leak.
+/// The upper limit of |t| for constant-time code. dudect treats |t| above 10 as a definite leak.
 const CLEAN: f64 = 10.0;
-/// What a table version must reach at least.
+/// The minimum |t| that the table-based control must reach.
 const LEAKS: f64 = 20.0;
 
 #[test]
@@ -53,11 +53,11 @@ fn dealing_takes_the_same_time_for_all_polynomials_and_a_table_version_does_not(
     );
 }
 
-/// Rounds of both go on in turn until the tables are found out; ours must be clean by then, on as many
-/// samples of the same minute. So a machine on which a leak shows weakly measures longer, and the
-/// verdict on ours is never one that could not have found a leak.
+/// Alternates rounds of both implementations until the table-based control shows its leak; `ours` must then show none
+/// on as many samples from the same period. A machine on which leaks are faint therefore measures for longer, and
+/// `ours` never passes a measurement too weak to detect a leak.
 fn judge(ours: impl Fn(u64) -> f64, with_tables: impl Fn(u64) -> f64) {
-    // One measurement at a time: two would disturb each other more than anything else does.
+    // Run one measurement at a time, because concurrent ones would be each other's largest source of noise.
     static ALONE: Mutex<()> = Mutex::new(());
     let _alone = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
     let (mut of_ours, mut of_tables) = (Vec::new(), Vec::new());
@@ -73,8 +73,8 @@ fn judge(ours: impl Fn(u64) -> f64, with_tables: impl Fn(u64) -> f64) {
     panic!("the tables were not found out: the measurement sees nothing: {of_tables:.1?}");
 }
 
-/// |t| of all rounds together. Noise averages out over k rounds and a leak does not, so what a round shows
-/// counts √k times; the median, so that a disturbed round does not decide.
+/// Returns the pooled |t| of k rounds. Noise averages out and a leak does not, so the per-round value is scaled by √k.
+/// The median keeps one disturbed round from deciding the result.
 fn pooled(rounds: &[f64]) -> f64 {
     let mut sorted = rounds.to_vec();
     sorted.sort_by(f64::total_cmp);
@@ -88,7 +88,7 @@ fn one_round<P>(seed: u64, prepare: &impl Fn(&[u8]) -> P, run: &impl Fn(&P) -> u
     let mut input = [0u8; INPUT];
     for _ in 0..SAMPLES {
         let fixed = rng.random::<bool>();
-        // Both classes are drawn, so that drawing itself does the same for both.
+        // Generate random input for both classes, so that the generation has the same side effects for both.
         rng.fill_bytes(&mut input);
         if fixed {
             input.fill(0);
@@ -104,7 +104,7 @@ fn one_round<P>(seed: u64, prepare: &impl Fn(&[u8]) -> P, run: &impl Fn(&P) -> u
     welch_t(crop(samples))
 }
 
-/// Without the slowest third: interrupts and neighbours, which tell nothing of the input.
+/// Drops the slowest third of the samples, which reflects interrupts and other load rather than the input.
 fn crop(mut samples: Vec<(bool, f64)>) -> Vec<(bool, f64)> {
     samples.sort_by(|a, b| a.1.total_cmp(&b.1));
     samples.truncate(SAMPLES * 2 / 3);
@@ -131,7 +131,7 @@ fn shares_of(input: &[u8]) -> Vec<Share> {
         .collect()
 }
 
-/// Logarithms and powers, as `sharks` has them: the control.
+/// The non-constant-time control: GF(2^8) arithmetic with log and exp tables, as in `sharks`.
 struct Tables {
     log: [u8; 256],
     exp: [u8; 512],
@@ -159,7 +159,7 @@ impl Tables {
         self.exp[exponent]
     }
 
-    /// The work of `combine`.
+    /// The table-based equivalent of `combine`.
     fn combine(&self, shares: &[Share]) -> Vec<u8> {
         let xs: Vec<u8> = shares.iter().map(Share::index).collect();
         let mut secret = vec![0; INPUT / 3];
@@ -172,7 +172,7 @@ impl Tables {
         secret
     }
 
-    /// The work of `split` with two coefficients for each byte of a secret of zeros.
+    /// The table-based equivalent of `split`, with two coefficients per byte of an all-zero secret.
     fn deal(&self, coefficients: &[u8], shares: u8) -> u8 {
         (1..=shares).fold(0, |last, x| {
             coefficients.chunks(2).fold(last, |last, polynomial| {

@@ -98,7 +98,7 @@ fn a_wrapping_key_comes_back_in_its_place_only() {
     assert_eq!(error, WrapError::NotAuthentic);
 }
 
-/// The same bytes serve root and wrapping key without one opening what the other wrapped.
+/// A root key and a wrapping key with identical bytes cannot unwrap each other's output.
 #[test]
 fn the_levels_are_separate() {
     let bytes = || SecretBytes::copy_from(&[7; 32]);

@@ -59,7 +59,7 @@ fn what_is_wrong_is_named() {
 fn the_text_has_one_spelling() {
     let text = envelope().to_text();
     assert_eq!(Envelope::from_text(&format!(" {text}\r\n")), Ok(envelope()));
-    // 66 bytes end on a character boundary; one byte less leaves bits that must be zero.
+    // 66 bytes fill the last base64 character exactly. One byte fewer leaves trailing bits that must be zero.
     let mut shorter = envelope();
     shorter.body_and_tag.pop();
     let text = shorter.to_text();

@@ -20,7 +20,7 @@ fn text() -> String {
     share(2, 3).encode().to_string()
 }
 
-/// The same share with one line replaced.
+/// Returns the test share with one line replaced.
 fn with_line(number: usize, line: &str) -> String {
     let text = text();
     let mut lines: Vec<&str> = text.lines().collect();
@@ -51,7 +51,7 @@ fn case_and_blanks_do_not_matter() {
     }
 }
 
-/// Every line, every character, every other character that could stand there.
+/// Tries every substitution of one character at every position of every numbered line.
 #[test]
 fn each_single_typing_error_names_its_line() {
     let text = text();
@@ -105,7 +105,7 @@ fn exchanged_repeated_and_missing_lines_are_noticed() {
     assert_eq!(error(&join([0, 1, 1, 3])), ShareTextError::LineNumber { line: 2 });
     assert_eq!(error(&lines[..3].join("\n")), ShareTextError::LineCount { found: 2 });
     assert_eq!(error(&(text.clone() + lines[3])), ShareTextError::LineCount { found: 4 });
-    // The bodies of two lines exchanged, the numbers kept.
+    // Swap the contents of two lines but keep their numbers.
     let body = |at: usize| &lines[at][2..];
     let swapped = format!("{}\n01{}\n02{}\n{}", lines[0], body(2), body(1), lines[3]);
     assert_eq!(error(&swapped), ShareTextError::LineCheck { line: 1 });
@@ -141,7 +141,7 @@ fn the_first_line_is_checked() {
     assert_eq!(error(&with_line(0, version)), ShareTextError::Version);
 }
 
-/// Lines that fit one by one, but come from two shares with the same first line.
+/// Each line is valid, but the lines come from two different shares with the same header.
 #[test]
 fn lines_of_two_shares_do_not_combine() {
     let (one, two) = (text(), share(2, 4).encode().to_string());

@@ -1,4 +1,4 @@
-//! The body without a network: what is handed on, when, and who pays meanwhile.
+//! Tests the buffered body without a network: which data is released when, and how the budget is charged.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -16,7 +16,7 @@ use super::{Ledger, Unit, Whole};
 const LONGEST: usize = 100;
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// A body whose pieces arrive when the test says so.
+/// A body whose chunks the test sends through a channel.
 struct Wire(mpsc::UnboundedReceiver<Bytes>);
 
 impl Body for Wire {
@@ -31,7 +31,7 @@ impl Body for Wire {
     }
 }
 
-/// Counts, and has a limit.
+/// A memory budget that counts the charged bytes and has a limit.
 #[derive(Clone, Default)]
 struct Purse(Rc<Cell<usize>>);
 
@@ -53,7 +53,7 @@ struct Call {
 }
 
 impl Call {
-    /// Of which each message is handed on.
+    /// Creates a call whose body releases each message separately.
     fn new() -> Call {
         Call::by(Unit::Message)
     }
@@ -69,9 +69,9 @@ impl Call {
         self.send.as_ref().unwrap().send(Bytes::copy_from_slice(bytes)).unwrap();
     }
 
-    /// All that is handed on now.
+    /// Reads all data that the body releases without waiting.
     async fn read(&mut self) -> Result<Vec<u8>, Status> {
-        // The channel is silent for a task that has taken much in one turn.
+        // Yield first: tokio's cooperative budget makes the channel return `Pending` after many reads in one poll.
         tokio::task::yield_now().await;
         let mut all = Vec::new();
         loop {
@@ -205,7 +205,7 @@ async fn a_request_that_is_too_long_is_refused_before_it_has_ended() {
     assert_eq!(call.read().await.unwrap(), message(101)[..6]);
 }
 
-/// JSON, for example.
+/// A JSON request is an example of a body without gRPC framing.
 #[tokio::test]
 async fn a_body_without_messages_is_handed_on_when_it_has_ended() {
     let mut call = Call::by(Unit::Body);

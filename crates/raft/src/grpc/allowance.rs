@@ -1,5 +1,5 @@
-//! What one node can make this one keep: connections, questions, bytes, states. Somebody who has taken a node over
-//! cannot use up the memory and the disks of the others with it.
+//! Per-peer resource limits on connections, requests, buffered bytes and snapshots. They keep a compromised node from
+//! exhausting the memory and disks of the others.
 
 use super::FRAME_LIMIT;
 use crate::lanes::LANES;
@@ -11,21 +11,21 @@ use std::sync::{Arc, Weak};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tonic::Status;
 
-/// gRPC connections of one node. It needs one, and another while that is replaced.
+/// Maximum gRPC connections per peer. A peer needs one, plus a second while it replaces the first.
 const CONNECTIONS: usize = 8;
-/// Direct connections of one node: one for each of its threads, and as many while those are replaced.
+/// Maximum direct connections per peer: one per thread, and as many again while those are being replaced.
 const DIRECT_CONNECTIONS: usize = 2 * LANES;
-/// Bytes of one node that arrive or wait, and as many that are worked on: some of the longest messages.
+/// Per-peer limit on bytes arriving or queued, and separately on bytes being processed: a few maximal frames.
 const BYTES: usize = 4 * FRAME_LIMIT;
-/// What a question counts at least.
+/// Minimum number of bytes charged for a request.
 const QUESTION: usize = 4 * 1_024;
 
-/// By node id.
+/// The resource quotas of all connected peers, by node id.
 #[derive(Clone, Default)]
 pub(super) struct Allowances(Arc<Mutex<BTreeMap<u32, Weak<Allowance>>>>);
 
 impl Allowances {
-    /// A node has connected; `None`: it has too many connections of this kind already.
+    /// Registers a connection from a peer. Returns `None` if the peer already has too many of this kind.
     pub(super) fn connect(&self, node: u32, is_direct: bool) -> Option<Visit> {
         let mut all = self.0.lock();
         all.retain(|_, of_node| of_node.strong_count() > 0);
@@ -41,7 +41,7 @@ impl Allowances {
     }
 }
 
-/// What is left to a node.
+/// One peer's remaining quota of connections, bytes and snapshot transfers.
 pub(super) struct Allowance {
     connections: Arc<Semaphore>,
     direct_connections: Arc<Semaphore>,
@@ -62,7 +62,7 @@ impl Default for Allowance {
     }
 }
 
-/// A connection of a node.
+/// A permit for one inbound peer connection, through which its requests are charged to the peer's quota.
 #[derive(Clone)]
 pub(super) struct Visit {
     allowance: Arc<Allowance>,
@@ -70,10 +70,10 @@ pub(super) struct Visit {
 }
 
 impl Visit {
-    /// Waits until a question of so many bytes can be worked on, which lasts as long as what is returned.
+    /// Waits until the peer's quota allows processing a request of `bytes`. Hold the permit while processing.
     ///
     /// # Errors
-    /// Too much waits already.
+    /// The peer already has too many bytes queued.
     pub(super) async fn question(&self, bytes: usize) -> Result<OwnedSemaphorePermit, Status> {
         let bytes = bytes.clamp(QUESTION, BYTES);
         let permits = u32::try_from(bytes).unwrap_or(u32::MAX);
@@ -87,10 +87,10 @@ impl Visit {
         begun.map_err(|_| Status::unavailable("the node is stopping"))
     }
 
-    /// A state begins to arrive; another one does not while this is kept.
+    /// Acquires the peer's only permit for sending a snapshot. Hold the permit while receiving it.
     ///
     /// # Errors
-    /// One is arriving already.
+    /// Another snapshot from this peer is already being received.
     pub(super) fn state(&self) -> Result<OwnedSemaphorePermit, Status> {
         let turn = self.allowance.states.clone().try_acquire_owned();
         turn.map_err(|_| Status::resource_exhausted("a state of this node is arriving already"))
@@ -139,7 +139,7 @@ mod tests {
         let work: Vec<_> = (0..4)
             .map(|at| visits[at].question(FRAME_LIMIT).now_or_never().unwrap().unwrap())
             .collect();
-        // Whoever asks more waits, and so many bytes can wait.
+        // Further requests are queued, up to the byte limit.
         let mut waiting: Vec<_> =
             (0..4).map(|at| Box::pin(visits[at].question(FRAME_LIMIT))).collect();
         assert!(waiting.iter_mut().all(|it| it.now_or_never().is_none()));

@@ -1,4 +1,4 @@
-//! Reaching other members.
+//! Client side of the peer transport: sends requests, log entries and snapshots to other members.
 
 use super::connect::{CONNECT_TIMEOUT, Judge, failure, lost, not_sent, open};
 use super::direct::{Borrowed, Dialer, Directs, is_of_a_round};
@@ -28,7 +28,7 @@ use tonic::transport::Channel;
 
 /// How long a member may take to install a snapshot: a hundred million records, on a slow disk.
 const INSTALLED: Duration = Duration::from_secs(3_600);
-/// Bytes of a snapshot in one frame.
+/// Maximum bytes of snapshot data per frame.
 const SNAPSHOT_CHUNK: usize = 256 * 1024;
 
 /// The transport over gRPC and mutual TLS. One connection for each member, kept open.
@@ -41,29 +41,29 @@ pub struct GrpcTransport {
     peers: Mutex<BTreeMap<Target, Peer>>,
 }
 
-/// The connection to a member.
+/// The outbound connections to one peer.
 struct Peer {
     channel: Channel,
-    /// The stream for short questions, once one was asked.
+    /// The multiplexed stream for small requests, opened on first use.
     lane: Option<Lane>,
     directs: Directs,
     judge: Arc<Judge>,
-    /// The certificate that was shown there.
+    /// This node's own certificate at the time the connection was created.
     own: Option<Arc<CertifiedKey>>,
 }
 
 impl Peer {
-    /// Whether a new connection is needed: either end has another certificate now. The former one may be revoked next.
+    /// Returns whether to reconnect: the peer's certificate is revoked, or ours was replaced and may be revoked soon.
     fn is_outdated(&self, own: Option<&Arc<CertifiedKey>>) -> bool {
         self.judge.refuses() || self.own.as_ref().map(Arc::as_ptr) != own.map(Arc::as_ptr)
     }
 }
 
-/// A connection, what this member says of itself there, and whether the other end still stands for a node.
+/// A gRPC client for a peer, the header that identifies this member, and the peer's revocation check.
 type Connected = (PeerClient<Channel>, Header, Arc<Judge>);
 
 impl GrpcTransport {
-    /// For a member; lives as long as it. Notes the `addresses` that it connects to.
+    /// Creates the transport for `node`, usable while the node lives. Records the peers' IPs in `addresses`.
     pub fn new(node: &RaftNode, tls: PeerTls, addresses: Addresses) -> Arc<GrpcTransport> {
         let node = Arc::downgrade(&node.inner);
         let dialer = Dialer::new(node.clone(), &tls, addresses.clone());
@@ -85,7 +85,7 @@ impl GrpcTransport {
         Ok((client(peer.channel.clone()), node.header(to.member), peer.judge.clone()))
     }
 
-    /// The direct connection of this thread if it is ready, and what this member says of itself there.
+    /// Borrows this thread's direct connection to the peer, if one is ready, along with the request header.
     fn direct(&self, to: &Target) -> Option<(Borrowed, Header)> {
         let node = self.node().ok()?;
         let mut peers = self.lock();
@@ -103,7 +103,7 @@ impl GrpcTransport {
         Box::pin(async move { unframe(&question?.answer(timeout).await?).map_err(failure) })
     }
 
-    /// Asks on the stream for short questions, a new one if the last has ended.
+    /// Sends a request on the multiplexed stream, opening a new stream if the previous one has closed.
     fn ask(&self, to: &Target, body: Vec<u8>) -> Result<Question, TransportError> {
         let node = self.node()?;
         let mut peers = self.lock();
@@ -118,7 +118,7 @@ impl GrpcTransport {
         lane.ask(body).ok_or_else(|| lost("the stream has ended"))
     }
 
-    /// The connection to a member. It lives on the thread of consensus, whoever asks first.
+    /// Returns the connection to a peer, creating it on the Raft thread's runtime whichever thread calls.
     fn peer<'p>(
         &self,
         peers: &'p mut BTreeMap<Target, Peer>,
@@ -154,7 +154,7 @@ fn client(channel: Channel) -> PeerClient<Channel> {
         .max_encoding_message_size(FRAME_LIMIT)
 }
 
-/// Whether a question is asked often and answered shortly.
+/// Returns whether the request is frequent and has a small response, and so needs no gRPC call of its own.
 fn is_short(request: &Request) -> bool {
     is_of_a_round(request) || matches!(request, Request::Propose(_))
 }
@@ -174,7 +174,7 @@ impl Transport for GrpcTransport {
                 if let Ok(answer) = direct.ask(&question).await {
                     return Ok(answer);
                 }
-                // The member may have restarted, or have closed the connection. To ask twice does no harm.
+                // The peer may have restarted or closed the connection. The request is safe to retry.
                 let this = this.upgrade().ok_or_else(|| not_sent("the node is stopping"))?;
                 this.call_short(&to, &question.request, timeout).await
             };
@@ -205,7 +205,7 @@ impl Transport for GrpcTransport {
         let client = self.client(&to);
         Box::pin(async move {
             let (client, header, judge) = client?;
-            // Entries are not for whoever has a stolen certificate.
+            // Stop sending entries once the peer's certificate is revoked: it may have been stolen.
             let stands = move |_: &Vec<u8>| std::future::ready(!judge.refuses());
             let requests = requests.take_while(stands).boxed();
             open_append(client, header, requests, idle).await
@@ -236,8 +236,8 @@ impl Transport for GrpcTransport {
                     }
                     moved = tokio::time::timeout(idle, progress.changed()) => match moved {
                         Ok(Ok(())) => {}
-                        // All bytes are out. The other side writes them into a state of its own, which takes as
-                        // long as there are records. If it dies or hangs, the connection ends.
+                        // All bytes are sent. The peer now builds its state file, which takes time proportional to the
+                        // number of records. If the peer dies or hangs, the connection fails.
                         Ok(Err(_)) => {
                             let sent = tokio::time::timeout(INSTALLED, &mut sending).await;
                             let sent = sent.map_err(|_| lost("the snapshot was not confirmed"))?;
@@ -251,7 +251,7 @@ impl Transport for GrpcTransport {
     }
 }
 
-/// Requests as frames; counts what was sent.
+/// Wraps encoded append requests in frames, and counts the requests that await a response.
 struct CountedFrames {
     requests: BoxStream<'static, Vec<u8>>,
     outstanding: Arc<AtomicUsize>,
@@ -289,15 +289,14 @@ fn snapshot_answer(body: &[u8]) -> Result<SnapshotAnswer, TransportError> {
     crate::codec::decode(body).map_err(|error| lost(&error.to_string()))
 }
 
-/// The bytes of a snapshot; a file that cannot be read ends the stream early, and the other side
-/// refuses what it got.
+/// Streams a snapshot file in chunks. A read error ends the stream early, and the receiver rejects the incomplete snapshot.
 fn chunks(
     file: SnapshotFile,
     moved: tokio::sync::watch::Sender<u64>,
 ) -> impl Stream<Item = Frame> + Send {
     stream::unfold((file, 0, moved), |(file, offset, moved)| async move {
         let reader = file.clone();
-        // Consensus does not wait for a disk.
+        // Read on a blocking thread, so that the Raft thread does not wait for the disk.
         let reading = move || reader.read_chunk(offset, SNAPSHOT_CHUNK);
         let body = match tokio::task::spawn_blocking(reading).await.ok()? {
             Ok(body) => body,
@@ -315,7 +314,7 @@ fn chunks(
     })
 }
 
-/// Answers of an append stream; fails if one is outstanding for longer than `idle`.
+/// Returns the responses of an append stream. Fails if a response is outstanding for longer than `idle`.
 fn answers(
     frames: tonic::Streaming<Frame>,
     outstanding: Arc<AtomicUsize>,
@@ -335,7 +334,7 @@ fn answers(
                 Err(_) if waited_for => {
                     return Some((Err(lost("no answer to an append in time")), None));
                 }
-                // Nothing was asked: a quiet stream is a good stream.
+                // No request is outstanding, so silence on the stream is not an error.
                 Err(_) => {}
             }
         }
@@ -356,7 +355,7 @@ mod tests {
     use conclave_testkit::{FatalLog, ManualClock, SimDisk};
     use std::sync::mpsc;
 
-    /// Consensus runs on the same thread as the transport.
+    /// Raft shares a thread with the transport, so reading a snapshot must not block that thread.
     #[tokio::test]
     async fn nobody_waits_for_a_disk_from_which_a_snapshot_is_read() {
         let disk = SimDisk::default();
@@ -370,7 +369,7 @@ mod tests {
         let name = file.name().to_owned();
         let holder = std::thread::spawn(move || {
             let mut was_released = false;
-            // Whoever reads waits until this is over.
+            // Reads from the disk block until this closure returns.
             disk.tamper(&name, |_| {
                 hangs.send(()).unwrap();
                 was_released = released.recv_timeout(Duration::from_secs(5)).is_ok();

@@ -1,4 +1,4 @@
-//! Connecting to a member, and what a failed call says of it.
+//! Establishes connections to peers, and classifies the errors of failed calls.
 
 use super::server::Addresses;
 use super::tls::PeerTls;
@@ -16,12 +16,12 @@ use tokio_rustls::TlsConnector;
 use tonic::transport::{Channel, Endpoint};
 use tower::service_fn;
 
-/// How long a connection may take to be made, TLS included.
+/// Timeout for establishing a connection, including the TLS handshake.
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// A silent connection is asked after this, and given up after as long again.
+/// An idle connection is pinged after this long, and closed if the ping goes unanswered for as long again.
 const KEEP_ALIVE: Duration = Duration::from_secs(2);
 
-/// Marks an error of connecting, so that "not sent" can be told from "lost".
+/// A failure to connect. A distinct type, so that "request not sent" can be told from "response lost".
 #[derive(Debug, thiserror::Error)]
 #[error("{why}")]
 struct ConnectError {
@@ -30,7 +30,7 @@ struct ConnectError {
     is_refused: bool,
 }
 
-/// Whether the certificate at the other end of a connection still stands for a node.
+/// Remembers the certificate that a peer presented on a connection, and checks whether it has been revoked.
 pub(super) struct Judge {
     node: Weak<Inner>,
     shown: Mutex<Option<Shown>>,
@@ -41,13 +41,13 @@ impl Judge {
         Judge { node, shown: Mutex::default() }
     }
 
-    /// A certificate is shown, and judged from now on.
+    /// Stores the peer's certificate identity for later checks. Returns false if it is already revoked.
     fn accepts(&self, shown: Shown) -> bool {
         *self.shown.lock() = Some(shown);
         !self.refuses()
     }
 
-    /// Whether what was shown last was revoked.
+    /// Returns whether the certificate that the peer last presented has been revoked.
     pub(super) fn refuses(&self) -> bool {
         let shown = *self.shown.lock();
         let refuses = |shown: Shown, node: Arc<Inner>| {
@@ -57,7 +57,7 @@ impl Judge {
     }
 }
 
-/// A connection that is made when it is needed, and made anew when it is lost.
+/// Creates a gRPC channel to a peer that connects lazily and reconnects when the connection is lost.
 pub(super) fn open(
     to: Target,
     cluster: String,
@@ -97,7 +97,7 @@ pub(super) fn open(
     Ok(endpoint.connect_with_connector_lazy(connector))
 }
 
-/// One line when a member is lost and one when it is back, not one for each attempt.
+/// Logs once when a peer becomes unreachable and once when it recovers, rather than on every attempt.
 fn tell(to: &Target, lost: &AtomicBool, error: Option<&ConnectError>) {
     match (lost.swap(error.is_some(), Ordering::AcqRel), error) {
         (false, Some(error)) => {
@@ -108,7 +108,7 @@ fn tell(to: &Target, lost: &AtomicBool, error: Option<&ConnectError>) {
     }
 }
 
-/// Connects and checks that the certificate at the other end names the node.
+/// Connects to a peer, and checks that its certificate names the expected node and is not revoked.
 pub(super) async fn connect(
     to: &Target,
     cluster: &str,
@@ -135,7 +135,7 @@ pub(super) async fn connect(
     }
 }
 
-/// Whether a failed call was sent at all.
+/// Converts a gRPC status to a transport error that says whether the request may have been sent.
 pub(super) fn failure(status: tonic::Status) -> TransportError {
     let mut cause: Option<&(dyn std::error::Error + 'static)> = Some(&status);
     while let Some(error) = cause {

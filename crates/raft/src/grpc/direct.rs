@@ -1,11 +1,11 @@
-//! Direct connections: the two questions of a barrier round, without gRPC and without the thread of consensus.
+//! Direct connections carry the read barrier requests (`ReadIndex`, `Confirm`), bypassing gRPC and the Raft thread.
 //!
-//! Each thread has its own connection to a member, over the same port and the same mutual TLS as everything else. It
-//! carries one question at a time; beyond 16 threads, several share one.
+//! Each thread has its own connection to each peer, on the same port and with the same mutual TLS as gRPC. A connection
+//! carries one request at a time. Beyond 16 threads, threads share connections.
 //!
-//! A frame is a length of two bytes, then a [`Question`] or an [`Answer`].
+//! A frame is a two-byte length followed by a [`Question`] or an [`Answer`].
 //!
-//! It only saves time. While a thread has none, its questions go over gRPC; so they do to a member of an earlier release.
+//! This is only an optimization: requests use gRPC while a thread has no connection or the peer runs an older release.
 
 use super::connect::{CONNECT_TIMEOUT, Judge, connect};
 use super::server::{Addresses, Visitor};
@@ -23,26 +23,26 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 use tokio_rustls::client::TlsStream;
 
-/// By this name the two ends agree on a direct connection in the TLS handshake (ALPN).
+/// ALPN protocol name that selects a direct connection in the TLS handshake.
 pub const DIRECT: &[u8] = b"conclave-direct/1";
 
-/// The longest frame: several times the longest question.
+/// Maximum frame size on a direct connection: several times the largest request.
 const FRAME_BYTES: usize = 1_024;
-/// The member that is asked closes a connection when a question and its answer take this long to come.
+/// The server closes a direct connection if waiting for and serving the next request takes this long.
 const CLOSED_AFTER: Duration = Duration::from_secs(20);
-/// A connection that was not used for this long is not used again: it may be closed before the question arrives.
+/// A connection idle for this long is not reused: the server might close it before the request arrives.
 const STALE_AFTER: Duration = Duration::from_secs(15);
-/// A thread opens a connection to a member at most this often.
+/// Minimum interval between a thread's attempts to open a direct connection to a peer.
 const OPENS_EVERY: Duration = Duration::from_secs(1);
-/// How long it waits after a member of an earlier release has chosen HTTP/2.
+/// Delay before trying again after a peer that runs an older release has negotiated HTTP/2 instead.
 const UPGRADE_TAKES: Duration = Duration::from_secs(60);
 
-/// Whether a question may go over a direct connection.
+/// Returns whether the request belongs to a read barrier round, and so may use a direct connection.
 pub(super) fn is_of_a_round(request: &Request) -> bool {
     matches!(request, Request::ReadIndex(_) | Request::Confirm(_))
 }
 
-/// What it takes to open a direct connection.
+/// Opens direct connections to peers.
 pub(super) struct Dialer {
     node: Weak<Inner>,
     tls: PeerTls,
@@ -54,7 +54,7 @@ impl Dialer {
         Arc::new(Dialer { node, tls: tls.with_protocol(DIRECT), addresses })
     }
 
-    /// Puts a new connection into the slot. If the member is not there, gRPC tells why.
+    /// Opens a connection and stores it in `slot`. Errors are ignored: the gRPC path reports unreachable peers.
     async fn open(&self, to: &Target, slot: &Lane<Slot>) -> Option<()> {
         let cluster = self.node.upgrade()?.config.cluster_name.clone();
         let judge = Judge::new(self.node.clone());
@@ -70,15 +70,15 @@ impl Dialer {
     }
 }
 
-/// The direct connections to one member.
+/// The per-thread direct connections to one peer.
 #[derive(Default)]
 pub(super) struct Directs(Lanes<Slot>);
 
 #[derive(Default)]
 struct Slot {
-    /// `None` also while a question is under way.
+    /// The idle connection. `None` if there is none, or while a request is using it.
     connection: Option<Connection>,
-    /// No other one is opened before this.
+    /// Earliest time at which another connection may be opened.
     opens_from: Option<Instant>,
 }
 
@@ -88,14 +88,14 @@ struct Connection {
     used: Instant,
 }
 
-/// A connection for one question. It is closed if the question is not answered, since the answer could still come.
+/// A direct connection borrowed for one request. Closed if no response is read, since one could arrive later.
 pub(super) struct Borrowed {
     connection: Connection,
     slot: Lane<Slot>,
 }
 
 impl Directs {
-    /// The connection of this thread, if it is ready. If there is none, one is opened for the questions to come.
+    /// Borrows this thread's connection if it is ready. Otherwise starts opening one for later requests.
     pub(super) fn borrow(&self, to: &Target, dialer: &Arc<Dialer>) -> Option<Borrowed> {
         let (slot, now) = (self.0.own(), Instant::now());
         let mut own = slot.lock();
@@ -115,7 +115,7 @@ impl Directs {
 }
 
 impl Borrowed {
-    /// Asks, and gives the connection back.
+    /// Sends a request, waits for the response, and returns the connection to its slot.
     pub(super) async fn ask(mut self, question: &Question) -> io::Result<Answer> {
         send(&mut self.connection.stream, question).await?;
         let answer = receive(&mut self.connection.stream).await?;
@@ -124,7 +124,7 @@ impl Borrowed {
     }
 }
 
-/// Answers questions until the other end goes, stays silent, or asks what it may not.
+/// Serves a direct connection until the peer disconnects, stays idle too long or sends a forbidden request.
 pub(super) async fn serve(
     mut stream: impl AsyncRead + AsyncWrite + Unpin,
     from: Visitor,
@@ -155,7 +155,7 @@ async fn answer_one(
 async fn send(stream: &mut (impl AsyncWrite + Unpin), message: &impl Stored) -> io::Result<()> {
     let body = codec::encode(message);
     let length = u16::try_from(body.len()).map_err(io::Error::other)?;
-    // One write, so that it is one packet.
+    // Write length and body together, so that they go out in one packet.
     stream.write_all(&[&length.to_be_bytes()[..], &body].concat()).await?;
     stream.flush().await
 }

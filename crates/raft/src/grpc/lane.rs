@@ -1,5 +1,5 @@
-//! One stream to a member for short questions, many at a time. A call of its own for each would cost
-//! several times as much: headers, a stream of HTTP/2 and trailers, on both sides.
+//! Multiplexes small requests to a peer over one gRPC stream. A separate call per request would cost several times as
+//! much on both sides: headers, an HTTP/2 stream and trailers.
 
 use super::connect::{failure, lost, not_sent};
 use crate::transport::TransportError;
@@ -16,13 +16,13 @@ use tonic::transport::Channel;
 
 type Answered = Result<Vec<u8>, TransportError>;
 
-/// A stream, or what is left of one that has ended.
+/// Handle to a multiplexed request stream to one peer. The stream may already have closed.
 pub(super) struct Lane {
     letters: mpsc::UnboundedSender<Letter>,
     asked: Arc<Mutex<Asked>>,
 }
 
-/// The questions without an answer, by number.
+/// The requests of a multiplexed stream that await a response, by request number.
 #[derive(Default)]
 pub(super) struct Asked {
     last: u64,
@@ -32,11 +32,11 @@ pub(super) struct Asked {
 
 struct Waiter {
     answered: oneshot::Sender<Answered>,
-    /// Whether the question has left for the network.
+    /// Whether the request has been handed to the network.
     sent: bool,
 }
 
-/// A question on its way. Whoever drops it waits no longer.
+/// Handle to a request that awaits its response. Dropping the handle abandons the request.
 pub(super) struct Question {
     number: u64,
     asked: Arc<Mutex<Asked>>,
@@ -44,8 +44,7 @@ pub(super) struct Question {
 }
 
 impl Lane {
-    /// Opens a stream in the background, on the runtime that this is called in. What is asked meanwhile
-    /// waits for it.
+    /// Opens the stream in a background task on the current runtime. Requests made in the meantime are queued.
     pub(super) fn open(
         client: PeerClient<Channel>,
         request: impl FnOnce(Wanted) -> tonic::Request<Wanted>,
@@ -57,7 +56,7 @@ impl Lane {
         Lane { letters, asked }
     }
 
-    /// Asks; `None` if the stream has ended and another one is needed.
+    /// Queues a request. Returns `None` if the stream has closed and a new one must be opened.
     pub(super) fn ask(&self, body: Vec<u8>) -> Option<Question> {
         let (answered, answer) = oneshot::channel();
         let number = {
@@ -76,7 +75,7 @@ impl Lane {
 }
 
 impl Question {
-    /// The answer, encoded; gives up after `timeout`.
+    /// Waits up to `timeout` for the encoded response.
     pub(super) async fn answer(mut self, timeout: Duration) -> Answered {
         match tokio::time::timeout(timeout, &mut self.answer).await {
             Ok(Ok(answered)) => answered,
@@ -87,7 +86,7 @@ impl Question {
 }
 
 impl Question {
-    /// A question that is still waiting for the stream is withdrawn, and will not be sent.
+    /// Abandons the request after a timeout. If it is still queued, it is withdrawn and will never be sent.
     fn given_up(&self) -> TransportError {
         match lock(&self.asked).waiting.remove(&self.number) {
             Some(Waiter { sent: false, .. }) => not_sent("the stream could not be opened in time"),
@@ -102,7 +101,7 @@ impl Drop for Question {
     }
 }
 
-/// What is to be sent: letters for whose answer somebody still waits.
+/// The stream of outgoing request frames. Skips requests that their callers have abandoned.
 pub(super) struct Wanted {
     letters: mpsc::UnboundedReceiver<Letter>,
     asked: Arc<Mutex<Asked>>,
@@ -124,14 +123,14 @@ impl Stream for Wanted {
     }
 }
 
-/// Brings the answers, and the end of the stream to all who wait for one.
+/// Dispatches responses to their callers, and fails all pending requests when the stream closes.
 async fn carry(
     mut client: PeerClient<Channel>,
     request: tonic::Request<Wanted>,
     asked: Arc<Mutex<Asked>>,
 ) {
     let ended = match client.exchange(request).await {
-        // Only before it is open can it be said that nothing was sent.
+        // Only a failure to open the stream can prove that no request was sent.
         Err(status) => failure(status),
         Ok(opened) => {
             let mut answers = opened.into_inner();
@@ -139,7 +138,7 @@ async fn carry(
                 match answers.message().await {
                     Ok(Some(Letter { number, body })) => {
                         if let Some(waiter) = lock(&asked).waiting.remove(&number) {
-                            // It may have given up just now.
+                            // The caller may just have given up waiting.
                             let _ = waiter.answered.send(Ok(body));
                         }
                     }

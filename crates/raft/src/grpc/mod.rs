@@ -1,4 +1,4 @@
-//! The transport over mutual TLS: gRPC, and direct connections for barrier rounds.
+//! Peer transport over mutual TLS: gRPC, plus direct connections without gRPC for read barrier requests.
 
 mod allowance;
 mod client;

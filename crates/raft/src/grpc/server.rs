@@ -1,4 +1,4 @@
-//! Being reached by other members.
+//! Server side of the peer transport: accepts and authenticates connections from other members.
 
 use super::allowance::{Allowances, Visit};
 use super::direct::{self, DIRECT};
@@ -35,29 +35,29 @@ use tower::util::MapRequestLayer;
 
 /// How long a TLS handshake may take.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
-/// Handshakes under way at once. Beyond it the newest takes the place of the oldest, which is hardly a
-/// member's: a member needs milliseconds.
+/// Maximum concurrent TLS handshakes from unknown addresses. Beyond it the oldest is aborted, which is unlikely to be a
+/// member's: those finish in milliseconds.
 const HANDSHAKES: usize = 256;
-/// Separate places for addresses from which a member has come: strangers from elsewhere do not take them.
+/// Separate handshake limit for known member addresses, so that clients elsewhere cannot crowd members out.
 const HANDSHAKES_OF_MEMBERS: usize = 64;
-/// Addresses that are remembered for that: many more than members.
+/// Maximum number of known member IP addresses to remember: far more than a cluster has members.
 const ADDRESSES: usize = 1_024;
-/// Pause between two handshakes of strangers, from when they have greeted. One costs a third of a millisecond
-/// of the thread on which consensus runs.
+/// Minimum interval between handshakes from unknown addresses, enforced after the ClientHello. Each handshake costs the
+/// Raft thread a third of a millisecond.
 const BETWEEN_STRANGERS: Duration = Duration::from_millis(2);
-/// How long a message may take to arrive, and a new call until its first.
+/// Timeout for receiving one message in full, and for the first message of a new call.
 const MESSAGE_ARRIVES: Duration = Duration::from_secs(20);
-/// Questions of one stream that are worked on at once; the others wait in the network.
+/// Maximum requests processed concurrently per stream. Further requests wait in the network buffers.
 const QUESTIONS_AT_ONCE: usize = 4_096;
-/// A silent connection is asked after this, and given up after as long again.
+/// An idle connection is pinged after this long, and closed if the ping goes unanswered for as long again.
 const KEEP_ALIVE: Duration = Duration::from_secs(5);
 
-/// Addresses of members: those that this node has connected to, and those from which one has come.
+/// Known IP addresses of members: those this node has connected to, and those a member has connected from.
 #[derive(Clone, Default)]
 pub struct Addresses(Arc<Mutex<BTreeSet<IpAddr>>>);
 
 impl Addresses {
-    /// A member is there, or comes from there.
+    /// Records an IP address that belongs to a member, unless the set is full.
     pub(super) fn remember(&self, address: IpAddr) {
         let mut addresses = self.lock();
         if addresses.len() < ADDRESSES {
@@ -74,7 +74,7 @@ impl Addresses {
     }
 }
 
-/// Serves peers on a listener until the runtime ends. `cluster` is the name that certificates carry.
+/// Serves peers on `listener` until the runtime shuts down. `cluster` is the cluster name in their certificates.
 ///
 /// # Errors
 /// The listener failed.
@@ -120,14 +120,14 @@ pub async fn serve(
     }
 }
 
-/// What a handshake needs.
+/// Performs the TLS handshake and authentication for inbound peer connections.
 struct Door {
     tls: PeerTls,
     cluster: String,
     addresses: Addresses,
     handler: Arc<dyn Handler>,
     allowances: Allowances,
-    /// One handshake of strangers at a time.
+    /// Rate-limits handshakes from unknown addresses.
     pace: tokio::sync::Mutex<tokio::time::Interval>,
 }
 
@@ -141,7 +141,7 @@ async fn accept(
         let (socket, from) = match listener.accept().await {
             Ok(accepted) => accepted,
             Err(error) => {
-                // Out of file handles, or the caller has gone: the next one may work.
+                // Out of file descriptors, or the client disconnected. The next accept may succeed.
                 tracing::warn!(%error, "a peer connection could not be accepted");
                 tokio::time::sleep(Duration::from_millis(50)).await;
                 continue;
@@ -175,7 +175,7 @@ async fn accept(
 }
 
 impl Door {
-    /// The connection, if a member's certificate was shown.
+    /// Performs the TLS handshake. Returns `None` unless the client presents an unrevoked node certificate.
     async fn shake(&self, socket: TcpStream, is_known: bool) -> io::Result<Option<PeerStream>> {
         socket.set_nodelay(true)?;
         let greeted = LazyConfigAcceptor::new(Acceptor::default(), socket).await?;
@@ -196,7 +196,7 @@ fn is_direct(stream: &TlsStream<TcpStream>) -> bool {
     stream.get_ref().1.alpn_protocol() == Some(DIRECT)
 }
 
-/// The newest handshakes. Those before them have ended, or end now.
+/// Abort handles of the most recent TLS handshakes. Adding one beyond the limit aborts the oldest.
 #[derive(Default)]
 struct Newest(VecDeque<AbortHandle>);
 
@@ -211,7 +211,7 @@ impl Newest {
     }
 }
 
-/// Whoever has connected.
+/// An authenticated inbound peer: its certificate identity and its connection permit.
 #[derive(Clone)]
 pub(super) struct Visitor {
     shown: Shown,
@@ -219,7 +219,7 @@ pub(super) struct Visitor {
 }
 
 impl Visitor {
-    /// The caller that a header names, if the certificate names the same node and still stands.
+    /// Checks that the header names the same node as the certificate, and that the certificate is not revoked.
     pub(super) fn caller(
         &self,
         header: Header,
@@ -239,7 +239,7 @@ impl Visitor {
     }
 }
 
-/// A connection, with its other end.
+/// An inbound TLS connection together with the authenticated peer.
 struct PeerStream {
     stream: TlsStream<TcpStream>,
     from: Visitor,
@@ -297,7 +297,7 @@ struct Service {
     handler: Arc<dyn Handler>,
 }
 
-/// A caller, once the certificate of its connection is seen to name its node.
+/// The sender of a request, whose header has been verified against the connection's certificate.
 #[derive(Clone)]
 pub(super) struct Caller {
     pub(super) header: Header,
@@ -308,7 +308,7 @@ pub(super) struct Caller {
 
 impl Caller {
     /// # Errors
-    /// Its certificate has been revoked, or its node removed, since the connection was made.
+    /// The caller's certificate was revoked, or its node removed, after the connection was established.
     fn still_stands(&self) -> Result<(), Status> {
         match self.handler.refuses(&self.shown) {
             true => Err(Status::permission_denied(format!(
@@ -351,12 +351,12 @@ impl Peer for Service {
         let from = caller(&call, &self.handler)?;
         let letters = call.into_inner().scan((), |(), received| std::future::ready(received.ok()));
         let visit = from.visit.clone();
-        // The next letter is not read before there is room for the last.
+        // Backpressure: the next frame is not read until the current one fits the peer's quota.
         let letters = letters.then(move |letter| {
             let visit = visit.clone();
             async move { (visit.question(letter.body.len()).await, letter) }
         });
-        // A caller that is turned away once will be turned away again: that ends the stream.
+        // A rejected request closes the stream, since the caller's later requests would be rejected too.
         let answers = letters.map(move |(at_work, Letter { number, body })| {
             let from = from.clone();
             async move {

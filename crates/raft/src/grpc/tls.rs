@@ -1,4 +1,4 @@
-//! Who is at the other end: the certificate must name the node.
+//! TLS configuration for peer connections, and extraction of the node id from a peer's certificate.
 
 use crate::transport::Shown;
 use rustls::pki_types::CertificateDer;
@@ -7,20 +7,20 @@ use std::sync::Arc;
 use x509_parser::extensions::{GeneralName, ParsedExtension};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-/// TLS of the connections between members. The server side demands a client certificate; both sides
-/// trust only the cluster's own authority.
+/// TLS configuration for connections between members. The server requires a client certificate, and both sides trust
+/// only the cluster's own CA.
 #[derive(Clone, Debug)]
 pub struct PeerTls {
-    /// For connections that come in.
+    /// TLS configuration for inbound connections.
     pub server: Arc<rustls::ServerConfig>,
-    /// For connections that go out.
+    /// TLS configuration for outbound connections.
     pub client: Arc<rustls::ClientConfig>,
-    /// SHA-256.
+    /// SHA-256 implementation, used to fingerprint a peer's public key.
     pub sha256: fn(&[u8]) -> [u8; 32],
 }
 
 impl PeerTls {
-    /// The same, but both ends prefer this protocol to HTTP/2.
+    /// Returns a copy in which both client and server prefer the ALPN `protocol` to HTTP/2.
     pub(super) fn with_protocol(&self, protocol: &[u8]) -> PeerTls {
         let mut tls = self.clone();
         Arc::make_mut(&mut tls.server).alpn_protocols.insert(0, protocol.to_vec());
@@ -28,12 +28,12 @@ impl PeerTls {
         tls
     }
 
-    /// The certificate that this end shows from now on.
+    /// Returns the client certificate that this node currently presents on new connections.
     pub(super) fn own(&self) -> Option<Arc<CertifiedKey>> {
         self.client.client_auth_cert_resolver.resolve(&[], &[])
     }
 
-    /// What the other end of a connection has shown, if it is a node of this cluster.
+    /// Returns the node id and key hash from a peer's certificate, if it names a node of this cluster.
     pub(super) fn shown(
         &self,
         chain: Option<&[CertificateDer<'_>]>,
@@ -64,14 +64,14 @@ pub fn node_named(certificate: &[u8], cluster: &str) -> Option<u32> {
             _ => None,
         })
         .map(parse_id);
-    // A certificate that names two nodes names none.
+    // Reject a certificate that names more than one node.
     match (named.next(), named.next()) {
         (Some(id), None) => id,
         _ => None,
     }
 }
 
-/// Decimal digits without sign or leading zeros, so that a node has one name.
+/// Parses a positive node id. Rejects signs and leading zeros, so that each id has exactly one spelling.
 fn parse_id(text: &str) -> Option<u32> {
     let id: u32 = text.parse().ok()?;
     (id.to_string() == text && id > 0).then_some(id)

@@ -1,6 +1,6 @@
-//! A peer has seen more of this member than it knows itself. Then the data directory is an old copy, or the peer is
-//! wrong; nobody else can tell which. So the member waits: it neither votes nor acknowledges anything until the peer
-//! agrees with it or has left the cluster, or until an Operator lets the node begin anew.
+//! Handles rollback disputes: a peer has seen a newer incarnation, vote or log from this member than it has itself.
+//! Either the data directory is an old copy or the peer is wrong, and the cluster cannot tell which. The member neither
+//! votes nor acknowledges until the peer agrees or leaves, or an Operator lets the node rejoin as a new member.
 
 use super::JoinError;
 use crate::node::Inner;
@@ -17,7 +17,7 @@ use std::io;
 
 pub(crate) const DISPUTES: MetaKey = MetaKey::new("disputes");
 
-/// Who disputes what this member knows of itself. Kept over restarts: the one that knows more may be silent next time.
+/// The peers that report this member as rolled back. Persisted, because they may be down at the next start.
 pub(crate) struct Disputes {
     log: LogFile,
     record: Mutex<Record>,
@@ -25,10 +25,10 @@ pub(crate) struct Disputes {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 struct Record {
-    /// Their node ids.
+    /// Node ids of the peers that report this member as rolled back.
     #[n(0)]
     by: BTreeSet<u32>,
-    /// The member as which the node would begin anew.
+    /// The new member id that this node would use if an Operator lets it rejoin with empty data.
     #[n(1)]
     anew: u64,
 }
@@ -42,7 +42,7 @@ impl Disputes {
         Ok(Disputes { log, record })
     }
 
-    /// The member as which this node would begin anew, while it waits.
+    /// While a rollback dispute is open, returns the new member id under which this node would rejoin.
     pub(crate) fn anew(&self) -> Option<u64> {
         let record = self.lock();
         (!record.by.is_empty()).then_some(record.anew)
@@ -54,7 +54,7 @@ impl Disputes {
 }
 
 impl Inner {
-    /// Whether somebody disputes what this member knows of itself, by these answers and by what was said before.
+    /// Updates the stored disputes from `answers`. Returns whether any peer still reports this member as rolled back.
     pub(super) async fn is_disputed(
         &self,
         own: &Introduction,
@@ -66,7 +66,7 @@ impl Inner {
             if self.has_seen_more(own, answer) {
                 now.by.insert(*peer);
             } else if answer.knows_caller {
-                // One that has lost its data meanwhile agrees with everybody.
+                // Only a peer that knows this member can retract: one that lost its data would agree with anything.
                 now.by.remove(peer);
             }
         }
@@ -87,7 +87,7 @@ impl Inner {
             self.disputes.log.write_meta(record).await.map_err(io_error)?;
             *self.disputes.lock() = now.clone();
         }
-        // By then the others have heard as whom it would begin anew.
+        // Raise the alarm only once the peers have received the new member id that it mentions.
         if own.anew.is_some() || now.by.is_empty() {
             self.tell(&now);
         }
@@ -101,7 +101,7 @@ impl Inner {
         outdates && !Mutant::ForgetsItsWord.active()
     }
 
-    /// Whether a node has no say any more.
+    /// Returns whether `node` has been removed or blocked, so that its rollback report no longer counts.
     fn has_left(&self, node: u32, answers: &[(u32, HelloAnswer)]) -> bool {
         let is_without = |answer: &HelloAnswer| {
             let members = answer.members.as_ref();
@@ -110,7 +110,7 @@ impl Inner {
         self.seams.seal.refuses(node, &[0; 32]) || self.say_most(answers, is_without)
     }
 
-    /// Whether a majority of the voters that this member knows says so.
+    /// Returns whether `says` holds for the responses of a majority of the voters known to this member.
     pub(super) fn say_most(
         &self,
         answers: &[(u32, HelloAnswer)],

@@ -1,4 +1,4 @@
-//! A first start: the members form the cluster, or this one comes to a cluster that has been formed.
+//! A member's first start: bootstraps a new cluster with the other initial members, or joins an existing one.
 
 use super::introductions::{introduce, peers};
 use super::{DISPUTE_PAUSE, HELLO_PAUSE, JoinError};
@@ -10,8 +10,8 @@ use conclave_core::mutants::Mutant;
 use conclave_core::replica::Member;
 use std::collections::BTreeMap;
 
-/// A first start. The member with the lowest node id gets the first membership to initialize; the
-/// others return when they know the cluster id.
+/// Handles a first start. On the member with the lowest node id, returns the initial membership to bootstrap with. On
+/// the others, returns `None` once the cluster id is known.
 pub(super) async fn form_cluster(
     inner: &Inner,
 ) -> Result<Option<BTreeMap<u64, Member>>, JoinError> {
@@ -37,7 +37,7 @@ pub(super) async fn form_cluster(
             tokio::time::sleep(DISPUTE_PAUSE).await;
             continue;
         }
-        // Who was removed, or has been away, may not have heard that this node was let in.
+        // A removed or lagging peer may not know that this node was admitted, so one that does is enough.
         let is_known = answered.iter().any(|(_, it)| it.knows_caller);
         let unaware = answered.iter().find(|(_, it)| it.has_members && !it.knows_caller);
         if let Some((peer, _)) = unaware.filter(|_| !is_known) {
@@ -65,9 +65,9 @@ pub(super) async fn form_cluster(
         let formed = answered.iter().find(|(_, answer)| answer.has_members);
         let adopted = answered.iter().find_map(|(_, answer)| answer.cluster_id);
         match (formed, adopted) {
-            // Formed with this member, which holds nothing of it: it died on the way, or it is a copy
-            // from before. Only those who replicated to it can tell, so all others have to answer. If it has no vote,
-            // nothing rests on what it may have forgotten.
+            // The cluster exists but this member has no data: it crashed during bootstrap or is an older copy. Only a
+            // peer that replicated to it can tell which, so all peers must respond. A non-voter need not wait, since no
+            // quorum depends on what it may have lost.
             (Some(_), Some(id))
                 if answered.len() == peers.len() || has_no_vote(own.member.member, &answered) =>
             {
@@ -97,8 +97,8 @@ pub(super) async fn form_cluster(
     Ok(None)
 }
 
-/// Whether a majority of the voters agree on who votes, and this member does not. Without one of them there is no later
-/// membership in which it does.
+/// Returns whether a majority of voters report the same voter set and this member is not in it. A later membership that
+/// makes it a voter would have needed at least one of them.
 fn has_no_vote(own: u64, answered: &[(u32, HelloAnswer)]) -> bool {
     answered.iter().filter_map(|(_, answer)| answer.voters()).any(|voters| {
         let agrees = |answer: &HelloAnswer| {
@@ -109,7 +109,7 @@ fn has_no_vote(own: u64, answered: &[(u32, HelloAnswer)]) -> bool {
     })
 }
 
-/// The founder has heard of everybody, in one round: makes the cluster id and the first membership.
+/// Stores the cluster id and builds the initial membership, once all initial members responded in one round.
 fn found(
     inner: &Inner,
     own: &Introduction,
@@ -131,7 +131,7 @@ pub(super) async fn initialize(
 ) -> Result<(), JoinError> {
     match raft.initialize(members).await {
         Ok(()) => Ok(()),
-        // Somebody's vote arrived first: then this member has state, and there is nothing to do.
+        // A peer's vote arrived first, so this member is already initialized.
         Err(error) if error.api_error().is_some() => {
             tracing::warn!(%error, "the cluster was initialized already");
             Ok(())
@@ -156,16 +156,16 @@ mod tests {
                 HelloAnswer { member, cluster_id, has_members, knows_caller, seen, members };
             (answer.member.node_id, answer)
         };
-        /// Who has answered, each with the voters it knows, and whether that is enough.
+        /// The responding members, each with the voter set it reports, and the expected result.
         type Case<'a> = (&'a [(u64, &'a [u64])], bool);
-        // This member is 9.
+        // The member under test has id 9.
         let cases: [Case<'_>; 7] = [
             (&[(1, &[1, 2, 3]), (2, &[1, 2, 3])], true),
             (&[(1, &[1, 2, 3])], false),
-            // One of them knows of a later membership.
+            // One of the responders reports a later membership.
             (&[(1, &[1, 2, 3]), (2, &[1, 2, 9])], false),
             (&[(1, &[1, 2, 9]), (2, &[1, 2, 9])], false),
-            // A learner has no word in it, nor has who is still starting.
+            // Responses from a learner or from a member that is still starting do not count.
             (&[(1, &[1, 2, 3]), (4, &[1, 2, 3])], false),
             (&[(1, &[1, 2, 3]), (2, &[])], false),
             (&[(1, &[1])], true),

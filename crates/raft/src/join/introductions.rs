@@ -1,4 +1,4 @@
-//! Introductions: who the others are, and what they answer.
+//! Discovers peers and exchanges introductions (`Hello` requests) with them.
 
 use crate::node::Inner;
 use crate::transport::{Target, TransportError};
@@ -11,10 +11,10 @@ use std::time::Duration;
 
 /// How long a peer has to answer an introduction.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(2);
-/// Nodes of which others have told, at most.
+/// Maximum number of peer addresses learned from other nodes.
 const MOST_MET: usize = 64;
 
-/// Asks all peers that have not answered yet, at once.
+/// Sends the introduction concurrently to all `peers` that are not in `answered`, and returns the responses.
 pub(super) async fn introduce(
     inner: &Inner,
     own: &Introduction,
@@ -42,7 +42,7 @@ pub(super) async fn introduce(
     join_all(asked).await.into_iter().flatten().collect()
 }
 
-/// The other members: by membership if there is one, else by configuration; and those of which others have told.
+/// Returns the peers from the membership (or the configuration if there is none), plus those learned from others.
 pub(crate) fn peers(inner: &Inner) -> io::Result<Vec<Target>> {
     let mut peers = known_peers(inner)?;
     for (node_id, address) in inner.met() {
@@ -60,7 +60,7 @@ fn known_peers(inner: &Inner) -> io::Result<Vec<Target>> {
         .membership()
         .nodes()
         .filter(|(id, node)| **id != own.member && node.node_id != own.node_id)
-        // Whoever is there now: it may have begun anew since.
+        // Address the node, not the member id: the node may have rejoined under a new one.
         .map(|(id, node)| Target { member: None, ..crate::network::target_of(*id, node) })
         .collect();
     if !known.is_empty() {
@@ -72,8 +72,8 @@ fn known_peers(inner: &Inner) -> io::Result<Vec<Target>> {
         .collect())
 }
 
-/// Peers that the configuration places elsewhere than the membership does. None counts twice, but they
-/// tell a directory that was moved here from another cluster, whose own members are not to be found.
+/// Returns the peers whose configured address differs from that in the membership. Contacting them reveals a data
+/// directory moved here from another cluster, whose own members are unreachable. No node is counted twice.
 pub(super) fn configured_elsewhere(inner: &Inner, peers: &[Target]) -> Vec<Target> {
     let is_known =
         |id, address: &str| peers.iter().any(|p| p.node_id == id && p.address == address);
@@ -86,14 +86,13 @@ pub(super) fn configured_elsewhere(inner: &Inner, peers: &[Target]) -> Vec<Targe
 }
 
 impl Inner {
-    /// A peer has answered an introduction; its certificate names `node_id`.
+    /// Validates and records a peer's response to an introduction. `node_id` comes from the peer's certificate.
     fn meet(&self, node_id: u32, answer: HelloAnswer) -> Option<(u32, HelloAnswer)> {
         if answer.member.node_id != node_id {
             tracing::warn!(node_id, said = answer.member.node_id, "a peer gives another node id");
             return None;
         }
-        // Whoever restarts while the cluster forms is not asked by the others again: it learns here
-        // who they are.
+        // Record the peer's member id: peers do not introduce themselves again to a member that restarts during bootstrap.
         if let Err(error) = self.introduce_first(node_id, answer.member.member) {
             tracing::warn!(node_id, %error, "a peer's answer was not taken");
             return None;
@@ -105,7 +104,7 @@ impl Inner {
         Some((node_id, answer))
     }
 
-    /// Somebody of this cluster is said to be there.
+    /// Remembers the peer address of a node of this cluster, learned from an introduction or its response.
     pub(crate) fn meets(&self, member: &Member) {
         if member.node_id != self.config.member.node_id && !member.peer.is_empty() {
             let mut met = self.met.lock();
@@ -115,8 +114,8 @@ impl Inner {
         }
     }
 
-    /// One line for each reason why a node does not answer, not one for each attempt. That it cannot be reached is logged
-    /// elsewhere.
+    /// Logs why a peer rejected the introduction, once per reason rather than on every attempt. Unreachable peers are
+    /// logged by the transport.
     fn tell_refusal(&self, node: u32, error: &TransportError) {
         let TransportError::Lost(why) = error else { return };
         let mut told = self.refusals.lock();

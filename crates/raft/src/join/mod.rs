@@ -1,9 +1,9 @@
-//! Before a member takes part: it introduces itself, and takes part only if no peer knows more of it
-//! than it knows itself.
+//! Startup handshake: a member introduces itself to its peers, and starts Raft only if no peer has seen a newer
+//! incarnation, vote or log from it, which would mean that its data directory was rolled back.
 //!
-//! A first start forms the cluster: the initial member with the lowest node id waits until all the
-//! others have introduced themselves (their member ids are random numbers that no configuration
-//! holds), makes the cluster id and initializes consensus; the others adopt the cluster id from it.
+//! The first start bootstraps the cluster. The initial member with the lowest node id waits until all others have
+//! introduced themselves (member ids are random and not in the configuration), picks the cluster id and initializes
+//! Raft. The others adopt that cluster id.
 
 mod disputes;
 mod forming;
@@ -38,19 +38,19 @@ use uuid::Uuid;
 
 const INCARNATION: MetaKey = MetaKey::new("incarnation");
 
-/// How often a member that takes part looks whether somebody has not heard of it.
+/// How often a running member checks for peers that have not received its introduction.
 const LATER_PAUSE: Duration = Duration::from_millis(500);
-/// How often a leader introduces itself to everybody again.
+/// How often a leader repeats its introduction to all peers.
 const LEADER_PAUSE: Duration = Duration::from_secs(10);
-/// Pause before peers that did not answer are asked again.
+/// Delay before resending the introduction to peers that did not respond.
 const HELLO_PAUSE: Duration = Duration::from_millis(200);
-/// Pause before those are asked again who have seen more of this member than it knows itself.
+/// Delay before resending the introduction after a peer has reported this member as rolled back.
 const DISPUTE_PAUSE: Duration = Duration::from_secs(1);
 
-/// Why a member does not take part.
+/// Why a member cannot join or remain in the cluster.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum JoinError {
-    /// The data directory seems to be an old copy. Noticed after the member began to take part.
+    /// After Raft had started, peers reported that this data directory is an old copy.
     #[error("OLD_DATA_DIRECTORY: the node starts again, and waits")]
     Disputed,
     /// The peers belong to another cluster.
@@ -59,14 +59,14 @@ pub(crate) enum JoinError {
          belong to cluster {theirs}. Check node.data_dir and cluster.initial_members"
     )]
     OtherCluster {
-        /// The cluster in the data directory.
+        /// The cluster id stored in the data directory.
         own: Uuid,
-        /// The peers' cluster.
+        /// The cluster id that the peers report.
         theirs: Uuid,
-        /// One of them.
+        /// Node id of one peer that belongs to the other cluster.
         peer: u32,
     },
-    /// The log was made after the cluster was formed.
+    /// The data directory belongs to a cluster but its Raft log is new, so the original log was lost.
     #[error(
         "LOST_LOG: the data directory belongs to a cluster, but its log is gone: this member would \
          forget what it has voted and acknowledged"
@@ -75,7 +75,7 @@ pub(crate) enum JoinError {
     /// The state lacks entries that the log no longer has.
     #[error("STATE_DAMAGED: the log begins after the end of the state")]
     OldState,
-    /// Two nodes have come with one member id.
+    /// Two nodes presented the same member id.
     #[error(
         "SAME_MEMBER: two nodes came with the same member id: a data directory was copied. Empty the \
          data directory of one of them and start both again"
@@ -87,7 +87,7 @@ pub(crate) enum JoinError {
 }
 
 impl JoinError {
-    /// Ends the node for this.
+    /// Stops the node with this error through the fatal hook.
     pub(crate) fn raise(&self, fatal: &FatalHook) {
         match self {
             JoinError::Disputed => fatal.raise_lost(Lost::Trust, &self.to_string()),
@@ -98,7 +98,7 @@ impl JoinError {
     }
 }
 
-/// Raises the number of starts in the log, durably, and gives it.
+/// Durably increments the incarnation number (the count of starts) in the log metadata, and returns it.
 pub(crate) async fn raise_incarnation(log: &LogFile) -> io::Result<u64> {
     let before: u64 = match log.meta(INCARNATION) {
         Some(bytes) => codec::decode(&bytes).map_err(io_error)?,
@@ -109,7 +109,7 @@ pub(crate) async fn raise_incarnation(log: &LogFile) -> io::Result<u64> {
     Ok(now)
 }
 
-/// Takes part as soon as that is safe.
+/// Runs the startup handshake with the peers, then starts Raft and its background tasks.
 pub(crate) async fn join(inner: &Arc<Inner>) -> Result<(), JoinError> {
     let transport = inner.transport().cloned().ok_or_else(|| io_error("no transport"))?;
     let (agreed, first) = if inner.has_state()? {
@@ -146,13 +146,13 @@ pub(crate) async fn join(inner: &Arc<Inner>) -> Result<(), JoinError> {
 }
 
 impl Inner {
-    /// Whether this member has taken part before.
+    /// Returns whether this member has participated in Raft before: it has stored a vote or a log entry.
     pub(crate) fn has_state(&self) -> io::Result<bool> {
         let vote = log_store::stored_vote(&self.log)?;
         Ok(vote.is_some() || log_store::last_log_id(&self.log)?.is_some())
     }
 
-    /// What this member shows of itself.
+    /// Builds the introduction that this member sends to peers: its identity, vote and last log id.
     pub(crate) fn introduction(&self) -> io::Result<Introduction> {
         let vote = log_store::stored_vote(&self.log)?;
         // After a snapshot the state can be durable before the log has moved there.
@@ -163,7 +163,7 @@ impl Inner {
         Ok(Introduction { member, knowledge: Knowledge::new(vote, last), secret, anew })
     }
 
-    /// The membership: that of the running consensus, else that of the state file.
+    /// Returns the membership from the running Raft instance or, before that has started, from the state file.
     pub(crate) fn membership(&self) -> io::Result<Arc<Membership>> {
         match self.server(|server| server.membership_config.clone()) {
             Some(membership) => Ok(membership),
@@ -172,8 +172,8 @@ impl Inner {
     }
 }
 
-/// The node ids of the voters, this member's own among them if it votes: by membership if there is one,
-/// else by configuration.
+/// Returns the node ids of all voters, including this member if it is one. Uses the configured initial members if there
+/// is no membership yet.
 fn voters(inner: &Inner) -> io::Result<BTreeSet<u32>> {
     let stored = inner.membership()?;
     let membership = stored.membership();
@@ -187,8 +187,8 @@ fn voters(inner: &Inner) -> io::Result<BTreeSet<u32>> {
     Ok(inner.config.initial_members.iter().map(|m| m.id).collect())
 }
 
-/// A restart: waits for a majority of the voters, this member included if it is one. None of those who
-/// answer, learners too, may know more of it than it knows itself. Gives the member ids of those who agree with it.
+/// On restart, waits for a majority of voters (counting this member, if it votes) to respond, with no peer, not even a
+/// learner, reporting it as rolled back. Returns the member ids of the peers that accepted it.
 async fn ask_majority(inner: &Inner) -> Result<BTreeSet<u64>, JoinError> {
     let voters = voters(inner)?;
     let majority = voters.len() / 2 + 1;
@@ -208,7 +208,7 @@ async fn ask_majority(inner: &Inner) -> Result<BTreeSet<u64>, JoinError> {
             if inner.is_stopping() {
                 return Ok(BTreeSet::new());
             }
-            // What they say next counts, not what they have said.
+            // Discard the earlier responses: after a dispute only fresh ones count.
             answered.clear();
             tokio::time::sleep(DISPUTE_PAUSE).await;
             continue;
@@ -229,7 +229,7 @@ async fn ask_majority(inner: &Inner) -> Result<BTreeSet<u64>, JoinError> {
             return Ok(agreeing.map(|answer| answer.member.member).collect());
         }
         foreign.retain(|node_id, _| !answered.contains_key(node_id));
-        // One stray peer must not stop a good member, a majority of them cannot be wrong.
+        // Fail only if peers of another cluster make a majority impossible; one stray peer is not enough.
         if let (true, Some((peer, theirs)), Some(own)) = (
             voters.len() - foreign.keys().filter(is_voter).count() < majority,
             foreign.pop_first(),
@@ -244,7 +244,7 @@ async fn ask_majority(inner: &Inner) -> Result<BTreeSet<u64>, JoinError> {
     }
 }
 
-/// Whether this member and those who answer are a majority of the voters by a newer membership than it knows itself.
+/// Returns whether this member and the responders form a majority of a newer voter set reported by a peer.
 fn is_majority_now(own: u64, answered: &BTreeMap<u32, HelloAnswer>) -> bool {
     answered.values().filter_map(HelloAnswer::voters).any(|voters| {
         let here = answered.values().filter(|it| voters.contains(&it.member.member)).count();
@@ -252,12 +252,12 @@ fn is_majority_now(own: u64, answered: &BTreeMap<u32, HelloAnswer>) -> bool {
     })
 }
 
-/// Introduces this member to each one that has not heard of its start: those that were silent, and those that come
-/// later. If a member knows more of it than it knows itself, it stops taking part, however late that is. While no leader sends it
-/// anything, it goes on, and a leader does so from time to time: others may have lost what they knew of this member.
+/// Keeps introducing this member to peers that were unreachable at startup or joined later, and stops it whenever one
+/// reports it as rolled back. Introductions are repeated while no leader is replicating to this member, and
+/// periodically on the leader, because peers may have lost their record of it.
 ///
-/// Whoever has `agreed` since this start and contradicts later can have learned it only from another node with the same
-/// data, or it lies. A newer start is known to all others, who refuse this one; so one alone does not stop it.
+/// A peer that `agreed` since this start and objects later has either met another node with the same data or is lying.
+/// All other peers would know of such a newer start and reject this one, so one such peer alone cannot stop the member.
 async fn keep_introducing(inner: Arc<Inner>, mut agreed: BTreeSet<u64>) -> Result<(), JoinError> {
     let mut heard: BTreeMap<u32, u64> = BTreeMap::new();
     let mut all_since = Instant::now();
@@ -279,10 +279,10 @@ async fn keep_introducing(inner: Arc<Inner>, mut agreed: BTreeSet<u64>) -> Resul
             continue;
         }
         let answers = introduce(&inner, &inner.introduction()?, &open, &BTreeMap::new()).await;
-        // This member has gone on meanwhile: judged by what it holds after the answer.
+        // Compare against the current vote and log, which may have advanced during the request.
         let own = inner.introduction()?;
         heard.extend(answers.iter().map(|(peer, answer)| (*peer, answer.member.member)));
-        // A node that has lost its data comes as another member, and knows nothing of this one.
+        // Ignore non-members: a node that lost its data has a new member id and no record of this member.
         let is_member = |(_, answer): &(u32, HelloAnswer)| {
             members.iter().any(|it| it.member == answer.member.member)
         };
@@ -306,14 +306,14 @@ async fn keep_introducing(inner: Arc<Inner>, mut agreed: BTreeSet<u64>) -> Resul
 }
 
 impl Inner {
-    /// The cluster of whoever answers, if it is not that of this member.
+    /// Returns the responding peer's cluster id if it differs from this member's.
     fn other_cluster(&self, answer: &HelloAnswer) -> Option<Uuid> {
         let own = self.cluster_id.load().as_deref().copied()?;
         answer.cluster_id.filter(|theirs| *theirs != own)
     }
 
-    /// Entries that the state has overtaken with others of a later term: they were never committed, and the library
-    /// does not start on them.
+    /// Truncates log entries that the state has superseded with entries of a later term. They were never committed, and
+    /// openraft would refuse to start with them.
     async fn drop_overtaken_entries(&self) -> io::Result<()> {
         let applied = read_applied(&self.state.read())?.last;
         let last = log_store::last_log_id(&self.log)?;

@@ -1,4 +1,4 @@
-//! The state machine as the consensus library sees it.
+//! Implements openraft's `RaftStateMachine` on top of the applier.
 
 use super::applied::read_applied;
 use super::applier::{BATCH, Job, StateSync, Work};
@@ -11,23 +11,23 @@ use openraft::type_config::alias::SnapshotOf;
 use std::io;
 use std::sync::Arc;
 
-/// How far the log may grow beyond what is kept while a member is sent a snapshot, in entries: without
-/// those after it the member would need another one.
+/// Maximum entries by which the log may exceed its retention while a snapshot is being sent. If the entries after the
+/// snapshot were purged, the receiver would need another snapshot.
 const MOST_KEPT_FOR_A_SNAPSHOT: u64 = 200_000;
 
-/// The handle of the consensus library to the applier and the snapshots.
+/// The state machine as openraft sees it: a handle to the applier and to the snapshots.
 #[derive(Clone)]
 pub struct Machine {
     state: StateFile,
     applier: StateSync,
     snapshots: Snapshots,
     log: LogFile,
-    /// Index of the newest mark in the log; before there is one, where the first would have been.
+    /// Index of the latest snapshot (purge point) given to openraft, or of the first attempt if there is none yet.
     marked: Option<u64>,
 }
 
 impl Machine {
-    /// Binds the state, its applier and the snapshots; those that are sent are written by `spawner`.
+    /// Combines the state, its applier and the snapshot store. `spawner` runs the threads that write snapshots.
     pub fn new(
         state: StateFile,
         applier: StateSync,
@@ -43,13 +43,13 @@ impl Machine {
         &self.snapshots
     }
 
-    /// Whether entries are kept for a member that is being sent a snapshot.
+    /// Returns whether log purging should be postponed because a snapshot is being sent to a peer.
     fn keeps_entries(&mut self, index: u64) -> bool {
         let grown = index.saturating_sub(*self.marked.get_or_insert(index));
         self.snapshots.are_sent() && grown < MOST_KEPT_FOR_A_SNAPSHOT
     }
 
-    /// A snapshot that was written for an earlier attempt, if the log has the entries after it.
+    /// Returns the snapshot file written for an earlier send attempt, if the log still has the entries after it.
     fn written(&self) -> io::Result<Option<SnapshotOf<TypeConfig, SnapshotData>>> {
         let Some(file) = self.snapshots.written() else { return Ok(None) };
         let meta = covered_by_file(&file)?;
@@ -75,9 +75,9 @@ impl RaftStateMachine<TypeConfig> for Machine {
         Ok((meta.last, meta.membership))
     }
 
-    /// Returns when the entries are handed over, not when they are applied: those of several calls then
-    /// share a transaction. Nothing rests on the library's notion of what is applied: who waits for an
-    /// entry is answered by the applier, barriers wait for its index, and the log is purged no further than the state is synced.
+    /// Returns once the entries are queued, not applied, so that several calls can share a transaction. Nothing relies
+    /// on openraft's applied index: the applier responds to proposals, read barriers wait for the applier's index, and
+    /// the log is purged only as far as the state is synced.
     async fn apply<S>(&mut self, mut entries: S) -> Result<(), io::Error>
     where
         S: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + Send,
@@ -96,8 +96,8 @@ impl RaftStateMachine<TypeConfig> for Machine {
         self.applier.apply(work).await
     }
 
-    /// What was built is a mark in the log, up to which it may be purged; not while a member is sent a
-    /// snapshot.
+    /// Building a snapshot only marks the index up to which the log may be purged. Unless forced, it is postponed while
+    /// a snapshot is being sent to a peer.
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<SnapshotBuilder> {
         let builder = self.get_snapshot_builder().await;
         let Ok(now) = &builder.covered else { return Some(builder) };
@@ -110,7 +110,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
-        // An applier that has stopped has ended consensus; there is nothing to wait for.
+        // Ignore the error: if the applier has stopped, so has Raft, and there is nothing to wait for.
         let _ = self.applier.flush().await;
         let read = self.state.read();
         SnapshotBuilder { covered: covered_by_state(&read), read: Some(read) }
@@ -127,8 +127,8 @@ impl RaftStateMachine<TypeConfig> for Machine {
         self.applier.run(|done| Job::Install { state, done }).await
     }
 
-    /// Asked for at the start, to know from where on the log is needed, and whenever a member is to be
-    /// sent one.
+    /// openraft calls this at startup, to find the first log entry it needs, and whenever it has to send a snapshot to
+    /// a peer.
     async fn get_current_snapshot(
         &mut self,
     ) -> Result<Option<SnapshotOf<TypeConfig, SnapshotData>>, io::Error> {
@@ -142,7 +142,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
     }
 }
 
-/// Marks one state.
+/// Captures the state at one log index as a snapshot for openraft, without writing a file.
 pub struct SnapshotBuilder {
     covered: io::Result<SnapshotMeta>,
     read: Option<ReadTxn>,

@@ -1,4 +1,4 @@
-//! What a state says of itself.
+//! Metadata stored with the state: the last applied log id, the membership and the state digest.
 
 use crate::codec::Foreign;
 use crate::types::{LogId, Membership, io_error};
@@ -9,10 +9,10 @@ use conclave_storage::{ReadTxn, SnapshotFile};
 use minicbor::{Decode, Encode};
 use std::io;
 
-/// Name of the applied record in the state file.
+/// Key of the `AppliedMeta` record in the state file.
 pub(crate) const APPLIED: &str = "applied";
 
-/// What the state file says of itself, in the transaction of the records.
+/// The last applied log id, membership and state digest, written in the same transaction as the records.
 #[derive(Clone, Debug, Default, Encode, Decode)]
 pub(crate) struct AppliedMeta {
     #[cbor(n(0), with = "crate::codec::foreign")]
@@ -32,18 +32,18 @@ impl AppliedMeta {
     }
 }
 
-/// Stands for a membership in the records.
+/// Hashes a membership. The hash is stored as a record, so that the state digest covers the membership.
 pub(crate) fn membership_hash(membership: &Membership) -> [u8; 32] {
     let encoded = minicbor::to_vec(membership.form()).unwrap_or_default();
     Canonical::new("conclave membership v1").bytes(&encoded).finish()
 }
 
-/// What the state says of itself; the default for an empty state.
+/// Reads the applied metadata from the state file. Returns the default for an empty state.
 pub(crate) fn read_applied(read: &ReadTxn) -> io::Result<AppliedMeta> {
     read.meta(APPLIED).map_or_else(|| Ok(AppliedMeta::default()), |b| decode_applied(&b))
 }
 
-/// What a snapshot says of its state; the default for that of an empty state.
+/// Reads the applied metadata from a snapshot file. Returns the default for a snapshot of an empty state.
 pub(super) fn snapshot_applied(file: &SnapshotFile) -> io::Result<AppliedMeta> {
     file.applied(APPLIED).map_or_else(|| Ok(AppliedMeta::default()), decode_applied)
 }

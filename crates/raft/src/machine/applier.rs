@@ -1,7 +1,7 @@
-//! The applier: the one task that changes the state, in log order.
+//! The applier: the only task that modifies the state, applying entries in log order.
 //!
-//! A batch of entries is one transaction, without a sync. Only after it is visible are the caches
-//! told, then the applied index is published, then the answers leave: in this order.
+//! A batch of entries is one transaction, committed without an fsync. Once it is visible, the applier notifies the
+//! caches, then publishes the applied index, then responds to the proposers, in that order.
 
 use super::applied::{APPLIED, AppliedMeta, membership_hash, read_applied};
 use super::digests::Digests;
@@ -25,26 +25,26 @@ use std::io;
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 
-/// Entries of one transaction: enough to share its cost, few enough that answers do not wait long.
+/// Target entries per transaction: enough to amortize its cost, few enough to keep response latency low.
 pub(super) const BATCH: usize = 256;
 
-/// Entries that may wait for the applier; more wait in the log.
+/// Maximum entries queued for the applier. Further entries wait in the log.
 const ENTRIES_WAITING: usize = 4 * BATCH;
 
-/// An entry with the one who waits for its answer.
+/// A committed entry, and the responder for its result if a local proposer is waiting.
 pub(super) type Work = (LogEntry, Option<ApplyResponder<TypeConfig>>);
 
 pub(super) enum Job {
-    /// Entries that follow those before; their room in the queue is given back when they are applied.
+    /// Applies the next entries. The permit `room` frees their queue capacity once they are applied.
     Apply {
         work: Vec<Work>,
         room: OwnedSemaphorePermit,
     },
-    /// Answered when all before is applied.
+    /// Signals `done` once all previously queued entries are applied.
     Flush {
         done: oneshot::Sender<io::Result<()>>,
     },
-    /// A state that has come from another member takes the place of this one's.
+    /// Replaces this member's state with one built from a peer's snapshot.
     Install {
         state: NewState,
         done: oneshot::Sender<io::Result<()>>,
@@ -55,17 +55,17 @@ pub(super) enum Job {
     },
 }
 
-/// What an applier is made of.
+/// The dependencies needed to open an `Applier`.
 pub struct ApplierParts {
-    /// The state.
+    /// The state file that entries are applied to.
     pub state: StateFile,
-    /// The log: the state is never synced ahead of it.
+    /// The Raft log. The state is never synced ahead of the log.
     pub log: LogFile,
-    /// The caches above.
+    /// Notified of every change to the state, so that caches can be updated.
     pub observer: Arc<dyn Observer>,
-    /// Runs the syncs of the state.
+    /// Spawns the threads that sync the state file.
     pub spawner: Arc<dyn Spawner>,
-    /// Called when nothing can be applied any more.
+    /// Called to stop the node when entries can no longer be applied.
     pub fatal: FatalHook,
     /// The highest feature level that this release supports.
     pub feature_level: u32,
@@ -85,11 +85,11 @@ pub struct Applier {
     changes: Arc<Changes>,
     jobs: mpsc::UnboundedReceiver<Job>,
     pace: Pace,
-    /// The observer was told that nothing comes.
+    /// Whether the observer has been notified that the applier is idle and the state is synced.
     is_at_rest: bool,
 }
 
-/// The applier from outside.
+/// Handle to the applier task: queues entries, reads the latest state and waits for durability.
 #[derive(Clone)]
 pub struct StateSync {
     jobs: mpsc::UnboundedSender<Job>,
@@ -101,10 +101,10 @@ pub struct StateSync {
 }
 
 impl Applier {
-    /// Opens the state as it is on disk and tells the observer.
+    /// Creates an applier for the state on disk, and notifies the observer of that state.
     ///
     /// # Errors
-    /// The applied record cannot be read.
+    /// The applied metadata cannot be read.
     #[allow(clippy::type_complexity)]
     pub fn open(
         parts: ApplierParts,
@@ -143,7 +143,7 @@ impl Applier {
         Ok((applier, handle, watching, digests))
     }
 
-    /// Works until it is closed or all handles are gone.
+    /// Processes jobs until the applier is closed or all its handles are dropped.
     pub async fn run(mut self) {
         let mut next = None;
         loop {
@@ -155,7 +155,7 @@ impl Applier {
             match worked {
                 Ok(true) => {}
                 Ok(false) => return,
-                // Nothing is applied any more, so nothing must be served.
+                // No more entries can be applied, so the node must stop serving requests.
                 Err(error) => {
                     return self.fatal.raise(&format!("the state cannot follow the log: {error}"));
                 }
@@ -163,9 +163,9 @@ impl Applier {
         }
     }
 
-    /// Does a job; whether there is more to do.
+    /// Executes one job. Returns false if the applier should stop.
     async fn work(&mut self, job: Job, next: &mut Option<Job>) -> io::Result<bool> {
-        // A receiver that is gone does not need the answer.
+        // Send errors are ignored: a dropped receiver no longer needs the result.
         match job {
             Job::Apply { work, room } => {
                 self.pace.turn(self.meta.index()).await;
@@ -196,7 +196,7 @@ impl Applier {
         Ok(true)
     }
 
-    /// The next job; what a sync that ends meanwhile asks for is done first.
+    /// Waits for the next job, cleaning up after any state sync that completes in the meantime.
     async fn next_job(&mut self, next: &mut Option<Job>) -> io::Result<Option<Job>> {
         if let Some(job) = next.take() {
             return Ok(Some(job));
@@ -212,7 +212,7 @@ impl Applier {
         }
     }
 
-    /// Waits for the end of a sync that runs.
+    /// Waits for the running state sync, if any, to complete.
     async fn end_sync(&mut self) -> io::Result<()> {
         if let Some(ended) = self.syncs.ended().await {
             self.let_go_of(ended?);
@@ -220,13 +220,13 @@ impl Applier {
         Ok(())
     }
 
-    /// Whoever reads from now on does not hold what was synced in memory, nor the pages it replaced.
+    /// Gives readers a fresh view after a sync, so that they no longer pin the synced changes or replaced pages.
     fn let_go_of(&self, ended: Ended) {
         self.newest.replace(self.state.read(), &self.meta);
         drop(ended);
     }
 
-    /// Entries that came while others were applied share a transaction, which costs more than they do.
+    /// Merges queued entries into this batch, because a transaction costs more than the entries in it.
     fn with_those_that_wait(
         &mut self,
         mut work: Vec<Work>,
@@ -298,7 +298,7 @@ impl Applier {
                 if let (Command::RaiseFeatureLevel(raise), Outcome::Done(_)) =
                     (&entry.proposal.command, &applied.outcome)
                 {
-                    // Nothing of this transaction becomes visible then.
+                    // An unsupported level stops the node here, before this transaction becomes visible.
                     self.check_supported(raise.level);
                 }
                 (Some(applied), changes.touched)
@@ -318,7 +318,7 @@ impl Applier {
         result
     }
 
-    /// From here on the others would do something else. A release that was taken back has a state from before.
+    /// Stops the node at an unsupported feature level, where it would diverge. This can follow a downgrade.
     fn check_supported(&self, level: u32) {
         if level > self.feature_level {
             let own = self.feature_level;
@@ -328,10 +328,10 @@ impl Applier {
         }
     }
 
-    /// The records and what was applied, in one transaction.
+    /// Commits the changed records and the applied metadata in one transaction.
     fn commit(&self, mut records: ApplyTxn) {
         if Mutant::AppliedOutsideTransaction.active() {
-            // Two transactions, and the sync that comes every now and then comes between them.
+            // Mutant: split the commit into two transactions, with the periodic sync falling between them.
             records.commit(&[]);
             self.state.sync();
             records = self.state.begin();
@@ -339,12 +339,12 @@ impl Applier {
         records.commit(&[(APPLIED, codec::encode(&self.meta))]);
     }
 
-    /// Caches first, then the index that read barriers wait for.
+    /// Notifies the caches first, and only then publishes the applied index that read barriers wait for.
     async fn publish(&self, touched: &[Touched]) {
         let index = self.meta.index();
         if Mutant::PublishBeforeEvict.active() {
             self.published.send_replace(index);
-            // As if the thread had been paused here.
+            // Simulate the thread being preempted here.
             for _ in 0..32 {
                 tokio::task::yield_now().await;
             }
@@ -374,18 +374,18 @@ impl Applier {
 }
 
 impl StateSync {
-    /// What the scrub is told of.
+    /// Returns the tracker through which the scrub learns which records the applier has changed.
     pub(crate) fn changes(&self) -> Arc<Changes> {
         self.changes.clone()
     }
 
-    /// The newest state.
+    /// Returns a read-only view of the most recently applied state.
     pub(crate) fn newest(&self) -> Arc<AppliedState> {
         self.newest.load()
     }
 
-    /// Hands entries over, as soon as there is room in the queue. They are applied in the order of these
-    /// calls; whoever waits for one of them is answered then.
+    /// Queues entries for the applier, waiting for queue capacity. Entries are applied in call order, and each one's
+    /// responder is notified after it is applied.
     pub(super) async fn apply(&self, work: Vec<Work>) -> io::Result<()> {
         let stopped = || io_error("the applier has stopped");
         let size = u32::try_from(work.len().min(ENTRIES_WAITING)).unwrap_or(u32::MAX);
@@ -398,39 +398,39 @@ impl StateSync {
         self.jobs.send(Job::Apply { work, room }).map_err(|_| stopped())
     }
 
-    /// Somebody waits until this index is applied.
+    /// Signals that a caller is waiting for `index`, so that entries up to it are applied without delay.
     pub(crate) fn is_wanted(&self, index: u64) {
         self.wanted.raise(index);
     }
 
-    /// [`StateSync::apply`] for entries that nobody waits for.
+    /// [`StateSync::apply`] for replayed entries, which have no waiting proposers.
     pub(crate) async fn replay(&self, work: Vec<Work>) -> io::Result<()> {
         self.apply(work).await
     }
 
-    /// Waits until everything that was handed over is applied.
+    /// Waits until all queued entries are applied.
     pub(super) async fn flush(&self) -> io::Result<()> {
         self.run(|done| Job::Flush { done }).await
     }
 
-    /// Whether the log can be purged up to `index`: all that is applied up to there is durable in the state.
+    /// Returns whether the log may be purged up to `index`: all entries applied up to it are durable in the state.
     pub(crate) fn is_durable(&self, index: u64) -> bool {
         *self.durable.borrow() >= self.newest().index().min(Some(index))
     }
 
-    /// Waits until the state is durable up to `index`; false when the applier stops before.
+    /// Waits until the state is durable up to `index`. Returns false if the applier stops first.
     pub(crate) async fn durable_to(&self, index: u64) -> bool {
         let mut durable = self.durable.clone();
         durable.wait_for(|reached| *reached >= Some(index)).await.is_ok()
     }
 
-    /// Asks for a sync if anything is waiting for one.
+    /// Requests a sync of the state file if it has unsynced changes.
     pub(crate) fn sync_soon(&self) {
         // The applier is gone only when the node stops.
         let _ = self.jobs.send(Job::Sync);
     }
 
-    /// Syncs and ends the applier.
+    /// Syncs the state file and stops the applier.
     pub(crate) async fn close(&self) -> io::Result<()> {
         self.run(|done| Job::Close { done }).await
     }
@@ -460,7 +460,7 @@ mod tests {
     use openraft::vote::leader_id_std::CommittedLeaderId;
     use std::sync::atomic::{AtomicU64, Ordering};
 
-    /// Knows up to which index it was told.
+    /// An observer that records the last applied index it was notified of.
     #[derive(Default)]
     struct Told(AtomicU64);
 
@@ -489,7 +489,7 @@ mod tests {
         }
     }
 
-    /// Applies an entry and then a check of the state after it against `agreed`; after which index the voters are asked.
+    /// Applies an entry, then a digest check against `agreed`. Returns the index flagged as mismatching, if any.
     async fn check_against(agreed: impl FnOnce(StateDigest) -> StateDigest) -> Option<u64> {
         let parts = parts(Arc::new(Told::default()), FatalLog::default().hook());
         let (applier, handle, _, digests) = Applier::open(parts).unwrap();
@@ -549,7 +549,7 @@ mod tests {
         }
     }
 
-    /// Has no thread to give.
+    /// A spawner that always fails to start a thread.
     struct NoThreads;
 
     impl Spawner for NoThreads {
@@ -571,7 +571,7 @@ mod tests {
         assert!(why.contains("the state cannot follow the log"), "{why}");
     }
 
-    /// Up to which index the caches were told when a reader was let go that waited for index 1.
+    /// Returns the index that the observer had been notified of when a reader waiting for index 1 was woken.
     async fn told_before_published() -> u64 {
         let told = Arc::new(Told::default());
         let parts = parts(told.clone(), FatalLog::default().hook());

@@ -1,4 +1,4 @@
-//! The entries that a member knows of and has not applied. While there are many, checks of its files wait.
+//! The apply backlog: entries that a member knows of but has not applied. File checks wait while it is long.
 
 use conclave_storage::LogFile;
 use std::sync::Arc;
@@ -7,25 +7,25 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
-/// Only a member that catches up has this many: it is a second of commands at full load.
+/// Backlog length (entries) from which a member counts as catching up: one second of writes at full load.
 pub(super) const LONG: u64 = 5_000;
-/// It has caught up when no more than this many are left.
+/// A member has caught up once its backlog is at most this many entries.
 const SHORT: u64 = LONG / 10;
-/// A check waits no longer than this. A failing disk or a lying leader can keep a member behind for ever, and then
-/// the check matters most.
+/// Maximum time that an integrity check is postponed. A failing disk or a malicious leader can keep a member behind
+/// forever, which is when the check matters most.
 pub(super) const PATIENCE: Duration = Duration::from_secs(300);
 
-/// Tells one check whether it should wait.
+/// Decides whether an integrity check should be postponed because the member has many entries to apply.
 pub(crate) struct Backlog {
     log: LogFile,
     applied: watch::Receiver<Option<u64>>,
-    /// How far a leader has said that the log is committed: it sends a member that is far behind only a little at a time.
+    /// The commit index last reported by a leader. The local log understates the backlog while catching up.
     heard: Arc<AtomicU64>,
     waits_until: Instant,
 }
 
 impl Backlog {
-    /// For a check that is due now.
+    /// Creates the backlog monitor for an integrity check that is due now.
     pub(crate) fn new(
         log: LogFile,
         applied: watch::Receiver<Option<u64>>,
@@ -39,7 +39,7 @@ impl Backlog {
         Instant::now() < self.waits_until && self.entries() >= LONG
     }
 
-    /// Waits until the check may run; false if the member stops before.
+    /// Waits until the backlog is short or the maximum delay has passed. Returns false if the member stops first.
     pub(super) async fn wait(&mut self) -> bool {
         while self.entries() > SHORT {
             tokio::select! {

@@ -1,27 +1,27 @@
-//! The state digests of the recent past, so that replicas can be compared at equal indexes.
+//! Keeps recent state digests by log index, so that replicas can be compared at the same index.
 
 use conclave_core::digest::StateDigest;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use tokio::sync::watch;
 
-/// How many of the newest digests are kept: more than are applied while the voters tell theirs.
+/// Number of most recent digests kept: more than the entries applied while the voters report their digests.
 const NEWEST: u64 = 8_192;
-/// Every so many-th digest is kept beyond that.
+/// Beyond the most recent digests, only those at multiples of this index are kept.
 const MILESTONE: u64 = 1_000;
-/// Milestones kept, so that the table is bounded.
+/// Number of older milestone digests kept, which bounds the table.
 const MILESTONES: u64 = 1_000;
 
 /// Digests of the state after recent log indexes.
 #[derive(Debug, Default)]
 pub struct Digests {
     by_index: Mutex<BTreeMap<u64, StateDigest>>,
-    /// After which index the leader says that the voters have another state.
+    /// The log index at which the leader's digest check differed from this member's digest, if any.
     doubted: watch::Sender<Option<u64>>,
 }
 
 impl Digests {
-    /// Notes the digest of the state after `index`.
+    /// Records the digest of the state after log index `index`.
     pub fn note(&self, index: u64, digest: StateDigest) {
         let mut kept = self.by_index.lock();
         kept.insert(index, digest);
@@ -35,14 +35,14 @@ impl Digests {
         }
     }
 
-    /// Compares the state after `index` with what the leader says of it. Whether that is so is for the voters to say.
+    /// Flags a mismatch between the local digest at `index` and the leader's. The voters then decide who is right.
     pub(super) fn compare(&self, index: u64, agreed: StateDigest) {
         if self.at(index).is_some_and(|own| own != agreed) {
             self.doubted.send_replace(Some(index));
         }
     }
 
-    /// After which index the voters have to be asked.
+    /// Subscribes to the log index of the latest digest mismatch, which must be checked with the voters.
     pub(crate) fn doubted(&self) -> watch::Receiver<Option<u64>> {
         self.doubted.subscribe()
     }
@@ -53,7 +53,7 @@ impl Digests {
     }
 }
 
-/// What a member says that differs from the others.
+/// Formats the fatal error for a member whose state digest differs from the majority's.
 pub(crate) fn mismatch(index: u64, own: &str, agreed: &str) -> String {
     format!(
         "DIGEST_MISMATCH: after log index {index} the state of this member has digest {own}, that of \

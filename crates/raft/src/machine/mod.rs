@@ -1,5 +1,5 @@
-//! The state machine on [`conclave_storage::StateFile`]: the applier, which owns the state, and the
-//! handle through which the consensus library reaches it.
+//! The Raft state machine on top of [`conclave_storage::StateFile`]: the applier task, which owns the state, and the
+//! adapter through which openraft reaches it.
 
 mod adapter;
 mod applied;
@@ -24,5 +24,5 @@ pub(crate) use scrub::scrub;
 pub use snapshot::SnapshotData;
 pub(crate) use snapshot::{Arrived, Snapshots};
 
-/// The consensus library, bound to our state machine.
+/// openraft's `Raft` handle, instantiated with our types and state machine.
 pub type Raft = openraft::Raft<crate::types::TypeConfig, Machine>;

@@ -1,4 +1,4 @@
-//! The newest applied state, one for all who read it: beginning to read costs more than a read.
+//! The most recently applied state, shared by all readers: opening a read transaction costs more than a read.
 
 use super::applied::AppliedMeta;
 use arc_swap::ArcSwap;
@@ -11,8 +11,8 @@ use conclave_storage::ReadTxn;
 use std::ops::Bound;
 use std::sync::{Arc, OnceLock};
 
-/// Replaced with each batch of entries. It pins no page longer than until the next one: while nothing
-/// is applied, nothing is freed.
+/// Shared pointer to the latest applied state, replaced after each batch. It pins pages only until the next batch, and
+/// no pages are freed before then anyway.
 #[derive(Clone)]
 pub(crate) struct Newest(Arc<ArcSwap<AppliedState>>);
 
@@ -21,20 +21,20 @@ impl Newest {
         Newest(Arc::new(ArcSwap::from_pointee(AppliedState::new(read, meta))))
     }
 
-    /// Gives the state that is replaced to nobody else.
+    /// Publishes a new applied state and returns it. Later readers no longer get the previous one.
     pub(super) fn replace(&self, read: ReadTxn, meta: &AppliedMeta) -> Arc<AppliedState> {
         let state = Arc::new(AppliedState::new(read, meta));
         self.0.store(state.clone());
         state
     }
 
-    /// The state as it is now; stays as it is however long it is kept.
+    /// Returns the latest applied state. The returned view is immutable, however long it is held.
     pub(crate) fn load(&self) -> Arc<AppliedState> {
         self.0.load_full()
     }
 }
 
-/// One state and the index of its last entry.
+/// An immutable view of the state, with its applied index and frequently read values cached.
 pub(crate) struct AppliedState {
     read: ReadTxn,
     index: Option<u64>,
@@ -43,7 +43,7 @@ pub(crate) struct AppliedState {
     has_had_keys: bool,
     feature_level: u32,
     next_audit: u64,
-    /// Read when the first barrier round asks for it.
+    /// The earliest key timer deadline, loaded lazily by the first read barrier that needs it.
     next_deadline_ms: OnceLock<Option<u64>>,
 }
 
@@ -63,32 +63,32 @@ impl AppliedState {
         }
     }
 
-    /// The index of the newest entry.
+    /// Returns the index of the last applied entry.
     pub(crate) fn index(&self) -> Option<u64> {
         self.index
     }
 
-    /// The time of the newest entry.
+    /// Returns the cluster time of the last applied entry.
     pub(crate) fn time(&self) -> Stamp {
         self.time
     }
 
-    /// The wall clocks that cluster time does not follow.
+    /// Returns the forward jump of the wall clocks that cluster time has not accepted yet, if any.
     pub(crate) fn held(&self) -> Option<HeldTime> {
         self.held
     }
 
-    /// Whether there was ever a key.
+    /// Returns whether a key has ever been created in this cluster.
     pub(crate) fn has_had_keys(&self) -> bool {
         self.has_had_keys
     }
 
-    /// Whether shares have been dealt.
+    /// Returns whether the cluster is initialized, meaning that unseal shares have been issued.
     pub(crate) fn is_initialized(&self) -> bool {
         State(&self.read).seal().is_some()
     }
 
-    /// What every member understands.
+    /// Returns the cluster's feature level, which every member supports.
     pub(crate) fn feature_level(&self) -> u32 {
         self.feature_level
     }
@@ -98,8 +98,8 @@ impl AppliedState {
         self.next_audit
     }
 
-    /// Whether a timer of any key is due by then and has not run. The time of the newest entry does not matter: only a tick,
-    /// or a command on the key, lets a timer run, and the next one of that key may be due as well.
+    /// Returns whether any key has an unfired timer due by `by_ms`. The last entry's time is irrelevant: a timer fires
+    /// only on a tick or a command for its key, and that key's next timer may be due as well.
     pub(crate) fn has_deadline(&self, by_ms: u64) -> bool {
         let next = self.next_deadline_ms.get_or_init(|| State(&self.read).next_deadline_ms());
         next.is_some_and(|next_ms| next_ms <= by_ms)
@@ -110,7 +110,7 @@ impl AppliedState {
     }
 }
 
-/// A share in [`Newest`].
+/// A reference-counted read handle to a state obtained from [`Newest`].
 pub(crate) struct Reader(pub(crate) Arc<AppliedState>);
 
 impl RecordsRead for Reader {

@@ -1,28 +1,28 @@
-//! Entries that nobody waits for are applied in fewer, longer batches.
+//! Delays entries that no caller is waiting for, so that they are applied in fewer, larger batches.
 //!
-//! Each batch wakes the applier, finds the processor's caches cold, and costs a transaction. On a follower that serves nobody,
-//! that took more time than the entries did. Entries that come slowly are applied at once.
+//! Each batch wakes the applier, runs on cold CPU caches and costs a transaction. On a follower without clients, that
+//! overhead would exceed the cost of the entries. Entries that arrive slowly are applied at once.
 
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
-/// Each entry of a batch allows this much of a pause before the next one, so entries that come further apart never wait …
+/// Pause allowed per entry of the previous batch. Entries that arrive further apart than this never wait.
 const FOR_EACH_ENTRY: Duration = Duration::from_millis(3);
-/// … and no pause is longer than this.
+/// Maximum pause between two batches.
 const LONGEST: Duration = Duration::from_millis(20);
 
-/// How long after a batch of so many entries the next one may wait, if nobody needs it.
+/// Returns how long the next batch may be delayed after a batch of `entries`, if no caller is waiting for it.
 pub(crate) fn pause_after(entries: u64) -> Duration {
     FOR_EACH_ENTRY.saturating_mul(u32::try_from(entries).unwrap_or(u32::MAX)).min(LONGEST)
 }
 
-/// The highest log index that somebody waits for.
+/// The highest log index that a caller is waiting to see applied.
 #[derive(Clone, Default)]
 pub(super) struct Wanted(watch::Sender<Option<u64>>);
 
 impl Wanted {
-    /// All up to this index is to be applied without a pause.
+    /// Requests that all entries up to `index` be applied without delay.
     pub(super) fn raise(&self, index: u64) {
         self.0.send_if_modified(|wanted| {
             let is_higher = Some(index) > *wanted;
@@ -32,10 +32,10 @@ impl Wanted {
     }
 }
 
-/// When the applier begins its next batch.
+/// Decides when the applier starts its next batch.
 pub(super) struct Pace {
     wanted: watch::Receiver<Option<u64>>,
-    /// When the last batch began, and what was applied before it.
+    /// Start time of the last batch, and the applied index before that batch.
     last: (Instant, Option<u64>),
 }
 
@@ -44,12 +44,12 @@ impl Pace {
         Pace { wanted: wanted.0.subscribe(), last: (Instant::now(), applied) }
     }
 
-    /// Waits until the next batch is due, or somebody waits for more than is `applied`.
+    /// Waits until the next batch is due, or until a caller is waiting for an index above `applied`.
     pub(super) async fn turn(&mut self, applied: Option<u64>) {
         let (begun, before) = self.last;
         let due = begun + pause_after(applied.unwrap_or(0).saturating_sub(before.unwrap_or(0)));
         if Instant::now() < due {
-            // Either way it is time.
+            // Start the batch whether the wait timed out or a caller needs it.
             let _ = timeout_at(due, self.wanted.wait_for(|wanted| *wanted > applied)).await;
         }
         self.last = (Instant::now(), applied);

@@ -1,9 +1,9 @@
-//! The scrub: reads every record of the state. Reading verifies each record's own check; adding the
-//! records up anew finds those that are missing.
+//! The scrub reads every record of the state. Reading verifies each record's checksum, and recomputing the state digest
+//! detects missing records.
 //!
-//! It reads in portions, each from the newest state, because a read that lasts pins every page that is freed
-//! meanwhile. If a record that was added already changes between two portions, its old value is subtracted
-//! and its new one added.
+//! The scrub reads in batches, each from the latest state, because a long read transaction pins every page freed in the
+//! meantime. If a record that is already in the digest changes between batches, its old value is subtracted and its new
+//! value added.
 
 use super::applied::read_applied;
 use super::backlog::Backlog;
@@ -16,36 +16,36 @@ use std::io;
 use std::ops::Bound;
 use std::sync::Arc;
 
-/// Records of one portion: some milliseconds.
+/// Records read per scrub batch, which takes a few milliseconds.
 const PORTION: usize = 1_000;
 
-/// What the applier has changed since the scrub looked last.
+/// Tracks the records that the applier has changed since the scrub's previous batch.
 #[derive(Default)]
 pub(crate) struct Changes {
     since: Mutex<Since>,
-    /// Held by the scrub that runs. Two would each miss the changes that the other took.
+    /// Held by the running scrub. Two concurrent scrubs would each miss the changes that the other consumed.
     turn: Arc<tokio::sync::Mutex<()>>,
 }
 
 #[derive(Default)]
 pub(super) enum Since {
-    /// Nobody wants to know.
+    /// No scrub is running, so changes are not tracked.
     #[default]
     Nothing,
-    /// These records.
+    /// The tables and keys of the changed records.
     Records(BTreeSet<(Table, Vec<u8>)>),
-    /// All of them: a snapshot was installed.
+    /// All records may have changed, because a snapshot was installed.
     Everything,
 }
 
 impl Changes {
-    /// Held while a state becomes visible, so that the scrub sees the state and what was changed in it, or
-    /// neither.
+    /// Locks the change set. The applier holds the lock while committing, so that the scrub sees a new state and its
+    /// changes together or not at all.
     pub(super) fn lock(&self) -> MutexGuard<'_, Since> {
         self.since.lock()
     }
 
-    /// The newest state and what has changed since this was asked the last time.
+    /// Returns a view of the latest state and the changes since the previous call.
     fn take(&self, state: &StateFile) -> (ReadTxn, Since) {
         let mut since = self.lock();
         let changed = std::mem::replace(&mut *since, Since::Records(BTreeSet::new()));
@@ -67,15 +67,15 @@ impl Since {
     }
 }
 
-/// A scrub under way.
+/// A scrub in progress: the digest computed so far and the scan position.
 pub(crate) struct Scrub {
     state: StateFile,
     changes: Arc<Changes>,
     view: ReadTxn,
     sum: StateDigest,
-    /// Tables that were added up, by their place in `Table::ALL` …
+    /// Number of tables fully scanned, in the order of `Table::ALL`.
     tables: usize,
-    /// … and in the one after them the last key that was.
+    /// The last key scanned in the current table.
     last: Option<Vec<u8>>,
 }
 
@@ -85,7 +85,7 @@ impl Scrub {
         Scrub { state, changes, view, sum: StateDigest::default(), tables: 0, last: None }
     }
 
-    /// Adds up one portion; whether that was the last one.
+    /// Adds the next batch of records to the digest. Returns true once all tables have been scanned.
     pub(crate) fn step(&mut self) -> bool {
         let Some(table) = Table::ALL.get(self.tables) else { return true };
         let from = self.last.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
@@ -100,7 +100,7 @@ impl Scrub {
         false
     }
 
-    /// Goes on with the newest state.
+    /// Switches to the latest state, and corrects the digest for scanned records that have changed.
     fn follow(&mut self) {
         let (view, since) = self.changes.take(&self.state);
         let before = std::mem::replace(&mut self.view, view);
@@ -128,7 +128,7 @@ impl Scrub {
         }
     }
 
-    /// After the last portion: what is wrong with the state.
+    /// After the last batch, returns a description of the damage if the computed and stored digests differ.
     pub(crate) fn difference(&self) -> io::Result<Option<String>> {
         let applied = read_applied(&self.view)?;
         let (found, expected) = (self.sum, applied.digest);
@@ -149,8 +149,8 @@ impl Drop for Scrub {
     }
 }
 
-/// Runs a scrub to its end; `None` if the member stops before. If the member has to catch up, the scrub starts again
-/// afterwards: following all those changes would take the CPU from applying them.
+/// Runs a scrub to completion, or returns `None` if the member stops first. The scrub restarts after any period of
+/// catching up, because tracking that many changes would take CPU time from applying them.
 async fn add_up(state: StateFile, changes: Arc<Changes>, mut backlog: Backlog) -> Option<Scrub> {
     loop {
         let mut scrub = Scrub::begin(state.clone(), changes.clone());
@@ -167,7 +167,7 @@ async fn add_up(state: StateFile, changes: Arc<Changes>, mut backlog: Backlog) -
     }
 }
 
-/// Scrubs the state, on a thread of its own while writes go on. A damaged state ends the node.
+/// Starts a scrub on a background thread, concurrently with writes. A damaged state stops the node.
 pub(crate) fn scrub(
     state: StateFile,
     changes: Arc<Changes>,
@@ -203,7 +203,7 @@ mod tests {
     use futures::poll;
     use std::time::Duration;
 
-    /// Changes records, as the applier does.
+    /// Makes random changes to records and reports them to the scrub, as the applier does.
     fn change(state: &StateFile, changes: &Changes, digest: &mut StateDigest, dice: &mut Dice) {
         let (mut batch, mut touched) = (state.begin(), Vec::new());
         for _ in 0..dice.below(50) {
@@ -244,7 +244,7 @@ mod tests {
                     state.sync();
                 }
             }
-            // What came after the last portion is not in its state.
+            // Pick up the changes made after the last batch, which the scrub's view does not include yet.
             scrub.follow();
             assert_eq!(scrub.sum, digest, "seed {seed}");
             assert_eq!(digest, StateDigest::of(&state.read()));
@@ -257,7 +257,7 @@ mod tests {
         assert_eq!(waited_by_a_scrub(0).await, PATIENCE);
     }
 
-    /// A long backlog comes during a scrub, and is applied up to this index.
+    /// Returns how long a scrub takes if a long backlog appears and is applied up to `applied_in_the_end`.
     async fn waited_by_a_scrub(applied_in_the_end: u64) -> Duration {
         let begun = tokio::time::Instant::now();
         let (disk, fatal) = (Arc::new(SimDisk::default()), FatalLog::default());
@@ -283,7 +283,7 @@ mod tests {
         begun.elapsed()
     }
 
-    /// A read that lasts as long as the scrub would pin all that is overwritten meanwhile.
+    /// A single read transaction for the whole scrub would pin every page overwritten in the meantime.
     #[test]
     fn the_file_does_not_grow_with_what_changes_meanwhile() {
         let (disk, clock) = (Arc::new(SimDisk::default()), Arc::new(ManualClock::default()));

@@ -1,7 +1,7 @@
-//! Snapshots on their way: one of this member's state for another member, and one that arrives.
+//! Writes snapshots to be sent to peers, and receives snapshots from peers.
 //!
-//! What this member has applied is durable in the state file, so a snapshot "of its own" is a mark in
-//! the log: up to where the state needs no entries. Bytes are written when a member needs them.
+//! Applied entries are durable in the state file, so a local snapshot is only a marker of how far the log can be
+//! purged. A snapshot file is written only when a peer needs one.
 
 use super::applied::{membership_hash, read_applied, snapshot_applied};
 use crate::types::{LogId, Membership, SnapshotMeta, io_error};
@@ -19,27 +19,27 @@ use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
-/// Chunks that may wait for the disk before the network waits.
+/// Maximum received chunks queued for the disk before backpressure applies to the network.
 const CHUNKS_WAITING: usize = 16;
 
-/// A snapshot in the hands of consensus.
+/// The contents of a snapshot, as passed to and from openraft.
 #[derive(Debug)]
 pub enum SnapshotData {
-    /// This member's state, fixed; its bytes are not written yet.
+    /// A read transaction on this member's state, not yet written to a snapshot file.
     State(Box<ReadTxn>),
-    /// One of this member's that is being sent already.
+    /// A snapshot file of this member's state, already written for sending.
     File(SnapshotFile),
-    /// The state of another member, which is to replace this one's.
+    /// A state built from a peer's snapshot, ready to replace this member's state.
     New(Lent),
 }
 
-/// A new state, lent by the thread that has built it. If it is not needed it goes back there: to remove it takes
-/// syncs of the disk, for which consensus must not wait.
+/// A state built from a received snapshot. If dropped uninstalled, it is sent back to the thread that built it, because
+/// deleting it needs disk syncs that must not block the Raft thread.
 #[derive(Debug)]
 pub struct Lent(Option<(NewState, oneshot::Sender<NewState>)>);
 
 impl Lent {
-    /// For good.
+    /// Takes ownership of the state, so that it is not returned to the thread that built it.
     fn take(mut self) -> Option<NewState> {
         self.0.take().map(|(state, _)| state)
     }
@@ -48,35 +48,35 @@ impl Lent {
 impl Drop for Lent {
     fn drop(&mut self) {
         if let Some((state, lender)) = self.0.take() {
-            // A lender that is gone was a node that stops.
+            // The building thread is gone only if the node is stopping.
             let _ = lender.send(state);
         }
     }
 }
 
-/// A snapshot that has arrived: what it covers, and a state file that was built from it.
+/// A received snapshot: its metadata, its digest and the state file built from it.
 pub(crate) struct Arrived {
     pub(crate) meta: SnapshotMeta,
     pub(crate) digest: StateDigest,
-    /// Whether its records say that the membership is the one that it came with.
+    /// Whether the membership hash in the snapshot's records matches the membership in its metadata.
     pub(crate) has_its_membership: bool,
     pub(crate) state: Lent,
 }
 
-/// What a state covers.
+/// Returns the snapshot metadata (last applied log id and membership) of a state.
 pub(super) fn covered_by_state(read: &ReadTxn) -> io::Result<SnapshotMeta> {
     let applied = read_applied(read)?;
     Ok(SnapshotMeta { last_log_id: applied.last, last_membership: applied.membership })
 }
 
-/// What a file covers, by its own word.
+/// Returns the metadata that a snapshot file declares, without verifying it.
 pub(super) fn covered_by_file(file: &SnapshotFile) -> io::Result<SnapshotMeta> {
     let applied = snapshot_applied(file)?;
     Ok(SnapshotMeta { last_log_id: applied.last, last_membership: applied.membership })
 }
 
-/// Whether the records in a file say that this is the membership. Those of a state in which no release has noted it yet do
-/// not say.
+/// Returns whether the membership hash in the snapshot's records matches `membership`. Also true if there is no hash,
+/// as in a state written by an older release.
 fn has_membership(file: &SnapshotFile, membership: &Membership) -> io::Result<bool> {
     for item in file.reader()? {
         match item? {
@@ -90,7 +90,7 @@ fn has_membership(file: &SnapshotFile, membership: &Membership) -> io::Result<bo
     Ok(true)
 }
 
-/// The snapshots that this member sends and receives.
+/// Manages the snapshots that this member sends and receives.
 #[derive(Clone)]
 pub(crate) struct Snapshots {
     state: StateFile,
@@ -101,23 +101,23 @@ pub(crate) struct Snapshots {
 
 #[derive(Default)]
 struct Sending {
-    /// How many are being written or sent, or were taken a moment ago.
+    /// Number of snapshots that are being written or sent, or that a peer has just installed.
     under_way: AtomicUsize,
-    /// The newest that was written, until one was taken: a second attempt does not write it again.
+    /// The latest snapshot file, kept until a peer accepts it so that a retry need not write it again.
     written: Mutex<Option<SnapshotFile>>,
-    /// How many in succession took too long to write.
+    /// Number of consecutive snapshot writes that exceeded their time limit.
     too_slow: AtomicU32,
 }
 
-/// How long the entries after a snapshot are kept when it was taken: until the member follows, one
-/// append may fail.
+/// How long the entries after a snapshot stay in the log once the peer has installed it. This allows for one failed
+/// append before replication resumes.
 const CATCHING_UP: Duration = Duration::from_secs(2);
 
-/// How often the time to write one is doubled: up to an hour.
+/// Maximum number of times that the time limit for writing a snapshot is doubled (to about an hour).
 const MOST_DOUBLINGS: u32 = 6;
 
-/// How long a file that was never taken is there for the next attempt: whoever waits for it may have
-/// another leader now.
+/// How long an undelivered snapshot file is kept for a retry. After that, the peer that needed it may be following
+/// another leader.
 const WRITTEN_FOR: Duration = Duration::from_secs(600);
 
 impl Snapshots {
@@ -134,22 +134,22 @@ impl Snapshots {
         Ok(read_applied(&self.state.read())?.last)
     }
 
-    /// Whether a member is being sent one: the entries after it are needed then.
+    /// Returns whether a snapshot is being sent to a peer, in which case the entries after it must be retained.
     pub(crate) fn are_sent(&self) -> bool {
         self.sending.under_way.load(Ordering::Acquire) > 0
     }
 
-    /// The snapshot that was written and not taken yet.
+    /// Returns the snapshot file that has been written but not yet accepted by a peer, if any.
     pub(super) fn written(&self) -> Option<SnapshotFile> {
         self.sending.written().clone()
     }
 
-    /// It is of no more use: nobody waits for it, or the log does not have the entries after it.
+    /// Discards the cached snapshot file, once no peer needs it or the log lacks the entries after it.
     pub(crate) fn forget_written(&self) {
         *self.sending.written() = None;
     }
 
-    /// Writes what is to be sent, unless that was done before.
+    /// Prepares a snapshot for sending, writing its file unless that already exists.
     pub(crate) async fn prepare(&self, data: SnapshotData) -> io::Result<Outgoing> {
         let under_way = UnderWay::begin(&self.sending);
         let file = self.file_of(data).await?;
@@ -164,15 +164,15 @@ impl Snapshots {
         Ok(Outgoing { file, under_way })
     }
 
-    /// A copy of this member's state, with the index of its last entry.
+    /// Writes a snapshot file of the current state, and returns it with its last applied index.
     pub(crate) async fn copy(&self) -> io::Result<(u64, SnapshotFile)> {
         let read = self.state.read();
         let index = read_applied(&read)?.index().unwrap_or(0);
         Ok((index, self.file_of(SnapshotData::State(Box::new(read))).await?))
     }
 
-    /// The bytes, written on a thread of its own while writes to the state go on. It gives way to whoever else
-    /// works; after a failure it does not, and has twice as long: the member waits for it.
+    /// Writes the snapshot file on a background thread, concurrently with writes to the state. After a timeout the next
+    /// attempt runs at normal priority with twice the time limit, because a peer is waiting.
     async fn file_of(&self, data: SnapshotData) -> io::Result<SnapshotFile> {
         let read = match data {
             SnapshotData::State(read) => read,
@@ -188,7 +188,7 @@ impl Snapshots {
             let built = store.build(stream.times_as_long(1 << failures.min(MOST_DOUBLINGS)));
             let is_too_slow = matches!(built, Err(SnapshotError::TooSlow { .. }));
             sending.too_slow.store(if is_too_slow { failures + 1 } else { 0 }, Ordering::Relaxed);
-            // Whoever asked has gone when the leader changed or the node stops.
+            // The caller is gone if the leader has changed or the node is stopping.
             let _ = done.send(built);
         };
         self.spawner.spawn("snapshot", priority, Box::pin(build))?;
@@ -196,7 +196,7 @@ impl Snapshots {
         Ok(built?)
     }
 
-    /// The state that is to replace this member's.
+    /// Converts snapshot data into a state that can be installed in place of this member's.
     pub(super) async fn new_state(&self, data: SnapshotData) -> io::Result<NewState> {
         match data {
             SnapshotData::New(lent) => {
@@ -206,8 +206,8 @@ impl Snapshots {
         }
     }
 
-    /// Begins to receive one, beside the consensus thread: until the new state is complete, this member
-    /// votes and answers as before.
+    /// Starts receiving a snapshot on a separate thread. Until the new state is complete, this member keeps voting and
+    /// responding to requests.
     pub(crate) fn receive(&self) -> io::Result<SnapshotReceiver> {
         let (mut writer, state) = (self.store.begin()?, self.state.clone());
         let (chunks, mut arriving) = mpsc::channel::<Vec<u8>>(CHUNKS_WAITING);
@@ -229,7 +229,7 @@ impl Snapshots {
                 let state = Lent(Some((new, lender)));
                 Ok(Arrived { meta, digest, has_its_membership, state })
             });
-            // The sender is gone when it gave up; the files go with it then.
+            // If the caller has given up, the result is dropped here, which deletes its files.
             let _ = done.send(arrived);
             drop(returned.await);
         };
@@ -251,7 +251,7 @@ pub(crate) struct Outgoing {
 }
 
 impl Outgoing {
-    /// The member has it.
+    /// Marks the snapshot as installed by the peer. Log purging resumes after a short grace period.
     pub(crate) fn taken(self) {
         *self.under_way.0.written() = None;
         tokio::spawn(async move {
@@ -261,7 +261,7 @@ impl Outgoing {
     }
 }
 
-/// Counts as under way until it is dropped.
+/// Guard that counts a snapshot as being sent until it is dropped.
 struct UnderWay(Arc<Sending>);
 
 impl UnderWay {
@@ -277,19 +277,19 @@ impl Drop for UnderWay {
     }
 }
 
-/// Takes the bytes of a snapshot.
+/// Receives the chunks of an incoming snapshot and passes them to the thread that writes them to disk.
 pub(crate) struct SnapshotReceiver {
     chunks: mpsc::Sender<Vec<u8>>,
     finished: oneshot::Receiver<io::Result<Arrived>>,
 }
 
 impl SnapshotReceiver {
-    /// Hands bytes over; waits while the disk is behind.
+    /// Queues a chunk for writing. Waits while the queue is full.
     pub(crate) async fn write(&self, chunk: Vec<u8>) -> io::Result<()> {
         self.chunks.send(chunk).await.map_err(|_| io_error("the snapshot could not be written"))
     }
 
-    /// All bytes were handed over: verifies them, and builds the state that they hold.
+    /// After the last chunk, verifies the snapshot and builds a state file from it.
     pub(crate) async fn finish(self) -> io::Result<Arrived> {
         drop(self.chunks);
         self.finished.await.map_err(|_| io_error("the snapshot thread ended"))?
@@ -302,7 +302,7 @@ mod tests {
     use conclave_storage::limits::MAX_READ_AGE_MS;
     use conclave_testkit::{FatalLog, ManualClock, SimDisk, TaskSpawner};
 
-    /// Or else a leader that is always busy could never send one.
+    /// Otherwise a leader that is always busy could never send a snapshot.
     #[tokio::test]
     async fn a_snapshot_that_took_too_long_is_given_more_time() {
         let (disk, clock) = (Arc::new(SimDisk::default()), Arc::new(ManualClock::default()));

@@ -1,4 +1,4 @@
-//! When the state is made durable: on a thread of its own, beside the applier.
+//! Syncs the state file to disk on a separate thread, while the applier keeps running.
 
 use crate::types::io_error;
 use conclave_storage::{LogFailure, LogFile, Priority, Spawner, StateFile, Synced};
@@ -7,38 +7,38 @@ use std::io;
 use std::sync::Arc;
 use tokio::sync::{oneshot, watch};
 
-/// Changed records after which the state is synced without waiting for the interval: they are in memory
-/// until then …
+/// Number of unsynced changed records that triggers a sync before the regular interval. They are held in memory until
+/// they are synced.
 pub(super) const SYNC_AFTER_RECORDS: usize = 200_000;
-/// … and after which nothing is applied until a sync that runs has ended: some 100 MB. Only a member that catches up
-/// comes that far, and the more a sync writes at once, the less it takes for each record.
+/// Number of unsynced records (about 100 MB) at which the applier waits for the running sync. Only a member that is
+/// catching up gets this far, and larger syncs cost less per record.
 pub(super) const WAIT_AFTER_RECORDS: usize = 2 * SYNC_AFTER_RECORDS;
 
-/// The syncs of the state, one at a time. Those who call say up to which index the state is applied.
+/// Runs syncs of the state file, one at a time. Callers pass in the current applied index.
 pub(super) struct Syncs {
     state: StateFile,
     log: LogFile,
     spawner: Arc<dyn Spawner>,
-    /// Up to where the state is durable: the log needs to be kept from there on.
+    /// The log index up to which the state is durable. Later entries must stay in the log.
     durable: watch::Sender<Option<u64>>,
     running: Option<Running>,
 }
 
 struct Running {
-    /// Up to where.
+    /// The applied index that this sync makes durable.
     index: Option<u64>,
     done: oneshot::Receiver<()>,
     ended: Ended,
 }
 
-/// A sync has ended. What it synced is freed by its thread once this is dropped, which takes longer than
-/// anybody should wait for the applier: to be dropped when nobody is handed what was synced any more.
+/// Guard for a completed sync. Dropping it lets the sync thread free the synced data, which is too slow to do on the
+/// applier. Drop it once new readers no longer get a view of that data.
 pub(super) struct Ended {
     _in_use: oneshot::Sender<Infallible>,
 }
 
 impl Syncs {
-    /// `durable` is up to where the state was durable when it was opened.
+    /// Creates the syncer. `durable` is the applied index of the state file when it was opened.
     pub(super) fn new(
         state: StateFile,
         log: LogFile,
@@ -48,18 +48,18 @@ impl Syncs {
         Syncs { state, log, spawner, durable: watch::Sender::new(durable), running: None }
     }
 
-    /// Up to where the state is durable.
+    /// Subscribes to the log index up to which the state is durable.
     pub(super) fn durable(&self) -> watch::Receiver<Option<u64>> {
         self.durable.subscribe()
     }
 
-    /// Whether one goes on.
+    /// Returns whether a sync is in progress.
     pub(super) fn is_running(&self) -> bool {
         self.running.is_some()
     }
 
-    /// Begins to make the state durable, unless that is going on: entries are applied meanwhile, also
-    /// while the log is not synced that far.
+    /// Starts a background sync unless one is running. The applier keeps applying entries meanwhile, even while the
+    /// sync waits for the log to become durable.
     pub(super) fn begin(&mut self, applied: Option<u64>) -> io::Result<()> {
         if self.running.is_some() {
             return Ok(());
@@ -73,11 +73,11 @@ impl Syncs {
         let (in_use, unused) = oneshot::channel();
         let work = async move {
             if sync_log_to(&log, applied).await.is_err() {
-                // The log has failed and has ended the node.
+                // The log failure has already stopped the node.
                 return;
             }
             let synced: Synced = sync.finish();
-            // The applier has ended when it does not listen.
+            // The receiver is gone only if the applier has stopped.
             let _ = tell.send(());
             let _ = unused.await;
             drop(synced);
@@ -87,7 +87,7 @@ impl Syncs {
         Ok(())
     }
 
-    /// Waits for the end of the sync that runs; `None` if there is none. May be dropped and called again.
+    /// Waits for the running sync to complete, or returns `None` if there is none. Cancel-safe.
     pub(super) async fn ended(&mut self) -> Option<io::Result<Ended>> {
         let done = (&mut self.running.as_mut()?.done).await;
         let Running { index, ended, .. } = self.running.take()?;
@@ -97,7 +97,7 @@ impl Syncs {
         }))
     }
 
-    /// Makes the state durable; nothing else happens meanwhile. No other sync runs.
+    /// Syncs the state on the calling thread, blocking the applier. No other sync may be running.
     pub(super) async fn now(&mut self, applied: Option<u64>) -> io::Result<()> {
         sync_log_to(&self.log, applied).await.map_err(io_error)?;
         self.state.sync();
@@ -105,16 +105,16 @@ impl Syncs {
         Ok(())
     }
 
-    /// A snapshot has replaced the state, durably.
+    /// Records that an installed snapshot has made the state durable up to `applied`.
     pub(super) fn installed(&mut self, applied: Option<u64>) {
         self.durable.send_replace(applied);
     }
 }
 
-/// The state is durable after the log entries that led to it.
+/// Waits until the log is durable up to `applied`, so that the state is never synced ahead of the log.
 async fn sync_log_to(log: &LogFile, applied: Option<u64>) -> Result<(), LogFailure> {
     if log.synced_index() < applied {
-        // An empty change waits its turn in the ordered queue: what came before is synced then.
+        // The log's queue is ordered, so an empty write completes only after all earlier writes are synced.
         log.write_meta(Vec::new()).await?;
     }
     Ok(())
@@ -126,7 +126,7 @@ mod tests {
     use conclave_core::records::{Records, Table};
     use conclave_testkit::{FatalLog, ManualClock, SMALL_LOG, SimDisk, TaskSpawner};
 
-    /// Whoever hears that the state is durable purges the log up to there.
+    /// The log is purged up to the reported durable index, so that index must not advance before the sync.
     #[tokio::test]
     async fn the_state_is_called_durable_after_its_sync() {
         let (disk, fatal) = (Arc::new(SimDisk::default()), FatalLog::default());

@@ -1,5 +1,5 @@
-//! Members that meet what they should never meet: lost logs, replayed snapshots, old copies of data
-//! directories, deaths in the middle of forming, entries that do not fit a frame.
+//! Tests of abnormal situations: lost logs, replayed snapshots, old copies of data directories, crashes during
+//! bootstrap, and entries that do not fit in a frame.
 
 use crate::world::{TestMember, World, barrier, kept_out, propose};
 use conclave_core::command::{Algorithm, Command, CreateKey, WrappedMaterial};
@@ -14,8 +14,8 @@ use futures::StreamExt;
 use std::time::Duration;
 use uuid::Uuid;
 
-/// The log is gone, the file that names the member and the cluster is not: an empty voter under an
-/// old member id would forget its votes and acknowledgements.
+/// The log is lost but the file with the member and cluster ids survives. An empty voter under its old member id would
+/// forget its votes and acknowledgements.
 #[tokio::test(start_paused = true)]
 async fn a_member_that_lost_its_log_does_not_take_part() {
     let world = World::new(3);
@@ -30,7 +30,7 @@ async fn a_member_that_lost_its_log_does_not_take_part() {
     assert!(why.is_some(), "a voter that has forgotten everything takes part");
 }
 
-/// The same with a copy of the whole data directory that was made before the cluster was formed.
+/// A copy of the data directory from before bootstrap also has an empty log, and must be refused too.
 #[tokio::test(start_paused = true)]
 async fn a_copy_from_before_the_cluster_was_formed_does_not_take_part() {
     let world = World::new(3);
@@ -48,7 +48,7 @@ async fn a_copy_from_before_the_cluster_was_formed_does_not_take_part() {
     assert!(why.is_some(), "a voter that has forgotten everything takes part");
 }
 
-/// What it does if it takes part: it gives its vote to one that has not got what it acknowledged.
+/// If such a copy joined, it could vote for a candidate that lacks entries which the member had acknowledged.
 #[tokio::test(start_paused = true)]
 async fn what_was_acknowledged_survives_a_copy_from_before_the_cluster_was_formed() {
     let world = World::new(3);
@@ -86,7 +86,7 @@ async fn what_was_acknowledged_survives_a_copy_from_before_the_cluster_was_forme
     drop(emptied);
 }
 
-/// The same for the member that founded the cluster: it must not found it again.
+/// The member that bootstrapped the cluster must not bootstrap it again after losing its log.
 #[tokio::test(start_paused = true)]
 async fn a_founder_that_lost_its_log_does_not_found_again() {
     let world = World::new(3);
@@ -101,7 +101,7 @@ async fn a_founder_that_lost_its_log_does_not_found_again() {
     assert!(why.is_some(), "a founder that has forgotten everything takes part");
 }
 
-/// A member dies after it has introduced itself and before it has heard of the membership.
+/// A member crashes after introducing itself but before receiving the initial membership.
 #[tokio::test(start_paused = true)]
 async fn a_member_that_dies_while_the_cluster_forms_can_come_back() {
     let world = World::new(3);
@@ -122,7 +122,7 @@ async fn a_member_that_dies_while_the_cluster_forms_can_come_back() {
     assert!(reached.is_ok(), "the others' messages are refused for good: {reached:?}");
 }
 
-/// Peers saw another start of the member than the one that its directory knows of.
+/// The peers have seen a later start of the member than the copied data directory records.
 #[tokio::test(start_paused = true)]
 async fn an_old_copy_is_refused_although_its_peers_have_restarted() {
     let world = World::new(3);
@@ -148,7 +148,7 @@ async fn an_old_copy_is_refused_although_its_peers_have_restarted() {
     assert!(why.is_some_and(|why| why.contains("old copy")), "an old copy takes part");
 }
 
-/// The copy was made while the member ran, so that no later start betrays it.
+/// The copy was made while the member was running, so the incarnation number does not reveal the rollback.
 #[tokio::test(start_paused = true)]
 async fn what_was_seen_of_a_member_outlives_a_restart_of_those_who_saw_it() {
     let world = World::new(3);
@@ -174,8 +174,7 @@ async fn what_was_seen_of_a_member_outlives_a_restart_of_those_who_saw_it() {
     assert!(why.is_some_and(|why| why.contains("old copy")), "an old copy takes part");
 }
 
-/// A snapshot that arrives a second time, late, must not take the state back: the log between has been
-/// purged.
+/// A delayed duplicate of a snapshot must not roll the state back, because the entries in between have been purged.
 #[tokio::test(start_paused = true)]
 async fn a_late_snapshot_does_not_take_the_state_back() {
     let mut world = World::new(3);
@@ -202,7 +201,7 @@ async fn a_late_snapshot_does_not_take_the_state_back() {
     let unread = futures::stream::poll_fn(|_| panic!("no byte of it is needed")).boxed();
     let answer = world.side(id).1.snapshot(sent.from.clone(), outdated, unread).await.unwrap();
     assert!(answer.vote >= sent.head.vote, "its sender learns who leads");
-    // Twice: what is not needed makes room for the next.
+    // Send it twice: the first, unneeded snapshot must be cleaned up to make room for the second.
     for _ in 0..2 {
         let late = futures::stream::iter(sent.chunks.clone().into_iter().map(Ok)).boxed();
         world.side(id).1.snapshot(sent.from.clone(), sent.head.clone(), late).await.unwrap();
@@ -215,7 +214,7 @@ async fn a_late_snapshot_does_not_take_the_state_back() {
     assert!(barrier(&again.node).await >= reached);
 }
 
-/// Entries of the size that an API call may have do not keep a member from catching up.
+/// Entries as large as the API allows do not prevent a member from catching up.
 #[tokio::test(start_paused = true)]
 async fn a_member_catches_up_on_long_entries() {
     let world = World::new(3);
@@ -231,7 +230,7 @@ async fn a_member_catches_up_on_long_entries() {
     assert!(reached.is_ok(), "it does not catch up: {reached:?}");
 }
 
-/// Refused when it is applied, but an entry of the log all the same.
+/// Builds a large proposal. It is refused when applied, but still occupies a log entry.
 fn long_proposal(number: u128) -> Proposal {
     let command = Command::CreateKey(CreateKey {
         key: KeyId(Uuid::from_u128(number)),

@@ -1,4 +1,4 @@
-//! Somebody says that it has seen more of a member than that knows itself. It may be right, and it may lie.
+//! Tests in which a peer reports that a member's data was rolled back. The report may be true or a lie.
 
 use crate::wishes::let_in;
 use crate::world::{TestMember, World, barrier, is_kept_out, kept_out, propose};
@@ -9,7 +9,7 @@ use conclave_testkit::SimDisk;
 use std::time::Duration;
 use uuid::Uuid;
 
-/// Three members of which the first is about to slander the third, and the disk of that.
+/// Forms three members, the first to falsely report the third as rolled back. Also returns the third's disk.
 async fn slandered() -> (World, Vec<TestMember>, SimDisk, Option<Uuid>) {
     let world = World::operated(3);
     let mut members = world.form().await;
@@ -28,7 +28,7 @@ async fn a_member_that_is_contradicted_waits_and_loses_nothing() {
     let text = kept_out(&third).await.expect("it waits");
     assert!(text.contains("node 1") && !text.contains("node 2"), "{text}");
 
-    // It goes on waiting while the one that may know more is silent, and after a restart.
+    // The member keeps waiting while the disputing peer is unreachable, even across a restart.
     world.cut(1, true);
     let disk = world.kill(3, third, 2);
     let third = world.start(3, disk, cluster).await;
@@ -56,14 +56,14 @@ async fn a_member_that_is_contradicted_later_starts_again_and_waits() {
     assert!(kept_out(&third).await.is_some_and(|why| why.contains("node 1")));
 }
 
-/// One member that was taken over could stop all others, one after the other.
+/// Otherwise one compromised member could stop all the others, one at a time.
 #[tokio::test(start_paused = true)]
 async fn whoever_has_agreed_with_a_member_does_not_stop_it_alone() {
     let (world, _members, disk, cluster) = slandered().await;
     let third = world.start(3, disk, cluster).await;
     barrier(&third.node).await;
     world.slander(Some(1));
-    // It asks again when nobody leads it.
+    // A member repeats its introduction when it hears from no leader.
     world.deafen(3, true);
     let suspects = async || {
         let alarms = third.node.report(None, Duration::ZERO).await.alarms;

@@ -1,22 +1,22 @@
-//! What is durable before what: a member that dies at any moment comes back with a state, a log and a
-//! request memory that fit each other and what it has told the others.
+//! Tests of durability ordering: a member that crashes at any moment recovers with a state, log and idempotency table
+//! that are consistent with each other and with what it has acknowledged.
 
 use crate::world::{TestMember, World, barrier, digests, is_kept_out, propose};
 use conclave_core::replica::{NodeRole, Replica};
 use std::time::Duration;
 
-/// So many entries stay in the log …
+/// Number of applied entries retained in the log.
 const LOG_KEPT: u64 = 50;
-/// … and the log is purged several times.
+/// Number of proposals, enough for the log to be purged several times.
 const PROPOSALS: u128 = 200;
 
-/// How long a commit of the follower takes, and how long after the last proposal it dies.
+/// A crash scenario: the follower's disk commit latency, and the delay from the last proposal to the crash.
 type Death = (Duration, Duration);
 
-/// In no time at all: hundreds of entries come between two syncs of the state.
+/// No disk latency and an immediate crash, so that hundreds of entries fall between two state syncs.
 const AT_ONCE: [Death; 1] = [(Duration::ZERO, Duration::ZERO)];
 
-/// A commit takes five milliseconds: some of these come while one waits.
+/// Disk commits take 5 ms, so some of these crashes happen while a commit is pending.
 const DURING_A_COMMIT: [Death; 4] = [
     (COMMIT, Duration::ZERO),
     (COMMIT, Duration::from_millis(4)),
@@ -25,7 +25,7 @@ const DURING_A_COMMIT: [Death; 4] = [
 ];
 const COMMIT: Duration = Duration::from_millis(5);
 
-/// A follower dies while entries are appended and the log is purged. What keeps it from coming back?
+/// Crashes a follower during appends and purges. Returns the error that stops it from recovering, if any.
 async fn stops_after_its_death((commit, pause): Death) -> Option<String> {
     let mut world = World::new(3);
     world.log_kept = LOG_KEPT;
@@ -67,7 +67,7 @@ fn mutants_do_not_come_back() {
     }
 }
 
-/// All die while a commit takes its time. Is what was acknowledged still known?
+/// Crashes the whole cluster during a slow disk commit. Returns whether the acknowledged writes survive.
 async fn acknowledged_survives() -> bool {
     let world = World::new(1);
     let mut members = world.form().await;
@@ -89,16 +89,16 @@ fn the_mutant_that_answers_before_the_commit_is_caught() {
     assert!(!crate::world::under(Mutant::AckBeforeSync, acknowledged_survives()));
 }
 
-/// What a repeated request does to a member that was sent a snapshot.
+/// The outcome of retrying a request after a member has caught up from a snapshot.
 #[derive(Debug, PartialEq, Eq)]
 struct Repeat {
-    /// All replicas have one state afterwards.
+    /// Whether all replicas have the same state afterwards.
     same_state: bool,
-    /// What stops the member at its next start.
+    /// The error that stops the member at its next start, if any.
     stopped: Option<String>,
 }
 
-/// `None`: the member does not take the snapshot.
+/// Retries a request after a member was sent a snapshot. Returns `None` if the member rejects the snapshot.
 async fn repeat_after_a_snapshot() -> Option<Repeat> {
     let mut world = World::new(3);
     world.log_kept = LOG_KEPT;
@@ -131,12 +131,12 @@ async fn a_snapshot_holds_the_request_memory() {
 #[test]
 fn the_mutant_that_leaves_the_memory_out_is_caught() {
     use conclave_core::mutants::Mutant;
-    // The others have another state after this entry.
+    // The snapshot is rejected because the other voters have a different digest at its index.
     let seen = crate::world::under(Mutant::MemoryLostInSnapshot, repeat_after_a_snapshot());
     assert_eq!(seen, None);
 }
 
-/// Kills a member, which loses what it has not synced, and starts it again at once.
+/// Kills a member, discarding its unsynced writes, and restarts it at once.
 async fn restart(world: &World, members: &mut Vec<TestMember>, place: usize) {
     let id = place as u32 + 1;
     let member = members.remove(place);
@@ -145,10 +145,10 @@ async fn restart(world: &World, members: &mut Vec<TestMember>, place: usize) {
     members.insert(place, world.start(id, disk, cluster).await);
 }
 
-/// Why a member stopped within a minute, if it did; otherwise it must serve.
+/// Returns the reason if the member stops or is excluded within a minute; otherwise asserts that it serves reads.
 async fn comes_back(member: &TestMember) -> Option<String> {
     let reached = member.node.read_barrier(Duration::from_secs(60)).await;
-    // The scrub of the state, in the background.
+    // Give the background scrub time to finish.
     tokio::time::sleep(Duration::from_secs(5)).await;
     let why = is_kept_out(member).await;
     assert!(why.is_some() || reached.is_ok(), "{reached:?}");

@@ -1,4 +1,4 @@
-//! What does not hold the cluster up: a disk that hangs, a leader that has died, an index that was cut off.
+//! Availability tests: the cluster keeps serving despite a hung disk, a dead leader or a truncated read index.
 
 use crate::world::{TestMember, World, barrier, digests, propose};
 use crate::{is_leader, wait_until};
@@ -6,9 +6,9 @@ use conclave_core::replica::{Replica, Unavailable};
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
-/// What a command takes in these worlds at most when nothing holds it up.
+/// Upper bound on a command's latency in the test cluster when nothing delays it.
 const AT_ONCE: Duration = Duration::from_millis(100);
-/// The lower end of the election timeout of these worlds.
+/// The minimum election timeout of the test cluster.
 const ELECTION: Duration = Duration::from_millis(1_500);
 
 fn leader_of(members: &[TestMember]) -> Option<usize> {
@@ -26,7 +26,7 @@ async fn a_leader_whose_disk_hangs_holds_nothing_up() {
     for number in 0..200 {
         let one = Instant::now();
         propose(other, number).await.unwrap();
-        // Leadership is handed on in between, which costs a vote.
+        // The bound also holds during the leadership transfer, which costs one round of voting.
         assert!(one.elapsed() < AT_ONCE, "command {number} took {:?}", one.elapsed());
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
@@ -46,7 +46,7 @@ async fn a_leader_whose_disk_hangs_holds_nothing_up() {
     assert_eq!(members[first].fatal.reason(), None);
 }
 
-/// The longest that a command takes while the log is purged again and again.
+/// Returns the highest command latency while the log is being purged repeatedly.
 async fn slowest_beside_purges() -> Duration {
     let mut world = World::new(3);
     world.log_kept = 50;
@@ -87,14 +87,14 @@ async fn a_member_whose_disk_stays_away_ends() {
     propose(&members[(first + 1) % 3].node, 2).await.unwrap();
 }
 
-/// How long a command takes that is begun when the leader dies.
+/// Returns the latency of a command proposed at the moment the leader dies.
 async fn after_the_death_of_a_leader(seed: u64) -> Duration {
     let mut world = World::new(3);
     world.member_ids = seed * 1_000;
     let mut members = world.form().await;
     let first = leader_of(&members).unwrap();
     let leader = members.remove(first);
-    // Holds its disk: a new start would end the leadership, too.
+    // Do not restart the old leader: its introduction would also trigger a failover.
     let _disk = world.kill(first as u32 + 1, leader, seed);
     let begun = Instant::now();
     propose(&members[0].node, 1).await.unwrap();
@@ -109,8 +109,8 @@ async fn nobody_waits_for_a_leader_that_is_known_to_be_dead() {
     }
 }
 
-/// A new leader holds entries of an earlier term that nobody else has, and cannot send its own. Somebody asks it
-/// for an index; another leader cuts those entries off. Whether who has asked is answered then.
+/// A read waits on a new leader whose log ends with unreplicated entries of an earlier term, and which cannot
+/// replicate. Another leader then truncates those entries. Returns whether the read still completes.
 async fn is_answered_after_a_cut() -> bool {
     let world = World::new(3);
     let mut members = world.form().await;
@@ -125,7 +125,7 @@ async fn is_answered_after_a_cut() -> bool {
     let cluster = leader.node.report(None, Duration::ZERO).await.cluster_id;
     let disk = world.kill(id(first), leader, 1);
     members.insert(first, world.start(id(first), disk, cluster).await);
-    // Only the one with the most entries can win, with the vote of the one that hears.
+    // Only the member with the longest log can win, with the vote of the one reachable follower.
     world.lose_entries(true);
     world.deafen(id(first + 1), false);
     wait_until(|| is_leader(&members[first])).await;

@@ -1,13 +1,13 @@
-//! A leader that stops hands its leadership on; and members that say whether they turn.
+//! Tests of leadership transfer on shutdown, and of the liveness probe.
 
 use crate::world::{TestMember, World, digests, propose};
 use conclave_core::replica::{NodeRole, Replica};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Far more than an election takes when nobody has to be missed first.
+/// Far longer than an election takes when it does not have to wait for a timeout.
 const IN_TIME: Duration = Duration::from_secs(5);
-/// The lower end of the election timeout of these worlds: who waits for one is not handed anything.
+/// The minimum election timeout of the test cluster. A takeover this slow was not a leadership transfer.
 const ELECTION: Duration = Duration::from_millis(1_500);
 
 #[tokio::test(start_paused = true)]
@@ -51,7 +51,7 @@ async fn a_member_that_is_away_does_not_succeed() {
         let followers: Vec<u32> = (1..=3).filter(|other| *other != id).collect();
         let (away, there) = (followers[which], followers[1 - which]);
         world.cut(away, true);
-        // Nothing is added to the log: only by who was heard can the leader tell them apart.
+        // The log is idle, so the leader can tell the followers apart only by their last heartbeat response.
         tokio::time::sleep(Duration::from_secs(1)).await;
         assert_eq!(leader.node.hand_on_leadership(IN_TIME).await, Some(there));
     }
@@ -95,7 +95,7 @@ impl TestMember {
     }
 }
 
-/// The member that leads, and its node id.
+/// Returns the current leader and its node id.
 async fn leader_of(members: &[TestMember]) -> (&TestMember, u32) {
     for member in members {
         if member.node.report(None, Duration::ZERO).await.role == NodeRole::Leader {

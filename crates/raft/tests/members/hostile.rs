@@ -1,4 +1,4 @@
-//! A member with a real identity that says what it likes.
+//! Tests with a Byzantine member, which has a valid identity but sends arbitrary messages.
 
 use crate::world::{PATIENCE, SentSnapshot, TestMember, World, barrier, propose};
 use conclave_core::digest::StateDigest;
@@ -18,7 +18,7 @@ use std::time::Duration;
 const SECOND: u64 = 1_000;
 const DAY: u64 = 24 * 3_600 * SECOND;
 
-/// Three members, of which one has got itself elected in each term from now on; it says the rest itself.
+/// A three-member cluster in which the test impersonates the third member as a malicious leader.
 struct Coup {
     world: World,
     members: Vec<TestMember>,
@@ -38,7 +38,7 @@ impl Coup {
         Coup { world, members, term: term + 1, last: (term, last) }
     }
 
-    /// Has the first two members append and apply something.
+    /// Sends `payload` to the two honest members as a committed entry, and returns their responses.
     async fn lead(&mut self, payload: Payload) -> [Result<Answer, NotAdmitted>; 2] {
         self.write(EntryPayload::Normal(payload)).await
     }
@@ -81,8 +81,8 @@ impl Coup {
         answers.try_into().unwrap()
     }
 
-    /// Has both append entries up to this one, and does not say that they are committed. Goes on leading as long as it is
-    /// polled.
+    /// Makes both honest members append entries up to `until` without committing them, then keeps sending heartbeats
+    /// for as long as the future is polled.
     async fn keep_in_the_dark(&self, until: LogId) {
         let (member, (term, index)) = (self.vote().leader_id.voted_for, self.last);
         let id = |term, index| Some(log_id::<TypeConfig>(term, member, index));
@@ -100,7 +100,7 @@ impl Coup {
         }
     }
 
-    /// Until both have applied all that was appended.
+    /// Waits until both honest members have applied all appended entries.
     async fn applied(&self) {
         for member in &self.members[..2] {
             let index = self.last.1;
@@ -110,7 +110,7 @@ impl Coup {
     }
 }
 
-/// Whether a leader can make time pass that has not come.
+/// Returns whether followers accept an entry that the leader stamped `ahead_ms` in the future.
 async fn is_believed(ahead_ms: u64) -> bool {
     let mut coup = Coup::begin().await;
     let now = State(&*coup.members[0].node.state()).machine().time();
@@ -120,7 +120,7 @@ async fn is_believed(ahead_ms: u64) -> bool {
     answers.iter().all(Result::is_ok)
 }
 
-/// Nor in small steps: an entry does not show what time it is.
+/// A leader cannot advance time in small steps either: entry timestamps do not raise the accepted bound.
 #[tokio::test(start_paused = true)]
 async fn a_leader_does_not_get_ahead_step_by_step() {
     let mut coup = Coup::begin().await;
@@ -148,7 +148,7 @@ fn a_member_that_believes_any_time_is_caught() {
     assert!(crate::world::under(mutant, is_believed(DAY)));
 }
 
-/// What time readers at another member are told when the leader says that it is so much later.
+/// Returns how far a follower's read time advances when the leader reports a time `ahead_ms` in the future.
 async fn told_later(ahead_ms: u64) -> u64 {
     let world = World::new(3);
     let members = world.form().await;
@@ -173,7 +173,7 @@ fn a_reader_that_believes_any_time_is_caught() {
     assert_eq!(crate::world::under(mutant, told_later(DAY)), DAY);
 }
 
-/// Whether both others go on after a leader has said that their state is wrong.
+/// Returns whether both honest members keep running after the leader sends a false digest check.
 async fn go_on() -> bool {
     let mut coup = Coup::begin().await;
     let (mut digest, index) = (StateDigest::default(), coup.last.1);
@@ -196,7 +196,7 @@ fn a_member_that_believes_a_digest_is_caught() {
     assert!(!crate::world::under(conclave_core::mutants::Mutant::DigestsBelieved, go_on()));
 }
 
-/// The library would end the process over some of them.
+/// openraft would crash the process on some of these entries.
 #[tokio::test(start_paused = true)]
 async fn entries_that_no_leader_would_send_are_refused() {
     let mut coup = Coup::begin().await;
@@ -221,7 +221,7 @@ async fn entries_that_no_leader_would_send_are_refused() {
     assert!(answers.iter().all(Result::is_ok), "both go on: {answers:?}");
 }
 
-/// The state of another cluster, as it goes from one member to another.
+/// Captures a snapshot sent between two members of a different cluster.
 async fn foreign_state(coup: &Coup) -> SentSnapshot {
     let mut elsewhere = World::new(3);
     (elsewhere.hosts, elsewhere.member_ids, elsewhere.log_kept) = ("elsewhere", 100, 50);
@@ -237,8 +237,8 @@ async fn foreign_state(coup: &Coup) -> SentSnapshot {
     sent
 }
 
-/// Whether a member takes a state for its own that comes from another cluster. The others may have the entry after which
-/// it is said to be, and not know what comes of it.
+/// Returns whether a member installs a snapshot from another cluster. With `others_have_the_entry`, the voters hold the
+/// snapshot's last entry but have not applied it, so they have no digest to compare.
 async fn takes_a_foreign_state(others_have_the_entry: bool) -> bool {
     let coup = Coup::begin().await;
     let sent = foreign_state(&coup).await;
@@ -270,7 +270,7 @@ fn a_member_that_takes_any_state_is_caught() {
     assert!(crate::world::under(mutant, takes_a_foreign_state(false)));
 }
 
-/// Nobody can be asked when the state arrives, but somebody later. What a member says when one wants to use it then.
+/// Installs a forged snapshot while no voter is reachable, then reconnects one. Returns the member's error.
 async fn serves_by_a_state_that_nobody_else_has() -> Unavailable {
     let coup = Coup::begin().await;
     let sent = foreign_state(&coup).await;
@@ -295,8 +295,8 @@ fn a_member_that_serves_by_any_state_is_caught() {
     assert_ne!(why, Unavailable::CatchingUp);
 }
 
-/// Whether two members take a membership in which the one that leads votes alone; it tries on a stream, too. Both go on
-/// afterwards.
+/// Returns whether the honest members accept a forged membership in which the leader is the only voter, sent singly or
+/// on a stream. Both must keep running afterwards.
 async fn take_a_membership_made_up() -> bool {
     let mut coup = Coup::begin().await;
     let alone = coup.world.identity(3);

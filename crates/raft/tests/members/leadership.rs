@@ -1,4 +1,4 @@
-//! The word of a majority, without which nothing is read.
+//! Tests that a leader serves reads only after a majority has confirmed its leadership.
 
 use crate::world::{TestMember, World, barrier, propose};
 use crate::{wait_until, wishes};
@@ -9,7 +9,7 @@ use conclave_raft::wire::{Answer, Header, Leadership, Request};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The leader's place and the leadership that it claims.
+/// Returns the leader's position in `members`, and its term and member id.
 async fn leader_of(members: &[TestMember]) -> (usize, Leadership) {
     loop {
         for (at, member) in members.iter().enumerate() {
@@ -23,7 +23,7 @@ async fn leader_of(members: &[TestMember]) -> (usize, Leadership) {
     }
 }
 
-/// The header with which a member of the cluster speaks.
+/// Returns the request header of the member at position `at`.
 async fn header(world: &World, members: &[TestMember], at: usize) -> Header {
     let node = &members[at].node;
     let (header, _) = world.side(at as u32 + 1);
@@ -31,8 +31,7 @@ async fn header(world: &World, members: &[TestMember], at: usize) -> Header {
     Header { cluster_id, incarnation: node.incarnation(), ..header }
 }
 
-/// Whether a follower says that nobody has surpassed the first leader, before and after it has helped
-/// another one to lead.
+/// Returns whether a follower confirms the first leader's leadership, before and after it has voted for a new leader.
 async fn confirmed_before_and_after() -> (bool, bool) {
     let world = World::new(3);
     let members = world.form().await;
@@ -46,7 +45,7 @@ async fn confirmed_before_and_after() -> (bool, bool) {
     };
     let before = ask().await;
     world.cut(old as u32 + 1, true);
-    // Whoever leads now was elected by both that are left.
+    // The new leader needed the votes of both remaining members.
     propose(&members[voter].node, 1).await.unwrap();
     (before, ask().await)
 }
@@ -64,7 +63,7 @@ fn the_mutant_that_confirms_blindly_is_caught() {
     assert_eq!(confirmed, (true, true));
 }
 
-/// Whether the read index of a leader that has given one before covers a command that came since.
+/// Returns whether a leader's second read index covers a command committed after its first one.
 async fn covers_a_later_command() -> bool {
     let world = World::new(3);
     let members = world.form().await;
@@ -75,7 +74,7 @@ async fn covers_a_later_command() -> bool {
     barrier(node).await >= later
 }
 
-/// Whether a leader that has voted for its successor still gives a read index to a voter who has not heard of that.
+/// Returns whether a leader that voted for its successor still gives a read index to a voter unaware of that.
 async fn claims_after_its_vote() -> bool {
     let world = World::new(3);
     let members = world.form().await;
@@ -93,7 +92,7 @@ async fn claims_after_its_vote() -> bool {
     matches!(answer, Ok(Answer::ReadIndex(_)))
 }
 
-/// How many voters a leader asks in a round when four have become three.
+/// Returns the number of confirmation requests per read round after four voters have been reduced to three.
 async fn asked_after_a_removal() -> u64 {
     let world = World::operated(4);
     let members = world.form().await;
@@ -149,14 +148,14 @@ async fn as_many_are_asked_as_a_majority_lacks() {
         }
         let after: u64 = world.confirm_asked().values().sum();
         assert_eq!(after - before, 10 * lacking, "of {size}");
-        // A follower brings its own word.
+        // A follower's ReadIndex request counts as its own confirmation.
         barrier(&members[(leader + 1) % 3].node).await;
         let asked: u64 = world.confirm_asked().values().sum();
         assert_eq!(asked - after, lacking - 1, "of {size}");
     }
 }
 
-/// A voter that hangs costs one round a few milliseconds; then another one is asked first.
+/// A hung voter delays one round by a few milliseconds; later rounds contact another voter first.
 #[tokio::test(start_paused = true)]
 async fn a_voter_that_is_silent_is_not_waited_for() {
     let world = World::new(3);

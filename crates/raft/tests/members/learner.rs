@@ -1,5 +1,4 @@
-//! Members that replicate without a vote: added, caught up, restarted, and never counted where voters
-//! are.
+//! Tests of learners (non-voting members): adding them, catching up, restarting, and never counting them towards a quorum.
 
 use crate::wishes::let_in;
 use crate::world::{TestMember, World, barrier, digests, propose};
@@ -36,7 +35,7 @@ async fn a_learner_catches_up_and_comes_back() {
     assert!(propose(&members[3].node, 5).await.unwrap().replayed, "it hands proposals on");
 }
 
-/// One that has not heard of it does not keep out whom the others have let in.
+/// A member that missed a node's admission does not block that node from joining.
 #[tokio::test(start_paused = true)]
 async fn a_member_with_an_old_membership_keeps_nobody_out() {
     let world = World::operated(3);
@@ -53,8 +52,8 @@ async fn a_member_with_an_old_membership_keeps_nobody_out() {
     assert!(takes_part_within(&learner, 30).await);
 }
 
-/// A member takes a change only when it knows that the wish is committed. Whoever leads after a loss of power must tell it:
-/// nothing new is committed before the other has taken the change.
+/// A follower accepts a membership change only if it knows that the request for it is committed. After a power loss the
+/// leader must send that commit index, because nothing new commits until the follower accepts the change.
 #[tokio::test(start_paused = true)]
 async fn a_change_goes_on_after_a_loss_of_power() {
     let world = World::operated(3);
@@ -67,7 +66,7 @@ async fn a_change_goes_on_after_a_loss_of_power() {
         }
     }
     let (near, away) = (followers[0], followers[1]);
-    // It knows the operator, and misses the wish.
+    // The lagging member learns of the operator, but misses the request to add node 5.
     let_in(&members[near as usize - 1].node, world.identity(4)).await;
     barrier(&members[away as usize - 1].node).await;
     world.deafen(away, true);
@@ -83,7 +82,7 @@ async fn a_change_goes_on_after_a_loss_of_power() {
     assert_eq!(back[1].node.members().len(), 5);
 }
 
-/// It waits until the membership names it, and is sent a snapshot because the log begins too late.
+/// The learner waits until it is added to the membership, then needs a snapshot because the log was purged.
 #[tokio::test(start_paused = true)]
 async fn a_learner_that_starts_first_catches_up_by_a_snapshot() {
     let mut world = World::operated(3);
@@ -100,7 +99,7 @@ async fn a_learner_that_starts_first_catches_up_by_a_snapshot() {
     assert_eq!(world.sent_snapshot().map(|sent| sent.to), Some(4));
 }
 
-/// Three voters and two learners were killed; some are started again, the last of them is looked at.
+/// Kills three voters and two learners, restarts `started`, and returns whether the last of those starts Raft.
 async fn takes_part(started: &[u32]) -> bool {
     let world = World::operated(3);
     let mut members = world.form().await;
@@ -109,7 +108,7 @@ async fn takes_part(started: &[u32]) -> bool {
         members.push(world.start(id, SimDisk::default(), None).await);
     }
     same_state_everywhere(&members).await;
-    // Until every state file holds the membership.
+    // Wait until every state file holds the membership.
     tokio::time::sleep(Duration::from_secs(5)).await;
     let cluster = cluster_of(&members[0]).await;
     let killed = (1..).zip(members);
@@ -124,14 +123,14 @@ async fn takes_part(started: &[u32]) -> bool {
     takes_part
 }
 
-/// Who was started, the last of them looked at; whether it takes part; whether it would if learners
-/// counted.
+/// Each case: the restarted nodes, whether the last of them starts Raft, and whether it would if learners counted as
+/// voters.
 const RESTARTS: [(&[u32], bool, bool); 6] = [
     // A majority of the voters, although not of the members.
     (&[2, 1], true, false),
     (&[4, 1], false, false),
     (&[5, 4, 1], false, true),
-    // A learner waits for the voters, and is none itself.
+    // A learner waits for a majority of the voters, and does not count itself.
     (&[1, 4], false, false),
     (&[1, 5, 4], false, true),
     (&[1, 2, 4], true, true),
@@ -156,7 +155,7 @@ fn the_mutant_that_counts_learners_is_caught() {
 
 async fn takes_part_within(member: &TestMember, seconds: u64) -> bool {
     for _ in 0..seconds * 10 {
-        // Consensus has no term before it is started.
+        // The reported term is 0 until Raft has started.
         if member.node.report(None, Duration::ZERO).await.term > 0 {
             return true;
         }

@@ -1,4 +1,4 @@
-//! Members in one process: forming, restarting, catching up, read barriers, refusals.
+//! In-process cluster tests: bootstrap, restarts, catching up, read barriers and rejected members.
 
 #![allow(clippy::unwrap_used, clippy::panic)]
 
@@ -142,7 +142,7 @@ async fn an_old_copy_of_a_data_directory_is_refused() {
     for number in 2..40 {
         propose(&members[0].node, number).await.unwrap();
     }
-    // A proper restart first: the newest directory is welcome.
+    // First a normal restart: the newest data directory is accepted.
     let third = members.pop().unwrap();
     let newest = world.kill(3, third, 1);
     let third = world.start(3, newest, cluster).await;
@@ -154,7 +154,7 @@ async fn an_old_copy_of_a_data_directory_is_refused() {
     propose(&members[0].node, 99).await.unwrap();
 }
 
-/// It waits until the cluster is told to take it.
+/// A node with an empty data directory waits until an operator admits it.
 #[tokio::test(start_paused = true)]
 async fn a_new_directory_does_not_take_an_old_members_place() {
     let world = World::new(3);
@@ -173,7 +173,7 @@ async fn a_new_directory_does_not_take_an_old_members_place() {
     }
 }
 
-/// Changes a member's state behind everybody's back while it is down, and starts it again.
+/// Stops a member, modifies its state file directly, and restarts it.
 async fn restart_changed(
     world: &World,
     members: &mut Vec<TestMember>,
@@ -191,8 +191,8 @@ async fn restart_changed(
     world.start(3, disk, cluster).await
 }
 
-/// A record that is gone has no check that could fail: the sum over all records misses it. The others
-/// go on.
+/// A deleted record has no checksum to fail, so only the digest over all records reveals the loss. The other members
+/// keep running.
 #[tokio::test(start_paused = true)]
 async fn a_lost_record_is_found_by_the_scrub() {
     let world = World::new(3);
@@ -200,7 +200,7 @@ async fn a_lost_record_is_found_by_the_scrub() {
     for number in 0..5 {
         propose(&members[0].node, number).await.unwrap();
     }
-    // Until the state file itself holds the records.
+    // Wait until the records have been synced to the state file.
     tokio::time::sleep(Duration::from_secs(5)).await;
     let odd = restart_changed(&world, &mut members, |transaction| {
         transaction.delete(Table::Audit, &0u64.to_be_bytes());
@@ -231,7 +231,7 @@ async fn without_a_quorum_nothing_enters_and_nothing_is_read() {
     propose(node, 1).await.unwrap();
 }
 
-/// A member that has a quorum and not yet what the quorum has says so: it is no loss of the quorum.
+/// A lagging member that can reach a quorum reports `CatchingUp`, not a loss of quorum.
 #[tokio::test(start_paused = true)]
 async fn a_member_that_is_behind_is_told_from_one_without_a_quorum() {
     let world = World::new(3);
@@ -242,14 +242,14 @@ async fn a_member_that_is_behind_is_told_from_one_without_a_quorum() {
     barrier(node).await;
     world.deafen(behind as u32 + 1, true);
     propose(&members[leader].node, 1).await.unwrap();
-    // Shorter than it takes to miss the leader.
+    // Use a timeout shorter than the election timeout.
     let reached = node.read_barrier(Duration::from_millis(500)).await;
     assert_eq!(reached, Err(Unavailable::CatchingUp));
     world.deafen(behind as u32 + 1, false);
     barrier(node).await;
 }
 
-/// The ordinary check: a request that arrives while a round is out gets a read index of its own.
+/// Returns whether a read that arrives while a barrier round is in flight gets a read index of its own.
 async fn late_arrival_gets_a_new_round() -> bool {
     let world = World::new(3);
     let members = world.form().await;
@@ -263,7 +263,7 @@ async fn late_arrival_gets_a_new_round() -> bool {
     while world.read_index_asked() == before {
         tokio::task::yield_now().await;
     }
-    // Let the round be answered up to the gate.
+    // Let the round run until its response is held at the gate.
     for _ in 0..1_000 {
         tokio::task::yield_now().await;
     }
@@ -288,7 +288,7 @@ async fn a_request_never_joins_a_round_that_was_sent() {
 #[cfg(debug_assertions)]
 #[tokio::test(start_paused = true)]
 async fn the_mutant_that_joins_a_sent_round_is_caught() {
-    // The choice holds for the process, so this test runs in one of its own.
+    // The active mutant is process-wide, so this test reruns itself in a child process.
     if std::env::var_os("IN_OWN_PROCESS").is_none() {
         let test = "the_mutant_that_joins_a_sent_round_is_caught";
         let mut child = std::process::Command::new(std::env::current_exe().unwrap());
@@ -306,7 +306,7 @@ fn is_leader(member: &TestMember) -> bool {
     report.is_some_and(|report| report.role == NodeRole::Leader)
 }
 
-/// Waits until something is so.
+/// Polls until `is_so` returns true.
 async fn wait_until(is_so: impl Fn() -> bool) {
     for _ in 0..600 {
         if is_so() {

@@ -27,7 +27,7 @@ async fn the_log_of_a_release_replays_to_its_state() {
         let unpacked = tempfile::tempdir().unwrap();
         unpack(&release.join("clean.tar.gz"), unpacked.path()).unwrap();
         let data = unpacked.path().join("node-1/data");
-        // Data format 1 has another log, which only the migration reads.
+        // Data format 1 uses a different log format, which only the migration reads.
         if data.join(LOG_DIRECTORY).exists() {
             let (stored, computed) = digests(&data).await;
             assert_eq!(stored, computed, "{}", release.display());

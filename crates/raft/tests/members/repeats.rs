@@ -1,5 +1,5 @@
-//! Proposals of a principal that are sent again because an answer got lost: what the second answer says of
-//! the first attempt. And what becomes of its tokens when nobody asks.
+//! Tests of proposals retried after a lost response: what the retry's result says about the first attempt. Also tests
+//! that tokens expire without any client request.
 
 use crate::world::{PATIENCE, World, barrier};
 use crate::{TestMember, is_leader, wait_until};
@@ -20,7 +20,7 @@ const ADMIN: PrincipalId = PrincipalId(Uuid::from_u128(1));
 const TOKEN: TokenId = TokenId(Uuid::from_u128(2));
 const NO_TOKEN: TokenId = TokenId(Uuid::from_u128(3));
 
-/// A cluster with one principal, which has one token, and a member that hands proposals on.
+/// A test cluster with one principal that has one token, and a follower that forwards proposals.
 struct Stage {
     world: World,
     members: Vec<TestMember>,
@@ -44,7 +44,7 @@ impl Stage {
         stage
     }
 
-    /// Proposes as the principal; the first answer gets lost.
+    /// Proposes `command` as the principal and drops the first response, which forces a retry.
     async fn propose_twice(&mut self, command: Command) -> Result<Applied, ProposeError> {
         self.world.lose_next_proposed();
         let admin = Caller::Principal { principal: ADMIN, credential: CredentialRef::Token(TOKEN) };
@@ -76,7 +76,7 @@ impl Stage {
     }
 }
 
-/// One share, and one is enough.
+/// Builds the command that initializes the seal with one share and a threshold of one.
 fn init() -> Command {
     Command::InitializeSeal(InitializeSeal {
         keyspace: KeyspaceId(Uuid::from_u128(4)),
@@ -122,8 +122,8 @@ fn complete() -> Command {
     })
 }
 
-/// A token that revokes itself is not valid any more when the revocation is sent again: that it is
-/// refused then does not mean that it was not revoked.
+/// A token that revokes itself is already invalid when the revocation is retried, so the retry's refusal does not mean
+/// that the first attempt failed.
 #[tokio::test(start_paused = true)]
 async fn a_credential_that_is_gone_says_nothing_of_the_attempt_before() {
     let mut stage = Stage::set().await;
@@ -150,7 +150,7 @@ async fn what_is_remembered_is_the_answer_of_the_attempt_before() {
     assert!(matches!(done.outcome, Outcome::Done(_)), "{done:?}");
 }
 
-/// The clocks of these members stand still, so the token is one whose time is over from the start.
+/// The members' clocks are frozen, so the test uses a token that has expired from the start.
 #[tokio::test(start_paused = true)]
 async fn a_token_ends_without_anybody_asking() {
     let mut stage = Stage::set().await;

@@ -1,12 +1,12 @@
-//! Members that come back: a leader after an election, a directory from a cluster of the same name.
+//! Tests of returning members: a former leader, and a data directory from another cluster of the same name.
 
 use crate::world::{PATIENCE, TestMember, World, barrier, digests, propose};
 use conclave_core::replica::{NodeRole, Replica};
 use std::time::Duration;
 use uuid::Uuid;
 
-/// A leader that died has a vote of an older term than its successor's, and that is no sign of an old
-/// copy.
+/// A crashed leader's vote has an older term than its successor's. That must not be mistaken for a rolled-back data
+/// directory.
 #[tokio::test(start_paused = true)]
 async fn a_dead_leader_is_welcome_in_the_next_term() {
     let world = World::new(3);
@@ -32,8 +32,8 @@ async fn a_dead_leader_is_welcome_in_the_next_term() {
     assert!(all.iter().all(|digest| *digest == all[0]), "{all:?}");
 }
 
-/// What a leader had sent but not yet stored itself may lie in the logs of others, under its term: it
-/// never goes on in that term after a restart, or other entries would stand at the same log ids.
+/// Followers may hold entries that the leader sent but had not stored itself. A restarted leader must therefore never
+/// resume its term, or different entries would get the same log ids.
 #[tokio::test(start_paused = true)]
 async fn the_death_of_all_with_proposals_in_flight_leaves_one_log() {
     for seed in 0..24 {
@@ -68,8 +68,8 @@ async fn the_death_of_all_with_proposals_in_flight_leaves_one_log() {
     }
 }
 
-/// The directory's own cluster, of the same name, is gone: those whom the configuration names tell
-/// that they are another one.
+/// The data directory comes from a vanished cluster with the same name. The configured peers reveal the mismatch by
+/// reporting a different cluster id.
 #[tokio::test(start_paused = true)]
 async fn a_directory_of_a_namesake_is_refused() {
     let mut elsewhere = World::new(3);

@@ -1,4 +1,4 @@
-//! Snapshots: written when a member needs one, and only then.
+//! Tests that snapshot files are written when a member needs one, and only then.
 
 use crate::world::{TestMember, World, barrier, digests, propose};
 use crate::{is_leader, wait_until};
@@ -11,9 +11,9 @@ use futures::FutureExt;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Entries that stay in the log.
+/// Number of applied entries retained in the log.
 const LOG_KEPT: u64 = 48;
-/// Far more than that.
+/// Number of proposals, far more than the log retains.
 const MANY: u128 = 400;
 
 /// Three members, one of which was cut off while many entries were applied.
@@ -60,13 +60,13 @@ impl Lagging {
         assert!(all.iter().all(|digest| *digest == all[0]), "{all:?}");
     }
 
-    /// How many files of snapshots there are, at all members.
+    /// Counts the snapshot files on all members.
     fn files(&self) -> usize {
         let count = |member: &TestMember| member.disk.list(SNAPSHOT_DIRECTORY).unwrap().len();
         self.members.iter().map(count).sum()
     }
 
-    /// The log is purged once the state is durable, which takes a few seconds.
+    /// Waits until the leader's log is purged, which takes a few seconds because the state must be durable first.
     async fn log_is_short(&self) {
         let begun = tokio::time::Instant::now();
         while !(LOG_KEPT..MANY as u64 / 2).contains(&self.log_of_leader().await) {
@@ -75,7 +75,7 @@ impl Lagging {
         }
     }
 
-    /// Entries in the log of the leader, as its disk has them.
+    /// Returns the number of entries in the leader's log on disk.
     async fn log_of_leader(&self) -> u64 {
         let leader = self.members.iter().find(|member| is_leader(member)).unwrap();
         let disk = Arc::new(leader.disk.copy());
@@ -120,7 +120,7 @@ async fn a_member_that_lags_far_catches_up_by_a_snapshot() {
     assert_eq!(recipients, [this.id().to_string()], "the audit record of the copy");
 }
 
-/// The entries after it stay in the log while it is sent: the member needs no second one.
+/// The entries after a snapshot stay in the log during the transfer, so the member needs no second snapshot.
 #[tokio::test(start_paused = true)]
 async fn one_snapshot_is_enough_however_long_it_takes() {
     let mut this = Lagging::begin().await;
@@ -138,8 +138,8 @@ async fn one_snapshot_is_enough_however_long_it_takes() {
     this.log_is_short().await;
 }
 
-/// Whether a member comes back that dies at this call to its disk while it is sent a snapshot and installs it;
-/// `None` if it has caught up before.
+/// Crashes a member at disk operation number `call` while it receives and installs a snapshot. Returns whether it
+/// recovers, or `None` if it caught up before that operation.
 async fn comes_back_after(call: u64) -> Option<bool> {
     let mut this = Lagging::begin().await;
     let at = this.lagging;
@@ -186,7 +186,7 @@ async fn another_attempt_sends_the_same_file() {
         wait_until(|| this.world.snapshots() == attempt).await;
         sent.push(this.world.sent_snapshot().unwrap().chunks);
         assert_eq!(this.files(), 1, "attempt {attempt}");
-        // A file that were written anew would hold these; the log is marked meanwhile.
+        // A rewritten snapshot file would include these entries, which also make a log purge due.
         this.propose(u128::from(LOG_KEPT) / 4).await;
         gate.send(attempt == 3).unwrap();
     }

@@ -1,4 +1,4 @@
-//! The feature level of a cluster whose members are upgraded one after the other.
+//! Tests of the cluster's feature level during a rolling upgrade.
 
 use crate::wishes::initialize;
 use crate::world::{TestMember, World, barrier};
@@ -9,7 +9,7 @@ use conclave_testkit::SimDisk;
 use std::time::Duration;
 use uuid::Uuid;
 
-/// Starts a member again, on what it had, as a release that supports `level`.
+/// Restarts a member on its existing data, as a release that supports feature level `level`.
 async fn upgrade(world: &mut World, members: &mut [TestMember], place: usize, level: u32) {
     world.feature_level = level;
     let id = place as u32 + 1;
@@ -42,14 +42,14 @@ async fn what_one_member_does_not_support_is_used_by_none() {
     tokio::time::sleep(Duration::from_secs(60)).await;
     assert_eq!(members.iter().map(level).collect::<Vec<_>>(), [2, 2, 2]);
 
-    // Back to the release before: it would not understand the others.
+    // A downgrade is refused: the older release does not support the cluster's feature level.
     let disk: SimDisk = members[0].disk.crash(2);
     world.feature_level = 1;
     let refused = world.try_start(1, world.identity(1).member, disk, None).await.err();
     assert!(matches!(refused, Some(StartError::NewerCluster { needed: 2, supported: 1 })));
 }
 
-/// Two members of a newer release run; the third is down.
+/// Returns the cluster's feature level when two members run a newer release and the third is down.
 async fn level_with_a_silent_member(is_initialized: bool) -> u32 {
     let mut world = World::new(3);
     let mut members = world.form().await;

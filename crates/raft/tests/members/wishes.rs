@@ -1,4 +1,4 @@
-//! What an operator wishes for the members, by the commands of the product.
+//! Test helpers that request membership changes as an operator, using the real commands.
 
 use crate::wait_until;
 use crate::world::PATIENCE;
@@ -16,19 +16,19 @@ use conclave_raft::RaftNode;
 use std::time::Duration;
 use uuid::Uuid;
 
-/// What members must support for this.
+/// The lowest feature level that supports membership commands.
 pub const SINCE: u32 = 2;
 
 const ADMIN: Uuid = Uuid::from_u128(0xad);
 const OPERATOR: Uuid = Uuid::from_u128(0x0b);
 
-/// Lets a node take part without a vote, and waits until it is a member.
+/// Adds a node as a learner, and waits until it is in the membership.
 pub async fn let_in(node: &RaftNode, member: Member) {
     wish(node, Command::AddMember(AddMember { member: member.clone() })).await;
     wait_until(|| node.members().iter().any(|known| known.member == member.member)).await;
 }
 
-/// Gives a command as the operator. The first one makes the cluster know who that is.
+/// Proposes a command as the operator. The first call initializes the cluster, which registers the operator.
 pub async fn wish(node: &RaftNode, command: Command) {
     if let Outcome::Done(_) = initialize(node).await {
         for command in [share(), complete()] {
@@ -41,7 +41,7 @@ pub async fn wish(node: &RaftNode, command: Command) {
     done(node, given(principal_of(OPERATOR), command)).await;
 }
 
-/// Deals the shares.
+/// Proposes the command that initializes the seal and issues the unseal shares.
 pub async fn initialize(node: &RaftNode) -> Outcome {
     let operator = Caller::Operator { name: "ops".to_owned() };
     decided(node, given(operator, init_command())).await
@@ -52,7 +52,7 @@ async fn done(node: &RaftNode, proposal: Proposal) {
     assert!(matches!(outcome, Outcome::Done(_)), "{outcome:?}");
 }
 
-/// What comes of a proposal, once the cluster has the feature level for it.
+/// Returns a proposal's outcome, retrying until the cluster has reached the feature level that it needs.
 async fn decided(node: &RaftNode, proposal: Proposal) -> Outcome {
     loop {
         let outcome = node.propose(proposal.clone(), PATIENCE).await.unwrap().outcome;

@@ -1,5 +1,5 @@
-//! A cluster in one process: the real member code on simulated disks, with messages that are handed
-//! over directly. Time is tokio's paused clock.
+//! An in-process test cluster: the real member code on simulated disks, with messages delivered by direct calls. Time
+//! comes from tokio's paused clock.
 
 use conclave_core::alarms::AlarmKind;
 use conclave_core::command::{Command, RecordShare};
@@ -29,7 +29,7 @@ use uuid::Uuid;
 
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
-/// All members by node id, and which of them cannot be reached.
+/// The simulated network: all members by node id, and the faults to inject.
 #[derive(Default)]
 struct Net {
     members: BTreeMap<u32, (Header, Arc<PeerSide>)>,
@@ -37,34 +37,34 @@ struct Net {
     read_index_asked: u64,
     starts: u64,
     gate: Option<Arc<tokio::sync::Notify>>,
-    /// The next answer to a forwarded proposal gets lost.
+    /// Whether to drop the next response to a forwarded proposal.
     lose_proposed: bool,
-    /// The next message that names a successor gets lost.
+    /// Whether to drop the next leadership transfer request.
     lose_transfer: bool,
-    /// Whoever asks these members waits for ever.
+    /// Requests to these members never get a response.
     silent: BTreeSet<u32>,
-    /// These members take part in consensus, but do not answer requests for a report.
+    /// These members participate in Raft, but ignore requests for a status report.
     without_reports: BTreeSet<u32>,
-    /// Questions for a confirmation, by the member that was asked.
+    /// Number of leadership confirmation requests, by recipient.
     confirm_asked: BTreeMap<u32, u64>,
-    /// Messages of consensus (votes, appends) to these members get lost; introductions do not.
+    /// Raft messages (votes, appends) to these members are dropped; introductions still arrive.
     deaf: BTreeSet<u32>,
-    /// So far ahead is the time that leaders tell readers.
+    /// Milliseconds added to the time in every ReadIndex response.
     ahead_ms: u64,
-    /// Entries get lost, votes do not.
+    /// Whether to drop log entries in transit. Vote requests still arrive.
     lose_entries: bool,
-    /// This member says that it has seen more of everybody than there is.
+    /// The member that falsely reports every peer as rolled back.
     slanderer: Option<u32>,
-    /// The newest snapshot that was sent: by whom, to whom, what.
+    /// The most recently sent snapshot, with its sender and recipient.
     sent_snapshot: Option<SentSnapshot>,
-    /// How many were sent, with or without success.
+    /// Number of snapshot transfers attempted, successful or not.
     snapshots: u64,
-    /// Held back until something comes: `false` lets the snapshot get lost.
+    /// If set, each snapshot waits for a value from this channel: `true` delivers it and `false` drops it.
     snapshot_gate: Option<Arc<tokio::sync::Mutex<mpsc::UnboundedReceiver<bool>>>>,
 }
 
 impl Net {
-    /// Counts a question; whether it goes unanswered.
+    /// Counts a request, and returns whether it should go unanswered.
     fn notes(&mut self, request: &Request, to: u32) -> bool {
         if matches!(request, Request::Confirm(_)) {
             *self.confirm_asked.entry(to).or_default() += 1;
@@ -89,11 +89,11 @@ pub struct SentSnapshot {
 pub struct World {
     net: Arc<Mutex<Net>>,
     pub log_kept: u64,
-    /// Begins the address of every member: worlds with other names do not reach each other.
+    /// Prefix of every member's address. Test clusters with different prefixes cannot reach each other.
     pub hosts: &'static str,
-    /// Member ids begin above this.
+    /// Offset added to all member ids.
     pub member_ids: u64,
-    /// What members support that are started from now on.
+    /// The feature level supported by members that are started from now on.
     pub feature_level: u32,
     size: u32,
 }
@@ -110,7 +110,7 @@ impl World {
         World { size, log_kept: 10_000, hosts: "node", feature_level: 1, ..World::default() }
     }
 
-    /// In which an operator can let members in.
+    /// Creates a test cluster whose feature level lets an operator add members.
     pub fn operated(size: u32) -> World {
         World { feature_level: crate::wishes::SINCE, ..World::new(size) }
     }
@@ -132,7 +132,7 @@ impl World {
         self.start_as(id, self.identity(id).member, disk, cluster).await
     }
 
-    /// What the others are told of a member; those after the first `size` are learners.
+    /// Returns the member record of node `id`. Nodes beyond the first `size` are learners.
     pub fn identity(&self, id: u32) -> Member {
         Member {
             member: self.member_ids + u64::from(id) * 111,
@@ -144,7 +144,7 @@ impl World {
         }
     }
 
-    /// Another number for each start, the same ones in each run.
+    /// Returns a seed that is unique to each start of a member, but the same in every test run.
     fn next_start(&self, member: u64) -> u64 {
         let mut net = self.net.lock();
         net.starts += 1;
@@ -247,7 +247,7 @@ impl World {
         };
     }
 
-    /// Lets messages of consensus to a member get lost, or not.
+    /// Sets whether Raft messages to a member are dropped.
     pub fn deafen(&self, id: u32, deaf: bool) {
         let mut net = self.net.lock();
         if deaf {
@@ -257,17 +257,17 @@ impl World {
         };
     }
 
-    /// Has a member say that it has seen more of everybody than there is; or nobody.
+    /// Makes member `by` falsely report every peer as rolled back. `None` turns this off.
     pub fn slander(&self, by: Option<u32>) {
         self.net.lock().slanderer = by;
     }
 
-    /// Lets leaders tell readers a time that is so far ahead.
+    /// Makes ReadIndex responses carry a time `ahead_ms` in the future.
     pub fn tell_ahead(&self, ahead_ms: u64) {
         self.net.lock().ahead_ms = ahead_ms;
     }
 
-    /// Lets all entries get lost on their way to other members, or not; votes arrive.
+    /// Sets whether log entries are dropped in transit. Vote requests still arrive.
     pub fn lose_entries(&self, lose: bool) {
         self.net.lock().lose_entries = lose;
     }
@@ -276,31 +276,31 @@ impl World {
         self.net.lock().sent_snapshot.clone()
     }
 
-    /// The side of a member that its peers reach, and its header as the others would see it.
+    /// Returns a member's request header and its handler for peer requests.
     pub fn side(&self, id: u32) -> (Header, Arc<PeerSide>) {
         self.net.lock().members[&id].clone()
     }
 
-    /// Kills a member: what it has not synced is lost as the seed says.
+    /// Kills a member and returns its disk. `seed` determines which unsynced writes are lost.
     pub fn kill(&self, id: u32, member: TestMember, seed: u64) -> SimDisk {
         let disk = member.disk.crash(seed);
         self.net.lock().members.remove(&id);
         tokio::spawn(async move {
-            // The fenced disk makes everything fail; nothing it says counts any more.
+            // Ignore the result: every operation on the fenced disk fails.
             let _ = member.node.shutdown().await;
         });
         disk
     }
 
-    /// Holds every answer to a read index until the gate is opened.
+    /// Holds back every ReadIndex response until the returned gate is notified.
     pub fn gate_read_index(&self) -> Arc<tokio::sync::Notify> {
         let gate = Arc::new(tokio::sync::Notify::new());
         self.net.lock().gate = Some(gate.clone());
         gate
     }
 
-    /// Holds every snapshot on its way: `true` lets one arrive, `false` lets one get lost; once the sender
-    /// is gone all arrive.
+    /// Holds back every snapshot in transit. Sending `true` delivers one and `false` drops one. Once the sender is
+    /// dropped, all snapshots are delivered.
     pub fn gate_snapshots(&self) -> mpsc::UnboundedSender<bool> {
         let (open, gate) = mpsc::unbounded_channel();
         let gate = Arc::new(tokio::sync::Mutex::new(gate));
@@ -319,22 +319,22 @@ impl World {
         }
     }
 
-    /// Lets the next answer to a forwarded proposal get lost, after the proposal has had its effect.
+    /// Drops the next response to a forwarded proposal, after the proposal has taken effect.
     pub fn lose_next_proposed(&self) {
         self.net.lock().lose_proposed = true;
     }
 
-    /// Lets the next message that names a successor get lost.
+    /// Drops the next leadership transfer request.
     pub fn lose_next_transfer(&self) {
         self.net.lock().lose_transfer = true;
     }
 
-    /// Whether it has got lost.
+    /// Returns whether the request selected by `lose_next_transfer` has been dropped.
     pub fn has_lost_transfer(&self) -> bool {
         !self.net.lock().lose_transfer
     }
 
-    /// Lets questions to a member go unanswered, or not.
+    /// Sets whether requests to a member go unanswered.
     pub fn silence(&self, id: u32, silent: bool) {
         let mut net = self.net.lock();
         if silent {
@@ -354,7 +354,7 @@ impl World {
         self.net.lock().confirm_asked.clone()
     }
 
-    /// Whether it has got lost.
+    /// Returns whether the response selected by `lose_next_proposed` has been dropped.
     pub fn has_lost_proposed(&self) -> bool {
         !self.net.lock().lose_proposed
     }
@@ -396,7 +396,7 @@ impl World {
     }
 }
 
-/// A command that changes the state a little: it is refused, remembered and audited.
+/// Builds a proposal that is refused, but still changes the idempotency table and the audit log.
 pub fn proposal(number: u128) -> Proposal {
     Proposal {
         caller: Caller::Custodian,
@@ -426,7 +426,7 @@ pub fn under<T>(mutant: conclave_core::mutants::Mutant, test: impl Future<Output
     conclave_core::mutants::with(mutant, || runtime.block_on(test))
 }
 
-/// Why a member does not take part now: it has ended, or it waits because its data may be old.
+/// Returns why a member is excluded from Raft, if it is: a fatal error, or a suspected rollback of its data.
 pub async fn is_kept_out(member: &TestMember) -> Option<String> {
     let report = member.node.report(None, Duration::ZERO).await;
     let waits = report.alarms.into_iter().find(|alarm| alarm.kind == AlarmKind::OldData);
@@ -434,7 +434,7 @@ pub async fn is_kept_out(member: &TestMember) -> Option<String> {
     member.fatal.reason().or(waits.map(|alarm| alarm.text))
 }
 
-/// The same, within a minute.
+/// Like `is_kept_out`, but waits up to a minute for the member to be excluded.
 pub async fn kept_out(member: &TestMember) -> Option<String> {
     for _ in 0..600 {
         let why = is_kept_out(member).await;
@@ -529,7 +529,7 @@ impl Transport for Local {
             if let Some(gate) = gate {
                 gate.notified().await;
             }
-            // It was sent: whoever cannot be reached any more may have done what was asked.
+            // The request was delivered, so a peer that is unreachable by now may still have executed it.
             let is_back = local.world.reach(local.from, &to);
             is_back.map_err(|why| TransportError::Lost(why.to_string()))?;
             let ahead_ms = local.world.net.lock().ahead_ms;
@@ -549,7 +549,7 @@ impl Transport for Local {
         requests: BoxStream<'static, Vec<u8>>,
         _idle: Duration,
     ) -> BoxFuture<'static, Result<AppendAnswers, TransportError>> {
-        // As gRPC does it: a message that is too long ends the stream, with an error for the caller.
+        // Like gRPC, end the stream with an error for the caller when a message is too large.
         let (refused, refusal) = futures::channel::oneshot::channel();
         let mut refused = Some(refused);
         let requests = requests

@@ -1,5 +1,5 @@
-//! What `snapshot restore` and `recover-quorum` tell the operator: what was done, until when that is known, and what
-//! cannot be known.
+//! The report that `snapshot restore` and `recover-quorum` print: what was restored, up to what time revocations are
+//! known, and which later changes cannot be recovered.
 
 use conclave_core::restore::Report;
 use conclave_core::restore::rule::Reapplied;
@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 
 use super::time;
 
-/// More key ids than this are only in the JSON output.
+/// The maximum number of key ids in the text output. The JSON output lists all of them.
 const IDS_SHOWN: usize = 10;
 
 /// The result of a restore. Times are in milliseconds since the Unix epoch.
@@ -15,7 +15,7 @@ pub(super) struct Summary<'a> {
     pub(super) report: &'a Report,
     /// The time of the restored state.
     pub(super) state_ms: u64,
-    /// The time on this host.
+    /// This host's current wall-clock time.
     pub(super) now_ms: u64,
     pub(super) disables_keys: bool,
     /// Notes about the files that were read.
@@ -23,7 +23,7 @@ pub(super) struct Summary<'a> {
 }
 
 impl Summary<'_> {
-    /// Adds its fields to a JSON object.
+    /// Adds the summary's fields to the JSON object `output`.
     pub(super) fn add_to(&self, output: &mut Value) {
         let report = self.report;
         let count = |what: &Reapplied| {
@@ -48,7 +48,7 @@ impl Summary<'_> {
         }
     }
 
-    /// Lines for people.
+    /// Formats the summary as human-readable text.
     pub(super) fn text(&self) -> String {
         let Report { purged, disabled, held_keys, held_instances, void_requests, .. } = self.report;
         let mut lines = vec![self.missing()];

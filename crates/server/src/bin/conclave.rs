@@ -1,5 +1,5 @@
-//! The `conclave` program. Its code is in the library, which cargo compiles while the crates below it are still being
-//! optimised. A binary would wait for all of them, and then keep one core busy alone.
+//! The `conclave` binary. The code is in the library, which cargo can compile while its dependencies are still being
+//! optimised. A binary crate would have to wait for all of them and then compile on a single core.
 
 fn main() {
     conclave_server::main()

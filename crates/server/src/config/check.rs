@@ -1,4 +1,4 @@
-//! Rules between fields.
+//! Validation rules that involve more than one configuration field.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use super::error::{ConfigError, ConfigErrors};
 use super::{Config, InitialMember, SmtpTls};
 
-/// Fewest heartbeats in one election timeout: with fewer, one lost message costs a leader.
+/// The minimum number of heartbeats per election timeout. With fewer, one lost message can depose the leader.
 const HEARTBEATS_PER_ELECTION: u64 = 3;
 
 /// Checks the rules that involve more than one field.
@@ -161,7 +161,7 @@ fn join(config: &Config) -> Option<ConfigError> {
     })
 }
 
-/// Refuses an advertised address that was taken from a listener on all interfaces.
+/// Rejects an advertised address that defaulted to a wildcard listen address, which other hosts cannot dial.
 fn unreachable(field: &str, listen: &str, used: &str) -> Option<ConfigError> {
     let everywhere = listen.parse().is_ok_and(|address: SocketAddr| address.ip().is_unspecified());
     (used == listen && everywhere).then(|| {

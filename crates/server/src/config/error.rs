@@ -1,18 +1,18 @@
-//! What is wrong with a configuration, as an operator reads it.
+//! Configuration errors, worded for operators.
 
 use std::fmt;
 use std::path::Path;
 
-/// One thing that is wrong.
+/// A single problem in the configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConfigError {
-    /// What is wrong: field, value, what is allowed.
+    /// Describes the problem: the field, its value and the allowed values.
     pub message: String,
-    /// What to do.
+    /// The suggested fix.
     pub next: String,
 }
 
-/// All that is wrong with a configuration; never empty.
+/// All problems found in a configuration; never empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConfigErrors {
     /// The configuration file, once known.
@@ -21,7 +21,7 @@ pub struct ConfigErrors {
 }
 
 impl ConfigError {
-    /// A field has a value that is not allowed.
+    /// Creates the error for a field with an invalid value.
     pub fn value(field: &str, value: &str, problem: &str, allowed: &str) -> ConfigError {
         ConfigError {
             message: format!("{field} = {value}: {problem}; allowed: {allowed}"),
@@ -29,8 +29,8 @@ impl ConfigError {
         }
     }
 
-    /// A field is not known; `nearest` is the known name that was probably meant, `known` the names
-    /// to choose from otherwise.
+    /// Creates the error for an unknown field. The message suggests `nearest` if there is a likely match, and lists the
+    /// `known` names otherwise.
     pub fn unknown(
         field: &str,
         origin: &str,
@@ -51,7 +51,7 @@ impl ConfigError {
         ConfigError { message: format!("unknown field \"{field}\"{origin}; {hint}"), next }
     }
 
-    /// A required field is missing.
+    /// Creates the error for a missing required field.
     pub fn missing(field: &str, allowed: &str) -> ConfigError {
         ConfigError {
             message: format!("missing field \"{field}\"; allowed: {allowed}"),
@@ -61,7 +61,7 @@ impl ConfigError {
 }
 
 impl ConfigErrors {
-    /// The file cannot be used at all.
+    /// Creates a list with a single error, for a file that cannot be used at all.
     pub fn one(message: impl Into<String>, next: impl Into<String>) -> ConfigErrors {
         let error = ConfigError { message: message.into(), next: next.into() };
         ConfigErrors { file: None, errors: vec![error] }
@@ -72,18 +72,18 @@ impl ConfigErrors {
         if errors.is_empty() { Ok(()) } else { Err(ConfigErrors { file: None, errors }) }
     }
 
-    /// The table passed the check of its fields but is not a configuration.
+    /// Creates the error for a TOML table that passed field validation but failed to deserialize.
     pub fn not_a_configuration(error: toml::de::Error) -> ConfigErrors {
         ConfigErrors::one(error.message().to_owned(), "compare with deploy/conclave.example.toml")
     }
 
-    /// The same errors, found in this file.
+    /// Attaches the path of the configuration file to the errors.
     pub fn in_file(mut self, file: &Path) -> ConfigErrors {
         self.file = Some(file.display().to_string());
         self
     }
 
-    /// Each thing that is wrong.
+    /// Returns the message of each error.
     #[cfg(test)]
     pub fn messages(&self) -> Vec<&str> {
         self.errors.iter().map(|error| error.message.as_str()).collect()
@@ -105,7 +105,7 @@ impl std::error::Error for ConfigErrors {}
 
 /// The environment variable that overrides a field.
 fn variable(field: &str) -> String {
-    // Of a list there is one for the whole of it.
+    // List elements have no variables of their own; one variable overrides the whole list.
     let field = field.split('[').next().unwrap_or(field);
     format!("CONCLAVE__{}", field.replace('.', "__").to_uppercase())
 }

@@ -1,4 +1,4 @@
-//! The names of all fields and what each may hold.
+//! The configuration schema: every field's name and allowed values.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -8,32 +8,32 @@ use toml::{Table, Value};
 use super::error::ConfigError;
 use super::{Network, Place, SinkAddress};
 
-/// Most members with which a cluster starts: each further voter makes every write slower, and nine
-/// survive four failures.
+/// The maximum number of initial members. Each additional voter slows every write, and nine members already tolerate
+/// four failures.
 pub const MAX_INITIAL_MEMBERS: usize = 9;
 
-/// A field.
+/// The schema of one configuration field.
 pub struct Field {
-    /// Its dotted name.
+    /// The field's dotted name, such as `api.listen`.
     pub name: &'static str,
-    /// What it may hold.
+    /// The type of value that the field accepts.
     pub kind: Kind,
-    /// Whether it must be set.
+    /// Whether the field must be set.
     pub required: bool,
 }
 
-/// What a field may hold.
+/// The type of value that a configuration field accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// Name of a cluster.
     ClusterName,
     /// A path.
     Path,
-    /// `IP:PORT`.
+    /// A listen address, `IP:PORT`.
     Listen,
     /// `IP:PORT` on the loopback interface.
     Loopback,
-    /// `HOST:PORT`, reachable from elsewhere.
+    /// A `HOST:PORT` address that other machines can reach.
     HostPort,
     /// An integer between two bounds, both included.
     Number(i64, i64),
@@ -41,25 +41,25 @@ pub enum Kind {
     Flag,
     /// One of these words.
     OneOf(&'static [&'static str]),
-    /// `[{id = 1, peer = "HOST:PORT", api = "HOST:PORT"}, …]`
+    /// A list of initial members: `[{id = 1, peer = "HOST:PORT", api = "HOST:PORT"}, …]`.
     Members,
-    /// `[{name = "siem", to = "https://…"}, …]`
+    /// A list of audit sinks: `[{name = "siem", to = "https://…"}, …]`.
     Sinks,
-    /// Where a sink is.
+    /// The URL of an audit sink.
     SinkAddress,
-    /// `["name", …]`
+    /// A list of operator names: `["name", …]`.
     OperatorNames,
-    /// `[1, …]`
+    /// A list of node ids: `[1, …]`.
     NodeIds,
-    /// `["10.0.0.0/8", "hooks.example.org"]`
+    /// A list of networks and host names: `["10.0.0.0/8", "hooks.example.org"]`.
     Places,
-    /// `["10.0.0.0/8", "192.0.2.7"]`
+    /// A list of networks and IP addresses: `["10.0.0.0/8", "192.0.2.7"]`.
     Networks,
     /// The name or address of a host.
     Host,
-    /// A mail address.
+    /// An email address.
     Mail,
-    /// Any text.
+    /// Any non-empty string.
     Text,
 }
 
@@ -121,7 +121,7 @@ const SINK_FIELDS: &[Field] = &[
 ];
 
 const NODE_ID: Kind = Kind::Number(1, u32::MAX as i64);
-/// Calls a second.
+/// A rate limit, in requests per second.
 const CALLS: Kind = Kind::Number(0, 1_000_000);
 
 const fn required(name: &'static str, kind: Kind) -> Field {
@@ -137,7 +137,7 @@ pub fn field(name: &str) -> Option<&'static Field> {
     FIELDS.iter().find(|field| field.name == name)
 }
 
-/// An error for a name that is no field; `origin` says where it was found if not in the file.
+/// Creates the error for an unknown field name. `origin` names the environment variable, if the field came from one.
 pub fn unknown(name: &str, origin: &str) -> ConfigError {
     let known: Vec<&str> = FIELDS.iter().map(|field| field.name).collect();
     let section = name.split_once('.').map(|(section, _)| format!("{section}."));
@@ -148,7 +148,7 @@ pub fn unknown(name: &str, origin: &str) -> ConfigError {
 }
 
 impl Kind {
-    /// What the field may hold, for a person.
+    /// Describes the allowed values, for error messages.
     pub fn allowed(self) -> String {
         match self {
             Kind::ClusterName => "1 to 63 characters of a-z 0-9 -, the first not -".to_owned(),
@@ -192,8 +192,8 @@ impl Kind {
         }
     }
 
-    /// Turns the text of an environment variable into a value. A text that does not read as the
-    /// kind stays a text, which [`Kind::check`] then refuses.
+    /// Parses the value of an environment variable. A value that is not valid TOML stays a string, which
+    /// [`Kind::check`] rejects if the field needs another type.
     pub fn value_of(self, text: &str) -> Value {
         let is_text = matches!(
             self,
@@ -214,7 +214,7 @@ impl Kind {
         if is_text { None } else { as_toml() }.unwrap_or_else(|| Value::String(text.to_owned()))
     }
 
-    /// Checks a value; `name` is the field's, for messages.
+    /// Validates `value` against this kind. `name` is the field name to use in error messages.
     pub fn check(self, name: &str, value: &Value) -> Vec<ConfigError> {
         if let (Kind::Members, Value::Array(members)) = (self, value)
             && members.len() <= MAX_INITIAL_MEMBERS
@@ -279,7 +279,7 @@ impl Kind {
     }
 }
 
-/// Checks one element of a list of tables, which looks like `form`.
+/// Validates one element of a list of tables. `form` is an example element for error messages.
 fn check_table(name: &str, element: &Value, fields: &[Field], form: &str) -> Vec<ConfigError> {
     let Value::Table(table) = element else {
         return vec![ConfigError::value(name, &element.to_string(), "not of the right type", form)];
@@ -325,7 +325,7 @@ fn network_problem(network: &Value) -> Option<&'static str> {
     network.is_none_or(|network| network.is_err()).then_some("not a list of networks and addresses")
 }
 
-/// An address with a port that can be known beforehand.
+/// Parses a listen address. Port 0 is rejected, because the port must be known in advance.
 fn listen_address(text: &str) -> Option<SocketAddr> {
     text.parse().ok().filter(|address: &SocketAddr| address.port() != 0)
 }

@@ -1,10 +1,10 @@
-//! The configuration of a node: one TOML file, each field overridable by an environment variable.
+//! Node configuration: one TOML file, in which each field can be overridden by an environment variable.
 //!
-//! `api.listen` in the file is `CONCLAVE__API__LISTEN` in the environment. Unknown fields are refused
-//! with the nearest known name. Relative paths are relative to the working directory of the process.
+//! `api.listen` in the file is `CONCLAVE__API__LISTEN` in the environment. Unknown fields are rejected, with the
+//! closest known name as a hint. Relative paths are resolved against the process's working directory.
 //!
-//! Reading order: [`Config`] (what there is), [`fields`] (names and what is allowed), [`source`] (file
-//! and environment become one table), [`check`] (rules between fields).
+//! Reading order: [`Config`] (the settings), [`fields`] (field names and allowed values), [`source`] (merges file and
+//! environment into one table), [`check`] (cross-field rules).
 
 mod check;
 mod error;
@@ -20,16 +20,16 @@ use serde::{Deserialize, Serialize};
 
 pub use error::ConfigErrors;
 
-/// Most worker threads of the API that are started unless `api.workers` says more.
+/// The cap on the default number of API worker threads. `api.workers` may exceed it.
 const DEFAULT_WORKERS_AT_MOST: usize = 4;
 
 /// The whole configuration of a node.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Config {
-    /// The cluster.
+    /// The cluster's name and how this node bootstraps or joins it.
     pub cluster: Cluster,
-    /// The node.
+    /// This node's id and data directory.
     pub node: Node,
     /// The listener for clients.
     #[serde(default)]
@@ -37,60 +37,59 @@ pub struct Config {
     /// The listener for the other members.
     #[serde(default)]
     pub peer: Peer,
-    /// The listener for probes on this machine.
+    /// The loopback listener for health probes and metrics.
     #[serde(default)]
     pub local: Local,
-    /// The node's certificate.
+    /// The node's TLS certificate, private key and trusted CA.
     pub tls: Tls,
-    /// Pages for people.
+    /// Web console settings.
     #[serde(default)]
     pub console: Console,
-    /// What is logged, to standard error.
+    /// The format and level of log output, which goes to standard error.
     #[serde(default)]
     pub log: Log,
     /// How a node that has restarted is unsealed.
     #[serde(default)]
     pub seal: Seal,
-    /// How many calls the node takes.
+    /// Request rate limits.
     #[serde(default)]
     pub limits: Limits,
-    /// The journal of uses.
+    /// Audit log retention, durability and sinks.
     #[serde(default)]
     pub audit: Audit,
-    /// How people and programs are told of events.
+    /// Webhook and email notification settings.
     #[serde(default)]
     pub notice: Notice,
-    /// Timing of consensus.
+    /// Raft timing settings.
     #[serde(default)]
     pub raft: Raft,
-    /// What is only for development.
+    /// Development-only settings.
     #[serde(default)]
     pub development: Development,
-    /// Where all this stands.
+    /// The path of the file that this configuration was loaded from.
     #[serde(skip)]
     file: PathBuf,
 }
 
-/// `[cluster]`
+/// The `[cluster]` configuration section: the cluster's name and how this node bootstraps or joins it.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Cluster {
     /// Name of the cluster, as in its certificates: 1 to 63 of `a-z 0-9 -`. Required.
     pub name: String,
-    /// The members with which the cluster starts, the same on all nodes. Used at the first start
-    /// only: afterwards the membership is in the replicated state. Default: none, which is enough
-    /// once the node has been started.
+    /// The cluster's initial members, identical on all nodes. Used only at the first start; afterwards the membership
+    /// is part of the replicated state. Default: none, which is sufficient for a node that has been started before.
     #[serde(default)]
     pub initial_members: Vec<InitialMember>,
-    /// A node of a running cluster, `HOST:PORT` of its API, through which this one joins. Used until it has joined.
-    /// Default: none.
+    /// The API address (`HOST:PORT`) of a running cluster's node, through which this node joins. Ignored once this node
+    /// has joined. Default: none.
     #[serde(default)]
     pub join: Option<String>,
-    /// The file with the join token. Used once; it may be deleted then. Default: none.
+    /// The file that holds the join token. It is used once and can then be deleted. Default: none.
     #[serde(default)]
     pub join_token_file: Option<PathBuf>,
-    /// Names of the operators whose certificates may initialise the cluster. Default: empty, which
-    /// means every operator certificate that the cluster's authority has issued.
+    /// Names of the operators whose certificates may initialise the cluster. Default: empty, which allows any operator
+    /// certificate issued by the cluster's CA.
     #[serde(default)]
     pub operators: Vec<String>,
 }
@@ -99,26 +98,26 @@ pub struct Cluster {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct InitialMember {
-    /// Its `node.id`.
+    /// The member's `node.id`.
     pub id: u32,
-    /// Where the other members reach it, `HOST:PORT`.
+    /// The address at which the other members reach this member, `HOST:PORT`.
     pub peer: String,
-    /// Where clients reach it, `HOST:PORT`.
+    /// The address at which clients reach this member, `HOST:PORT`.
     pub api: String,
 }
 
-/// `[node]`
+/// The `[node]` configuration section: this node's id and data directory.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Node {
-    /// The node's number within the cluster, from 1, as in its certificate. Required.
+    /// The node's id within the cluster, starting at 1. Must match its certificate. Required.
     pub id: u32,
-    /// The directory of everything durable; made at the first start, for its owner only; its parent
-    /// must exist. Required.
+    /// The directory for all durable data. Created at the first start with owner-only permissions; its parent must
+    /// exist. Required.
     pub data_dir: PathBuf,
 }
 
-/// `[api]`
+/// The `[api]` configuration section: the listener for clients.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Api {
@@ -130,11 +129,11 @@ pub struct Api {
     /// Threads that serve clients, each with a runtime of its own; 1 to 64. Default: one for each
     /// core, at most 4.
     pub workers: Option<usize>,
-    /// The reverse proxies whose header `X-Forwarded-For` gives the client's address. Default: none.
+    /// Reverse proxies that are trusted to report the client's address in `X-Forwarded-For`. Default: none.
     pub trusted_proxies: Vec<Network>,
 }
 
-/// `[peer]`
+/// The `[peer]` configuration section: the listener for other cluster members.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Peer {
@@ -143,12 +142,12 @@ pub struct Peer {
     /// Where the other members reach this node, `HOST:PORT`. Default: this node's entry in
     /// `cluster.initial_members`, else `peer.listen`.
     pub advertise: Option<String>,
-    /// Numbers of nodes from which this one takes nothing, and to which it says nothing: for a node that was taken over,
-    /// until it is removed. Read again with each reload. Default: none.
+    /// Ids of nodes with which this node exchanges no messages. Use it to isolate a compromised node until that node is
+    /// removed. Re-read on every reload. Default: none.
     pub refuse: BTreeSet<u32>,
 }
 
-/// `[local]`
+/// The `[local]` configuration section: the loopback listener for health probes and metrics.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Local {
@@ -157,21 +156,20 @@ pub struct Local {
     pub listen: String,
 }
 
-/// `[tls]`
+/// The `[tls]` configuration section: the node's certificate, private key and trusted CA.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Tls {
-    /// The node's certificate, PEM, with the chain below the authority. Its SAN names
+    /// The node's certificate in PEM, followed by any intermediate certificates. Its SAN must include
     /// `conclave://CLUSTER/node/N`. Required.
     pub cert: PathBuf,
     /// The private key of the certificate, PEM, mode 0600. Required.
     pub key: PathBuf,
-    /// The certificate of the cluster's authority, PEM. It alone is trusted, for clients and peers.
-    /// Required.
+    /// The cluster's CA certificate in PEM, which is the only trust root for both clients and peers. Required.
     pub ca: PathBuf,
 }
 
-/// `[log]`
+/// The `[log]` configuration section: the format and level of log output.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Log {
@@ -181,84 +179,84 @@ pub struct Log {
     pub level: String,
 }
 
-/// `[console]`
+/// The `[console]` configuration section: the web console.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Console {
-    /// Whether the node serves the web console, at `/console` on `api.listen`. In a development cluster it is at
-    /// `local.listen`, too, without TLS. Default: false.
+    /// Whether the node serves the web console at `/console` on `api.listen`. A development cluster also serves it on
+    /// `local.listen`, without TLS. Default: false.
     pub enabled: bool,
 }
 
-/// `[seal]`
+/// The `[seal]` configuration section: how a restarted node is unsealed.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Seal {
-    /// Whether this node gets the wrapping keys from an unsealed node after a restart, and gives them to others.
-    /// Default: false, which means that custodians unseal it.
+    /// Enables peer-assisted unseal: after a restart this node fetches the wrapping keys from an unsealed peer, and it
+    /// also serves them to peers. Default: false, which means that custodians must unseal the node.
     pub readmission: bool,
-    /// How often a day one node may get them; 1 to 10 000. Default: 3.
+    /// The maximum number of peer-assisted unseals per node and day; 1 to 10 000. Default: 3.
     pub readmissions_per_day: u32,
 }
 
-/// `[limits]`
+/// The `[limits]` configuration section: request rate limits.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Limits {
-    /// Calls a second from one address (IPv6: from one /64 network); 0 to 1 000 000. Default: 0,
-    /// which means no limit.
+    /// The maximum requests per second from one IP address (IPv6: one /64 network); 0 to 1 000 000. Default: 0, which
+    /// means no limit.
     pub calls_per_source: u32,
-    /// Calls a second of one principal, whatever credentials it shows; 0 to 1 000 000. Default: 0,
+    /// The maximum requests per second from one principal, across all of its credentials; 0 to 1 000 000. Default: 0,
     /// which means no limit.
     pub calls_per_principal: u32,
 }
 
-/// `[audit]`
+/// The `[audit]` configuration section: audit log retention, durability and sinks.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Audit {
-    /// MiB that the journal of uses in `audit/` may take on the disk, 64 to 1 048 576; the oldest
-    /// records go first. Default: 4 096, about 34 million records.
+    /// The disk space limit for the data-plane audit log in `audit/`, in MiB; 64 to 1 048 576. The oldest records are
+    /// deleted first. Default: 4 096, about 34 million records.
     pub keep_mib: u64,
-    /// For how many days this node keeps records of changes, 30 to 36 500. Default: 400.
+    /// How many days this node retains control-plane audit records; 30 to 36 500. Default: 400.
     pub keep_days: u64,
-    /// What an answer waits for: `written` (until its record has left the process: a crash of the machine can lose those of
-    /// the last 50 ms) or `synced` (until the disk has it). Default: `written`.
+    /// How durable an audit record must be before the response is sent: `written` (passed to the OS; a machine crash
+    /// can lose the last 50 ms of records) or `synced` (on disk). Default: `written`.
     pub durability: Durability,
-    /// Where records are sent. Default: nowhere.
+    /// External destinations to which audit records are forwarded. Default: none.
     pub sinks: Vec<Sink>,
 }
 
-/// One element of `audit.sinks`.
+/// An external destination for audit records: one element of `audit.sinks`.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Sink {
-    /// A name for alarms, and for what the node notes of it: 1 to 63 characters of a-z 0-9 -.
+    /// Identifies the sink in alarms and in the node's saved delivery state: 1 to 63 characters of `a-z 0-9 -`.
     pub name: String,
-    /// `file:///PATH`, `syslog+unix:///PATH`, `syslog+tcp://HOST:PORT`, `syslog+tls://HOST:PORT` or `https://…`.
+    /// The sink URL: `file:///PATH`, `syslog+unix:///PATH`, `syslog+{tcp,tls}://HOST:PORT` or `https://…`.
     pub to: SinkAddress,
-    /// `all`, `changes` (which each node has) or `uses`. Default: `all`.
+    /// Which records to send: `all` (default), `changes` (control plane, same on every node) or `uses` (data plane).
     #[serde(default)]
     pub records: SinkRecords,
-    /// A file with the token that a web address asks for. Default: none.
+    /// A file with the authentication token for an HTTPS sink. Default: none.
     #[serde(default)]
     pub token_file: Option<PathBuf>,
 }
 
-/// Which records a sink gets.
+/// Selects the audit records that a sink receives.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum SinkRecords {
-    /// All that this node has.
+    /// All of this node's audit records.
     #[default]
     All,
-    /// Changes of the cluster.
+    /// Control-plane records: changes to the cluster's state.
     Changes,
-    /// What was done with keys on this node.
+    /// Data-plane records: key uses on this node.
     Uses,
 }
 
-/// Where a sink is.
+/// The transport and address of an audit sink.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
 pub enum SinkAddress {
@@ -302,42 +300,42 @@ impl TryFrom<String> for SinkAddress {
     }
 }
 
-/// What an answer waits for.
+/// How durable a request's audit record must be before the response is sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Durability {
-    /// Its record has left the process.
+    /// The record has been passed to the operating system, but not necessarily synced.
     Written,
-    /// Its record is on the disk.
+    /// The record has been synced to disk.
     Synced,
 }
 
-/// `[notice]`
+/// The `[notice]` configuration section: webhook and email notifications.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Notice {
-    /// Networks and hosts to which webhooks may go, and domains to which subscriptions may send mail. Default: none, which
-    /// means no webhooks.
+    /// The allowlist of networks and hosts for webhooks, and of email domains for subscriptions. Default: empty, which
+    /// disables webhooks.
     pub allow: Vec<Place>,
     /// The mail server.
     pub smtp: Smtp,
 }
 
-/// `[notice.smtp]`
+/// The `[notice.smtp]` configuration section: the mail server for email notifications.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Smtp {
-    /// The host of the mail server. Default: none, which means no mail.
+    /// The host name of the mail server. Default: none, which disables email.
     pub host: Option<String>,
-    /// Its port, 1 to 65 535. Default: 587.
+    /// The mail server's port, 1 to 65 535. Default: 587.
     pub port: u16,
-    /// How the connection is encrypted: `starttls`, `tls` from its begin, or `none`. Default: `starttls`.
+    /// How the connection is encrypted: `starttls`, `tls` (implicit TLS) or `none`. Default: `starttls`.
     pub tls: SmtpTls,
-    /// The address that mails come from. Required with a host.
+    /// The sender address of emails. Required if `host` is set.
     pub from: Option<String>,
-    /// The user name. Default: none, which means that the server takes mail from anybody here.
+    /// The SMTP user name. Default: none, which sends mail without authentication.
     pub user: Option<String>,
-    /// The file with the password. Default: none.
+    /// The file that holds the SMTP password. Default: none.
     pub password_file: Option<PathBuf>,
 }
 
@@ -345,11 +343,11 @@ pub struct Smtp {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum SmtpTls {
-    /// After the greeting.
+    /// Upgrade to TLS with STARTTLS after the server's greeting.
     Starttls,
-    /// From its begin.
+    /// Use TLS from the start of the connection (implicit TLS).
     Tls,
-    /// Not at all.
+    /// Use no encryption.
     None,
 }
 
@@ -367,11 +365,11 @@ impl TryFrom<String> for Network {
     }
 }
 
-/// Somewhere a webhook may be.
+/// An entry of the `notice.allow` list: a permitted notification destination.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
 pub enum Place {
-    /// An address in this network.
+    /// Any address in this network.
     Network(IpNet),
     /// The host with this name.
     Host(String),
@@ -391,17 +389,17 @@ impl TryFrom<String> for Place {
     }
 }
 
-/// How log lines look.
+/// The format of log lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum LogFormat {
     /// One JSON object a line.
     Json,
-    /// For people.
+    /// Human-readable text.
     Text,
 }
 
-/// `[raft]`
+/// The `[raft]` configuration section: Raft timing.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Raft {
@@ -410,17 +408,16 @@ pub struct Raft {
     /// How long a node waits without a leader before it starts an election, milliseconds, at least three
     /// heartbeats, at most 60 000. Default: 1 500.
     pub election_ms: u64,
-    /// After all machines were off: how long their wall clocks must agree before cluster time follows them, seconds, at
-    /// most 604 800. Default: 3 600.
+    /// After a whole-cluster outage, how long the nodes' wall clocks must agree before cluster time jumps forward to
+    /// match them, in seconds; at most 604 800. Default: 3 600.
     pub settle_s: u64,
 }
 
-/// `[development]`
+/// The `[development]` configuration section: settings that are unsafe for production.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Development {
-    /// Permits what a real cluster must not have, such as a first credential that never expires.
-    /// Default: false.
+    /// Allows features that are unsafe in production, such as an initial credential that never expires. Default: false.
     pub enabled: bool,
     /// Runs cluster time this many times faster than real time. Affects deletions, expiry dates and rotations,
     /// not credentials. The same on all nodes; other than 1 only with `enabled`. Default: 1.
@@ -493,11 +490,10 @@ impl Default for Development {
 }
 
 impl Config {
-    /// Reads the file, applies the overrides (`CONCLAVE__A__B`) of the environment, and checks
-    /// everything that can be checked without touching another file.
+    /// Reads the file, applies environment overrides (`CONCLAVE__A__B`), and runs every check that needs no other file.
     ///
     /// # Errors
-    /// All that is wrong, each with what is allowed and what to do.
+    /// Returns all problems found, each with the allowed values and a suggested fix.
     pub fn load(file: &Path) -> Result<Config, ConfigErrors> {
         let text = source::read(file)?;
         let parsed = Config::parse(&text, source::environment());
@@ -505,7 +501,7 @@ impl Config {
         Ok(Config { file: file.to_owned(), ..config })
     }
 
-    /// Reads the same file again.
+    /// Reloads the configuration from the file it was originally read from.
     ///
     /// # Errors
     /// As for [`Config::load`].

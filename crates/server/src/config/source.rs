@@ -1,4 +1,4 @@
-//! File and environment become one table of known fields.
+//! Merges the configuration file and environment overrides into one validated TOML table.
 
 use std::path::Path;
 
@@ -7,10 +7,10 @@ use toml::{Table, Value};
 use super::error::{ConfigError, ConfigErrors};
 use super::fields::{self, FIELDS, Field};
 
-/// What the name of an overriding variable begins with.
+/// The name prefix of environment variables that override configuration fields.
 const PREFIX: &str = "CONCLAVE__";
 
-/// The variables that are valid text. Others cannot set a field.
+/// Returns the environment variables that are valid UTF-8. Other variables cannot set a field.
 pub fn environment() -> impl Iterator<Item = (String, String)> {
     std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
@@ -26,7 +26,7 @@ pub fn read(file: &Path) -> Result<String, ConfigErrors> {
     })
 }
 
-/// Parses the text, applies the overrides, and checks each field by itself.
+/// Parses the TOML text, applies the environment overrides, and validates each field individually.
 pub fn table(
     text: &str,
     environment: impl IntoIterator<Item = (String, String)>,
@@ -68,14 +68,14 @@ fn set(table: &mut Table, field: &Field, value: Value) {
     let mut section = table;
     for part in parts {
         let entry = section.entry(part).or_insert_with(|| Value::Table(Table::new()));
-        // Something else stands there: that is found later.
+        // The file has a non-table value under this section name; validation reports that later.
         let Value::Table(within) = entry else { return };
         section = within;
     }
     section.insert(name.to_owned(), value);
 }
 
-/// `within` is empty, or the name of a section with a dot.
+/// Reports unknown fields in `table`, recursively. `within` is the section prefix, such as `api.`, or empty.
 fn unknown_fields(table: &Table, within: &str) -> Vec<ConfigError> {
     let mut errors = Vec::new();
     for (key, value) in table {

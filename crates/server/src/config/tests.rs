@@ -1,4 +1,4 @@
-//! Good configurations, and each way to be wrong.
+//! Tests of valid configurations and of each validation error.
 
 use super::*;
 
@@ -27,7 +27,7 @@ fn with(variables: &[(&str, &str)]) -> Result<Config, ConfigErrors> {
     Config::parse(GOOD, environment.collect::<Vec<_>>())
 }
 
-/// The only message of a configuration that has `line` besides what is good.
+/// Applies `line` to a valid configuration and returns the single resulting error message.
 fn refused(line: &str) -> String {
     let (name, value) = line.split_once('=').unwrap();
     let (section, name) = name.trim().split_once('.').unwrap();
@@ -64,7 +64,7 @@ fn the_example_is_valid_and_shows_every_field() {
     for field in fields::FIELDS {
         let (section, name) = field.name.rsplit_once('.').unwrap();
         let section = section.split('.').fold(&table, |it, part| it[part].as_table().unwrap());
-        // What excludes another field stands in a comment.
+        // A field that conflicts with another one appears commented out in the example file.
         let is_shown = section.get(name).is_some() || text.contains(&format!("\n# {name} = "));
         assert!(is_shown, "{} is missing", field.name);
     }

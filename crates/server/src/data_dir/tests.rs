@@ -1,4 +1,4 @@
-//! First start, later starts, and directories of others.
+//! Tests of the first start, restarts, and directories that belong to another node or cluster.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -133,12 +133,12 @@ fn an_incomplete_or_damaged_directory_is_refused() {
         bytes[at] ^= 1;
         fs::write(path.join("node.json"), bytes).unwrap();
         match open(&path) {
-            // Only the name of the check is damaged: it is read like a file from before there was one.
+            // Only the checksum's field name is corrupted, so the file is read like an older one without a checksum.
             Ok(opened) => assert_eq!(opened.identity.current(), identity, "byte {at}"),
             refused => assert!(refusal(refused).contains("node.json is damaged"), "byte {at}"),
         }
     }
-    // As an earlier build has written it.
+    // Remove the checksum line, as in a file written by an earlier build.
     let json: String = json.split_inclusive('\n').filter(|line| !line.contains("check")).collect();
     for (other, next) in
         [(1, "conclave migrate data --from"), (3, "start the release that wrote it")]

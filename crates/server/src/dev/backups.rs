@@ -1,5 +1,5 @@
-//! Turns the backup schedule on. That requires the role Operator, which `admin` cannot give to itself, so a
-//! development cluster gets a second principal.
+//! Enables scheduled backups in a development cluster. This requires the Operator role, which `admin` cannot grant to
+//! itself, so a second principal is created.
 
 use conclave_client::{Client, Error, Reason, v1};
 use conclave_core::limits::TOKEN_LIFE_MS;
@@ -13,19 +13,19 @@ use crate::failure::Failure;
 /// Name of the principal with the role Operator.
 pub const OPERATOR: &str = "dev-operator";
 const EVERY_S: u64 = 6 * 3_600;
-/// Backups of one day for each node: all nodes share one disk.
+/// Backups retained per node: only one day's worth, because all nodes share one disk.
 const KEEP: u32 = 4;
 
-/// Schedules backups into the folder, once: a schedule that the user changes or turns off stays that way.
+/// Schedules backups into the dev folder. Runs only once, so that later changes by the user are preserved.
 ///
 /// # Errors
-/// A call was refused, or the token cannot be written.
+/// Fails if a request is rejected or the token cannot be written.
 pub async fn schedule(folder: &Folder, layout: &Layout) -> Result<(), Failure> {
     let done = folder.operator_token();
     if done.exists() {
         return Ok(());
     }
-    // The token gets its name last, so that the next start completes an interrupted one.
+    // The token file is renamed into place last, so that the next start completes an interrupted setup.
     let pending = done.with_extension("pending");
     let token = create_operator(&layout.client(folder, &folder.token())?).await?;
     folder.write(&pending, token.as_bytes())?;
@@ -39,7 +39,7 @@ pub async fn schedule(folder: &Folder, layout: &Layout) -> Result<(), Failure> {
     folder.rename(&pending, &done)
 }
 
-/// Creates the Operator unless it exists, and returns a new token of it as a line of text.
+/// Creates the Operator principal unless it exists, and returns a new token for it with a trailing newline.
 async fn create_operator(admin: &Client) -> Result<Zeroizing<String>, Error> {
     let name = || OPERATOR.to_owned();
     let request = v1::CreatePrincipalRequest { name: name(), ..Default::default() };

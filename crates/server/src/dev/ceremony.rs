@@ -19,21 +19,21 @@ pub const SHARES: u32 = 5;
 pub const THRESHOLD: u32 = 3;
 /// Time limit for the first leader, and for every other step: long enough for elections on a busy machine.
 const STEP_WITHIN: Duration = Duration::from_secs(60);
-/// Pause before the next attempt.
+/// The delay between status polls and between retries.
 const ASK_EVERY: Duration = Duration::from_millis(200);
-/// A member that was away during one ceremony needs another.
+/// The maximum number of unseal ceremonies. A member that missed one ceremony needs another.
 const CEREMONIES: usize = 3;
 
-/// What the cluster says of itself once it is open.
+/// Identifies the development cluster once it is unsealed.
 pub struct Cluster {
-    /// Its id.
+    /// The cluster id.
     pub id: String,
 }
 
-/// Initialises the cluster if that has not been confirmed yet, and unseals all of its nodes.
+/// Initialises the cluster unless a confirmed initialisation exists, and unseals all of its nodes.
 ///
 /// # Errors
-/// The cluster does not answer, or the shares of the folder do not open it.
+/// Fails if the cluster does not respond, or the shares in the folder do not unseal it.
 pub async fn open(
     folder: &Folder,
     layout: &Layout,
@@ -71,7 +71,7 @@ pub async fn open(
     ))
 }
 
-/// A client with all addresses and these files of the folder's `pki`.
+/// Builds a client for all nodes that authenticates with the operator certificate in the `pki` folder.
 fn operator(folder: &Folder, layout: &Layout) -> Result<Client, Error> {
     let file = |ending: &str| folder.pki().join(format!("{}.{ending}", prepare::OPERATOR));
     Client::builder()
@@ -89,7 +89,7 @@ struct Ceremony<'a> {
 }
 
 impl Ceremony<'_> {
-    /// Waits until every node answers and there is a leader, so that one ceremony opens all.
+    /// Waits until every node responds and a leader is elected, so that one ceremony unseals all nodes.
     async fn all_answer(&self) -> Result<v1::StatusAnswer, Failure> {
         let asked = async {
             loop {
@@ -114,8 +114,8 @@ impl Ceremony<'_> {
         status.nodes.iter().filter(|node| node.sealed.is_some()).count()
     }
 
-    /// Deals new shares and writes them and the token, before any share is given back. False if the
-    /// cluster has been initialised and confirmed before.
+    /// Initialises the cluster and saves the new shares and admin token, which must happen before any share is
+    /// submitted. Returns `false` if the cluster is already initialised and confirmed.
     async fn init(&self) -> Result<bool, Failure> {
         let request = v1::InitRequest {
             shares: SHARES,
@@ -142,14 +142,14 @@ impl Ceremony<'_> {
         self.folder.write(&self.folder.token(), line(&answer.admin_token).as_bytes())
     }
 
-    /// Gives shares until the cluster has enough. Nothing happens if no node is sealed.
+    /// Submits shares until the threshold is reached. Has no effect if no node is sealed.
     async fn unseal(&self) -> Result<(), Error> {
         for index in 1..=SHARES {
             let share = self.share(index)?;
             match patiently(|| self.client.submit_share(share.to_string())).await {
                 Ok(answer) if !answer.accepted || answer.have >= answer.needed => return Ok(()),
                 Ok(_) => {}
-                // Given by an earlier start that was interrupted.
+                // An earlier, interrupted start already submitted this share.
                 Err(error) if error.reason == Reason::ShareRepeated => {}
                 Err(error) => return Err(error),
             }
@@ -168,7 +168,7 @@ impl Ceremony<'_> {
         })
     }
 
-    /// Waits until every node is unsealed; `None` if one is sealed although the others serve.
+    /// Waits until every node is unsealed. Returns `None` if a node is still sealed at the timeout.
     async fn opened(&self) -> Result<Option<Cluster>, Failure> {
         let asked = async {
             loop {
@@ -185,8 +185,8 @@ impl Ceremony<'_> {
     }
 }
 
-/// Repeats a call while the cluster is not there yet: nodes that start, an election, an answer that
-/// was lost. Every call of a ceremony may be repeated.
+/// Retries a request while the cluster is unavailable (nodes starting, an election, a lost response). Every ceremony
+/// request is safe to retry.
 async fn patiently<T, F, Fut>(call: F) -> Result<T, Error>
 where
     F: Fn() -> Fut,
@@ -210,7 +210,7 @@ where
     })
 }
 
-/// Whether other shares would help.
+/// Returns whether the error means that the stored shares are unusable, so that initialising again may help.
 fn is_about_shares(error: &Error) -> bool {
     matches!(
         error.reason,

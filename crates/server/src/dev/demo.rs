@@ -1,4 +1,4 @@
-//! The first round: a key, a file encrypted, decrypted and compared.
+//! The smoke test of `conclave dev`: creates a key, then encrypts, decrypts and compares a file.
 
 use conclave_client::{Client, Error, Reason, v1};
 use conclave_formats::ciphertext;
@@ -13,19 +13,19 @@ pub const ALIAS: &str = "demo";
 const PLAIN: &str = "Hello from Conclave.\n\
     This file was encrypted by a cluster whose root key exists only in shares.\n";
 
-/// What came of it.
+/// The result of the encrypt/decrypt smoke test.
 pub struct Round {
     /// The key's id.
     pub key_id: String,
-    /// Whether the decrypted file equals the plain one.
+    /// Whether the decrypted file equals the original.
     pub equal: bool,
 }
 
-/// Creates the key if need be, encrypts `demo/plain.txt` to `demo/cipher.txt`, decrypts that to
-/// `demo/decrypted.txt` and compares the files.
+/// Creates the demo key if necessary, encrypts `demo/plain.txt` to `demo/cipher.txt`, decrypts that to
+/// `demo/decrypted.txt` and compares the result with the original.
 ///
 /// # Errors
-/// A call was refused, or a file cannot be used.
+/// Fails if a request is rejected or a file cannot be read or written.
 pub async fn run(folder: &Folder, layout: &Layout) -> Result<Round, Failure> {
     let client = layout.client(folder, &folder.token())?;
     let key_id = key(&client).await?;

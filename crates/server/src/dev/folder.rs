@@ -9,21 +9,21 @@ use conclave_storage::{DirectoryLock, LOCK_FILE, OpenError};
 
 use crate::failure::Failure;
 
-/// Modes of directories and files: their owner's alone.
+/// Owner-only permission modes for directories and files.
 const PRIVATE_DIRECTORY: u32 = 0o700;
 const PRIVATE_FILE: u32 = 0o600;
 
-/// The folder, held until it is dropped.
+/// The folder of a development cluster, locked until this value is dropped.
 pub struct Folder {
     root: PathBuf,
     _lock: DirectoryLock,
 }
 
 impl Folder {
-    /// Opens the folder, making it at the first start.
+    /// Opens and locks the folder, creating it at the first start.
     ///
     /// # Errors
-    /// Another `dev` holds it, or it holds something else.
+    /// Fails if another `conclave dev` holds the lock, or the folder contains unrelated files.
     pub fn open(path: &Path) -> Result<Folder, Failure> {
         let failed = |error: io::Error| cannot_be_used(path, &error);
         if let Some(parent) = path.parent().filter(|parent| !parent.as_os_str().is_empty()) {
@@ -52,17 +52,17 @@ impl Folder {
         Ok(Folder { root, _lock: lock })
     }
 
-    /// The folder itself, absolute.
+    /// Returns the absolute path of the folder.
     pub fn root(&self) -> &Path {
         &self.root
     }
 
-    /// Something in it.
+    /// Returns the path of `name` inside the folder.
     pub fn path(&self, name: &str) -> PathBuf {
         self.root.join(name)
     }
 
-    /// Certificates and keys.
+    /// Returns the directory of certificates and private keys.
     pub fn pki(&self) -> PathBuf {
         self.path("pki")
     }
@@ -72,12 +72,12 @@ impl Folder {
         self.path(&format!("node-{id}"))
     }
 
-    /// The configuration of a node.
+    /// Returns the path of a node's configuration file.
     pub fn config(&self, id: u32) -> PathBuf {
         self.node(id).join("conclave.toml")
     }
 
-    /// The log of a node.
+    /// Returns the path of a node's log output.
     pub fn log(&self, id: u32) -> PathBuf {
         self.node(id).join("log.jsonl")
     }
@@ -87,22 +87,22 @@ impl Folder {
         self.node(id).join("data")
     }
 
-    /// A share, from 1.
+    /// Returns the path of an unseal share file. `index` starts at 1.
     pub fn share(&self, index: u32) -> PathBuf {
         self.path(&format!("shares/share-{index}.txt"))
     }
 
-    /// The administrator's token.
+    /// Returns the path of the administrator's token file.
     pub fn token(&self) -> PathBuf {
         self.path("admin.token")
     }
 
-    /// The token of the principal with the role Operator.
+    /// Returns the path of the Operator principal's token file.
     pub fn operator_token(&self) -> PathBuf {
         self.path("operator.token")
     }
 
-    /// The scheduled backups of all nodes.
+    /// Returns the directory for the scheduled backups of all nodes.
     pub fn backups(&self) -> PathBuf {
         self.path("backups")
     }
@@ -112,12 +112,12 @@ impl Folder {
         fs::rename(from, to).map_err(|error| cannot_be_used(to, &error))
     }
 
-    /// Makes a directory in the folder, 0700.
+    /// Creates a directory with mode 0700, unless it exists.
     pub fn make_directory(&self, path: &Path) -> Result<(), Failure> {
         make_private(path).map_err(|error| cannot_be_used(path, &error))
     }
 
-    /// Writes a file, 0600, as a whole or not at all.
+    /// Writes a file atomically, with mode 0600.
     pub fn write(&self, path: &Path, content: &[u8]) -> Result<(), Failure> {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         let temporary = path.with_file_name(format!(".{name}.tmp"));
@@ -139,7 +139,7 @@ impl Folder {
         }
     }
 
-    /// Opens a file to be written on at its end, 0600; the second value is its length now.
+    /// Opens a file for appending (mode 0600 if new), and returns it with its current length.
     pub fn append(&self, path: &Path) -> Result<(fs::File, u64), Failure> {
         let open = || {
             let mut options = OpenOptions::new();

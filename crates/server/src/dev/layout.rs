@@ -1,5 +1,5 @@
-//! Where the nodes of a development cluster listen. Once there is a configuration, it is the record:
-//! the addresses are in the replicated membership too.
+//! The listen addresses of a development cluster's nodes. Once configuration files exist they are authoritative,
+//! because the addresses are also part of the replicated membership.
 
 use std::io;
 use std::net::{Ipv4Addr, TcpListener};
@@ -19,30 +19,30 @@ const DEFAULT_NODES: u32 = 3;
 const DEFAULT_BASE_PORT: u16 = 7410;
 /// Distance between the ports of two nodes.
 const STEP: u16 = 10;
-/// Free ports are picked here: above those of well-known services, below those that the system
-/// gives to outgoing connections.
+/// The start of the range from which free ports are picked: above those of well-known services, and below the ephemeral
+/// port range.
 const PICK_FROM: u16 = 12_000;
 const PICK_SPAN: u16 = 18_000;
-/// How many first ports are tried.
+/// The maximum number of random base ports to try.
 const PICKS: usize = 200;
 
-/// How long processes that were killed may hold their ports, and how often that is looked at.
+/// How long to wait for killed processes to release their ports, and the polling interval for that wait.
 const FREE_WITHIN: Duration = Duration::from_secs(2);
 const ASK_EVERY: Duration = Duration::from_millis(50);
 
 /// The nodes and their addresses.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Layout {
-    /// By id, from 1.
+    /// The nodes in order of id, starting at 1.
     pub nodes: Vec<Place>,
 }
 
-/// Where one node listens; all on 127.0.0.1.
+/// The id and listen ports of one development node, all on 127.0.0.1.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Place {
     /// The node's id.
     pub id: u32,
-    /// Port of the API; peers connect to the next one, probes to the one after.
+    /// The API port. The peer port is `port + 1`, and the health probe port is `port + 2`.
     pub port: u16,
 }
 
@@ -68,10 +68,10 @@ impl Place {
 }
 
 impl Layout {
-    /// The layout that the folder has, or a new one; all of its ports are free.
+    /// Returns the layout recorded in the folder, or a new one, after checking that all of its ports are free.
     ///
     /// # Errors
-    /// The arguments contradict the folder, or a port is in use.
+    /// Fails if the arguments conflict with the recorded layout, or a port is in use.
     pub async fn settle(
         folder: &Folder,
         nodes: Option<u32>,
@@ -93,7 +93,7 @@ impl Layout {
         }
     }
 
-    /// The members, as each configuration lists them.
+    /// Returns the `cluster.initial_members` list for the nodes' configuration files.
     pub fn members(&self) -> Vec<InitialMember> {
         let member =
             |place: &Place| InitialMember { id: place.id, peer: place.peer(), api: place.api() };
@@ -154,7 +154,7 @@ impl Layout {
         Some(Layout { nodes: (1..=nodes).map(place).collect() })
     }
 
-    /// What the configuration of node 1 says, if there is one.
+    /// Reads the layout from node 1's configuration file, if that file exists.
     fn recorded(folder: &Folder) -> Result<Option<Layout>, Failure> {
         let path = folder.config(1);
         let Some(text) = folder.read(&path)? else { return Ok(None) };
@@ -206,14 +206,14 @@ impl Layout {
         Ok(())
     }
 
-    /// Nodes of a `dev` that was killed a moment ago may hold the ports a little longer.
+    /// Waits briefly for the ports, which the nodes of a just-killed `conclave dev` may still hold.
     async fn wait_until_free(&self) {
         let freed = async {
             while self.first_taken().is_some() {
                 tokio::time::sleep(ASK_EVERY).await;
             }
         };
-        // What is taken after that, is named by the check that follows.
+        // On a timeout, the caller's `check_free` reports the port that is still in use.
         let _ = tokio::time::timeout(FREE_WITHIN, freed).await;
     }
 
@@ -234,7 +234,7 @@ impl Layout {
     }
 
     fn first_taken(&self) -> Option<(u16, &'static str, u32, io::Error)> {
-        // All are held until the last was tried, so that no two are one.
+        // Keep every listener bound until all ports have been tried, so that a duplicate port is detected.
         let mut held = Vec::new();
         for place in &self.nodes {
             for (port, what) in place.ports() {

@@ -1,11 +1,11 @@
-//! `conclave dev`: a real cluster on loopback for a newcomer and for tests.
+//! `conclave dev`: runs a real cluster on loopback, for trying Conclave out and for tests.
 //!
-//! The nodes are `conclave server` processes of this very binary; everything they and the user need
-//! lies in one folder. [`folder`] and [`layout`] say where, [`prepare`] makes it, [`nodes`] runs the
-//! processes, [`ceremony`] initialises and unseals, [`backups`] schedules backups, [`demo`] proves that it
-//! works, [`report`] tells.
+//! The nodes are `conclave server` processes of the same binary, and all files are in one folder. [`folder`] and
+//! [`layout`] define paths and ports, [`prepare`] creates the files, [`nodes`] runs the processes, [`ceremony`]
+//! initialises and unseals, [`backups`] schedules backups, [`demo`] runs a smoke test, and [`report`] prints the
+//! result.
 //!
-//! Deliberately absent: restarting nodes, and anything that a real cluster could not do.
+//! By design, `dev` does not restart nodes or do anything that a real cluster could not do.
 
 mod backups;
 mod ceremony;
@@ -52,10 +52,10 @@ pub struct DevArgs {
     exit: bool,
 }
 
-/// Runs the development cluster until it is told to stop; returns the exit code.
+/// Runs the development cluster until a stop signal arrives, and returns the exit code.
 ///
 /// # Errors
-/// What was refused or failed; the nodes are stopped by then.
+/// Fails if the cluster cannot be set up. The nodes are stopped before this returns.
 pub async fn run(args: DevArgs) -> Result<u8, Failure> {
     let mut stop = Stop::new()?;
     let folder = Folder::open(&args.dir)?;
@@ -83,8 +83,8 @@ pub async fn run(args: DevArgs) -> Result<u8, Failure> {
     code
 }
 
-/// Starts the cluster, a new one or that of the folder, and tests it with one file. True if the decrypted
-/// file equals the plain one.
+/// Starts the folder's cluster, creating it if necessary, and runs an encrypt/decrypt smoke test. Returns whether the
+/// decrypted file equals the original.
 async fn first_round(
     folder: &Folder,
     layout: &Layout,
@@ -99,7 +99,7 @@ async fn first_round(
     let opened = async {
         let cluster = ceremony::open(folder, layout, &progress).await?;
         progress.step("scheduling backups");
-        // In a folder of an earlier release, a policy or a disabled principal can prevent this. The cluster still works.
+        // In a folder from an earlier release, a policy or a disabled principal can block this; that is not fatal.
         if let Err(failure) = backups::schedule(folder, layout).await {
             say_on_stderr(&format!("warning: backups are not scheduled\n{failure}"));
         }
@@ -117,14 +117,14 @@ async fn first_round(
     let screen = report::screen(folder, layout, nodes, round.equal);
     let mut out = std::io::stdout();
     let written = out.write_all(screen.as_bytes()).and_then(|()| out.write_all(b"ready\n"));
-    // A reader that has gone does not end the cluster.
+    // A closed stdout must not stop the cluster.
     if written.and_then(|()| out.flush()).is_err() {
         say_on_stderr("standard output is closed");
     }
     Ok(round.equal)
 }
 
-/// Tells of nodes that end, until it is asked to stop.
+/// Reports on stderr each node that exits, until a stop signal arrives.
 async fn watch(folder: &Folder, nodes: &mut Nodes, stop: &mut Stop) {
     loop {
         tokio::select! {
@@ -141,7 +141,7 @@ fn node_count(text: &str) -> Result<u32, String> {
     }
 }
 
-/// A line for the person in front of it; a closed stderr is no reason to end.
+/// Prints a line to stderr, ignoring write errors.
 fn say_on_stderr(line: &str) {
     let mut err = std::io::stderr();
     let _ = writeln!(err, "{line}");

@@ -1,4 +1,4 @@
-//! The processes of the nodes.
+//! Starts, monitors and stops the node processes of a development cluster.
 
 use std::io::{Read, Seek, SeekFrom};
 use std::os::unix::process::ExitStatusExt;
@@ -16,14 +16,14 @@ use super::folder::Folder;
 use super::layout::Layout;
 use crate::failure::Failure;
 
-/// From start to `ready`: a debug build on a busy machine, with a log to load.
+/// The time limit for a node to print `ready`. It allows for a debug build loading its log on a busy machine.
 const READY_WITHIN: Duration = Duration::from_secs(60);
-/// From SIGTERM to SIGKILL.
+/// The grace period between SIGTERM and SIGKILL.
 const STOP_WITHIN: Duration = Duration::from_secs(10);
-/// How many bytes of its log are shown when a node did not start.
+/// How many trailing bytes of a node's log output are shown when the node fails to start.
 const LOG_TAIL: usize = 2_000;
 
-/// The nodes that run, or have run.
+/// The node processes of a development cluster, including the pids of those that have exited.
 #[derive(Default)]
 pub struct Nodes {
     running: Vec<Running>,
@@ -40,23 +40,23 @@ struct Running {
     said_before: u64,
 }
 
-/// A node that ended.
+/// Describes a node process that has exited.
 pub struct Ended {
-    /// Which.
+    /// The node id.
     pub id: u32,
-    /// Its process.
+    /// The process id.
     pub pid: u32,
-    /// How.
+    /// A description of the exit code or signal.
     pub how: String,
-    /// The end of what it said, if it said anything; begins with a semicolon.
+    /// The tail of the node's log output, formatted as a message suffix that starts with `;`. May be empty.
     pub said: String,
 }
 
 impl Nodes {
-    /// Starts all nodes and waits until each has said that it is ready.
+    /// Starts all nodes and waits until each has printed `ready`.
     ///
     /// # Errors
-    /// A node ended instead; the error shows what it said.
+    /// Fails if a node exits or times out instead. The error includes the tail of its log output.
     pub async fn start(&mut self, folder: &Folder, layout: &Layout) -> Result<(), Failure> {
         for place in &layout.nodes {
             let running = spawn(folder, place.id)?;
@@ -81,12 +81,12 @@ impl Nodes {
         Ok(())
     }
 
-    /// The process ids, by node; of a node that has ended too.
+    /// Returns the process ids in node order, including those of nodes that have exited.
     pub fn pids(&self) -> &[u32] {
         &self.pids
     }
 
-    /// Waits for a node to end by itself; for ever if none runs.
+    /// Waits for the next node process to exit. Never completes if no node is running.
     pub async fn next_end(&mut self) -> Ended {
         if self.running.is_empty() {
             return std::future::pending().await;
@@ -97,11 +97,11 @@ impl Nodes {
         Ended { id: node.id, pid: node.pid, said: node.said(), how }
     }
 
-    /// SIGTERM for all, SIGKILL for those that are still there after [`STOP_WITHIN`].
+    /// Sends SIGTERM to all nodes, then SIGKILL to any that are still running after [`STOP_WITHIN`].
     pub async fn stop(&mut self) {
         let stopping = self.running.drain(..).map(|mut node| async move {
             if let Some(pid) = Pid::from_raw(node.pid as i32) {
-                // Fails only if the process has ended.
+                // This fails only if the process has already exited.
                 let _ = kill_process(pid, Signal::TERM);
             }
             if timeout(STOP_WITHIN, node.child.wait()).await.is_err() {
@@ -114,7 +114,7 @@ impl Nodes {
 }
 
 impl Running {
-    /// Until the node has said that it is ready.
+    /// Waits until the node prints `ready`. If it exits first, the error describes how.
     async fn ready(&mut self) -> Result<(), String> {
         while let Ok(Some(line)) = self.output.next_line().await {
             if line == "ready" {
@@ -124,12 +124,12 @@ impl Running {
         Err(self.end().await)
     }
 
-    /// What the log says of this run, at its end.
+    /// Returns the tail of the log output that this process wrote.
     fn said(&self) -> String {
         tail(&self.log, self.said_before)
     }
 
-    /// Until the process has ended; says how.
+    /// Waits for the process to exit and describes its exit status.
     async fn end(&mut self) -> String {
         match self.child.wait().await {
             Ok(status) => how(status),
@@ -152,7 +152,7 @@ fn spawn(folder: &Folder, id: u32) -> Result<Running, Failure> {
     command.arg("server").arg("--config").arg(folder.config(id));
     command.arg("--parent-pid").arg(std::process::id().to_string());
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(log_file).kill_on_drop(true);
-    // Ctrl-C on the terminal is for us; we stop the nodes in order.
+    // A separate process group keeps Ctrl-C from reaching the node; `dev` handles it and stops the nodes cleanly.
     command.process_group(0);
     // Variables that the user has set for other nodes or clients must not change these nodes.
     for (name, _) in std::env::vars_os() {
@@ -175,7 +175,7 @@ fn how(status: ExitStatus) -> String {
     }
 }
 
-/// What a log says after its first `from` bytes; at most the last [`LOG_TAIL`] bytes.
+/// Formats up to [`LOG_TAIL`] trailing bytes of a log file for an error message, skipping the first `from` bytes.
 fn tail(log: &Path, from: u64) -> String {
     let read = || -> std::io::Result<String> {
         let mut file = std::fs::File::open(log)?;

@@ -1,5 +1,4 @@
-//! Everything that the nodes need before they start: certificates and configurations. What is there
-//! already stays as it is.
+//! Creates the certificates and configuration files that development nodes need before they start. Existing files are kept.
 
 use std::path::Path;
 
@@ -17,19 +16,19 @@ pub const CLUSTER: &str = "dev";
 /// Names in the two client certificates.
 pub const OPERATOR: &str = "operator";
 const ADMIN: &str = "admin";
-/// Development should not end because a year is over; a little less than the authority itself.
+/// Certificate lifetime in days: long enough never to interrupt development, and a little shorter than the CA's.
 const DAYS: u32 = 3_640;
 
-/// Makes what is missing in the folder, and sets the clock rate if one is given. The clock rate that the
-/// nodes have.
+/// Creates any files missing from the folder, and sets the clock rate if one is given. Returns the nodes' effective
+/// clock rate.
 pub fn prepare(folder: &Folder, layout: &Layout, clock_rate: Option<u32>) -> Result<u32, Failure> {
     refuse_format_1(folder, layout)?;
     certificates(folder, layout)?;
     for directory in [folder.path("shares"), folder.path("demo")] {
         folder.make_directory(&directory)?;
     }
-    // Node 1 last: its configuration is the record of the layout. Without it, those of the others are
-    // left over from an interrupted start with another layout.
+    // Write node 1 last, because its configuration records the layout. If that file is missing, the other nodes' files
+    // are leftovers from an interrupted start, possibly with a different layout.
     let is_new = folder.read(&folder.config(1))?.is_none();
     for place in layout.nodes.iter().rev() {
         folder.make_directory(&folder.node(place.id))?;
@@ -45,7 +44,7 @@ pub fn prepare(folder: &Folder, layout: &Layout, clock_rate: Option<u32>) -> Res
     Ok(config.development.clock_rate)
 }
 
-/// A migration makes a cluster of one node, which the others join. `dev` cannot do that, and would wait for a leader.
+/// Rejects format 1 data. Migration yields one node that the others must join, which `dev` cannot arrange.
 fn refuse_format_1(folder: &Folder, layout: &Layout) -> Result<(), Failure> {
     let old = layout.nodes.iter().find_map(|node| needs_migration(&folder.data(node.id)));
     let Some((problem, next)) = old else { return Ok(()) };
@@ -55,7 +54,7 @@ fn refuse_format_1(folder: &Folder, layout: &Layout) -> Result<(), Failure> {
     Err(Failure::refused(problem, next))
 }
 
-/// Changes one line, so that whatever else was written into the file stays.
+/// Rewrites only the `clock_rate` line of a configuration file, preserving any other edits.
 fn set_clock_rate(folder: &Folder, path: &Path, rate: u32) -> Result<(), Failure> {
     let before = folder.read(path)?.unwrap_or_default();
     let before = String::from_utf8_lossy(&before);
@@ -93,7 +92,7 @@ fn certificates(folder: &Folder, layout: &Layout) -> Result<(), Failure> {
     Ok(())
 }
 
-/// True if the certificate or its key has to be made; half a pair, as a kill leaves it, is removed.
+/// Returns whether a certificate and key must be created. Removes half a pair left by an interrupted run.
 fn is_missing(dir: &Path, stem: &str) -> Result<bool, Failure> {
     let pair = ["pem", "key"].map(|ending| dir.join(format!("{stem}.{ending}")));
     if pair.iter().all(|path| path.exists()) {
@@ -145,7 +144,7 @@ fn configuration(folder: &Folder, layout: &Layout, place: &Place) -> String {
             vec![("readmission", true.into()), ("readmissions_per_day", 10_000.into())],
         ),
         section("console", vec![("enabled", true.into())]),
-        // There is one clock, and nobody to wait for.
+        // All nodes share one wall clock, so there is no need to wait for their clocks to agree.
         section("raft", vec![("settle_s", 0.into())]),
         section("log", vec![("format", "json".into()), ("level", "info".into())]),
         section("development", vec![("enabled", true.into())]),

@@ -1,21 +1,20 @@
-//! What a person sees while the cluster starts: one line that turns on a terminal, plain lines in a
-//! file.
+//! Startup progress output for `conclave dev`: a spinner on a terminal, otherwise one plain line per step.
 
 use std::io::IsTerminal;
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
 
-/// How often the line turns.
+/// The spinner's tick interval.
 const TURN: Duration = Duration::from_millis(100);
 
-/// The steps of a start, on stderr.
+/// Shows the startup steps on stderr.
 pub struct Progress {
     spinner: Option<ProgressBar>,
 }
 
 impl Progress {
-    /// Nothing to see yet.
+    /// Creates the progress display, with a spinner if stderr is a terminal.
     pub fn new() -> Progress {
         let spinner = std::io::stderr().is_terminal().then(|| {
             let bar = ProgressBar::new_spinner();
@@ -27,7 +26,7 @@ impl Progress {
         Progress { spinner }
     }
 
-    /// The next step begins.
+    /// Shows the description of the step that is starting.
     pub fn step(&self, what: &str) {
         match &self.spinner {
             Some(bar) => bar.set_message(what.to_owned()),
@@ -35,7 +34,7 @@ impl Progress {
         }
     }
 
-    /// All is done; the line goes.
+    /// Clears the spinner line.
     pub fn done(&self) {
         if let Some(bar) = &self.spinner {
             bar.finish_and_clear();

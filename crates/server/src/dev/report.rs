@@ -1,4 +1,4 @@
-//! What `dev` writes for people and scripts: `dev.json`, `env`, `README.txt`, the closing screen.
+//! The output of `conclave dev` for users and scripts: `dev.json`, `env`, `README.txt` and the final summary.
 
 use std::fmt::Write;
 use std::path::Path;
@@ -13,7 +13,7 @@ use super::layout::{Layout, Place};
 use super::nodes::{Ended, Nodes};
 use crate::failure::Failure;
 
-/// What came of the first round.
+/// Facts about the started cluster that are written to `dev.json`.
 pub struct Made<'a> {
     pub cluster: &'a Cluster,
     /// The id of the key `demo`.
@@ -72,7 +72,7 @@ fn env(folder: &Folder, layout: &Layout) -> String {
     )
 }
 
-/// A path as one word of `sh`.
+/// Quotes a path as a single shell word.
 fn quoted(path: &Path) -> String {
     let text = path.display().to_string();
     let plain = |c: char| c.is_ascii_alphanumeric() || "/._-+,@%:".contains(c);
@@ -101,7 +101,7 @@ fn readme(folder: &Folder) -> String {
     )
 }
 
-/// What runs where, and what to try next.
+/// Formats the final summary: the nodes with their addresses, and commands to try next.
 pub fn screen(folder: &Folder, layout: &Layout, nodes: &Nodes, equal: bool) -> String {
     let root = folder.root().display();
     let conclave = program();
@@ -148,7 +148,7 @@ pub fn screen(folder: &Folder, layout: &Layout, nodes: &Nodes, equal: bool) -> S
     text
 }
 
-/// A node has ended before the first round was over.
+/// Creates the error for a node that exited before setup and the smoke test finished.
 pub fn ended_too_soon(folder: &Folder, ended: &Ended) -> Failure {
     let Ended { id, pid, how, said } = ended;
     Failure::refused(
@@ -157,7 +157,7 @@ pub fn ended_too_soon(folder: &Folder, ended: &Ended) -> Failure {
     )
 }
 
-/// A node has ended by itself.
+/// Formats the message for a node that exited unexpectedly, with instructions for restarting it.
 pub fn node_ended(folder: &Folder, ended: &Ended) -> String {
     let Ended { id, pid, how, .. } = ended;
     let conclave = program();
@@ -172,7 +172,7 @@ pub fn node_ended(folder: &Folder, ended: &Ended) -> String {
     )
 }
 
-/// How this program was called, for lines to copy.
+/// Returns the shell-quoted path by which this program was invoked, for suggested commands.
 fn program() -> String {
     let called = std::env::args_os().next().unwrap_or_else(|| "conclave".into());
     quoted(Path::new(&called))

@@ -7,15 +7,15 @@ use super::places::{Bounds, Places};
 use super::workers::Workers;
 use crate::limits::ACCEPT_RETRY;
 
-/// Accepts connections and hands each to a worker; runs until it is dropped. When all places are taken by
-/// callers who are known, further connections wait in the system's queue.
+/// Accepts connections and passes each to a worker, until the future is dropped. When authenticated clients hold all
+/// connection slots, further connections wait in the kernel's backlog.
 pub async fn accept(listener: &TcpListener, workers: &Workers) {
     let places = Places::new(Bounds::of_node());
     loop {
         let accepted = async {
             let (stream, source) = listener.accept().await?;
             stream.set_nodelay(true)?;
-            // Leaves the runtime of this task, so that a worker can take it into its own.
+            // Deregister the socket from this runtime, so that a worker can register it with its own.
             std::io::Result::Ok((stream.into_std()?, source))
         };
         match accepted.await {

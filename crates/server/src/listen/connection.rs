@@ -1,4 +1,4 @@
-//! One client connection: handshake, who it is, its calls.
+//! Serves one client connection: the TLS handshake, the client's identity and its requests.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -32,17 +32,17 @@ use crate::limits::{
 };
 use crate::tls::{san, sha256};
 
-/// A connection on its way to a worker.
+/// An accepted connection that is being passed to a worker.
 pub struct Accepted {
-    /// The socket, not in any runtime.
+    /// The socket, not registered with any runtime.
     pub stream: std::net::TcpStream,
-    /// Where it comes from.
+    /// The client's address.
     pub source: std::net::SocketAddr,
-    /// Its place among the open connections.
+    /// The connection's slot in the node's connection limit.
     pub place: Place,
 }
 
-/// What every connection is served with.
+/// The TLS acceptor, router and HTTP settings with which a worker serves its connections.
 pub struct Service {
     acceptor: TlsAcceptor,
     router: Router,
@@ -55,7 +55,7 @@ impl Service {
         Service { acceptor: TlsAcceptor::from(tls), router, http: http() }
     }
 
-    /// Serves one connection until it ends, or is closed to make room for another one.
+    /// Serves one connection until it closes or is evicted to make room for another.
     pub async fn serve(self: Arc<Self>, accepted: Accepted, wishes: Wishes) {
         let Accepted { stream, source, place } = accepted;
         let place = Arc::new(place);
@@ -65,7 +65,7 @@ impl Service {
         }
     }
 
-    /// When connections are asked to end, the calls in flight are finished and no new ones accepted.
+    /// Runs the TLS handshake and serves requests. On a drain signal, only in-flight requests are completed.
     async fn serve_in(
         &self,
         place: &Arc<Place>,
@@ -73,8 +73,8 @@ impl Service {
         source: std::net::SocketAddr,
         mut wishes: Wishes,
     ) {
-        // A handshake carries no data of a client, so a seal does not end it. Otherwise a custodian who
-        // connects at that moment to unseal would be turned away.
+        // A handshake carries no client data, so sealing the node does not abort it. Otherwise a custodian who connects
+        // at that moment to unseal would be disconnected.
         let shaken = tokio::select! {
             shaken = self.handshake(stream) => shaken,
             () = wishes.stop() => return,
@@ -112,7 +112,7 @@ impl Service {
         let service = service_fn(move |request: Request<Incoming>| {
             called.store(true, Ordering::Relaxed);
             let call = place.call();
-            // Only reflection answers before the request has ended, and only to those who are known.
+            // Only gRPC reflection responds before the request stream ends, and only to authenticated clients.
             let unit = match request.uri().path().starts_with("/grpc.reflection.") {
                 _ if !speaks_grpc(request.headers()) => Unit::Body,
                 true => Unit::Message,
@@ -181,7 +181,7 @@ fn http() -> Builder<TokioExecutor> {
     http
 }
 
-/// The body of a request, for which a stranger pays.
+/// A request body whose bytes count against the memory limits if the client is unauthenticated.
 struct Paid<B> {
     body: B,
     stranger: Option<Arc<StrangersCall>>,
@@ -211,7 +211,7 @@ where
     }
 }
 
-/// The body of an answer; the call of a stranger lasts until it is sent.
+/// A response body that keeps an unauthenticated request's memory reservation until the body is sent.
 struct Until(Body, #[expect(dead_code, reason = "dropped with the body")] Arc<StrangersCall>);
 
 impl hyper::body::Body for Until {
@@ -230,7 +230,7 @@ impl hyper::body::Body for Until {
     }
 }
 
-/// What TLS and socket say about the other end; read once for a connection.
+/// Extracts the client's certificate identity and address, once per connection.
 fn identity(
     tls: &TlsStream<TcpStream>,
     source: std::net::SocketAddr,
@@ -255,7 +255,7 @@ fn certificate(der: &CertificateDer<'_>) -> CertificateIdentity {
     }
 }
 
-/// When a certificate is over, as the handshake judges it: after its last second.
+/// Returns when a certificate expires, in Unix milliseconds: one second after `notAfter`, as in TLS validation.
 fn over_ms(der: &[u8]) -> u64 {
     let last_s = X509Certificate::from_der(der)
         .map_or(0, |(_, certificate)| certificate.validity().not_after.timestamp());

@@ -1,15 +1,15 @@
-//! Asks connections to end: because the node stops, or because it was sealed and the buffers of its
-//! connections must be freed and wiped.
+//! Signals client connections to drain and close, either because the node is stopping or because it was sealed and
+//! connection buffers must be freed and zeroed.
 
 use tokio::sync::watch;
 
-/// Asks all connections to end.
+/// The sender of the signal that drains and closes all client connections.
 #[derive(Debug)]
 pub struct HangUp {
     wish: watch::Sender<Wish>,
 }
 
-/// How a connection learns of that.
+/// A connection's receiver for the drain signal.
 #[derive(Clone, Debug)]
 pub struct Wishes {
     wish: watch::Receiver<Wish>,
@@ -19,46 +19,46 @@ pub struct Wishes {
 #[derive(Clone, Copy, Debug, Default)]
 struct Wish {
     stopping: bool,
-    /// How often the node was sealed.
+    /// The number of times the node has been sealed.
     sealed: u64,
 }
 
 impl HangUp {
-    /// No connection has been asked to end.
+    /// Creates the sender, with no drain signalled yet.
     pub fn new() -> HangUp {
         HangUp { wish: watch::Sender::new(Wish::default()) }
     }
 
-    /// The node was sealed: connections that are open now must end.
+    /// Signals the currently open connections to close, because the node was sealed.
     pub fn sealed(&self) {
         self.wish.send_modify(|wish| wish.sealed += 1);
     }
 
-    /// The node stops: every connection must end, also one that has not begun yet.
+    /// Signals all connections to close, including future ones, because the node is stopping.
     pub fn stop(&self) {
         self.wish.send_modify(|wish| wish.stopping = true);
     }
 
-    /// For a connection.
+    /// Returns a receiver for the drain signal.
     pub fn wishes(&self) -> Wishes {
         Wishes { wish: self.wish.subscribe(), sealed_before: 0 }
     }
 }
 
 impl Wishes {
-    /// The connection begins: earlier seals do not end it.
+    /// Marks the connection as established, so that only seals from this point on close it.
     pub fn begin(&mut self) {
         self.sealed_before = self.wish.borrow_and_update().sealed;
     }
 
-    /// Waits until the node stops; for ever if the [`HangUp`] is gone.
+    /// Waits until the node is stopping. Never completes if the [`HangUp`] was dropped.
     pub async fn stop(&mut self) {
         if self.wish.wait_for(|wish| wish.stopping).await.is_err() {
             std::future::pending::<()>().await;
         }
     }
 
-    /// Waits until the connection must end; for ever if the [`HangUp`] is gone.
+    /// Waits until the node stops or is sealed. Never completes if the [`HangUp`] was dropped.
     pub async fn end(&mut self) {
         let before = self.sealed_before;
         let wished = self.wish.wait_for(|wish| wish.stopping || wish.sealed != before);

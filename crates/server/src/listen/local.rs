@@ -1,5 +1,5 @@
-//! Probes, in plain HTTP on loopback: `/healthz` while the process lives, `/readyz` whether it can serve, `/metrics` for
-//! Prometheus. In a development cluster the console, too.
+//! Plain HTTP endpoints on loopback: `/healthz` (liveness), `/readyz` (readiness) and `/metrics` (Prometheus). A
+//! development cluster also serves the web console here.
 
 use std::io;
 

@@ -1,8 +1,8 @@
-//! Where a node listens: one port for clients, served by several single-threaded runtimes; and plain
-//! HTTP on loopback for probes. The listener for other members belongs to `conclave-raft`.
+//! The node's listeners: one client port, served by several single-threaded runtimes, and plain HTTP on loopback for
+//! health probes. The peer listener is in `conclave-raft`.
 //!
-//! The multi-thread scheduler cost 1.5 to 3 times the CPU per call when measured, so one task accepts
-//! and hands each socket, round-robin, to one of several threads with a runtime of its own.
+//! In measurements, tokio's multi-thread scheduler cost 1.5 to 3 times the CPU per request, so one task accepts sockets
+//! and distributes them round-robin to worker threads, each with its own runtime.
 
 mod accept;
 mod connection;
@@ -24,10 +24,10 @@ pub use hang_up::Wishes;
 pub use proxies::behind_proxies;
 pub use workers::Workers;
 
-/// Binds a listener for the field that names its address.
+/// Binds a non-blocking listener to `address`. `field` is the configuration field to name in errors.
 ///
 /// # Errors
-/// The port is in use, or the address is not one of this machine.
+/// Fails if the port is in use or the address does not belong to this machine.
 pub fn bind(field: &str, address: &str) -> Result<TcpListener, Failure> {
     let refused = |problem: &str, allowed: &str, next: &str| {
         Failure::refused(format!("{field} = \"{address}\": {problem}; allowed: {allowed}"), next)

@@ -1,9 +1,9 @@
-//! Limits client connections: how many there are, how much memory each may hold, and which one is closed when
-//! a limit is reached.
+//! Limits client connections: how many may be open, how much memory each may hold, and which one is evicted when a
+//! limit is reached.
 //!
-//! A stranger is a caller that has shown no good credential yet. Its connection can always be closed to make
-//! room. So many strangers together, whatever they open or send in part, neither keep others out nor use more
-//! memory than is reserved here.
+//! A connection is unauthenticated until it presents a valid credential, and until then it can always be evicted.
+//! Unauthenticated clients therefore cannot lock others out or exceed the memory budget, however many connections they
+//! open or partial requests they send.
 
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
@@ -21,8 +21,8 @@ use crate::limits::{
     CALL_BYTES, CONNECTION_BYTES, MAX_CONNECTIONS, NODE_BYTES, OTHER_FILES, SOURCE_BYTES,
 };
 
-/// How many connections there may be, and how many bytes they may hold. What counts are messages that have not
-/// arrived completely, and the calls of strangers.
+/// Limits on the number of connections and on the bytes they hold. Partly received messages and in-flight
+/// unauthenticated requests count against the byte limits.
 #[derive(Clone, Copy, Debug)]
 pub struct Bounds {
     connections: usize,
@@ -32,7 +32,7 @@ pub struct Bounds {
 }
 
 impl Bounds {
-    /// Those of a node, fewer connections if the system lets it open few files.
+    /// Returns the node's limits, allowing fewer connections if the open file limit is low.
     pub fn of_node() -> Bounds {
         let files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
         let files = usize::try_from(files).unwrap_or(usize::MAX);
@@ -45,7 +45,7 @@ impl Bounds {
     }
 }
 
-/// All places of a node.
+/// The node's pool of client connection slots, with their memory accounting.
 #[derive(Debug)]
 pub struct Places {
     bounds: Bounds,
@@ -55,12 +55,12 @@ pub struct Places {
 
 #[derive(Debug, Default)]
 struct Taken {
-    /// By number: the order in which they were taken.
+    /// The occupied slots by number, which increases in the order of allocation.
     places: BTreeMap<u64, Taker>,
-    /// Counts places and calls, which shows who has been idle for longest.
+    /// A logical clock, advanced by each new slot and unauthenticated request, to find the longest idle connection.
     turn: u64,
     held: usize,
-    /// How much of that by each source that holds anything.
+    /// The bytes held per source address. Sources that hold nothing have no entry.
     held_by: BTreeMap<IpAddr, usize>,
 }
 
@@ -73,7 +73,7 @@ struct Taker {
     go: Arc<Notify>,
 }
 
-/// The place of one connection; free again when it is dropped.
+/// One connection's slot in the connection limit, released on drop.
 #[derive(Debug)]
 pub struct Place {
     number: u64,
@@ -82,22 +82,22 @@ pub struct Place {
     go: Arc<Notify>,
 }
 
-/// A call of a stranger; it has ended when this is dropped.
+/// The memory reservation of an in-flight unauthenticated request, released on drop.
 #[derive(Debug)]
 pub struct StrangersCall {
     place: Arc<Place>,
-    /// What it holds.
+    /// The bytes currently charged to this request.
     bytes: AtomicUsize,
 }
 
 impl Places {
-    /// All are free.
+    /// Creates a pool in which all slots are free.
     pub fn new(bounds: Bounds) -> Arc<Places> {
         Arc::new(Places { bounds, taken: Mutex::default(), left: Notify::new() })
     }
 
-    /// A place for a connection from `source`. When all are taken, the stranger that has been idle for longest
-    /// is disconnected, if possible one of the same source. Without strangers this waits for a free place.
+    /// Acquires a slot for a connection from `source`. If the pool is full, evicts the longest idle unauthenticated
+    /// connection, preferably from the same source. If there is none, waits for a free slot.
     pub async fn take(self: &Arc<Self>, source: IpAddr) -> Place {
         loop {
             let left = self.left.notified();
@@ -123,7 +123,7 @@ impl Places {
         Some(Place { number, places: self.clone(), standing, go })
     }
 
-    /// Whether a place may hold so many more bytes. If need be, strangers that hold the most are disconnected.
+    /// Tries to reserve `bytes` for a slot, evicting the largest unauthenticated connections if necessary.
     fn hold(&self, number: u64, bytes: usize) -> bool {
         let mut taken = self.taken();
         let Some(entry) = taken.places.get(&number) else { return false };
@@ -142,7 +142,7 @@ impl Places {
                 return false;
             }
         }
-        // This connection may itself have been disconnected.
+        // The loops above may have evicted this very connection.
         let Some(entry) = taken.places.get_mut(&number) else { return false };
         entry.held += bytes;
         taken.held += bytes;
@@ -156,7 +156,7 @@ impl Places {
 }
 
 impl Taken {
-    /// Disconnects the stranger with the highest `rank`; only one of `source`, if that is given.
+    /// Evicts the unauthenticated connection with the highest `rank`, considering only `source` if it is given.
     fn displace(&mut self, source: Option<IpAddr>, rank: impl Fn(&Taker) -> u64) -> Option<()> {
         let is_eligible = |entry: &Taker| {
             !entry.standing.is_known() && source.is_none_or(|source| entry.source == source)
@@ -174,7 +174,7 @@ impl Taken {
         Some(entry)
     }
 
-    /// These bytes are not held any more.
+    /// Subtracts released bytes from the node's total and from the total of `source`.
     fn forget(&mut self, source: IpAddr, bytes: usize) {
         self.held -= bytes;
         if let Some(held) = self.held_by.get_mut(&source) {
@@ -187,20 +187,20 @@ impl Taken {
 }
 
 impl Place {
-    /// Whether the services know the other end.
+    /// Returns the connection's authentication state.
     pub fn standing(&self) -> &Arc<Standing> {
         &self.standing
     }
 
-    /// Waits until the connection has to make room for another one.
+    /// Waits until this connection is evicted to make room for another.
     pub async fn displaced(&self) {
         self.go.notified().await;
     }
 
-    /// A call begins. Only calls of strangers are counted.
+    /// Reserves memory for a new request. Returns `None` for authenticated clients, whose requests are not charged.
     ///
     /// # Errors
-    /// The other end has too many calls or bytes in flight.
+    /// Fails if the client has too many requests or bytes in flight.
     pub fn call(self: &Arc<Self>) -> Result<Option<Arc<StrangersCall>>, Status> {
         if self.standing.is_known() {
             return Ok(None);
@@ -230,7 +230,7 @@ impl Ledger for Place {
             return;
         }
         let mut taken = self.places.taken();
-        // A connection that was disconnected holds nothing any more.
+        // An evicted connection has no entry; its bytes were released at eviction.
         if let Some(entry) = taken.places.get_mut(&self.number) {
             entry.held -= bytes;
             let source = entry.source;
@@ -247,10 +247,10 @@ impl Drop for Place {
 }
 
 impl StrangersCall {
-    /// So many bytes of its message have been handed on. They are there until it is answered, which may take long.
+    /// Charges body bytes passed to the handler. They stay in memory until the response, which may take long.
     ///
     /// # Errors
-    /// The other end has too many bytes in flight.
+    /// Fails if the client has too many bytes in flight.
     pub fn pay(&self, bytes: usize) -> Result<(), Status> {
         self.place.hold(bytes)?;
         self.bytes.fetch_add(bytes, Ordering::Relaxed);
@@ -291,7 +291,7 @@ mod tests {
         all
     }
 
-    /// Which of them have been sent away.
+    /// Returns the indexes of the connections that have been evicted.
     async fn gone(all: &[Arc<Place>]) -> Vec<usize> {
         let mut gone = Vec::new();
         for (at, place) in all.iter().enumerate() {

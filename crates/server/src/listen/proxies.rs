@@ -1,4 +1,4 @@
-//! The client's address behind trusted reverse proxies.
+//! Determines the client's address behind trusted reverse proxies.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use tower::util::MapRequestLayer;
 
 use crate::config::Network;
 
-/// The only header that is read. A proxy that sets one header passes the others on as the client wrote them.
+/// The only forwarding header that is read. A proxy that sets one passes on the client's values for the others.
 const FORWARDED_FOR: &str = "x-forwarded-for";
 
 /// Replaces the source of each request from a trusted proxy by the address of its client.
@@ -30,7 +30,7 @@ pub fn behind_proxies(router: Router, trusted: &[Network]) -> Router {
     }))
 }
 
-/// Follows the header from its end for as long as the sender is trusted. The client can forge all entries before that.
+/// Walks `X-Forwarded-For` from the right while the sender is a trusted proxy. Earlier entries can be forged.
 fn client(peer: IpAddr, headers: &HeaderMap, trusted: &[Network]) -> IpAddr {
     let values = headers.get_all(FORWARDED_FOR).iter().rev();
     let mut entries = values.flat_map(|value| value.as_bytes().rsplit(|byte| *byte == b','));
@@ -43,7 +43,7 @@ fn client(peer: IpAddr, headers: &HeaderMap, trusted: &[Network]) -> IpAddr {
     sender
 }
 
-/// Some proxies add the port.
+/// Parses one `X-Forwarded-For` entry, to which some proxies append a port.
 fn address(entry: &[u8]) -> Option<IpAddr> {
     let text = str::from_utf8(entry).ok()?.trim();
     text.parse().or_else(|_| text.parse().map(|address: SocketAddr| address.ip())).ok()

@@ -1,4 +1,4 @@
-//! The workers, over real sockets and real TLS.
+//! Tests of the API workers over real sockets and TLS.
 
 use std::io::{Read, Write};
 use std::net::SocketAddr;
@@ -23,7 +23,7 @@ type Tls = StreamOwned<ClientConnection, std::net::TcpStream>;
 const GET_WHO: &[u8] = b"GET /who HTTP/1.1\r\nhost: localhost\r\n\r\n";
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// A listener with two workers that answer who the caller is and which thread served it.
+/// A test listener with two workers, which respond with the caller's identity and the serving thread's name.
 struct Server {
     address: SocketAddr,
     hang_up: Arc<HangUp>,
@@ -134,7 +134,7 @@ fn server_tls(ca: &Issuer) -> Arc<ServerConfig> {
     Arc::new(config.unwrap())
 }
 
-/// Sends a request and reads the body of its answer.
+/// Sends an HTTP request and returns the response body.
 fn ask(tls: &mut Tls, request: &[u8]) -> String {
     tls.write_all(request).unwrap();
     let mut answer = Vec::new();
@@ -150,7 +150,7 @@ fn ask(tls: &mut Tls, request: &[u8]) -> String {
     String::from_utf8(body).unwrap()
 }
 
-/// Whether the other side has ended the connection, with a farewell or without.
+/// Returns whether the server has closed the connection, with or without a TLS `close_notify`.
 fn is_closed(tls: &mut Tls) -> bool {
     match tls.read(&mut [0; 64]) {
         Ok(read) => read == 0,
@@ -181,7 +181,7 @@ fn each_connection_has_its_own_identity_and_the_threads_take_turns() {
 fn a_certificate_of_another_authority_is_refused() {
     let server = Server::start(who());
     let mut stranger = server.connect(None);
-    // The server's own authority is trusted, the client's certificate is of another.
+    // The client trusts the server's CA, but presents a certificate from a different CA.
     let (certificate, key) = issue(&authority(), "conclave://dev/principal/alice");
     let mut roots = RootCertStore::empty();
     roots.add(server.ca.der().clone()).unwrap();

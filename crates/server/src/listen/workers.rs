@@ -16,7 +16,7 @@ use super::hang_up::{HangUp, Wishes};
 use crate::allocator;
 use crate::limits::{DRAIN, GIVE_BACK};
 
-/// Threads with a single-threaded runtime each.
+/// The worker threads that serve client connections, each with a single-threaded runtime.
 pub struct Workers {
     queues: Vec<mpsc::UnboundedSender<Accepted>>,
     threads: Vec<JoinHandle<()>>,
@@ -26,10 +26,10 @@ pub struct Workers {
 }
 
 impl Workers {
-    /// Starts a thread for each of `routers` that serves it over TLS until `hang_up` says otherwise.
+    /// Starts one thread per router, which serves that router over TLS until `hang_up` signals a stop.
     ///
     /// # Errors
-    /// A thread or runtime cannot be started.
+    /// Fails if a thread or runtime cannot be started.
     pub fn start(
         tls: Arc<ServerConfig>,
         routers: Vec<Router>,
@@ -58,7 +58,7 @@ impl Workers {
         Ok(workers)
     }
 
-    /// Gives a connection to the next thread in turn.
+    /// Passes a connection to the next worker in round-robin order.
     pub fn hand_over(&self, accepted: Accepted) {
         let turn = self.next.fetch_add(1, Ordering::Relaxed) % self.queues.len();
         if self.queues[turn].send(accepted).is_err() {
@@ -71,7 +71,7 @@ impl Workers {
         &self.runtimes
     }
 
-    /// Asks every connection to finish and waits for the calls in flight, at most [`DRAIN`].
+    /// Signals all connections to close and waits up to [`DRAIN`] for in-flight requests.
     pub async fn stop(self) {
         self.hang_up.stop();
         drop(self.queues);
@@ -86,7 +86,7 @@ impl Workers {
     }
 }
 
-/// What a worker does: serves what it is given until the queue is closed, then drains.
+/// A worker's main loop: serves queued connections until the queue closes, then drains them.
 async fn work(
     mut waiting: mpsc::UnboundedReceiver<Accepted>,
     service: Arc<Service>,

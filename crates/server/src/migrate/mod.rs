@@ -1,3 +1,3 @@
-//! `conclave migrate`: bringing data that this release cannot open directly into a cluster.
+//! `conclave migrate`: imports data that this release cannot open directly.
 
 pub mod data;

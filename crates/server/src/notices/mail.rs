@@ -1,4 +1,4 @@
-//! Hands mails to the mail server.
+//! Sends notification emails over SMTP.
 
 use std::io;
 use std::net::SocketAddr;
@@ -20,12 +20,12 @@ use super::UNREACHABLE;
 use crate::config::{Smtp, SmtpTls};
 use crate::fetch::{Stream, connect, with_causes};
 
-/// How long a mail server may take until it is ready for a mail.
+/// The timeout for connecting to the mail server, including its greeting, TLS and authentication.
 const GREETS: Duration = Duration::from_secs(60);
-/// Bytes that a mail server may say, with its certificates. The client reads lines of any length.
+/// The maximum bytes read from a mail server, including certificates. The SMTP client has no line length limit.
 const MOST_SAID: usize = 256 << 10;
 
-/// Sends a mail.
+/// Sends one email through the configured mail server.
 pub(super) async fn send(smtp: &Smtp, mail: Mail) -> Result<(), String> {
     let wrong = |error: &dyn std::fmt::Display| error.to_string();
     let host = smtp.host.as_ref().ok_or("the configuration of this node names no mail server")?;
@@ -44,7 +44,7 @@ pub(super) async fn send(smtp: &Smtp, mail: Mail) -> Result<(), String> {
     };
     let refused = |error: lettre::transport::smtp::Error| match error.status() {
         Some(_) => format!("the mail server refuses it: {}", with_causes(&error)),
-        // It offers no TLS, or no way to log in that this node knows.
+        // The server offers no TLS, or no authentication mechanism that this node supports.
         None if error.is_client() => format!("the mail server: {}", with_causes(&error)),
         None => unreachable(with_causes(&error)),
     };
@@ -60,7 +60,7 @@ pub(super) async fn send(smtp: &Smtp, mail: Mail) -> Result<(), String> {
             server.starttls(tls, &hello).await.map_err(refused)?;
         }
         if let (Some(user), Some(file)) = (&smtp.user, &smtp.password_file) {
-            // Read each time: it may be a new one.
+            // Read the password for each email, because it may have been rotated.
             let password = std::fs::read_to_string(file).map(Zeroizing::new);
             let password = password.map_err(|error| format!("{}: {error}", file.display()))?;
             let credentials = Credentials::new(user.clone(), password.trim().to_owned());
@@ -72,12 +72,12 @@ pub(super) async fn send(smtp: &Smtp, mail: Mail) -> Result<(), String> {
     let greeted = timeout(GREETS, greeted).await;
     let mut server = greeted.map_err(|error| unreachable(with_causes(&error)))??;
     server.send(message.envelope(), &message.formatted()).await.map_err(refused)?;
-    // It has the mail. How it takes leave is no matter.
+    // The server has accepted the email, so a failed `QUIT` does not matter.
     let _ = server.quit().await;
     Ok(())
 }
 
-/// A connection that ends when the other side has said too much.
+/// A stream that fails once more than a fixed number of bytes has been read from it.
 #[derive(Debug)]
 struct Brief {
     stream: Box<dyn Stream>,
@@ -129,7 +129,7 @@ mod tests {
     use tokio::io::AsyncWriteExt;
     use tokio::net::TcpListener;
 
-    /// A server that never ends its first line must not fill the memory.
+    /// A server that never finishes its first line must not exhaust the node's memory.
     #[tokio::test]
     async fn a_mail_server_that_says_too_much_is_left() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

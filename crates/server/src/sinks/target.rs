@@ -1,4 +1,4 @@
-//! The places to which audit records can be sent.
+//! Transports for audit sinks: files, syslog and HTTP(S).
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -22,7 +22,7 @@ use crate::system::SystemClock;
 /// Facility "log audit", severity "informational" (RFC 5424).
 const PRIORITY: u32 = 13 * 8 + 6;
 
-/// A way to a sink. It is opened when something is to be sent.
+/// A connection to an audit sink, opened lazily on the first send.
 pub(super) struct Connection {
     address: SinkAddress,
     token_file: Option<PathBuf>,
@@ -36,12 +36,12 @@ impl Connection {
         Connection { address, token_file, stream: None, client: None }
     }
 
-    /// The next attempt begins anew.
+    /// Drops the connection, so that the next send reconnects.
     pub(super) fn close(&mut self) {
         (self.stream, self.client) = (None, None);
     }
 
-    /// Sends lines. An error says why not all have arrived.
+    /// Sends lines to the sink. After an error, some of them may have been delivered.
     pub(super) async fn send(&mut self, lines: &[String]) -> Result<(), String> {
         match self.address.clone() {
             SinkAddress::File(path) => append_durably(&path, text(lines).as_bytes())
@@ -55,7 +55,7 @@ impl Connection {
         }
     }
 
-    /// Messages of RFC 5424, each after its length (RFC 6587).
+    /// Sends lines as RFC 5424 syslog messages over TCP or TLS, with octet-counting framing (RFC 6587).
     async fn stream(
         &mut self,
         address: &str,
@@ -65,7 +65,7 @@ impl Connection {
         if let Some(stream) = &mut self.stream
             && timeout(Duration::ZERO, stream.read(&mut [0])).await.is_ok()
         {
-            // A syslog server says nothing: it has gone.
+            // A syslog server never sends data, so a readable stream means that it has disconnected.
             self.stream = None;
         }
         let stream = match &mut self.stream {
@@ -98,7 +98,7 @@ impl Connection {
             .body(Full::from(text(lines).into_bytes()))
             .map_err(|error| error.to_string())?;
         if let Some(file) = &self.token_file {
-            // Read each time: it may be a new one.
+            // Read the token for each request, because it may have been rotated.
             let token = std::fs::read_to_string(file)
                 .map_err(|error| format!("{}: {error}", file.display()))?;
             let token = HeaderValue::try_from(format!("Bearer {}", token.trim()));
@@ -118,7 +118,7 @@ fn text(lines: &[String]) -> String {
     text
 }
 
-/// As programs speak to the syslog daemon of their machine.
+/// Sends each line as a datagram to the local syslog daemon's Unix socket.
 async fn datagrams(path: &Path, lines: &[String]) -> io::Result<()> {
     let socket = UnixDatagram::unbound()?;
     socket.connect(path)?;

@@ -42,15 +42,15 @@ pub fn certificate(
     Ok(())
 }
 
-/// When a certificate expires: in seconds since 1970, and in words. `None`: it cannot be read, which
-/// [`certificate`] would have refused.
+/// Returns a certificate's expiry time, in Unix seconds and as a string. Returns `None` if the certificate cannot be
+/// parsed, which [`certificate`] would have rejected.
 pub fn expiry(leaf: &CertificateDer<'_>) -> Option<(u64, String)> {
     let (_, parsed) = X509Certificate::from_der(leaf).ok()?;
     let end = parsed.validity().not_after;
     Some((u64::try_from(end.timestamp()).ok()?, end.to_string()))
 }
 
-/// Joins certificate and key, if they belong together.
+/// Pairs the certificate chain with its private key. Fails if they do not match.
 pub fn certified_key(
     config: &Config,
     chain: Vec<CertificateDer<'static>>,
@@ -118,7 +118,7 @@ fn refused(field: &str, path: &Path, problem: &str, allowed: &str) -> ConfigErro
     )
 }
 
-/// Warns if the certificate does not name an advertised host: clients check that.
+/// Warns if the certificate does not cover an advertised host name, because clients would reject it.
 fn warn_if_clients_will_refuse(config: &Config, certificate: &ParsedCertificate<'_>) {
     for address in [config.api_advertise(), config.peer_advertise()] {
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host);

@@ -10,15 +10,15 @@ use zeroize::Zeroizing;
 
 use crate::config::ConfigErrors;
 
-/// Permission bits of everybody but the owner.
+/// The group and other permission bits of a file mode.
 const OTHERS: u32 = 0o077;
-/// Where a service manager puts the credentials of a service.
+/// The environment variable that names the directory of systemd's service credentials.
 const CREDENTIALS: &str = "CREDENTIALS_DIRECTORY";
-/// A credential is given to the service's user by an access list, which shows as this bit; no group has
-/// it.
+/// systemd grants the service's user access to a credential with an ACL, which appears as this group-read bit although
+/// no group has access.
 const ACCESS_LIST: u32 = 0o040;
 
-/// All certificates of a file, in their order; at least one.
+/// Reads all certificates from a PEM file, in order. Fails if there are none.
 pub fn certificates(
     field: &str,
     path: &Path,
@@ -32,7 +32,7 @@ pub fn certificates(
     }
 }
 
-/// The authority.
+/// Reads the trusted CA certificates from a PEM file.
 pub fn roots(path: &Path) -> Result<RootCertStore, ConfigErrors> {
     let mut roots = RootCertStore::empty();
     for certificate in certificates("tls.ca", path)? {
@@ -41,7 +41,7 @@ pub fn roots(path: &Path) -> Result<RootCertStore, ConfigErrors> {
     Ok(roots)
 }
 
-/// The private key; refused if anybody but the owner may touch the file.
+/// Reads the private key. Fails if the file is accessible to anyone but its owner.
 pub fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, ConfigErrors> {
     const FIELD: &str = "tls.key";
     let pem = Zeroizing::new(read(FIELD, path)?);

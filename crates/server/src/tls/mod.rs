@@ -1,7 +1,7 @@
-//! The node's certificate: read, checked, and made into the configurations of its listeners.
+//! Loads and validates the node's certificate, and builds the TLS configurations of its listeners.
 //!
-//! TLS 1.3 only, one provider (aws-lc), the same trusted authorities for clients and members. Sessions
-//! are not resumed: each connection shows its certificate, and an expired one is seen.
+//! TLS 1.3 only, one provider (aws-lc), and the same trusted CAs for clients and peers. Session resumption is disabled,
+//! so that every connection presents its certificate and an expired one is detected.
 
 mod check;
 mod files;
@@ -25,12 +25,12 @@ use crate::config::{Config, ConfigErrors};
 use shown::Shown;
 use trusted::{Authorities, Clients, Servers, Trusted};
 
-/// HTTP/2 and HTTP/1.1, as clients name them.
+/// The ALPN protocols of the client API: HTTP/2 and HTTP/1.1.
 const ALPN_API: [&[u8]; 2] = [b"h2", b"http/1.1"];
-/// Members speak HTTP/2 only.
+/// The ALPN protocol for peer connections: HTTP/2 only.
 const ALPN_PEER: [&[u8]; 1] = [b"h2"];
 
-/// The certificate of this node, with its key, and the authorities that it trusts; checked.
+/// The node's validated certificate, private key and trusted CAs.
 pub struct NodeTls {
     provider: Arc<CryptoProvider>,
     shown: Arc<Shown>,
@@ -40,12 +40,11 @@ pub struct NodeTls {
 }
 
 impl NodeTls {
-    /// Reads the files that the configuration names and checks them: the certificate names this node
-    /// of this cluster, is valid now for both directions, was issued by the authority, and fits the
-    /// key, which nobody else may read.
+    /// Reads and validates the configured TLS files. The certificate must name this node and cluster, be currently
+    /// valid for server and client authentication, be issued by the CA, and match the key, whose file must be private.
     ///
     /// # Errors
-    /// What is wrong with which file.
+    /// Returns an error that names the file and its problem.
     pub fn load(config: &Config, clock: &dyn Clock) -> Result<NodeTls, ConfigErrors> {
         let provider = Arc::new(default_provider());
         let (certified, authorities) = read(config, &provider, clock)?;
@@ -56,11 +55,11 @@ impl NodeTls {
         Ok(tls)
     }
 
-    /// Reads all files again, with the checks of [`NodeTls::load`]. Whoever connects from now on is shown the new
-    /// certificate, and judged by the new authorities.
+    /// Reloads all TLS files, with the checks of [`NodeTls::load`]. New connections are presented with the new
+    /// certificate and verified against the new CAs.
     ///
     /// # Errors
-    /// What is wrong with which file; then nothing has changed.
+    /// Fails if a file is invalid, in which case nothing is changed.
     pub fn reload(&self, config: &Config, clock: &dyn Clock) -> Result<(), ConfigErrors> {
         let (certified, authorities) = read(config, &self.provider, clock)?;
         self.trusted.set(authorities);
@@ -74,25 +73,25 @@ impl NodeTls {
         self.over_ms.store(over_ms, Ordering::Relaxed);
     }
 
-    /// When the certificate expires, in milliseconds since the Unix epoch: that of now, always.
+    /// Returns a shared handle to the certificate's expiry time (Unix milliseconds), which reloads keep up to date.
     pub fn over_ms(&self) -> Arc<AtomicU64> {
         self.over_ms.clone()
     }
 
-    /// When the certificate expires: in seconds since 1970, and in words.
+    /// Returns the certificate's expiry time, in Unix seconds and as a formatted string.
     pub fn expiry(&self) -> Option<(u64, String)> {
         check::expiry(self.shown.get().cert.first()?)
     }
 
-    /// For clients: a certificate is welcome, not needed.
+    /// Builds the TLS configuration of the client listener, where a client certificate is optional.
     ///
     /// # Errors
-    /// The certificate does not fit what is spoken here.
+    /// Fails if rustls rejects the configuration.
     pub fn api(&self) -> Result<Arc<ServerConfig>, ConfigErrors> {
         Ok(Arc::new(self.server(false, &ALPN_API)?))
     }
 
-    /// For the other members.
+    /// Builds the mutual TLS server and client configurations for peer connections.
     ///
     /// # Errors
     /// As for [`NodeTls::api`].
@@ -123,7 +122,7 @@ impl NodeTls {
     }
 }
 
-/// The certificate with its key, and the authorities, once all are checked.
+/// Reads and validates the certificate, its private key and the trusted CAs.
 fn read(
     config: &Config,
     provider: &Arc<CryptoProvider>,
@@ -137,7 +136,7 @@ fn read(
     Ok((check::certified_key(config, chain, key, provider)?, authorities))
 }
 
-/// SHA-256, by which certificates are named.
+/// Computes a SHA-256 hash, as used for certificate fingerprints.
 pub fn sha256(bytes: &[u8]) -> [u8; 32] {
     let SupportedCipherSuite::Tls13(suite) = TLS13_AES_128_GCM_SHA256 else {
         unreachable!("the constant is a suite of TLS 1.3")

@@ -4,28 +4,28 @@ use conclave_formats::names::CertName;
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-/// Why a certificate does not name a holder.
+/// The reason why a certificate does not identify a node, operator or principal.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SanError {
-    /// It is not an X.509 certificate.
+    /// The data is not an X.509 certificate.
     #[error("it is not an X.509 certificate")]
     NotACertificate,
-    /// It has no `conclave://` name, or several.
+    /// The certificate has no `conclave://` SAN, or more than one.
     #[error(
         "it has {0} names of the form `URI:conclave://…` among its subject alternative names instead of one"
     )]
     Count(usize),
-    /// The name is not of one of the three forms.
+    /// The `conclave://` SAN does not have the form of a node, operator or principal name.
     #[error(
         "its name `{0}` is none of `conclave://CLUSTER/node/N`, `…/operator/NAME`, `…/principal/NAME`"
     )]
     Form(String),
 }
 
-/// Whom a certificate (DER) names.
+/// Extracts the holder's `conclave://` name from a DER certificate.
 ///
 /// # Errors
-/// [`SanError`]: the certificate stays usable for TLS, but says nothing about its holder.
+/// Returns a [`SanError`] if there is no single valid name. The certificate is then still usable for TLS.
 pub fn cert_name(der: &[u8]) -> Result<CertName, SanError> {
     let names = uris(der)?;
     let ours: Vec<&String> = names.iter().filter(|uri| uri.starts_with("conclave://")).collect();

@@ -1,4 +1,4 @@
-//! The certificate that a node shows on all connections, in and out. A reload replaces it.
+//! The certificate that the node presents on all inbound and outbound connections. A reload replaces it.
 
 use std::sync::Arc;
 
@@ -8,22 +8,22 @@ use rustls::client::ResolvesClientCert;
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 
-/// Asked by rustls in each handshake.
+/// A replaceable certificate resolver, which rustls queries in each handshake.
 #[derive(Debug)]
 pub struct Shown(ArcSwap<CertifiedKey>);
 
 impl Shown {
-    /// Shows this one.
+    /// Creates a resolver that presents `certified`.
     pub fn new(certified: CertifiedKey) -> Shown {
         Shown(ArcSwap::from_pointee(certified))
     }
 
-    /// From now on shows this one; connections that are open stay as they are.
+    /// Replaces the certificate for future handshakes. Open connections are unaffected.
     pub fn set(&self, certified: CertifiedKey) {
         self.0.store(Arc::new(certified));
     }
 
-    /// What is shown now.
+    /// Returns the current certificate and key.
     pub fn get(&self) -> Arc<CertifiedKey> {
         self.0.load_full()
     }

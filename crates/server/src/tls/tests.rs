@@ -1,4 +1,4 @@
-//! A good certificate, and each way to be wrong.
+//! Tests of a valid certificate and of each validation error.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
@@ -20,7 +20,7 @@ use crate::system::SystemClock;
 
 type Issuer = CertifiedIssuer<'static, KeyPair>;
 
-/// A time after all that these tests issue with dates of their own.
+/// The test clock's time, later than the issue date of every certificate that these tests date explicitly.
 const NOW_MS: u64 = 1_800_000_000_000;
 
 struct At(u64);
@@ -141,7 +141,7 @@ fn a_good_certificate_serves_clients_and_members() {
     assert!(peer.client.client_auth_cert_resolver.has_certs());
 }
 
-/// Certificates that issue each other cost nothing to make, and the library seconds to look through.
+/// A chain of mutually signed certificates is cheap to create, but takes the verifier seconds to search.
 #[test]
 fn a_long_chain_is_refused_unread() {
     let files = Files::good();
@@ -157,7 +157,7 @@ fn a_long_chain_is_refused_unread() {
     assert!(refused.to_string().contains("4 certificates between"), "{refused}");
 }
 
-/// First both are believed, then only the new one.
+/// The first reload trusts both CAs, and the second only the new one.
 #[test]
 fn an_authority_is_replaced_by_two_reloads() {
     let (old, new) = (authority("old"), authority("new"));
@@ -287,7 +287,7 @@ fn a_file_that_is_missing_or_no_certificate_is_named() {
 
 #[test]
 fn a_fingerprint_is_sha_256() {
-    // FIPS 180-4, "abc".
+    // The SHA-256 test vector for "abc" from FIPS 180-4.
     assert_eq!(sha256(b"abc")[..4], [0xba, 0x78, 0x16, 0xbf]);
     assert_eq!(sha256(b"abc")[28..], [0xf2, 0x00, 0x15, 0xad]);
 }

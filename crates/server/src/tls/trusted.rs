@@ -1,5 +1,4 @@
-//! The authorities whose certificates a node believes. A reload replaces them: whoever connects from then on is judged
-//! by the new ones.
+//! The CAs that the node trusts, and the rustls verifiers based on them. A reload replaces the CAs for all new connections.
 
 use arc_swap::ArcSwap;
 use rustls::client::WebPkiServerVerifier;
@@ -11,14 +10,14 @@ use rustls::server::{VerifierBuilderError, WebPkiClientVerifier};
 use rustls::{DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme};
 use std::sync::Arc;
 
-/// Most intermediate certificates between that of a client and the authority. Usually there are none.
+/// The maximum number of intermediate certificates in a client's chain. Usually there are none.
 const BETWEEN: usize = 3;
 
-/// Those of now.
+/// The currently trusted CAs, swapped atomically on reload.
 #[derive(Debug)]
 pub(super) struct Trusted(ArcSwap<Authorities>);
 
-/// What rustls makes of them.
+/// The rustls client and server certificate verifiers for one set of trusted CAs.
 #[derive(Debug)]
 pub(super) struct Authorities {
     clients: Arc<dyn ClientCertVerifier>,
@@ -27,7 +26,7 @@ pub(super) struct Authorities {
 
 impl Authorities {
     /// # Errors
-    /// They do not serve to check certificates.
+    /// Fails if rustls cannot build verifiers from `roots`, for example because it is empty.
     pub(super) fn new(
         roots: &Arc<RootCertStore>,
         provider: &Arc<CryptoProvider>,
@@ -50,14 +49,14 @@ impl Trusted {
     }
 }
 
-/// Checks whoever connects to this node.
+/// Verifies the client certificates of inbound connections.
 ///
-/// Refuses long chains before anything is looked for in them: some 50 KB of certificates that issue each other
-/// keep the library busy for seconds, and with it the thread that serves the connection.
+/// Rejects long chains before path building: about 50 KB of mutually signed certificates would keep the verifier, and
+/// with it the thread that serves the connection, busy for seconds.
 #[derive(Debug)]
 pub(super) struct Clients {
     pub(super) trusted: Arc<Trusted>,
-    /// Whether nobody may come without a certificate.
+    /// Whether a client certificate is required.
     pub(super) mandatory: bool,
 }
 
@@ -81,7 +80,7 @@ impl ClientCertVerifier for Clients {
         self.mandatory
     }
 
-    /// No hint: it could not change with the authorities.
+    /// Sends no CA hints, because a borrowed list could not be updated when the CAs are reloaded.
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &[]
     }
@@ -109,7 +108,7 @@ impl ClientCertVerifier for Clients {
     }
 }
 
-/// Checks the members to which this node connects.
+/// Verifies the server certificates of the peers to which this node connects.
 #[derive(Debug)]
 pub(super) struct Servers(pub(super) Arc<Trusted>);
 

@@ -1,16 +1,16 @@
-//! Operations in words.
+//! Formats operations and key states for violation reports.
 
 use crate::history::{Action, Operation, Outcome, State, Versions};
 use conclave_testkit::trace::Micros;
 
-/// Who asked what, where and when, and was told what.
+/// Formats an operation: client, node, time interval, request and response.
 pub(super) fn operation(operation: &Operation) -> String {
     let Operation { client, node, action, invoked, returned, .. } = operation;
     let (from, to) = (seconds(*invoked), seconds(*returned));
     format!("client {client} at node {node}, {from} to {to}: {action:?} -> {}", answer(operation))
 }
 
-/// A time as the trace shows it.
+/// Formats a time in seconds, as in the trace.
 pub(super) fn seconds(at: Micros) -> String {
     format!("{}.{:06} s", at / 1_000_000, at % 1_000_000)
 }
@@ -36,7 +36,7 @@ fn answer(operation: &Operation) -> String {
     }
 }
 
-/// A state of a key.
+/// Returns the display name of a key state.
 pub(super) fn state(state: State) -> &'static str {
     match state {
         State::Enabled => "enabled",
@@ -47,7 +47,7 @@ pub(super) fn state(state: State) -> &'static str {
     }
 }
 
-/// The versions that are switched off, if there are any.
+/// Formats the disabled versions as a suffix. Returns an empty string if there are none.
 pub(super) fn off(off: Versions) -> String {
     if off.is_empty() { String::new() } else { format!(" without {off:?}") }
 }

@@ -1,35 +1,35 @@
-//! The calls and returns of a history in order of time, as a list from which calls are taken out and
-//! into which they are put back.
+//! The invocations and returns of a history as a time-ordered linked list, from which the linearizability search
+//! removes calls and restores them when it backtracks.
 
 use super::wgl::Call;
 use conclave_testkit::trace::Micros;
 
-/// The place before the first entry.
+/// Position of the sentinel before the first entry.
 const HEAD: usize = 0;
 
-/// Calls that have returned, each as two entries: one where it was invoked, one where it returned.
-/// Calls whose outcome is unknown have no entries.
+/// A linked list with two entries for each completed call: its invocation and its return. Calls with an unknown outcome
+/// have no entries.
 pub(super) struct Entries {
-    /// What stands at each place; places are in order of time, the head left out.
+    /// The entries in time order. Position `n` is at index `n - 1`, because the head has no entry.
     entries: Vec<Entry>,
     next: Vec<usize>,
     prev: Vec<usize>,
-    /// Of each call: the places of its two entries.
+    /// For each call, the positions of its invocation and its return.
     places: Vec<(usize, usize)>,
-    /// Of each call: whether it is taken out.
+    /// For each call, whether it is currently removed from the list.
     lifted: Vec<bool>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Entry {
     at: Micros,
-    // What was invoked in the microsecond in which something else returned was concurrent with it.
+    // Invocations sort before returns, so that calls touching in the same microsecond are concurrent.
     is_return: bool,
     call: usize,
 }
 
-/// How far a list is emptied: its first place, and which of the calls are gone that are invoked
-/// before the call at this place returns. Nothing that is invoked later can be gone.
+/// Compact identifier of the set of removed calls: the first remaining position, and a removal bitmap of the calls
+/// invoked before that position's call returns. No later call can have been removed.
 pub(super) type Emptied = (usize, Vec<u64>);
 
 impl Entries {
@@ -62,7 +62,7 @@ impl Entries {
         self.next[HEAD]
     }
 
-    /// The place after this one, or after what stood there before it was taken out.
+    /// Returns the position after `place`. For a removed entry, this is its successor at the time of removal.
     pub(super) fn after(&self, place: usize) -> usize {
         self.next[place]
     }
@@ -71,29 +71,29 @@ impl Entries {
         self.prev[place]
     }
 
-    /// The place at which a call was invoked.
+    /// Returns the position of a call's invocation.
     pub(super) fn place_of(&self, call: usize) -> usize {
         self.places[call].0
     }
 
-    /// The call that was invoked here; `None` at a return and at the end.
+    /// Returns the call invoked at `place`, or `None` at a return entry or the end of the list.
     pub(super) fn invoked_at(&self, place: usize) -> Option<usize> {
         let entry = self.entries.get(place - 1)?;
         (!entry.is_return).then_some(entry.call)
     }
 
-    /// The calls of which any may be the next one: all that were invoked before the first return.
+    /// Returns the calls that can be linearized next: those invoked before the first remaining return.
     pub(super) fn candidates(&self) -> impl Iterator<Item = usize> {
         self.ahead().map_while(|(call, is_return)| (!is_return).then_some(call))
     }
 
-    /// When the first call returned that is not taken out; `None`: all are.
+    /// Returns the earliest return time among the remaining calls, or `None` if the list is empty.
     pub(super) fn first_return(&self) -> Option<Micros> {
         let call = self.ahead().find(|(_, is_return)| *is_return)?.0;
         Some(self.entries[self.places[call].1 - 1].at)
     }
 
-    /// The calls that are left, each where it was invoked and where it returned.
+    /// Iterates over the remaining entries in time order, as `(call, is_return)`.
     pub(super) fn ahead(&self) -> impl Iterator<Item = (usize, bool)> {
         let places = std::iter::successors(Some(self.first()), |place| Some(self.after(*place)));
         let entries = places.map_while(|place| self.entries.get(place - 1));
@@ -104,7 +104,7 @@ impl Entries {
         self.first() > self.entries.len()
     }
 
-    /// Takes a call out.
+    /// Removes both entries of a call from the list.
     pub(super) fn lift(&mut self, call: usize) {
         let (invoked, returned) = self.places[call];
         for place in [invoked, returned] {
@@ -114,7 +114,7 @@ impl Entries {
         self.lifted[call] = true;
     }
 
-    /// Puts the call back that was taken out last.
+    /// Restores `call`, which must be the most recently removed call.
     pub(super) fn unlift(&mut self, call: usize) {
         let (invoked, returned) = self.places[call];
         for place in [returned, invoked] {

@@ -1,50 +1,49 @@
-//! What one key answers, in whatever order it is asked. Written after the documents of the lifecycle,
-//! without the code that it judges.
+//! The sequential model of a key. It is written from the lifecycle documentation, independently of the code under test.
 
 use super::wgl::Model;
 use super::{Subject, describe};
 use crate::history::{Action, Answer, Outcome, State, Versions};
 
-/// Versions that a key can have.
+/// Maximum number of versions of a key.
 pub const MOST_VERSIONS: u32 = 100;
 
-/// One key.
+/// The sequential specification of one key.
 #[derive(Debug)]
 pub struct KeyModel;
 
-/// A key that exists.
+/// The model's state for an existing key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct KeyFacts {
-    /// Where in its lifecycle.
+    /// The lifecycle state.
     pub state: State,
     /// The version that protects new data.
     pub primary: u32,
-    /// How many changes it has had, its creation included.
+    /// Number of changes to the key, including its creation.
     pub revision: u64,
-    /// Its versions that are switched off.
+    /// The disabled versions of the key.
     pub off: Versions,
 }
 
-/// What never goes back: zeros of a key that does not exist.
+/// Lower bounds on a key's monotonic counters. Both are zero for a key that does not exist.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Floor {
-    /// Its primary version.
+    /// Lower bound on the key's primary version.
     pub primary: u32,
-    /// Its revision.
+    /// Lower bound on the key's revision.
     pub revision: u64,
 }
 
-/// A key, or none yet.
+/// The model's state for a key, or `None` before the key is created.
 pub type KeyState = Option<KeyFacts>;
 
-/// Refusals that say something about a key. All others are about the caller or the cluster.
+/// Error reasons that reveal the state of a key. All other reasons concern the caller or the cluster.
 const TELLING: [&str; 6] = [
     "NOT_FOUND",
     "ALREADY_EXISTS",
     "KEY_STATE",
     "VERSION_LIMIT",
     "VERSION_STATE",
-    // A ciphertext that a node has made is good, so this says that the node knows no such version.
+    // Clients only send ciphertexts that a node produced, so this means the node lacks that version.
     "CIPHERTEXT_INVALID",
 ];
 
@@ -115,7 +114,7 @@ impl Subject for KeyModel {
     }
 }
 
-/// The state of a key after `action`, or why it is refused.
+/// Applies `action` to the model. Returns the key's new state, or the reason for rejecting the action.
 pub fn ask(state: KeyState, action: Action) -> Result<KeyState, &'static str> {
     let Some(key) = state else {
         return match action {
@@ -151,7 +150,7 @@ pub fn ask(state: KeyState, action: Action) -> Result<KeyState, &'static str> {
     }
 }
 
-/// What a key in this state can be asked for.
+/// Whether a key in this lifecycle state permits `action`.
 fn allows(state: State, action: Action) -> bool {
     match action {
         Action::Enable(_) => state == State::Disabled,
@@ -166,7 +165,7 @@ fn allows(state: State, action: Action) -> bool {
     }
 }
 
-/// The versions that are off after a switch. The newest one always stays on.
+/// Returns the disabled versions after enabling or disabling `version`. The newest cannot be disabled.
 fn switched(key: &KeyFacts, version: u32, on: bool) -> Result<Versions, &'static str> {
     if !(1..=key.primary).contains(&version) {
         return Err("NOT_FOUND");
@@ -179,8 +178,8 @@ fn switched(key: &KeyFacts, version: u32, on: bool) -> Result<Versions, &'static
     Ok(key.off.set(version, !on))
 }
 
-/// Whether an answer tells what is so. The answer to a change is rendered from a later state, so only
-/// its effect counts.
+/// Whether a response is consistent with the key's state. The response to a change is rendered from a later state, so
+/// its contents are not checked.
 fn fits(state: KeyState, action: Action, answer: &Answer) -> bool {
     let Some(key) = state else { return true };
     match action {

@@ -1,12 +1,12 @@
-//! Judges what clients were answered: is it what one key, one token would have answered, had it been
-//! asked one thing at a time?
+//! Checks that the client history is linearizable: the responses for each key and token must match some sequential
+//! execution.
 //!
-//! Two judges, and neither trusts the other. The search ([`wgl`]) knows only what clients saw. The
-//! oracle ([`version_oracle`]) is also told in which order the changes of a key took effect, and needs
-//! no search. Both go by time: what returned before something else was asked came before it; what
-//! meets in one microsecond was concurrent.
+//! There are two independent checkers. The search ([`wgl`]) uses only what clients observed. The oracle
+//! ([`version_oracle`]) also knows the order in which the changes to a key took effect, and needs no search. Both
+//! respect real time: an operation that returned before another was invoked precedes it, and events in the same
+//! microsecond are concurrent.
 //!
-//! Source: invariants 8 and 9 of `docs/ARCHITECTURE.md`; `crates/core/src/lifecycle.rs`.
+//! Source: invariants 8 and 9 of `docs/ARCHITECTURE.md`, and the key lifecycle in `conclave_core`.
 
 mod describe;
 mod entries;
@@ -26,30 +26,30 @@ use token_model::TokenModel;
 use version_oracle::Effect;
 use wgl::{Call, Model, Stuck, Verdict};
 
-/// Steps that the search may take for one key or token: seconds. A history that a cluster has made
-/// takes about as many as it has operations.
+/// Maximum number of search steps per key or token, which amounts to a few seconds. A real cluster's history needs
+/// about one step per operation.
 pub const BUDGET: u64 = 2_000_000;
 
-/// The invariant of a search that came to no end.
+/// The invariant name reported when a search exhausts its step budget.
 pub const UNDECIDED: &str = "linearizability within the budget";
 
-/// Of each key, the changes that took effect, in the order of the log.
+/// For each key, the changes that took effect, in log order.
 pub type Orders = BTreeMap<KeyNo, Vec<Effect>>;
 
-/// Something of which a history has many.
+/// A kind of object, key or token, whose instances are each checked for linearizability separately.
 pub trait Subject: Model<Op = (Action, Outcome)> {
-    /// What holds of it.
+    /// The invariant name under which violations are reported.
     const INVARIANT: &'static str;
 
-    /// Whether being refused for this reason says anything about its state.
+    /// Whether rejecting `action` with this reason reveals anything about the object's state.
     fn is_telling(action: Action, reason: &str) -> bool;
 
-    /// Its state in words.
+    /// Formats the object's state for a violation report.
     fn show(state: &Self::State) -> String;
 }
 
-/// Judges a history, key by key and token by token. Nothing may have changed a key or token that is
-/// not in the history. A key without an order is judged by what clients saw alone.
+/// Checks a history, one key or token at a time. The history must contain every operation that changed a key or token.
+/// A key with no entry in `orders` is checked against client observations only.
 pub fn check_history(history: &History, orders: Option<&Orders>) -> Vec<Violation> {
     let mut violations = Vec::new();
     for (key, operations) in by(history, Action::key) {
@@ -81,8 +81,7 @@ fn token_of(action: Action) -> Option<TokenNo> {
     }
 }
 
-/// Whether an operation says anything: a read of unknown outcome does not, nor does a refusal that is
-/// about something else.
+/// Whether an operation constrains the object's state. Reads with an unknown outcome and unrelated rejections do not.
 fn is_telling<S: Subject>(operation: &Operation) -> bool {
     match &operation.outcome {
         Outcome::Done(_) => true,
@@ -91,7 +90,7 @@ fn is_telling<S: Subject>(operation: &Operation) -> bool {
     }
 }
 
-/// The log has the last word on the order of changes, so an acknowledged one has its index as rank.
+/// Converts an operation for the search. The log orders changes, so an acknowledged one is ranked by index.
 fn call(operation: &Operation) -> Call<(Action, Outcome)> {
     let is_known = operation.outcome != Outcome::Unknown;
     let change = operation.done().filter(|_| operation.action.is_mutation());

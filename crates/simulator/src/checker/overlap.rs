@@ -1,4 +1,4 @@
-//! How much a history can show: operations that meet no other one prove nothing about concurrency.
+//! Measures the concurrency in a history. Operations that overlap no others cannot reveal races.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -6,21 +6,21 @@ use std::fmt;
 use crate::history::{Action, History, Operation, Outcome};
 use conclave_testkit::trace::Micros;
 
-/// What a history is made of.
+/// Counts of the concurrent and indeterminate operations in a history.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Overlap {
-    /// Operations on keys.
+    /// Number of operations on keys.
     pub on_keys: usize,
-    /// Those of them that met an operation of another client on the same key.
+    /// Number of key operations that overlapped another client's operation on the same key.
     pub overlapping: usize,
-    /// All operations.
+    /// Total number of operations.
     pub operations: usize,
-    /// Those of them whose outcome is unknown.
+    /// Number of operations with an unknown outcome.
     pub unknown: usize,
 }
 
 impl Overlap {
-    /// Counts a history. An operation of unknown outcome is under way until its client gave up.
+    /// Computes the counts. An operation with an unknown outcome is in flight until its client gave up.
     pub fn of(history: &History) -> Overlap {
         let is_unknown = |operation: &&Operation| operation.outcome == Outcome::Unknown;
         let keys = super::by(history, Action::key);
@@ -32,7 +32,7 @@ impl Overlap {
         }
     }
 
-    /// The share of operations on keys that met another one, in percent.
+    /// Returns the percentage of key operations that overlapped another client's operation.
     pub fn overlap_percent(&self) -> f64 {
         percent(self.overlapping, self.on_keys)
     }
@@ -59,7 +59,7 @@ fn percent(part: usize, whole: usize) -> f64 {
     if whole == 0 { 0.0 } else { 100.0 * part as f64 / whole as f64 }
 }
 
-/// How many of these operations on one key meet one of another client.
+/// Counts the operations, all on one key, that overlap an operation of another client.
 fn overlapping(mut operations: Vec<&Operation>) -> usize {
     operations.sort_by_key(|operation| operation.invoked);
     let mut next = vec![None; operations.len()];
@@ -81,7 +81,7 @@ fn overlapping(mut operations: Vec<&Operation>) -> usize {
     count
 }
 
-/// When operations returned, at the latest, by client.
+/// The latest return time seen so far for each client.
 #[derive(Default)]
 struct Latest(BTreeMap<u32, Micros>);
 

@@ -1,25 +1,25 @@
-//! The states that a key went through, and when it can have been in each.
+//! The sequence of states of a key, with the time range in which each may have been current.
 
 use super::key_model::{KeyModel, KeyState, ask};
 use super::wgl::Model;
 use crate::history::{Action, Outcome};
 use conclave_testkit::trace::Micros;
 
-/// When a change was under way: asked, and answered if its outcome is known.
+/// The invocation time of a change and, if its outcome is known, its return time.
 pub(super) type Interval = (Micros, Option<Micros>);
 
-/// The states of a key, one after each change; state 0 is before the first. A key rises by one
-/// revision with each change, so state and revision have the same number.
+/// The states of a key, one after each change. State 0 precedes the first change. Each change increments the revision,
+/// so a state's number equals its revision.
 pub(super) struct Timeline {
     states: Vec<KeyState>,
-    /// Of each state: no sooner than this. Ascending.
+    /// For each state, the earliest time at which it can have begun. Ascending.
     begins: Vec<Micros>,
-    /// Of each state: no later than this. Ascending.
+    /// For each state, the latest time at which it can have ended. Ascending.
     ends: Vec<Micros>,
 }
 
 impl Timeline {
-    /// The timeline of these changes. On failure: which of them cannot be where it stands, and why.
+    /// Replays `changes` on the model. On failure, returns the position of the invalid change and the reason.
     pub(super) fn new(changes: &[(Action, Interval)]) -> Result<Timeline, (usize, String)> {
         let mut states = vec![KeyModel::initial()];
         for (number, (action, _)) in changes.iter().enumerate() {
@@ -33,18 +33,18 @@ impl Timeline {
         &self.states[number]
     }
 
-    /// The first state that the key can have been in at this time, as far as the changes tell.
+    /// Returns the earliest state that the key can have been in at time `at`, judging by the changes alone.
     pub(super) fn first_at(&self, at: Micros) -> usize {
         self.ends.partition_point(|end| *end < at)
     }
 
-    /// The last one.
+    /// Returns the latest state that the key can have been in at time `at`.
     pub(super) fn last_at(&self, at: Micros) -> usize {
         self.begins.partition_point(|begin| *begin <= at) - 1
     }
 
-    /// The first state from `start` to `last` in which `action`, which changes nothing, gets this
-    /// outcome. These are the states of one operation: few.
+    /// Returns the first state in `start..=last` in which the non-mutating `op` has its recorded outcome. A linear scan
+    /// is enough, because one operation spans few states.
     pub(super) fn first_fit(
         &self,
         start: usize,
@@ -57,7 +57,7 @@ impl Timeline {
     }
 }
 
-/// A state begins no sooner than the changes up to it were asked for.
+/// Computes each state's earliest start: the latest invocation among the changes that led to it.
 fn begins(changes: &[(Action, Interval)]) -> Vec<Micros> {
     let mut latest = 0;
     let later = changes.iter().map(|(_, (invoked, _))| {
@@ -67,7 +67,7 @@ fn begins(changes: &[(Action, Interval)]) -> Vec<Micros> {
     std::iter::once(0).chain(later).collect()
 }
 
-/// A state ends no later than any change after it was acknowledged.
+/// Computes each state's latest end: the earliest acknowledgement among the changes that follow it.
 fn ends(changes: &[(Action, Interval)]) -> Vec<Micros> {
     let mut ends = vec![Micros::MAX; changes.len() + 1];
     for (number, (_, (_, returned))) in changes.iter().enumerate().rev() {
@@ -82,7 +82,7 @@ mod tests {
     use super::*;
     use crate::history::Answer;
 
-    /// Created, rotated, disabled, enabled, rotated, disabled: states 1 to 6.
+    /// Builds a timeline whose states 1 to 6 follow create, rotate, disable, enable, rotate and disable.
     fn timeline() -> Timeline {
         let changes = [
             (Action::Create(0), (10, Some(20))),
@@ -108,7 +108,7 @@ mod tests {
             (9, 0, 0),
             (10, 0, 1),
             (14, 0, 1),
-            // The disable was asked for earlier, but it comes after the rotation.
+            // The disable was invoked earlier, but it follows the rotation in the log.
             (15, 0, 3),
             (20, 0, 3),
             (21, 1, 3),
@@ -122,7 +122,7 @@ mod tests {
             (80, 4, 5),
             (81, 5, 5),
             (89, 5, 5),
-            // Nobody knows when the last one came.
+            // The last change has an unknown outcome, so it may take effect at any later time.
             (90, 5, 6),
             (1_000, 5, 6),
         ];

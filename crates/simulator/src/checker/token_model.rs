@@ -1,10 +1,10 @@
-//! What one token is good for: everything until it is revoked, nothing afterwards.
+//! The sequential model of a token: accepted until it is revoked, and rejected afterwards.
 
 use super::Subject;
 use super::wgl::Model;
 use crate::history::{Action, Outcome};
 
-/// One token. It exists from the start.
+/// The sequential specification of one token, which exists from the start.
 #[derive(Debug)]
 pub struct TokenModel;
 
@@ -23,11 +23,11 @@ impl Model for TokenModel {
 
     fn step(state: &Revoked, (action, outcome): &(Action, Outcome)) -> Option<Revoked> {
         match (action, outcome) {
-            // Who revokes what is revoked gets what they want.
+            // Revocation is idempotent: revoking a revoked token succeeds.
             (Action::Revoke(_), Outcome::Done(_) | Outcome::Unknown) => Some(Revoked(true)),
             (Action::Show(_), Outcome::Done(_)) => (!state.0).then_some(*state),
             (Action::Show(_), Outcome::Refused(_)) => state.0.then_some(*state),
-            // A token that exists is found.
+            // The token always exists, so `NOT_FOUND` is never a valid response.
             _ => None,
         }
     }
@@ -48,7 +48,7 @@ impl Model for TokenModel {
 impl Subject for TokenModel {
     const INVARIANT: &'static str = "linearizability of a token";
 
-    /// Who revokes shows a credential of their own, so its rejection says nothing about the token.
+    /// A revocation uses the caller's own credential, so `UNAUTHENTICATED` says nothing about the target token.
     fn is_telling(action: Action, reason: &str) -> bool {
         match action {
             Action::Show(_) => reason == "UNAUTHENTICATED",
@@ -82,7 +82,7 @@ mod tests {
             let op = (action, outcome);
             assert_eq!(TokenModel::step(&Revoked(false), &op), from_good, "{op:?} of a good one");
             assert_eq!(TokenModel::step(&Revoked(true), &op), from_revoked, "{op:?} of a revoked");
-            // Nothing that is past comes again; what revokes raises the floor.
+            // An operation that `is_past` prunes must be impossible, and a revocation raises the floor.
             assert!(!TokenModel::is_past(&Revoked(false), &op));
             assert!(!TokenModel::is_past(&Revoked(true), &op) || from_revoked.is_none(), "{op:?}");
             let mut floor = Revoked(false);

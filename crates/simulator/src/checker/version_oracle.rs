@@ -1,5 +1,5 @@
-//! Judges the answers about a key by the order in which its changes took effect. No search: with the
-//! order given, each answer fits a range of states, and the earliest choice is the best.
+//! Checks the responses for a key against the log order of its changes. No search is needed: given the order, each
+//! response matches a range of states, and choosing the earliest is always optimal.
 
 use std::collections::BTreeMap;
 
@@ -13,23 +13,23 @@ use crate::history::{Action, KeyNo, Operation, Outcome};
 use crate::violation::Violation;
 use conclave_testkit::trace::Micros;
 
-/// What the oracle holds of.
+/// The invariant name under which the oracle reports violations.
 pub const INVARIANT: &str = "answers follow the order of the log";
 
 /// A change of a key that took effect.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Effect {
-    /// Log index of its entry.
+    /// Log index of the change.
     pub index: u64,
-    /// Under which request id it was asked for.
+    /// The request ID of the change.
     pub request: Uuid,
-    /// What was asked.
+    /// The requested action.
     pub action: Action,
 }
 
 impl Effect {
-    /// What a record of the audit chain says of a key; `None` if it changed no key. A record does not
-    /// say which version it switched, so that is taken from what was `asked` under its request id.
+    /// Converts an audit record to a key change, or `None` if it changed no key. Records omit which version was enabled
+    /// or disabled, so that comes from `asked`, the client action with the same request ID.
     pub fn of(record: &AuditRecord, key: KeyNo, asked: Option<Action>) -> Option<Effect> {
         let action = match record.action.as_str() {
             "CreateKey" => Action::Create(key),
@@ -41,7 +41,7 @@ impl Effect {
             "CancelDeletion" => Action::Cancel(key),
             "SetVersionEnabled" => match asked {
                 Some(switch @ Action::Switch(..)) => switch,
-                // There is no such version, so this fits no state.
+                // Version 0 does not exist, so the model rejects this action in every state.
                 _ => Action::Switch(key, 0, false),
             },
             _ => return None,
@@ -51,8 +51,8 @@ impl Effect {
     }
 }
 
-/// Judges the operations on one key by the order of its changes. Every change that took effect must
-/// be among the operations.
+/// Checks the operations on one key against the log order of its changes. `operations` must include every change that
+/// took effect.
 pub fn check(order: &[Effect], operations: &[&Operation]) -> Vec<Violation> {
     let mut oracle = Oracle { order, texts: Vec::new() };
     oracle.check(operations);
@@ -64,10 +64,10 @@ struct Oracle<'a> {
     texts: Vec<String>,
 }
 
-/// An operation that was answered from a state.
+/// A checked observation: an operation that was served from some state without changing it.
 struct Seen {
     returned: Micros,
-    /// No operation that returned up to then was answered from a later state than this.
+    /// The newest state observed by any operation that had returned by `returned`.
     newest: usize,
 }
 
@@ -92,7 +92,7 @@ impl Oracle<'_> {
         }
     }
 
-    /// One effect an index, and one a request.
+    /// Checks that log indexes strictly increase and that no request took effect twice.
     fn check_order(&mut self) {
         let mut by_request: BTreeMap<Uuid, usize> = BTreeMap::new();
         for (place, effect) in self.order.iter().enumerate() {
@@ -106,7 +106,7 @@ impl Oracle<'_> {
         }
     }
 
-    /// Of each effect, the operation that asked for it.
+    /// Returns the client operation that requested each effect, and reports any mismatches.
     fn match_effects<'o>(&mut self, operations: &[&'o Operation]) -> Vec<Option<&'o Operation>> {
         let mut places: BTreeMap<Uuid, usize> = BTreeMap::new();
         for (place, effect) in self.order.iter().enumerate() {
@@ -129,7 +129,7 @@ impl Oracle<'_> {
         asked
     }
 
-    /// Whether a mutation was told the truth about its effect.
+    /// Checks that the outcome reported for a mutation agrees with its effect in the log, if any.
     fn check_outcome(&mut self, operation: &Operation, place: Option<usize>) {
         let wrong = match (&operation.outcome, place) {
             (_, Some(place)) if self.order[place].action != operation.action => {
@@ -147,7 +147,7 @@ impl Oracle<'_> {
         self.texts.push(format!("{}: {wrong}", describe::operation(operation)));
     }
 
-    /// What was acknowledged before something else was asked for stands before it.
+    /// Checks real-time order: a change acknowledged before another was invoked must precede it in the log.
     fn check_time(&mut self, asked: &[Option<&Operation>]) {
         let mut latest: Option<&Operation> = None;
         for operation in asked.iter().flatten() {
@@ -164,9 +164,9 @@ impl Oracle<'_> {
         }
     }
 
-    /// Each answer is that of a state that the key was in meanwhile, and no answer goes back behind
-    /// one that was there before it was asked for. The earliest possible state leaves the most room
-    /// to the answers after it.
+    /// Checks that each response matches a state that the key had during the operation, and is no older than any
+    /// response that returned before the invocation. Picking the earliest matching state constrains later responses the
+    /// least.
     fn check_answers(&mut self, timeline: &Timeline, operations: &[&Operation]) {
         let mut answers = operations.to_vec();
         answers.retain(|operation| is_observation(operation));
@@ -185,7 +185,7 @@ impl Oracle<'_> {
         }
     }
 
-    /// The first state from which an operation can have been answered, not before `known`.
+    /// Returns the earliest state, no older than `known`, that can have produced the operation's response.
     fn place(
         &self,
         timeline: &Timeline,
@@ -211,7 +211,7 @@ impl Oracle<'_> {
         Ok(state)
     }
 
-    /// A read names the index of the state that it has read.
+    /// Checks that the log index in a read's response corresponds to the state that the read returned.
     fn check_index(&self, operation: &Operation, state: usize) -> Result<(), String> {
         let (Action::Get(_), Outcome::Done(answer)) = (operation.action, &operation.outcome) else {
             return Ok(());
@@ -228,7 +228,7 @@ impl Oracle<'_> {
         if first == last { from } else { format!("{from}, up to {to}") }
     }
 
-    /// A state, and the change that has led to it.
+    /// Formats a state and the change that produced it.
     fn after(&self, timeline: &Timeline, state: usize) -> String {
         let shown = KeyModel::show(timeline.state(state));
         match state.checked_sub(1) {
@@ -243,7 +243,7 @@ impl Oracle<'_> {
     }
 }
 
-/// Whether it was answered from a state that it left as it was.
+/// Whether the operation revealed the key's state without changing it.
 fn is_observation(operation: &Operation) -> bool {
     let refused = matches!(operation.outcome, Outcome::Refused(_));
     is_telling::<KeyModel>(operation) && (refused || !operation.action.is_mutation())

@@ -1,17 +1,17 @@
-//! Linearizability by search: is there an order of the calls, each at a point between its invocation
-//! and its return, in which the model gives the answers that were seen?
+//! Checks linearizability by searching for an order of the calls, each taking effect between its invocation and its
+//! return, in which the model produces the observed responses.
 //!
-//! The search is that of Wing and Gong ("Testing and verifying concurrent objects", 1993) with the
-//! memory of Lowe ("Testing for linearizability", 2017): it never continues twice from the same set of
-//! placed calls in the same state. Four shortcuts keep it short:
+//! This is the search of Wing and Gong ("Testing and verifying concurrent objects", 1993) with Lowe's memoization
+//! ("Testing for linearizability", 2017): it never explores the same set of linearized calls and state twice. Four
+//! optimizations prune it further:
 //!
-//! * A path ends where a call that is to come can have no place any more. What the model knows never to
-//!   go back (versions, revisions) tells so long before the call itself is reached.
-//! * Where the answers say in which order calls had their effects, no other order is tried.
-//! * A call that fits the state and leaves it as it is goes at once to where the search stands, and
-//!   nothing else is tried in its place: any order that has it later is as good with it here.
-//! * Calls of unknown outcome may be left out or come at any time after they were invoked. Those that
-//!   ask for the same are interchangeable, so the one that was invoked first is used first.
+//! * A branch is abandoned as soon as an upcoming call becomes impossible. The model's monotonic values (versions,
+//!   revisions) reveal this long before the search reaches that call.
+//! * If the responses determine the order in which calls took effect, no other order is tried.
+//! * A call that is valid in the current state and does not change it is linearized immediately, without backtracking:
+//!   any valid order that has the call later stays valid with the call here.
+//! * Calls with an unknown outcome may be omitted or take effect at any time after their invocation. Identical ones are
+//!   interchangeable, so they are used in invocation order.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -19,120 +19,120 @@ use std::fmt::Debug;
 use super::entries::{Emptied, Entries};
 use conclave_testkit::trace::Micros;
 
-/// A sequential object.
+/// The sequential specification of an object.
 pub trait Model {
-    /// Its state.
+    /// The state of the object.
     type State: Clone + Eq + Ord + Debug;
-    /// What was asked and answered. Equal ones have the same effect.
+    /// A request together with its response. Equal operations have the same effect.
     type Op: Eq;
-    /// What of the state never goes back.
+    /// A lower bound on the monotonic parts of the state, used to prune the search.
     type Floor;
 
     /// The state before any operation.
     fn initial() -> Self::State;
 
-    /// The state after `op`, or `None` if `op` could not be answered like this in `state`.
+    /// Returns the state after `op`, or `None` if the response of `op` is impossible in `state`.
     fn step(state: &Self::State, op: &Self::Op) -> Option<Self::State>;
 
-    /// The floor of a state.
+    /// Returns the monotonic parts of `state`, as a lower bound for all later states.
     fn floor(state: &Self::State) -> Self::Floor;
 
-    /// Raises the floor by `op`, in whatever state it comes.
+    /// Raises the lower bound by the effect that `op` has regardless of the state it applies to.
     fn raise(floor: &mut Self::Floor, op: &Self::Op);
 
-    /// Whether `op` can be answered like this in no state above the floor.
+    /// Whether the response of `op` is impossible in every state at or above `floor`.
     fn is_past(floor: &Self::Floor, op: &Self::Op) -> bool;
 }
 
-/// An operation and when it was under way.
+/// An operation and the time interval in which it was in flight.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Call<Op> {
-    /// What was asked and answered.
+    /// The request and its response.
     pub op: Op,
-    /// When it was asked.
+    /// When the request was sent.
     pub invoked: Micros,
-    /// When the answer came. `None`: it has an effect at any time after it was asked, or never.
+    /// When the response arrived. If `None`, the call may take effect at any time after `invoked`, or never.
     pub returned: Option<Micros>,
-    /// What has a rank has its effect after everything of a lower rank; of one rank, in the order of
-    /// the input. Not for calls of unknown outcome.
+    /// A known ordering constraint: the call takes effect after all calls of lower rank, and ties keep their input
+    /// order. Must be `None` for calls with an unknown outcome.
     pub rank: Option<u64>,
 }
 
-/// What a search came to.
+/// The result of a linearizability search.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict<S> {
-    /// There is an order.
+    /// A valid linearization exists.
     Linearizable,
-    /// There is none.
+    /// No valid linearization exists.
     Violation(Stuck<S>),
-    /// The budget was used up before there was an answer.
+    /// The step budget ran out before the search finished.
     Undecided,
 }
 
-/// Where a search that failed came farthest. Calls are named by their places in the input.
+/// The furthest point that a failed search reached. Calls are identified by their index in the input.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stuck<S> {
-    /// How many calls have a place in the longest order.
+    /// Number of calls in the longest valid partial linearization.
     pub placed: usize,
-    /// The last ones of them, in this order.
+    /// The last few calls of that partial linearization, in order.
     pub last: Vec<usize>,
-    /// The state after them.
+    /// The model's state after the partial linearization.
     pub state: S,
-    /// The calls of which one had to be next, and none could be.
+    /// The candidates for the next call, none of which led to a valid order.
     pub unplaced: Vec<usize>,
-    /// A call that had no place any more with one of them next.
+    /// A later call that became impossible when one of the candidates was linearized next.
     pub past: Option<usize>,
 }
 
-/// Calls at the end of the longest order that are named.
+/// Number of trailing calls of the longest partial linearization that a violation report lists.
 const LAST_NAMED: usize = 6;
 
-/// How many invocations and returns a path is looked at ahead.
+/// Number of upcoming invocations and returns that are inspected to prune a branch.
 const AHEAD: usize = 100;
 
-/// Looks for an order of `calls`; gives up after `budget` steps of the model.
+/// Searches for a linearization of `calls`. Gives up after `budget` model steps.
 pub fn check<M: Model>(calls: &[Call<M::Op>], budget: u64) -> Verdict<M::State> {
     Search::<M>::new(calls, budget).run()
 }
 
 struct Search<'a, M: Model> {
     calls: &'a [Call<M::Op>],
-    /// Calls with a known outcome that have no place yet.
+    /// Calls with a known outcome that are not linearized yet.
     entries: Entries,
-    /// Calls with an unknown outcome by what they ask, each group in the order of invocation.
+    /// Calls with an unknown outcome, grouped by identical operation, each group in invocation order.
     unknown: Vec<Vec<usize>>,
-    /// How many of each group have a place: always the first ones.
+    /// For each group in `unknown`, the length of the prefix that is already linearized.
     used: Vec<usize>,
-    /// Calls with a rank, in their order.
+    /// The calls that have a rank, in rank order.
     ranked: Vec<usize>,
-    /// How many of them have a place: always the first ones.
+    /// Length of the prefix of `ranked` that is already linearized.
     ranked_placed: usize,
     state: M::State,
-    /// How the search came here.
+    /// The calls linearized so far, as a stack for backtracking.
     path: Vec<Placed<M::State>>,
     seen: BTreeSet<(Emptied, Vec<usize>, M::State)>,
     farthest: Option<Stuck<M::State>>,
-    /// The call for which the last choice was no good.
+    /// The upcoming call that caused the most recent choice to be pruned.
     past: Option<usize>,
     steps_left: u64,
 }
 
 struct Placed<S> {
     what: Choice,
-    /// The state before.
+    /// The model's state before this call.
     before: S,
-    /// Nothing else need be tried in its place.
+    /// Whether the call was linearized eagerly, so that backtracking need not try alternatives.
     at_once: bool,
 }
 
 #[derive(Clone, Copy)]
 enum Choice {
     Known(usize),
-    /// The next of this group of calls of unknown outcome.
+    /// The next unused call in this group of calls with an unknown outcome.
     Unknown(usize),
 }
 
-/// Where to look for the next choice.
+/// The position at which the search resumes looking for the next call to linearize.
 #[derive(Clone, Copy)]
 enum Cursor {
     Entry(usize),
@@ -178,7 +178,7 @@ impl<'a, M: Model> Search<'a, M> {
         }
     }
 
-    /// Places everything that fits the state and leaves it as it is.
+    /// Eagerly linearizes every candidate call that is valid in the current state and does not change it.
     fn place_at_once(&mut self) {
         let mut place = self.entries.first();
         while let Some(call) = self.entries.invoked_at(place) {
@@ -189,13 +189,13 @@ impl<'a, M: Model> Search<'a, M> {
             }
             let same = self.state.clone();
             self.place(Choice::Known(call), same, true);
-            // With a rank, it may have given the turn to a call that was passed by.
+            // A ranked call may have unblocked a call that was skipped earlier, so restart from the front.
             let is_ranked = self.calls[call].rank.is_some();
             place = if is_ranked { self.entries.first() } else { self.entries.after(before) };
         }
     }
 
-    /// Places the first call at or after the cursor that leads to where the search has not been.
+    /// Linearizes the first call from `cursor` on that leads to an unvisited configuration, if there is one.
     fn place_next(&mut self, mut cursor: Cursor) -> bool {
         while let Some(choice) = self.choice_at(&mut cursor) {
             let Some(after) = self.step(self.call_of(choice)) else { continue };
@@ -214,8 +214,8 @@ impl<'a, M: Model> Search<'a, M> {
         false
     }
 
-    /// A call that is to come and has no place any more, because of the state or because of what
-    /// returned before it was invoked.
+    /// Finds an upcoming call that has become impossible, given the current state and the calls that returned before
+    /// its invocation.
     fn past_ahead(&self) -> Option<usize> {
         let mut floor = M::floor(&self.state);
         let mut ahead = self.entries.ahead().take(AHEAD);
@@ -229,12 +229,12 @@ impl<'a, M: Model> Search<'a, M> {
         past.map(|(call, _)| call)
     }
 
-    /// Whether the search was never here before.
+    /// Marks the current configuration as visited. Returns true on the first visit.
     fn is_new(&mut self) -> bool {
         self.seen.insert((self.entries.emptied(), self.used.clone(), self.state.clone()))
     }
 
-    /// The choice at the cursor, which moves on. Known outcomes come first: they have to be placed.
+    /// Returns the next choice and advances the cursor. Calls with known outcomes are mandatory, so come first.
     fn choice_at(&self, cursor: &mut Cursor) -> Option<Choice> {
         while let Cursor::Entry(place) = *cursor {
             *cursor = Cursor::Entry(self.entries.after(place));
@@ -258,7 +258,7 @@ impl<'a, M: Model> Search<'a, M> {
         None
     }
 
-    /// Whether everything of a lower rank has a place.
+    /// Whether `call` is unranked, or all calls ranked before it are already linearized.
     fn has_turn(&self, call: usize) -> bool {
         self.calls[call].rank.is_none() || self.ranked.get(self.ranked_placed) == Some(&call)
     }
@@ -300,7 +300,7 @@ impl<'a, M: Model> Search<'a, M> {
         Some(placed)
     }
 
-    /// Goes back to the last choice; the cursor behind it.
+    /// Backtracks to the most recent branching point and returns the cursor for its next alternative.
     fn back_off(&mut self) -> Option<Cursor> {
         loop {
             let placed = self.unplace()?;
@@ -336,7 +336,7 @@ impl<'a, M: Model> Search<'a, M> {
     }
 }
 
-/// The calls of unknown outcome by what they ask, each group in the order of invocation.
+/// Groups the calls with an unknown outcome by identical operation, each group in invocation order.
 fn groups<Op: Eq>(calls: &[Call<Op>]) -> Vec<Vec<usize>> {
     let mut unknown: Vec<usize> =
         (0..calls.len()).filter(|call| calls[*call].returned.is_none()).collect();
@@ -351,7 +351,7 @@ fn groups<Op: Eq>(calls: &[Call<Op>]) -> Vec<Vec<usize>> {
     groups
 }
 
-/// The calls with a rank, in their order.
+/// Returns the indexes of the calls that have a rank, in rank order.
 fn ranked<Op>(calls: &[Call<Op>]) -> Vec<usize> {
     let mut ranked: Vec<usize> =
         (0..calls.len()).filter(|call| calls[*call].rank.is_some()).collect();

@@ -1,26 +1,24 @@
-//! What was acknowledged is not lost, and what was refused did not happen.
+//! Invariant: acknowledged changes are never lost, and rejected requests have no effect.
 //!
-//! From docs/ARCHITECTURE.md, invariant 10 ("An acknowledged command survives the loss of any
-//! minority, and kill -9 of all nodes"), and the Raft paper, figure 3: Leader Completeness and State
-//! Machine Safety. That a refusal has no effect is what docs/errors says of each ("was anything
-//! changed": no). In detail, for each member at the end of a run:
+//! From docs/ARCHITECTURE.md, invariant 10 ("An acknowledged command survives the loss of any minority, and kill -9 of
+//! all nodes"), and the Raft paper, figure 3: Leader Completeness and State Machine Safety. docs/errors promises that a
+//! rejection has no effect ("was anything changed": no). For each member at the end of a run:
 //!
-//! * Each change that a client was told is done stands in the audit chain as done, at exactly the log
-//!   index of the answer, under its request id, with the command and key that it was about.
-//! * What it made is there: the key, the version, the revoked token.
-//! * No request that was certainly refused stands in the chain as done.
+//! * Every acknowledged change is recorded as successful in the control-plane audit log, at exactly the log index in
+//!   the response, and with the right request ID, command and key.
+//! * The result of the change exists: the key, the version or the revoked token.
+//! * No definitely rejected request is recorded as successful in the audit log.
 //!
-//! A member that is behind is excused for what was acknowledged after the heal, unless all are.
+//! A lagging member may lack changes acknowledged after the faults were healed, unless all members lack them.
 //!
-//! **When a refusal is certain.** The state machine answers a repeat with the remembered answer, so a
-//! refusal that it gives after it has looked into its memory (`DECIDED_BY_THE_LOG`) settles the
-//! request for good, however often it was sent. A refusal that a node gives by itself says nothing of
-//! attempts before it, so it counts only for a request that was sent once. A refusal because of the
-//! credential or the request id itself comes *before* the memory: a node sends a proposal again when
-//! it does not hear of it, and may be told that the token was revoked meanwhile. That counts never.
+//! **When a rejection is definite.** The state machine replays the stored response for a retry, so a rejection issued
+//! after the idempotency table lookup (`DECIDED_BY_THE_LOG`) is final, however often the request was sent. A rejection
+//! that a node issues locally says nothing about earlier attempts, so it counts only if the request was sent once. A
+//! rejection due to the credential or the request ID comes *before* the lookup and never counts: a node resends a
+//! proposal that got no response, and the token may have been revoked in between.
 //!
-//! Cannot see: the loss of what was never acknowledged (that is allowed), and of what is replaced by
-//! later changes, such as a description. What became of short-lived keys, `deletion` sees.
+//! Not detected: loss of unacknowledged changes (which is allowed), and loss of values that later changes overwrite,
+//! such as a description. `deletion` checks short-lived keys.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -39,7 +37,7 @@ use crate::violation::Violation;
 /// Name of the invariant.
 pub const NAME: &str = "acknowledged is not lost";
 
-/// Refusals that only the state machine gives, and only to a request that it does not remember.
+/// Rejections that only the state machine issues, and only after a miss in the idempotency table.
 const DECIDED_BY_THE_LOG: [Reason; 3] =
     [Reason::KeyState, Reason::AlreadyExists, Reason::VersionLimit];
 
@@ -54,7 +52,7 @@ pub fn check(evidence: &Evidence) -> Vec<Violation> {
         let chain = Chain::of(end);
         let member = Member { end, chain: &chain, by_index: chain.by_index() };
         let of_node = |text: String| format!("node {}: {text}", end.node);
-        // To the one that has applied the most nothing can be on its way.
+        // The member that has applied the most entries gets no allowance for replication lag.
         let caught_up_by = if end.node == longest.node { u64::MAX } else { evidence.healed };
         texts.extend(member.lost(evidence, caught_up_by).into_iter().map(of_node));
         texts.extend(member.unrevoked(evidence).map(of_node));
@@ -63,7 +61,7 @@ pub fn check(evidence: &Evidence) -> Vec<Violation> {
     texts.into_iter().map(|text| Violation::new(NAME, text)).collect()
 }
 
-/// A change that was acknowledged: under its name in the chain, and the answer.
+/// If `operation` is an acknowledged change, returns its command name in the audit log and its response.
 fn acknowledged(operation: &Operation) -> Option<(&'static str, &Answer)> {
     Some((chain::command_of(operation.action)?, operation.done()?))
 }
@@ -75,7 +73,7 @@ struct Member<'a> {
 }
 
 impl Member<'_> {
-    /// What was acknowledged and is not here.
+    /// Describes the acknowledged changes that this member lacks.
     fn lost(&self, evidence: &Evidence, caught_up_by: u64) -> Vec<String> {
         let operations = evidence.history.operations.iter();
         operations
@@ -94,13 +92,13 @@ impl Member<'_> {
             .collect()
     }
 
-    /// Whether the record of this index may have been dropped from a very long chain.
+    /// Whether the audit record at `index` may have been pruned from a very long audit log.
     fn is_dropped(&self, index: u64) -> bool {
         let oldest = self.chain.records().first().map_or(0, |record| record.index);
         !self.chain.is_whole() && index < oldest
     }
 
-    /// How the chain contradicts an answer.
+    /// Describes how this member's audit log contradicts `answer`, if it does.
     fn misrecorded(
         &self,
         evidence: &Evidence,
@@ -129,7 +127,7 @@ impl Member<'_> {
         is_of_another_key.then(|| format!("that is about another key: {:?}", record.key))
     }
 
-    /// What a command has made and is not here.
+    /// Describes the key or version that an acknowledged command wrote but this member lacks, if any.
     fn unmade(&self, action: Action, answer: &Answer) -> Option<String> {
         action.key()?;
         let id = self.by_index.get(&answer.index)?.key?;
@@ -151,8 +149,8 @@ impl Member<'_> {
         (makes_version && !is_there()).then(|| format!("key {id} has no version of this index"))
     }
 
-    /// The number of the version that the command at this index has made. Not known of a chain whose
-    /// beginning was dropped.
+    /// Returns the number of the version that the command at `index` created, or `None` if the start of the audit log
+    /// has been pruned.
     fn version_made(&self, id: KeyId, index: u64) -> Option<u32> {
         let makes = ["CreateKey", "RotateKey", "ScheduledRotation"];
         let made = self.chain.done().filter(|record| {
@@ -162,8 +160,8 @@ impl Member<'_> {
         if self.chain.is_whole() { u32::try_from(made.count()).ok() } else { None }
     }
 
-    /// Whether fewer tokens are revoked than clients know of. Which token has which number only the
-    /// clients know.
+    /// Reports a violation if this member has fewer revoked tokens than clients have revoked. Only counts are compared,
+    /// because only the clients know the token numbers.
     fn unrevoked(&self, evidence: &Evidence) -> Option<String> {
         let revoked = evidence.history.operations.iter().filter_map(|operation| {
             let Action::Revoke(token) = operation.action else { return None };
@@ -176,7 +174,7 @@ impl Member<'_> {
         (here < revoked.len()).then(|| format!("{} tokens were revoked, {here} are", revoked.len()))
     }
 
-    /// Requests that were certainly refused, and had an effect.
+    /// Describes the requests that were definitely rejected but took effect anyway.
     fn done_all_the_same(&self, evidence: &Evidence) -> Vec<String> {
         let done: BTreeMap<Uuid, u64> =
             self.chain.done().map(|record| (record.request.0, record.index)).collect();
@@ -190,10 +188,10 @@ impl Member<'_> {
     }
 }
 
-/// Whether an operation was refused and cannot have had, nor ever get, an effect.
+/// Whether an operation was rejected in a way that rules out any past or future effect.
 fn is_certainly_refused(operation: &Operation) -> bool {
     let Outcome::Refused(text) = &operation.outcome else { return false };
-    // Anything else than a stable reason promises nothing.
+    // An error without a stable reason guarantees nothing.
     let reason = Reason::ALL.iter().find(|reason| reason.as_str() == text);
     reason.is_some_and(|reason| {
         let is_of_all_attempts = operation.attempts == 1 || DECIDED_BY_THE_LOG.contains(reason);

@@ -1,13 +1,13 @@
-//! The audit chain holds: sequence numbers without a gap, each record with the hash of the one before
-//! it, head and counter of the machine those of the last record; and all members have the same chain.
+//! Invariant: the control-plane audit log is an intact hash chain, identical on all members. Sequence numbers have no
+//! gaps, each record holds its predecessor's hash, and the state machine's head and counter match the last record.
 //!
-//! From docs/ARCHITECTURE.md: "the audit chain" of `core`, one record per applied command, refused
-//! ones included, and invariant 6 (equal log, equal bytes). A chain that can be changed in the middle
-//! without a trace proves nothing to an auditor (Schneier and Kelsey, "Secure Audit Logs to Support
-//! Computer Forensics", 1999). The hash is computed here anew, not by the code that is judged.
+//! From docs/ARCHITECTURE.md: "the audit chain" of `core` (one record per applied command, including rejected ones) and
+//! invariant 6 (equal log, equal bytes). A log that can be altered undetectably proves nothing to an auditor (Schneier
+//! and Kelsey, "Secure Audit Logs to Support Computer Forensics", 1999). The hash is reimplemented here, independently
+//! of the code under test.
 //!
-//! Cannot see: a chain that was rewritten from some record to its end, on all members alike; only
-//! what clients were answered contradicts that, see `acknowledged`.
+//! Not detected: a chain rewritten from some record to its end in the same way on all members. Only the responses to
+//! clients contradict that; see `acknowledged`.
 
 use std::collections::BTreeMap;
 
@@ -31,11 +31,11 @@ pub fn check(evidence: &Evidence) -> Vec<Violation> {
     each.chain(differences(&evidence.ends)).collect()
 }
 
-/// What is wrong with the chain of a member; the first thing only, since all that follows is wrong too.
+/// Describes the first defect in a member's audit log. Later defects would only follow from it.
 fn broken(end: &MemberEnd) -> Option<String> {
     let machine = chain::machine(end);
     let mut next = machine.audit_begins();
-    // Of a chain whose beginning was dropped, the first link that is left leads nowhere.
+    // If the start of the log has been pruned, the first remaining record's link cannot be verified.
     let mut head = (next == 0).then_some([0; 32]);
     for (key, bytes) in chain::stored(end) {
         let record: AuditRecord = match codec::decode(&bytes) {
@@ -61,7 +61,7 @@ fn broken(end: &MemberEnd) -> Option<String> {
     in_files(end)
 }
 
-/// What is wrong with the records that the member has written into files: they are those of the state, as far as they go.
+/// Describes the first mismatch between a member's audit files and its state. The files may lag behind.
 fn in_files(end: &MemberEnd) -> Option<String> {
     let stored = chain::stored(end).into_iter().collect::<BTreeMap<_, _>>();
     let is_other = |(seq, record): &(u64, &AuditRecord)| {
@@ -72,7 +72,7 @@ fn in_files(end: &MemberEnd) -> Option<String> {
     Some(format!("record {seq} is another one in its files, or is missing there"))
 }
 
-/// The hash of a record, as docs/formats.md has it.
+/// Computes the hash of an audit record, as specified in docs/formats.md.
 fn hash(record: &AuditRecord) -> [u8; 32] {
     let mut form = Canonical::new("conclave audit record v1");
     form.number(record.seq)
@@ -94,8 +94,7 @@ fn hash(record: &AuditRecord) -> [u8; 32] {
     form.finish()
 }
 
-/// Records that two members have under one sequence number and that are not the same: the first of
-/// each pair of neighbours.
+/// Compares each member's audit log with the next member's, and reports the first record that differs in each pair.
 fn differences(ends: &[MemberEnd]) -> Vec<Violation> {
     let chains: Vec<BTreeMap<_, _>> =
         ends.iter().map(|end| chain::stored(end).into_iter().collect()).collect();

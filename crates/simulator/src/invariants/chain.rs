@@ -1,4 +1,4 @@
-//! The audit chain of a member as a checker reads it: what the log has come to.
+//! Read access to a member's control-plane audit log and final state, for the invariant checks.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -14,10 +14,10 @@ use conclave_formats::Reason;
 use crate::evidence::{Evidence, MemberEnd};
 use crate::history::{Action, Short};
 
-/// Refusals that are judged anew at each repeat of a request: they say nothing of another entry with
-/// the same request id, and may stand beside one.
+/// Rejections that the idempotency table does not store, and that are re-evaluated on each retry. Another log entry
+/// with the same request ID may therefore have a different outcome.
 const NOT_REMEMBERED: [Reason; 6] = [
-    // What waits is decided later, under the same request id.
+    // A request that awaits approval is decided later, under the same request ID.
     Reason::ApprovalRequired,
     Reason::Unauthenticated,
     Reason::TokenExpired,
@@ -26,11 +26,11 @@ const NOT_REMEMBERED: [Reason; 6] = [
     Reason::OutcomeUnknown,
 ];
 
-/// The commands that a member has applied, by its audit chain.
+/// A member's decoded control-plane audit log: the commands that the member has applied.
 pub(super) struct Chain(Vec<AuditRecord>);
 
 impl Chain {
-    /// The chain of a member. Records that cannot be read are left out: `audit_chain` reports them.
+    /// Reads a member's audit log. Skips records that cannot be decoded, which `audit_chain` reports.
     pub(super) fn of(end: &MemberEnd) -> Chain {
         let records = stored(end).into_iter();
         Chain(records.filter_map(|(_, bytes)| codec::decode(&bytes).ok()).collect())
@@ -55,51 +55,51 @@ impl Chain {
         by_key.into_iter().filter_map(|(key, records)| Some((key?, records))).collect()
     }
 
-    /// The records by log index. Where timers have run before a command, it is that of the command.
+    /// Returns the records by log index. If timers ran in the same entry as a command, the command's record wins.
     pub(super) fn by_index(&self) -> BTreeMap<u64, &AuditRecord> {
         self.0.iter().map(|record| (record.index, record)).collect()
     }
 
-    /// Whether it goes back to the first command. The oldest records of a very long one are dropped;
-    /// then nothing can be counted.
+    /// Whether the audit log starts at the first command. A very long log has its oldest records pruned, which makes
+    /// checks based on counting impossible.
     pub(super) fn is_whole(&self) -> bool {
         self.0.first().is_none_or(|record| record.seq == 0)
     }
 }
 
-/// The chain's records as they are stored, oldest first.
+/// Returns a member's audit records in their stored encoding, oldest first.
 pub(super) fn stored(end: &MemberEnd) -> Vec<Record> {
     end.records.range(Table::Audit, Bound::Unbounded, Bound::Unbounded, usize::MAX)
 }
 
-/// Whether the record of a request settles what a repeat of it is answered. Of what the cluster does
-/// by itself there are no repeats.
+/// Whether this record's outcome is stored in the idempotency table, and so decides the response to a retry. Timer
+/// records never are, because timers are not retried.
 pub(super) fn is_remembered(record: &AuditRecord) -> bool {
     match &record.refused {
         _ if is_timer(record) => false,
-        // A repeat permits the same hand-over, to the same key, and counts for nothing.
+        // A retry authorizes the same key transfer to the same recipient key, and is not counted again.
         _ if record.action == "ReadmitMember" => false,
         // The last proof of a rekey writes this record in addition to its own.
         _ if record.action == "SwitchShares" => false,
-        // Whoever gave it has not proven it.
+        // A `SEALED` rejection means that the command had no valid command signature.
         Some(reason) if reason == Reason::Sealed.as_str() => false,
         None => true,
         Some(reason) => NOT_REMEMBERED.iter().all(|other| other.as_str() != reason),
     }
 }
 
-/// Whether a refusal for this reason may be given to a request that is done all the same.
+/// Whether a request that is rejected for this reason may still take effect through another attempt.
 pub(super) fn is_about_this_attempt_only(reason: Reason) -> bool {
     NOT_REMEMBERED.contains(&reason)
 }
 
-/// The member that has applied the most.
+/// Returns the member that has applied the most log entries.
 pub(super) fn longest(evidence: &Evidence) -> Option<&MemberEnd> {
     evidence.ends.iter().max_by_key(|end| end.applied)
 }
 
-/// The command that an action becomes, under its name in the chain. None of reads, of uses, and of
-/// shares, which become commands of the node.
+/// Returns the audit log's name for the command that `action` produces. `None` for reads, key uses and share
+/// submissions, for which the node proposes commands of its own.
 pub(super) fn command_of(action: Action) -> Option<&'static str> {
     match action {
         Action::Create(_) => Some("CreateKey"),
@@ -137,39 +137,38 @@ fn command_of_short(what: Short) -> Option<&'static str> {
     }
 }
 
-/// Whether a record is that of a timer, and not of a command.
+/// Whether an audit record was written by a timer rather than by a command.
 pub(super) fn is_timer(record: &AuditRecord) -> bool {
     record.request == RequestId::NONE
 }
 
-/// Whether a record stands for a change of its key. A timer that was held up is one, too: it calls the
-/// deletion off.
+/// Whether an audit record represents a change to its key. A blocked timer counts too, because it cancels the deletion.
 pub(super) fn is_effect(record: &AuditRecord) -> bool {
     // A reservation changes only the counter of a version.
     record.action != "ReserveUses" && (record.refused.is_none() || is_timer(record))
 }
 
-/// A key of a member.
+/// Returns the record of key `id` in a member's final state.
 pub(super) fn key(end: &MemberEnd, id: KeyId) -> Option<KeyRecord> {
     State(&end.records).key(id)
 }
 
-/// All keys of a member.
+/// Returns all key records in a member's final state.
 pub(super) fn keys(end: &MemberEnd) -> Vec<KeyRecord> {
     State(&end.records).keys(None, usize::MAX)
 }
 
-/// The versions of a key of a member.
+/// Returns the version records of key `id` in a member's final state.
 pub(super) fn versions(end: &MemberEnd, id: KeyId) -> Vec<VersionRecord> {
     State(&end.records).versions(id)
 }
 
-/// The seal of a member.
+/// Returns the seal record in a member's final state.
 pub(super) fn seal(end: &MemberEnd) -> Option<SealRecord> {
     State(&end.records).seal()
 }
 
-/// The counters of a member.
+/// Returns the state machine's counters in a member's final state.
 pub(super) fn machine(end: &MemberEnd) -> MachineRecord {
     State(&end.records).machine()
 }

@@ -1,26 +1,25 @@
-//! A deletion runs its course: nothing is destroyed, erased or purged early, or late, or in spite of what
-//! prevents it; what is purged never returns; and what is deleted is not used.
+//! Invariant: key deletion follows its schedule. No key is destroyed, erased or purged early, late, or despite a
+//! blocking registration. A purged key never returns, and a deleted key is never used.
 //!
-//! From docs/lifecycle.md: the pipeline of a deletion with its four durations ("Permissions include
-//! their boundary, destroying timers fire strictly after it"), the order in which a deletion is judged,
-//! and "Replication-safe time". Only short-lived keys are looked at, see `sim/short.rs`. Two judges:
+//! From docs/lifecycle.md: the deletion pipeline with its four durations ("Permissions include their boundary,
+//! destroying timers fire strictly after it"), the order of the checks on a deletion, and "Replication-safe time". Only
+//! the workload's short-lived keys are checked, in two ways:
 //!
-//! **The log.** On each member, the records of a key in the audit chain are the course of a small model of
-//! its own, by the times that stand in the records: those are cluster time, whatever the clocks do. A
-//! record that cannot stand where it does is a violation, among them a timer that ran at or before its
-//! instant, a command done although a timer before it had not run, a purge before the floor, a deletion
-//! in spite of a registration that prevents it, and anything after the purge. At the end the member has of
-//! the key what its course says: its record in this state, material of its versions unless it was erased,
-//! or a tombstone with the index and time of the purge and nothing else. And no timer is overdue by
-//! more than `LATE_MS` of cluster time.
+//! **The log.** On each member, a key's audit records are replayed on a small independent model. It uses the timestamps
+//! in the records, which are cluster time and independent of the node clocks. An impossible record is a violation: for
+//! example a timer that fired at or before its deadline, a command that ran before an overdue timer, a purge before the
+//! minimum delay, a deletion despite a blocking registration, or any record after the purge. At the end, the member's
+//! state must match the model: either a key record in the expected state, with key material unless it was erased, or
+//! only a tombstone with the index and time of the purge. No timer may be overdue by more than `LATE_MS` of cluster
+//! time.
 //!
-//! **The clients.** Once a purge was answered, or a key that was there is not found, nothing that is asked
-//! for afterwards of that key succeeds. Once a deletion was answered, or seen, no use succeeds that was
-//! asked for afterwards, unless an enabling or a restoring can have taken effect in between. Once a key
-//! was seen destroyed, nothing is cancelled, unless it can have been restored in between.
+//! **The clients.** After a purge is acknowledged, or a key that existed is not found, no later request for that key
+//! succeeds. After a deletion is acknowledged or observed, no later use succeeds, unless an enable or a restore may
+//! have taken effect in between. After a key is observed as destroyed, no cancellation succeeds, unless the key may
+//! have been restored in between.
 //!
-//! Cannot see: how soon a timer runs during the run, since a clock may jump ahead of it; copies of
-//! erased material outside the state of the machine.
+//! Not detected: how promptly a timer fires during the run, since a clock may jump past its deadline; and copies of
+//! erased key material outside the state machine.
 
 use std::collections::BTreeMap;
 
@@ -40,7 +39,7 @@ use crate::violation::Violation;
 /// Name of the invariant.
 pub const NAME: &str = "a deletion runs its course";
 
-/// How late a timer may be at the end, in milliseconds of cluster time.
+/// How far overdue a timer may be at the end of the run, in milliseconds of cluster time.
 const LATE_MS: u64 = 1_000;
 
 /// Checks the invariant.
@@ -55,7 +54,7 @@ pub fn check(evidence: &Evidence) -> Vec<Violation> {
     texts.into_iter().map(|text| Violation::new(NAME, text)).collect()
 }
 
-/// What clients have asked of short-lived keys, by request id.
+/// Returns the clients' actions on short-lived keys, by request ID.
 fn asked(history: &History) -> BTreeMap<Uuid, (KeyNo, Short)> {
     let operations = history.operations.iter();
     operations
@@ -66,7 +65,7 @@ fn asked(history: &History) -> BTreeMap<Uuid, (KeyNo, Short)> {
         .collect()
 }
 
-/// What is wrong on a member.
+/// Replays a member's audit log on the deletion model and describes each violation.
 fn of_member(end: &MemberEnd, asked: &BTreeMap<Uuid, (KeyNo, Short)>) -> Vec<String> {
     let chain = Chain::of(end);
     if !chain.is_whole() {
@@ -93,18 +92,18 @@ fn of_member(end: &MemberEnd, asked: &BTreeMap<Uuid, (KeyNo, Short)>) -> Vec<Str
     texts
 }
 
-/// How far a key has come.
+/// A model of one key's progress through the deletion pipeline.
 struct Course {
     windows: &'static Windows,
     state: State,
-    /// The state that deletion was asked from.
+    /// The key's state when its deletion was requested. A restore returns the key to this state.
     asked_from: State,
     requested_ms: u64,
     destroyed_ms: u64,
     erased: bool,
-    /// Whether something prevents its deletion.
+    /// Whether a registered resource blocks the key's deletion.
     protected: bool,
-    /// Index and time of the purge.
+    /// Log index and cluster time of the purge.
     purged: (u64, u64),
 }
 
@@ -122,7 +121,7 @@ impl Course {
         }
     }
 
-    /// The timer that runs next, and the last instant at which it has not run.
+    /// Returns the key's next timer and its deadline. The timer fires strictly after the deadline.
     fn next_timer(&self) -> Option<(&'static str, u64)> {
         let Windows { grace_ms, restore_ms, purge_ms, .. } = self.windows;
         match self.state {
@@ -135,7 +134,7 @@ impl Course {
         }
     }
 
-    /// The next record of the key.
+    /// Advances the model by the key's next audit record. Fails if that record is impossible here.
     fn go_on(&mut self, record: &AuditRecord) -> Result<(), String> {
         let at_ms = record.at_ms;
         let next = self.next_timer();
@@ -207,7 +206,7 @@ impl Course {
         (self.state, self.purged) = (State::Purged, (index, at_ms));
     }
 
-    /// What a member has of the key that its course does not say.
+    /// Describes how the member's stored state of the key differs from the model, if it does.
     fn differs(&self, end: &MemberEnd, id: KeyId) -> Option<String> {
         let state = state::State(&end.records);
         let tombstone = state.tombstone(id.0).map(|stone| (stone.index, stone.purged_at_ms));
@@ -239,7 +238,7 @@ impl Course {
             .then(|| format!("has material: {has_material}, although erased: {erased}"))
     }
 
-    /// A timer that should have run long ago.
+    /// Describes the key's next timer if it is more than `LATE_MS` overdue.
     fn overdue(&self, now_ms: u64) -> Option<String> {
         let (timer, until) = self.next_timer()?;
         (now_ms > until.saturating_add(LATE_MS)).then(|| {
@@ -278,12 +277,12 @@ impl Asked<'_> {
         self.operation.done().is_some()
     }
 
-    /// The state that an answer shows. A use shows none.
+    /// Returns the key state that the response reveals. A successful encryption or decryption reveals none.
     fn seen(&self) -> Option<State> {
         match &self.operation.outcome {
             Outcome::Done(answer) if !self.operation.action.is_use() => Some(answer.state),
             Outcome::Refused(reason) => {
-                // What a client asks for it has created; a registration may be missing by itself.
+                // Clients only address keys they created, so `NOT_FOUND` means purged (or a missing registration).
                 let is_gone = reason == "NOT_FOUND" && self.what != Short::Unregister;
                 (is_gone && self.what != Short::Create).then_some(State::Purged)
             }
@@ -291,13 +290,12 @@ impl Asked<'_> {
         }
     }
 
-    /// Whether it was answered before the other one was asked for.
+    /// Whether this operation returned before `other` was invoked.
     fn is_before(&self, other: &Asked<'_>) -> bool {
         self.operation.returned < other.operation.invoked
     }
 
-    /// Whether it can have had an effect after the question of one operation and before the answer to
-    /// another.
+    /// Whether this operation may have taken effect between the invocation of `first` and the return of `second`.
     fn is_between(&self, first: &Asked<'_>, second: &Asked<'_>) -> bool {
         let is_refused = matches!(self.operation.outcome, Outcome::Refused(_));
         let may_come_late = self.operation.outcome == Outcome::Unknown;
@@ -307,7 +305,7 @@ impl Asked<'_> {
     }
 }
 
-/// What clients saw of one key that cannot be.
+/// Describes the impossible sequences of responses that clients observed for one key.
 fn of_clients(all: &[Asked<'_>]) -> Vec<String> {
     let done = all.iter().filter(|asked| asked.is_done());
     let found = done.filter_map(|asked| {
@@ -319,7 +317,7 @@ fn of_clients(all: &[Asked<'_>]) -> Vec<String> {
     found.collect()
 }
 
-/// Whether what one answer shows makes a later success impossible.
+/// Whether the key state observed by `seen` makes the success of `later` impossible.
 fn contradicts(all: &[Asked<'_>], seen: &Asked<'_>, later: &Asked<'_>) -> bool {
     let undone = |by: &[Short]| {
         all.iter().any(|asked| by.contains(&asked.what) && asked.is_between(seen, later))

@@ -1,13 +1,12 @@
-//! Members that have applied equally many entries have equal states, and what a member says of its
-//! state is true of its records.
+//! Invariant: members at the same applied index have the same state, and each member's reported digest matches its records.
 //!
-//! From docs/ARCHITECTURE.md, invariant 6 ("Equal log, equal bytes: the state digest of every replica
-//! agrees at every index"), and the Raft paper, figure 3, State Machine Safety. The digests are those
-//! that members gave during the run and at its end; at the end all records are read and the digest is
-//! computed from nothing, as the scrub of a node does (`STATE_DAMAGED`).
+//! From docs/ARCHITECTURE.md, invariant 6 ("Equal log, equal bytes: the state digest of every replica agrees at every
+//! index"), and the Raft paper, figure 3, State Machine Safety. The check compares the digests that members reported
+//! during the run and at its end. It also recomputes each final digest from all records, as a node's scrub does
+//! (`STATE_DAMAGED`).
 //!
-//! Cannot see: a difference at an index at which no two members were asked, if it has gone by the
-//! end; and records that were changed on all members alike.
+//! Not detected: a divergence at an index where no two members were sampled, if it has disappeared by the end; and
+//! records that were changed in the same way on all members.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,7 +18,7 @@ use crate::violation::Violation;
 /// Name of the invariant.
 pub const NAME: &str = "equal log, equal state";
 
-/// Who gave which digest, by index.
+/// Reported state digests, as log index to digest to reporting nodes.
 type Digests = BTreeMap<u64, BTreeMap<String, BTreeSet<u32>>>;
 
 /// Checks the invariant.
@@ -29,7 +28,7 @@ pub fn check(evidence: &Evidence) -> Vec<Violation> {
     let reached_by_all = evidence.ends.iter().map(|end| end.applied).min();
     for end in &evidence.ends {
         let computed = StateDigest::of(&end.records).to_string();
-        // What the others gave may be the digest of an older state than that of their records.
+        // A member that is further ahead may have reported the digest of an older state than its records.
         if Some(end.applied) == reached_by_all {
             found.extend(damage(end, &computed));
         }
@@ -42,7 +41,7 @@ pub fn check(evidence: &Evidence) -> Vec<Violation> {
     found
 }
 
-/// Whether the records of a member add up to another digest than the one it gives.
+/// Reports a violation if the digest computed from a member's records differs from the one it reported.
 fn damage(end: &MemberEnd, computed: &str) -> Option<Violation> {
     let given = end.digest.as_deref().filter(|given| *given != computed)?;
     let text = format!(
@@ -107,7 +106,7 @@ mod tests {
         assert!(found[0].text.starts_with("the records of node 2 add up to"), "{}", found[0]);
     }
 
-    /// Each with a digest that fits its records: only side by side they are wrong.
+    /// Each member's digest matches its own records, so only the comparison can find the difference.
     #[test]
     fn members_with_other_records_and_digests_that_fit_them_are_seen() {
         let mut evidence = script().evidence();
@@ -128,7 +127,7 @@ mod tests {
         let mut evidence = script.evidence();
         let digest = behind.digest.clone();
         evidence.ends[0] = behind;
-        // All were asked for their digest after the index that the first one has reached.
+        // All members report their digest at the index that the first member has reached.
         evidence.ends.iter_mut().for_each(|end| end.digest.clone_from(&digest));
         assert_eq!(check(&evidence), []);
     }

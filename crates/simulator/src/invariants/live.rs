@@ -1,11 +1,11 @@
-//! Once faults have ended, everything works again.
+//! Invariant (liveness): once all faults are healed, the cluster serves requests again.
 //!
-//! From the Raft paper (Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm",
-//! 2014), section 2: consensus systems are available "as long as any majority of the servers are
-//! operational and can communicate with each other and with clients". All other invariants hold of a
-//! cluster that never answers, so a run that proves no life proves nothing.
+//! From the Raft paper (Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm", 2014), section 2:
+//! consensus systems are available "as long as any majority of the servers are operational and can communicate with
+//! each other and with clients". A cluster that never responds satisfies every safety invariant, so a run is
+//! meaningless unless it also shows liveness.
 //!
-//! Cannot see: what nobody tried.
+//! Not detected: failures of operations that no probe attempts.
 
 use crate::evidence::Evidence;
 use crate::violation::Violation;

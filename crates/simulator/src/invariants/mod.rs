@@ -1,8 +1,8 @@
-//! What must hold of every run, one file an invariant. Each file says where its invariant comes from,
-//! and what it cannot see.
+//! The invariants that every run must satisfy, one per module. Each module documents the source of its invariant and
+//! what the check cannot detect.
 //!
-//! An invariant never raises a false alarm, or nobody would believe it: where clients or members
-//! cannot know something, it assumes what is best for the cluster.
+//! Checks must never report false positives, or they would not be trusted. Where clients or members cannot know what
+//! happened, a check assumes that the cluster behaved correctly.
 
 pub mod acknowledged;
 pub mod audit_chain;
@@ -38,7 +38,7 @@ use super::violation::Violation;
 /// Finds the violations of one invariant.
 pub type Check = fn(&Evidence) -> Vec<Violation>;
 
-/// All invariants but those of the checker, under their names.
+/// The name and check function of every invariant, except those of the linearizability checker.
 pub const ALL: [(&str, Check); 19] = [
     (nobody_dies::NAME, nobody_dies::check),
     (acknowledged::NAME, acknowledged::check),
@@ -61,17 +61,17 @@ pub const ALL: [(&str, Check); 19] = [
     (restore::NAME, restore::check),
 ];
 
-/// Violations of one invariant that are reported; the others are counted.
+/// Maximum number of violations reported per invariant. Further ones are only counted.
 const MOST: usize = 3;
 
-/// Judges a run.
+/// Checks all invariants, including linearizability, and returns the violations.
 pub fn check_all(evidence: &Evidence) -> Vec<Violation> {
     let mut found: Vec<_> = ALL.iter().flat_map(|(_, check)| check(evidence)).collect();
     found.extend(checker::check_history(&evidence.history, order::orders(evidence).as_ref()));
     bounded(found)
 }
 
-/// The first of many: a cluster that is broken is broken all the time.
+/// Keeps only the first few violations of each invariant, since a broken cluster violates it repeatedly.
 fn bounded(mut found: Vec<Violation>) -> Vec<Violation> {
     let mut counts: BTreeMap<&'static str, usize> = BTreeMap::new();
     found.retain(|violation| {
@@ -86,7 +86,7 @@ fn bounded(mut found: Vec<Violation>) -> Vec<Violation> {
     found
 }
 
-/// Who asked what, where and when, and was told what.
+/// Formats an operation: action, client, node, time interval and outcome.
 fn told(operation: &Operation) -> String {
     let Operation { client, node, invoked, returned, action, outcome, .. } = operation;
     format!(

@@ -1,12 +1,11 @@
-//! No node ends itself or fails to start without cause, nothing panics, and no client is told what
-//! can never be, or that a node has found an invariant broken.
+//! Invariant: no node stops or fails to start without cause, no task panics, and no client receives an impossible
+//! response or an internal error.
 //!
-//! From docs/ARCHITECTURE.md, invariants 5 and 11 read backwards: a node ends itself when something
-//! that is not deterministic fails in apply, and when something cannot be made durable. While its
-//! disk is sound neither can happen, whatever crashes, clocks and the network do. That a ciphertext
-//! decrypts to what was encrypted, or not at all, is RFC 8452's.
+//! The converse of invariants 5 and 11 in docs/ARCHITECTURE.md: a node stops itself on a non-deterministic failure
+//! during apply, or when it cannot make a write durable. With a healthy disk neither can happen, regardless of crashes,
+//! clocks and the network. RFC 8452 guarantees that a ciphertext decrypts to its original plaintext or not at all.
 //!
-//! Cannot see: a node that hangs and neither works nor ends; `live` sees it, after the heal.
+//! Not detected: a node that hangs without stopping. `live` detects that after the faults are healed.
 
 use super::told;
 use crate::evidence::{Evidence, LifeEnd, LifeRecord};
@@ -17,7 +16,7 @@ use conclave_testkit::trace::Micros;
 /// Name of the invariant.
 pub const NAME: &str = "nobody dies";
 
-/// What a client is told by a node that finds an invariant broken.
+/// The error reason that a node returns when it finds one of its own invariants broken.
 const ALARM: &str = "INTERNAL";
 
 /// Checks the invariant.

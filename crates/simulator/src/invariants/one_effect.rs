@@ -1,23 +1,23 @@
-//! A request has one effect, however often it is sent; and what a key has become is what the log did
-//! to it, once each.
+//! Invariant: a request takes effect at most once, however often it is sent, and each key's state reflects each logged
+//! change exactly once.
 //!
-//! From docs/ARCHITECTURE.md ("request memory" of `core`: the same request id has one effect and one
-//! answer, also across leader change, snapshot and restart) and the Raft paper, section 8 (the state
-//! machine tracks serial numbers, so that a command that is sent again is not executed again). In
-//! detail, on each member:
+//! From docs/ARCHITECTURE.md (the idempotency table of `core`: one request ID has one effect and one response, even
+//! across leader changes, snapshots and restarts) and the Raft paper, section 8 (the state machine tracks serial
+//! numbers so that a resent command is not executed again). On each member:
 //!
-//! * Of each (principal, request id) the audit chain has at most one record that settles its answer:
-//!   one of a done command, or of a refusal that is remembered. Two are allowed only if the memory may
-//!   have dropped the first one in between (`REQUEST_MEMORY_MS` of cluster time).
-//! * Log indexes rise strictly along the chain, but for timers of a key, which run in the entry of the
-//!   next command on it, before that, and for what the last approval or the last proof of a rekey does, before that.
-//! * A key exists if and only if it was created, once, and not purged; its revision is the number of
-//!   its changes, done commands and timers, its primary version one more than its rotations, and its
-//!   last change that of the last of them.
-//! * The seal generation is the number of inits and seals.
+//! * For each principal and request ID, the audit log has at most one record that decides the response: a success or a
+//!   stored rejection. A second is allowed only if the first may have expired from the idempotency table
+//!   (`REQUEST_MEMORY_MS` of cluster time).
+//! * Log indexes increase strictly along the audit log. The exceptions share an entry with the command that follows
+//!   them: a key's due timers, the action released by the last approval, and the share switch after the last proof of a
+//!   rekey.
+//! * A key exists if and only if it was created exactly once and not purged. Its revision equals the number of its
+//!   changes (successful commands and timers), its primary version is its rotations plus one, and its last-change index
+//!   is that of the latest change.
+//! * The seal generation equals the number of initializations and seals.
 //!
-//! Cannot see: an effect without a record in the chain that leaves revision and versions as they were;
-//! `digests_equal` sees it, if it was not the same on all members.
+//! Not detected: an effect that has no audit record and leaves the revision and versions unchanged. `digests_equal`
+//! detects it if it differs between members.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -50,7 +50,7 @@ fn of_member(end: &MemberEnd) -> Vec<Violation> {
     texts.into_iter().map(of_node).collect()
 }
 
-/// Requests that were settled twice.
+/// Describes the requests whose outcome was decided twice.
 fn repeated(chain: &Chain) -> Vec<String> {
     let mut settled: BTreeMap<_, &AuditRecord> = BTreeMap::new();
     let mut texts = Vec::new();
@@ -77,8 +77,8 @@ fn shown(record: &AuditRecord) -> String {
 }
 
 fn out_of_order(chain: &Chain) -> Vec<String> {
-    // Before a command works on a key, the entry runs the timers of that key; and the last approval does what was
-    // agreed to. The last proof of a rekey switches the shares.
+    // One log entry can write several records: a key's due timers precede a command on it, the last approval executes
+    // the approved action, and the last proof of a rekey switches the shares.
     let is_one_entry = |pair: &[AuditRecord]| {
         pair[0].index == pair[1].index
             && (chain::is_timer(&pair[0])
@@ -114,12 +114,12 @@ fn miscounted_keys(end: &MemberEnd, chain: &Chain) -> Vec<String> {
         .collect()
 }
 
-/// Whether a record says that nothing is left of its key.
+/// Whether an audit record is a manual or automatic purge of its key.
 fn is_purge(record: &AuditRecord) -> bool {
     ["PurgeKey", "AutoPurge"].contains(&record.action.as_str())
 }
 
-/// What does not fit between a key and its changes.
+/// Describes the first mismatch between a key's record and its changes in the audit log, if any.
 fn miscounted(key: &KeyRecord, changes: &[&AuditRecord]) -> Option<String> {
     let count = |action| changes.iter().filter(|record| record.action == action).count() as u64;
     let rotations = count("RotateKey") + count("ScheduledRotation") + count("RotateAtLimit");
@@ -170,7 +170,7 @@ mod tests {
         script
     }
 
-    /// What is found when the records of node 2 are changed.
+    /// Applies `change` to the records of node 2 and returns the resulting violations.
     fn after(change: impl FnOnce(&mut MemoryRecords)) -> Vec<String> {
         let mut evidence = script().evidence();
         change(&mut evidence.ends[1].records);
@@ -203,7 +203,7 @@ mod tests {
         assert!(found[0].text.contains("(UpdateKey done) and again at"), "{}", found[0]);
     }
 
-    /// It was told that it has no effect, and then it had one.
+    /// The client is told that its request was rejected, and the same request later takes effect.
     #[test]
     fn a_request_that_was_done_after_a_remembered_refusal_is_seen() {
         let mut script = script();
@@ -231,7 +231,7 @@ mod tests {
         script.mutate(Action::Update(1));
         let first = script.last().clone();
         script.wait_ms(REQUEST_MEMORY_MS);
-        // Each entry drops a few of those that are too old.
+        // Each log entry evicts a few expired requests from the idempotency table.
         for _ in 0..10 {
             script.mutate(Action::Update(0));
         }

@@ -1,11 +1,10 @@
-//! There are never two leaders in a term.
+//! Invariant: there is at most one leader per term.
 //!
-//! From the Raft paper (Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm",
-//! 2014), figure 3: "Election Safety: at most one leader can be elected in a given term." Who leads is
-//! taken from the append requests and snapshots that members send, so a member counts that acts as a
-//! leader, whatever it thinks it is.
+//! From the Raft paper (Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm", 2014), figure 3:
+//! "Election Safety: at most one leader can be elected in a given term." Leaders are identified from the append
+//! requests and snapshots on the network, so any member that acts as a leader counts, whatever role it reports.
 //!
-//! Cannot see: a leader that was elected and never sent anything.
+//! Not detected: a leader that was elected but never sent a message.
 
 use crate::evidence::Evidence;
 use crate::violation::Violation;

@@ -1,8 +1,7 @@
-//! The order in which the changes of each key took effect, as the log has it: what the oracle of the
-//! checker is told.
+//! Extracts the log order of each key's changes, as input for the linearizability checker's oracle.
 //!
-//! It is read from the audit chain of the member that has applied the most. That the other members
-//! have the same chain is an invariant of its own, see `audit_chain`.
+//! The order comes from the audit log of the member that has applied the most entries. A separate invariant,
+//! `audit_chain`, checks that the other members have the same audit log.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,8 +15,8 @@ use crate::checker::version_oracle::Effect;
 use crate::evidence::Evidence;
 use crate::history::{Action, KeyNo};
 
-/// The changes of each key that is in the history. `None` if no member is up, or if the chain no
-/// longer begins at the beginning.
+/// Returns the changes of each key in the history, in log order. `None` if no member is running, or if the start of the
+/// audit log has been pruned.
 pub fn orders(evidence: &Evidence) -> Option<Orders> {
     let chain = Chain::of(chain::longest(evidence)?);
     let changes = chain.is_whole().then(|| chain.changes_by_key())?;
@@ -38,9 +37,8 @@ pub fn orders(evidence: &Evidence) -> Option<Orders> {
     Some(orders.collect())
 }
 
-/// The ids of each key of the history: those that clients have learned, and those of the commands that
-/// their requests became. More than one would be a violation, which the oracle then sees; none means
-/// that nobody has ever changed it.
+/// Maps each key number in the history to its IDs: those that clients learned, and those in the audit records of their
+/// requests. Several IDs are a violation, which the oracle reports. No ID means that the key was never changed.
 fn ids(evidence: &Evidence, chain: &Chain) -> BTreeMap<KeyNo, BTreeSet<KeyId>> {
     let became: BTreeMap<Uuid, KeyId> =
         chain.done().filter_map(|record| Some((record.request.0, record.key?))).collect();
@@ -91,7 +89,7 @@ mod tests {
         assert_eq!(Some(last.request), script.last().request);
     }
 
-    /// Nobody has learned the id of a key whose creation was never answered.
+    /// No client learns the ID of a key whose creation got no response.
     #[test]
     fn a_change_of_unknown_outcome_is_found_by_its_request() {
         let mut script = Script::unsealed();

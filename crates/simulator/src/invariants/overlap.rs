@@ -1,10 +1,10 @@
-//! A run shows something: enough operations met others on the same key.
+//! Invariant: a run has enough concurrent operations on the same key to be meaningful.
 //!
-//! From the criterion of the simulator itself: answers that are given one at a time are linearizable
-//! whatever the cluster does, so a run in which fewer than a fifth of the operations overlap is an
-//! error and no evidence (Kingsbury, "Jepsen": a history without concurrency tests nothing).
+//! This is a requirement on the simulator itself. A history without concurrency cannot expose races, so a run in which
+//! fewer than a fifth of the operations overlap is an error rather than a pass (Kingsbury, "Jepsen": a history without
+//! concurrency tests nothing).
 //!
-//! Cannot see: whether the operations that met were those that matter.
+//! Not detected: whether the overlapping operations were the ones that matter.
 
 use crate::checker::overlap::Overlap;
 use crate::evidence::Evidence;
@@ -13,7 +13,7 @@ use crate::violation::Violation;
 /// Name of the invariant.
 pub const NAME: &str = "operations overlap";
 
-/// The smallest share of overlapping operations, in percent.
+/// Minimum percentage of key operations that must overlap another client's operation.
 pub const LEAST_PERCENT: f64 = 20.0;
 
 /// Checks the invariant.
@@ -31,7 +31,7 @@ mod tests {
     use crate::history::Action;
     use crate::invariants::testing::Script;
 
-    /// Ten reads one after the other, of which `pairs` times two are moved onto each other.
+    /// Builds a run of ten sequential reads, and shifts `pairs` pairs of them so that they overlap.
     fn evidence(pairs: usize) -> Evidence {
         let mut script = Script::unsealed();
         for _ in 0..10 {

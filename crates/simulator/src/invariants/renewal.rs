@@ -1,11 +1,11 @@
-//! After finished, cancelled and abandoned renewals and a loss of power, exactly one set of shares unseals the cluster,
-//! and every ciphertext still decrypts.
+//! Invariant: after completed, cancelled and abandoned renewals (rekeys and wrapping-key rotations) and a power loss,
+//! exactly one set of shares unseals the cluster and every ciphertext still decrypts.
 //!
-//! From docs/ARCHITECTURE.md, invariant 16, and docs/ceremonies/rekey.md: new shares become valid when the last of them
-//! is proven, and the old ones are invalid from then on.
+//! From docs/ARCHITECTURE.md, invariant 16, and docs/ceremonies/rekey.md: new shares become valid, and the old ones
+//! invalid, when possession of the last new share is proven.
 //!
-//! Cannot see: two valid sets at an earlier moment of the run, and sets whose dealing no custodian has received.
-//! Short-lived keys are left out, since their timers keep running.
+//! Not detected: two valid sets earlier in the run, and sets that no custodian received. Short-lived keys are excluded,
+//! because their timers keep running.
 
 use std::collections::BTreeSet;
 
@@ -34,7 +34,7 @@ fn wrong_set(after: &AfterRenewals) -> Option<String> {
     };
     let is_complete = |proofs: &BTreeSet<u8>| proofs.len() == SHARES as usize;
     let explain = |set: &ShareSet| {
-        // The set from the init needs no proofs.
+        // The initial share set (epoch 1) needs no proofs of possession.
         if set.epoch == epoch && epoch > 1 && !is_complete(&set.proofs_sent) {
             Some(format!("epoch {epoch} unseals after proofs of only {:?}", set.proofs_sent))
         } else if set.epoch > epoch && is_complete(&set.proofs_acknowledged) {
@@ -52,7 +52,7 @@ mod tests {
     use crate::evidence::Decryption;
     use crate::invariants::testing::{Script, key_id};
 
-    /// The violations after a rekey with this many proofs sent and acknowledged.
+    /// Returns the violations after a rekey, where `proofs` is the number of proofs (sent, acknowledged).
     fn violations(proofs: (u8, u8), unsealing: &[u32], decrypts: bool) -> Vec<String> {
         let first = ShareSet { epoch: 1, ..ShareSet::default() };
         let second = ShareSet {
@@ -73,7 +73,7 @@ mod tests {
 
     #[test]
     fn the_last_proof_decides_which_set_is_valid() {
-        // When the answer to the last proof is lost, either set may be the valid one.
+        // If the response to the last proof is lost, either share set may be the valid one.
         for (proofs, epoch) in [((4, 4), 1), ((5, 4), 1), ((5, 4), 2), ((5, 5), 2)] {
             assert_eq!(violations(proofs, &[epoch], true), [""; 0], "{proofs:?}");
         }

@@ -1,15 +1,15 @@
-//! A restore loses no key that was usable, and revives nothing that was revoked.
+//! Invariant: restoring a backup loses no usable key and revives nothing that was revoked.
 //!
-//! From docs/operations/backup.md. The restore gets the ledger of a node that has applied the whole log, so the final
-//! state of that node says what must hold, independently of the ledger's content:
+//! From docs/operations/backup.md. The restore uses the revocation log of a node that has applied the whole Raft log,
+//! so that node's final state defines the expected result, independently of the revocation log:
 //!
-//! * A usable version that is in the backup can be made to decrypt. It decrypts at once if nothing happened to its key
-//!   after the backup.
-//! * A version that was not usable does not decrypt until somebody enables it.
-//! * A purged or erased key never decrypts, and a revoked token is refused.
+//! * A usable version that is in the backup can be made to decrypt. It decrypts immediately if its key has not changed
+//!   since the backup.
+//! * A version that was not usable does not decrypt until it is enabled.
+//! * A purged or erased key never decrypts, and a revoked token is rejected.
 //!
-//! Cannot see: versions that never encrypted, revocations that no client makes (roles, principals, certificates,
-//! policies), and what timers do after the restore.
+//! Not detected: versions that never encrypted, revocations that no client performs (roles, principals, certificates,
+//! policies), and the effects of timers after the restore.
 
 use conclave_core::lifecycle::KeyState;
 use conclave_core::state::State;
@@ -74,8 +74,8 @@ mod tests {
     use super::*;
     use crate::invariants::testing::{Script, key_id};
 
-    /// Whether the invariant holds if key 0 is backed up, `later` happens, and a version decrypts at once or after
-    /// enabling.
+    /// Whether the invariant holds when key 0 is backed up, the `later` actions run, and decrypting with `version`
+    /// after the restore succeeds or fails as given.
     fn holds(later: &[Action], version: u32, [at_once, after_enabling]: [bool; 2]) -> bool {
         let mut script = Script::unsealed();
         script.mutate(Action::Create(0));
@@ -103,9 +103,9 @@ mod tests {
             (&[Action::Disable(0), Action::Enable(0)], 1, [false, true, true]),
             (&[Action::Disable(0)], 1, [true, true, false]),
             (&[Action::Rotate(0), Action::Switch(0, 1, false)], 1, [true, true, false]),
-            // Not in the backup.
+            // Version 2 was created after the backup.
             (&[Action::Rotate(0)], 2, [true, true, true]),
-            // Not in the final state, like a version of a purged key.
+            // Version 2 is absent from the final state, like a version of a purged key.
             (&[], 2, [true, false, false]),
         ];
         for (later, version, expected) in cases {

@@ -1,37 +1,32 @@
-//! Sealed nodes never use keys.
+//! Invariant: sealed nodes never use keys.
 //!
-//! From docs/ARCHITECTURE.md, invariant 3 ("a sealed node votes, appends and applies; it only cannot
-//! use keys") and walk 2, and Shamir, "How to Share a Secret" (1979): fewer shares than the threshold
-//! open nothing. A node begins each life sealed, and every `Seal` seals all of them. So a use of a key
-//! that node N answered between `invoked` and `returned` has been preceded by these:
+//! From docs/ARCHITECTURE.md, invariant 3 ("a sealed node votes, appends and applies; it only cannot use keys") and
+//! walk 2, and Shamir, "How to Share a Secret" (1979): fewer shares than the threshold reveal nothing. A node always
+//! starts sealed, and every `Seal` seals all nodes. A key use that node N served between `invoked` and `returned`
+//! therefore requires all of these:
 //!
-//! 1. **Some life of N** goes on at some point of that time.
-//! 2. **Since that life began** at least one share was given to some node: whoever opens N is the
-//!    collector of a ceremony that its last share has just completed, and does so while that share is
-//!    still being answered. If several lives of N touch the time of the use, the first one counts: an
-//!    answer may outlive the life that gave it. Or the log has a done `ReadmitMember` behind the last seal that can be
-//!    as young as that life: another member has handed the keys over.
-//! 3. **Since the last seal** as many different shares as the threshold were given. The last seal is
-//!    the newest one that was acknowledged before the use was invoked: the read barrier of the use
-//!    covers it. Its effect lies somewhere after it was first asked for. It ended every ceremony, so
-//!    the shares of an older one are gone.
-//! 4. **In the log behind that seal** there are as many done `RecordShare` as the threshold, and they
-//!    were there when the use was answered. An entry cannot be older than one with a smaller index, and
-//!    that one not older than the first request for it.
+//! 1. **N was running** at some point in that interval.
+//! 2. **Since N started**, at least one share was submitted to some node. The node that collects a ceremony's shares
+//!    unseals N while it is still handling the last share. If the use overlaps several incarnations of N, the first
+//!    counts, because a response can outlive its sender. Alternatively, another member sent N the keys: the log has a
+//!    successful `ReadmitMember` after the last seal that may have been written since N started.
+//! 3. **Since the last seal**, a threshold of distinct shares was submitted. The last seal is the newest one
+//!    acknowledged before the use was invoked, so the use's read barrier covers it. That seal took effect at some time
+//!    after its invocation and ended every ceremony, so earlier shares are void.
+//! 4. **After that seal, the log** had a threshold of successful `RecordShare` entries by the time the use returned. An
+//!    entry cannot be older than one with a lower index, which in turn cannot be older than its first request.
 //!
-//! **Never a false alarm.** Each of the four is necessary for an honest use, and where a time is not
-//! known the bound that is worse for this check is taken. A share is given to *any* node, since one
-//! ceremony unseals all members. It can take effect from when it was asked for up to its answer; one
-//! that was not answered, or refused for another reason than the share itself (`SHARE_…`), at any time
-//! afterwards. Number 2 asks for one share only: the others of its ceremony may be older than the life
-//! of N, since a ceremony that was begun before N has restarted opens N with its last share. Equal
-//! times count as possible order. This needs every share that was given to be in the history: one that
-//! is cut off at the end of a run counts as unknown.
+//! **No false positives.** Each condition is necessary for a legitimate use, and unknown times are resolved in the
+//! cluster's favour. A share submitted to *any* node counts, since one ceremony unseals all members. A share can take
+//! effect between its invocation and its response. If it got no response, or was rejected for a reason other than the
+//! share itself (`SHARE_…`), it can take effect at any later time. Condition 2 requires only one share, because a
+//! ceremony begun before N restarted unseals N with its last share. Events with equal timestamps may have happened in
+//! either order. Every submitted share must be in the history; one that is interrupted at the end of a run counts as
+//! unknown.
 //!
-//! **Cannot see:** a node that uses keys after a seal whose answer nobody got; one that uses them
-//! after a seal once enough shares were given, though the ceremony was not for it; one that has kept
-//! keys over a restart, if any share has been given since. After shares of unknown outcome 2 and 3 are
-//! weak for the rest of the run; 4 is not.
+//! **Not detected:** key use after a seal whose response was lost; key use after a seal once enough shares were
+//! submitted, even if the ceremony did not include the node; and keys kept across a restart, if any share was submitted
+//! since. Shares with an unknown outcome weaken conditions 2 and 3 for the rest of the run, but not condition 4.
 
 use std::collections::BTreeSet;
 
@@ -57,15 +52,15 @@ pub fn check(evidence: &Evidence) -> Vec<Violation> {
         .collect()
 }
 
-/// A share that was given to a node.
+/// A share that was submitted to a node, and the interval in which it may have taken effect.
 struct Given {
     share: u32,
     from: Micros,
-    /// It has no effect after this.
+    /// The latest time at which the share may have taken effect.
     to: Micros,
 }
 
-/// A seal that was acknowledged.
+/// A `Seal` operation that was acknowledged to its client.
 #[derive(Clone, Copy, Default)]
 struct Sealed {
     invoked: Micros,
@@ -73,12 +68,12 @@ struct Sealed {
     index: u64,
 }
 
-/// Something in the log.
+/// A log entry, with bounds on the time at which it was written.
 struct Recorded {
     index: u64,
-    /// It was not there before this …
+    /// The earliest time at which the entry may have been written.
     from: Micros,
-    /// … and not missing after this.
+    /// The time by which the entry was certainly in the log.
     to: Micros,
 }
 
@@ -86,16 +81,16 @@ struct Judge<'a> {
     lives: &'a [LifeRecord],
     threshold: usize,
     shares: Vec<Given>,
-    /// In the order of the log.
+    /// The acknowledged seals, in log order.
     seals: Vec<Sealed>,
-    /// In the order of the log; `None`: the log is not known back to its beginning.
+    /// The `RecordShare` entries in log order, or `None` if the start of the audit log has been pruned.
     recorded: Option<Vec<Recorded>>,
-    /// The same of hand-overs to members that have restarted.
+    /// The `ReadmitMember` entries (peer-assisted unseals) in log order, or `None` if the audit log is pruned.
     readmitted: Option<Vec<Recorded>>,
 }
 
 impl Judge<'_> {
-    /// `None`: no member is up, or none of them knows of a seal.
+    /// Builds the checker. Returns `None` if no member is running or the cluster has no seal record.
     fn of(evidence: &Evidence) -> Option<Judge<'_>> {
         let end = chain::longest(evidence)?;
         let chain = Chain::of(end);
@@ -111,7 +106,7 @@ impl Judge<'_> {
         })
     }
 
-    /// Why the node cannot have used a key, if it was sealed while it must have been sealed.
+    /// Explains why the node must have been sealed or down during `used`. `None` if the use was possible.
     fn why_impossible(&self, used: &Operation) -> Option<String> {
         let Some(life) = self.first_life(used) else {
             return Some("the node was down all the time".to_owned());
@@ -130,7 +125,7 @@ impl Judge<'_> {
         self.unrecorded(seal, used)
     }
 
-    /// The first life of the node that goes on at some point of the use.
+    /// Returns the first incarnation of the node that was running at some point during the use.
     fn first_life(&self, used: &Operation) -> Option<&LifeRecord> {
         let goes_on = |life: &&LifeRecord| {
             let ended = life.ended.as_ref().map_or(Micros::MAX, |(at, _)| *at);
@@ -139,25 +134,25 @@ impl Judge<'_> {
         self.lives.iter().filter(goes_on).min_by_key(|life| life.started)
     }
 
-    /// The different shares that can have had an effect in this time.
+    /// Returns the distinct shares that may have taken effect between `from` and `to`.
     fn given(&self, from: Micros, to: Micros) -> BTreeSet<u32> {
         let meets = |given: &&Given| given.from <= to && given.to >= from;
         self.shares.iter().filter(meets).map(|given| given.share).collect()
     }
 
-    /// Whether a member can have got the keys from another one in this time. Yes, if the log is not known.
+    /// Whether a peer-assisted unseal may have happened after `seal` in this interval. True if the log is pruned.
     fn can_be_readmitted(&self, seal: Sealed, from: Micros, to: Micros) -> bool {
         let meets = |it: &Recorded| it.index > seal.index && it.from <= to && it.to >= from;
         self.readmitted.as_ref().is_none_or(|all| all.iter().any(meets))
     }
 
-    /// The last seal that the use must have seen; the beginning of the run, if there is none.
+    /// Returns the last seal acknowledged before the use was invoked, or the start of the run if there is none.
     fn last_seal(&self, used: &Operation) -> Sealed {
         let seen = self.seals.iter().rev().find(|seal| seal.returned < used.invoked);
         seen.copied().unwrap_or_default()
     }
 
-    /// How the log says that the node cannot have been unsealed when it answered.
+    /// Reports if the log had too few shares after `seal` for the node to be unsealed when `used` returned.
     fn unrecorded(&self, seal: Sealed, used: &Operation) -> Option<String> {
         let behind = self.recorded.as_ref()?.iter().filter(|share| share.index > seal.index);
         let in_time = behind.filter(|share| share.from <= used.returned).count();
@@ -167,7 +162,7 @@ impl Judge<'_> {
     }
 }
 
-/// The shares that were given and are not known to be refused for what they are.
+/// Returns the submitted shares, except those that were rejected with a `SHARE_…` reason.
 fn shares(history: &History) -> Vec<Given> {
     let given = history.operations.iter().filter_map(|operation| {
         let Action::SubmitShare(share) = operation.action else { return None };
@@ -193,7 +188,7 @@ fn seals(history: &History) -> Vec<Sealed> {
     seals
 }
 
-/// What was done by this name in the log, each with the time in which it came there.
+/// Returns the successful log entries named `action`, each with bounds on when it was written.
 fn recorded(chain: &Chain, action: &str, history: &History) -> Vec<Recorded> {
     let mut known: Vec<_> = acknowledged(history)
         .map(|(operation, answer)| (answer.index, operation.invoked, operation.returned))
@@ -213,7 +208,7 @@ fn recorded(chain: &Chain, action: &str, history: &History) -> Vec<Recorded> {
         .collect()
 }
 
-/// The changes whose place in the log clients know.
+/// Returns the acknowledged changes, whose log index the clients know.
 fn acknowledged(history: &History) -> impl Iterator<Item = (&Operation, &Answer)> {
     let changes = history.operations.iter().filter(|op| chain::command_of(op.action).is_some());
     changes.filter_map(|operation| Some((operation, operation.done()?)))

@@ -1,10 +1,10 @@
-//! Nobody binds a role to themselves, whoever they are and whatever else happens.
+//! Invariant: no principal ever binds a role to itself, whatever its permissions and whatever faults occur.
 //!
-//! From docs/errors/SAME_PRINCIPAL.md ("Nobody changes their own roles or groups"): a principal that
-//! may bind roles could otherwise give itself every right without a second person.
+//! From docs/errors/SAME_PRINCIPAL.md ("Nobody changes their own roles or groups"): otherwise a principal that may bind
+//! roles could grant itself every permission without a second person.
 //!
-//! Cannot see: ways around it that no client of a run takes, such as a group of one's own; the tests
-//! of `core` walk through those.
+//! Not detected: indirect routes that no simulated client tries, such as binding a role to one's own group. The tests
+//! of `core` cover those.
 
 use std::collections::BTreeSet;
 
@@ -32,7 +32,7 @@ pub fn check(evidence: &Evidence) -> Vec<Violation> {
         .collect()
 }
 
-/// The requests that had an effect, whatever the clients were told.
+/// Returns the IDs of the requests that took effect, regardless of the responses that clients received.
 fn requests_done(evidence: &Evidence) -> BTreeSet<Uuid> {
     let chains = chain::longest(evidence).into_iter().map(Chain::of);
     chains
@@ -69,7 +69,7 @@ mod tests {
         let mut script = Script::unsealed();
         script.pretend(Action::BindSelf, Outcome::Unknown);
         assert_eq!(check(&script.evidence()), []);
-        // As if the state machine had let it pass.
+        // Simulate a state machine that accepted the self-grant.
         script.mutate(Action::Create(0));
         script.last().action = Action::BindSelf;
         script.last().outcome = Outcome::Unknown;

@@ -1,5 +1,5 @@
-//! Evidence made by hand: real commands through the real state machine, clients that are answered as
-//! it answers, three members that agree. Tests then change what must not be so.
+//! Builds `Evidence` for the invariant tests. Real commands run through the real state machine, producing a matching
+//! client history and three identical members. Tests then corrupt the result to provoke a violation.
 
 use std::collections::BTreeMap;
 
@@ -25,21 +25,20 @@ use crate::plan::Plan;
 use crate::short::{INSTANCES, Windows, windows};
 use conclave_testkit::trace::Micros;
 
-/// How long each operation takes, and how long nothing happens after it.
+/// Duration of each scripted operation, and of the pause after it.
 pub const STEP: Micros = 1_000;
 
-/// Where the clock of a script starts: 2027-01-15T08:00:00Z.
+/// Initial wall-clock time of a script: 2027-01-15T08:00:00Z.
 const START_MS: u64 = 1_800_000_000_000;
 const YEAR_MS: u64 = 365 * 24 * 3_600 * 1_000;
 
-/// Tokens that can be revoked.
+/// Number of tokens that a script can revoke.
 const TOKENS: TokenNo = 3;
 
-/// Nodes, each with its member id ten higher.
+/// The node IDs. Each node's member ID is its node ID plus ten.
 const NODES: [u32; 3] = [1, 2, 3];
 
-/// A run that is written by the test: one operation after the other, all of them at node 1 unless the
-/// test says something else.
+/// A run scripted by a test. Operations run sequentially, on node 1 unless the test specifies another node.
 #[derive(Clone)]
 pub struct Script {
     records: MemoryRecords,
@@ -55,7 +54,7 @@ pub struct Script {
 }
 
 impl Script {
-    /// A cluster that was initialized (five shares, three needed) and unsealed by the first three.
+    /// Creates an initialized cluster (five shares, threshold three), unsealed with the first three shares.
     pub fn unsealed() -> Script {
         let life = |node| LifeRecord { node, started: 0, ended: None };
         let mut script = Script {
@@ -79,7 +78,7 @@ impl Script {
         script
     }
 
-    /// The same with the instances of short-lived keys, and somebody who may purge.
+    /// Like `unsealed`, but adds the instances for short-lived keys and a principal that may purge.
     pub fn with_short_keys() -> Script {
         let mut script = Script::unsealed();
         for windows in &INSTANCES {
@@ -105,12 +104,12 @@ impl Script {
         script
     }
 
-    /// A change of a short-lived key. What it came to.
+    /// Applies a change to a short-lived key and returns the outcome.
     pub fn short(&mut self, key: KeyNo, what: Short) -> Outcome {
         self.mutate(Action::Short(key, what))
     }
 
-    /// A read or use of a short-lived key, as its record has it.
+    /// Reads or uses a short-lived key. The outcome is derived from the key's stored record.
     pub fn look(&mut self, key: KeyNo, what: Short) -> Outcome {
         let outcome = match State(&self.records).key(short_id(key)) {
             None => Outcome::Refused("NOT_FOUND".to_owned()),
@@ -123,14 +122,14 @@ impl Script {
         outcome
     }
 
-    /// An entry works off the timers that are due.
+    /// Applies a `Tick` entry, which fires the timers that are due.
     pub fn tick(&mut self) {
         let tick = Command::Tick(Tick);
         let applied = self.apply(Caller::Cluster, RequestId::NONE.0, &tick, tick.clone());
         assert!(matches!(applied.outcome, outcome::Outcome::Done(_)), "{applied:?}");
     }
 
-    /// Three custodians give their shares to node 1.
+    /// Unseals the cluster by submitting three shares to node 1.
     pub fn unseal(&mut self) {
         let ceremony = CeremonyId(self.next_id());
         for index in 1..=3 {
@@ -142,7 +141,7 @@ impl Script {
         self.step(Caller::Custodian, Command::CompleteUnseal(fact));
     }
 
-    /// A custodian gives a share to a node.
+    /// Submits the share with this index to `node`.
     pub fn submit(&mut self, node: u32, ceremony: CeremonyId, index: u8) {
         let replaces = None;
         let share = RecordShare {
@@ -159,12 +158,12 @@ impl Script {
         self.put_down(action, None, Outcome::Done(Answer::default())).node = node;
     }
 
-    /// A custodian gives a share to node 1 and is refused.
+    /// Records a share submission to node 1 that is rejected with `reason`.
     pub fn submit_refused(&mut self, share: u32, reason: &str) {
         self.put_down(Action::SubmitShare(share), None, Outcome::Refused(reason.to_owned()));
     }
 
-    /// Another ceremony.
+    /// Returns a fresh ceremony ID.
     pub fn ceremony(&mut self) -> CeremonyId {
         CeremonyId(self.next_id())
     }
@@ -174,19 +173,19 @@ impl Script {
         self.mutate(Action::Seal);
     }
 
-    /// A change by the administrator, under a fresh request id. What it came to.
+    /// Applies a change as the administrator, with a fresh request ID, and returns the outcome.
     pub fn mutate(&mut self, action: Action) -> Outcome {
         let request = self.next_id();
         self.send(action, request)
     }
 
-    /// An operation once more, under the same request id.
+    /// Retries an operation with the same request ID.
     pub fn repeat(&mut self, operation: &Operation) -> Operation {
         self.send(operation.action, operation.request.unwrap());
         self.last().clone()
     }
 
-    /// A rotation that the node has to prepare twice, since another one came first.
+    /// Performs a rotation that the node must prepare twice, because a concurrent rotation wins the race.
     pub fn rotate_superseded(&mut self, key: KeyNo) {
         let request = self.next_id();
         let action = Action::Rotate(key);
@@ -197,14 +196,14 @@ impl Script {
         self.send(action, request);
     }
 
-    /// A use of the primary version, answered by this node.
+    /// Records a successful encryption with the key's primary version, served by `node`.
     pub fn encrypt(&mut self, node: u32, key: KeyNo) {
         let version = self.key(key).map_or(0, |key| key.primary_version);
         let answer = Answer { version, ..Answer::default() };
         self.put_down(Action::Encrypt(key), None, Outcome::Done(answer)).node = node;
     }
 
-    /// A read; of a key that is not there, too.
+    /// Records a read of a key, which fails with `NOT_FOUND` if the key does not exist.
     pub fn get(&mut self, key: KeyNo) {
         let outcome = match self.key(key) {
             None => Outcome::Refused("NOT_FOUND".to_owned()),
@@ -220,23 +219,23 @@ impl Script {
         self.put_down(Action::Get(key), None, outcome);
     }
 
-    /// An operation that the state machine knows nothing of.
+    /// Adds an operation to the history without applying it to the state machine.
     pub fn pretend(&mut self, action: Action, outcome: Outcome) {
         let request = chain_command(action).then(|| self.next_id());
         self.put_down(action, request, outcome);
     }
 
-    /// An acknowledgement that the state machine knows nothing of.
+    /// Adds an operation acknowledged at `index` to the history without applying it to the state machine.
     pub fn pretend_done(&mut self, action: Action, index: u64) {
         self.pretend(action, Outcome::Done(Answer { index, ..Answer::default() }));
     }
 
-    /// The last operation, to change it.
+    /// Returns the last operation, so that a test can modify it.
     pub fn last(&mut self) -> &mut Operation {
         self.history.operations.last_mut().unwrap()
     }
 
-    /// The last answer, to change it.
+    /// Returns the response of the last operation, so that a test can modify it.
     pub fn last_answer(&mut self) -> &mut Answer {
         match &mut self.last().outcome {
             Outcome::Done(answer) => answer,
@@ -244,7 +243,7 @@ impl Script {
         }
     }
 
-    /// A node loses power and starts again.
+    /// Records a power loss and restart of `node`.
     pub fn restart(&mut self, node: u32) {
         let life = self.lives.iter_mut().rfind(|life| life.node == node).unwrap();
         life.ended = Some((self.now, LifeEnd::Crashed));
@@ -253,12 +252,12 @@ impl Script {
         self.now += STEP;
     }
 
-    /// Time goes by for the cluster.
+    /// Advances the cluster's wall clock by `ms`.
     pub fn wait_ms(&mut self, ms: u64) {
         self.wall_ms += ms;
     }
 
-    /// The state loses its request memory, on all members alike.
+    /// Clears the idempotency table on all members.
     pub fn forget_requests(&mut self) {
         let all: Vec<_> =
             self.records.iter().map(|(table, key, _)| (table, key.to_vec())).collect();
@@ -270,17 +269,17 @@ impl Script {
         self.digest = StateDigest::of(&self.records);
     }
 
-    /// Simulated time.
+    /// Returns the current simulated time.
     pub fn now(&self) -> Micros {
         self.now
     }
 
-    /// Index of the newest entry.
+    /// Returns the index of the newest log entry.
     pub fn index(&self) -> u64 {
         self.index
     }
 
-    /// What is known of the run if it ends here.
+    /// Returns the evidence for a run that ends at this point.
     pub fn evidence(&self) -> Evidence {
         let digest = self.digest.to_string();
         let end = |node| MemberEnd {
@@ -336,14 +335,14 @@ impl Script {
         outcome
     }
 
-    /// A command that is part of no operation.
+    /// Applies a command that must succeed, without adding an operation to the history.
     fn step(&mut self, caller: Caller, command: Command) {
         let request = self.next_id();
         let applied = self.apply(caller, request, &command, command.clone());
         assert!(matches!(applied.outcome, outcome::Outcome::Done(_)), "{command}: {applied:?}");
     }
 
-    /// Requests with equal bodies are equal requests, whatever command a node makes of them.
+    /// Applies a command. Requests with equal bodies are the same request, even if their commands differ.
     fn apply(
         &mut self,
         caller: Caller,
@@ -437,7 +436,7 @@ const ADMIN: PrincipalId = PrincipalId(Uuid::from_u128(0xad_0000));
 const GUEST: PrincipalId = PrincipalId(Uuid::from_u128(0xad_0001));
 const ADMIN_TOKEN: TokenId = TokenId(Uuid::from_u128(0xad_0002));
 
-/// The id of a key.
+/// Returns the key ID for a workload key number.
 pub fn key_id(key: KeyNo) -> KeyId {
     KeyId(Uuid::from_u128(0x4e_0000 + u128::from(key)))
 }
@@ -445,7 +444,7 @@ pub fn key_id(key: KeyNo) -> KeyId {
 /// The instance `default`.
 const INSTANCE: InstanceId = InstanceId(Uuid::from_u128(0x1_5000));
 
-/// The id of a short-lived key.
+/// Returns the key ID for the number of a short-lived key.
 pub fn short_id(key: KeyNo) -> KeyId {
     KeyId(Uuid::from_u128(0x5e_0000 + u128::from(key)))
 }
@@ -499,7 +498,7 @@ fn admin() -> Caller {
     Caller::Principal { principal: ADMIN, credential: CredentialRef::Token(ADMIN_TOKEN) }
 }
 
-/// Somebody who may purge.
+/// Returns the guest principal, which may purge keys.
 fn guest() -> Caller {
     Caller::Principal { principal: GUEST, credential: CredentialRef::Token(token_id(TOKENS - 1)) }
 }
@@ -557,7 +556,7 @@ fn off(versions: &[VersionRecord]) -> history::Versions {
     versions.iter().filter(|version| !version.enabled).map(|version| version.version).collect()
 }
 
-/// The state of a key after a change.
+/// Returns the key's lifecycle state after an applied change.
 fn after(applied: &Applied) -> history::State {
     match &applied.outcome {
         outcome::Outcome::Done(outcome::Effect::Key { state, .. }) => shown(*state),
@@ -597,7 +596,7 @@ fn plan() -> Plan {
     }
 }
 
-/// Changes a record of the audit chain behind everybody's back.
+/// Tampers with an audit record, bypassing the state machine.
 pub fn change_audit(records: &mut MemoryRecords, seq: u64, change: impl FnOnce(&mut AuditRecord)) {
     let key = seq.to_be_bytes();
     let mut record = codec::decode(&records.get(Table::Audit, &key).unwrap()).unwrap();
@@ -610,28 +609,28 @@ pub fn last_audit(records: &MemoryRecords) -> u64 {
     State(records).machine().next_audit - 1
 }
 
-/// Changes a key behind everybody's back.
+/// Tampers with a key record, bypassing the state machine.
 pub fn change_key(records: &mut MemoryRecords, id: KeyId, change: impl FnOnce(&mut KeyRecord)) {
     let mut key = State(records).key(id).unwrap();
     change(&mut key);
     records.put(Table::Keys, id.bytes(), codec::encode(&key));
 }
 
-/// Changes the seal behind everybody's back.
+/// Tampers with the seal record, bypassing the state machine.
 pub fn change_seal(records: &mut MemoryRecords, change: impl FnOnce(&mut SealRecord)) {
     let mut seal = State(records).seal().unwrap();
     change(&mut seal);
     StateMut(records).put_seal(&seal);
 }
 
-/// Changes the counters behind everybody's back.
+/// Tampers with the state machine's counters directly in storage.
 pub fn change_machine(records: &mut MemoryRecords, change: impl FnOnce(&mut MachineRecord)) {
     let mut machine = State(records).machine();
     change(&mut machine);
     StateMut(records).put_machine(&machine);
 }
 
-/// Changes a version behind everybody's back.
+/// Tampers with a key version record, bypassing the state machine.
 pub fn change_version(
     records: &mut MemoryRecords,
     id: KeyId,
@@ -643,17 +642,17 @@ pub fn change_version(
     StateMut(records).put_version(id, &record);
 }
 
-/// Takes a key away, and leaves its versions.
+/// Deletes a key record but leaves its versions in place.
 pub fn drop_key(records: &mut MemoryRecords, id: KeyId) {
     records.delete(Table::Keys, id.bytes());
 }
 
-/// Takes a version of a key away.
+/// Deletes the record of one key version.
 pub fn drop_version(records: &mut MemoryRecords, id: KeyId, version: u32) {
     records.delete(Table::Versions, &version_key(id, version));
 }
 
-/// Gives a revoked token back.
+/// Clears a token's revoked flag, bypassing the state machine.
 pub fn unrevoke(records: &mut MemoryRecords, token: TokenNo) {
     let mut record = State(records).token(token_id(token)).unwrap();
     record.revoked = false;

@@ -9,7 +9,7 @@ use conclave_core::model::{UsageRecord, Used};
 use conclave_core::records::{Records, Table};
 use conclave_core::{codec, journal};
 
-/// A small run in which nothing goes wrong and each operation meets the one before it.
+/// Builds a short, correct run in which each operation overlaps the previous one.
 fn script() -> Script {
     let mut script = Script::unsealed();
     script.mutate(Action::Create(0));
@@ -55,7 +55,7 @@ fn every_invariant_has_a_name_of_its_own() {
     assert_eq!(names.len(), ALL.len());
 }
 
-/// For each invariant a break that it reports under its name, through the door that runs use.
+/// Breaks each invariant in turn and checks that `check_all`, which real runs use, reports it by name.
 #[test]
 fn every_invariant_is_asked() {
     type Break = fn(&mut Evidence);
@@ -129,7 +129,7 @@ fn every_invariant_is_asked() {
     }
 }
 
-/// Only the log says what the key was like at an index.
+/// Only the log order can show which state the key had at a given log index.
 #[test]
 fn the_checker_is_asked_with_the_order_of_the_log() {
     let mut script = script();
@@ -139,7 +139,7 @@ fn the_checker_is_asked_with_the_order_of_the_log() {
     assert_eq!(names, [checker::version_oracle::INVARIANT].into());
 }
 
-/// A disabled key was used, as the search sees.
+/// The linearizability search detects the use of a disabled key.
 #[test]
 fn the_checker_is_asked_for_what_clients_saw() {
     let mut script = script();
@@ -159,7 +159,7 @@ fn many_violations_of_one_invariant_are_counted() {
     assert_eq!(found[MOST], Violation::new(nobody_dies::NAME, "and 27 more"));
 }
 
-/// One disabled key that is used again and again; the first use may be older than the change.
+/// A disabled key is used repeatedly. The first use overlaps the disable, so it may be valid.
 #[test]
 fn many_violations_that_the_checker_finds_are_counted() {
     let mut script = script();

@@ -1,11 +1,11 @@
-//! No single clock moves the time: cluster time is at most what the wall clocks of a majority of the voters have shown.
+//! Invariant: no single clock advances cluster time. It never exceeds what a majority of the voters' clocks have shown.
 //!
-//! From docs/operations.md, "Clocks": deletion windows end by cluster time, and what is destroyed too early is lost.
+//! From docs/operations.md, "Clocks": deletion windows expire by cluster time, and a key destroyed early is lost.
 //!
-//! And nobody sees clocks far ahead that most clocks have not shown: then tokens would end. Those of a run are good for
-//! longer than it lasts, so no client is told that one has expired.
+//! Likewise, no node records a large clock jump that the majority has not shown, since that would expire tokens. The
+//! tokens in a run are valid for longer than the run lasts, so no client may be told that its token has expired.
 //!
-//! Cannot see: a time that was ahead for a moment and that the clocks have reached since.
+//! Not detected: a cluster time that was briefly ahead, if the clocks have caught up since.
 
 use super::chain::{self, Chain};
 use super::told;
@@ -17,10 +17,10 @@ use conclave_core::limits::TIME_STEP_MS;
 /// Name of the invariant.
 pub const NAME: &str = "no single clock moves the time";
 
-/// A member asks for the clocks once a minute, and a clock can be put back just after that.
+/// Tolerance for stale clock samples: members poll the clocks once a minute, and one may be set back just after.
 const ASKED_BEFORE_MS: u64 = 61_000;
 
-/// What the holder of a token is told that was good for long enough.
+/// The error reason for an expired token, which no client should see during a run.
 const EXPIRED: &str = "TOKEN_EXPIRED";
 
 /// Checks the invariant.

@@ -1,11 +1,12 @@
-//! Nobody destroys alone what two must agree to, and two who agree do it once.
+//! Invariant: one person alone cannot delete a key that requires approval, and an approved deletion runs once.
 //!
-//! From docs/operations.md ("Approvals"). Each key of the guarded instance is deleted by two people together, or one
-//! person tries to delete it alone; the client that made it has put down which. On each member, by the audit chain
-//! and the record of the key: the second kind is never deleted, whatever the person has shown; the first kind at most
-//! once, and exactly once if a client was told so. Its history names somebody who has approved.
+//! From docs/operations.md ("Approvals"). For each key in the guarded instance, either two people delete it together or
+//! one person tries alone; the client that created the key records which. On each member, according to the audit log
+//! and the key record, a solo attempt never succeeds, whichever credentials the person presents. A joint deletion
+//! happens at most once, and exactly once if it was acknowledged. The key's history names another principal as
+//! approver.
 //!
-//! Cannot see: other ways to a second approver than a second token; the tests of `core` walk through those.
+//! Not detected: ways of faking a second approver other than a second token. The tests of `core` cover those.
 
 use std::collections::BTreeMap;
 
@@ -39,7 +40,7 @@ pub fn check(evidence: &Evidence) -> Vec<Violation> {
     found
 }
 
-/// Keys of which more than one deletion was carried out, or tried. Whoever asks for one is told to wait.
+/// Reports guarded keys whose deletion was executed or attempted twice. Ignores requests awaiting approval.
 fn done_again(evidence: &Evidence, end: &MemberEnd) -> Vec<Violation> {
     let mut done: BTreeMap<KeyId, usize> = BTreeMap::new();
     for record in Chain::of(end).records() {
@@ -83,7 +84,7 @@ mod tests {
     use crate::history::Action;
     use crate::invariants::testing::{Script, key_id};
 
-    /// What is found of a key that was deleted, or not, without any approval.
+    /// Returns the violations for a guarded key that had no approval, and was deleted if `deleted` is set.
     fn found(guarded: Guarded, deleted: bool) -> Vec<Violation> {
         let mut script = Script::unsealed();
         script.mutate(Action::Create(0));

@@ -1,8 +1,8 @@
-//! A key version never encrypts more often than its usage limit, nor more often than the log has counted.
+//! Invariant: a key version never encrypts more often than its usage limit, or than the uses reserved in the log.
 //!
 //! From docs/ARCHITECTURE.md, invariant 17, and docs/adr/0069: a crash can make the count too high, never too low.
 //!
-//! Cannot see: encryptions whose answer was lost.
+//! Not detected: encryptions whose response was lost.
 
 use conclave_core::state::State;
 

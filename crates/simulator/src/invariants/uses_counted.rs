@@ -1,8 +1,8 @@
-//! No use of a key counts twice.
+//! Invariant: no key use is counted twice in the usage counters.
 //!
-//! From docs/adr/0062-counts-of-uses.md: a report whose answer is lost is given again.
+//! From docs/adr/0062-counts-of-uses.md: a node resends a usage report whose response was lost.
 //!
-//! Cannot see: a use that counts twice where a killed node has taken another one with it, or where a key was purged.
+//! Not detected: a double count that is offset by uses lost in a node crash, or by a purged key.
 
 use conclave_core::state::State;
 

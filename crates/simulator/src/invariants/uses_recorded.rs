@@ -1,10 +1,8 @@
-//! No operation of the data plane is answered before its record has left the process.
+//! Invariant: no data-plane operation returns a response before its audit record has left the process.
 //!
-//! From docs/ARCHITECTURE.md, invariant 12: so a killed process loses no record of what it has
-//! answered.
+//! From docs/ARCHITECTURE.md, invariant 12: a killed process loses no audit record for a response that it has sent.
 //!
-//! Cannot see: what a record says, and records of calls that nobody waited for: each such record hides
-//! one that is missing.
+//! Not detected: wrong record contents. Also, each record of a call that its client abandoned masks one missing record.
 
 use crate::evidence::Evidence;
 use crate::violation::Violation;

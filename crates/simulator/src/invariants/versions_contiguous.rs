@@ -1,11 +1,11 @@
-//! The versions of a key are numbered 1, 2, … up to the primary one, without a gap, and no client was
-//! ever answered with a version that the key does not have.
+//! Invariant: a key's versions are numbered from 1 to the primary version without gaps, and no response ever names a
+//! version that the key does not have.
 //!
-//! From docs/formats.md (a version record per key and number, from 1) and the reference services, in
-//! which a rotation makes the next version and the old ones stay for decryption (AWS KMS, "Rotate AWS
-//! KMS keys"; Google Cloud KMS, "Key rotation"). A gap is a ciphertext that nobody decrypts any more.
+//! From docs/formats.md (one version record per key and number, from 1) and the reference services, where a rotation
+//! creates the next version and old ones remain for decryption (AWS KMS, "Rotate AWS KMS keys"; Google Cloud KMS, "Key
+//! rotation"). A gap means ciphertexts that can no longer be decrypted.
 //!
-//! Cannot see: which version had to be answered at that moment; the checker of linearizability does.
+//! Not detected: whether a response named the right version for that moment. The linearizability checker does that.
 
 use conclave_core::records::{RecordsRead, Table};
 use conclave_core::state;
@@ -43,7 +43,7 @@ fn gaps(end: &MemberEnd) -> Vec<String> {
     .collect()
 }
 
-/// Versions of keys that do not exist.
+/// Describes the version records whose key does not exist.
 fn strays(end: &MemberEnd) -> Vec<String> {
     let all = end.records.range(Table::Versions, Bound::Unbounded, Bound::Unbounded, usize::MAX);
     let owners: BTreeSet<_> = all.iter().filter_map(|(key, _)| state::key_id_of(key)).collect();
@@ -51,8 +51,8 @@ fn strays(end: &MemberEnd) -> Vec<String> {
     keyless.map(|owner| format!("key {owner} does not exist and has versions")).collect()
 }
 
-/// Answers with versions that the key does not have, by the member that has applied the most: versions
-/// are never taken away, so it has all that there ever were.
+/// Describes the responses that name a version missing from the most up-to-date member. Versions are never removed, so
+/// that member has every version that ever existed.
 fn never_made(evidence: &Evidence) -> Vec<String> {
     let Some(end) = chain::longest(evidence) else { return Vec::new() };
     let answered = evidence.history.operations.iter().filter_map(|op| Some((op, answered(op)?)));
@@ -66,7 +66,7 @@ fn never_made(evidence: &Evidence) -> Vec<String> {
         .collect()
 }
 
-/// The version that an answer names.
+/// Returns the key version in the response to a successful read, encryption or decryption.
 fn answered(operation: &Operation) -> Option<u32> {
     let names_version =
         matches!(operation.action, Action::Get(_) | Action::Encrypt(_) | Action::Decrypt(..));
@@ -136,7 +136,7 @@ mod tests {
         }
     }
 
-    /// An answer to a change tells nothing of versions.
+    /// The response to a change carries no version, so the check ignores it.
     #[test]
     fn changes_name_no_version() {
         let mut script = script();

@@ -1,4 +1,4 @@
-//! Writes backups as a node with a schedule does: the whole state first, and then points with the changes.
+//! Writes backups as a node's backup schedule does: a full backup first, then incremental points.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -11,17 +11,17 @@ use crate::cluster::SimCluster;
 use crate::plan::PlannedBackups;
 use crate::seat::Life;
 
-/// The pause between two points.
+/// Pause between two incremental backup points.
 const PAUSE: Duration = Duration::from_millis(100);
-/// A node that takes longer than this is cut off or has crashed, and another one takes over.
+/// Timeout of one backup step. A slower node is partitioned or has crashed, and another node takes over.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// The newest backup file, on storage that no fault reaches; clones share it.
+/// The newest backup file, kept on storage that faults do not affect. Clones share the file.
 #[derive(Clone, Default)]
 pub(super) struct BackupFile(Arc<Mutex<Vec<u8>>>);
 
 impl BackupFile {
-    /// Its content; empty if no node has made a backup.
+    /// Returns the file's contents, which are empty until a node has made a backup.
     pub(super) fn bytes(&self) -> Vec<u8> {
         self.0.lock().unwrap().clone()
     }
@@ -45,7 +45,7 @@ impl BackupFile {
         }
     }
 
-    /// Appends a point after `end`, or replaces the file. Returns the new end; `None` if the node cannot do either.
+    /// Appends an incremental point after `end`, or writes a full backup. Returns the new end, or `None` on failure.
     async fn continue_at(&self, life: &Life, end: Option<End>) -> Option<End> {
         let backups = life.services.backups();
         backups.ready_at_ms().await?;

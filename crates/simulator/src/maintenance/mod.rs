@@ -1,4 +1,4 @@
-//! Runs the maintenance of a plan beside the ordinary workload, and afterwards collects the evidence for it.
+//! Runs a plan's maintenance (backups, rekeys, usage limits) alongside the workload and collects evidence on it.
 
 mod backup;
 mod renewal;
@@ -21,12 +21,12 @@ use crate::net::Alive;
 use crate::plan::{Maintenance, Plan};
 use crate::workload::{Client, Workload, uuid};
 
-/// The number of the client that prepares and checks. Those of the limited keys follow it.
+/// Number of the client that does the setup and final checks. Clients of usage-limited keys use the next numbers.
 const CLIENT: u32 = 700;
-/// Separates these draws from those of the run, so that a plan without maintenance draws nothing more.
+/// XORed into the seed to give maintenance its own RNG stream, which leaves the rest of the run unaffected.
 const STREAM: u64 = 0x6D61_696E_745F_3200;
 
-/// The maintenance of a run in progress.
+/// The maintenance tasks of a running simulation: backups, renewals and clients of usage-limited keys.
 pub(crate) struct Maintainers {
     cluster: SimCluster,
     custodians: Custodians,
@@ -37,7 +37,7 @@ pub(crate) struct Maintainers {
 }
 
 impl Maintainers {
-    /// Prepares and starts what the plan asks for, on a healthy cluster. The work winds down when `going` ends.
+    /// Sets up and starts the plan's maintenance tasks on a healthy cluster. They wind down when `going` ends.
     pub(crate) async fn start(
         cluster: &SimCluster,
         workload: &Workload,
@@ -69,7 +69,7 @@ impl Maintainers {
         Maintainers { cluster, custodians, client, backup, dice, tasks }
     }
 
-    /// Waits after the heal until the work that was interrupted is complete.
+    /// Waits for the interrupted maintenance tasks to complete, after all faults are healed.
     pub(crate) async fn finish(&mut self) -> Probe {
         let ended = timeout(PATIENCE, async { while self.tasks.join_next().await.is_some() {} });
         let failure = ended.await.err().map(|_| {
@@ -80,8 +80,8 @@ impl Maintainers {
         Probe { what: "the maintenance comes to an end".to_owned(), failure }
     }
 
-    /// Adds the results of the final checks. They restart the nodes and change keys, so the rest of the evidence must
-    /// be complete.
+    /// Runs the final checks and adds their results. They restart nodes and change keys, so all other evidence must
+    /// have been collected first.
     pub(crate) async fn check(mut self, evidence: &mut Evidence) {
         if evidence.plan.maintenance.backups.is_some() {
             evidence.restored = Some(self.restore_backup().await);
@@ -91,7 +91,7 @@ impl Maintainers {
         }
     }
 
-    /// Restores the backup on a new machine, with the ledger of one running node and those of the nodes that are down.
+    /// Restores the backup on a new machine, with the revocation logs of one running node and all stopped nodes.
     async fn restore_backup(&mut self) -> Result<Restored, String> {
         let (old, up) = (&self.cluster, self.cluster.up());
         let chosen = up.get(self.dice.below(up.len().max(1) as u64) as usize);
@@ -132,7 +132,7 @@ impl Maintainers {
     async fn try_all_shares(&mut self) -> AfterRenewals {
         let mut after = AfterRenewals { sets: self.custodians.sets(), ..Default::default() };
         let mut epochs: Vec<u32> = after.sets.iter().map(|set| set.epoch).collect();
-        // With the current set last, one restart is enough.
+        // Try the current share set last, so that one restart is enough.
         let current = self.cluster.newest_seal().map(|(_, seal)| seal.epoch);
         epochs.sort_by_key(|epoch| Some(*epoch) == current);
         let mut is_sealed = false;
@@ -161,7 +161,7 @@ impl Maintainers {
     }
 }
 
-/// Waits for a node that has a quorum.
+/// Waits for a node that passes a read barrier, and so has a quorum. Returns `None` on timeout.
 async fn serving_node(cluster: &SimCluster) -> Option<u32> {
     let found = async {
         loop {

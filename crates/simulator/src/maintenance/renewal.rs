@@ -1,4 +1,4 @@
-//! An Administrator and the custodians carry out the renewals of a plan, while its faults strike.
+//! Simulates an Administrator and the custodians running a plan's rekeys and wrapping-key rotations under faults.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -21,23 +21,23 @@ use crate::net::Alive;
 use crate::plan::RenewalKind;
 use crate::workload::uuid;
 
-/// The number of the Administrator's terminal among the callers.
+/// Client number of the Administrator.
 const TERMINAL: u32 = 1_100;
-/// How long the terminal waits for an answer.
+/// Timeout of the Administrator's requests.
 const PATIENCE: Duration = Duration::from_secs(3);
-/// The longest pause between two steps: long enough for faults to strike in every stage.
+/// Maximum pause between two steps, long enough for faults to hit every stage of a renewal.
 const PAUSE_MS: u64 = 400;
-/// When the new wrapping key is not in use after this time, all nodes that had it may have restarted. An unseal
-/// ceremony brings it back.
+/// If the new wrapping key is not in use after this long, all nodes that held it may have restarted. An unseal ceremony
+/// then recovers it.
 const STALLED: Duration = Duration::from_secs(4);
 
-/// The people who take part in renewals.
+/// Drives rekeys and wrapping-key rotations, acting as the Administrator and the custodians.
 pub(super) struct Renewals {
     cluster: SimCluster,
     custodians: Custodians,
     admin: Caller,
     dice: Dice,
-    /// The newest log index that they have seen. They ignore nodes that are behind it.
+    /// The highest log index observed so far. State from nodes behind this index is ignored.
     seen_index: u64,
 }
 
@@ -52,7 +52,7 @@ impl Renewals {
         Renewals { cluster: cluster.clone(), custodians, admin, dice, seen_index: 0 }
     }
 
-    /// Runs the renewals one after the other. After `going` has ended, only the running one is completed.
+    /// Runs the planned renewals in sequence. Once `going` has ended, completes only the one in progress.
     pub(super) async fn run(mut self, going: Alive) {
         let begun = Instant::now();
         for planned in self.cluster.plan().maintenance.renewals.clone() {
@@ -72,7 +72,7 @@ impl Renewals {
         }
     }
 
-    /// Returns whether the renewal has started.
+    /// Requests the renewal, retrying as needed. Returns whether it started.
     async fn start(&mut self, kind: RenewalKind, going: &Alive) -> bool {
         let request_id = uuid(&mut self.dice).to_string();
         loop {
@@ -89,14 +89,14 @@ impl Renewals {
                     self.seen_index = answer.log_index;
                     return true;
                 }
-                // No renewal starts while cluster time is held, and after the heal nobody accepts the clocks any more.
+                // An unconfirmed clock jump blocks renewals, and no operator confirms one after the faults end.
                 Reply::Refused(reason) if reason == "TOO_EARLY" && !going.is() => return false,
                 _ => {}
             }
         }
     }
 
-    /// Does what the stage of the renewal requires, until the renewal is over or abandoned.
+    /// Performs the step that each stage requires, until the renewal has finished or is abandoned.
     async fn complete(&mut self, kind: RenewalKind) {
         let mut distributing_since = None;
         loop {
@@ -114,7 +114,7 @@ impl Renewals {
                         _ => self.prove(node, &seal, renewal.id, epoch.epoch, proven).await,
                     }
                 }
-                // If the answer with the new shares was lost, the old shares deal another set.
+                // If the response with the new shares was lost, resubmitting old shares produces another set.
                 Stage::Collecting | Stage::Proving { .. } => {
                     self.give_share(node, &seal, renewal.id).await;
                 }
@@ -141,7 +141,7 @@ impl Renewals {
         self.cluster.trace().tell(|| format!("share {index} for {id} at node {node}: {reply:?}"));
     }
 
-    /// Always takes the lowest missing index: so no stale view leads to a proof of the share that is to be withheld.
+    /// Proves possession of the lowest unproven new share, so that a stale view never proves the withheld last one.
     async fn prove(
         &mut self,
         node: u32,
@@ -195,7 +195,7 @@ impl Renewals {
         matches!(reply, Reply::Answer(_))
     }
 
-    /// The seal, unless every running node is behind what these people have already seen.
+    /// Returns the newest seal record, or `None` if every running node is behind `seen_index`.
     fn seal(&mut self) -> Option<SealRecord> {
         let (index, seal) = self.cluster.newest_seal()?;
         (index >= self.seen_index).then(|| {

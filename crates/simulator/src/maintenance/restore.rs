@@ -12,11 +12,11 @@ use conclave_testkit::{FatalLog, SimDisk, TaskSpawner};
 
 use crate::sim_clock::SimClock;
 
-/// The end of a backup that was restored.
+/// The log position and share epoch at the end of a restored backup.
 pub(super) struct BackupEnd {
-    /// The index of its last log entry.
+    /// Index of the backup's last log entry.
     pub(super) index: u64,
-    /// The epoch of the shares that open it.
+    /// Epoch of the shares that unseal the restored cluster.
     pub(super) epoch: u32,
 }
 

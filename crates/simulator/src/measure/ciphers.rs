@@ -1,4 +1,4 @@
-//! Key material under its wrapping key, data under its key, and the envelope around it.
+//! Benchmarks for key wrapping, data encryption and the ciphertext envelope.
 
 use conclave_crypto::data_plane::DataKey;
 use conclave_crypto::wrap::{MaterialContext, unwrap_material, wrap_material};

@@ -1,4 +1,4 @@
-//! The state machine: judging callers, applying commands, and the chain of what was done.
+//! Benchmarks for the state machine: authorization, applying commands, and audit record hashing.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ use super::Meter;
 use super::node::Machine;
 use super::subject::{Subject, entry};
 
-/// From the text of a token to the proof that its holder may encrypt, beside so many roles of others.
+/// Measures authenticating a token string and authorizing Encrypt, with `bindings` unrelated role bindings.
 pub(super) fn judge(subject: &Subject, bindings: u64, meter: &mut impl Meter) {
     let mut machine = subject.machine();
     let caller = subject.caller();
@@ -49,13 +49,13 @@ pub(super) fn judge(subject: &Subject, bindings: u64, meter: &mut impl Meter) {
     );
 }
 
-/// Disables and enables a key in turn.
+/// Measures applying commands that alternately disable and enable a key.
 pub(super) fn switch(subject: &Subject, meter: &mut impl Meter) {
     let mut switches = Switches::new(subject);
     run(subject, || switches.next(), meter);
 }
 
-/// Creates a key.
+/// Measures applying a `CreateKey` command.
 pub(super) fn create(subject: &Subject, meter: &mut impl Meter) {
     let (caller, instance) = (subject.caller(), subject.key_record().instance);
     let mut count = 0;
@@ -82,7 +82,7 @@ fn apply_to(machine: &mut Machine, entry: &Entry) -> Changes {
     changes
 }
 
-/// The hash of a record of the audit chain.
+/// Measures hashing one audit record.
 pub(super) fn audit(meter: &mut impl Meter) {
     let mut record = AuditRecord {
         seq: 0,
@@ -106,7 +106,7 @@ pub(super) fn audit(meter: &mut impl Meter) {
     );
 }
 
-/// Commands that disable and enable a key in turn.
+/// Generates log entries that alternately disable and enable a key.
 pub(super) struct Switches {
     caller: Caller,
     key: KeyId,
@@ -129,7 +129,7 @@ impl Switches {
     }
 }
 
-/// Refusals cost less; a case that measures them would measure nothing of use.
+/// Asserts that a command succeeded. Rejections are cheaper, so measuring one would be misleading.
 pub(super) fn expect_done(applied: &Applied) {
     assert!(matches!(applied.outcome, Outcome::Done(_)), "{applied:?}");
 }

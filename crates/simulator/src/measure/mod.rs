@@ -1,7 +1,7 @@
-//! What is measured of the hot path: each case is written once, and measured by time (criterion, in
-//! `benches/`) and by instructions (the program `instructions`).
+//! Benchmark cases for the hot path. Each case is written once and measured both by time (criterion, in `benches/`) and
+//! by instruction count (the `instructions` program).
 //!
-//! Everything is as repeatable as the simulator: one thread, seeds, clocks that stand still.
+//! The cases are as deterministic as the simulator: one thread, fixed seeds and frozen clocks.
 
 mod ciphers;
 mod machine;
@@ -17,52 +17,51 @@ use conclave_storage::{Disk, Spawner};
 use conclave_testkit::{SimDisk, TaskSpawner};
 use subject::Subject;
 
-/// Something that measures.
+/// A benchmark driver that measures an operation, by time or by instruction count.
 pub trait Meter {
-    /// Measures `run`, as often as it likes, each time on something new from `prepare`; preparing
-    /// does not count.
+    /// Measures `run` any number of times, each time on a fresh input from `prepare`. The cost of `prepare` is not counted.
     fn meter<I, O>(&mut self, prepare: impl FnMut() -> I, run: impl FnMut(I) -> O);
 }
 
-/// What a case stands on.
+/// The disk and task spawner on which a benchmark case runs.
 #[derive(Clone)]
 pub struct World {
-    /// Where files are; empty, and for one case only.
+    /// An empty disk, used by one case only.
     pub disk: Arc<dyn Disk>,
-    /// What runs the log writer.
+    /// Spawns the log writer.
     pub spawner: Arc<dyn Spawner>,
 }
 
 impl World {
-    /// Files in memory, and everything on one thread.
+    /// Creates an environment with an in-memory disk that runs everything on one thread.
     pub fn simulated() -> World {
         World { disk: Arc::new(SimDisk::default()), spawner: Arc::new(TaskSpawner) }
     }
 }
 
-/// The cases, `subject/what`.
+/// The names of all benchmark cases, in the form `component/operation`.
 pub const CASES: [&str; 21] = [
-    // A call of a client through the services of a node, in process: everything but connection,
-    // TLS, HTTP/2 and the round of a read barrier.
+    // A client call through a node's services, in process. Excludes the connection, TLS, HTTP/2 and the network round
+    // trip of the read barrier.
     "request/encrypt_64",
     "request/decrypt_64",
     "request/disable_enable",
-    // Reading a token, finding whose it is, and asking whether a role permits an Encrypt.
+    // Parses a token, looks up its principal, and checks that a role permits Encrypt.
     "authorization/judge",
-    // The same where others have 10 000 roles.
+    // The same check, with 10,000 role bindings for other subjects.
     "authorization/judge_10000",
-    // The state machine, on records in memory.
+    // Applies a command to the state machine, with its records in memory.
     "apply/switch",
     "apply/create",
-    // The same in a transaction of the state file, committed and not synced.
+    // Applies a command in a state file transaction, which is committed but not synced.
     "state/switch",
     // 256 records enter a queue and 256 leave it, in 16 commits; then the state is synced.
     "state/queue",
     "audit/hash",
-    // An entry as the log keeps it, and the way to the disk and back: one commit, one sync.
+    // Encodes a log entry; appends one to the disk with one commit and one sync.
     "log/encode",
     "log/append",
-    // Key material under a wrapping key.
+    // Wraps and unwraps key material with a wrapping key.
     "wrap/wrap",
     "wrap/unwrap",
     "data/encrypt_64",
@@ -74,7 +73,7 @@ pub const CASES: [&str; 21] = [
     "envelope/decode",
 ];
 
-/// Prepares a case and lets it be measured.
+/// Sets up the benchmark case named `case` and measures it with `meter`.
 ///
 /// # Panics
 /// If there is no such case.

@@ -1,5 +1,5 @@
-//! A replica without peers and without a log: what is proposed is applied at once, and a barrier is
-//! where the state is. What it leaves out is replication, which is not measured here.
+//! A stub replica for benchmarks, with no peers and no log. Proposals are applied immediately, and a read barrier
+//! returns the current index. Replication is not measured here.
 
 use std::ops::Bound;
 use std::sync::{Arc, Mutex, OnceLock, Weak};
@@ -20,7 +20,7 @@ use uuid::Uuid;
 
 use conclave_testkit::ManualClock;
 
-/// A state: records, digest, and the index of the last entry.
+/// An in-memory state machine: its records, their digest, and the last applied index.
 #[derive(Clone, Default)]
 pub(super) struct Machine {
     pub(super) records: MemoryRecords,
@@ -28,7 +28,7 @@ pub(super) struct Machine {
     pub(super) index: u64,
 }
 
-/// The replica. Whoever holds the services holds it.
+/// A single-node `Replica` that applies proposals immediately. The services own it.
 pub(super) struct Node {
     clock: Arc<ManualClock>,
     machine: Mutex<Arc<Machine>>,
@@ -40,13 +40,13 @@ impl Node {
         Node { clock, machine: Mutex::default(), observer: OnceLock::new() }
     }
 
-    /// From now on this observer is told. It holds this node, so it is held weakly.
+    /// Registers the observer of applied entries. The observer references this node, so it is held weakly.
     pub(super) fn tell(&self, observer: &Arc<dyn Observer>) {
         observer.installed(&self.machine().records, 0);
         assert!(self.observer.set(Arc::downgrade(observer)).is_ok(), "a node has one observer");
     }
 
-    /// The newest state.
+    /// Returns the current state of the state machine.
     pub(super) fn machine(&self) -> Arc<Machine> {
         self.machine.lock().unwrap().clone()
     }
@@ -142,7 +142,7 @@ impl Replica for Node {
     }
 }
 
-/// A state that does not change.
+/// An immutable snapshot of the state machine.
 struct Fixed(Arc<Machine>);
 
 impl RecordsRead for Fixed {

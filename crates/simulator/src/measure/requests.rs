@@ -1,5 +1,5 @@
-//! Calls through the services of a node. The client's encoding and decoding count, too: they are
-//! generated code, and the same for every change of the server.
+//! Benchmarks for API calls through a node's services. They include the client's encoding and decoding, which is
+//! generated code that server changes do not affect.
 
 use conclave_proto::v1;
 use conclave_proto::v1::crypto_client::CryptoClient;

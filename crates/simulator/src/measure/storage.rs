@@ -1,4 +1,4 @@
-//! The two files of a node.
+//! Benchmarks for a node's state file and log file.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use super::subject::Subject;
 use super::{Meter, World};
 use conclave_testkit::{FatalLog, ManualClock};
 
-/// A command applied in a transaction of the state file, which is committed and not synced.
+/// Measures applying a command in a state file transaction, which is committed but not synced.
 pub(super) fn switch(subject: &Subject, world: World, meter: &mut impl Meter) {
     let state = empty_state(world);
     let mut machine = subject.machine();
@@ -34,7 +34,7 @@ pub(super) fn switch(subject: &Subject, world: World, meter: &mut impl Meter) {
     );
 }
 
-/// What audit records, events and remembered requests do to the state, up to its sync.
+/// Measures queue-like writes to the state file and a sync, as audit records, events and idempotency keys cause.
 pub(super) fn queue(world: World, meter: &mut impl Meter) {
     const LENGTH: u64 = 1_000;
     let (state, mut numbers) = (empty_state(world), LENGTH..);
@@ -59,21 +59,21 @@ fn empty_state(world: World) -> StateFile {
     StateFile::open(world.disk, clock, FatalLog::default().hook()).expect("an empty disk")
 }
 
-/// As `conclave_core::codec` writes what is stored.
+/// Encodes `payload` the way `conclave_core::codec` encodes stored values.
 fn bytes_of(payload: &Payload) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(256);
     minicbor::encode(payload, &mut bytes).expect("memory takes all");
     bytes
 }
 
-/// An entry's bytes, as the log keeps them.
+/// Measures encoding a log entry.
 pub(super) fn encode(subject: &Subject, meter: &mut impl Meter) {
     let mut switches = Switches::new(subject);
     let prepare = || Payload::command(switches.next());
     meter.meter(prepare, |payload| bytes_of(&payload));
 }
 
-/// One entry into the log, synced.
+/// Measures appending one entry to the log and syncing it.
 pub(super) fn append(subject: &Subject, world: &World, meter: &mut impl Meter) {
     let World { disk, spawner } = world;
     let mut switches = Switches::new(subject);

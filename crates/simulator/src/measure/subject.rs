@@ -1,4 +1,4 @@
-//! A node in use: unsealed, with a principal that may use and switch keys, and one key.
+//! The benchmark fixture: an unsealed node with one key and a principal that may use, enable and disable it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,28 +30,28 @@ use super::node::{Machine, Node};
 use crate::entropy::SeededEntropy;
 use conclave_testkit::{FatalLog, ManualClock, SimDisk};
 
-/// Name of the key.
+/// Alias of the benchmark key.
 pub(super) const KEY: &str = "orders";
 
 const CLUSTER: &str = "measured";
 const WORKER: &str = "worker";
 
-/// When everything happens: some day in 2026, in milliseconds since the Unix epoch.
+/// The frozen wall-clock time: a day in 2026, in milliseconds since the Unix epoch.
 const NOW_MS: u64 = 1_780_000_000_000;
 
-/// What a client waits for, as the SDK asks for it.
+/// The request timeout, the same as the SDK sends.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// The node, and what its caller needs.
+/// The node under benchmark, with the runtime and credentials needed to call it.
 pub(super) struct Subject {
     pub(super) runtime: Runtime,
     pub(super) routes: Routes,
     node: Arc<Node>,
-    /// The node holds it weakly.
+    /// Keeps the observer alive, because the node holds only a weak reference.
     _observer: Arc<dyn Observer>,
-    /// The token of the worker.
+    /// The token of the `worker` principal, which makes the measured calls.
     pub(super) token: String,
-    /// All calls come over one connection, as those of a client do.
+    /// The identity of the single connection that all calls share, as a real client's calls do.
     connection: PeerIdentity,
     requests: u128,
 }
@@ -82,7 +82,7 @@ impl Subject {
         subject
     }
 
-    /// A request of the worker.
+    /// Builds a request that is authenticated as the `worker` principal.
     pub(super) fn request<T>(&self, message: T) -> Request<T> {
         let mut request = request(message, &self.token);
         request.extensions_mut().insert(self.connection.clone());
@@ -95,17 +95,17 @@ impl Subject {
         Uuid::from_u128(self.requests)
     }
 
-    /// The newest state.
+    /// Returns a copy of the node's current state.
     pub(super) fn machine(&self) -> Machine {
         (*self.node.machine()).clone()
     }
 
-    /// The key.
+    /// Returns the ID of the benchmark key.
     pub(super) fn key(&self) -> KeyId {
         self.key_record().id
     }
 
-    /// The record of the key.
+    /// Returns the record of the benchmark key.
     pub(super) fn key_record(&self) -> KeyRecord {
         let machine = self.machine();
         let state = State(&machine.records);
@@ -114,7 +114,7 @@ impl Subject {
         state.key(key).expect("an alias leads to a key")
     }
 
-    /// The worker, as the log knows it.
+    /// Returns the `worker` principal as the caller of a log entry.
     pub(super) fn caller(&self) -> Caller {
         let token = TokenId(Token::parse(&self.token).expect("it was issued").token_id());
         let machine = self.machine();
@@ -140,7 +140,7 @@ impl Subject {
         self.runtime.block_on(keys.create_key(create)).expect("a manager creates keys");
     }
 
-    /// Initializes the cluster with one share; `token` is the administrator's then.
+    /// Initializes the cluster with one share, and sets `token` to the administrator's token.
     fn initialize(&mut self) -> v1::DealtShare {
         let init = v1::InitRequest {
             shares: 1,
@@ -165,7 +165,7 @@ impl Subject {
         answer.shares.remove(0)
     }
 
-    /// The administrator admits the worker; `token` is the worker's then.
+    /// Creates the `worker` principal with the Manager role, and sets `token` to its token.
     fn admit_worker(&mut self) {
         let mut access = AccessClient::new(self.routes.clone());
         let create = v1::CreatePrincipalRequest {
@@ -196,7 +196,7 @@ impl Subject {
     }
 }
 
-/// An entry of the log, as the leader stamps it.
+/// Builds a log entry with a timestamp, as the leader would.
 pub(super) fn entry(caller: &Caller, request: u64, command: Command) -> Entry {
     let proposal = Proposal {
         caller: caller.clone(),
@@ -222,7 +222,7 @@ fn request<T>(message: T, token: &str) -> Request<T> {
     request
 }
 
-/// The journal of a node with one worker, on a disk in memory.
+/// Opens the data-plane audit log of a node with one worker thread, on an in-memory disk.
 fn journal(clock: Arc<ManualClock>) -> Arc<dyn UseJournal> {
     let settings = JournalConfig {
         cluster: CLUSTER.to_owned(),

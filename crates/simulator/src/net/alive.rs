@@ -1,11 +1,11 @@
-//! Whether one life of a node is over.
+//! A flag that tracks whether an incarnation of a node is still running.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio::sync::Notify;
 
-/// One life of a node, from a start to the end of its process; clones share it. It ends once, for good.
+/// An awaitable flag that is true until a node incarnation or a run phase ends, permanently. Clones share it.
 #[derive(Clone, Debug, Default)]
 pub struct Alive(Arc<Life>);
 
@@ -16,32 +16,32 @@ struct Life {
 }
 
 impl Alive {
-    /// A life that has begun.
+    /// Creates a flag that has not ended.
     pub fn new() -> Alive {
         Alive::default()
     }
 
-    /// Ends it.
+    /// Marks the flag as ended and wakes all waiters.
     pub fn end(&self) {
         self.0.ended.store(true, Ordering::SeqCst);
         self.0.bell.notify_waiters();
     }
 
-    /// Whether it goes on.
+    /// Whether `end` has not been called yet.
     pub fn is(&self) -> bool {
         !self.0.ended.load(Ordering::SeqCst)
     }
 
-    /// Resolves as soon as it has ended.
+    /// Resolves once `end` has been called.
     pub async fn ended(&self) {
-        // Made before the look: an end after it is heard.
+        // Register before checking the flag, so that an `end` in between is not missed.
         let rung = self.0.bell.notified();
         if self.is() {
             rung.await;
         }
     }
 
-    /// Whether it is the same life.
+    /// Whether both handles refer to the same flag.
     pub(super) fn is_same(&self, other: &Alive) -> bool {
         Arc::ptr_eq(&self.0, &other.0)
     }

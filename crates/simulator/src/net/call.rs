@@ -1,4 +1,4 @@
-//! A question and its answer: two messages that stand alone.
+//! Unary peer RPCs on the simulated network: a request and its response, as two independent messages.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use super::state::Posted;
 type Answered = Result<Answer, NotAdmitted>;
 type Reply = oneshot::Sender<Result<Answer, TransportError>>;
 
-/// Asks. Without an answer it never resolves: its caller has a timeout.
+/// Sends a request and awaits the response. Hangs if a message is lost, so the caller must apply a timeout.
 pub(super) async fn ask(route: Route, request: Request) -> Result<Answer, TransportError> {
     let noted = noted_of_request(&request);
     let length = match &request {
@@ -41,7 +41,7 @@ pub(super) async fn ask(route: Route, request: Request) -> Result<Answer, Transp
         return Err(TransportError::NotSent("no connection could be made".to_owned()));
     }
     let (reply, answered) = oneshot::channel();
-    // A task of its own: a callee goes on with a question whose caller has gone.
+    // Use a separate task, because the callee keeps processing a request after its caller has given up.
     tokio::spawn(carry(route, request, posted, reply));
     match answered.await {
         Ok(answer) => answer,
@@ -49,7 +49,7 @@ pub(super) async fn ask(route: Route, request: Request) -> Result<Answer, Transp
     }
 }
 
-/// Takes the question there and the answer back, and perhaps the question there again.
+/// Delivers the request and its response, and possibly a duplicate of the request.
 async fn carry(route: Route, request: Request, there: Posted, reply: Reply) {
     let Route { net, from, to, header } = &route;
     if !net.arrives(from, to, &there).await {
@@ -62,7 +62,7 @@ async fn carry(route: Route, request: Request, there: Posted, reply: Reply) {
     join(bring_back(&route, back, answered, reply), bring_again(&route, again)).await;
 }
 
-/// The callee's work; `None` if it dies over it.
+/// Runs the callee's handler. Returns `None` if the callee stops before it responds.
 async fn handle(to: &Arc<Endpoint>, from: Header, request: Request) -> Option<Answered> {
     tokio::select! {
         biased;
@@ -80,7 +80,7 @@ async fn bring_back(route: &Route, back: Posted, answered: Answered, reply: Repl
     }
 }
 
-/// Nobody waits for the second answer, so it is not sent.
+/// Delivers the duplicate request, if any. Its response is discarded, because no caller waits for it.
 async fn bring_again(route: &Route, again: Option<(Duration, Request)>) {
     let Some((after, request)) = again else { return };
     sleep(after).await;
@@ -90,15 +90,15 @@ async fn bring_again(route: &Route, again: Option<(Duration, Request)>) {
     }
 }
 
-/// Whether the question may arrive a second time after this answer. "Nothing has happened" must stay
-/// true: the member that is told so gives it to its client as final. No connection would break it,
-/// since none carries a question twice.
+/// Whether the request may be duplicated after this response. A response that means "no effect" must stay true, because
+/// the caller reports it to its client as final. Real connections never deliver a request twice, so they cannot break
+/// this either.
 fn may_be_repeated(answered: &Answered) -> bool {
     !matches!(answered, Err(_) | Ok(Answer::NotNow(_) | Answer::Proposed(Proposed::NotEntered)))
 }
 
-/// What the trace takes of a question. Of the seal protocol only its length: its ciphertexts and the
-/// keys made for them come from the generator of the crypto library, which no seed reaches.
+/// Returns the bytes that the trace records for a request. Seal messages contribute only their length, because their
+/// ciphertexts and ephemeral keys come from the crypto library's RNG, which cannot be seeded.
 fn noted_of_request(request: &Request) -> Vec<u8> {
     match request {
         Request::Seal(message) => codec::encode(&(message.len() as u64)),
@@ -106,7 +106,7 @@ fn noted_of_request(request: &Request) -> Vec<u8> {
     }
 }
 
-/// What the trace takes of an answer.
+/// Returns the bytes that the trace records for a response.
 fn noted_of_answer(answered: &Answered) -> Vec<u8> {
     match answered {
         Ok(Answer::Seal(message)) => codec::encode(&(message.len() as u64)),

@@ -1,55 +1,54 @@
-//! What becomes of one message: chance, given the state of its link.
+//! Decides at random whether and when a message is delivered, given the condition of its link.
 //!
-//! Each message has dice of its own, thrown from those of its link, so that what one message draws
-//! does not change what the next one draws.
+//! Each message gets its own RNG, seeded from its link's RNG, so that the number of draws for one message does not
+//! affect the next.
 
 use std::time::Duration;
 
 use super::Storm;
 use conclave_testkit::Dice;
 
-/// Bounds of the time that a message takes without a storm, in microseconds. The timers of the
-/// runtime round up to whole milliseconds.
+/// Minimum and maximum latency of a healthy link, in microseconds. The runtime's timers round up to whole milliseconds.
 const LATENCY_US: (u64, u64) = (200, 3_000);
 
-/// How long TCP waits before it sends again what got lost, in milliseconds.
+/// Minimum and maximum TCP retransmission delay, in milliseconds.
 const RETRANSMISSION_MS: (u64, u64) = (200, 600);
 
-/// Share of the frames lost in a storm that cost the connection; the others are sent again.
+/// Percentage of lost stream frames that break the connection. The others are retransmitted.
 const BREAKS_PERCENT: u64 = 25;
 
-/// Under a cut: share of messages that wait in the buffer of a connection that exists, ...
+/// Percentage of messages sent across a partition that wait in the buffer of an existing connection.
 const HELD_PERCENT: u64 = 40;
-/// ... and of those that get lost with it. For the others a connection is attempted, in vain.
+/// Percentage of messages sent across a partition that are lost. Those neither lost nor held are refused.
 const GONE_PERCENT: u64 = 30;
 
-/// How long an attempt to connect takes to fail, in milliseconds: from a router that says so to the
-/// two seconds after which the real transport gives up.
+/// Minimum and maximum time for a connection attempt to fail, in milliseconds: from an immediate router error to the
+/// real transport's two-second timeout.
 const REFUSAL_MS: (u64, u64) = (1, 2_000);
 
-/// The state of a link at the moment of sending.
+/// The condition of a link at the moment a message is sent.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Weather {
-    /// Nothing gets through.
+    /// Whether a partition blocks the link.
     pub(super) blocked: bool,
-    /// How bad it is otherwise.
+    /// The link's loss rate, duplication rate and extra delay.
     pub(super) storm: Storm,
 }
 
-/// What becomes of a message.
+/// Whether and when a message is delivered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fate {
-    /// It arrives. One that is `buffered` is still with its sender and lost when that one dies.
+    /// Delivered after a delay. A `buffered` message is still at its sender and is lost if the sender stops.
     Arrives { after: Duration, buffered: bool },
-    /// It waits with its sender until the link is open, and then takes this long.
+    /// Buffered at the sender until the link is unblocked, and then delivered after the delay `then`.
     Held { then: Duration },
-    /// There is no connection to send it on, and its sender learns that after this time.
+    /// Not sent because no connection can be made. The sender gets the error after the delay `after`.
     Refused { after: Duration },
-    /// It never arrives and nobody is told. In a stream: the connection breaks.
+    /// Silently lost. In a stream, this breaks the connection.
     Lost,
 }
 
-/// Of a message that stands alone; and the delay until it arrives again, if it does.
+/// Decides the delivery of a unary message, and the delay of its duplicate if there is one.
 pub(super) fn of_message(dice: &mut Dice, weather: &Weather) -> (Fate, Option<Duration>) {
     let storm = &weather.storm;
     let after = travel(dice, storm);
@@ -75,7 +74,7 @@ fn under_a_cut(dice: &mut Dice, then: Duration) -> Fate {
     }
 }
 
-/// Of a part of a stream.
+/// Decides the delivery of a stream frame.
 pub(super) fn of_frame(dice: &mut Dice, weather: &Weather) -> Fate {
     let storm = &weather.storm;
     let after = travel(dice, storm);
@@ -91,26 +90,26 @@ pub(super) fn of_frame(dice: &mut Dice, weather: &Weather) -> Fate {
     Fate::Arrives { after: after + between(dice, RETRANSMISSION_MS, 1_000), buffered: true }
 }
 
-/// Whether a stream cannot be opened, and how long it takes to see that. Only a connection that was there
-/// before the cut has a buffer in which something waits.
+/// If the link is blocked, returns how long opening a stream takes to fail. A new stream is never buffered, because
+/// only a connection that predates the partition has a buffer.
 pub(super) fn refuses_stream(dice: &mut Dice, weather: &Weather) -> Option<Duration> {
     weather.blocked.then(|| between(dice, REFUSAL_MS, 1_000))
 }
 
-/// Of a message between a client and a node. A storm takes it as well but does not hold it up: whoever
-/// acts at once on what one node answered finds out what another does not know yet.
+/// Returns the latency of a client message, or `None` if it is lost. Storms drop but never delay these messages, so
+/// that a client can act on one node's response before the other nodes have caught up.
 pub(super) fn of_client(dice: &mut Dice, storm: &Storm) -> Option<Duration> {
     let after = between(dice, LATENCY_US, 1);
     (!dice.chance(storm.loss_percent)).then_some(after)
 }
 
-/// How long one way takes.
+/// Draws a one-way latency, including the storm's extra delay.
 pub(super) fn travel(dice: &mut Dice, storm: &Storm) -> Duration {
     let extra = dice.below(storm.delay_ms * 1_000 + 1);
     between(dice, LATENCY_US, 1) + Duration::from_micros(extra)
 }
 
-/// A time between two bounds, given in units of `unit_us` microseconds.
+/// Draws a duration between two inclusive bounds, given in units of `unit_us` microseconds.
 fn between(dice: &mut Dice, (low, high): (u64, u64), unit_us: u64) -> Duration {
     Duration::from_micros((low * unit_us) + dice.below((high - low) * unit_us + 1))
 }

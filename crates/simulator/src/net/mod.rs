@@ -1,14 +1,12 @@
-//! The network between the members, and between clients and members: slow, unreliable, and all by
-//! dice.
+//! The simulated network between members, and between clients and members. A seeded RNG decides all delays and failures.
 //!
-//! What stands alone (a call and its answer) may be delayed, overtaken, lost, or arrive twice. What is
-//! part of a stream (append requests, the chunks of a snapshot) arrives in order or not at all: when
-//! a part is lost, it is sent again later, or the connection breaks and all that follows is lost
-//! with it. A message sent into a cut is lost, refused, or waits in the buffer of its sender until the
-//! cut heals: an old message may so arrive seconds later.
+//! A unary request or response may be delayed, reordered, lost or duplicated. Stream messages (append requests,
+//! snapshot chunks) arrive in order or not at all: a lost message is either retransmitted later, or the connection
+//! breaks and all later messages are lost too. A message sent across a partition is lost, refused, or buffered at the
+//! sender until the partition heals, so a stale message can arrive seconds later.
 //!
-//! Each directed link throws its own dice, once a message. A fault somewhere else does not change what
-//! happens on a link, as long as the same messages are sent on it.
+//! Each directed link has its own RNG, drawn once per message. Faults elsewhere therefore do not change a link's
+//! behaviour, as long as the same messages are sent on it.
 
 mod alive;
 mod call;
@@ -42,15 +40,15 @@ pub struct SimNet(Arc<Shared>);
 
 struct Shared {
     trace: Trace,
-    /// Rung when a fault ends.
+    /// Notified whenever a fault is healed.
     healed: Notify,
     state: Mutex<State>,
 }
 
-/// Who a node says it is when it calls: asked for each call and each stream, since the cluster it
-/// belongs to becomes known only later.
+/// Provides a node's identity for outgoing peer calls. It is queried for each call and stream, because the node learns
+/// its cluster ID only after it has started.
 pub trait Caller: Send + Sync + 'static {
-    /// The header, except for the callee.
+    /// Returns the request header, without the callee filled in.
     fn header(&self) -> Header;
 }
 
@@ -66,37 +64,37 @@ impl Caller for Header {
     }
 }
 
-/// A fault, to end it by.
+/// A handle to an active network fault, used to heal it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FaultId(u64);
 
-/// How bad all links are.
+/// Message loss, duplication and delay that affect all links at once.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Storm {
-    /// Share of messages that get lost.
+    /// Percentage of messages that are lost.
     pub loss_percent: u64,
-    /// Share of messages that arrive twice.
+    /// Percentage of messages that are delivered twice.
     pub duplicate_percent: u64,
-    /// Upper bound of the delay that each message has on top.
+    /// Maximum extra delay of each message.
     pub delay_ms: u64,
 }
 
-/// What happened to messages.
+/// Message counters of the simulated network.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct NetStats {
-    /// Sent: requests, answers, parts of streams, and what clients and nodes say to each other.
+    /// Messages sent: peer requests and responses, stream messages, and client traffic.
     pub messages: u64,
-    /// Sent and never arrived; a connection that broke counts once.
+    /// Messages sent but never delivered. A broken connection counts once.
     pub lost: u64,
-    /// Arrived a second time.
+    /// Messages delivered a second time.
     pub duplicated: u64,
-    /// Arrived after one that was sent later on the same link.
+    /// Messages delivered after a later message on the same link.
     pub reordered: u64,
-    /// Waited for a cut to heal, and arrived.
+    /// Messages buffered during a partition and delivered after it healed.
     pub held: u64,
-    /// Not sent, as its sender knows.
+    /// Messages not sent because the connection was refused, which the sender knows.
     pub refused: u64,
-    /// Snapshots that arrived whole and were taken.
+    /// Snapshots that were delivered completely and accepted.
     pub snapshots: u64,
 }
 
@@ -107,8 +105,7 @@ impl SimNet {
         SimNet(Arc::new(Shared { trace, healed: Notify::new(), state }))
     }
 
-    /// From now on the node is reached under `address`, for as long as `alive` says. An earlier life
-    /// of the node is over.
+    /// Makes the node reachable at `address` until `alive` ends. Detaches any earlier incarnation of the node.
     pub fn attach(
         &self,
         node: u32,
@@ -122,7 +119,7 @@ impl SimNet {
         self.state().endpoints.insert(node, Arc::new(endpoint));
     }
 
-    /// The life of the node is over: it is not reached any more, and what it sends does not arrive.
+    /// Disconnects the node's incarnation: it is no longer reachable, and its messages are not delivered.
     pub fn detach(&self, node: u32) {
         let endpoint = self.state().endpoints.remove(&node);
         if let Some(endpoint) = endpoint {
@@ -130,32 +127,32 @@ impl SimNet {
         }
     }
 
-    /// What the node sends with in this life. Does not keep the network, which keeps the node.
+    /// Returns the transport for one node incarnation. It holds the network weakly, as the network owns the node.
     pub fn transport(&self, node: u32, alive: Alive) -> Arc<dyn Transport> {
         Arc::new(SimTransport::new(Arc::downgrade(&self.0), node, alive))
     }
 
-    /// These nodes and the others do not reach each other.
+    /// Partitions the nodes in `side` from all other nodes.
     pub fn split(&self, side: &BTreeSet<u32>) -> FaultId {
         self.begin(Fault::Split(side.clone()))
     }
 
-    /// Nothing gets from one node to another; the way back is open.
+    /// Blocks messages from `from` to `to`. The reverse direction stays open.
     pub fn one_way(&self, from: u32, to: u32) -> FaultId {
         self.begin(Fault::OneWay(from, to))
     }
 
-    /// Two nodes do not reach each other; both reach the rest.
+    /// Blocks messages between `a` and `b` in both directions. Both still reach all other nodes.
     pub fn cut(&self, a: u32, b: u32) -> FaultId {
         self.begin(Fault::Cut(a, b))
     }
 
-    /// All links are bad. Of several storms the worst counts, in each respect.
+    /// Degrades all links. If storms overlap, the worst value of each parameter applies.
     pub fn storm(&self, storm: Storm) -> FaultId {
         self.begin(Fault::Storm(storm))
     }
 
-    /// Everything to and from this node takes up to this much longer.
+    /// Adds a delay of up to `delay_ms` to all messages to and from `node`.
     pub fn slow_links(&self, node: u32, delay_ms: u64) -> FaultId {
         self.begin(Fault::Slow(node, delay_ms))
     }
@@ -164,25 +161,25 @@ impl SimNet {
         self.state().begin(fault)
     }
 
-    /// Ends a fault, unless it has ended.
+    /// Heals a fault. Does nothing if the fault is already healed.
     pub fn heal(&self, fault: FaultId) {
         self.state().faults.remove(&fault);
         self.0.healed.notify_waiters();
     }
 
-    /// Ends all faults.
+    /// Heals all network faults.
     pub fn heal_all(&self) {
         self.state().faults.clear();
         self.0.healed.notify_waiters();
     }
 
-    /// What becomes of one message between a client and a node: how long it takes, or `None` if it is
-    /// lost. Clients reach all nodes, but they feel storms.
+    /// Returns the latency of one message between a client and a node, or `None` if it is lost. Clients are affected by
+    /// storms, but not by partitions.
     pub fn client_hop(&self) -> Option<Duration> {
         self.state().client_hop()
     }
 
-    /// What happened so far.
+    /// Returns the message counters so far.
     pub fn stats(&self) -> NetStats {
         self.state().stats
     }

@@ -1,4 +1,4 @@
-//! The ends of the network: nodes as they are reached, and the way from one to another.
+//! The endpoints of the simulated network, and the routes between them.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use conclave_raft::wire::{Header, MAX_FRAME_BYTES};
 
 use super::{Alive, Caller, SimNet};
 
-/// One life of a node, as it is reached.
+/// The network endpoint of one incarnation of a node.
 pub(super) struct Endpoint {
     pub(super) node: u32,
     pub(super) address: String,
@@ -16,7 +16,7 @@ pub(super) struct Endpoint {
     pub(super) alive: Alive,
 }
 
-/// From one life of a node to one life of another: what is sent on it reaches this life or nobody.
+/// A route between two node incarnations. Messages on it never reach a later incarnation of the target.
 #[derive(Clone)]
 pub(super) struct Route {
     pub(super) net: SimNet,
@@ -25,7 +25,7 @@ pub(super) struct Route {
     pub(super) header: Header,
 }
 
-/// The error of the real transport for a message that is longer than a frame.
+/// Returns the real transport's error message if `length` exceeds the frame size limit.
 pub(super) fn too_long(length: usize) -> Option<String> {
     (length > MAX_FRAME_BYTES).then(|| {
         format!(

@@ -1,4 +1,4 @@
-//! What the network knows at a moment: nodes, faults, links; and how one message travels.
+//! The state of the simulated network (endpoints, faults and links) and the delivery of single messages.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,11 +12,11 @@ use super::{FaultId, NetStats, SimNet, Storm};
 use conclave_testkit::Dice;
 use conclave_testkit::trace::Kind;
 
-/// How long a message waits for a cut to heal. Both ends of a real connection notice a silence and
-/// close it about then.
+/// How long a buffered message waits for a partition to heal. After about this long, both ends of a real connection
+/// notice the silence and close it.
 pub(super) const HELD_FOR: Duration = Duration::from_secs(10);
 
-/// What the network knows.
+/// The mutable state of the simulated network: links, endpoints, active faults and counters.
 pub(super) struct State {
     seed: u64,
     links: BTreeMap<(u32, u32), Link>,
@@ -28,12 +28,12 @@ pub(super) struct State {
     pub(super) leaders: BTreeMap<u64, BTreeSet<u64>>,
 }
 
-/// From one node to another.
+/// The RNG and message counters of a directed link from one node to another.
 struct Link {
     dice: Dice,
-    /// Messages sent so far that stand alone.
+    /// Number of unary messages sent on this link.
     sent: u64,
-    /// The newest of them that has arrived.
+    /// Highest sequence number among the delivered unary messages, used to count reorderings.
     newest: u64,
 }
 
@@ -42,7 +42,7 @@ pub(super) enum Fault {
     OneWay(u32, u32),
     Cut(u32, u32),
     Storm(Storm),
-    /// The links of this node have this delay on top.
+    /// Adds up to this many milliseconds of delay to all links of this node.
     Slow(u32, u64),
 }
 
@@ -57,15 +57,15 @@ impl Fault {
     }
 }
 
-/// A message that stands alone, on its way.
+/// A unary message in flight.
 pub(super) struct Posted {
     pub(super) fate: Fate,
-    /// When it arrives again, after it has arrived.
+    /// The delay from the first delivery to the duplicate, if the message is duplicated.
     pub(super) again: Option<Duration>,
     number: u64,
 }
 
-/// A part of a stream, on its way.
+/// A stream frame in flight.
 pub(super) struct Flight {
     sent: Instant,
     fate: Fate,
@@ -76,7 +76,7 @@ impl State {
         State {
             seed,
             links: BTreeMap::new(),
-            // Nodes count from one, so no link has these dice.
+            // Node IDs start at 1, so no link shares this RNG seed.
             clients: dice_of(seed, 0, 0),
             endpoints: BTreeMap::new(),
             faults: BTreeMap::new(),
@@ -118,7 +118,7 @@ impl State {
         })
     }
 
-    /// How bad a link is.
+    /// Returns the combined effect of all storms and slow-link faults on a link.
     fn storm_on(&self, from: u32, to: u32) -> Storm {
         let slow = self.faults.values().filter_map(|fault| match fault {
             Fault::Slow(node, delay_ms) if *node == from || *node == to => Some(*delay_ms),
@@ -134,7 +134,7 @@ impl State {
         self.links.entry((from, to)).or_insert_with(new)
     }
 
-    /// What a message on this link draws from, and what it meets.
+    /// Returns a fresh RNG for one message on this link, and the link's current condition.
     fn throw(&mut self, from: u32, to: u32) -> (Dice, Weather) {
         let weather =
             Weather { blocked: self.is_blocked(from, to), storm: self.storm_on(from, to) };
@@ -160,19 +160,19 @@ impl State {
 
 fn dice_of(seed: u64, from: u32, to: u32) -> Dice {
     let link = u64::from(from) << 32 | u64::from(to);
-    // One throw apart, so that the dice of neighbouring links have nothing in common.
+    // Mix the seed once more, so that the RNG streams of adjacent links are uncorrelated.
     Dice::new(Dice::new(seed ^ link).roll())
 }
 
 impl SimNet {
-    /// Sends what stands alone. `noted` is what the trace takes of it.
+    /// Sends a unary message. `noted` holds the bytes that the trace records for it.
     pub(super) fn post(&self, from: u32, to: u32, noted: &[u8]) -> Posted {
         self.0.trace.note(Kind::Message, (from, to), noted);
         self.state().post(from, to)
     }
 
-    /// Sends a part of a stream. What opens or ends a stream shares its packet with other parts: it
-    /// is neither counted nor lost alone.
+    /// Sends a stream frame. Frames that open or close a stream share a packet with other frames, so they are neither
+    /// counted nor lost on their own.
     pub(super) fn post_frame(
         &self,
         from: u32,
@@ -191,7 +191,7 @@ impl SimNet {
         Flight { sent: Instant::now(), fate: fate::of_frame(&mut dice, &weather) }
     }
 
-    /// Waits until a message has arrived; false if it never does.
+    /// Waits until a unary message is delivered. Returns false if it is lost.
     pub(super) async fn arrives(&self, from: &Endpoint, to: &Endpoint, posted: &Posted) -> bool {
         let flight = Flight { sent: Instant::now(), fate: posted.fate };
         let has_arrived = self.lands(from, to, &flight).await;
@@ -201,8 +201,8 @@ impl SimNet {
         has_arrived
     }
 
-    /// Waits until a part of a stream has arrived; false if it never does. Its sender may die while it
-    /// is on its way, but not before: then it was never sent.
+    /// Waits until a frame is delivered, and returns false if it is lost. A frame on the wire survives a crash of its
+    /// sender, but one that is still in the sender's buffer does not.
     pub(super) async fn lands(&self, from: &Endpoint, to: &Endpoint, flight: &Flight) -> bool {
         let has_landed = match flight.fate {
             Fate::Arrives { after, buffered } => {
@@ -220,7 +220,7 @@ impl SimNet {
         has_landed
     }
 
-    /// Waits in the buffer of the sender, and travels.
+    /// Waits in the sender's buffer until the link is unblocked, then delivers. False on timeout or sender crash.
     async fn is_released(
         &self,
         from: &Endpoint,
@@ -249,13 +249,13 @@ impl SimNet {
         }
     }
 
-    /// Time of a way there and back, of which nothing gets lost.
+    /// Draws a round-trip time for the link, assuming no loss.
     pub(super) fn round_trip(&self, from: u32, to: u32) -> Duration {
         let (mut dice, weather) = self.state().throw(from, to);
         fate::travel(&mut dice, &weather.storm) + fate::travel(&mut dice, &weather.storm)
     }
 
-    /// Whether a stream cannot be opened, and how long it takes to see that.
+    /// If the link is blocked, returns how long an attempt to open a stream takes to fail.
     pub(super) fn refuses_stream(&self, from: u32, to: u32) -> Option<Duration> {
         let (mut dice, weather) = self.state().throw(from, to);
         let refused = fate::refuses_stream(&mut dice, &weather);
@@ -275,7 +275,7 @@ impl SimNet {
         self.tell(from, to, "a message arrives again");
     }
 
-    /// A member speaks as the leader of a term.
+    /// Records that a member has sent a message as leader. `leadership` is `(term, member)`.
     pub(super) fn saw_leadership(&self, leadership: Option<(u64, u64)>) {
         let Some((term, member)) = leadership else { return };
         if self.state().leaders.entry(term).or_default().insert(member) {
@@ -283,13 +283,13 @@ impl SimNet {
         }
     }
 
-    /// A member has taken a whole snapshot.
+    /// Records that a member has accepted a complete snapshot.
     pub(super) fn snapshot_arrived(&self, from: u32, to: u32) {
         self.state().stats.snapshots += 1;
         self.tell(from, to, "a snapshot has arrived");
     }
 
-    /// A line for people.
+    /// Adds a line about a link to the run's human-readable event log.
     pub(super) fn tell(&self, from: u32, to: u32, what: &str) {
         self.0.trace.tell(|| format!("net {from} -> {to}: {what}"));
     }

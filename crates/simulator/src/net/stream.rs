@@ -1,7 +1,7 @@
-//! A connection for one stream: two directions, each of which keeps its order.
+//! A simulated connection that carries one stream, with in-order delivery in both directions.
 //!
-//! Nobody tells the ends that the connection has broken. The receiver finds its stream at an end. The
-//! sender finds that it cannot send, or waits for an answer until it has waited too long.
+//! Neither end is notified when the connection breaks. The receiver sees its stream end. The sender either fails to
+//! send or times out waiting for a response.
 
 mod append;
 mod pipe;
@@ -21,23 +21,23 @@ use super::route::Route;
 pub(super) use self::append::append;
 pub(super) use self::snapshot::snapshot;
 
-/// How long the real transport takes to give up connecting.
+/// The connect timeout of the real transport.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How long a stream may take to be opened.
+/// Returns the timeout for opening a stream.
 pub(super) fn patience(idle: Duration) -> Duration {
     idle.max(CONNECT_TIMEOUT)
 }
 
-/// What goes over a connection.
+/// A message on a stream connection.
 enum Frame {
-    /// The stream begins: who calls, or that the call was taken.
+    /// Opens the stream. Carries the caller's header or, in the other direction, accepts the call.
     Open(Vec<u8>),
-    /// A request, an answer, a chunk.
+    /// An append request, a response or a snapshot chunk.
     Body(Vec<u8>),
     /// The stream ends with an error.
     Status(String),
-    /// The stream ends in order.
+    /// The stream ends normally.
     End,
 }
 
@@ -54,11 +54,11 @@ impl Frame {
 /// A connection for one stream.
 struct Connection {
     route: Route,
-    /// Until it breaks.
+    /// Ends when the connection breaks.
     whole: Alive,
-    /// Until the sender gives up. What it has sent by then still arrives.
+    /// Ends when the sender abandons the stream. Frames that were already sent are still delivered.
     wanted: Alive,
-    /// Why the sender broke it.
+    /// The error to report to the sender, if `fail` broke the connection.
     fault: OnceLock<String>,
 }
 
@@ -72,14 +72,14 @@ impl Connection {
         })
     }
 
-    /// Breaks it with an error for the sender.
+    /// Breaks the connection and reports `why` to the sender.
     fn fail(&self, why: String) {
         let _ = self.fault.set(why);
         self.whole.end();
     }
 }
 
-/// The sender's end; dropped when it gives up.
+/// The sender's end of a stream. Dropping it abandons the stream.
 struct SenderEnd {
     connection: Arc<Connection>,
     answers: mpsc::Receiver<Frame>,
@@ -91,20 +91,20 @@ impl Drop for SenderEnd {
     }
 }
 
-/// What the sender hears next.
+/// An event that the sender of a stream receives from the other end.
 enum Heard {
-    /// The stream is open.
+    /// The receiver has accepted the stream.
     Open,
-    /// An answer.
+    /// An encoded response.
     Answer(Vec<u8>),
-    /// It ends with this error.
+    /// The stream ended with this error.
     Failure(TransportError),
-    /// It ends in order.
+    /// The stream ended normally.
     End,
 }
 
 impl SenderEnd {
-    /// Never resolves when the connection is broken by the network.
+    /// Waits for the next event. Never resolves if the network has broken the connection.
     async fn next(&mut self) -> Heard {
         match self.answers.recv().await {
             Some(Frame::Open(_)) => Heard::Open,
@@ -119,7 +119,7 @@ impl SenderEnd {
     }
 }
 
-/// What arrives, until the stream ends, whether in order or not.
+/// Yields the received frames until the stream ends or breaks.
 fn received(frames: mpsc::Receiver<Frame>) -> impl Stream<Item = Frame> + Send {
     stream::unfold(frames, |mut frames| async move { Some((frames.recv().await?, frames)) })
 }

@@ -1,4 +1,4 @@
-//! The network, between members that only write down what they hear. Each test prints its seed.
+//! Tests of the simulated network, with stub members that record what they receive. Each test prints its seed.
 
 mod calls;
 mod crashes;
@@ -26,7 +26,7 @@ use conclave_testkit::trace::Trace;
 const CALL: Duration = Duration::from_secs(1);
 const IDLE: Duration = Duration::from_secs(1);
 
-/// Some nodes on a network.
+/// A simulated network with stub nodes attached.
 struct World {
     net: SimNet,
     trace: Trace,
@@ -58,7 +58,7 @@ fn simulate<T, F: Future<Output = T>>(seed: u64, size: u32, test: impl FnOnce(Wo
 }
 
 impl World {
-    /// Begins a life of a node.
+    /// Starts a new incarnation of `node` and attaches it to the network.
     fn start(&mut self, node: u32) {
         let (side, alive) = (Arc::new(Side::default()), Alive::new());
         self.net.attach(node, address(node), header(node), side.clone(), alive.clone());
@@ -74,7 +74,7 @@ impl World {
         self.nodes[&from].transport.call(target(to), request, CALL).await
     }
 
-    /// Asks with a number, which the answer repeats.
+    /// Sends a request that carries `number`, and returns the number echoed in the response.
     async fn ask(&self, from: u32, to: u32, number: u64) -> Result<u64, TransportError> {
         match self.call(from, to, question(number)).await? {
             Answer::ReadIndex(barrier) => Ok(barrier.index),
@@ -82,7 +82,7 @@ impl World {
         }
     }
 
-    /// Asks with the numbers `0..count`, all at once.
+    /// Sends requests with the numbers `0..count` concurrently.
     async fn ask_at_once(
         &self,
         from: u32,
@@ -93,7 +93,7 @@ impl World {
     }
 }
 
-/// A question that carries a number.
+/// Builds a request that carries `number`.
 fn question(number: u64) -> Request {
     Request::Report(Some(number), 0)
 }
@@ -139,7 +139,7 @@ fn count<T>(items: &[T], is: impl Fn(&T) -> bool) -> u64 {
     items.iter().filter(|item| is(item)).count() as u64
 }
 
-/// How long it took.
+/// Runs `work` and returns the elapsed time along with its result.
 async fn timed<T>(work: impl Future<Output = T>) -> (Duration, T) {
     let began = Instant::now();
     let done = work.await;

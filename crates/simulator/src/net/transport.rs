@@ -1,4 +1,4 @@
-//! What nodes send with.
+//! The Raft `Transport` implementation for the simulated network.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -13,19 +13,19 @@ use tokio::time::{sleep, timeout};
 use super::route::{Endpoint, Route};
 use super::{Alive, Shared, SimNet, call, stream};
 
-/// What one life of a node sends with.
+/// The peer transport of one incarnation of a node.
 pub(super) struct SimTransport {
     net: Weak<Shared>,
     node: u32,
     alive: Alive,
 }
 
-/// Where a target leads at the moment.
+/// The result of resolving a target address to a route.
 enum Way {
     Open(Box<Route>),
-    /// Nobody is there, as the caller sees after this time.
+    /// No node is listening at the address. The caller gets the error after this delay.
     Nobody(Duration),
-    /// The caller is dead, or the run is over.
+    /// The calling node has stopped, or the run is over.
     Gone,
 }
 
@@ -48,7 +48,7 @@ impl SimTransport {
         Way::Open(Box::new(Route { net, from, to, header }))
     }
 
-    /// The route to a target, in `patience`.
+    /// Returns the route if there is one. Otherwise fails after a realistic delay of at most `patience`.
     async fn find(way: Way, patience: Duration) -> Result<Route, TransportError> {
         match way {
             Way::Open(route) => Ok(*route),
@@ -56,7 +56,7 @@ impl SimTransport {
                 sleep(after).await;
                 Err(TransportError::Refused("nobody is there".to_owned()))
             }
-            // Not at once: whoever asks again and again would stop the time.
+            // Do not fail immediately: a tight retry loop would keep simulated time from advancing.
             Way::Nobody(_) | Way::Gone => {
                 sleep(patience).await;
                 Err(TransportError::NotSent("no connection in time".to_owned()))
@@ -66,7 +66,7 @@ impl SimTransport {
 }
 
 impl SimNet {
-    /// The node, if it is up.
+    /// Returns the node's endpoint, if the node is running.
     fn endpoint(&self, node: u32) -> Option<Arc<Endpoint>> {
         self.state().endpoints.get(&node).filter(|endpoint| endpoint.alive.is()).cloned()
     }

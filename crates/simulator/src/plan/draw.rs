@@ -1,15 +1,15 @@
-//! A plan from a seed.
+//! Generates a random plan from a seed.
 
 use super::{Fault, Maintenance, Plan, Timed};
 use conclave_testkit::Dice;
 
-/// Keeps the numbers that draw a plan apart from those that the run draws from the same seed.
+/// XORed into the seed, so that plan generation and the run itself use different RNG streams.
 const STREAM: u64 = 0x706C_616E_5F31_0000;
 
-/// Draws a fault; several if they belong together and begin at the same time.
+/// Generates a random fault, or several related faults that begin at the same time.
 type Drawn = fn(&mut Draw) -> Vec<Fault>;
 
-/// What strikes, and how often: weights against their sum.
+/// The fault generators, with their relative weights.
 const FAULTS: [(u64, Drawn); 18] = [
     (12, Draw::isolate),
     (5, Draw::split_minority),
@@ -31,47 +31,47 @@ const FAULTS: [(u64, Drawn); 18] = [
     (4, |_| vec![Fault::TransferLeader]),
 ];
 
-/// Pause between the beginnings of two faults: short enough that they overlap.
+/// Range of the pause between the starts of two faults. Short enough for faults to overlap.
 const PAUSE_MS: (u64, u64) = (500, 2_500);
 
-/// How long a fault of the network lasts: at the upper end, those who are cut off need a snapshot.
+/// Range of a network fault's duration. At the upper end, partitioned nodes need a snapshot to catch up.
 const NETWORK_MS: (u64, u64) = (500, 6_000);
 
-/// How long a member lies.
+/// Range of the time for which a member is Byzantine.
 const LIE_MS: (u64, u64) = (3_000, 10_000);
 
-/// How long a node is down.
+/// Range of the time for which a stopped node stays down.
 const DOWN_MS: (u64, u64) = (100, 4_000);
 
-/// The loss of power of all nodes that each run has begins at least this long before the end of the
-/// safety phase, so that there is something to see after it.
+/// Every run has a power loss on all nodes. It begins at least this long before the end of the safety phase, so that
+/// the recovery can be observed.
 const AFTER_POWER_LOSS_MS: u64 = 6_000;
 
-/// How long a quiet scene lasts, and how long before and after it nothing else begins.
+/// Range of the duration of an isolated fault. No other random fault starts within `AROUND_SCENE_MS` of it.
 const SCENE_MS: (u64, u64) = (4_000, 6_000);
 const AROUND_SCENE_MS: u64 = 1_000;
 
-/// How long disks are slow before all power is lost: then much is under way.
+/// How long all disks are slowed before the full power loss, so that many writes are in flight.
 const SLOW_BEFORE_POWER_LOSS_MS: u64 = 1_000;
 
-/// Part of the safety phase in which the cluster may be unable to work, in percent, drawn for each run:
-/// where nothing is acknowledged nothing is found.
+/// Range of the percentage of the safety phase in which the cluster may be unavailable, drawn per run. It is limited
+/// because a run without acknowledged operations finds no bugs.
 const OUTAGE_PERCENT: (u64, u64) = (20, 40);
 
-/// How often a fault that would be too much is replaced by another.
+/// Maximum number of draws to find a fault that stays within the outage budget.
 const REDRAWS: usize = 6;
 
-/// Bounds of a jump of a wall clock: seconds, a minute, ten minutes, an hour.
+/// Upper bounds for a wall-clock jump: five seconds, a minute, ten minutes, an hour.
 const JUMPS_MS: [u64; 4] = [5_000, 60_000, 600_000, 3_600_000];
 
-/// How far all clocks jump together: more than anything explains, and less than requests are remembered.
+/// Range of a joint jump of all clocks: large enough to need confirmation, but below the idempotency window.
 const LEAP_MS: (u64, u64) = (2 * 3_600_000, 20 * 3_600_000);
 
-/// One clock may be as wrong as it likes; always that of the same node.
+/// A huge clock jump. One arbitrarily wrong clock must be tolerated, so this always hits the same node.
 const FAR_AHEAD: Fault = Fault::WallJump { node: 1, by_ms: 100 * 24 * 3_600_000 };
 
 impl Plan {
-    /// The plan of a seed: the same in each process, of this release.
+    /// Generates the plan for a seed. Within one release, a seed gives the same plan in every process.
     pub fn from_seed(seed: u64) -> Plan {
         let mut dice = Dice::new(seed ^ STREAM);
         let voters = if dice.below(8) == 0 { 5 } else { 3 };
@@ -109,8 +109,8 @@ struct Draw {
 }
 
 impl Draw {
-    /// Where there is a learner, most runs end with learner and one voter down: then the others have
-    /// to do, which are a majority of the voters and only half of all.
+    /// Picks the nodes that stay down. With a learner, this is often the learner and one voter, which leaves a majority
+    /// of the voters but only half of all members.
     fn stay_down(&mut self) -> Vec<u32> {
         let learner = (self.nodes > self.voters).then_some(self.nodes);
         let case = self.dice.below(100);
@@ -120,7 +120,7 @@ impl Draw {
         voter.into_iter().chain(learner.filter(|_| with_learner)).collect()
     }
 
-    /// All power is lost once, while the disks are slow; and some runs are sealed once.
+    /// Generates the one-off faults: a full power loss with slow disks, and maybe a seal, data loss or clock jump.
     fn once_a_run(&mut self, plan: &Plan) -> Vec<Timed> {
         let window = (PAUSE_MS.1, plan.safety_ms - AFTER_POWER_LOSS_MS);
         let at_ms = self.between(window);
@@ -140,14 +140,14 @@ impl Draw {
         once
     }
 
-    /// Each run has one member that lies for a while.
+    /// Generates the fault that makes one member Byzantine for a while. Every run has one.
     fn liar(&mut self, plan: &Plan) -> Timed {
         let node = 1 + self.dice.below(u64::from(self.nodes)) as u32;
         let at_ms = self.dice.below(plan.safety_ms - LIE_MS.1);
         Timed { at_ms, fault: Fault::Lie { node, for_ms: self.between(LIE_MS) } }
     }
 
-    /// What is lost for good, at most once: the others have it. Then all voters are up in the end.
+    /// Generates at most one permanent data loss, so the other nodes keep the data. Only if no voter stays down.
     fn losses(&mut self, plan: &Plan, window: (u64, u64)) -> Option<Timed> {
         if plan.stay_down.iter().any(|node| *node <= self.voters) {
             return None;
@@ -170,9 +170,8 @@ impl Draw {
         }
     }
 
-    /// Two scenes in which little else happens. A node is cut off for long: the others go on without it,
-    /// and it comes back alive, with caches, to a snapshot. And a node is slow to reach: what it knows is
-    /// old while it serves.
+    /// Adds two faults with little else going on. In one, a node is partitioned for so long that it returns with stale
+    /// caches and needs a snapshot. In the other, slow links make a node lag while it keeps serving.
     fn quiet_scenes(&mut self, plan: &mut Plan, once: &[Timed]) {
         let (absent, slow) = (self.node(), self.node());
         let (for_ms, delay_ms) = (self.between(SCENE_MS), self.between((150, 400)));
@@ -193,7 +192,7 @@ impl Draw {
         }
     }
 
-    /// A fault from the table that does not bring the outage above `most_ms`; none if none is found.
+    /// Adds a random fault that keeps the total outage within `most_ms`. Adds none if `REDRAWS` draws fail.
     fn strike(&mut self, plan: &mut Plan, at_ms: u64, most_ms: u64) {
         let before = plan.faults.len();
         let most_ms = most_ms.max(plan.outage_ms());
@@ -223,7 +222,7 @@ impl Draw {
         vec![Fault::Split { side, for_ms: self.between(NETWORK_MS) }]
     }
 
-    /// As many voters as there can be without a majority, and perhaps the learner.
+    /// Partitions off the largest possible minority of the voters, and possibly the learner.
     fn split_minority(&mut self) -> Vec<Fault> {
         let mut side = self.minority();
         if self.nodes > self.voters && self.dice.chance(50) {
@@ -232,7 +231,7 @@ impl Draw {
         vec![Fault::Split { side, for_ms: self.between(NETWORK_MS) }]
     }
 
-    /// Three sides, none with a majority: it takes two splits.
+    /// Partitions the voters into three groups, none with a majority. This requires two splits.
     fn split_without_majority(&mut self) -> Vec<Fault> {
         let for_ms = self.between(NETWORK_MS);
         let voters = self.some_of(self.voters, self.voters - 1);
@@ -246,7 +245,7 @@ impl Draw {
         vec![Fault::OneWay { from, to, for_ms: self.between(NETWORK_MS) }]
     }
 
-    /// A node that nobody hears, or that hears nobody.
+    /// Blocks either all outgoing or all incoming messages of one node.
     fn mute_or_deaf(&mut self) -> Vec<Fault> {
         let (node, mute) = (self.node(), self.dice.chance(50));
         let for_ms = self.between(NETWORK_MS);
@@ -324,12 +323,12 @@ impl Draw {
         vec![Fault::Drift { node: self.node(), ppm: self.signed(20_000) }]
     }
 
-    /// A number of the range, both ends included.
+    /// Draws a number from the inclusive range.
     fn between(&mut self, (low, high): (u64, u64)) -> u64 {
         low + self.dice.below(high - low + 1)
     }
 
-    /// A number from 1 to `bound`, or its negative.
+    /// Draws a number from 1 to `bound`, with a random sign.
     fn signed(&mut self, bound: u64) -> i64 {
         let size = self.between((1, bound)) as i64;
         if self.dice.chance(50) { size } else { -size }
@@ -353,7 +352,7 @@ impl Draw {
         self.some_of(self.voters, (self.voters - 1) / 2)
     }
 
-    /// This many of the nodes 1 to `highest`, in ascending order.
+    /// Picks `count` random nodes from 1 to `highest`, in ascending order.
     fn some_of(&mut self, highest: u32, count: u32) -> Vec<u32> {
         let mut nodes: Vec<u32> = (1..=highest).collect();
         while nodes.len() > count as usize {
@@ -379,7 +378,7 @@ mod tests {
         PLANS.iter()
     }
 
-    /// Of a thousand.
+    /// Counts how many of a thousand generated plans match `wanted`.
     fn count(wanted: impl Fn(&Plan) -> bool) -> usize {
         plans().filter(|plan| wanted(plan)).count()
     }
@@ -454,7 +453,7 @@ mod tests {
         for twenty in PLANS.chunks(20) {
             let faults = twenty.iter().flat_map(|plan| &plan.faults);
             let mut kinds: BTreeSet<&str> = faults.map(|timed| timed.fault.kind()).collect();
-            // Not drawn from the table.
+            // These kinds are one-off faults and do not come from `FAULTS`.
             kinds
                 .retain(|kind| !["seal", "clocks_ahead", "lose_state", "lose_disk"].contains(kind));
             assert_eq!(kinds.len(), 14, "seeds from {}: {kinds:?}", twenty[0].seed);
@@ -472,7 +471,7 @@ mod tests {
                 }));
             }
         }
-        // Fourteen kinds name nodes; 3 voters and a learner, and 5 voters.
+        // Fourteen fault kinds target nodes. The targets are 3 voters and a learner, or 5 voters.
         assert_eq!(hit.len(), 14 * (3 + 1 + 5), "{hit:?}");
     }
 

@@ -1,4 +1,4 @@
-//! What administrators do during a run, in addition to the ordinary workload.
+//! The maintenance in a plan: usage limits, rekeys, wrapping-key rotations and backups alongside the workload.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,14 +7,14 @@ use conclave_testkit::Dice;
 /// One seed in this many has maintenance. The others are cheaper, and keep rare interleavings of the ordinary workload.
 const EVERY_NTH_SEED: u64 = 5;
 
-/// Separates these draws from those of the faults, so that neither changes the other.
+/// XORed into the seed, so that maintenance and faults use independent RNG streams.
 const STREAM: u64 = 0x6D61_696E_745F_3100;
 
 /// The maintenance of a run. The default is none.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Maintenance {
-    /// The usage limit of two extra keys, which clients use up again and again.
+    /// The usage limit of two extra keys, which clients exhaust repeatedly.
     pub usage_limit: Option<u64>,
     /// Rekeys and rotations of the wrapping key. Each waits until the previous one has ended.
     pub renewals: Vec<PlannedRenewal>,
@@ -22,26 +22,26 @@ pub struct Maintenance {
     pub backups: Option<PlannedBackups>,
 }
 
-/// A renewal and its earliest start.
+/// A planned rekey or wrapping-key rotation, and its earliest start time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlannedRenewal {
-    /// Milliseconds since the start of the faults.
+    /// Earliest start, in milliseconds since the start of the faults.
     pub at_ms: u64,
-    /// What the custodians do.
+    /// The kind of renewal that the custodians carry out.
     pub kind: RenewalKind,
 }
 
-/// What the custodians do in a renewal.
+/// The kind of a planned renewal: a rekey (completed, cancelled or abandoned) or a wrapping-key rotation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RenewalKind {
-    /// They prove all new shares.
+    /// The custodians complete a rekey by proving possession of all new shares.
     Rekey,
-    /// They prove all new shares but one, and then cancel.
+    /// The custodians prove all new shares but one, and then cancel the rekey.
     CancelledRekey,
-    /// They prove all new shares but one, and then do nothing. No later renewal starts.
+    /// The custodians prove all new shares but one, and then leave the rekey open. No later renewal starts.
     AbandonedRekey,
-    /// They keep their shares, and only the wrapping key changes.
+    /// The wrapping key is rotated, and the custodians keep their shares.
     RotateWrappingKey,
 }
 
@@ -50,12 +50,12 @@ pub enum RenewalKind {
 pub struct PlannedBackups {
     /// The first full backup is made at this time, or as soon afterwards as a node can make one.
     pub from_ms: u64,
-    /// Changes are appended until this time. Only the ledgers know of later ones.
+    /// Incremental points are appended until this time. Later changes reach only the revocation logs.
     pub until_ms: u64,
 }
 
 impl Maintenance {
-    /// The maintenance of a seed whose faults last `safety_ms`.
+    /// Generates the maintenance for a seed whose safety phase lasts `safety_ms`.
     pub(super) fn from_seed(seed: u64, safety_ms: u64) -> Maintenance {
         if !seed.is_multiple_of(EVERY_NTH_SEED) {
             return Maintenance::default();
@@ -78,7 +78,7 @@ impl Maintenance {
         let renewals = renewals.collect();
         let from_ms = dice.below(safety_ms / 2);
         let backups = PlannedBackups { from_ms, until_ms: from_ms + dice.below(safety_ms / 2) };
-        // Above 16 a node reserves more than one use at a time.
+        // With a limit above 16, a node reserves more than one use at a time.
         Maintenance { usage_limit: Some(20 + dice.below(20)), renewals, backups: Some(backups) }
     }
 }

@@ -1,4 +1,4 @@
-//! What a run consists of: drawn from a seed, or read from a file.
+//! The plan of a simulation run, generated from a seed or read from a file.
 
 mod draw;
 mod maintenance;
@@ -10,185 +10,185 @@ use serde::{Deserialize, Serialize};
 pub use maintenance::{Maintenance, PlannedBackups, PlannedRenewal, RenewalKind};
 pub use validate::{FaultError, MAX_NODES, PlanError};
 
-/// A run: everything that decides it beside the code.
+/// The description of a simulation run. Together with the code, it fully determines the run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Plan {
-    /// Seed of everything that the plan does not name: delays, what clients do, entropy.
+    /// Seed for everything that the plan does not specify: delays, client behaviour and entropy.
     pub seed: u64,
-    /// Voting members: nodes 1 to `voters`.
+    /// Number of voters. They are nodes 1 to `voters`.
     pub voters: u32,
-    /// Members that replicate without a vote: the nodes after the voters.
+    /// Number of learners (non-voting members). Their node IDs follow those of the voters.
     pub learners: u32,
-    /// Clients, each with one operation at a time.
+    /// Number of concurrent clients. Each runs one operation at a time.
     pub clients: u32,
-    /// Keys that the clients share.
+    /// Number of keys that the clients share.
     pub keys: u32,
-    /// Entries after which a member builds a snapshot.
+    /// Number of applied entries kept in the log. A member that lags further behind is sent a snapshot.
     pub log_kept: u64,
-    /// How long faults strike, in milliseconds of simulated time.
+    /// Duration of the safety phase, in which faults are injected, in milliseconds of simulated time.
     pub safety_ms: u64,
-    /// How long the cluster has to show afterwards that it works.
+    /// Time that the cluster has to show that it works once the faults are healed, in milliseconds.
     pub liveness_ms: u64,
-    /// Whether a node that has restarted gets the wrapping keys from an unsealed one.
+    /// Whether peer-assisted unseal is on: a restarted node gets the wrapping keys from an unsealed one.
     #[serde(default)]
     pub readmission: bool,
     /// Usage limits, renewals and backups.
     #[serde(default)]
     pub maintenance: Maintenance,
-    /// Nodes that stay down in the liveness phase: fewer voters than a majority, any learner.
+    /// Nodes that stay down in the liveness phase: any learners, and at most a minority of the voters.
     pub stay_down: Vec<u32>,
-    /// What strikes, in order of time.
+    /// The faults to inject, in time order.
     pub faults: Vec<Timed>,
 }
 
-/// A fault and when it strikes, in milliseconds since the cluster was unsealed.
+/// A fault and the time at which it is injected.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Timed {
-    /// When.
+    /// Injection time, in milliseconds since the cluster was first unsealed.
     pub at_ms: u64,
-    /// What.
+    /// The fault to inject.
     pub fault: Fault,
 }
 
-/// What goes wrong. Faults of the network end by themselves.
+/// A fault that the nemesis injects. Network faults heal automatically after their duration.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Fault {
-    /// These nodes and the others do not reach each other; clients reach all.
+    /// Partitions the nodes into two groups that cannot reach each other. Clients still reach all nodes.
     Split {
-        /// One side.
+        /// The nodes on one side of the partition.
         side: Vec<u32>,
-        /// For how long.
+        /// Duration of the partition.
         for_ms: u64,
     },
-    /// Nothing gets from one node to another; the way back is open.
+    /// Blocks messages from one node to another. The reverse direction stays open.
     OneWay {
-        /// Who is not heard.
+        /// The node whose messages are blocked.
         from: u32,
-        /// By whom.
+        /// The node that does not receive the messages.
         to: u32,
-        /// For how long.
+        /// Duration of the one-way partition.
         for_ms: u64,
     },
-    /// Two nodes do not reach each other; both reach the rest (a triangle with a side cut).
+    /// Cuts the link between two nodes. Both still reach all other nodes (a partial partition).
     Cut {
-        /// One of them.
+        /// The node at one end of the cut link.
         a: u32,
-        /// The other.
+        /// The node at the other end of the cut link.
         b: u32,
-        /// For how long.
+        /// How long the link stays cut.
         for_ms: u64,
     },
-    /// All links between nodes are bad. Clients lose messages, too, but wait no longer for the rest.
+    /// All links between nodes lose, duplicate and delay messages. Client messages are lost too, but not delayed.
     Storm {
-        /// Share of messages that get lost.
+        /// Percentage of messages that are lost.
         loss_percent: u64,
-        /// Share of messages that arrive twice.
+        /// Percentage of messages that are delivered twice.
         duplicate_percent: u64,
-        /// Upper bound of the delay that each message has on top.
+        /// Maximum extra delay of each message.
         delay_ms: u64,
-        /// For how long.
+        /// How long the links stay degraded.
         for_ms: u64,
     },
-    /// Everything to and from one node takes longer: it knows late what the others know, and is up.
+    /// Delays all messages to and from one node, which stays up but lags behind the others.
     SlowLinks {
-        /// Which.
+        /// The node whose links are slow.
         node: u32,
-        /// Upper bound of the delay that each message has on top.
+        /// Maximum extra delay of each message.
         delay_ms: u64,
-        /// For how long.
+        /// How long the links stay slow.
         for_ms: u64,
     },
     /// Nodes lose power at the same moment.
     Crash {
-        /// Which.
+        /// The nodes that lose power.
         nodes: Vec<u32>,
-        /// Until they start again.
+        /// How long the nodes stay down before they restart.
         down_ms: u64,
     },
-    /// A node is stopped in order and started again.
+    /// A node is shut down gracefully and started again.
     Restart {
-        /// Which.
+        /// The node to restart.
         node: u32,
-        /// Until it starts again.
+        /// How long the node stays down before it restarts.
         down_ms: u64,
     },
-    /// Syncs to a disk fail from now on, until the node starts again.
+    /// Every sync on a node's disk fails until the node restarts.
     FailSyncs {
-        /// Whose.
+        /// The node whose disk fails.
         node: u32,
-        /// How long the node is down after it has noticed.
+        /// How long the node stays down after it has stopped on the disk error.
         down_ms: u64,
     },
-    /// A disk is full from now on, until the node starts again.
+    /// A node's disk is full until the node restarts.
     DiskFull {
-        /// Whose.
+        /// The node whose disk is full.
         node: u32,
-        /// How long the node is down after it has noticed.
+        /// How long the node stays down after it has stopped on the disk error.
         down_ms: u64,
     },
-    /// Each commit of the log takes this much longer.
+    /// Adds latency to each log commit on a node's disk.
     SlowDisk {
-        /// Whose.
+        /// The node whose disk is slow.
         node: u32,
-        /// How much longer.
+        /// Extra latency of each commit.
         delay_ms: u64,
-        /// For how long.
+        /// How long the disk stays slow.
         for_ms: u64,
     },
-    /// A wall clock jumps, for good.
+    /// A node's wall clock jumps, and is never corrected.
     WallJump {
-        /// Whose.
+        /// The node whose clock jumps.
         node: u32,
-        /// How far, back if negative.
+        /// Size of the jump. A negative value sets the clock back.
         by_ms: i64,
     },
-    /// A wall clock runs fast or slow from now on.
+    /// A node's wall clock starts to run fast or slow.
     Drift {
-        /// Whose.
+        /// The node whose clock drifts.
         node: u32,
-        /// Parts per million, slow if negative.
+        /// Drift rate in parts per million. A negative value makes the clock slow.
         ppm: i64,
     },
-    /// All wall clocks jump together. Some time later two people believe them, twice.
+    /// All wall clocks jump ahead together. Later, two people confirm the jump with `AcceptTime`, twice.
     ClocksAhead {
-        /// How far.
+        /// Size of the forward jump.
         by_ms: u64,
     },
     /// An operator seals the cluster; custodians unseal it afterwards.
     Seal,
-    /// A node loses power, and its state with it.
+    /// A node loses power and its state file.
     LoseState {
-        /// Which.
+        /// The node that loses its state file.
         node: u32,
-        /// Until it starts again.
+        /// How long the node stays down before it restarts.
         down_ms: u64,
     },
-    /// A node loses power, and all its data. An operator lets it begin anew, as another member.
+    /// A node loses power and all its data. An operator adds it back to the cluster as a new member.
     LoseDisk {
-        /// Which.
+        /// The node that loses its disk.
         node: u32,
-        /// Until it starts again.
+        /// How long the node stays down before it restarts.
         down_ms: u64,
     },
-    /// An operator lets another node lead.
+    /// An operator transfers leadership to another node.
     TransferLeader,
-    /// Somebody speaks with the identity of this node, beside it: forged commands, terms that cannot be.
+    /// A node turns Byzantine: an attacker with its identity sends forged commands and impossible terms.
     Lie {
-        /// Whose identity was stolen.
+        /// The node whose identity is compromised.
         node: u32,
-        /// For how long.
+        /// How long the node stays Byzantine.
         for_ms: u64,
     },
 }
 
 impl Plan {
-    /// The plan as a file.
+    /// Serializes the plan as pretty-printed JSON.
     pub fn to_json(&self) -> String {
         serde_json::to_string_pretty(self).expect("a plan has only numbers, lists and names")
     }
 
-    /// The plan in a file, if it is one that can be run.
+    /// Parses a plan from JSON and validates it.
     pub fn from_json(text: &str) -> Result<Plan, PlanError> {
         let plan: Plan =
             serde_json::from_str(text).map_err(|error| PlanError::NotAPlan(error.to_string()))?;
@@ -196,24 +196,24 @@ impl Plan {
         Ok(plan)
     }
 
-    /// How much of a plan it is for people: the number of its faults.
+    /// Returns the number of faults, which is reported as the plan's size when shrinking.
     pub fn size(&self) -> usize {
         self.faults.len()
     }
 
-    /// Voters and learners.
+    /// Returns the total number of voters and learners.
     pub fn nodes(&self) -> u32 {
         self.voters + self.learners
     }
 
-    /// Voters that are needed to commit.
+    /// Returns the number of voters needed to commit an entry.
     pub fn majority(&self) -> u32 {
         self.voters / 2 + 1
     }
 }
 
 impl Fault {
-    /// Its kind, as in a file.
+    /// Returns the name of the fault's kind, as written in a plan file.
     pub fn kind(&self) -> &'static str {
         match self {
             Fault::Split { .. } => "split",
@@ -237,7 +237,7 @@ impl Fault {
         }
     }
 
-    /// The nodes it names; none if it strikes all alike.
+    /// Returns the nodes that the fault targets, or none if it affects the whole cluster.
     pub fn nodes(&self) -> Vec<u32> {
         match self {
             Fault::Split { side: nodes, .. } | Fault::Crash { nodes, .. } => nodes.clone(),

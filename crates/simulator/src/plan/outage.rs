@@ -1,22 +1,22 @@
-//! For how long the faults of a plan leave no cluster: an estimate that keeps drawn plans useful.
+//! Estimates how long a plan's faults make the cluster unavailable, so that generated plans can limit it.
 
 use super::{Fault, Plan, Timed};
 
-/// The grain of the estimate.
+/// Time resolution of the outage estimate.
 const STEP_MS: u64 = 250;
 
-/// From the moment at which the nodes could work to the first answer: an election, and after a seal or
-/// a loss of power the shares.
+/// Estimated time from the end of an outage to the first response: an election and, after a seal or a power loss, an
+/// unseal.
 const RECOVERY_MS: u64 = 2_000;
 
-/// Loss from which on a storm lets hardly anything be done.
+/// Message loss at or above which a storm counts as an outage.
 const HEAVY_LOSS_PERCENT: u64 = 20;
 
-/// Delay from which on elections time out.
+/// Message delay at or above which elections time out.
 const HEAVY_DELAY_MS: u64 = 250;
 
 impl Plan {
-    /// For how long in the safety phase the cluster is likely not to work.
+    /// Estimates the total time in the safety phase for which the cluster is unavailable.
     pub(super) fn outage_ms(&self) -> u64 {
         let mut works_from = 0;
         let mut steps_out = 0;
@@ -29,7 +29,7 @@ impl Plan {
         steps_out * STEP_MS
     }
 
-    /// Whether there is a voter that is up and exchanges messages with a majority.
+    /// Whether, at time `now`, some running voter can exchange messages with a majority.
     fn could_work(&self, now: u64) -> bool {
         let active: Vec<&Fault> =
             self.faults.iter().filter(|timed| timed.is_active(now)).map(|t| &t.fault).collect();
@@ -58,7 +58,7 @@ impl Timed {
             | Fault::FailSyncs { down_ms, .. }
             | Fault::DiskFull { down_ms, .. }
             | Fault::LoseState { down_ms, .. } => *down_ms,
-            // Until it votes again.
+            // Add the time that the node needs to become a voter again.
             Fault::LoseDisk { down_ms, .. } => *down_ms + 2_000,
             Fault::Seal => 0,
             Fault::WallJump { .. }
@@ -67,7 +67,7 @@ impl Timed {
             | Fault::TransferLeader
             | Fault::Lie { .. } => return false,
         };
-        // Also the shortest fault is seen by one step.
+        // Round the duration up to one step, so that even the shortest fault is sampled.
         self.at_ms <= now && now < self.at_ms.saturating_add(for_ms.max(STEP_MS))
     }
 }
@@ -95,7 +95,7 @@ impl Fault {
         }
     }
 
-    /// Whether it keeps two nodes from talking; a question without its answer is no talk.
+    /// Whether the fault prevents RPCs between two nodes. Blocking one direction is enough.
     fn parts(&self, one: u32, other: u32) -> bool {
         match self {
             Fault::Split { side, .. } => side.contains(&one) != side.contains(&other),
@@ -148,7 +148,7 @@ mod tests {
                 faults: faults.into_iter().map(at_5_s).collect(),
                 ..Plan::from_seed(1)
             };
-            // The recovery begins with the last step in which the cluster could not work.
+            // The recovery time counts from the last step in which the cluster was unavailable.
             let within = outage_ms.saturating_sub(STEP_MS)..=outage_ms;
             assert!(within.contains(&plan.outage_ms()), "{name}: {} ms", plan.outage_ms());
         }

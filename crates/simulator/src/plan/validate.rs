@@ -1,62 +1,62 @@
-//! Whether a plan can be run: asked of plans that people write.
+//! Validates plans, which can also be written or edited as files.
 
 use std::collections::BTreeSet;
 use std::fmt;
 
 use super::{Fault, Plan, Timed};
 
-/// Most nodes of a plan: a simulated node costs about what a real one does.
+/// Maximum number of nodes in a plan. A simulated node costs about as much as a real one.
 pub const MAX_NODES: u32 = 9;
 
 /// Why a plan cannot be run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PlanError {
-    /// The text is not a plan.
+    /// The input is not a plan in JSON. Holds the parser's error.
     NotAPlan(String),
-    /// There is nobody to vote.
+    /// The plan has no voters.
     NoVoters,
-    /// There are too many nodes.
+    /// The plan has this many nodes, which is more than `MAX_NODES`.
     TooManyNodes(u64),
-    /// A count or a time that has to be positive is zero: this one.
+    /// The named count or duration is zero but must be positive.
     Zero(&'static str),
-    /// A node is to stay down that is not of the plan.
+    /// `stay_down` lists a node that the plan does not have.
     UnknownStaysDown(u32),
-    /// So many voters are to stay down that the cluster cannot recover.
+    /// `stay_down` leaves no majority of the voters, so the cluster cannot recover.
     MajorityStaysDown,
-    /// One of the faults cannot strike.
+    /// One of the plan's faults is invalid.
     Fault {
-        /// Which: the first is 1.
+        /// Position of the fault in the list, starting at 1.
         number: usize,
-        /// When it would strike.
+        /// The fault's scheduled time.
         at_ms: u64,
-        /// Why it cannot.
+        /// Why the fault is invalid.
         error: FaultError,
     },
 }
 
-/// Why a fault cannot strike.
+/// Why a fault in a plan is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FaultError {
-    /// It would strike before the one listed before it.
+    /// The fault is scheduled earlier than the one listed before it.
     OutOfOrder,
-    /// It would strike after the safety phase.
+    /// The fault is scheduled after the end of the safety phase.
     TooLate,
-    /// It names a node that is not of the plan.
+    /// The fault targets a node that the plan does not have.
     UnknownNode(u32),
-    /// It names a node twice.
+    /// The fault lists the same node twice.
     NodeTwice(u32),
-    /// It names no node, so nothing happens.
+    /// The fault targets no node, so it would have no effect.
     NoNodes,
     /// All nodes are on one side of a split.
     OneSide,
-    /// A share of messages above all of them.
+    /// A loss or duplication percentage is above 100.
     Percent(u64),
-    /// A clock so slow that it stands or runs back, or as much too fast.
+    /// The drift is a million ppm or more in either direction. A clock that slow would stop or run backwards.
     Drift(i64),
 }
 
 impl Plan {
-    /// Whether the plan can be run. What is drawn from a seed always can.
+    /// Checks that the plan can be run. A plan generated from a seed always passes.
     pub fn validate(&self) -> Result<(), PlanError> {
         self.validate_shape()?;
         self.validate_stay_down()?;
@@ -198,7 +198,7 @@ impl std::error::Error for FaultError {}
 mod tests {
     use super::*;
 
-    /// Three voters, a learner, and two faults that are in order.
+    /// Returns a valid plan with three voters, a learner and two faults.
     fn plan() -> Plan {
         Plan {
             seed: 7,

@@ -15,10 +15,10 @@ use crate::cluster::{Reply, SimCluster};
 use crate::evidence::Decryption;
 use crate::history::TokenNo;
 
-/// The pause before a request is repeated.
+/// Pause before a request is retried.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// The ciphertexts by key and version; clones share them.
+/// One sample ciphertext per key and version. Clones share the collection.
 #[derive(Clone, Default)]
 pub(super) struct Archive(Arc<Mutex<BTreeMap<(KeyId, u32), Ciphertext>>>);
 
@@ -35,8 +35,8 @@ impl Archive {
 }
 
 impl Client {
-    /// Decrypts the whole archive at one node of a healthy cluster. Then it does what a Manager can do to make each
-    /// refused key and version usable, and tries those again.
+    /// Decrypts every archived ciphertext on one node of a healthy cluster. For each failure, it then tries as a
+    /// Manager to make the key and version usable, and decrypts again.
     pub async fn decrypt_archive(&mut self, cluster: &SimCluster, node: u32) -> Vec<Decryption> {
         let worker = self.workload.worker.clone().calling(cluster);
         let archive = self.workload.archive.0.lock().unwrap().clone();
@@ -58,7 +58,7 @@ impl Client {
         results
     }
 
-    /// The guest tokens that this node accepts.
+    /// Returns the guest tokens that `node` accepts.
     pub async fn working_tokens(&self, cluster: &SimCluster, node: u32) -> BTreeSet<TokenNo> {
         let mut working = BTreeSet::new();
         for (number, guest) in (0..).zip(&self.workload.guests) {
@@ -70,7 +70,7 @@ impl Client {
         working
     }
 
-    /// Steps that do not apply to the state of the key are refused. The decryption afterwards shows the result.
+    /// Tries to cancel deletion of, restore and enable a key. Errors are ignored: the next decryption shows the result.
     async fn enable_key(&mut self, worker: &Caller, node: u32, key: KeyId) {
         let [cancel, restore, enable] = [(); 3].map(|()| v1::KeyRequest {
             request_id: uuid(&mut self.dice).to_string(),
@@ -98,7 +98,7 @@ async fn decrypt(worker: &Caller, node: u32, ciphertext: &Ciphertext) -> Result<
     if answer.plaintext == ciphertext.plaintext { Ok(()) } else { Err("a wrong plaintext".into()) }
 }
 
-/// Repeats a request until the cluster decides it. The error is the reason of the refusal.
+/// Retries a request until the cluster accepts or rejects it. The error holds the rejection reason.
 async fn retry<T, F: Future<Output = Reply<T>>>(send: impl Fn() -> F) -> Result<T, String> {
     for _ in 0..ATTEMPTS {
         match send().await {

@@ -1,4 +1,4 @@
-//! Clients that use up keys with a usage limit, at all nodes.
+//! Clients that exhaust keys with a usage limit, on all nodes.
 
 use conclave_core::ids::KeyId;
 use conclave_proto::v1;
@@ -13,7 +13,7 @@ use crate::net::Alive;
 const PAUSE_MS: u64 = 120;
 
 impl Client {
-    /// Creates two keys with this limit: one rotates at the limit, the other refuses.
+    /// Creates two keys with this usage limit: one rotates at the limit, the other rejects further uses.
     pub async fn create_limited_keys(&mut self, limit: u64) -> Vec<KeyId> {
         let worker = self.workload.worker.clone();
         let mut keys = Vec::new();
@@ -36,8 +36,8 @@ impl Client {
         keys
     }
 
-    /// Encrypts with these keys at one node until `going` ends, and rotates a key that refuses. With one such client
-    /// for each node, a node that hangs does not stop the others from reaching the limit.
+    /// Encrypts with `keys` on one node until `going` ends, and rotates a key that has hit its limit. Each node has its
+    /// own such client, so a hanging node does not keep the others from reaching the limit.
     pub async fn use_limited_keys(mut self, node: u32, keys: Vec<KeyId>, going: Alive) {
         let worker = self.workload.worker.clone();
         while going.is() {
@@ -57,7 +57,7 @@ impl Client {
                 Reply::Refused(reason) if reason == "USAGE_LIMIT" => {
                     let request_id = uuid(&mut self.dice).to_string();
                     let rotate = v1::KeyRequest { request_id, key: key.to_string() };
-                    // If this fails, the next refusal leads to another attempt.
+                    // If the rotation fails, the next `USAGE_LIMIT` error triggers another attempt.
                     drop(worker.rotate_key(node, rotate).await);
                 }
                 Reply::Refused(reason) if reason == "INTERNAL" => {

@@ -1,4 +1,4 @@
-//! What an operator does: lets nodes begin anew that have lost their data, and lets others lead.
+//! The simulated operator: adds learners and nodes that lost their data to the cluster, and transfers leadership.
 
 use std::time::Duration;
 
@@ -11,11 +11,11 @@ use super::setup::expect;
 use super::{Client, uuid};
 use crate::net::Alive;
 
-/// How often an operator looks.
+/// Interval at which the operator checks for nodes that are waiting to join.
 const LOOK: Duration = Duration::from_millis(300);
 
 impl Client {
-    /// Lets in whoever waits, while on duty.
+    /// Adds every node that is waiting to join to the cluster, until `duty` ends.
     pub async fn let_nodes_in(mut self, duty: Alive) {
         while duty.is() {
             sleep(LOOK).await;
@@ -26,13 +26,13 @@ impl Client {
                     ..Default::default()
                 };
                 let asked = self.any_other(node);
-                // Whatever comes of it: who still waits is seen at the next look.
+                // Ignore the result: a node that is still waiting is found again in the next round.
                 drop(self.workload.operator.add_member(asked, request).await);
             }
         }
     }
 
-    /// Lets those in who do not vote, one after the other.
+    /// Invites and starts the plan's learners, one at a time.
     pub async fn let_learners_in(&mut self) {
         let cluster = self.workload.cluster.clone();
         for node in cluster.plan().voters + 1..=cluster.plan().nodes() {
@@ -43,7 +43,7 @@ impl Client {
         }
     }
 
-    /// Lets another node lead: this one, or any if it is 0.
+    /// Transfers leadership to `node`, or to any other node if `node` is 0.
     pub async fn transfer_leader(&mut self, node: u32) {
         let request = v1::ChangeMemberRequest {
             request_id: self.request_id(),

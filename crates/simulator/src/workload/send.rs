@@ -1,4 +1,4 @@
-//! One attempt of an operation, and what a history tells of its reply.
+//! Sends a single attempt of an operation and converts the reply for the history.
 
 use conclave_core::ids::KeyId;
 use conclave_proto::v1;
@@ -9,7 +9,7 @@ use super::{Ciphertext, Client, KEPT, Workload};
 use crate::cluster::Reply;
 use crate::history::{Action, Answer, KeyNo, State};
 
-/// A reply as far as a history tells of it.
+/// A reply, reduced to the fields that the history records.
 pub(super) type Told = Reply<Answer>;
 
 impl Client {
@@ -36,7 +36,7 @@ impl Client {
         }
     }
 
-    /// One attempt of a mutation.
+    /// Sends one attempt of a mutation to `node`.
     pub(super) async fn send(&mut self, node: u32, action: Action, request: Uuid) -> Told {
         if let Action::Short(key, what) = action {
             return self.send_short(node, key, what, request).await;
@@ -81,7 +81,7 @@ impl Client {
                 });
             }
             Action::BindSelf => {
-                // Others would have to agree to another Manager.
+                // Use the Reader role, because binding Manager would require approval.
                 let bind = bind(request_id, "Reader", "admin");
                 return indexed(admin.bind_role(node, bind).await, |answer| {
                     (answer.log_index, answer.replayed)
@@ -133,7 +133,7 @@ pub(super) fn told(answer: &v1::KeyAnswer) -> Answer {
     }
 }
 
-/// A state that no key of a run can be in counts as one without use.
+/// Converts a key state from the API. States that never occur in a run map to `Disabled`.
 fn state(state: v1::KeyState) -> State {
     match state {
         v1::KeyState::Enabled => State::Enabled,
@@ -155,7 +155,7 @@ fn indexed<T>(reply: Reply<T>, read: impl FnOnce(&T) -> (u64, bool)) -> Told {
     }
 }
 
-/// The reply without its answer, which has been dealt with.
+/// Converts a reply for the history, discarding the body of a successful response.
 pub(super) fn without_answer<T>(reply: Reply<T>) -> Told {
     match reply {
         Reply::Answer(_) => Reply::Answer(Answer::default()),

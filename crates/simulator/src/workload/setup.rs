@@ -1,4 +1,4 @@
-//! The steps before a run.
+//! Creates the principals, tokens and instances that the workload needs before a run.
 
 use conclave_proto::v1;
 use conclave_proto::v1::bind_role_request::Subject;
@@ -9,14 +9,14 @@ use crate::cluster::Reply;
 use crate::short::Windows;
 use conclave_testkit::Dice;
 
-/// The steps before a run, none of which can fail.
+/// Performs the administrator's setup calls before a run. Each call panics if it fails.
 pub(super) struct Setup<'a> {
     pub(super) admin: &'a Caller,
     pub(super) dice: &'a mut Dice,
 }
 
 impl Setup<'_> {
-    /// A principal with this role, with a token.
+    /// Creates a principal, binds `role` to it, and issues a token for it.
     pub(super) async fn principal(&mut self, name: &str, role: &str) -> v1::CreateTokenAnswer {
         let request_id = self.request_id();
         let principal =
@@ -27,7 +27,7 @@ impl Setup<'_> {
         self.token(name).await
     }
 
-    /// One more token of a principal.
+    /// Issues a token for an existing principal.
     pub(super) async fn token(&mut self, name: &str) -> v1::CreateTokenAnswer {
         let token = v1::CreateTokenRequest {
             request_id: self.request_id(),
@@ -37,7 +37,7 @@ impl Setup<'_> {
         expect(self.admin.create_token(1, token).await)
     }
 
-    /// An instance of short-lived keys.
+    /// Creates an instance for short-lived keys with these deletion windows.
     pub(super) async fn instance(&mut self, windows: &Windows) {
         let instance = v1::CreateInstanceRequest {
             request_id: self.request_id(),

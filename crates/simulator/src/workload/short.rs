@@ -1,5 +1,5 @@
-//! Clients of keys that live for seconds: they create, use and delete them, take that back or hurry it
-//! on, and try what is gone again.
+//! Clients of short-lived keys. They create, use and delete keys, cancel or expedite deletions, and keep trying to use
+//! keys that are already purged.
 
 use conclave_core::ids::KeyId;
 use conclave_proto::v1;
@@ -14,24 +14,24 @@ use crate::net::Alive;
 use crate::short::windows;
 use conclave_testkit::Dice;
 
-/// Keys that a client has at once.
+/// Number of unpurged keys that each client works on at a time.
 const AT_ONCE: usize = 4;
-/// Keys that are gone and are still tried.
+/// Number of purged keys that each client remembers and keeps trying.
 const REMEMBERED: usize = 8;
-/// Such a client thinks at most this long between two operations.
+/// Maximum think time of a short-lived-key client between two operations.
 const THINKS_MS: u64 = 180;
-/// How often a key that is gone is tried, in percent.
+/// Percent chance that an operation targets a key that is already purged.
 const TRIES_GONE: u64 = 10;
-/// How often it is looked at all other nodes whether a deleted key can be used, in percent.
+/// Percent chance that a client probes a key on all nodes right after deleting it.
 const LOOKS_AFTER_DELETE: u64 = 40;
-/// How often a key is purged as soon as it was destroyed: too early.
+/// Percent chance that a client tries to purge a key right after destroying it, which is too early.
 const PURGES_AT_ONCE: u64 = 40;
-/// Numbers of keys that one client makes.
+/// Size of the range of key numbers reserved for each client.
 const KEYS_OF_EACH: KeyNo = 100_000;
-/// What prevents the deletion of a key.
+/// The resource that is registered on a key to block its deletion.
 const RESOURCE: &str = "sim://protected";
 
-/// What is done with a key, and how often beside each other.
+/// The actions on a short-lived key, with their relative weights.
 const STEPS: [(u64, Short); 12] = [
     (12, Short::Encrypt),
     (14, Short::Decrypt),
@@ -47,7 +47,7 @@ const STEPS: [(u64, Short); 12] = [
     (10, Short::Purge),
 ];
 
-/// A key, as far as clients have learned it.
+/// The ID of a short-lived key and its latest ciphertext, as known to the clients.
 #[derive(Clone)]
 pub(super) struct ShortKey {
     id: String,
@@ -55,7 +55,7 @@ pub(super) struct ShortKey {
 }
 
 impl Client {
-    /// Makes short-lived keys and lets them go until it is told to stop.
+    /// Creates short-lived keys and drives them through deletion until `going` ends.
     pub async fn use_short_keys(mut self, going: Alive) {
         let mut next = self.number * KEYS_OF_EACH;
         let (mut mine, mut gone): (Vec<KeyNo>, Vec<KeyNo>) = Default::default();
@@ -85,7 +85,7 @@ impl Client {
         }
     }
 
-    /// One step of a key, and what belongs to it. Whether the key is gone.
+    /// Performs a random action on a key, with any follow-up probes. Returns whether the key is purged.
     async fn go_on(&mut self, key: KeyNo) -> bool {
         let what = self.step();
         let Some(outcome) = self.short(key, what).await else { return false };
@@ -117,7 +117,7 @@ impl Client {
         Short::Get
     }
 
-    /// What came of it; `None`: it was never heard.
+    /// Performs an action on a short-lived key. Returns the outcome, or `None` if no node was reached.
     async fn short(&mut self, key: KeyNo, what: Short) -> Option<Outcome> {
         let action = Action::Short(key, what);
         if action.is_mutation() {
@@ -140,7 +140,7 @@ impl Client {
         self.one_attempt(node, invoked, Action::Short(key, what), reply)
     }
 
-    /// Reads and uses a key at all nodes at once.
+    /// Reads, encrypts or decrypts with a key on all nodes concurrently.
     async fn look_everywhere(&mut self, key: KeyNo) {
         let nodes = self.workload.cluster.nodes();
         let looks = nodes.into_iter().map(|node| {
@@ -193,7 +193,7 @@ impl Client {
         }
     }
 
-    /// One attempt of a change.
+    /// Sends one attempt of a change to a short-lived key.
     pub(super) async fn send_short(
         &mut self,
         node: u32,
@@ -263,7 +263,7 @@ impl Client {
     }
 }
 
-/// What an answer to a use tells.
+/// Builds the recorded response for an encryption or decryption with `version`.
 fn used(version: u32) -> Answer {
     Answer { version, ..Answer::default() }
 }

@@ -1,5 +1,5 @@
-//! Clients of keys whose deletion takes two: some of them two people delete together, the others one person tries to
-//! delete alone, with every credential there is.
+//! Clients of keys whose deletion requires a second person's approval. Two people delete some of the keys together. For
+//! the others, one person tries alone, using every credential they have.
 
 use conclave_core::ids::KeyId;
 use conclave_proto::v1;
@@ -13,25 +13,25 @@ use crate::cluster::{Reply, SimCluster};
 use crate::net::Alive;
 use crate::recorder::Guarded;
 
-/// The instance of these keys.
+/// The instance whose policy requires approval for key deletion.
 const INSTANCE: &str = "guarded";
-/// Such a client thinks at most this long between two keys.
+/// Maximum think time between two keys that require approval.
 const THINKS_MS: u64 = 400;
-/// How often somebody is alone, in percent.
+/// Percent chance that one person tries to delete a key alone.
 const ALONE: u64 = 50;
 
-/// Managers, by what they show.
+/// The Managers who request and approve deletions, each as an authenticated caller.
 #[derive(Clone)]
 pub(super) struct People {
-    /// One person with two tokens.
+    /// The requester: one person with two different tokens.
     one: [Caller; 2],
-    /// Two others.
+    /// Two other Managers, who act as approvers.
     others: [Caller; 2],
 }
 
 impl People {
-    /// Makes them, the instance, and its policy. The last of all preparations: from now on others are asked before
-    /// somebody becomes a Manager.
+    /// Creates the Managers, the guarded instance and its approval policy. This must be the last setup step, because
+    /// binding the Manager role requires approval afterwards.
     pub(super) async fn join(setup: &mut Setup<'_>, cluster: &SimCluster) -> People {
         let caller = |number, token: &v1::CreateTokenAnswer| {
             Caller::nobody(cluster, number, PATIENCE).showing(&token.secret).within(INSTANCE)
@@ -60,7 +60,7 @@ impl People {
 }
 
 impl Client {
-    /// Makes keys, and tries to delete them, until it is told to stop.
+    /// Creates keys and tries to delete them, alone or with approval, until `going` ends.
     pub async fn delete_together(mut self, going: Alive) {
         let People { one: [one, itself], others } = self.workload.people.clone();
         while going.is() {
@@ -81,7 +81,7 @@ impl Client {
                 self.withdraw(&one, &id).await;
                 continue;
             }
-            // Both at once, and one more.
+            // Both approvers act concurrently, although one approval is enough.
             let decided = others.iter().map(|other| {
                 let mut client = self.clone();
                 client.dice = conclave_testkit::Dice::new(self.dice.roll());
@@ -95,7 +95,7 @@ impl Client {
         }
     }
 
-    /// The clocks are so far ahead: says that they are right, twice, and has others agree to both.
+    /// Confirms a clock jump of `ahead_ms` with two separate `AcceptTime` requests, and has both approved.
     pub async fn believe_clocks(mut self, ahead_ms: u64) {
         let (admin, other) = (self.workload.admin.clone(), self.workload.people.others[0].clone());
         for more_s in 0..2 {
@@ -103,7 +103,7 @@ impl Client {
             let accept = |node, request_id| {
                 admin.accept_time(node, v1::AcceptTimeRequest { request_id, ahead_s })
             };
-            // Whatever comes of it: who still waits is seen below.
+            // Ignore the result: requests that await approval are listed below.
             let _ = self.insist(accept).await;
         }
         for id in self.find(&admin, "cluster").await {
@@ -128,7 +128,7 @@ impl Client {
         .await
     }
 
-    /// The open requests for approvals of something there.
+    /// Returns the IDs of the open approval requests for `target`.
     async fn find(&mut self, who: &Caller, target: &str) -> Vec<String> {
         let open = v1::ListApprovalsRequest { state: "open".to_owned(), ..Default::default() };
         let listed = self.insist(|node, _| who.list_approvals(node, open.clone())).await;
@@ -137,7 +137,7 @@ impl Client {
         found.map(|found| found.id).collect()
     }
 
-    /// Whether the approval is known to have led to the deletion.
+    /// Approves request `id`. Returns whether the response shows that the action was executed.
     async fn decide(&mut self, who: &Caller, id: &str) -> bool {
         let decide = |node, request_id| {
             who.approve(node, v1::ApproveRequest { request_id, id: id.to_owned(), signature: None })
@@ -150,11 +150,11 @@ impl Client {
         let withdraw = |node, request_id| {
             who.withdraw_approval(node, v1::DecideRequest { request_id, id: id.to_owned() })
         };
-        // Somebody who gives up leaves it open.
+        // If the withdrawal fails, the request simply stays open.
         let _ = self.insist(withdraw).await;
     }
 
-    /// One request, at any node, until there is an answer, or no patience left.
+    /// Sends a request, retrying on any node with the same request ID until it gets a response or attempts run out.
     async fn insist<T, A: Future<Output = Reply<T>>>(
         &mut self,
         send: impl Fn(u32, String) -> A,

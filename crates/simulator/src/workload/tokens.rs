@@ -1,4 +1,4 @@
-//! Clients of tokens: those that show them until they are revoked, and the one that revokes them.
+//! Clients that authenticate with the guest tokens, and the client that revokes those tokens.
 
 use conclave_proto::v1;
 
@@ -9,7 +9,7 @@ use crate::history::{Action, Answer, TokenNo};
 use crate::net::Alive;
 
 impl Client {
-    /// Shows tokens until it is told to stop.
+    /// Makes calls with randomly chosen guest tokens until `going` ends.
     pub async fn show_tokens(mut self, going: Alive) {
         while going.is() {
             self.think(3 * THINKS_MS).await;
@@ -18,8 +18,8 @@ impl Client {
         }
     }
 
-    /// Revokes one token after the other, spread over `safety_ms`, and asks in between for what must
-    /// never be allowed.
+    /// Revokes the guest tokens one by one, spread over `safety_ms`. Before each, it attempts a self-grant, which must
+    /// always be rejected.
     pub async fn revoke_tokens(mut self, going: Alive) {
         let pause = self.workload.cluster.plan().safety_ms / u64::from(GUESTS + 1);
         for token in 0..GUESTS {

@@ -1,4 +1,4 @@
-//! The tests of the simulator, in one executable: each one more would be compiled and linked on its own.
+//! The simulator's integration tests, in one executable to avoid compiling and linking several.
 
 #![allow(clippy::unwrap_used, clippy::panic)]
 

@@ -1,4 +1,4 @@
-//! Usage limits, renewals and restores: they happen in a run, repeatably, and their invariants catch bugs.
+//! Tests that usage limits, rekeys and restores run deterministically, and that their invariants catch bugs.
 
 use conclave_simulator::plan::{
     Fault, Maintenance, Plan, PlannedBackups, PlannedRenewal, RenewalKind, Timed,

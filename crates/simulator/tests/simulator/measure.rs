@@ -1,11 +1,11 @@
-//! What is measured works: benches and counts do not run in `cargo test`.
+//! Smoke tests for the benchmark cases, since `cargo test` runs neither benchmarks nor instruction counts.
 
 use conclave_simulator::measure::{CASES, Meter, World, measure};
 
-/// Even, because some cases do two things in turn.
+/// Iterations per benchmark case. Must be even, because some cases alternate between two actions.
 const TIMES: u32 = 4;
 
-/// Runs what is measured a few times, and counts.
+/// A `Meter` that runs the operation a few times and counts the iterations.
 struct Few(u32);
 
 impl Meter for Few {
@@ -17,7 +17,7 @@ impl Meter for Few {
     }
 }
 
-/// Each case checks by itself that what it measures succeeds.
+/// Each benchmark case asserts on its own that its operation succeeds.
 #[test]
 fn every_case_runs() {
     for case in CASES {

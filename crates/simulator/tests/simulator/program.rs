@@ -1,4 +1,4 @@
-//! The program `simulate`, and that a seed says everything about a run.
+//! Tests of the `simulate` program, and that a seed fully determines a run.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -7,7 +7,7 @@ use conclave_simulator::plan::{Fault, Maintenance, Plan, Timed};
 use conclave_simulator::report::Report;
 use conclave_simulator::run::run;
 
-/// What the program came to.
+/// The exit code and output of one execution of `simulate`.
 #[derive(Debug)]
 struct Ended {
     code: Option<i32>,
@@ -15,7 +15,7 @@ struct Ended {
     err: String,
 }
 
-/// Runs the program in a directory of its own.
+/// Runs `simulate` with `directory` as its working directory.
 fn simulate(directory: &Path, arguments: &[&str]) -> Ended {
     let mut command = Command::new(env!("CARGO_BIN_EXE_simulate"));
     let output = command.current_dir(directory).args(arguments).output().unwrap();
@@ -31,7 +31,7 @@ fn directory(test: &str) -> PathBuf {
     directory
 }
 
-/// The first seconds of a run.
+/// Returns a plan that is cut down to its first few seconds.
 fn short() -> Plan {
     let mut plan = Plan::from_seed(5);
     plan.safety_ms = 5_000;
@@ -40,7 +40,7 @@ fn short() -> Plan {
     plan
 }
 
-/// A run that fails although nothing is wrong: a client and a node alone show too little.
+/// Returns a plan that fails without any bug: a single client violates the overlap invariant.
 fn lonely() -> Plan {
     let jump = Fault::WallJump { node: 1, by_ms: 10 };
     let faults = (1..=4).map(|n| Timed { at_ms: n * 100, fault: jump.clone() }).collect();
@@ -51,19 +51,19 @@ fn write(directory: &Path, name: &str, text: &str) {
     std::fs::write(directory.join(name), text).unwrap();
 }
 
-/// What a report begins with.
+/// Returns the prefix of a printed report: its seed and abbreviated hash.
 fn shown(report: &Report) -> String {
     format!("seed {} hash {} ", report.seed, &report.hash[..16])
 }
 
-/// The number after some words of the output.
+/// Parses the number that follows `words` in the program's output.
 fn number_after(out: &str, words: &str) -> f64 {
     let rest = out.split_once(words).unwrap_or_else(|| panic!("{words:?} is not in {out:?}")).1;
     let digits = rest.trim_start().split(|c: char| c != '.' && !c.is_ascii_digit()).next();
     digits.unwrap().parse().unwrap_or_else(|_| panic!("no number after {words:?} in {out:?}"))
 }
 
-/// In this process one after the other, in another one on two threads, each seed has its hash.
+/// A seed gives the same hash when run sequentially in this process and on two threads in another.
 #[test]
 fn a_seed_has_one_hash_wherever_and_whenever_it_runs() {
     let directory = directory("hashes");
@@ -85,7 +85,7 @@ fn a_seed_has_one_hash_wherever_and_whenever_it_runs() {
     let [one, two] = &reports;
     assert!(one.hash != two.hash);
 
-    // What a reader looks for.
+    // The summary contains the key figures, with plausible values.
     assert!(number_after(&many.out, "\n2 seeds, ") > 1_000.0, "{many:?}");
     assert!(number_after(&many.out, "operations, overlap") >= 20.0, "{many:?}");
     assert!(number_after(&many.out, ", unknown") < 50.0, "{many:?}");

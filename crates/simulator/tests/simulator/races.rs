@@ -1,4 +1,4 @@
-//! Races at moments that are known: commands that need approvals, and keys that expire.
+//! Tests of precisely timed races: commands that need approval, and keys that expire.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,16 +18,16 @@ use futures::future::join_all;
 use tokio::time::{Instant, sleep, sleep_until};
 
 const PATIENCE: Duration = Duration::from_secs(8);
-/// The shortest life of a request.
+/// The shortest allowed lifetime of an approval request.
 const LIFE: Duration = Duration::from_secs(3_600);
-/// So often a reader looks.
+/// Interval at which a reader polls.
 const LOOK: Duration = Duration::from_millis(7);
-/// Before and after the end of a request's life: so long its race takes.
+/// The racing calls are made within this many milliseconds before or after an approval request expires.
 const RACE_MS: u64 = 25;
-/// What one person may have asked for at once.
+/// Maximum number of open approval requests per person.
 const EACH: u64 = 50;
 
-/// Requests that are raced for.
+/// Returns the number of approval requests to race on.
 fn rounds() -> u64 {
     if std::env::var("CONCLAVE_TEST_SCALE").as_deref() == Ok("full") { 1_000 } else { 100 }
 }
@@ -68,7 +68,7 @@ impl Company {
         Caller::nobody(&self.cluster, number, PATIENCE).showing(&token.secret)
     }
 
-    /// A new key that expires then.
+    /// Creates a key that expires at Unix time `expires_s`, and returns its ID.
     async fn key_until(&mut self, expires_s: u64) -> String {
         let expires_at =
             Some(prost_types::Timestamp { seconds: expires_s.cast_signed(), nanos: 0 });
@@ -77,19 +77,19 @@ impl Company {
         answer(self.admin.create_key(1, create).await).key_id
     }
 
-    /// The state of a key, as a node knows it.
+    /// Returns the state of `key`, as read from `node`.
     async fn state(&self, node: u32, key: &str) -> v1::KeyState {
         let get = v1::GetKeyRequest { key: key.to_owned() };
         answer(self.admin.get_key(node, get).await).key.unwrap().state()
     }
 
-    /// The node that leads, as node 1 knows it.
+    /// Returns the current leader according to node 1.
     async fn leader(&self) -> u32 {
         let one = self.cluster.life(1).unwrap();
         one.raft.report(None, Duration::ZERO).await.leader.unwrap()
     }
 
-    /// Deletions need two from now on, within an hour.
+    /// Sets a policy under which deletions require a second person's approval within an hour.
     async fn guard(&mut self) {
         let policy = v1::SetApprovalPolicyRequest {
             request_id: self.id(),
@@ -101,7 +101,7 @@ impl Company {
         assert!(matches!(self.admin.set_approval_policy(1, policy).await, Reply::Answer(_)));
     }
 
-    /// Asks for the deletion of a new key, and says when the request ends.
+    /// Creates a key and requests its deletion. Returns the key ID and when the approval request expires.
     async fn ask(&mut self, who: &Caller) -> (String, Instant) {
         let request_id = self.id();
         let create = v1::CreateKeyRequest { request_id, ..Default::default() };
@@ -116,7 +116,7 @@ impl Company {
     }
 }
 
-/// How the requests ended, and in which state their keys are, as a node knows it.
+/// Returns the final state of each approval request and of its key, as read from `node`.
 async fn ends(node: u32, people: &[Caller]) -> BTreeMap<String, (String, v1::KeyState)> {
     let mut ends = BTreeMap::new();
     for who in people {
@@ -130,7 +130,7 @@ async fn ends(node: u32, people: &[Caller]) -> BTreeMap<String, (String, v1::Key
     ends
 }
 
-/// Does something with three unsealed nodes, in simulated time.
+/// Runs `act` on an unsealed three-node cluster, in simulated time.
 fn among_three<T>(act: impl AsyncFnOnce(&mut Company) -> T) -> T {
     let mut plan = Plan::from_seed(15);
     (plan.voters, plan.learners) = (3, 0);
@@ -152,7 +152,7 @@ fn among_three<T>(act: impl AsyncFnOnce(&mut Company) -> T) -> T {
     })
 }
 
-/// Keys expire while readers look, without pause. Whether the log had said so wherever one was told.
+/// Polls keys while they expire. Returns whether each expiry was in the log before a reader saw it.
 fn is_told_after_the_log() -> bool {
     among_three(async |company| {
         let mut is_after = true;
@@ -173,31 +173,31 @@ fn is_told_after_the_log() -> bool {
     })
 }
 
-/// The next leader may be some milliseconds behind: for it, too, the key has expired.
+/// An expiry is logged before any client sees it, so that a new leader with a slower clock agrees.
 #[test]
 fn what_time_has_done_is_in_the_log_before_anybody_is_told() {
     assert!(is_told_after_the_log());
     assert!(!mutants::with(Mutant::ToldAhead, is_told_after_the_log));
 }
 
-/// Leaders whose clocks differ follow each other. A reader sees a key expire at the one that leads, and looks at all of
-/// them while another one comes to lead. Whether each key stayed gone.
+/// Lets a reader see a key expire on the leader, then polls all nodes while leadership moves to a node with a different
+/// clock. Returns whether every key stayed expired.
 fn stays_gone() -> bool {
     among_three(async |company| {
         let mut has_stayed = true;
         for round in 0..20 {
-            // Two clocks are a majority. The leader follows them at once, the others look at them less often.
+            // Two clocks are a majority. The leader adopts their time at once; followers sample them less often.
             for node in (1..=3).filter(|node| *node != 1 + round % 3) {
                 company.cluster.turn_clock(node, |clock| clock.jump_ms(3_000));
             }
-            // The next full second, unless it is so near that it may have come when the key is made.
+            // Use the next full second, unless it is so close that it might pass before the key is created.
             let expires_s = (company.cluster.reached_ms() + 200) / 1_000 + 1;
             let key = company.key_until(expires_s).await;
             let leader = company.leader().await;
             while company.state(leader, &key).await != v1::KeyState::Deactivated {
                 sleep(LOOK).await;
             }
-            // Without an entry, which would have a time.
+            // Transfer leadership directly, because an API call would append an entry with a new timestamp.
             let gone = company.cluster.life(leader).unwrap();
             assert!(gone.raft.hand_on_leadership(PATIENCE).await.is_some());
             for look in 0..300 {
@@ -217,8 +217,7 @@ fn a_key_is_never_gone_and_there_again() {
     assert!(!mutants::with(Mutant::ToldAhead, stays_gone));
 }
 
-/// Two people agree to a command, the third takes it back, and its time runs out, all at the same moment and at different
-/// nodes. All nodes must know the same end.
+/// Two approvals, a withdrawal and the request's expiry race on different nodes. All nodes must agree on the outcome.
 #[test]
 fn a_race_ends_the_same_on_all_nodes() {
     among_three(async |company| {

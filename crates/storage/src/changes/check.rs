@@ -1,27 +1,27 @@
-//! Checking a copy of the files, wherever they lie.
+//! Verifies the hash chain of the control-plane audit files, in the data directory or in a copy.
 
 use conclave_core::audit::JournalEnd;
 
 use super::{frame, parse};
 use crate::journal::{Anchors, Broken, Folder};
 
-/// What the files prove.
+/// The result of verifying the control-plane audit files.
 #[derive(Debug, Default)]
 pub(crate) struct Changes {
-    /// How many files there are.
+    /// Number of files verified.
     pub(crate) files: u64,
-    /// How many records.
+    /// Number of records verified.
     pub(crate) records: u64,
-    /// How many anchors were found.
+    /// Number of records that matched an anchor (a record hash known from another source).
     pub(crate) anchors: u64,
-    /// Time of the last one.
+    /// Timestamp of the newest record.
     pub(crate) newest_ms: u64,
-    /// Where journals of uses stood, with the time.
+    /// The data-plane journal checkpoints found in the records, each with its record's timestamp.
     pub(crate) journals: Vec<(u64, JournalEnd)>,
 }
 
-/// Checks the files in a folder: nothing in them was changed, left out or put elsewhere. What was cut off at the end is
-/// found by an anchor only.
+/// Verifies that no record in `folder` was modified, removed or reordered. Truncation at the end of the log can only be
+/// detected with an anchor (a record hash known from another source).
 pub(crate) fn check(folder: &Folder<'_>, anchors: &Anchors) -> Result<Changes, Broken> {
     let names = folder.names.iter();
     let mut files: Vec<_> =
@@ -40,7 +40,7 @@ pub(crate) fn check(folder: &Folder<'_>, anchors: &Anchors) -> Result<Changes, B
             let record = match chain.next() {
                 Ok(Some(record)) => record,
                 Ok(None) => break,
-                // The node was writing it. Only an anchor tells what else was there.
+                // A torn last record: the node was still writing. Only an anchor can reveal truncation here.
                 Err(_)
                     if Some(first) == files.last().map(|(first, _)| first)
                         && chain.is_cut_off() =>

@@ -1,5 +1,5 @@
-//! The bytes of a file of changes: what it is, then one record after the other. Each has its length before and behind
-//! it, so a file can be read from its end, too. All numbers are little endian.
+//! File format of the control-plane audit log: a header, then records. Each record has its length both before and after
+//! it, so a file can also be read from the end. All integers are little endian.
 
 use std::io;
 
@@ -10,25 +10,25 @@ use conclave_core::codec;
 const MAGIC: &[u8; 8] = b"CNCLCHGS";
 /// The format that this release writes and reads.
 const FORMAT: u32 = 1;
-/// Bytes before the first record.
+/// Size of the file header, which precedes the first record.
 pub(super) const HEADER_BYTES: usize = 12;
-/// Bytes of a length.
+/// Size of a record's length field.
 pub(super) const LENGTH_BYTES: usize = 4;
-/// Bytes of the hash of a record.
+/// Size of a record's hash.
 const HASH_BYTES: usize = 32;
-/// Beyond this a length is damaged: a record names at most some dozen journals.
+/// A larger record length indicates corruption: a record holds at most a few dozen journal checkpoints.
 const MOST_BYTES: usize = 64 * 1024;
-/// What is read at once by whoever reads a file in order: some thousand records.
+/// Bytes read per batch in a sequential read: a few thousand records.
 pub(super) const READ_BYTES: usize = 1024 * 1024;
-/// What is wrong with a file that ends too early.
+/// Error message for a truncated file.
 pub(super) const SHORT: &str = "the file ends within a record";
 
-/// The header.
+/// Returns the encoded file header.
 pub(super) fn header() -> Vec<u8> {
     [&MAGIC[..], &FORMAT.to_le_bytes()].concat()
 }
 
-/// Why a file is none of ours, if it is not.
+/// Checks the magic bytes and the format version. The error describes the mismatch.
 pub(super) fn check_header(bytes: &[u8]) -> Result<(), String> {
     match bytes.strip_prefix(MAGIC).and_then(|rest| rest.first_chunk()) {
         Some(format) if u32::from_le_bytes(*format) == FORMAT => Ok(()),
@@ -40,7 +40,7 @@ pub(super) fn check_header(bytes: &[u8]) -> Result<(), String> {
     }
 }
 
-/// The bytes of records.
+/// Encodes records as consecutive frames.
 pub(super) fn all(records: &[AuditRecord]) -> Vec<u8> {
     let mut bytes = Vec::new();
     for record in records {
@@ -54,13 +54,13 @@ pub(super) fn all(records: &[AuditRecord]) -> Vec<u8> {
     bytes
 }
 
-/// Bytes of the record at the beginning, its lengths included.
+/// Returns the size of the first frame in `bytes`, including both length fields; `None` if it is invalid.
 pub(super) fn bytes_of(bytes: &[u8]) -> Option<usize> {
     let length = u32::from_le_bytes(*bytes.first_chunk()?) as usize;
     (length <= MOST_BYTES).then_some(length + 2 * LENGTH_BYTES).filter(|all| *all <= bytes.len())
 }
 
-/// Reads the record at the beginning, and gives its length and its hash.
+/// Decodes the first record in `bytes`. Also returns its frame size and its stored hash, unverified.
 pub(super) fn read(bytes: &[u8]) -> Result<(AuditRecord, usize, [u8; 32]), &'static str> {
     let all = bytes_of(bytes).ok_or(SHORT)?;
     let (content, behind) = bytes[LENGTH_BYTES..all].split_at(all - 2 * LENGTH_BYTES);
@@ -73,7 +73,7 @@ pub(super) fn read(bytes: &[u8]) -> Result<(AuditRecord, usize, [u8; 32]), &'sta
     Ok((record, all, *hash))
 }
 
-/// The same, and the hash must be that of the record.
+/// Decodes the first record in `bytes` and verifies its stored hash. Also returns its frame size.
 pub(super) fn read_checked(bytes: &[u8]) -> Result<(AuditRecord, usize), &'static str> {
     let (record, all, hash) = read(bytes)?;
     if record.hash() != hash {
@@ -99,23 +99,23 @@ pub(super) fn read_last(
     Ok(read_checked(&record).ok().map(|(record, _)| record))
 }
 
-/// Reads a file from its beginning, for as long as each record goes on where the one before it ends.
+/// Reads a file's records from the start, checking that each one extends the hash chain.
 pub(super) struct Chain<'a> {
     bytes: &'a [u8],
-    /// Bytes of the records that are good, and of the header.
+    /// Length of the valid prefix read so far, including the header.
     pub(super) whole: usize,
-    /// Number of the next record.
+    /// Expected sequence number of the next record.
     pub(super) next: u64,
     head: Option<[u8; 32]>,
 }
 
 impl<'a> Chain<'a> {
-    /// The file that begins with the record `first`. `head`: hash of the one before, if that is known.
+    /// Starts reading a file whose first record is number `first`. `head` is the previous record's hash, if known.
     pub(super) fn new(bytes: &'a [u8], first: u64, head: Option<[u8; 32]>) -> Chain<'a> {
         Chain { bytes, whole: 0, next: first, head }
     }
 
-    /// Whether the file ends within the next record: then it does not end with one.
+    /// Returns whether the next record is a torn write: it is incomplete, and no valid record ends the file.
     pub(super) fn is_cut_off(&self) -> bool {
         let length = self.bytes.last_chunk::<LENGTH_BYTES>().map(|it| u32::from_le_bytes(*it));
         let all = length.map_or(0, |length| length as usize + 2 * LENGTH_BYTES);
@@ -124,7 +124,7 @@ impl<'a> Chain<'a> {
         self.whole > 0 && bytes_of(&self.bytes[self.whole..]).is_none() && !ends_with_one
     }
 
-    /// The next record; `None`: the file ends there.
+    /// Returns the next record, or `None` at the end of the file.
     pub(super) fn next(&mut self) -> Result<Option<AuditRecord>, String> {
         if self.whole == 0 {
             check_header(self.bytes)?;

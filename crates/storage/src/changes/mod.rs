@@ -1,9 +1,9 @@
-//! The chain of changes on disk. The state has the newest records, files in `audit/` have all.
+//! The control-plane audit log on disk. The state machine holds the newest records; files in `audit/` hold all.
 //!
-//! A file is named by the number of its first record. Records come from the state, in order; what was written before this
-//! node had its files comes from other members, the newest first, and must end where the next file begins.
+//! A file is named after its first record's sequence number. Records are copied from the state in order. Older ones are
+//! backfilled from other members, newest first, and must chain into the file that follows them.
 //!
-//! Reading order: [`ChangeFiles`]; `frame.rs` has the bytes, `check.rs` what a copy proves.
+//! Start reading at [`ChangeFiles`]; `frame` defines the file format and `check` verifies a copy.
 
 mod check;
 mod frame;
@@ -27,33 +27,33 @@ use crate::seams::{Disk, OpenMode};
 
 pub(crate) use check::check;
 
-/// The files of a node.
+/// The files that hold a node's control-plane audit log.
 pub struct ChangeFiles {
     disk: Arc<dyn Disk>,
     fatal: FatalHook,
-    /// Held by whoever changes files, which takes as long as the disk takes.
+    /// Serializes changes to the files. Held across disk I/O.
     writes: Mutex<()>,
-    /// Never held while the disk does something: the consensus thread asks how far the files go.
+    /// The file index. Never held across disk I/O, because the consensus thread reads the log's end from it.
     files: Mutex<Files>,
 }
 
 #[derive(Default)]
 struct Files {
-    /// By the number of their first record.
+    /// All files, keyed by the sequence number of their first record.
     all: BTreeMap<u64, File>,
-    /// The last one, if it can go on.
+    /// The handle of the newest file, if records can be appended to it.
     open: Option<Arc<dyn StorageBackend>>,
-    /// What is missing before this number will not come.
+    /// Records missing before this sequence number will not be backfilled.
     given_up: u64,
 }
 
-/// What is known of a file without reading it.
+/// Cached metadata of one control-plane audit file.
 #[derive(Clone, Copy, Debug)]
 struct File {
     /// Hash of the record before the first one.
     prev: [u8; 32],
     first_ms: u64,
-    /// Number after that of the last record.
+    /// The sequence number that follows the last record.
     end: u64,
     /// Hash of the last record.
     head: [u8; 32],
@@ -61,22 +61,22 @@ struct File {
     bytes: u64,
 }
 
-/// Records that no file has.
+/// A range of control-plane audit records that are missing from this node's files.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Gap {
-    /// Their numbers.
+    /// Sequence numbers of the missing records.
     pub records: Range<u64>,
-    /// Hash of the last one.
+    /// Hash of the last missing record.
     pub head: [u8; 32],
 }
 
 impl Gap {
-    /// What is left of it when the records from this one on are there.
+    /// Returns the part of the gap that remains once `first` and the records after it are stored.
     pub fn before(&self, first: &AuditRecord) -> Gap {
         Gap { records: self.records.start..first.seq, head: first.prev }
     }
 
-    /// Whether these are the last records that are missing, or all. Nobody can make up others: their hashes are known.
+    /// Returns whether `records` fill the end of the gap, or all of it. The hash chain rules out forged records.
     pub fn ends_with(&self, records: &[AuditRecord]) -> bool {
         let is_chain =
             |two: &[AuditRecord]| two[0].seq + 1 == two[1].seq && two[0].hash() == two[1].prev;
@@ -89,11 +89,11 @@ impl Gap {
 }
 
 impl ChangeFiles {
-    /// Opens what is there. A file that cannot be read is set aside; what a crash has left at the end of the last one is cut
-    /// off. The state or other members have what is missing then.
+    /// Opens the existing files. An unreadable file is renamed to `.aside`, and a torn write at the end of the newest
+    /// file is truncated. The lost records can be recovered from the state or from other members.
     ///
     /// # Errors
-    /// Whatever the disk answers.
+    /// Any I/O error.
     pub fn open(disk: Arc<dyn Disk>, fatal: FatalHook) -> io::Result<ChangeFiles> {
         disk.make_directory(AUDIT_DIRECTORY)?;
         let mut files = Files::default();
@@ -116,15 +116,15 @@ impl ChangeFiles {
         Ok(ChangeFiles { disk, fatal, writes: Mutex::default(), files: Mutex::new(files) })
     }
 
-    /// Number of the next record to append. All before it are durable, or in a [`Gap`].
+    /// Returns the next sequence number to append. Every earlier record is durable or in a [`Gap`].
     pub fn next(&self) -> u64 {
         self.files().next()
     }
 
-    /// Appends records, which must be in order and without a gap. Durable on return.
+    /// Appends records, which must have consecutive sequence numbers. They are durable on return.
     ///
     /// # Errors
-    /// Whatever the disk answers. Then nothing was appended.
+    /// Any I/O error, in which case nothing was appended.
     pub fn append(&self, records: &[AuditRecord]) -> io::Result<()> {
         let (Some(first), Some(last)) = (records.first(), records.last()) else { return Ok(()) };
         let _turn = self.turn();
@@ -142,7 +142,7 @@ impl ChangeFiles {
         };
         let bytes = frame::all(records);
         if let Err(error) = file.write(current.bytes, &bytes) {
-            // What cannot be cut off now is written over by the next attempt.
+            // If truncating the partial write fails too, the next append overwrites it.
             let _ = file.set_len(current.bytes);
             return Err(error.into());
         }
@@ -153,11 +153,11 @@ impl ChangeFiles {
         Ok(())
     }
 
-    /// Whether what is written goes on with this record. If not, the newest file is set aside: the cluster has gone on from
-    /// an earlier time.
+    /// Returns `false` if `record` is next in sequence but does not chain to the last stored one. The newest file is
+    /// then renamed to `.aside`: the cluster has resumed from an earlier point and its history has diverged.
     ///
     /// # Errors
-    /// Whatever the disk answers.
+    /// Any I/O error.
     pub fn goes_on_with(&self, record: &AuditRecord) -> io::Result<bool> {
         let _turn = self.turn();
         let last = self.files().all.last_key_value().map(|(first, file)| (*first, *file));
@@ -170,10 +170,10 @@ impl ChangeFiles {
         }
     }
 
-    /// Sets files aside that have records from this number on: the cluster does not have so many.
+    /// Renames to `.aside` every file with records at or after `number`, which the cluster's history lacks.
     ///
     /// # Errors
-    /// Whatever the disk answers.
+    /// Any I/O error.
     pub fn end_before(&self, number: u64) -> io::Result<()> {
         let _turn = self.turn();
         loop {
@@ -187,7 +187,7 @@ impl ChangeFiles {
         }
     }
 
-    /// The newest records that are missing, those before the first file included. Those that are older than this are given up.
+    /// Returns the newest gap, which may precede the first file. Gaps older than `since_ms` are abandoned.
     pub fn gap(&self, since_ms: u64) -> Option<Gap> {
         let mut files = self.files();
         let gap = files.gap(since_ms);
@@ -197,10 +197,10 @@ impl ChangeFiles {
         gap
     }
 
-    /// Fills the end of a gap with records of another member.
+    /// Backfills the end of a gap with records fetched from another member.
     ///
     /// # Errors
-    /// Whatever the disk answers, or these are not the records that are missing.
+    /// An I/O error, or `records` are not the missing ones.
     pub fn fill(&self, gap: &Gap, records: &[AuditRecord]) -> io::Result<()> {
         if !gap.ends_with(records) {
             let wrong = "these are not the records that are missing";
@@ -211,12 +211,12 @@ impl ChangeFiles {
         if is_open { self.create(records).map(drop) } else { Ok(()) }
     }
 
-    /// What is missing before this number will not come: readers go on behind it.
+    /// Abandons the backfill of records before sequence number `before`, so that readers skip the gap.
     pub fn give_up(&self, before: u64) {
         self.files().given_up = before;
     }
 
-    /// Removes files whose records are all older.
+    /// Deletes files whose records are all older than `at_ms`. The newest file is always kept.
     pub fn forget_before(&self, at_ms: u64) {
         let _turn = self.turn();
         loop {
@@ -238,7 +238,7 @@ impl ChangeFiles {
         }
     }
 
-    /// The files, with their lengths.
+    /// Returns the name and expected length of each file.
     pub(crate) fn lengths(&self) -> Vec<(String, Length)> {
         let files = self.files();
         let last = files.all.last_key_value().filter(|_| files.open.is_some());
@@ -250,7 +250,7 @@ impl ChangeFiles {
         files.all.iter().map(length).collect()
     }
 
-    /// A file is not what it was: from now on its records are missing.
+    /// Renames a modified or damaged file to `.aside`. Its records count as missing afterwards.
     pub(crate) fn lose(&self, name: &str) -> io::Result<()> {
         let name = name.strip_prefix(AUDIT_DIRECTORY).and_then(|name| name.strip_prefix('/'));
         let _turn = self.turn();
@@ -268,10 +268,10 @@ impl ChangeFiles {
         set_aside(&*self.disk, first, why)
     }
 
-    /// Records from a number on, in order, about a megabyte of them. If some will not come any more, those behind them.
+    /// Reads about 1 MiB of records in order, starting at sequence number `from` and skipping abandoned gaps.
     ///
     /// # Errors
-    /// Whatever the disk answers; [`io::ErrorKind::WouldBlock`]: these records are missing, and may come.
+    /// Any I/O error; [`io::ErrorKind::WouldBlock`] if the records are missing but may still be backfilled.
     pub fn read(&self, from: u64) -> io::Result<Vec<AuditRecord>> {
         let (first, file) = {
             let files = self.files();
@@ -286,7 +286,7 @@ impl ChangeFiles {
         };
         match self.read_file(first, file, from) {
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
-                // Other members have what was in it.
+                // The file's records can be backfilled from other members.
                 tracing::error!(%error, "a file of audit records is damaged");
                 self.lose(&name(first))?;
                 Err(io::Error::new(io::ErrorKind::WouldBlock, error))
@@ -314,17 +314,17 @@ impl ChangeFiles {
         Ok(records)
     }
 
-    /// Number of the first record that can be of this time or later.
+    /// Returns a lower bound for the sequence numbers of records written at or after `from_ms`.
     pub fn first_since(&self, from_ms: u64) -> u64 {
         let files = self.files();
         let first = files.all.iter().find(|(_, file)| file.last_ms >= from_ms);
         first.map_or_else(|| files.next(), |(first, _)| *first)
     }
 
-    /// Gives what is looked for in records before this number.
+    /// Adds the records that match `search` and have a sequence number below `before` to `newest`.
     ///
     /// # Errors
-    /// Whatever the disk answers.
+    /// Any I/O error.
     pub fn search(&self, before: u64, search: &Search, newest: &mut Newest) -> io::Result<()> {
         let files = self.files().all.clone();
         if let Some((_, oldest)) = files.first_key_value().filter(|(first, _)| **first > 0) {
@@ -362,7 +362,7 @@ impl ChangeFiles {
         Ok(bytes)
     }
 
-    /// Makes a file of records, durably.
+    /// Atomically and durably creates a file that holds `records`.
     fn create(&self, records: &[AuditRecord]) -> io::Result<Arc<dyn StorageBackend>> {
         let (first, last) = (&records[0], &records[records.len() - 1]);
         let (name, unfinished) = (name(first.seq), unfinished(&name(first.seq)));
@@ -383,7 +383,7 @@ impl ChangeFiles {
         self.writes.lock()
     }
 
-    /// As for the journals of uses: what a sync that failed has lost cannot be told.
+    /// Raises the fatal hook if a sync failed, because there is no way to tell which writes were lost.
     fn synced(&self, result: Result<(), impl Into<io::Error>>) -> io::Result<()> {
         let result = result.map_err(Into::into);
         if let Err(error) = &result {
@@ -430,7 +430,7 @@ impl File {
     }
 }
 
-/// Looks at the first and the last record of a file; `None`: they cannot be read.
+/// Builds a file's metadata from its first and last record. Returns `None` if either is unreadable.
 fn look(disk: &dyn Disk, first: u64) -> io::Result<Option<File>> {
     let file = disk.open(&name(first), OpenMode::Existing)?;
     let length = file.len()?;
@@ -445,7 +445,7 @@ fn look(disk: &dyn Disk, first: u64) -> io::Result<Option<File>> {
     Ok(both.map(|(one, last)| File::of(&one, &last, length)))
 }
 
-/// Reads the whole file, and cuts off what is no record of its chain.
+/// Opens the newest file for appending, truncating it after the last record that extends the hash chain.
 fn go_on(disk: &dyn Disk, first: u64) -> io::Result<Option<(File, Arc<dyn StorageBackend>)>> {
     let file = disk.open(&name(first), OpenMode::Existing)?;
     let mut bytes = vec![0; usize::try_from(file.len()?).map_err(io::Error::other)?];
@@ -469,7 +469,7 @@ fn go_on(disk: &dyn Disk, first: u64) -> io::Result<Option<(File, Arc<dyn Storag
     Ok(Some((File::of(&one, &last, whole as u64), file.into())))
 }
 
-/// Gives a file a name that nobody reads, for whoever wants to know what has happened.
+/// Renames a file to `.aside`, so that the node ignores it but an operator can still inspect it.
 fn set_aside(disk: &dyn Disk, first: u64, why: &str) -> io::Result<()> {
     let name = name(first);
     if disk.exists(&name)? {
@@ -483,7 +483,7 @@ fn set_aside(disk: &dyn Disk, first: u64, why: &str) -> io::Result<()> {
     disk.sync_dir(AUDIT_DIRECTORY)
 }
 
-/// The file whose first record has this number.
+/// Returns the path of the file whose first record has sequence number `first`.
 fn name(first: u64) -> String {
     format!("{AUDIT_DIRECTORY}/changes-{first:012}")
 }

@@ -1,4 +1,4 @@
-//! The segments of all workers in `audit/`: their names, making one, and the bound over all of them.
+//! Manages the data-plane audit segments in `audit/`: naming, creation, and the total size limit.
 
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
@@ -19,40 +19,40 @@ use crate::fatal::FatalHook;
 use crate::limits::{AUDIT_SEGMENT_BYTES, AUDIT_SEGMENTS_PER_WORKER};
 use crate::seams::{Disk, OpenMode};
 
-/// Where the segments are.
+/// Subdirectory of the data directory that holds the audit logs.
 pub const AUDIT_DIRECTORY: &str = "audit";
 
-/// The journal of copies of the state. It is separate so that no flood of calls can push these records out.
+/// Number of the journal for backups and snapshots. It is separate so that a request flood cannot evict its records.
 pub(super) const COPIES: u32 = 99;
 
-/// The journal of refused calls.
+/// Number of the journal that records refused requests.
 pub const REFUSED: u32 = 0;
-/// Its segments may take one part in so many.
+/// Segments of refused requests may use `1 / REFUSED_PART` of the size limit.
 const REFUSED_PART: u64 = 4;
 
-/// A worker, and the number of a segment among its own.
+/// Identifies a segment: the worker's number, and the segment's number within that worker's journal.
 pub(super) type SegmentId = (u32, u64);
 
-/// What all journals of a node share.
+/// State shared by all of a node's journals: the disk, the configuration and the index of closed segments.
 pub(super) struct Directory {
     pub(super) disk: Arc<dyn Disk>,
     pub(super) config: JournalConfig,
     pub(super) fatal: FatalHook,
     clock: Arc<dyn Clock>,
-    /// Other audit records cannot be written.
+    /// Set while the control-plane audit log cannot be written, which suspends appends to all journals.
     pub(super) is_held_up: AtomicBool,
-    /// Segments that nobody writes any more.
+    /// Segments that are no longer appended to.
     closed: Mutex<BTreeMap<SegmentId, Closed>>,
 }
 
-/// A segment that nobody writes any more.
+/// Creation time and size of an audit segment that is no longer appended to.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Closed {
     pub(super) begun_ms: u64,
     pub(super) bytes: u64,
 }
 
-/// A segment that is written.
+/// A newly created audit segment, open for appending.
 pub(super) struct Open {
     pub(super) file: Arc<dyn StorageBackend>,
     pub(super) begun_ms: u64,
@@ -68,7 +68,7 @@ impl Directory {
         Directory { disk, config, fatal, clock, is_held_up: false.into(), closed: Mutex::default() }
     }
 
-    /// Makes the directory if it is not there, removes what was never finished, and lists the segments.
+    /// Creates the audit directory if needed, removes leftover temporary files, and lists the segments in order.
     pub(super) fn list(&self) -> io::Result<Vec<SegmentId>> {
         self.disk.make_directory(AUDIT_DIRECTORY)?;
         let mut found = Vec::new();
@@ -82,12 +82,12 @@ impl Directory {
         Ok(found)
     }
 
-    /// A segment.
+    /// Opens an existing segment file.
     pub(super) fn open(&self, id: SegmentId) -> io::Result<Box<dyn StorageBackend>> {
         self.disk.open(&name(id), OpenMode::Existing)
     }
 
-    /// All bytes of a segment.
+    /// Opens a segment and returns its handle and entire contents.
     pub(super) fn read(
         &self,
         id: SegmentId,
@@ -102,7 +102,7 @@ impl Directory {
         read().map_err(OpenError::file(&name, "read it"))
     }
 
-    /// Notes a segment that nobody writes. One whose header cannot be read counts as the oldest.
+    /// Adds an existing segment to the index of closed segments. One with an unreadable header counts as oldest.
     pub(super) fn note_closed(&self, id: SegmentId) -> Result<(), OpenError> {
         let name = name(id);
         let look = || -> io::Result<_> {
@@ -123,8 +123,8 @@ impl Directory {
         Ok(())
     }
 
-    /// Makes a segment, durably, so that a file with a segment's name is never without a header.
-    /// `left` are the bytes of the one that it follows, if that is to be closed then.
+    /// Creates a segment atomically and durably, so that a segment file always has a header. `left` is the size of the
+    /// preceding segment if that is about to be closed, and counts towards the size limit.
     pub(super) fn create(&self, id: SegmentId, position: Position, left: u64) -> io::Result<Open> {
         self.make_room(left);
         let (worker, number) = id;
@@ -145,7 +145,7 @@ impl Directory {
         Ok(Open { file: self.replace(id, &header.encode())?, begun_ms })
     }
 
-    /// Makes the file of a segment, durably, or another one in its place.
+    /// Atomically and durably creates or replaces a segment file with `bytes`.
     pub(super) fn replace(
         &self,
         id: SegmentId,
@@ -163,8 +163,8 @@ impl Directory {
         Ok(file.into())
     }
 
-    /// A sync that fails ends the node: what was written before may be lost, a second sync would not say
-    /// so, and nothing could be said of it any more.
+    /// Raises the fatal hook if a sync failed. Earlier writes may be lost and a retried sync would not report that, so
+    /// their durability can no longer be established.
     pub(super) fn synced(&self, result: Result<(), impl Into<io::Error>>) -> io::Result<()> {
         let result = result.map_err(Into::into);
         if let Err(error) = &result {
@@ -173,18 +173,18 @@ impl Directory {
         result
     }
 
-    /// When each segment was begun that nobody writes any more.
+    /// Returns the creation time of each closed segment.
     pub(super) fn begun(&self) -> Vec<(SegmentId, u64)> {
         self.closed().iter().map(|(id, closed)| (*id, closed.begun_ms)).collect()
     }
 
-    /// The files of the segments that nobody writes any more.
+    /// Returns the file name and length of each closed segment.
     pub(super) fn lengths(&self) -> Vec<(String, Length)> {
         let closed = self.closed();
         closed.iter().map(|(id, segment)| (name(*id), Length::Exactly(segment.bytes))).collect()
     }
 
-    /// Somebody has removed or changed a segment that nobody writes: from now on it is taken as it is.
+    /// Updates the index to match a closed segment that was deleted or modified externally.
     pub(super) fn has_changed(&self, changed: &str) -> io::Result<()> {
         let id = self.closed().keys().copied().find(|id| name(*id) == changed);
         let Some(id) = id else { return Ok(()) };
@@ -201,13 +201,13 @@ impl Directory {
         Ok(())
     }
 
-    /// A segment is full.
+    /// Records a full segment as closed.
     pub(super) fn close(&self, id: SegmentId, closed: Closed) {
         self.closed().insert(id, closed);
     }
 
-    /// Bytes from which a segment is full: less than usual if the bound is tight, so that all the
-    /// workers' open segments together take a quarter of it.
+    /// Returns the size at which a segment is rotated. It is reduced under a small size limit, so that the active
+    /// segments of all workers together use at most a quarter of the limit.
     pub(super) fn segment_bytes(&self) -> u64 {
         let share = self.config.keep_bytes / (AUDIT_SEGMENTS_PER_WORKER * self.workers());
         AUDIT_SEGMENT_BYTES.min(share)
@@ -217,7 +217,7 @@ impl Directory {
         self.config.workers.clone().count().max(1) as u64 + u64::from(self.config.records_copies)
     }
 
-    /// Removes the oldest segments until the closed ones and all open ones, full, fit the bound.
+    /// Deletes the oldest segments until the closed ones, plus all active ones at full size, fit the size limit.
     pub(super) fn make_room(&self, left: u64) {
         let open = left + self.segment_bytes() * self.workers();
         let mut closed = self.closed();
@@ -245,21 +245,21 @@ impl Directory {
     }
 }
 
-/// The first that is left of each worker is that worker's oldest; among those it is the one that was
-/// begun first. So a wall clock that was wrong never lets a chain lose its middle. Refused calls, which anybody can make, have
-/// a part of their own: they neither push out uses of keys, nor are they pushed out by them.
+/// Picks the segment to delete: the earliest created among the workers' lowest-numbered segments, so that a wrong wall
+/// clock never opens a hole in a chain. Refused requests, which any client can generate, have their own quota
+/// (`for_refused` bytes): they neither evict records of key uses nor are evicted by them.
 fn oldest(closed: &BTreeMap<SegmentId, Closed>, for_refused: u64) -> Option<SegmentId> {
     let of_refused = closed.range(..(REFUSED + 1, 0)).map(|(_, segment)| segment.bytes);
     let is_too_much = of_refused.sum::<u64>() > for_refused;
     let mut before = None;
     let firsts = closed.iter().filter(|((worker, _), _)| before.replace(*worker) != Some(*worker));
-    // One without records says where a chain has ended.
+    // Keep header-only segments: they record where a hash chain ended.
     let firsts = firsts.filter(|(_, segment)| segment.bytes > HEADER_BYTES as u64);
     let all = firsts.filter(|((worker, _), _)| (*worker == REFUSED) == is_too_much);
     all.min_by_key(|(_, segment)| segment.begun_ms).map(|(id, _)| *id)
 }
 
-/// The file of a segment.
+/// Returns the path of a segment's file.
 pub(super) fn name((worker, number): SegmentId) -> String {
     format!("{AUDIT_DIRECTORY}/uses-{worker:02}-{number:010}")
 }
@@ -270,7 +270,7 @@ pub(super) fn parse(name: &str) -> Option<SegmentId> {
     (self::name(id).strip_prefix(AUDIT_DIRECTORY)?.strip_prefix('/')? == name).then_some(id)
 }
 
-/// A segment of a newer release.
+/// Returns the error for a segment written by a newer release.
 pub(super) fn newer(id: SegmentId, found: u32) -> OpenError {
     OpenError::NewerFormat { file: name(id), found, known: super::segment::FORMAT }
 }

@@ -1,10 +1,10 @@
-//! The journal of uses on disk: for each worker of a node a chain of segments in `audit/`.
+//! The data-plane audit log on disk: one journal per worker, a hash chain stored in segment files in `audit/`.
 //!
-//! A record is written (not synced) before the answer of its call leaves, so a killed process loses
-//! none; everything is synced every [`AUDIT_SYNC_INTERVAL`]. Reading order: [`Journal`],
-//! [`Journals`]; `segment.rs` has the bytes, `open.rs` what a start finds, `directory.rs` the bound.
+//! A record is written (not synced) before its response is sent, so killing the process loses none. Records are synced
+//! every [`AUDIT_SYNC_INTERVAL`]. Start reading at [`Journal`] and [`Journals`]; `segment` defines the file format,
+//! `open` handles recovery at startup, and `directory` enforces the size limit.
 //!
-//! Deliberately absent: what a record means, and who may read it; sending records anywhere.
+//! Out of scope: interpreting records, authorizing readers, and exporting records.
 
 mod directory;
 mod open;
@@ -37,7 +37,7 @@ pub use verify::{Anchor, Anchors, Broken, Checked, contradiction, of_journals, v
 pub(crate) use verify::{Folder, verify_in};
 pub use worker::Journal;
 
-/// What the segments of a node say of it, and how much is kept.
+/// Configuration of the data-plane audit log: the identity written to segment headers, and retention.
 #[derive(Clone, Debug)]
 pub struct JournalConfig {
     /// Name of the cluster.
@@ -46,33 +46,32 @@ pub struct JournalConfig {
     pub node: u32,
     /// Member id.
     pub member: u64,
-    /// The journals: one for each runtime that serves clients, and [`REFUSED`].
+    /// Journal numbers: one for each runtime that serves clients, plus [`REFUSED`].
     pub workers: RangeInclusive<u32>,
-    /// Whether there is also a journal of copies of the state.
+    /// Whether to keep a separate journal that records copies of the state (backups and snapshots).
     pub records_copies: bool,
-    /// Bytes that all segments of the node may take together.
+    /// Maximum total size of all of the node's segments.
     pub keep_bytes: u64,
-    /// Whether answers wait until their records are durable.
+    /// Whether responses are held back until their audit records are durable.
     pub answers_wait: bool,
 }
 
-/// The journals of a node.
+/// A node's data-plane audit log: one journal per worker.
 pub struct Journals {
     journals: Vec<Arc<Journal>>,
     directory: Arc<Directory>,
-    /// Held by whoever reads segments.
+    /// Cached time ranges of closed segments. Held for the duration of a search.
     spans: Mutex<search::Spans>,
     work: Arc<Notify>,
     fatal: FatalHook,
 }
 
 impl Journals {
-    /// Opens the journals of `config.workers`, each at the end of its chain, or at the
-    /// start of one. What a killed process or a crash of the machine has left is put in order, with a
-    /// line in the log.
+    /// Opens the journal of each worker in `config.workers`, resuming its hash chain or starting a new one. Recovers
+    /// from writes interrupted by a process kill or a machine crash, and logs the recovery.
     ///
     /// # Errors
-    /// Whatever the disk answers, or a segment of a newer release.
+    /// An I/O error, or a segment written by a newer release.
     pub fn open(
         disk: Arc<dyn Disk>,
         clock: Arc<dyn Clock>,
@@ -89,51 +88,51 @@ impl Journals {
         &self.journals[..self.directory.config.workers.clone().count()]
     }
 
-    /// The journal of copies of the state, if the configuration has one.
+    /// Returns the journal that records copies of the state (backups and snapshots), if configured.
     pub fn copies(&self) -> Option<&Arc<Journal>> {
         self.journals.iter().find(|journal| journal.worker() == COPIES)
     }
 
-    /// Syncs what was written since the last time. A sync that fails ends the node.
+    /// Syncs all records written since the last sync. A failed sync stops the node.
     pub fn sync(&self) {
         self.journals.iter().for_each(|journal| journal.sync());
     }
 
-    /// How far each journal is durable.
+    /// Returns the position up to which each journal is durable.
     pub fn ends(&self) -> Vec<JournalEnd> {
         self.journals.iter().map(|journal| journal.end()).collect()
     }
 
-    /// All files, with their lengths.
+    /// Returns the name and expected length of each segment file.
     pub(crate) fn lengths(&self) -> Vec<(String, Length)> {
-        // Those that are written come first: one that is closed meanwhile is among the others.
+        // List active segments first: one that is closed concurrently then still appears among the closed ones.
         let open: Vec<_> = self.journals.iter().map(|journal| journal.length()).collect();
         open.into_iter().chain(self.directory.lengths()).collect()
     }
 
-    /// Somebody has removed or cut a file. If it is written, what it had is still there.
+    /// Handles a deleted or modified segment file. An active segment is restored from its open handle if possible.
     pub(crate) fn put_back(&self, name: &str) -> io::Result<()> {
         self.directory.has_changed(name)?;
         self.journals.iter().try_for_each(|journal| journal.put_back(name))
     }
 
-    /// Whether one of them cannot be written.
+    /// Returns whether the last write to any journal failed.
     pub fn is_blocked(&self) -> bool {
         self.journals.iter().any(|journal| journal.cannot_write())
     }
 
-    /// While other audit records cannot be written, nothing is recorded here either.
+    /// Suspends or resumes appends. They are suspended while the control-plane audit log cannot be written.
     pub fn hold_up(&self, is_held_up: bool) {
         self.directory.is_held_up.store(is_held_up, Ordering::Release);
     }
 
-    /// Whether other audit records cannot be written.
+    /// Returns whether appends are suspended because the control-plane audit log cannot be written.
     pub fn is_held_up(&self) -> bool {
         self.directory.is_held_up.load(Ordering::Acquire)
     }
 
-    /// Syncs whatever is written at most [`AUDIT_SYNC_INTERVAL`] later, or at once if answers wait for it; and looks whether a journal
-    /// that could not be written can be written again. Goes on until it is dropped, or a sync fails.
+    /// Syncs new records within [`AUDIT_SYNC_INTERVAL`], or immediately if responses wait for durability, and probes
+    /// whether blocked journals are writable again. Runs until it is dropped or a sync fails.
     pub async fn keep_synced(&self) {
         while !self.fatal.raised() {
             self.work.notified().await;

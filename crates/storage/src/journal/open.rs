@@ -1,4 +1,4 @@
-//! What a start finds in `audit/`, and where each chain goes on.
+//! Startup recovery of the data-plane audit log: finds where each worker's hash chain resumes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,13 +15,13 @@ use crate::error::OpenError;
 use crate::fatal::FatalHook;
 use crate::seams::Disk;
 
-/// Where a chain goes on.
+/// Where a journal's hash chain resumes after a restart.
 enum Goes {
-    /// In the segment that was written last.
+    /// The chain resumes in the newest segment.
     On(Active),
-    /// In a new one: in what was written last something is damaged, and it stays as it is.
+    /// The chain resumes in a new segment, because the newest one is corrupt or from another member or format.
     After(Position),
-    /// Nothing of the chain can be read here.
+    /// No chain position could be read from the segments.
     Unknown,
 }
 
@@ -41,7 +41,7 @@ pub(super) fn open(
     for (worker, number) in found {
         of_worker.entry(worker).or_default().push(number);
     }
-    // Which segment goes on is known for all workers before one of them makes room for a new one.
+    // Find every worker's resume point first, because creating a segment may delete old ones.
     let mut ends = Vec::new();
     for worker in workers {
         let numbers = of_worker.remove(&worker).unwrap_or_default();
@@ -50,7 +50,7 @@ pub(super) fn open(
     for (worker, numbers) in of_worker {
         keep_end(&directory, worker, &numbers)?;
     }
-    // The bound may be lower than it was.
+    // The size limit may have been lowered since the last run.
     directory.make_room(0);
     let journal = |(worker, last, end): (u32, Option<u64>, Goes)| {
         let active = match end {
@@ -64,8 +64,8 @@ pub(super) fn open(
     Ok((directory, journals))
 }
 
-/// A worker that there is no more: what it has written may have to make room, but not where its chain has ended. It may
-/// come back, and the chain of changes knows how far it was.
+/// Preserves the chain position of a worker that is no longer configured, in a header-only segment that retention never
+/// deletes. The worker may return, and the control-plane audit log has recorded how far its chain reached.
 fn keep_end(directory: &Directory, worker: u32, numbers: &[u64]) -> Result<(), OpenError> {
     let last = numbers.last().copied();
     let position = match end_of_chain(directory, worker, numbers)? {
@@ -81,13 +81,13 @@ fn keep_end(directory: &Directory, worker: u32, numbers: &[u64]) -> Result<(), O
     directory.note_closed((worker, end.number))
 }
 
-/// Looks from the newest segment backwards until one says where the chain stands.
+/// Scans a worker's segments from newest to oldest until one yields the chain's position.
 fn end_of_chain(directory: &Directory, worker: u32, numbers: &[u64]) -> Result<Goes, OpenError> {
     let mut end = Goes::Unknown;
     for number in numbers.iter().rev() {
         if matches!(end, Goes::Unknown) {
             end = look(directory, (worker, *number))?;
-            // Behind a segment that says nothing the chain goes on in a new one.
+            // A newer segment is unreadable, so this one cannot be appended to: resume in a new segment.
             if let (Goes::On(active), true) = (&end, Some(number) != numbers.last()) {
                 end = Goes::After(active.position);
             }
@@ -126,10 +126,10 @@ fn look(directory: &Directory, id: SegmentId) -> Result<Goes, OpenError> {
         );
         file.set_len(whole as u64).map_err(OpenError::file(&name(id), "cut its end off"))?;
     }
-    // What a killed process has written and not synced.
+    // A killed process may have left records that are written but not synced.
     file.sync_data().map_err(OpenError::file(&name(id), "sync it"))?;
     if header.member != directory.config.member || header.format != segment::FORMAT {
-        // Each segment says which member has written it, and in which format.
+        // The header fixes the segment's member and format, so a change of either needs a new segment.
         return Ok(Goes::After(position));
     }
     Ok(Goes::On(Active {
@@ -143,8 +143,8 @@ fn look(directory: &Directory, id: SegmentId) -> Result<Goes, OpenError> {
     }))
 }
 
-/// Says so, and goes on: records that are lost do not come back when nothing is encrypted any more. The
-/// file stays as it is, for whoever looks into it.
+/// Logs a corrupt segment without stopping the node, since refusing service would not bring the records back. The file
+/// is left untouched for inspection.
 fn damaged(id: SegmentId, offset: usize, what: &str) {
     tracing::error!(
         segment = name(id),

@@ -1,4 +1,4 @@
-//! Reading the segments of a worker in order, a portion at a time.
+//! Paginated, in-order reads of the data-plane audit log.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -11,18 +11,18 @@ use super::directory::SegmentId;
 use super::search::SLACK_MS;
 use super::segment::{HEADER_BYTES, next_good};
 
-/// Records that are read at once of one worker.
+/// Maximum number of records read from one worker's journal in one batch.
 const AT_ONCE: usize = 1_000;
-/// Records that are looked at for one answer: a tenth of a second.
+/// Maximum number of records scanned for one response: about 100 ms of work.
 const MOST: usize = 500_000;
 
 impl Journals {
-    /// Uses in the order in which they were recorded. Those of each worker are in its order.
+    /// Reads the next page of data-plane audit records. Each worker's records are in the order they were written.
     ///
     /// # Errors
-    /// Whatever the disk answers.
+    /// Any I/O error.
     pub fn read_on(&self, reading: &Reading) -> io::Result<Portion> {
-        // What is not durable may be another record after a crash.
+        // Sync first: after a crash, an unsynced record could be replaced by a different one.
         self.sync();
         let begun = self.begun();
         let workers: BTreeSet<u32> = begun.keys().map(|(worker, _)| *worker).collect();
@@ -62,8 +62,8 @@ impl Journals {
         Ok(portion)
     }
 
-    /// Records of a worker from a place on, in order, and the place after them. If they had to make room meanwhile, it goes on
-    /// behind them.
+    /// Reads a worker's records in order from `place`, skipping segments deleted by retention. Also returns the
+    /// position after them and whether corruption was found.
     fn read(
         &self,
         begun: &BTreeMap<SegmentId, u64>,
@@ -88,14 +88,14 @@ impl Journals {
         }
     }
 
-    /// Where a worker has ended that there is no more.
+    /// Returns the end position of the journal of a worker that is no longer configured.
     fn end_of_former(&self, begun: &BTreeMap<SegmentId, u64>, worker: u32) -> io::Result<Place> {
         let last = begun.range((worker, 0)..(worker + 1, 0)).next_back();
         let file = last.map_or(0, |((_, file), _)| *file);
         Ok(Place { file, offset: self.directory.open((worker, file))?.len()? })
     }
 
-    /// When each segment was begun. Those that are written come first: one that is closed meanwhile is among the others.
+    /// Returns each segment's creation time. Active segments come first, so one that closes meanwhile is not missed.
     pub(super) fn begun(&self) -> BTreeMap<SegmentId, u64> {
         let open: Vec<_> = self.journals.iter().map(|journal| journal.segment()).collect();
         let begun = open.into_iter().map(|(id, (begun_ms, _))| (id, begun_ms));
@@ -118,7 +118,7 @@ impl Journals {
             }
             None => match self.directory.open(id) {
                 Ok(file) => (file.into(), u64::MAX),
-                // It had to make room meanwhile, or somebody has removed it.
+                // The segment was deleted in the meantime, by retention or externally.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {
                     return Ok((Vec::new(), place, false));
                 }
@@ -126,7 +126,7 @@ impl Journals {
             },
         };
         let start = place.offset.max(HEADER_BYTES as u64);
-        // The link before the first record comes with it.
+        // Also read the preceding chain hash, which is needed to verify the first record.
         let from = start - LINK_BYTES as u64;
         let most = (limit * MOST_FRAME_BYTES + LINK_BYTES) as u64;
         let length = file.len()?.min(end).saturating_sub(from).min(most);
@@ -153,10 +153,10 @@ impl Journals {
     }
 }
 
-/// Where the first records of a worker are that can be of this time or later.
+/// Returns the position from which to read a worker's journal to see all records at or after `from_ms`.
 fn first_place(begun: &BTreeMap<SegmentId, u64>, worker: u32, from_ms: u64) -> Place {
     let of_worker = begun.range((worker, 0)..(worker + 1, 0));
-    // A segment is begun before its records are made, but clocks are set.
+    // A segment is created before its records, but allow slack because the wall clock can be adjusted.
     let is_before = |begun_ms: u64| begun_ms.saturating_add(SLACK_MS) < from_ms;
     let last_before = of_worker.rev().find(|(_, begun_ms)| is_before(**begun_ms));
     last_before.map_or_else(Place::default, |((_, file), _)| Place { file: *file, offset: 0 })

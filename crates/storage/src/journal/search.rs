@@ -1,4 +1,4 @@
-//! Looking for records in the segments of all workers, the newest first.
+//! Searches the data-plane audit segments of all workers, newest first.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -13,22 +13,22 @@ use super::directory::{SegmentId, name};
 use super::segment::{HEADER_BYTES, next_good};
 use crate::limits::AUDIT_SEARCHED_BYTES;
 
-/// What a header says of the times of records is off by so much at least: a segment is begun after its first record was made,
-/// and clocks are set.
+/// Tolerance when estimating record times from a segment's creation time: the first record can predate its segment, and
+/// the wall clock can be adjusted.
 pub(super) const SLACK_MS: u64 = 10 * 60 * 1_000;
 
-/// Between which times the records of a segment were written: as read, once it was and nobody writes it any more.
+/// The range of record timestamps in each segment, cached once a closed segment has been read.
 pub(super) type Spans = BTreeMap<SegmentId, RangeInclusive<u64>>;
 
 impl Journals {
-    /// Finds the newest records that are looked for. Reads up to a gigabyte from the disk: that may take seconds.
+    /// Finds the newest records that match `search`. Reads up to about 1 GiB from disk, which may take seconds.
     ///
     /// # Errors
-    /// Whatever the disk answers.
+    /// Any I/O error.
     pub fn search(&self, search: &Search) -> io::Result<Found> {
-        // A segment is opened by one at a time.
+        // The lock also serializes searches, so that only one of them opens a segment at a time.
         let mut spans = self.spans.lock();
-        // Those that are written come first: one that is closed meanwhile is among the others.
+        // List active segments first: one that is closed concurrently then still appears among the closed ones.
         let open: BTreeMap<_, _> = self.journals.iter().map(|journal| journal.segment()).collect();
         let begun = self.begun();
         spans.retain(|id, _| begun.contains_key(id));
@@ -62,7 +62,7 @@ impl Journals {
                 }
                 None => match self.directory.read(id) {
                     Ok((_, segment)) => segment,
-                    // It had to make room meanwhile.
+                    // Retention deleted the segment in the meantime.
                     Err(_) if !self.directory.disk.exists(&name(id))? => continue,
                     Err(error) => return Err(io::Error::other(error)),
                 },
@@ -76,7 +76,7 @@ impl Journals {
         Ok(newest.found())
     }
 
-    /// Gives the times between which the records were written.
+    /// Adds a segment's matching records to `newest`, and returns the range of all its record timestamps.
     fn look(
         &self,
         id: SegmentId,
@@ -89,7 +89,7 @@ impl Journals {
         let mut at = HEADER_BYTES;
         while at < segment.len() {
             let Ok(frame) = parse_frame(&segment[at..]) else {
-                // The last record may be half written at this moment.
+                // The last record may be incomplete because it is being written right now.
                 let Some(next) = next_good(segment, at) else { break };
                 newest.is_damaged();
                 at = next;
@@ -98,7 +98,7 @@ impl Journals {
             let (one, bytes) = (&frame.recorded, frame.bytes);
             (first_ms, last_ms) = (first_ms.min(one.at_ms), last_ms.max(one.at_ms));
             if search.wants(one.at_ms, one.principal, one.key, one.names().0) {
-                // To check each link would take as long as all else.
+                // Verify the chain hash of matches only: verifying every record would double the search time.
                 match (read_frame(&segment[at - LINK_BYTES..]), segment[..at].last_chunk()) {
                     (Ok(_), Some(prev)) => newest.add(Record::of_use(chain, *prev, frame)),
                     _ => newest.is_damaged(),
@@ -110,10 +110,10 @@ impl Journals {
     }
 }
 
-/// What the headers say, with some slack.
+/// Estimates each segment's range of record timestamps from the segments' creation times, with slack.
 fn likely_spans(begun: &BTreeMap<SegmentId, u64>) -> Spans {
     let span = |(id, begun_ms): (&SegmentId, &u64)| {
-        // The next one of the same worker was begun when this one was full, if the clock was not set back.
+        // A segment ends when the worker's next segment is created, unless the clock was set back.
         let next = begun.range((id.0, id.1 + 1)..(id.0 + 1, 0)).next().map(|(_, next)| *next);
         let end_ms = next.filter(|next| next >= begun_ms).map_or(u64::MAX, |next| next + SLACK_MS);
         let start_ms = next.map_or(*begun_ms, |next| next.min(*begun_ms)).saturating_sub(SLACK_MS);

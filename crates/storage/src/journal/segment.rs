@@ -1,5 +1,5 @@
-//! The bytes of a segment: a header, then records. The header ends with the last link of the segment before, so the chain goes
-//! on in the first record.
+//! Format of a data-plane audit segment: a header, then records. The header ends with the last chain hash (link) of the
+//! previous segment, so the hash chain continues in the first record.
 
 use conclave_core::journal::{
     Frame, FrameError, LEAST_FRAME_BYTES, LINK_BYTES, Position, link, read_frame,
@@ -11,23 +11,23 @@ const MAGIC: &[u8; 8] = b"CNCLUSES";
 /// The format that this release writes, and the newest that it reads. Format 2 has no optional fields in its records.
 pub(super) const FORMAT: u32 = 3;
 
-/// The format of release 05cb57e. Its records are the same, but its header ends with a link of its own, which
-/// is part of the chain.
+/// The format of release 05cb57e. Its records are the same, but its header ends with its own hash, which is part of the
+/// hash chain.
 const LINKED_FORMAT: u32 = 1;
 
-/// Bytes that the name of a cluster has at most; shorter ones are followed by zeros.
+/// Size of the header's cluster name field. Shorter names are padded with zeros.
 const CLUSTER_BYTES: usize = 64;
 
-/// Bytes of the fields before the check and the link of a header.
+/// Size of the header fields that precede the checksum and the chain hash.
 const FIELDS_BYTES: usize = 8 + 4 + 4 + 4 + 8 + 8 + 8 + 8 + CLUSTER_BYTES;
 
-/// Bytes of a header.
+/// Size of a segment header.
 pub(super) const HEADER_BYTES: usize = FIELDS_BYTES + 2 * LINK_BYTES;
 
-/// How far a whole record is looked for behind a damaged one: some dozen records.
+/// Bytes searched for a valid record after a corrupt one: a few dozen records.
 const LOOKED_AHEAD: usize = 4_096;
 
-/// What the first bytes of a segment say.
+/// The decoded header of a data-plane audit segment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Header {
     pub(super) format: u32,
@@ -35,53 +35,53 @@ pub(super) struct Header {
     pub(super) member: u64,
     pub(super) cluster: String,
     pub(super) worker: u32,
-    /// Number of the segment among those of the worker, from 1.
+    /// The segment's number within its worker's journal, starting at 1.
     pub(super) number: u64,
-    /// Wall clock when it was begun, milliseconds since the Unix epoch.
+    /// Wall-clock creation time, in milliseconds since the Unix epoch.
     pub(super) begun_ms: u64,
-    /// Where the chain stood.
+    /// The position of the hash chain when the segment was created.
     pub(super) position: Position,
-    /// The link of the header itself, in format 1 only.
+    /// The header's own chain hash, in format 1 only.
     pub(super) own_link: Option<[u8; LINK_BYTES]>,
 }
 
-/// Why the first bytes of a file are no header of ours.
+/// Why a segment header cannot be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum HeaderError {
     /// Written by a newer release, in this format.
     Newer(u32),
-    /// Anything else.
+    /// The header is truncated or corrupt, or the file is not a segment.
     Damaged(&'static str),
 }
 
-/// What was found in a segment.
+/// The result of scanning a segment's records.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Scan {
-    /// Bytes up to which all is well.
+    /// Length of the segment's valid prefix, in bytes.
     pub(super) whole: usize,
-    /// Where the chain stands there.
+    /// The position of the hash chain at the end of the valid prefix.
     pub(super) position: Position,
-    /// What comes after that, if anything does.
+    /// The invalid data after the valid prefix, if any.
     pub(super) rest: Option<Rest>,
 }
 
-/// Bytes that are no record.
+/// The remainder of a segment, starting at its first invalid record.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Rest {
-    /// Why not.
+    /// Why the record is invalid.
     pub(super) error: FrameError,
-    /// Where the chain stands after the last whole record behind them. `None`: there is none. If the
-    /// file also ends within a record, this is a write that was cut off.
+    /// The chain position after the last valid record that follows the invalid one. If this is `None` and the file ends
+    /// in the middle of a record, the cause is a torn write.
     pub(super) beyond: Option<Position>,
 }
 
 impl Header {
-    /// Where the chain stands before the first record.
+    /// Returns the position of the hash chain before the segment's first record.
     pub(super) fn start(&self) -> Position {
         Position { head: self.own_link.unwrap_or(self.position.head), ..self.position }
     }
 
-    /// The bytes, in the layout that all formats but the first have.
+    /// Encodes the header in the layout used since format 2.
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(HEADER_BYTES);
         bytes.extend_from_slice(MAGIC);
@@ -128,7 +128,7 @@ impl Header {
         if !is_whole {
             return Err(HeaderError::Damaged("a header whose check does not match"));
         }
-        // Only now the bytes mean what they say: a flipped bit makes no newer format.
+        // Check the version only after the checksum, so that a flipped bit is not mistaken for a newer format.
         if format > FORMAT {
             return Err(HeaderError::Newer(format));
         }
@@ -137,13 +137,13 @@ impl Header {
     }
 }
 
-/// Covers the fields of a header, and the link that follows.
+/// Computes a header's checksum over its fields and the chain hash that ends it.
 fn check(fields: &[u8], head: &[u8; LINK_BYTES]) -> [u8; LINK_BYTES] {
     link(&[&head[..], fields].concat())
 }
 
-/// Reads the records of a segment whose header was read; `position` is where the chain stands after
-/// it.
+/// Scans the records after a segment's header, up to the first invalid one. `position` is the chain position after the
+/// header.
 pub(super) fn scan(bytes: &[u8], mut position: Position) -> Scan {
     let mut whole = HEADER_BYTES;
     while whole < bytes.len() {
@@ -161,14 +161,14 @@ pub(super) fn scan(bytes: &[u8], mut position: Position) -> Scan {
     Scan { whole, position, rest: None }
 }
 
-/// Where the chain stands after the last whole record that begins behind `at`, wherever it begins:
-/// each link covers the 32 bytes before its record, so a record can be told without those before.
+/// Returns the chain position after the last valid record that starts at any offset beyond `at`. A record's hash covers
+/// the 32 bytes before it, so the record can be validated without parsing earlier ones.
 pub(super) fn last_beyond(bytes: &[u8], at: usize) -> Option<Position> {
     let last = bytes.len().checked_sub(LEAST_FRAME_BYTES)?;
     (at + 1..=last).rev().find_map(|start| Some(after(&frame_at(bytes, start).ok()?)))
 }
 
-/// Where the next whole record begins behind a damaged one: a search must not end there.
+/// Returns the offset of the next valid record after a corrupt one at `at`, so that a search can continue.
 pub(super) fn next_good(bytes: &[u8], at: usize) -> Option<usize> {
     (at + 1..bytes.len().min(at + LOOKED_AHEAD)).find(|start| frame_at(bytes, *start).is_ok())
 }

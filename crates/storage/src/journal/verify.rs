@@ -1,4 +1,4 @@
-//! Checking a copy of `audit/`, wherever it lies.
+//! Verifies the hash chains of both audit logs, in `audit/` or in a copy of it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -12,84 +12,84 @@ use super::directory::{SegmentId, parse};
 use super::segment::{HEADER_BYTES, Header, HeaderError, last_beyond};
 use crate::changes;
 
-/// Records that were seen before, by their chain and number.
+/// Known record hashes, keyed by chain (`None` for the control-plane log) and sequence number.
 pub type Anchors = BTreeMap<(Option<UseChain>, u64), Anchor>;
 
-/// What is known of a record from elsewhere.
+/// An audit record's hash, known from another source, against which the files are verified.
 #[derive(Clone, Debug)]
 pub struct Anchor {
-    /// Its hash, or the beginning of it.
+    /// The record's hash, or a prefix of it.
     pub hash: Vec<u8>,
-    /// It was there at this time, in milliseconds since the Unix epoch.
+    /// A time at which the record is known to have existed, in milliseconds since the Unix epoch.
     pub at_ms: u64,
 }
 
 impl Anchor {
-    /// Whether it is of the record with this hash.
+    /// Checks that a record's `hash` matches this anchor.
     ///
     /// # Errors
-    /// What is wrong.
+    /// A description of the mismatch.
     pub fn check(&self, hash: &[u8; LINK_BYTES]) -> Result<(), String> {
         let is_it = hash.starts_with(&self.hash);
         is_it.then_some(()).ok_or_else(|| "it is not the record that was there before".to_owned())
     }
 }
 
-/// What was checked.
+/// Counts from a successful verification of the audit files.
 #[derive(Debug, Default)]
 pub struct Checked {
-    /// How many files.
+    /// Number of files verified.
     pub files: u64,
-    /// How many records of changes.
+    /// Number of control-plane records verified.
     pub changes: u64,
-    /// How many records of uses.
+    /// Number of data-plane records verified.
     pub uses: u64,
-    /// How many records are known from elsewhere: from the chain of changes, or from what was given. Those of other nodes, and
-    /// of records that had to make room, do not count.
+    /// Number of records that matched an anchor (a known hash) from the control-plane log or from the caller. Anchors
+    /// for other nodes, or for records deleted by retention, do not count.
     pub anchors: u64,
 }
 
-/// Why the segments do not prove what they say.
+/// Why verification of the audit files failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Broken {
-    /// Something was changed, left out or removed.
+    /// The hash chain is broken: a record or a file was modified or removed.
     #[error("{segment}, record {record}: {reason}")]
     Chain {
-        /// The file.
+        /// Name of the affected file.
         segment: String,
-        /// Number of the record from which on nothing is proven.
+        /// Sequence number of the first record that cannot be verified.
         record: u64,
-        /// What is wrong.
+        /// Description of the break.
         reason: String,
     },
-    /// They cannot be read.
+    /// The files cannot be read.
     #[error(transparent)]
     Io(#[from] io::Error),
 }
 
-/// The segment before of the same thread.
+/// The previously verified segment of the same worker.
 struct Before {
     id: SegmentId,
     name: String,
     end: Position,
 }
 
-/// A copy of the files of a running node takes so long at most: its changes may be newer than its uses.
+/// Maximum time to copy a running node's files. The copied control-plane log may be this far ahead of the journals.
 const COPIED_WITHIN_MS: u64 = 60_000;
 
-/// A chain of uses, as far as it was checked.
+/// The end of a worker's hash chain, as far as it has been verified.
 struct Chain {
-    /// Its last file.
+    /// Name of the last verified segment file.
     name: String,
-    /// Number of the next record.
+    /// Sequence number of the next record.
     next_seq: u64,
 }
 
-/// Checks all files in a directory: nothing in them was changed, left out or put elsewhere. The chain of changes says where the
-/// chains of uses have been. What was cut off at the end of the chain of changes is found by a given anchor only.
+/// Verifies that no audit record in `directory` was modified, removed or reordered. Checkpoints in the control-plane
+/// log anchor the data-plane journals. Truncation of the control-plane log is only detected through `anchors`.
 ///
 /// # Errors
-/// The first break.
+/// The first break in a hash chain.
 pub fn verify(directory: &Path, anchors: &Anchors) -> Result<Checked, Broken> {
     let entries = fs::read_dir(directory)?;
     let names = entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
@@ -97,7 +97,7 @@ pub fn verify(directory: &Path, anchors: &Anchors) -> Result<Checked, Broken> {
     verify_in(&Folder { names, read: &|name| fs::read(directory.join(name)) }, anchors)
 }
 
-/// Where files are, and how they are read.
+/// The audit files to verify: their names, and a function that reads one.
 pub(crate) struct Folder<'a> {
     pub(crate) names: Vec<String>,
     pub(crate) read: &'a dyn Fn(&str) -> io::Result<Vec<u8>>,
@@ -122,7 +122,7 @@ pub(crate) fn verify_in(folder: &Folder<'_>, anchors: &Anchors) -> Result<Checke
         return Err(io::Error::new(io::ErrorKind::NotFound, none).into());
     }
     let (mut members, mut begun_ms) = (BTreeSet::new(), u64::MAX);
-    // The release that wrote segments in format 1 had no files of changes.
+    // The release that wrote format 1 segments had no control-plane audit files.
     let mut needs_changes = false;
     for name in segments.values() {
         if let Ok(header) = Header::decode(&(folder.read)(name)?) {
@@ -150,7 +150,7 @@ pub(crate) fn verify_in(folder: &Folder<'_>, anchors: &Anchors) -> Result<Checke
     let nodes: BTreeSet<u32> = chains.keys().map(|chain| chain.node).collect();
     for ((chain, seq), anchor) in &all {
         let Some(chain) = chain.filter(|chain| nodes.contains(&chain.node)) else { continue };
-        // While a copy is made, the node goes on.
+        // The node keeps writing while its files are copied, so a recent checkpoint may be ahead of the copy.
         let is_new = !anchors.contains_key(&(Some(chain), *seq))
             && anchor.at_ms.saturating_add(COPIED_WITHIN_MS) > changes.newest_ms;
         let (segment, record) = match chains.get(&chain) {
@@ -161,7 +161,7 @@ pub(crate) fn verify_in(folder: &Folder<'_>, anchors: &Anchors) -> Result<Checke
         let reason = format!("the end was cut off: there was a record {seq}");
         return Err(Broken::Chain { segment, record, reason });
     }
-    // Files that began before another member wrote here are not those of this node.
+    // Detect a member that wrote records on this node after the oldest segment was created, yet has no segments.
     let is_other = |(at_ms, end): &&(u64, JournalEnd)| {
         let is_unknown = nodes.contains(&end.node) && !members.contains(&(end.node, end.member));
         is_unknown && end.records > 0 && *at_ms > begun_ms.saturating_add(COPIED_WITHIN_MS)
@@ -177,7 +177,7 @@ pub(crate) fn verify_in(folder: &Folder<'_>, anchors: &Anchors) -> Result<Checke
     Ok(checked)
 }
 
-/// A chain of uses only grows. If what was written down of it says something else, somebody has changed it meanwhile.
+/// Finds a journal checkpoint that contradicts an earlier one. Journals only grow, so this indicates tampering.
 pub fn contradiction(ends: &[(u64, JournalEnd)]) -> Option<Broken> {
     let mut last: BTreeMap<(u64, u32), JournalEnd> = BTreeMap::new();
     let is_other = |(_, end): &&(u64, JournalEnd)| {
@@ -195,7 +195,7 @@ pub fn contradiction(ends: &[(u64, JournalEnd)]) -> Option<Broken> {
     })
 }
 
-/// What the chain of changes says of chains of uses, with the time.
+/// Converts timestamped journal checkpoints from the control-plane log to anchors, keeping those `counts` accepts.
 pub fn of_journals(ends: &[(u64, JournalEnd)], counts: impl Fn(&JournalEnd) -> bool) -> Anchors {
     let anchor = |(at_ms, end): &(u64, JournalEnd)| {
         let chain = UseChain { node: end.node, worker: end.worker };
@@ -240,8 +240,8 @@ fn segment(
         let frame = match read_frame(&bytes[at - LINK_BYTES..]) {
             Ok(frame) if frame.seq == position.next_seq => frame,
             Ok(_) => return Err(broken(position.next_seq, "a record with another number")),
-            // A node was writing it, or was killed. The next segment says whether anything is missing here; after the last one
-            // only an anchor does.
+            // A torn last record: the node was writing or was killed. The next segment's header reveals any missing
+            // records; after the last segment, only an anchor can.
             Err(_) if last_beyond(bytes, at).is_none() => break,
             Err(error) => return Err(broken(position.next_seq, &error.to_string())),
         };

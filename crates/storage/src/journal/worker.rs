@@ -1,4 +1,4 @@
-//! The journal of one worker: appending, and going on in the next segment.
+//! One worker's data-plane audit journal: appending records and rotating segments.
 
 use parking_lot::{Mutex, MutexGuard};
 use std::io;
@@ -18,38 +18,38 @@ use super::segment::{self, Header};
 use crate::audit_files::Length;
 use crate::limits::AUDIT_PROBE_BYTES;
 
-/// The journal of one worker. Made for one thread: the lock is there for the one that syncs.
+/// One worker's data-plane audit journal. Designed for a single appending thread; the lock is for the sync task.
 pub struct Journal {
     directory: Arc<Directory>,
     worker: u32,
     active: Mutex<Active>,
     blocked: AtomicBool,
-    /// Up to here everything is durable.
+    /// The position up to which the journal is durable.
     synced: watch::Sender<Synced>,
-    /// Told when there is something to sync, or to try again.
+    /// Notified when there are records to sync or a failed write to retry.
     pub(super) work: Arc<Notify>,
 }
 
-/// How far a journal is durable.
+/// The position up to which a journal is durable.
 #[derive(Clone, Copy)]
 struct Synced {
-    /// The segment.
+    /// Segment number.
     number: u64,
     bytes: u64,
     position: Position,
 }
 
-/// The segment that is written.
+/// The audit segment that a journal is currently appending to.
 pub(super) struct Active {
     pub(super) number: u64,
     pub(super) begun_ms: u64,
     pub(super) file: Arc<dyn StorageBackend>,
-    /// Bytes of whole records.
+    /// Length of the file up to the end of the last complete record.
     pub(super) bytes: u64,
     pub(super) position: Position,
     /// Whether anything was written since the last sync.
     pub(super) dirty: bool,
-    /// The last link and the records of a batch, kept for the next one.
+    /// Reusable buffer that holds the previous chain hash and the encoded records of a batch.
     pub(super) buffer: Vec<u8>,
 }
 
@@ -69,26 +69,26 @@ impl Journal {
         self.worker
     }
 
-    /// The segment that is written: when it was begun, and its file.
+    /// Returns the active segment's id, creation time and file handle.
     pub(super) fn segment(&self) -> (SegmentId, (u64, Arc<dyn StorageBackend>)) {
         let active = self.active();
         ((self.worker, active.number), (active.begun_ms, active.file.clone()))
     }
 
-    /// Up to where it can be read: what is not durable may be another record after a crash.
+    /// Returns the worker and its durable position. Readers stop there: a crash may replace unsynced records.
     pub(super) fn place(&self) -> (u32, Place) {
         let synced = *self.synced.borrow();
         (self.worker, Place { file: synced.number, offset: synced.bytes })
     }
 
-    /// The file that is written.
+    /// Returns the active segment's file name and minimum length.
     pub(super) fn length(&self) -> (String, Length) {
         let active = self.active();
         (name((self.worker, active.number)), Length::AtLeast(active.bytes))
     }
 
-    /// Somebody has removed or changed the file that is written. A removed file can still be read by whoever has it open: if all
-    /// of it is good, it is put back. Otherwise it stays as it is, and the chain goes on in the next one.
+    /// If `changed` is the active segment, recreates its file from the open handle, which survives deletion. If the
+    /// contents are corrupt, the file is kept as it is and the journal rotates to a new segment.
     pub(super) fn put_back(&self, changed: &str) -> io::Result<()> {
         let mut active = self.active();
         let id = (self.worker, active.number);
@@ -111,7 +111,7 @@ impl Journal {
         self.rotate(&mut active)
     }
 
-    /// Syncs what was written, if anything was. The lock is not held meanwhile.
+    /// Syncs the active segment if it is dirty, without holding the lock during the sync.
     pub(super) fn sync(&self) {
         let (file, end) = {
             let mut active = self.active();
@@ -120,13 +120,13 @@ impl Journal {
             }
             (active.file.clone(), active.end())
         };
-        // Whoever cannot go on has been told.
+        // On failure, `synced` has already raised the fatal hook.
         if self.directory.synced(file.sync_data()).is_ok() {
             self.durable_to(end);
         }
     }
 
-    /// A change of segments can have been faster.
+    /// Advances the durable position to `end`, unless a concurrent rotation has already moved it further.
     fn durable_to(&self, end: Synced) {
         self.synced.send_if_modified(|synced| {
             let place = |end: &Synced| (end.number, end.position.next_seq);
@@ -138,13 +138,13 @@ impl Journal {
         });
     }
 
-    /// Up to which byte of a segment everything is durable; `None`: all of it.
+    /// Returns the durable length of segment `number`, or `None` if the whole segment is durable.
     pub(super) fn durable_bytes(&self, number: u64) -> Option<u64> {
         let synced = *self.synced.borrow();
         (synced.number == number).then_some(synced.bytes)
     }
 
-    /// How far it is durable.
+    /// Returns a checkpoint of the journal's durable position, for the control-plane audit log.
     pub(super) fn end(&self) -> JournalEnd {
         let JournalConfig { node, member, .. } = &self.directory.config;
         let Position { next_seq: records, head } = self.synced.borrow().position;
@@ -158,7 +158,7 @@ impl Journal {
         self.blocked.load(Ordering::Acquire)
     }
 
-    /// Looks whether a blocked journal can be written again.
+    /// If the last write failed, tests whether the journal is writable again.
     pub(super) fn probe(&self) {
         if self.cannot_write() {
             let active = self.active();
@@ -177,8 +177,8 @@ impl Journal {
         active.append(uses)
     }
 
-    /// Goes on in a new segment. The old one is durable before: a chain never loses its middle to a
-    /// crash of the machine. That is a sync on the path of calls, once for half a million of them.
+    /// Rotates to a new segment. The old one is synced first, so that a machine crash never leaves a hole in the hash
+    /// chain. This puts a sync on the request path about once per 500,000 requests.
     fn rotate(&self, active: &mut Active) -> io::Result<()> {
         self.directory.synced(active.file.sync_data())?;
         let id = (self.worker, active.number + 1);
@@ -198,7 +198,7 @@ impl Journal {
         Ok(())
     }
 
-    /// Notes how an attempt to write went; the log has each change once.
+    /// Updates the blocked flag from the result of a write, and logs only when the flag changes.
     fn told(&self, active: &Active, result: &io::Result<()>) {
         let was_blocked = self.blocked.swap(result.is_err(), Ordering::AcqRel);
         let segment = || name((self.worker, active.number));
@@ -245,7 +245,7 @@ impl UseJournal for Journal {
             let written = self.active().position.next_seq;
             Box::pin(async move {
                 let mut synced = self.synced.subscribe();
-                // It ends with the journal, and nobody answers then.
+                // This fails only once the journal is dropped, and then no response is sent anyway.
                 let _ = synced.wait_for(|synced| synced.position.next_seq >= written).await;
             }) as BoxFuture<'_, ()>
         })
@@ -257,7 +257,7 @@ impl Active {
         Synced { number: self.number, bytes: self.bytes, position: self.position }
     }
 
-    /// One write for all records of the batch. The position moves on only with a write that succeeded.
+    /// Appends a batch of records with a single write. The chain position advances only if the write succeeds.
     fn append(&mut self, uses: &[Use]) -> io::Result<()> {
         let mut position = self.position;
         self.buffer.clear();
@@ -273,7 +273,7 @@ impl Active {
         Ok(())
     }
 
-    /// Removes what a write that failed has left.
+    /// Truncates any partial data left by a failed write.
     fn cut(&self) -> io::Result<()> {
         Ok(self.file.set_len(self.bytes)?)
     }

@@ -1,4 +1,4 @@
-//! Reading the entries that are not in memory any more.
+//! Reads log entries that have been evicted from memory.
 
 use parking_lot::Mutex;
 use std::io;
@@ -13,11 +13,11 @@ use crate::error::Lost;
 use crate::fatal::FatalHook;
 use crate::seams::{Disk, OpenMode};
 
-/// Reads entries that are not in memory any more.
+/// Reads log entries that have been evicted from memory from their segment files.
 pub(super) struct Archive {
     disk: Arc<dyn Disk>,
     fatal: FatalHook,
-    /// The segment that was read last: who catches up reads one after the other.
+    /// The most recently read segment, kept open because a lagging follower reads entries sequentially.
     open: Mutex<Option<(u64, Box<dyn StorageBackend>)>>,
 }
 
@@ -26,7 +26,7 @@ impl Archive {
         Archive { disk, fatal, open: Mutex::default() }
     }
 
-    /// The bytes of entries, up to the first that was purged meanwhile. A damaged one raises the fatal hook.
+    /// Loads the entries' bytes, stopping at the first one purged in the meantime. Corruption raises the fatal hook.
     pub(super) fn read(&self, entries: Vec<(u64, KeptEntry)>) -> Vec<(u64, Arc<[u8]>)> {
         let read = entries.into_iter().map(|(index, entry)| {
             let bytes = match (entry.bytes, entry.place) {
@@ -43,7 +43,7 @@ impl Archive {
         read.map_while(|entry| entry).collect()
     }
 
-    /// `None`: the segment was deleted.
+    /// Reads one entry and verifies its CRC. Returns `None` if its segment was deleted.
     fn bytes(&self, place: Place) -> io::Result<Option<Arc<[u8]>>> {
         let mut open = self.open.lock();
         if open.as_ref().is_none_or(|(number, _)| *number != place.segment) {
@@ -64,13 +64,13 @@ impl Archive {
     }
 }
 
-/// Entries that somebody waits for.
+/// A request to the reader task: the entries to load, and the channel for the result.
 pub(super) type Asked = (Vec<(u64, KeptEntry)>, oneshot::Sender<Vec<(u64, Arc<[u8]>)>>);
 
-/// Reads for those who must not wait for the disk, until the log is gone.
+/// Serves disk reads for async callers that must not block, until all log handles are dropped.
 pub(super) async fn read_for(archive: Arc<Archive>, mut asked: mpsc::UnboundedReceiver<Asked>) {
     while let Some((entries, done)) = asked.recv().await {
-        // Whoever asked may have another leader by now.
+        // The caller may have stopped waiting, for example after a leader change.
         let _ = done.send(archive.read(entries));
     }
 }

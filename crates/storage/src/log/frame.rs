@@ -1,40 +1,40 @@
-//! The bytes of a segment: a header, then frames.
+//! Format of a Raft log segment: a header, then frames.
 //!
-//! Each frame begins a block of its own, so that writing a frame never touches the blocks of an earlier one.
-//! After the last frame the file is zeros. The key of the checks is another one in each segment and no
-//! client knows it: whatever an entry contains, it cannot pass for a frame.
+//! Each frame starts on a block boundary, so writing a frame never touches the blocks of an earlier one. The file is
+//! zero-filled after the last frame. Frame checksums use a per-segment key that clients do not know, so the contents of
+//! an entry can never be mistaken for a frame.
 
 use std::ops::Range;
 
 use conclave_core::mutants::Mutant;
 
-/// Frames begin at multiples of this: what a disk writes at once.
+/// The disk's write unit. Frames start at multiples of this size.
 pub(super) const BLOCK: usize = 4096;
 
 const MAGIC: &[u8; 8] = b"CNCLRAFT";
 
-/// The format that this release writes, the only one that it reads. The first [`HEADER_BYTES`] are the
-/// same in every format.
+/// The only segment format that this release writes and reads. The first [`HEADER_BYTES`] have the same layout in every
+/// format.
 pub(super) const FORMAT: u32 = 1;
 
 const CHECK_BYTES: usize = 16;
 const HEADER_BYTES: usize = 8 + 4 + 8 + 16 + CHECK_BYTES;
 const FRAME_HEAD_BYTES: usize = 4 + CHECK_BYTES;
 
-/// What the checks of a segment are computed with.
+/// The key for a segment's frame checksums, derived from its header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct SegmentKey([u8; 32]);
 
-/// What a header is, if it is not one of this release.
+/// Why a log segment's header was rejected.
 #[derive(Debug)]
 pub(super) enum BadHeader {
-    /// Of another format; its check matches.
+    /// The checksum matches, but the header has a different format version.
     Format(u32),
-    /// Damaged, or never written.
+    /// The header is corrupt or was never written.
     Broken,
 }
 
-/// The first block of segment `number`; `salt` is random.
+/// Builds the header block of segment `number` and derives its checksum key. `salt` must be random.
 pub(super) fn header(number: u64, salt: u128) -> (Vec<u8>, SegmentKey) {
     let mut bytes = Vec::with_capacity(BLOCK);
     bytes.extend_from_slice(MAGIC);
@@ -47,7 +47,7 @@ pub(super) fn header(number: u64, salt: u128) -> (Vec<u8>, SegmentKey) {
     (bytes, SegmentKey(digest))
 }
 
-/// Reads the header of segment `number`. The check comes first: a damaged format is no other format.
+/// Validates the header of segment `number`. Verifies the checksum first, so corruption is not taken for a new format.
 pub(super) fn read_header(bytes: &[u8], number: u64) -> Result<SegmentKey, BadHeader> {
     let header = bytes.get(..HEADER_BYTES).ok_or(BadHeader::Broken)?;
     let (fields, check) = header.split_at(HEADER_BYTES - CHECK_BYTES);
@@ -70,16 +70,16 @@ fn digest_of(header: &[u8]) -> [u8; 32] {
         .as_bytes()
 }
 
-/// Where the payload of a frame is put: after room for its head.
+/// Resets `buffer` for a new frame, reserving space for the frame header. The caller appends the payload.
 pub(super) fn begin(buffer: &mut Vec<u8>) {
     buffer.clear();
     buffer.resize(FRAME_HEAD_BYTES, 0);
 }
 
-/// Makes a whole frame for place `at` of what was put into the buffer, and fills its last block.
+/// Completes the frame in `buffer` for file offset `at`: fills in length and checksum, and pads the last block.
 ///
 /// # Panics
-/// The payload is longer than four gigabytes, which is far beyond any bound of an entry.
+/// If the payload exceeds 4 GiB, which is far beyond any entry size limit.
 pub(super) fn finish(buffer: &mut Vec<u8>, at: u64, key: SegmentKey) {
     let payload = buffer.len() - FRAME_HEAD_BYTES;
     let length = u32::try_from(payload).expect("an entry is shorter than four gigabytes");
@@ -98,26 +98,26 @@ fn check(key: SegmentKey, at: u64, payload: &[u8]) -> [u8; CHECK_BYTES] {
 /// The frames of a segment.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Frames {
-    /// Where their payloads lie, in order.
+    /// Byte ranges of the frames' payloads, in order.
     pub(super) payloads: Vec<Range<usize>>,
-    /// Where the next frame begins.
+    /// Offset at which the next frame would start.
     pub(super) end: usize,
-    /// What stands there.
+    /// Classification of the bytes from `end` onwards.
     pub(super) rest: Rest,
 }
 
-/// What stands after the last whole frame.
+/// Classification of the bytes after a log segment's last valid frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Rest {
-    /// Nothing.
+    /// Only zeros, or the end of the file.
     Blank,
-    /// Part of a frame: a write that was cut off, if nothing was written after it.
+    /// A partial frame: a torn write, provided that nothing was written after it.
     Torn,
-    /// Something that is no frame, with a whole frame behind it at this place.
+    /// Corruption: invalid data followed by a valid frame at this offset.
     Damaged(usize),
 }
 
-/// Finds the frames behind the header.
+/// Scans a segment for the valid frames after its header.
 pub(super) fn frames(bytes: &[u8], key: SegmentKey) -> Frames {
     let (mut payloads, mut end) = (Vec::new(), BLOCK);
     while let Some(payload) = frame_at(bytes, end, key) {
@@ -145,7 +145,7 @@ fn frame_at(bytes: &[u8], at: usize, key: SegmentKey) -> Option<Range<usize>> {
     (length > 0 && is_whole).then_some(payload)
 }
 
-/// Whether nothing was ever written here.
+/// Returns whether `bytes` are all zero, as preallocated space is.
 pub(super) fn is_blank(bytes: &[u8]) -> bool {
     bytes.iter().all(|byte| *byte == 0)
 }

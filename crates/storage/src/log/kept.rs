@@ -1,16 +1,16 @@
-//! The entries that the log keeps: the newest in memory, the others by where they lie on disk.
+//! Index of the retained log entries: the bytes of the newest, and only the disk location of older ones.
 
 use std::collections::VecDeque;
 use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
 
-/// Where the bytes of an entry lie.
+/// The location of a log entry's bytes on disk.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Place {
     pub(super) segment: u64,
     pub(super) at: u64,
     pub(super) length: u32,
-    /// CRC-32 of them: the file is not read as a whole.
+    /// CRC-32 of the entry, needed because a single entry is read without verifying its whole frame.
     pub(super) check: u32,
 }
 
@@ -21,7 +21,7 @@ impl Place {
     }
 }
 
-/// An entry: its bytes while they are in memory, and where they lie once they are durable.
+/// A retained log entry: its bytes while it is cached, and its disk location once it is durable.
 #[derive(Clone, Debug)]
 pub(super) struct KeptEntry {
     pub(super) bytes: Option<Arc<[u8]>>,
@@ -42,9 +42,9 @@ impl KeptEntry {
 /// All entries that were not purged, with their indexes, ascending.
 #[derive(Debug, Default)]
 pub(super) struct Kept {
-    /// Those that are only on disk. There are hundreds of thousands, so each takes as little room as it can.
+    /// Entries that are only on disk. There can be hundreds of thousands, so only their location is stored.
     older: VecDeque<(u64, Place)>,
-    /// Those after them, whose bytes are in memory.
+    /// The entries after `older`, whose bytes are cached in memory.
     newest: VecDeque<(u64, KeptEntry)>,
 }
 
@@ -54,7 +54,7 @@ impl Kept {
         older.chain(self.newest.iter().map(|(index, _)| *index))
     }
 
-    /// Makes this the last entry.
+    /// Appends an entry, first dropping any entries at or after `index`.
     pub(super) fn insert(&mut self, index: u64, bytes: Arc<[u8]>, place: Option<Place>) {
         if self.indexes().next_back() >= Some(index) {
             self.truncate(index);
@@ -74,7 +74,7 @@ impl Kept {
         self.newest.drain(..count_before(&self.newest, after(Some(last))));
     }
 
-    /// These are durable. Others may stand under their indexes by now.
+    /// Records the disk locations of committed entries, skipping those that have since been truncated and replaced.
     pub(super) fn found(&mut self, entries: &[(u64, Arc<[u8]>)], places: &[Place]) {
         let Some((first, _)) = entries.first() else { return };
         let from_first = self.newest.range_mut(count_before(&self.newest, *first)..);
@@ -86,13 +86,13 @@ impl Kept {
         }
     }
 
-    /// Keeps the newest `in_memory` entries in memory. The bytes of older ones are dropped as soon as they are durable.
+    /// Evicts the bytes of all but the newest `in_memory` entries. Entries that are not yet durable stay cached.
     pub(super) fn let_go(&mut self, in_memory: usize) {
         while self.newest.len() > in_memory
             && let Some(&(index, KeptEntry { place: Some(place), .. })) = self.newest.front()
         {
             if self.older.len() == self.older.capacity() {
-                // Doubling would waste megabytes: a ring uses all of its room in time.
+                // Doubling would waste megabytes, because a ring buffer eventually touches all its capacity.
                 self.older.reserve_exact(self.older.len() / 8 + 1_024);
             }
             self.older.push_back((index, place));

@@ -1,4 +1,4 @@
-//! What the handles and the writer share: the retained log in memory and the queue of operations.
+//! State shared by the log handles and the writer: the in-memory view of the log and the operation queue.
 
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, VecDeque};
@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::Notify;
-// Simulated where time is; the thread of the writer needs no runtime for it.
+// Tokio's `Instant` follows simulated time in tests, and does not need a runtime on the writer thread.
 use tokio::time::Instant;
 
 use super::kept::{Kept, Place, after};
@@ -23,13 +23,13 @@ pub(super) type NamedChanges = Vec<(String, Option<Vec<u8>>)>;
 pub(super) enum Op {
     /// Entries to store.
     Append { entries: Entries, epoch: u64, done: Done },
-    /// Meta records; without `done` it is a note, which asks for no commit of its own.
+    /// Change metadata records. Without `done` the change is lazy: it does not trigger a commit.
     Meta { changes: NamedChanges, done: Option<Done> },
     /// Drop the entries after `last`; `kept` is the last index that is left (filled when queued).
     Truncate { last: Option<u64>, kept: Option<u64>, epoch: u64, done: Done },
     /// Drop the entries up to `last`.
     Purge { last: u64, changes: NamedChanges, done: Done },
-    /// Commit what is there and end.
+    /// Commit all earlier operations and stop the writer.
     Close { done: Option<Done> },
 }
 
@@ -38,7 +38,7 @@ impl Op {
         matches!(self, Op::Meta { done: None, .. })
     }
 
-    /// Whether it only waits for its turn.
+    /// Returns whether the operation writes nothing and only waits for earlier operations to be durable.
     pub(super) fn is_empty(&self) -> bool {
         match self {
             Op::Append { entries, .. } => entries.is_empty(),
@@ -54,7 +54,7 @@ impl Op {
         }
     }
 
-    /// Calls back at once, and not again later; closing waits for the end.
+    /// For a mutant: reports success before the sync and disarms the callback. `Close` is not acknowledged early.
     #[cfg(debug_assertions)]
     pub(super) fn acknowledge(&mut self) {
         let (Op::Append { done, .. }
@@ -78,7 +78,7 @@ impl Op {
     }
 }
 
-/// What is known at open.
+/// The log contents recovered by replaying the segments at startup.
 #[derive(Debug, Default)]
 pub(super) struct Loaded {
     pub(super) entries: Kept,
@@ -86,34 +86,34 @@ pub(super) struct Loaded {
     pub(super) meta: BTreeMap<String, Vec<u8>>,
 }
 
-/// The state behind the lock.
+/// The in-memory view of the log and its operation queue, protected by one mutex.
 pub(super) struct State {
     pub(super) entries: Kept,
-    /// So many of the newest are in memory.
+    /// Number of the newest entries to cache in memory.
     in_memory: usize,
     pub(super) purged: Option<u64>,
     pub(super) meta: BTreeMap<String, Vec<u8>>,
     /// Highest index up to which everything is on disk.
     pub(super) synced: Option<u64>,
-    /// Number of truncations so far. A commit of entries that were appended before the newest
-    /// truncation says nothing about what stands under their indexes now.
+    /// Number of truncations so far. Committing an append from an earlier epoch must not advance `synced`, because its
+    /// indexes may hold different entries by then.
     epoch: u64,
     queue: VecDeque<Op>,
-    /// Operations in the queue that ask for a commit.
+    /// Number of queued operations that require a commit (all but lazy metadata changes).
     urgent: usize,
-    /// Why no more operations are taken.
+    /// Set once the log is closed or has failed: the error returned for new operations.
     refusing: Option<LogFailure>,
 }
 
-/// Memory and queue, and the bell that wakes the writer.
+/// State shared by the log handles and the writer, with the notification that wakes the writer.
 pub(super) struct Shared {
     state: Mutex<State>,
     pub(super) wake: Notify,
     pub(super) slowest_commit: Slowest,
 }
 
-/// The longest commit since this was asked the last time, the one under way included: a disk that hangs ends
-/// none.
+/// Tracks the longest commit since the last query. A commit in progress counts too, because on a hung disk no commit
+/// ever completes.
 #[derive(Default)]
 pub(super) struct Slowest(Mutex<Commits>);
 
@@ -146,7 +146,7 @@ impl Slowest {
         commits.longest.take().max(running)
     }
 
-    /// How long the one takes that is under way.
+    /// Returns how long the current commit has been running, if one is in progress.
     pub(super) fn running(&self) -> Option<Duration> {
         self.lock().running()
     }
@@ -198,7 +198,7 @@ impl Shared {
         Ok(())
     }
 
-    /// Puts an operation into the queue; what it drops is gone from memory at once.
+    /// Queues an operation. Entries that it truncates or purges are removed from memory immediately.
     pub(super) fn enqueue(&self, operation: Op) -> Result<(), LogFailure> {
         let mut state = self.lock();
         state.accepting()?;
@@ -209,7 +209,7 @@ impl Shared {
         Ok(())
     }
 
-    /// Puts an operation into the queue that memory does not follow.
+    /// For a mutant: queues an operation without applying it to the in-memory view.
     #[cfg(debug_assertions)]
     pub(super) fn enqueue_for_disk(&self, operation: Op) -> Result<(), LogFailure> {
         let mut state = self.lock();
@@ -220,13 +220,13 @@ impl Shared {
         Ok(())
     }
 
-    /// Notes a meta record without waking the writer.
+    /// Sets a metadata record lazily, without waking the writer.
     pub(super) fn note(&self, key: MetaKey, value: Vec<u8>) -> Result<(), LogFailure> {
         let mut state = self.lock();
         state.accepting()?;
         state.meta.insert(key.name().to_owned(), value.clone());
         if let Some(Op::Meta { changes, done: None }) = state.queue.back_mut() {
-            // Notes in a row become one, so that they stay bounded while nothing is committed.
+            // Merge consecutive lazy changes, so that the queue stays bounded while nothing is committed.
             changes.retain(|(name, _)| name != key.name());
             changes.push((key.name().to_owned(), Some(value)));
         } else {
@@ -236,12 +236,12 @@ impl Shared {
         Ok(())
     }
 
-    /// Whether something asks for a commit.
+    /// Returns whether any queued operation requires a commit.
     pub(super) fn has_work(&self) -> bool {
         self.lock().urgent > 0
     }
 
-    /// What goes into the next commit, in order; empty if nothing asks for one.
+    /// Dequeues the operations for the next commit, in order. Returns none if no operation requires a commit.
     pub(super) fn take_batch(&self) -> Vec<Op> {
         let mut state = self.lock();
         let mut batch = Vec::new();
@@ -259,7 +259,7 @@ impl Shared {
         batch
     }
 
-    /// Takes note of what a commit made durable, and where the entries in it lie.
+    /// Marks a committed batch as durable, records its entries' disk locations, and evicts old entries.
     pub(super) fn committed(&self, batch: &[Op], mut places: &[Place]) {
         let mut state = self.lock();
         for operation in batch {
@@ -274,7 +274,7 @@ impl Shared {
         state.entries.let_go(in_memory);
     }
 
-    /// Refuses everything from now on and returns what was waiting.
+    /// Makes all future operations fail with `failure`, and returns the operations that were still queued.
     pub(super) fn refuse(&self, failure: LogFailure) -> VecDeque<Op> {
         let mut state = self.lock();
         state.refusing = Some(failure);
@@ -282,7 +282,7 @@ impl Shared {
         std::mem::take(&mut state.queue)
     }
 
-    /// The writer is gone. If nobody said why (its runtime was torn down), nobody shall wait for it.
+    /// Called when the writer exits. Drops queued operations so that no caller hangs, even after a runtime shutdown.
     pub(super) fn ended(&self) {
         let known = self.lock().refusing.clone();
         let ended = || LogFailure::Failed("the log writer has ended".into());
@@ -312,12 +312,12 @@ impl State {
         Ok(())
     }
 
-    /// The index after which an append goes on; `None` if the log is empty and was never purged.
+    /// Returns the index that the next append must follow, or `None` if the log is empty and was never purged.
     fn last(&self) -> Option<u64> {
         self.entries.indexes().next_back().or(self.purged)
     }
 
-    /// Does to memory what the operation will do to the file.
+    /// Applies an operation to the in-memory view before it is queued for the disk.
     fn prepare(&mut self, operation: Op) -> Op {
         match operation {
             Op::Truncate { last, done, .. } => {
@@ -346,7 +346,7 @@ impl State {
             Op::Append { entries, epoch, .. } if *epoch == self.epoch => {
                 self.synced = self.synced.max(entries.last().map(|(index, _)| *index));
             }
-            // What was kept had been queued earlier, so it is on disk as well.
+            // The entries that survive the truncation were queued before it, so they are durable too.
             Op::Truncate { kept, epoch, .. } if *epoch == self.epoch => {
                 self.synced = self.synced.max(*kept);
             }

@@ -1,6 +1,5 @@
-//! The log (`log/`): indexed entries and a few meta records, through one ordered queue with group
-//! commit, in segments that are only ever written at their end. It knows nothing of what the entries or
-//! the meta records mean.
+//! The Raft log store (`log/`): indexed entries and a few metadata records in append-only segments. All writes go
+//! through one ordered queue with group commit. Entries and metadata are opaque bytes.
 
 mod archive;
 mod frame;
@@ -25,17 +24,17 @@ use archive::{Archive, Asked};
 use memory::{Op, Shared};
 use segments::Segments;
 
-/// Name of the directory with the log.
+/// Subdirectory of the data directory that holds the Raft log.
 pub const LOG_DIRECTORY: &str = "log";
 
-/// How the log uses its files.
+/// Options for opening the Raft log.
 #[derive(Clone, Copy, Debug)]
 pub struct LogOptions {
-    /// Bytes from which a segment is full.
+    /// Size at which a segment is rotated.
     pub segment_bytes: u64,
-    /// So many of the newest entries are kept in memory; the others are read from disk when they are asked for.
+    /// Number of the newest entries to cache in memory. Older entries are read from disk on demand.
     pub in_memory: usize,
-    /// A random number, another one at each start: no client can write an entry that looks like a frame.
+    /// Checksum salt, random at each start, so that a client cannot craft an entry that parses as a valid frame.
     pub salt: u64,
 }
 
@@ -45,18 +44,18 @@ impl Default for LogOptions {
     }
 }
 
-/// The name of a meta record. Names that start with `#` belong to this crate.
+/// The name of a metadata record in the log. Names that start with `#` are reserved for this crate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MetaKey(&'static str);
 
 impl MetaKey {
-    /// A key with this name.
+    /// Creates a key. Panics if `name` is empty or starts with `#`.
     pub const fn new(name: &'static str) -> MetaKey {
         assert!(!name.is_empty() && name.as_bytes()[0] != b'#', "the name is reserved");
         MetaKey(name)
     }
 
-    /// The name.
+    /// Returns the key's name.
     pub const fn name(self) -> &'static str {
         self.0
     }
@@ -65,28 +64,28 @@ impl MetaKey {
 /// Changes to meta records: a value to store, or `None` to remove the record.
 pub type MetaChanges = Vec<(MetaKey, Option<Vec<u8>>)>;
 
-/// What is called once an operation is durable, or has failed. It runs on the writer's thread, so
-/// it must neither block nor panic.
+/// Completion callback, invoked once a log operation is durable or has failed. It runs on the writer thread, so it must
+/// not block or panic.
 pub type Done = Box<dyn FnOnce(Result<(), LogFailure>) + Send>;
 
-/// Why a log operation did not happen.
+/// Why a log operation failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LogFailure {
-    /// A commit failed. Whether what it held is on disk is unknown until the file is opened again,
-    /// so nothing is ever retried.
+    /// A commit failed. Whether its data reached the disk is unknown until the log is reopened, so the commit is never
+    /// retried.
     #[error("{LOG_DIRECTORY}: {0}. The node must stop; after a restart the log says what was kept")]
     Failed(
-        /// What failed.
+        /// Description of the failure.
         Arc<str>,
     ),
-    /// The appended entries would leave a hole or overwrite what is there. Nothing was stored.
+    /// The appended entries would leave a gap or overwrite existing entries. Nothing was stored.
     #[error(
         "{LOG_DIRECTORY}: an entry with index {found} cannot be appended; the next index is {expected}. Truncate or purge first"
     )]
     NotContiguous {
         /// The only index that can be appended now.
         expected: u64,
-        /// The index that was offered.
+        /// The index that the caller tried to append.
         found: u64,
     },
     /// The file was closed by [`LogFile::close`].
@@ -100,14 +99,13 @@ impl From<LogFailure> for io::Error {
     }
 }
 
-/// A handle to the log; clones share it.
+/// A handle to the Raft log store. Clones share the same log.
 ///
-/// All changes go through one queue and become durable in the order in which they were asked for;
-/// whatever waits goes into one frame with one sync. Reads see a change at once unless their method says
-/// otherwise. The newest entries are in memory; older ones are read from disk.
+/// All changes go through one queue and become durable in submission order; queued changes are committed together as
+/// one frame with one sync. Changes are visible to reads immediately unless the method says otherwise. The newest
+/// entries are cached in memory; older ones are read from disk.
 ///
-/// After a failed commit every waiting and every later operation fails with
-/// [`LogFailure::Failed`], and the fatal hook is raised.
+/// After a failed commit, all pending and later operations fail with [`LogFailure::Failed`], and the fatal hook is raised.
 #[derive(Clone, Debug)]
 pub struct LogFile {
     shared: Arc<Shared>,
@@ -117,11 +115,10 @@ pub struct LogFile {
 }
 
 impl LogFile {
-    /// Opens the log, beginning one if there is none, checks each frame and that there is no hole, and
-    /// starts the writer.
+    /// Opens or creates the log, verifies every frame and that the indexes are contiguous, and starts the writer.
     ///
     /// # Errors
-    /// See [`OpenError`]. Only a write that was cut off at the end is removed; other damage is refused.
+    /// See [`OpenError`]. A torn write at the end of the log is truncated; any other corruption is an error.
     pub fn open(
         disk: Arc<dyn Disk>,
         spawner: &dyn Spawner,
@@ -147,14 +144,14 @@ impl LogFile {
         Ok(LogFile { shared, archive, reader, _last_handle: last_handle })
     }
 
-    /// Appends entries, each one index after the other. They are readable at once; `done` is called
-    /// after the sync, in the order of the calls.
+    /// Appends entries with consecutive indexes. They are readable immediately; `done` is called after the sync, in
+    /// submission order.
     ///
-    /// The first entry of a log from which nothing was ever purged may have any index.
+    /// The first entry of a log that has never been purged may have any index.
     ///
     /// # Errors
-    /// [`LogFailure::NotContiguous`], or the log has failed or is closed. Nothing was stored then and
-    /// `done` is dropped without being called.
+    /// [`LogFailure::NotContiguous`], or the log has failed or is closed. In these cases nothing is stored and `done`
+    /// is dropped without being called.
     pub fn append(&self, entries: Vec<(u64, Arc<[u8]>)>, done: Done) -> Result<(), LogFailure> {
         self.shared.append(entries, done)
     }
@@ -177,9 +174,9 @@ impl LogFile {
         self.run(|done| Op::Meta { changes: named(changes), done: Some(done) }).await
     }
 
-    /// Notes a meta record, visible at once and durable with the next commit of anything else, or on
-    /// [`LogFile::close`]: never before what was asked for earlier. A key is either always noted or
-    /// always written.
+    /// Sets a metadata record lazily: it is visible immediately, but becomes durable only with the next commit or on
+    /// [`LogFile::close`], and never before earlier operations. Use either this method or `write_meta` for a key, never
+    /// both.
     ///
     /// # Errors
     /// The log has failed or is closed.
@@ -195,10 +192,10 @@ impl LogFile {
         self.run(|done| Op::Truncate { last, kept: None, epoch: 0, done }).await
     }
 
-    /// Drops all entries up to and with `last` and changes meta records in the same frame. If
-    /// `last` lies after the end of the log, the log is empty then and goes on after `last`. Memory drops
-    /// them at once. The future, which need not be awaited, ends when the purge is durable; the bytes stay on
-    /// disk until their segment is deleted.
+    /// Removes all entries up to and including `last`, and atomically applies the metadata `changes`. If `last` is
+    /// beyond the end of the log, the log becomes empty and continues after `last`. The entries leave memory
+    /// immediately. The future, which need not be awaited, resolves when the purge is durable; the bytes stay on disk
+    /// until their segment is deleted.
     ///
     /// # Errors
     /// The log has failed or is closed.
@@ -215,7 +212,7 @@ impl LogFile {
         }
     }
 
-    /// A known bug: drops entries from disk that memory keeps, so that only a restart misses them.
+    /// For a mutant (injected bug): purges entries from disk but not from memory, so that only a restart loses them.
     ///
     /// # Errors
     /// The log has failed or is closed.
@@ -225,11 +222,11 @@ impl LogFile {
         self.shared.enqueue_for_disk(Op::Purge { last, changes, done })
     }
 
-    /// Makes everything asked for so far durable, closes the file and ends the writer. Later
-    /// operations fail with [`LogFailure::Closed`]; reads go on.
+    /// Makes all queued operations durable, closes the file and stops the writer. Later writes fail with
+    /// [`LogFailure::Closed`]; reads keep working.
     ///
     /// # Errors
-    /// The log has failed (it is closed then, too).
+    /// The log has failed, in which case it is closed as well.
     pub async fn close(&self) -> Result<(), LogFailure> {
         self.run(|done| Op::Close { done: Some(done) }).await
     }
@@ -239,8 +236,8 @@ impl LogFile {
         self.entries(index..=index, usize::MAX).pop().map(|(_, bytes)| bytes)
     }
 
-    /// [`LogFile::entries`] for those who must not wait for the disk: another thread reads what is not in
-    /// memory.
+    /// Non-blocking version of [`LogFile::entries`]: entries that are not in memory are read from disk by the reader
+    /// thread.
     pub async fn read(
         &self,
         range: impl RangeBounds<u64>,
@@ -251,19 +248,19 @@ impl LogFile {
             return self.archive.read(entries);
         }
         let (done, waiting) = oneshot::channel();
-        // The reader ends only when the process does.
+        // The reader task outlives every handle, so the send can only fail while the process exits.
         let _ = self.reader.send((entries, done));
         waiting.await.unwrap_or_default()
     }
 
-    /// Entries in the range, in order, up to `max_bytes` in total; the first one is given whatever
-    /// its size. Reads from the disk what is not in memory.
+    /// Returns the entries in `range`, in order, up to `max_bytes` in total; the first entry is returned regardless of
+    /// its size. Blocks to read uncached entries from disk.
     pub fn entries(&self, range: impl RangeBounds<u64>, max_bytes: usize) -> Vec<(u64, Arc<[u8]>)> {
         let entries = self.shared.lock().entries.range(range, max_bytes);
         self.archive.read(entries)
     }
 
-    /// The last entry that is older than the newest `segments` segments; `None` if there is none.
+    /// Returns the index of the last entry that is older than the newest `segments` segments, if any.
     pub fn beyond(&self, segments: u64) -> Option<u64> {
         self.shared.lock().entries.beyond(segments)
     }
@@ -293,12 +290,12 @@ impl LogFile {
         self.shared.lock().synced
     }
 
-    /// How long the slowest commit took since this was asked the last time; `None`: there was none.
+    /// Returns the longest commit duration since the previous call, or `None` if there was no commit.
     pub fn slowest_commit(&self) -> Option<Duration> {
         self.shared.slowest_commit.take()
     }
 
-    /// How long the commit takes that is under way; `None`: there is none.
+    /// Returns how long the current commit has been running, or `None` if no commit is in progress.
     pub fn commit_under_way(&self) -> Option<Duration> {
         self.shared.slowest_commit.running()
     }
@@ -310,7 +307,7 @@ impl LogFile {
     }
 }
 
-/// Closes the file when the last handle is gone, so that the writer ends.
+/// Guard that closes the log when the last handle is dropped, so that the writer stops.
 #[derive(Debug)]
 struct LastHandle {
     shared: Arc<Shared>,
@@ -318,7 +315,7 @@ struct LastHandle {
 
 impl Drop for LastHandle {
     fn drop(&mut self) {
-        // Closed or failed already: the writer has ended.
+        // An error means that the log is already closed or has failed, so the writer has stopped.
         let _ = self.shared.enqueue(Op::Close { done: None });
     }
 }
@@ -329,7 +326,7 @@ fn named(changes: MetaChanges) -> Vec<(String, Option<Vec<u8>>)> {
 
 fn waiter() -> (Done, oneshot::Receiver<Result<(), LogFailure>>) {
     let (sender, receiver) = oneshot::channel();
-    // The waiting future may be gone; the operation happens all the same.
+    // The receiver may have been dropped; the operation takes effect regardless.
     (Box::new(move |result| drop(sender.send(result))), receiver)
 }
 

@@ -1,4 +1,4 @@
-//! What a frame says, record by record, and what the log is after it.
+//! Encodes log operations as records within a frame, and replays those records at startup.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::kept::{Place, after};
 use super::memory::{Loaded, NamedChanges, Op};
 
-/// The kinds of records, as they are stored.
+/// Record type tags as stored on disk.
 const ENTRIES: u8 = 1;
 const MARK: u8 = 2;
 const NO_MARK: u8 = 3;
@@ -14,8 +14,8 @@ const TRUNCATE: u8 = 4;
 const PURGE: u8 = 5;
 const CLOSED: u8 = 6;
 
-/// The marks and the purged index after everything that was written: each segment begins with them, so
-/// that those before it can be deleted.
+/// The current metadata records (`marks`) and purged index. Every segment starts with a copy of them, so that earlier
+/// segments can be deleted.
 #[derive(Debug, Default)]
 pub(super) struct Standing {
     pub(super) marks: BTreeMap<String, Vec<u8>>,
@@ -23,7 +23,7 @@ pub(super) struct Standing {
 }
 
 impl Standing {
-    /// Puts all of it into a frame.
+    /// Encodes the purged index and all metadata records into `frame`.
     pub(super) fn put(&self, frame: &mut Vec<u8>) {
         if let Some(last) = self.purged {
             put_purge(frame, last);
@@ -33,7 +33,7 @@ impl Standing {
         }
     }
 
-    /// Puts an operation into a frame and follows it. `placed` is told where in the frame each entry begins.
+    /// Encodes an operation into `frame` and applies it to `self`. Calls `placed` with each entry and its offset.
     pub(super) fn put_operation(
         &mut self,
         frame: &mut Vec<u8>,
@@ -61,7 +61,7 @@ impl Standing {
                 put_purge(frame, *last);
                 self.change(frame, changes);
             }
-            // Tells the last frame from one that was lost behind it.
+            // Marks a clean shutdown, so that a damaged frame before this one is not mistaken for a torn write.
             Op::Close { .. } => frame.push(CLOSED),
         }
     }
@@ -100,8 +100,8 @@ fn put_bytes(frame: &mut Vec<u8>, bytes: &[u8]) {
 }
 
 impl Loaded {
-    /// Does what a frame says, which begins at `at` of a segment; `None` if it cannot be read. Gives the last index of
-    /// its entries.
+    /// Applies the records of a frame whose payload starts at offset `at` of `segment`. Returns the highest entry index
+    /// in the frame, if any; the outer `None` means that the frame cannot be decoded.
     pub(super) fn replay(&mut self, frame: &[u8], segment: u64, at: usize) -> Option<Option<u64>> {
         let (mut rest, mut newest) = (Reader(frame), None);
         while !rest.0.is_empty() {
@@ -135,7 +135,7 @@ impl Loaded {
     }
 }
 
-/// What is left of a frame.
+/// A cursor over the unread bytes of a frame.
 struct Reader<'a>(&'a [u8]);
 
 impl<'a> Reader<'a> {

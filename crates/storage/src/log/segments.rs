@@ -1,8 +1,8 @@
-//! The files of the log: `log/` holds numbered segments, of which the last is written.
+//! The Raft log's files: `log/` holds numbered segments, and only the last one is appended to.
 //!
-//! What cannot be told apart after a crash: a frame that was being written, and the newest durable frame
-//! if the disk has damaged just that one. Both are dropped with what they said. A member that has lost
-//! what it had acknowledged is noticed by its peers, who remember what it has shown them.
+//! After a crash, a torn write cannot be distinguished from corruption of only the newest durable frame. In both cases
+//! the frame is dropped. If a member loses acknowledged entries this way, its peers detect the rollback, because they
+//! remember the state that it reported.
 
 use std::sync::Arc;
 
@@ -16,45 +16,45 @@ use super::{LOG_DIRECTORY, LogOptions};
 use crate::error::{Lost, OpenError};
 use crate::seams::{Disk, OpenMode, patiently};
 
-/// In so many portions a segment is filled with zeros.
+/// A segment is preallocated with zeros in this many steps.
 const PORTIONS: u64 = 16;
 
-/// The segments of a log and the place of the next frame.
+/// The log's segment files and the write position of the next frame.
 pub(super) struct Segments {
     disk: Arc<dyn Disk>,
     options: LogOptions,
-    /// Those that are full, oldest first.
+    /// Closed segments, oldest first.
     full: Vec<Full>,
     active: Active,
     standing: Standing,
-    /// The bytes of a frame, kept for the next one …
+    /// Reusable buffer for the frame being written.
     buffer: Vec<u8>,
-    /// … and where the entries in it lie.
+    /// Disk locations of the entries in the most recently written frame.
     places: Vec<Place>,
 }
 
-/// A segment that is not written any more.
+/// A log segment that is no longer appended to.
 struct Full {
     number: u64,
-    /// The last index of the entries in it; `None`: it has none.
+    /// Highest entry index in the segment, or `None` if it has no entries.
     last: Option<u64>,
 }
 
-/// The segment that is written.
+/// The log segment that is currently appended to.
 struct Active {
     number: u64,
     last: Option<u64>,
     file: Box<dyn StorageBackend>,
     key: SegmentKey,
-    /// Where the next frame begins.
+    /// Offset of the next frame.
     end: u64,
-    /// Up to where the file was filled with zeros. A sync is twice as fast where the file has its blocks
-    /// and its length already.
+    /// Length up to which the file is preallocated with zeros. A sync is twice as fast when it does not have to
+    /// allocate blocks or extend the file.
     filled: u64,
 }
 
 impl Segments {
-    /// Opens the segments, beginning the first if there is none, and reads what they hold.
+    /// Opens and replays all segments, creating the first one if none exists.
     pub(super) fn open(
         disk: Arc<dyn Disk>,
         options: LogOptions,
@@ -97,8 +97,8 @@ impl Segments {
         Ok((segments, loaded))
     }
 
-    /// Writes the operations in order as one frame and syncs it. Those before it are durable, so a batch that
-    /// says nothing needs neither. Gives where its entries lie, in order.
+    /// Writes the operations as one frame, syncs it, and returns the entries' disk locations in order. A batch of empty
+    /// operations needs no I/O, because all earlier batches are already durable.
     pub(super) fn commit(&mut self, batch: &[Op]) -> std::io::Result<&[Place]> {
         self.places.clear();
         if batch.iter().all(Op::is_empty) {
@@ -129,15 +129,15 @@ impl Segments {
         Ok(&self.places)
     }
 
-    /// Deletes the oldest segments if everything in them was purged. They are not written again: they hold
-    /// wrapped keys.
+    /// Deletes the oldest segments whose entries have all been purged. Segments are deleted rather than recycled
+    /// because they contain wrapped keys.
     fn delete_purged(&mut self) {
         let is_purged = |segment: &Full| segment.last <= self.standing.purged;
         let count = self.full.iter().take_while(|segment| is_purged(segment)).count();
         for _ in 0..count {
             let number = self.full[0].number;
             if let Err(error) = self.disk.remove(&name(number)) {
-                // Only space is lost. Those after it stay too, or one would be missing at the next start.
+                // This only wastes space. Keep the later segments too, or the next startup would find a gap.
                 return tracing::warn!(%error, number, "a segment of the log stays");
             }
             self.full.remove(0);
@@ -146,8 +146,8 @@ impl Segments {
 }
 
 impl Active {
-    /// Writes a frame at the end, and syncs it. Every now and then zeros behind it, so that most frames find
-    /// their blocks there.
+    /// Appends a frame and syncs it. When preallocated space runs out, also writes zeros after the frame, so that most
+    /// frames land in blocks that are already allocated.
     fn write(
         &mut self,
         disk: &dyn Disk,
@@ -172,7 +172,7 @@ pub(super) fn name(number: u64) -> String {
     format!("{LOG_DIRECTORY}/{number:016}")
 }
 
-/// The numbers of the segments, ascending and without a hole.
+/// Lists the segment numbers in ascending order. Fails on a gap or an unexpected file.
 fn numbers(disk: &dyn Disk) -> Result<Vec<u64>, OpenError> {
     let names = disk.list(LOG_DIRECTORY).map_err(OpenError::directory(LOG_DIRECTORY, "list it"))?;
     let numbers: Option<Vec<u64>> = names.iter().map(|name| name.parse().ok()).collect();
@@ -186,8 +186,8 @@ fn numbers(disk: &dyn Disk) -> Result<Vec<u64>, OpenError> {
     })
 }
 
-/// Reads a segment into what is loaded; `None`: it was never begun as a whole. Only in the last one may a
-/// write have been cut off.
+/// Replays a segment into `loaded`. Returns `None` if a crash interrupted the segment's creation. A torn write is
+/// tolerated only in the last segment.
 fn read(
     disk: &dyn Disk,
     number: u64,
@@ -209,7 +209,7 @@ fn read(
         Err(BadHeader::Format(found)) => {
             return Err(OpenError::NewerFormat { file: name, found, known: frame::FORMAT });
         }
-        // Frames are written once the header is durable.
+        // Frames are only written after the header is durable, so this segment has never held any.
         Err(BadHeader::Broken) if is_last && bytes.len() <= BLOCK => return Ok(None),
         Err(BadHeader::Broken) => return Err(damaged("its header is damaged".to_owned())),
     };
@@ -230,8 +230,8 @@ fn read(
         }
     }
     if let Some(newest) = frames.payloads.last().filter(|_| is_last) {
-        // A process that was killed before its sync, or whose sync failed, has left a frame that can be read
-        // and is not durable: it is written again, for nothing else makes the system write it.
+        // A kill before the sync, or a failed sync, can leave the last frame readable but not durable. Write it again,
+        // because nothing else is guaranteed to make the kernel flush it.
         let start = newest.start / BLOCK * BLOCK;
         file.write(start as u64, &bytes[start..frames.end]).map_err(failed("write it"))?;
         file.sync_data().map_err(failed("sync it"))?;
@@ -250,7 +250,7 @@ fn read(
     Ok(Some(Active { number, last, file, key, end, filled }))
 }
 
-/// Makes an empty segment, durably. What a crash leaves of it is at most its header.
+/// Durably creates an empty segment. A crash during creation leaves at most the header.
 fn begin(disk: &dyn Disk, number: u64, options: LogOptions) -> std::io::Result<Active> {
     let file = patiently(disk, || disk.open(&name(number), OpenMode::New))?;
     let salt = u128::from(options.salt) << 64 | u128::from(number);
@@ -267,7 +267,7 @@ fn discard(disk: &dyn Disk, number: u64) -> Result<(), OpenError> {
     disk.remove(&name).map_err(OpenError::file(&name, "remove it"))
 }
 
-/// Refuses a log in which an index is missing: it would be read as a shorter, other log.
+/// Rejects a log with a missing index, which would otherwise be read as a different, shorter log.
 fn without_holes(loaded: &Loaded) -> Result<(), OpenError> {
     let mut last = loaded.purged;
     for index in loaded.entries.indexes() {

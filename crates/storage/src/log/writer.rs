@@ -1,4 +1,4 @@
-//! The writer loop: take what waits, one frame, one sync, then the callbacks in order.
+//! The log writer's group commit loop: dequeue a batch, write one frame, sync, then run the callbacks in order.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ pub(super) fn run(
     disk: Arc<dyn Disk>,
     fatal: FatalHook,
 ) -> impl Future<Output = ()> + Send {
-    // Outside of the loop, so that it is there even if the loop is dropped before it ever ran.
+    // Create the guard outside the future, so that it fires even if the future is dropped without being polled.
     let end = End(shared);
     async move { write_batches(&end.0, segments, disk, fatal).await }
 }
@@ -60,7 +60,7 @@ async fn write_batches(
     }
 }
 
-/// Says that a batch is durable, and pauses before it is.
+/// For the `AckBeforeSync` mutant: acknowledges a batch as durable, then pauses before it is written.
 #[cfg(debug_assertions)]
 async fn acknowledge(shared: &Shared, batch: &mut [Op], delay: std::time::Duration) {
     shared.committed(batch, &[]);
@@ -74,8 +74,8 @@ async fn acknowledge(shared: &Shared, batch: &mut [Op], delay: std::time::Durati
     }
 }
 
-/// A write failed, and what it held may or may not be on disk: nobody is told that it is, nothing
-/// is tried again, the node stops.
+/// Handles a failed write, whose data may or may not be on disk: fails all pending operations without retrying, and
+/// stops the node.
 fn fail(shared: &Shared, batch: Vec<Op>, reason: &str, fatal: &FatalHook) {
     let failure = LogFailure::Failed(reason.into());
     let waiting = shared.refuse(failure.clone());
@@ -90,7 +90,7 @@ fn finish(batch: impl IntoIterator<Item = Op>, result: &Result<(), LogFailure>) 
     callbacks.for_each(|done: Done| done(result.clone()));
 }
 
-/// Lets nobody wait for a writer that is gone, however it went.
+/// Guard that fails all queued operations when the writer exits for any reason, so that no caller hangs.
 struct End(Arc<Shared>);
 
 impl Drop for End {

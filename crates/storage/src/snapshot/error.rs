@@ -1,4 +1,4 @@
-//! Why a snapshot was refused.
+//! Errors from building, reading and installing snapshots.
 
 use std::io;
 
@@ -6,12 +6,12 @@ use std::io;
 /// was changed.
 #[derive(Debug, thiserror::Error)]
 pub enum SnapshotError {
-    /// The disk failed.
+    /// An I/O operation failed.
     #[error("{file}: {source}. Check the disk and its free space")]
     Io {
         /// The snapshot's file.
         file: String,
-        /// What the disk said.
+        /// The underlying I/O error.
         source: io::Error,
     },
     /// The bytes are not a complete, undamaged snapshot.
@@ -19,9 +19,9 @@ pub enum SnapshotError {
     Damaged {
         /// The snapshot's file.
         file: String,
-        /// Where in the stream.
+        /// Byte offset in the snapshot at which the problem was detected.
         offset: u64,
-        /// What is wrong there.
+        /// Description of the problem.
         what: &'static str,
     },
     /// The snapshot was written by a newer release.
@@ -31,7 +31,7 @@ pub enum SnapshotError {
     NewerFormat {
         /// The snapshot's file.
         file: String,
-        /// The format that the snapshot names.
+        /// The format version found in the snapshot.
         found: u32,
         /// The newest format that this release reads.
         known: u32,
@@ -41,7 +41,7 @@ pub enum SnapshotError {
         "the export took longer than {limit_ms} ms, for which one read transaction may live. Try again on a less busy node or disk"
     )]
     TooSlow {
-        /// The bound, in milliseconds.
+        /// The time limit, in milliseconds.
         limit_ms: u64,
     },
     /// A record does not fit into a frame.
@@ -51,19 +51,19 @@ pub enum SnapshotError {
     RecordTooLong {
         /// Name of the table.
         table: &'static str,
-        /// The bound on a frame's payload, in bytes.
+        /// The maximum size of a frame's payload, in bytes.
         limit: usize,
     },
     /// The new state file could not be built.
     #[error("the new state file cannot be built: {0}. The old state is untouched")]
     Build(
-        /// What failed.
+        /// Description of the failure.
         String,
     ),
 }
 
 impl SnapshotError {
-    /// An I/O failure on a snapshot's file.
+    /// Returns a closure for `map_err` that wraps an I/O error on a snapshot file.
     pub(crate) fn file<E: Into<io::Error>>(file: &str) -> impl FnOnce(E) -> SnapshotError {
         move |error| SnapshotError::Io { file: file.to_owned(), source: error.into() }
     }

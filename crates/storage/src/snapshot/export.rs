@@ -1,4 +1,4 @@
-//! From a read transaction to the bytes of a snapshot, while writes go on.
+//! Exports a read transaction as a snapshot without blocking writers.
 
 use conclave_core::mutants::Mutant;
 use conclave_core::records::Table;
@@ -9,34 +9,34 @@ use crate::limits::{MAX_FRAME_BYTES, MAX_READ_AGE_MS, SNAPSHOT_CHUNK_BYTES};
 use crate::state::ReadTxn;
 use crate::state::tables::file_tables;
 
-/// The bytes of a snapshot of one state, in chunks of about [`SNAPSHOT_CHUNK_BYTES`], read as they
-/// are asked for. After an error it ends.
+/// A lazy iterator over the bytes of a snapshot, in chunks of about [`SNAPSHOT_CHUNK_BYTES`]. It yields nothing after
+/// an error.
 ///
-/// Equal states with equal extra records give equal bytes.
+/// The output is deterministic: equal states with equal extra records produce equal bytes.
 pub struct SnapshotStream {
     read: ReadTxn,
     extra: Vec<(String, Vec<u8>)>,
     stage: Stage,
     hasher: blake3::Hasher,
     records: u64,
-    /// How old `read` may get.
+    /// Maximum age of the `read` transaction before the export fails.
     limit_ms: u64,
-    /// Those that lie together in the state file, in the order of a snapshot.
+    /// State machine tables, grouped by the redb table that stores them, in snapshot order.
     tables: Vec<Vec<Table>>,
 }
 
-/// What comes next.
+/// The part of the snapshot to emit next.
 enum Stage {
     Head,
-    /// Records of tables that lie together (by position in `file_tables`), after this place.
+    /// The records of the table group at this index in `file_tables`, resuming after this redb key.
     Records(usize, Option<Vec<u8>>),
     Trailer,
     End,
 }
 
 impl SnapshotStream {
-    /// A snapshot of the state in `read`: its applied records, its records, and `extra`, which the
-    /// caller gets back with the snapshot (its id, for one).
+    /// Creates a snapshot of the state in `read`: its applied-state metadata, its records, and `extra`, which is the
+    /// caller's own metadata (such as the snapshot id).
     pub fn new(read: ReadTxn, extra: Vec<(String, Vec<u8>)>) -> SnapshotStream {
         let hasher = blake3::Hasher::new();
         let tables = file_tables().into_iter().map(|(_, tables)| tables).collect();
@@ -44,7 +44,7 @@ impl SnapshotStream {
         SnapshotStream { read, extra, stage: Stage::Head, hasher, records: 0, limit_ms, tables }
     }
 
-    /// Gives it so many times as long as a read transaction may live otherwise.
+    /// Sets the export's time limit to `times` times the normal maximum age of a read transaction.
     #[must_use]
     pub fn times_as_long(mut self, times: u64) -> SnapshotStream {
         self.limit_ms = MAX_READ_AGE_MS.saturating_mul(times);

@@ -1,4 +1,4 @@
-//! The file of a snapshot.
+//! A verified snapshot stored in a temporary file.
 
 use std::fmt;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ pub(super) struct TemporaryFile {
 impl Drop for TemporaryFile {
     fn drop(&mut self) {
         if let Err(error) = self.disk.remove(&self.name) {
-            // Only space is lost; the next start tries again.
+            // This only wastes space; the next startup removes the file.
             tracing::warn!(%error, file = self.name, "a snapshot could not be removed");
         }
     }
@@ -55,12 +55,12 @@ impl SnapshotFile {
         Ok(SnapshotFile { inner: Arc::new(Complete { file, length, digest, applied, extra }) })
     }
 
-    /// Its name inside the data directory, for logs.
+    /// Returns the file's name within the data directory, for log messages.
     pub fn name(&self) -> &str {
         &self.inner.file.name
     }
 
-    /// Its length in bytes.
+    /// Returns the snapshot's length in bytes.
     pub fn len(&self) -> u64 {
         self.inner.length
     }
@@ -75,17 +75,17 @@ impl SnapshotFile {
         self.inner.digest
     }
 
-    /// The applied record with this name, of the state inside.
+    /// Returns the snapshot's applied-state metadata record `name`, such as the applied log id or the membership.
     pub fn applied(&self, name: &str) -> Option<&[u8]> {
         find(&self.inner.applied, name)
     }
 
-    /// What the builder added under this name.
+    /// Returns the extra metadata record `name` that was added when the snapshot was created.
     pub fn extra(&self, name: &str) -> Option<&[u8]> {
         find(&self.inner.extra, name)
     }
 
-    /// At most `max` bytes from `offset`; empty at the end. For sending it to another node.
+    /// Reads up to `max` bytes at `offset`, for sending to another node. Returns no bytes at the end of the file.
     ///
     /// # Errors
     /// [`SnapshotError::Io`].
@@ -96,7 +96,7 @@ impl SnapshotFile {
         Ok(bytes)
     }
 
-    /// Its items from the beginning, verified as they are read.
+    /// Returns an iterator over the snapshot's items, which verifies them as it reads.
     ///
     /// # Errors
     /// See [`SnapshotError`].

@@ -1,4 +1,4 @@
-//! The bytes of frames: writing them, and taking a payload apart.
+//! Encodes and parses snapshot frames.
 
 use conclave_core::records::Table;
 
@@ -8,10 +8,10 @@ pub(super) const MAGIC: &[u8; 8] = b"CNCLSNAP";
 /// The format that this release writes, and the newest that it reads.
 pub(super) const VERSION: u32 = 2;
 
-/// Bytes of the header: magic and version.
+/// Size of the header: magic and version.
 pub(super) const HEADER_BYTES: usize = 12;
 
-/// Bytes before a payload: its length and its CRC.
+/// Size of a frame header: the payload's length and CRC.
 pub(super) const FRAME_HEAD_BYTES: usize = 8;
 
 const APPLIED: u8 = 1;
@@ -19,41 +19,41 @@ const EXTRA: u8 = 2;
 const RECORD: u8 = 3;
 const TRAILER: u8 = 4;
 
-/// One piece of a snapshot.
+/// One item of a snapshot: a metadata record or a state machine record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SnapshotItem {
-    /// An applied record of the state.
+    /// A metadata record about the applied state, such as the applied log id or the membership.
     Applied {
-        /// Its name.
+        /// The record's name.
         name: String,
-        /// Its bytes.
+        /// The record's value.
         value: Vec<u8>,
     },
-    /// What the builder added about the snapshot; not part of the state.
+    /// Metadata about the snapshot, added by its creator. Not part of the state.
     Extra {
-        /// Its name.
+        /// The record's name.
         name: String,
-        /// Its bytes.
+        /// The record's value.
         value: Vec<u8>,
     },
     /// A record of the state machine.
     Record {
-        /// Its table.
+        /// The table that holds the record.
         table: Table,
-        /// Its key.
+        /// The record's key.
         key: Vec<u8>,
-        /// Its value.
+        /// The record's value.
         value: Vec<u8>,
     },
 }
 
-/// What a payload holds.
+/// The decoded payload of a snapshot frame.
 pub(super) enum Payload {
     Item(SnapshotItem),
     Trailer { records: u64, digest: [u8; 32] },
 }
 
-/// The header.
+/// Returns the encoded snapshot header.
 pub(super) fn header() -> [u8; HEADER_BYTES] {
     let mut header = [0; HEADER_BYTES];
     header[..8].copy_from_slice(MAGIC);
@@ -61,8 +61,8 @@ pub(super) fn header() -> [u8; HEADER_BYTES] {
     header
 }
 
-/// The payload of an item. Names are shorter than 64 KiB and keys shorter than 4 GiB: redb would not
-/// have stored them otherwise, and the frame is refused above its bound.
+/// Encodes an item as a frame payload. Names are shorter than 64 KiB and keys shorter than 4 GiB, or they could not
+/// have been stored. The caller rejects payloads above the frame size limit.
 pub(super) fn item_payload(item: &SnapshotItem) -> Vec<u8> {
     let named = |kind: u8, name: &str, value: &[u8]| {
         let length = u16::try_from(name.len()).expect("names are constants of the caller");
@@ -91,7 +91,7 @@ pub(super) fn put_frame(out: &mut Vec<u8>, payload: &[u8]) {
     out.extend_from_slice(payload);
 }
 
-/// Takes a payload apart. The error says what is wrong.
+/// Decodes a frame payload. The error describes why it is malformed.
 pub(super) fn parse(payload: &[u8]) -> Result<Payload, &'static str> {
     let (kind, rest) = payload.split_first().ok_or("an empty frame")?;
     match *kind {

@@ -13,8 +13,8 @@ use super::format::{self, Payload, SnapshotItem};
 use crate::limits::{MAX_FRAME_BYTES, SNAPSHOT_CHUNK_BYTES};
 use crate::state::tables::{file_key, file_number};
 
-/// The items of a snapshot, in order. Only when it has ended without an error is the snapshot
-/// complete and undamaged: until then nothing may be done that cannot be taken back.
+/// An iterator that reads and verifies a snapshot's items in order. The snapshot is only known to be complete and
+/// intact once iteration finishes without an error, so callers must do nothing irreversible before then.
 pub struct SnapshotReader {
     source: Source,
     hasher: blake3::Hasher,
@@ -25,7 +25,7 @@ pub struct SnapshotReader {
 }
 
 impl SnapshotReader {
-    /// One that lies in a file elsewhere, at this place. `name` is for errors.
+    /// Reads a snapshot embedded in the byte range `at` of another file. `name` is used in error messages.
     ///
     /// # Errors
     /// See [`SnapshotError`].
@@ -37,7 +37,7 @@ impl SnapshotReader {
         SnapshotReader::new(name, Arc::new(Inside { file, at }))
     }
 
-    /// What the snapshot vouches for itself with, once it has ended without an error: its contents cannot be others.
+    /// Returns the verified BLAKE3 digest of the snapshot's contents, once iteration has finished without an error.
     pub fn digest(&self) -> Option<[u8; 32]> {
         self.digest
     }
@@ -130,7 +130,7 @@ impl Iterator for SnapshotReader {
     }
 }
 
-/// What the order of items goes by.
+/// Sort key of a snapshot item: its kind, its redb table number, and its name or redb key.
 type Place = (u8, u8, Vec<u8>);
 
 fn place_of(item: &SnapshotItem) -> Place {
@@ -141,7 +141,7 @@ fn place_of(item: &SnapshotItem) -> Place {
     }
 }
 
-/// The part of a file that is a snapshot. It is only read.
+/// A read-only view of the byte range of a file that holds a snapshot.
 #[derive(Debug)]
 struct Inside {
     file: Arc<File>,
@@ -170,15 +170,15 @@ impl StorageBackend for Inside {
     }
 }
 
-/// The bytes of a file, from its beginning.
+/// A buffered sequential reader over a snapshot file.
 struct Source {
     name: String,
     file: Arc<dyn StorageBackend>,
     length: u64,
-    /// Where the next byte that is taken stands in the file.
+    /// File offset of the next byte to consume.
     offset: u64,
     buffer: Vec<u8>,
-    /// Bytes of the buffer that have been taken.
+    /// Number of bytes of `buffer` already consumed.
     used: usize,
 }
 

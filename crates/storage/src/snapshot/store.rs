@@ -1,5 +1,4 @@
-//! The directory of snapshots: files in the making and on their way, for as long as somebody holds
-//! them.
+//! The snapshot directory, which holds temporary files for snapshots that are being built, sent or received.
 
 use std::fmt;
 use std::sync::Arc;
@@ -15,11 +14,10 @@ use crate::seams::{Disk, OpenMode};
 /// Directory of the snapshots inside the data directory.
 pub const SNAPSHOT_DIRECTORY: &str = "snapshots";
 
-/// The snapshots of a node; clones share it.
+/// Creates a node's snapshot files. Clones share the same store.
 ///
-/// What is durable is the state file. A snapshot is a copy of it for another node, or one from another
-/// node that is about to replace it; its file is removed with its last handle, and what a crash left
-/// is removed at the next start.
+/// Only the state file is durable. A snapshot is a temporary copy of it for another node, or one received from another
+/// node to replace it. A snapshot file is removed with its last handle, or at the next startup after a crash.
 #[derive(Clone)]
 pub struct SnapshotStore {
     disk: Arc<dyn Disk>,
@@ -27,7 +25,7 @@ pub struct SnapshotStore {
 }
 
 impl SnapshotStore {
-    /// Opens the directory, making it if needed, and removes what is in it.
+    /// Opens the snapshot directory, creating it if needed, and deletes leftover files.
     ///
     /// # Errors
     /// [`OpenError::Io`].

@@ -3,7 +3,7 @@
 use super::file::TemporaryFile;
 use super::{SnapshotError, SnapshotFile};
 
-/// A snapshot in the making. Dropping it before [`SnapshotWriter::finish`] removes it.
+/// Writes a snapshot file chunk by chunk. Dropping it before [`SnapshotWriter::finish`] removes the file.
 pub struct SnapshotWriter {
     file: TemporaryFile,
     length: u64,
@@ -14,10 +14,10 @@ impl SnapshotWriter {
         SnapshotWriter { file, length: 0 }
     }
 
-    /// Appends bytes. They may be cut anywhere.
+    /// Appends a chunk of the snapshot. Chunks need not end on frame boundaries.
     ///
     /// # Errors
-    /// The disk failed; drop the writer.
+    /// An I/O error, after which the writer must be dropped.
     pub fn write_chunk(&mut self, bytes: &[u8]) -> Result<(), SnapshotError> {
         let written = self.file.file.write(self.length, bytes);
         written.map_err(SnapshotError::file(&self.file.name))?;

@@ -1,4 +1,4 @@
-//! The transaction of a batch of entries.
+//! The write transaction that applies a batch of log entries.
 
 use std::array;
 use std::cell::RefCell;
@@ -13,8 +13,8 @@ use super::overlay::{Changes, Fronts, Merged, change_of, is_empty};
 use super::turn::Turn;
 use super::{ReadTxn, StateFile};
 
-/// The changes of one batch of entries over the state before it. It reads its own writes; nobody
-/// else sees any before [`ApplyTxn::commit`]. Dropping it aborts it.
+/// A write transaction for one batch of log entries. It reads its own writes, which are invisible to other readers
+/// until [`ApplyTxn::commit`]. Dropping the transaction aborts it.
 pub struct ApplyTxn {
     base: ReadTxn,
     seen: RefCell<Seen>,
@@ -25,11 +25,11 @@ pub struct ApplyTxn {
     turn: Turn,
 }
 
-/// What was read from the committed state: an entry asks for the same record several times, and so do those that
-/// follow it, and each time it would be looked for and its check computed.
+/// Per-table cache of reads from the committed state. Entries in a batch often read the same records repeatedly, and
+/// each read would otherwise repeat the lookup and the checksum verification.
 type Seen = [HashMap<Vec<u8>, Option<Vec<u8>>, FixedState>; Table::ALL.len()];
 
-/// A range of a table, and how many records of it are asked for.
+/// Key of the range read cache: table, lower bound, upper bound and record limit.
 type Place = (Table, Bound<Vec<u8>>, Bound<Vec<u8>>, usize);
 
 impl ApplyTxn {
@@ -41,20 +41,20 @@ impl ApplyTxn {
         ApplyTxn { base, seen, ranges, fronts, changes: Changes::new(), state, turn }
     }
 
-    /// The applied record with this name as it was before this transaction.
+    /// Returns the applied-state metadata record `name` as it was before this transaction.
     pub fn meta(&self, name: &str) -> Option<Vec<u8>> {
         self.base.meta(name)
     }
 
-    /// Makes the changes and these applied records visible, in one step. Not durable:
-    /// [`super::StateFile::sync`] does that.
+    /// Atomically publishes the changes together with the `applied` metadata records. They are not durable until
+    /// [`super::StateFile::sync`].
     pub fn commit(self, applied: &[(&str, Vec<u8>)]) {
         let ApplyTxn { base, changes, state, turn, fronts, seen: _, ranges: _ } = self;
         state.replace(&base, &changes, applied, fronts.into_inner());
         drop(turn);
     }
 
-    /// Forgets the changes.
+    /// Discards the changes.
     pub fn abort(self) {
         drop(self);
     }
@@ -88,7 +88,7 @@ impl ApplyTxn {
             let changes = changes.range::<[u8], _>((from, to)).map(change_of);
             return Merged::new(base(), changes).take(limit).collect();
         }
-        // Each command of a caller reads its roles.
+        // Cache range reads: every command reads its caller's roles.
         let place = (table, from.map(<[u8]>::to_vec), to.map(<[u8]>::to_vec), limit);
         let found = || base().take(limit).collect();
         self.ranges.borrow_mut().entry(place).or_insert_with(found).clone()
@@ -138,7 +138,7 @@ impl Records for ApplyTxn {
             self.fronts.get_mut().wrote(table, key);
         }
         let changed = self.changes.entry(table).or_default().insert(key.to_vec(), new);
-        // Nobody will ask for the old value again.
+        // Move the old value out of the cache, since later reads will see the new one.
         let seen = || self.seen.get_mut()[usize::from(table.number())].remove(key);
         changed.or_else(seen).unwrap_or_else(|| self.base.get(table, key))
     }

@@ -1,4 +1,4 @@
-//! The state as it is in the file.
+//! Reads the synced state from the redb file.
 
 use std::array;
 use std::collections::BTreeMap;
@@ -13,8 +13,8 @@ use crate::check::{damaged, opened};
 use crate::error::Lost;
 use crate::fatal::FatalHook;
 
-/// One synced state, however long it is kept: it pins every page that is freed meanwhile. A damaged
-/// record raises the fatal hook.
+/// An immutable view of the state as of one sync. It pins every page that is freed during its lifetime. Reading a
+/// corrupt record raises the fatal hook.
 pub(super) struct Base {
     tables: [OnceLock<RecordTable>; Table::ALL.len()],
     transaction: ReadTransaction,
@@ -26,7 +26,7 @@ pub(super) struct Base {
 type RecordTable = ReadOnlyTable<&'static [u8], &'static [u8]>;
 
 impl Base {
-    /// The newest state in the file.
+    /// Opens a view of the latest state in the file.
     pub(super) fn new(database: Arc<Database>, fatal: FatalHook) -> Base {
         let transaction = database
             .begin_read()
@@ -35,7 +35,7 @@ impl Base {
         Base { tables, transaction, fatal, _database: database }
     }
 
-    /// All applied records.
+    /// Returns all applied-state metadata records.
     pub(super) fn applied(&self) -> BTreeMap<String, Vec<u8>> {
         let opened = self.transaction.open_table(tables::APPLIED).map_err(redb::Error::from);
         let table = self.readable(opened);
@@ -56,8 +56,8 @@ impl Base {
         self.readable(found).map(|stored| self.checked(table.name(), key, stored.value()))
     }
 
-    /// The records with keys inside the bounds, in ascending order, read as they are asked for. The
-    /// bounds are not those of an empty range.
+    /// Lazily iterates over the records with keys within the bounds, in ascending order. The bounds must not describe
+    /// an empty range.
     pub(super) fn iter(
         &self,
         table: Table,
@@ -77,7 +77,7 @@ impl Base {
         })
     }
 
-    /// The records of tables that share one of the file, after a place in it, in the order of the file.
+    /// Iterates in file order over `tables`, which must share one redb table, starting after the redb key `after`.
     pub(super) fn together(
         &self,
         tables: &[Table],
@@ -123,5 +123,5 @@ impl Base {
     }
 }
 
-/// A record with its place in the file: place, table, key, value.
+/// A record with its key in the redb file: redb key, table, logical key, value.
 pub(crate) type Placed = (Vec<u8>, Table, Vec<u8>, Vec<u8>);

@@ -13,8 +13,8 @@ use crate::database::{self, Unfinished};
 use crate::limits::INSTALL_BATCH_BYTES;
 use crate::snapshot::{SnapshotError, SnapshotFile, SnapshotItem, SnapshotReader};
 
-/// A state that was built from a snapshot, complete and durable, but not in place yet. Its file is removed if
-/// it is dropped before.
+/// A complete, durable state file built from a snapshot but not yet installed. Dropping it before installation removes
+/// the file.
 pub struct NewState {
     file: Option<Unfinished>,
     of: StateFile,
@@ -23,15 +23,15 @@ pub struct NewState {
 }
 
 impl NewState {
-    /// That of its records, whatever the snapshot says.
+    /// Returns the digest computed from the records themselves, not the one that the snapshot claims.
     pub fn digest(&self) -> StateDigest {
         self.digest
     }
 }
 
 impl StateFile {
-    /// Builds a fresh state file beside this one, verifying the snapshot to its last byte. Blocks for as
-    /// long; others read and write the state meanwhile.
+    /// Builds a new state file next to the current one, verifying the entire snapshot. Blocks until done; reads and
+    /// writes of the current state continue meanwhile.
     ///
     /// # Errors
     /// See [`SnapshotError`]; nothing is left behind.
@@ -39,7 +39,7 @@ impl StateFile {
         self.build_from(&mut snapshot.reader()?)
     }
 
-    /// The same from a snapshot that lies elsewhere.
+    /// Like `build`, but reads from a `SnapshotReader`, for a snapshot outside the snapshot store.
     ///
     /// # Errors
     /// See [`SnapshotError`]; nothing is left behind.
@@ -55,17 +55,17 @@ impl StateFile {
         let mut new = NewState { file: Some(file), of: self.clone(), digest, _building: building };
         if let Some(file) = &new.file {
             new.digest = fill(&file.database, snapshot)?;
-            // Nothing rests on this file yet: on a full disk it goes, and the node goes on.
+            // Nothing depends on this file yet, so a failed sync (such as on a full disk) only discards it.
             sync(&file.database).map_err(|error| SnapshotError::Build(error.to_string()))?;
         }
         Ok(new)
     }
 
-    /// Replaces the state by the one that was built: swaps by rename. Durable on return. A crash at any
-    /// moment leaves the old state or the new one. A failing rename raises the fatal hook.
+    /// Replaces the state with `new` by renaming its file; durable on return. A crash at any point leaves either the
+    /// old or the new state. A failed rename raises the fatal hook.
     ///
-    /// Existing [`super::ReadTxn`]s keep the old state until they are dropped. Blocks [`Self::begin`]
-    /// and [`Self::sync`] meanwhile, so never call it with an [`super::ApplyTxn`] in hand.
+    /// Existing [`super::ReadTxn`]s keep the old state until they are dropped. Blocks [`Self::begin`] and
+    /// [`Self::sync`] meanwhile, and deadlocks if called while holding an [`super::ApplyTxn`].
     pub fn install(&self, mut new: NewState) {
         let Some(file) = new.file.take() else { return };
         let _writing = self.shared.writing.take();
@@ -79,7 +79,7 @@ impl StateFile {
     fn discard_unfinished(&self) {
         let unfinished = database::unfinished(STATE_FILE);
         if let Err(error) = self.shared.disk.remove(&unfinished) {
-            // The next start or installation tries again.
+            // The next startup or snapshot installation retries the removal.
             tracing::warn!(%error, unfinished, "an unfinished file could not be removed");
         }
     }
@@ -99,7 +99,7 @@ impl fmt::Debug for NewState {
     }
 }
 
-/// Writes the snapshot's items in transactions of bounded size, and adds its records up. Nothing is durable yet.
+/// Writes the snapshot's items in bounded transactions, without syncing, and returns the digest of its records.
 fn fill(new: &Database, snapshot: &mut SnapshotReader) -> Result<StateDigest, SnapshotError> {
     let mut digest = StateDigest::default();
     let mut batch = Vec::new();
@@ -137,7 +137,7 @@ fn store(new: &Database, batch: &[SnapshotItem]) -> Result<(), SnapshotError> {
 fn write(new: &Database, batch: &[SnapshotItem]) -> Result<(), redb::Error> {
     let mut write = new.begin_write()?;
     write.set_durability(Durability::None)?;
-    // Items of one table of the file stand together, in its order.
+    // Items of the same redb table are adjacent in a snapshot, and sorted by key.
     for group in batch.chunk_by(|a, b| place_of(a) == place_of(b)) {
         match &group[0] {
             SnapshotItem::Record { table, .. } => write_records(&write, *table, group)?,
@@ -149,7 +149,7 @@ fn write(new: &Database, batch: &[SnapshotItem]) -> Result<(), redb::Error> {
     Ok(write.commit()?)
 }
 
-/// The table of the file that an item goes to.
+/// Returns the name of the redb table for a record, or `None` for metadata items.
 fn place_of(item: &SnapshotItem) -> Option<&str> {
     match item {
         SnapshotItem::Record { table, .. } => Some(tables::file_name(*table)),
@@ -172,7 +172,7 @@ fn write_records(
     Ok(())
 }
 
-/// Extra records describe the snapshot and are left out.
+/// Writes the applied-state metadata. Skips extra records, which describe the snapshot rather than the state.
 fn write_applied(write: &WriteTransaction, group: &[SnapshotItem]) -> Result<(), redb::Error> {
     let mut open = write.open_table(tables::APPLIED)?;
     for item in group {

@@ -1,9 +1,8 @@
-//! The state file (`state.redb`): the tables of the state machine and the records that say up to
-//! where they were applied, changed together in one transaction for a batch of entries.
+//! The state file (`state.redb`): the state machine's tables and the applied-state metadata (such as the applied log
+//! id), updated together in one transaction per batch of entries.
 //!
-//! A commit is visible at once, in memory, and written and durable with the next [`StateFile::sync`]:
-//! what a thousand entries change is written once, in order. After a crash the file holds the state of
-//! the last sync, with exactly its applied records.
+//! A commit is immediately visible in memory, and becomes durable with the next [`StateFile::sync`], which writes the
+//! changes of many entries once, in key order. After a crash the file holds the state and metadata of the last sync.
 
 mod apply;
 mod base;
@@ -40,7 +39,7 @@ pub use read::ReadTxn;
 /// Name of the state file.
 pub const STATE_FILE: &str = "state.redb";
 
-/// A sync writes a lot, and nobody waits for it.
+/// Options for the state file. Writes are paced, because a sync writes a lot and no request waits for it.
 const USAGE: Usage = Usage { cache_bytes: STATE_CACHE_BYTES, unsynced_bytes: UNSYNCED_BYTES };
 
 /// A handle to the state file; clones share it.
@@ -53,18 +52,18 @@ struct Shared {
     disk: Arc<dyn Disk>,
     clock: Arc<dyn Clock>,
     fatal: FatalHook,
-    /// To change the state in memory …
+    /// Lock for changing the in-memory state.
     turns: Turns,
-    /// … and, taken before that, to write to the file.
+    /// Lock for writing to the file. Acquire it before `turns`.
     writing: Turns,
-    /// To build a new state from a snapshot.
+    /// Lock for building a new state file from a snapshot.
     building: Turns,
-    /// Something could not be written: nothing is committed any more.
+    /// Set after a write has failed; no further commits are allowed.
     stopped: AtomicBool,
     current: RwLock<Current>,
 }
 
-/// What is read and written now.
+/// The open database and the latest committed version of the state.
 #[derive(Clone)]
 struct Current {
     /// Replaced when a snapshot is installed; readers of the old file keep it alive.
@@ -73,8 +72,8 @@ struct Current {
 }
 
 impl StateFile {
-    /// Opens the state file, creating an empty one if there is none, and removes what an interrupted
-    /// installation left. `clock` measures the age of read transactions.
+    /// Opens or creates the state file, and removes leftovers of an interrupted snapshot installation. `clock` measures
+    /// the age of read transactions.
     ///
     /// # Errors
     /// See [`OpenError`]; nothing is repaired silently.
@@ -93,41 +92,41 @@ impl StateFile {
         Ok(StateFile { shared: Arc::new(shared) })
     }
 
-    /// Begins the transaction of a batch of entries. There is one at a time: this waits for the end
-    /// of another one and of an installation, so never call it with an [`ApplyTxn`] in hand.
+    /// Begins the write transaction for a batch of entries. Blocks while another write transaction or a snapshot
+    /// installation is in progress, so calling it while holding an [`ApplyTxn`] deadlocks.
     pub fn begin(&self) -> ApplyTxn {
         let turn = self.turn();
         ApplyTxn::new(self.clone(), turn)
     }
 
-    /// The newest committed state, fixed from now on. Never waits.
+    /// Returns an immutable view of the latest committed state. Never waits for writers.
     pub fn read(&self) -> ReadTxn {
         ReadTxn::new(self.current().version, self.shared.clock.clone())
     }
 
-    /// Records that were changed since the last sync: they are in memory.
+    /// Returns the number of changed records held in memory until the next sync.
     pub fn unsynced_records(&self) -> usize {
         self.current().version.overlay.records()
     }
 
-    /// Makes everything committed so far durable. Blocks for as long, while a sync runs that was begun
-    /// before, and while an [`ApplyTxn`] is open.
+    /// Makes all commits so far durable, blocking until they are. First waits for any running sync and any open
+    /// [`ApplyTxn`].
     ///
-    /// The caller syncs only up to an index whose log entries are synced. What was committed since the
-    /// last sync is lost when the file is closed.
+    /// The caller must only sync state whose Raft log entries are already durable. Commits after the last sync are lost
+    /// when the file is closed.
     pub fn sync(&self) {
         if let Some(sync) = self.begin_sync() {
             drop(sync.finish());
         }
     }
 
-    /// Whether everything that was committed is in a sync that has begun or ended.
+    /// Returns whether every commit is covered by a running or completed sync.
     pub fn is_synced(&self) -> bool {
         self.current().version.overlay.is_synced()
     }
 
-    /// Fixes what is to be made durable: everything committed so far. `None` if it is. Blocks while
-    /// another sync runs or an [`ApplyTxn`] is open.
+    /// Starts a sync by freezing all commits so far, or returns `None` if they are already durable. Blocks while
+    /// another sync is running or an [`ApplyTxn`] is open.
     pub fn begin_sync(&self) -> Option<PendingSync> {
         let writing = self.shared.writing.take();
         let _turn = self.turn();
@@ -143,7 +142,7 @@ impl StateFile {
         Some(PendingSync { state, database, frozen, is_finished, _writing: writing })
     }
 
-    /// Puts changes over a state, which is the newest.
+    /// Publishes a new version: `changes` applied on top of `newest`, which must be the latest committed state.
     fn replace(
         &self,
         newest: &ReadTxn,
@@ -159,7 +158,7 @@ impl StateFile {
         self.shared.current.write().version = version;
     }
 
-    /// The exclusive right to change the state.
+    /// Acquires the lock for changing the state. Stops the node if an earlier write has failed.
     fn turn(&self) -> Turn {
         let turn = self.shared.turns.take();
         if self.shared.stopped.load(Ordering::Acquire) {
@@ -178,7 +177,7 @@ impl StateFile {
 }
 
 impl Current {
-    /// The state in a file.
+    /// Opens the state stored in `database`, with no unsynced changes on top.
     fn of(database: Arc<Database>, fatal: &FatalHook) -> Current {
         let base = Base::new(database.clone(), fatal.clone());
         let overlay = Overlay::new(base.applied());
@@ -187,8 +186,8 @@ impl Current {
     }
 }
 
-/// A sync that was begun. What is committed meanwhile is not in it. It has to be finished: once it is
-/// dropped before, nothing is committed any more.
+/// A sync that has been started but not yet written; later commits are not part of it. It must be finished: if it is
+/// dropped instead, the next attempt to change the state stops the node.
 pub struct PendingSync {
     state: StateFile,
     database: Arc<Database>,
@@ -198,7 +197,7 @@ pub struct PendingSync {
 }
 
 impl PendingSync {
-    /// Writes and syncs; blocks for as long. Others read and commit meanwhile.
+    /// Writes and syncs the frozen changes, blocking until they are durable. Reads and commits continue meanwhile.
     pub fn finish(mut self) -> Synced {
         let shared = &self.state.shared;
         write::write(&self.database, &self.frozen)
@@ -222,8 +221,8 @@ impl Drop for PendingSync {
     }
 }
 
-/// What was synced, in memory still. Whoever lets it go last wipes and frees it, which takes
-/// some milliseconds for a large sync: that should be somebody for whom nobody waits.
+/// Holds the in-memory copy of the changes that were just synced. Dropping the last reference wipes and frees them,
+/// which can take milliseconds, so drop this value on a thread that is not latency-sensitive.
 #[must_use = "freeing it takes a while"]
 pub struct Synced {
     _frozen: Arc<Overlay>,

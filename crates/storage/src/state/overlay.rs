@@ -1,4 +1,4 @@
-//! What was committed since the last sync, in memory.
+//! The in-memory overlay of changes committed since the last sync.
 
 use std::array;
 use std::collections::BTreeMap;
@@ -13,16 +13,16 @@ use super::runs::{Change, Runs};
 /// The changes of one batch of entries: the new value of each record, or `None` if it was removed.
 pub(super) type Changes = BTreeMap<Table, BTreeMap<Vec<u8>, Option<Vec<u8>>>>;
 
-/// One of [`Changes`], borrowed.
+/// Converts an entry of [`Changes`] to a borrowed `Change`.
 pub(super) fn change_of<'a>((key, value): (&'a Vec<u8>, &'a Option<Vec<u8>>)) -> Change<'a> {
     (key, value.as_deref())
 }
 
-/// Changes over the state in the file. A clone costs next to nothing and stays as it is.
+/// Unsynced changes layered over the state file. Clones are cheap and unaffected by later commits.
 #[derive(Clone)]
 pub(super) struct Overlay {
     tables: [Runs; Table::ALL.len()],
-    /// All applied records, those in the file too.
+    /// All applied-state metadata records, including those already in the file.
     applied: Arc<BTreeMap<String, Vec<u8>>>,
     /// Commits since the last sync.
     commits: u64,
@@ -30,7 +30,7 @@ pub(super) struct Overlay {
 }
 
 impl Overlay {
-    /// No changes over a file with these applied records.
+    /// Creates an empty overlay over a file with the given applied-state metadata.
     pub(super) fn new(applied: BTreeMap<String, Vec<u8>>) -> Overlay {
         let tables = array::from_fn(|_| Runs::default());
         Overlay { tables, applied: Arc::new(applied), commits: 0, fronts: Fronts::default() }
@@ -41,7 +41,7 @@ impl Overlay {
         self.commits == 0
     }
 
-    /// Records that were changed since the last sync.
+    /// Returns the number of record changes held in the overlay.
     pub(super) fn records(&self) -> usize {
         self.tables.iter().map(Runs::len).sum()
     }
@@ -64,23 +64,23 @@ impl Overlay {
         self.fronts = fronts;
     }
 
-    /// Where tables begin.
+    /// Returns the known lower bound on the keys of each table.
     pub(super) fn fronts(&self) -> &Fronts {
         &self.fronts
     }
 
-    /// No changes over the state with these.
+    /// Returns an empty overlay to layer on top of this one, keeping the metadata and the tables' lower bounds.
     pub(super) fn next(&self) -> Overlay {
         let fronts = self.fronts.clone();
         Overlay { fronts, ..Overlay::new((*self.applied).clone()) }
     }
 
-    /// What became of a record; `None` if nothing did.
+    /// Returns the latest change to a record, or `None` if the overlay has none.
     pub(super) fn get(&self, table: Table, key: &[u8]) -> Option<Change<'_>> {
         self.of(table).get(key)
     }
 
-    /// What became of the records with keys inside the bounds, ascending.
+    /// Iterates over the latest change to each key within the bounds, in ascending order.
     pub(super) fn range<'a>(
         &'a self,
         table: Table,
@@ -90,7 +90,7 @@ impl Overlay {
         self.of(table).range(from, to)
     }
 
-    /// The applied records.
+    /// Returns the applied-state metadata records.
     pub(super) fn applied(&self) -> &BTreeMap<String, Vec<u8>> {
         &self.applied
     }
@@ -100,10 +100,10 @@ impl Overlay {
     }
 }
 
-/// Where the records of each table begin, as far as it is known: none has a smaller key.
+/// A lower bound on the live keys of each table, where one is known.
 ///
-/// Queues lose their first records, and until the next sync each of them stays in the file, and in the
-/// overlay as removed. A range from the beginning does not pass by all of them each time.
+/// Tables used as queues delete from the front, and until the next sync each deleted record stays in the file, with a
+/// tombstone in the overlay. The bound lets a scan from the start of the table skip them.
 #[derive(Clone)]
 pub(super) struct Fronts([Option<Vec<u8>>; Table::ALL.len()]);
 
@@ -114,17 +114,17 @@ impl Default for Fronts {
 }
 
 impl Fronts {
-    /// From where on a range that has no beginning finds records.
+    /// Returns the key at which a scan with no lower bound can start, if known.
     pub(super) fn of(&self, table: Table) -> Option<&Vec<u8>> {
         self.0[usize::from(table.number())].as_ref()
     }
 
-    /// A range without a beginning has found this record first.
+    /// Sets the table's lower bound to `key`, the first record found by a scan from the start.
     pub(super) fn found(&mut self, table: Table, key: &[u8]) {
         self.0[usize::from(table.number())] = Some(key.to_vec());
     }
 
-    /// A record was written.
+    /// Lowers the table's bound if the newly written `key` is below it.
     pub(super) fn wrote(&mut self, table: Table, key: &[u8]) {
         if Mutant::StaleFront.active() {
             return;
@@ -136,7 +136,7 @@ impl Fronts {
     }
 }
 
-/// The records of a state with changes over it, in ascending order of their keys.
+/// Iterator that merges base records with the changes layered over them, in ascending key order.
 pub(super) struct Merged<B: Iterator, C: Iterator> {
     base: std::iter::Peekable<B>,
     changes: std::iter::Peekable<C>,
@@ -167,7 +167,7 @@ where
             if self.base.peek().is_some_and(|(key, _)| key.as_slice() < *changed) {
                 return self.base.next();
             }
-            // The change stands for the record with its key, if there is one.
+            // The change shadows the base record with the same key, if there is one.
             self.base.next_if(|(key, _)| key == changed);
             if let Some((key, Some(value))) = self.changes.next() {
                 return Some((key.to_vec(), value.to_vec()));
@@ -176,8 +176,8 @@ where
     }
 }
 
-/// Whether no key can lie inside the bounds. (A backward range is empty here and an error to redb and
-/// to ordered maps.)
+/// Returns whether the bounds describe an empty range. A reversed range counts as empty here, whereas redb and ordered
+/// maps treat it as an error.
 pub(super) fn is_empty(from: Bound<&[u8]>, to: Bound<&[u8]>) -> bool {
     match (from, to) {
         (Bound::Included(from), Bound::Included(to)) => from > to,

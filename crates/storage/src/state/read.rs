@@ -1,4 +1,4 @@
-//! Reading one committed state.
+//! Read transactions on the committed state.
 
 use std::fmt;
 use std::ops::Bound;
@@ -13,7 +13,7 @@ use super::overlay::{Merged, Overlay, is_empty};
 use super::runs::Change;
 use super::tables;
 
-/// A committed state: what is in the file, what is being written to it, and what was committed since.
+/// A committed state in three layers: the file, the changes being synced (`frozen`), and later commits.
 pub(super) struct Version {
     pub(super) base: Arc<Base>,
     pub(super) frozen: Option<Arc<Overlay>>,
@@ -21,23 +21,23 @@ pub(super) struct Version {
 }
 
 impl Version {
-    /// What became of a record since the last sync; `None` if nothing did.
+    /// Returns the latest unsynced change to a record, or `None` if there is none.
     fn change(&self, table: Table, key: &[u8]) -> Option<Change<'_>> {
         let frozen = || self.frozen().and_then(|frozen| frozen.get(table, key));
         self.overlay.get(table, key).or_else(frozen)
     }
 
-    /// What a sync that runs is writing to the file.
+    /// Returns the changes that a running sync is writing to the file, if any.
     fn frozen(&self) -> Option<&Overlay> {
         if Mutant::BlindToSync.active() { None } else { self.frozen.as_deref() }
     }
 }
 
-/// One committed state, records and applied records alike, however long it is kept.
+/// An immutable, consistent view of the committed records and their applied-state metadata.
 ///
-/// It pins every page that is freed meanwhile, so it is dropped within
-/// [`MAX_READ_AGE_MS`](crate::limits::MAX_READ_AGE_MS): what runs longer drops it and begins anew with [`super::StateFile::read`]. An export that gets too old
-/// ends with an error. A damaged record raises the fatal hook.
+/// It pins every page that is freed during its lifetime, so it must be dropped within
+/// [`MAX_READ_AGE_MS`](crate::limits::MAX_READ_AGE_MS). Longer work must reopen it with [`super::StateFile::read`]; a
+/// snapshot export fails instead. Reading a corrupt record raises the fatal hook.
 #[derive(Clone)]
 pub struct ReadTxn {
     pub(super) version: Arc<Version>,
@@ -51,22 +51,22 @@ impl ReadTxn {
         ReadTxn { version, clock, begun_ms }
     }
 
-    /// The applied record with this name, of exactly this state.
+    /// Returns the applied-state metadata record `name` (such as the applied log id) as of this transaction.
     pub fn meta(&self, name: &str) -> Option<Vec<u8>> {
         self.version.overlay.applied().get(name).cloned()
     }
 
-    /// All applied records of exactly this state, in ascending order of their names.
+    /// Returns all applied-state metadata records as of this transaction, sorted by name.
     pub fn all_meta(&self) -> Vec<(String, Vec<u8>)> {
         self.version.overlay.applied().clone().into_iter().collect()
     }
 
-    /// How long this state has been held, in milliseconds of the elapsed clock.
+    /// Returns the age of this transaction in milliseconds, measured by the monotonic clock.
     pub fn age_ms(&self) -> u64 {
         self.clock.elapsed_ms().saturating_sub(self.begun_ms)
     }
 
-    /// The records with keys inside the bounds, in ascending order, read as they are asked for.
+    /// Lazily iterates over the records with keys within the bounds, in ascending order.
     pub(crate) fn iter<'a>(
         &'a self,
         table: Table,
@@ -83,15 +83,15 @@ impl ReadTxn {
         records.into_iter().flatten()
     }
 
-    /// The records of tables that share one of the file, after a place in it, in the order of the file: a pass over
-    /// the whole state that meets each page once.
+    /// Iterates in file order over `tables`, which must share one redb table, starting after the redb key `after`. This
+    /// lets a full scan of the state visit each page only once.
     pub(crate) fn together<'a>(
         &'a self,
         tables: &'a [Table],
         after: Option<&'a [u8]>,
     ) -> impl Iterator<Item = Placed> + 'a {
         let mut base = self.version.base.together(tables, after).peekable();
-        // The newest first: it stands for the others.
+        // Newest overlay first, because its changes shadow those of the older one.
         let overlays = [Some(&self.version.overlay), self.version.frozen()].into_iter().flatten();
         let mut changes: Vec<_> = overlays
             .flat_map(|overlay| tables.iter().map(move |table| (overlay, *table)))

@@ -1,7 +1,7 @@
-//! The unsynced changes of one table, as sorted runs that never change.
+//! The unsynced changes of one table, stored as immutable sorted runs, as in an LSM tree.
 //!
-//! A commit adds a run, and runs of similar size are merged. A reader keeps the runs that it saw. A run takes a few blocks of
-//! memory however many records it has: a tree with a block for each record spent its time on cache misses.
+//! Each commit adds a run, and runs of similar size are merged. Readers keep the runs that they started with. A run
+//! needs only a few allocations; a tree with one allocation per record would be dominated by cache misses.
 
 use std::cmp::Ordering;
 use std::hash::BuildHasher;
@@ -11,13 +11,13 @@ use std::sync::Arc;
 use conclave_core::mutants::Mutant;
 use foldhash::quality::FixedState;
 
-/// A run of this size is not merged again, because callers wait for the commit that merges.
+/// Runs of at least this size are not merged again, because merging delays the commit that callers wait for.
 const FULL_BYTES: usize = 1024 * 1024;
 
 /// A key with its new value, or with `None` if the record was removed.
 pub(super) type Change<'a> = (&'a [u8], Option<&'a [u8]>);
 
-/// Sorted runs, the newest first. A clone is cheap, and later changes do not reach it.
+/// A list of sorted runs, newest first. Clones are cheap and unaffected by later changes.
 #[derive(Clone, Default)]
 pub(super) struct Runs(Option<Arc<Link>>);
 
@@ -66,7 +66,7 @@ impl Runs {
         };
         let mut cursors: Vec<_> = self.links().map(|Link { run, .. }| (run, first(run))).collect();
         let merged = std::iter::from_fn(move || {
-            // Of equal keys this takes the first, which is the newest.
+            // Among equal keys, `min_by_key` returns the first, which comes from the newest run.
             let least =
                 cursors.iter().filter_map(|(run, at)| run.get(*at)).min_by_key(|it| it.0)?;
             for (run, at) in &mut cursors {
@@ -110,7 +110,7 @@ impl Filter {
     }
 }
 
-/// It needs no secret: keys that were made to collide cost only the search that the filter would have saved.
+/// Hashes a key for the Bloom filter. No secret seed is needed: crafted collisions only cost a binary search.
 fn hash_of(key: &[u8]) -> u32 {
     FixedState::default().hash_one(key) as u32
 }
@@ -122,7 +122,7 @@ struct Run {
     slots: Vec<Slot>,
 }
 
-/// Where a change lies in the bytes of its run. It ends where the next one starts.
+/// The location of one change in its run's bytes. The change ends where the next slot starts.
 #[derive(Clone, Copy)]
 struct Slot {
     start: u32,
@@ -153,7 +153,7 @@ impl Run {
         run
     }
 
-    /// Merges this run with an older one. Neighbours are copied together: a queue changes at its two ends only.
+    /// Merges this run with an older one. Adjacent changes are copied in bulk, since queues change only at their ends.
     fn over(&self, older: &Run) -> Run {
         let bytes = self.bytes.len() + older.bytes.len();
         let mut merged = Run::with_room(self.len() + older.len(), bytes);
@@ -171,7 +171,7 @@ impl Run {
         merged
     }
 
-    /// Some changes from `first` on, at least that one, whose keys are below `key` as its own is.
+    /// Gallops from `first`, whose key must be below `key`, and returns a non-empty range of changes also below it.
     fn below(&self, first: usize, key: &[u8]) -> Range<usize> {
         let mut count = 1;
         while self.slots.get(first + 2 * count - 1).is_some_and(|slot| self.key(slot) < key) {
@@ -180,7 +180,7 @@ impl Run {
         first..first + count
     }
 
-    /// Appends changes of another run, and returns the position that follows them there.
+    /// Appends a range of changes from another run, and returns the index after that range.
     fn copy(&mut self, from: &Run, changes: Range<usize>) -> usize {
         let (was, is) = (from.start(changes.start), self.bytes.len());
         self.bytes.extend_from_slice(&from.bytes[was..from.start(changes.end)]);

@@ -1,30 +1,30 @@
-//! Where records lie in the state file.
+//! Maps state machine tables and keys to the redb tables and keys of the state file.
 //!
-//! Most tables of the state machine are a table of the file each. What belongs to one key lies together,
-//! in one table in order of key ids: a command changes the key, its history and perhaps a version, and
-//! with many keys each change would otherwise be on a page of its own.
+//! Most state machine tables have their own redb table. Records that belong to one managed key share a redb table,
+//! ordered by key id: a command changes the key, its history and perhaps a version, and with many keys each of these
+//! changes would otherwise dirty a separate page.
 
 use conclave_core::records::Table;
 use redb::{
     Database, Durability, ReadableDatabase, TableDefinition, TableHandle, WriteTransaction,
 };
 
-/// A table of the file: key -> check, value.
+/// A redb table that maps a record's key to its checksum followed by its value.
 pub(crate) type RecordTable = TableDefinition<'static, &'static [u8], &'static [u8]>;
 
-/// Name of the table that says what was applied.
+/// Name of the redb table that holds the applied-state metadata.
 pub(super) const APPLIED_NAME: &str = "applied";
 
-/// Name -> check, bytes of the caller (applied log id, membership, digest).
+/// Maps a metadata name to a checksum followed by the caller's bytes (applied log id, membership, digest).
 pub(super) const APPLIED: TableDefinition<&str, &[u8]> = TableDefinition::new(APPLIED_NAME);
 
-/// Name of the table with all that belongs to a key.
+/// Name of the shared redb table that holds all records belonging to managed keys.
 const OF_KEYS: &str = "of_keys";
 
-/// Bytes of a key id, with which the keys of those records begin.
+/// Length of a key id, which is the prefix of every record key in the shared `OF_KEYS` table.
 const ID_BYTES: usize = 16;
 
-/// Whether the records of a table lie with those of the same key.
+/// Returns whether `table` is stored in the shared `OF_KEYS` table, grouped by key id.
 pub(super) fn is_of_keys(table: Table) -> bool {
     matches!(
         table,
@@ -37,22 +37,22 @@ pub(super) fn is_of_keys(table: Table) -> bool {
     )
 }
 
-/// The table of the file that holds a table of the state machine.
+/// Returns the redb table that stores a state machine table.
 pub(super) fn file_table(table: Table) -> RecordTable {
     TableDefinition::new(file_name(table))
 }
 
-/// The name of that table.
+/// Returns the name of the redb table that stores a state machine table.
 pub(super) fn file_name(table: Table) -> &'static str {
     if is_of_keys(table) { OF_KEYS } else { table.name() }
 }
 
-/// A number by which the tables of the file follow each other in a snapshot.
+/// Returns the number by which the redb table that stores `table` is ordered in a snapshot.
 pub(crate) fn file_number(table: Table) -> u8 {
     if is_of_keys(table) { u8::MAX } else { table.number() }
 }
 
-/// The tables of the file in the order of their numbers, each with those that it holds.
+/// Returns the redb tables in snapshot order, each with the state machine tables that it stores.
 pub(crate) fn file_tables() -> Vec<(RecordTable, Vec<Table>)> {
     let (of_keys, others): (Vec<Table>, Vec<Table>) =
         Table::ALL.into_iter().partition(|table| is_of_keys(*table));
@@ -60,10 +60,10 @@ pub(crate) fn file_tables() -> Vec<(RecordTable, Vec<Table>)> {
     alone.chain([(TableDefinition::new(OF_KEYS), of_keys)]).collect()
 }
 
-/// The key under which a record lies in its table of the file: ascending as the keys of one table are.
+/// Encodes a record's key as its redb key, preserving the key order within each table.
 ///
-/// In [`OF_KEYS`]: key id, marker of the table, rest of the key. Shorter keys, which no command makes,
-/// are filled up with zeros, marked, and followed by their length.
+/// In [`OF_KEYS`] the layout is key id, table marker, rest of the key. Keys shorter than an id, which no command
+/// creates, are zero-padded and followed by the short-key marker and their length.
 pub(crate) fn file_key(table: Table, key: &[u8]) -> Vec<u8> {
     if !is_of_keys(table) {
         return key.to_vec();
@@ -85,18 +85,18 @@ pub(crate) fn file_key(table: Table, key: &[u8]) -> Vec<u8> {
     placed
 }
 
-/// No record of a table that lies after `place` has a key below this one; hardly any before it has a greater one.
+/// Returns a near-tight lower bound on the keys of `table` whose redb keys sort after `place`.
 pub(super) fn least_key_after(table: Table, place: &[u8]) -> &[u8] {
     if !is_of_keys(table) {
         return place;
     }
     let id = &place[..place.len().min(ID_BYTES)];
-    // Short keys were filled up with zeros.
+    // Strip trailing zeros, because short keys are zero-padded.
     let end = id.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
     &id[..end]
 }
 
-/// The key of a record by its key in the file; `None` if it belongs to another table.
+/// Decodes a redb key to the record's key. Returns `None` if the record belongs to another table.
 pub(super) fn key_in(table: Table, placed: &[u8]) -> Option<Vec<u8>> {
     if !is_of_keys(table) {
         return Some(placed.to_vec());
@@ -110,7 +110,7 @@ pub(super) fn key_in(table: Table, placed: &[u8]) -> Option<Vec<u8>> {
     if is_short { id.get(..usize::from(*rest.first()?)).map(<[u8]>::to_vec) } else { None }
 }
 
-/// Marks short keys of a table; one more marks the others.
+/// Returns the table's marker byte for keys shorter than a key id. All other keys use this value plus one.
 fn marker(table: Table) -> u8 {
     table.number() * 2
 }

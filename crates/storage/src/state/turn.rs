@@ -1,9 +1,9 @@
-//! Who may change the state: one at a time.
+//! A lock with an owned guard, which serializes changes to the state.
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use std::sync::Arc;
 
-/// Gives turns.
+/// A mutual exclusion lock whose guard, `Turn`, does not borrow from it.
 #[derive(Clone, Default)]
 pub(super) struct Turns {
     inner: Arc<Inner>,
@@ -16,7 +16,7 @@ struct Inner {
 }
 
 impl Turns {
-    /// Waits for the end of the turn before.
+    /// Blocks until the lock is free, then acquires it.
     pub(super) fn take(&self) -> Turn {
         let mut taken = self.inner.taken();
         while *taken {
@@ -29,7 +29,7 @@ impl Turns {
 }
 
 impl Turns {
-    /// A turn, if nobody has one.
+    /// Acquires the lock if it is free.
     pub(super) fn try_take(&self) -> Option<Turn> {
         let was_taken = std::mem::replace(&mut *self.inner.taken(), true);
         (!was_taken).then(|| Turn(self.inner.clone()))
@@ -42,7 +42,7 @@ impl Inner {
     }
 }
 
-/// The exclusive right to change the state, until it is dropped.
+/// An owned guard that releases the state lock when dropped.
 pub(super) struct Turn(Arc<Inner>);
 
 impl Drop for Turn {

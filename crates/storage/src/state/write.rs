@@ -11,14 +11,14 @@ use super::tables;
 use crate::check::sealed;
 use crate::seams::rest;
 
-/// With fewer changes of one kind in a row, it does not pay to find out whether they are neighbours in the file.
+/// Minimum number of consecutive inserts or removals for which it is worth trying a bulk write.
 const FEWEST_TOGETHER: usize = 8;
-/// The thread may rest after this many changes.
+/// Maximum number of changes per bulk write, so that a background thread can be throttled in between.
 const MOST_TOGETHER: usize = 512;
 
 type FileTable<'t> = redb::Table<'t, &'static [u8], &'static [u8]>;
 
-/// A change with its place in the file.
+/// A record change with its redb key (`place`).
 struct Placed<'a> {
     place: Vec<u8>,
     table: Table,
@@ -31,14 +31,14 @@ impl Placed<'_> {
         (self.table, self.value.is_some())
     }
 
-    /// What the file gets; `None` for a removal.
+    /// Returns the checksummed value to store, or `None` for a removal.
     fn stored(&self) -> Option<Vec<u8>> {
         self.value.map(|value| sealed(self.table.name(), self.key, value))
     }
 }
 
-/// Writes what was committed since the last sync, in one transaction, durably (two-phase commit, so two
-/// syncs of the disk).
+/// Durably writes the changes committed since the last sync, in one transaction. Uses redb's two-phase commit, which
+/// syncs the disk twice.
 pub(super) fn write(database: &Database, committed: &Overlay) -> Result<(), redb::Error> {
     let mut write = database.begin_write()?;
     write.set_durability(Durability::Immediate)?;
@@ -54,7 +54,7 @@ pub(super) fn write(database: &Database, committed: &Overlay) -> Result<(), redb
         if changes.is_empty() {
             continue;
         }
-        // In the order of the file: each page is met once.
+        // Sort by redb key, so that each page is visited only once.
         changes.sort_by(|one, other| one.place.cmp(&other.place));
         let mut file = write.open_table(definition)?;
         let alike = changes.chunk_by(|one, other| one.kind() == other.kind());
@@ -71,8 +71,8 @@ pub(super) fn write(database: &Database, committed: &Overlay) -> Result<(), redb
     Ok(write.commit()?)
 }
 
-/// Writes changes that are all removals, or none. Those of a queue are neighbours in the file, and take one descent of the
-/// tree together.
+/// Writes changes that are either all inserts or all removals. Changes to a queue are adjacent in the file, so they are
+/// written in bulk with a single B-tree descent.
 fn write_alike(file: &mut FileTable<'_>, mut changes: &[Placed<'_>]) -> Result<(), redb::Error> {
     while !changes.is_empty() {
         rest();
@@ -97,7 +97,7 @@ fn write_one(file: &mut FileTable<'_>, change: &Placed<'_>) -> Result<(), redb::
     }
 }
 
-/// Inserts the first changes if enough of them fall into one gap between records. Returns how many.
+/// Bulk-inserts the leading changes if enough of them fall between the same two records. Returns how many.
 fn insert_neighbours(
     file: &mut FileTable<'_>,
     changes: &[Placed<'_>],
@@ -114,7 +114,7 @@ fn insert_neighbours(
     Ok(count)
 }
 
-/// Does the first removals if enough of them have no record between them that stays. Returns how many.
+/// Bulk-removes the leading keys if enough of them have no surviving record in between. Returns how many.
 fn remove_neighbours(
     file: &mut FileTable<'_>,
     changes: &[Placed<'_>],
@@ -123,7 +123,7 @@ fn remove_neighbours(
     let (mut count, mut at) = (changes.len(), 0);
     for record in file.range(span(count))? {
         let (place, _) = record?;
-        // This also passes records that came and went since the last sync: the file never had them.
+        // This also skips removals of records created since the last sync, which never reached the file.
         at += changes[at..].iter().take_while(|it| it.place.as_slice() < place.value()).count();
         let stays = changes.get(at).is_none_or(|change| change.place != place.value());
         if stays && !Mutant::RemoveBetween.active() {

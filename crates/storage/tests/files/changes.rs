@@ -1,5 +1,4 @@
-//! The chain of changes in files: all of it is there after every kind of end, what is missing is noticed, and nobody can
-//! change it.
+//! Tests of the control-plane audit files: records survive every kind of shutdown, and gaps and tampering are detected.
 
 use std::fs;
 use std::path::Path;
@@ -17,7 +16,7 @@ use conclave_testkit::{Dice, FatalLog, ManualClock, SimDisk};
 use crate::common::scaled;
 use crate::journal::sized;
 
-/// A chain with so many records, one a second.
+/// Builds a hash chain of `count` audit records, one second apart.
 pub fn chain(count: u64) -> Vec<AuditRecord> {
     let mut records: Vec<AuditRecord> = Vec::new();
     for seq in 0..count {
@@ -52,10 +51,10 @@ fn open(disk: &SimDisk) -> AllAuditFiles {
     AllAuditFiles::open(Arc::new(disk.clone()), clock, config, FatalLog::default().hook()).unwrap()
 }
 
-/// Files with all of a chain, each with so many records.
+/// Returns a disk that holds all of `records`, in files of `each` records.
 pub fn written(records: &[AuditRecord], each: usize) -> SimDisk {
     let disk = SimDisk::default();
-    // What comes after a gap begins a file; then the gap is filled.
+    // Write the newest chunk first and backfill the gap before it, so that each chunk gets its own file.
     for file in records.chunks(each).rev() {
         let files = open(&disk);
         match files.changes.gap(0) {
@@ -108,7 +107,7 @@ fn a_full_file_is_followed_by_the_next() {
     assert!(all(&files) == records && all(&open(&disk)) == records);
 }
 
-/// The state has what was there.
+/// Truncating a damaged tail loses nothing, because the state machine still holds those records.
 #[test]
 fn an_end_that_was_cut_off_or_damaged_anywhere_is_cut_away() {
     let records = chain(3);
@@ -148,7 +147,7 @@ fn power_cuts_lose_nothing() {
                 done = end;
             }
             disk = disk.crash(dice.roll());
-            // What was not acknowledged may be there as well.
+            // An unacknowledged append may have survived too.
             let there = open(&disk).changes.next() as usize;
             assert!(there >= done, "seed {seed}: {there} of {done}");
             done = there;
@@ -176,7 +175,7 @@ fn what_is_missing_is_filled_with_nothing_else() {
     assert_eq!((files.gap(0), all(&open(&disk))), (None, records));
 }
 
-/// After a cluster has gone on from an earlier time, as with `recover-quorum`.
+/// The history diverges when a cluster resumes from an earlier point, as with `recover-quorum`.
 #[test]
 fn another_past_takes_the_place_of_the_newest_file() {
     let records = chain(30);
@@ -189,7 +188,7 @@ fn another_past_takes_the_place_of_the_newest_file() {
     let files = open(&disk).changes;
     let next = AuditRecord { seq: 30, prev: records[29].hash(), ..records[0].clone() };
     assert!(files.goes_on_with(&next).unwrap());
-    // The state has fewer records, for longer than it takes to catch up.
+    // The state machine has fewer records than the files, for longer than catching up would explain.
     files.end_before(15).unwrap();
     files.append(&other[files.next() as usize..]).unwrap();
     assert!(!files.goes_on_with(&AuditRecord { seq: 15, ..next }).unwrap(), "another one again");
@@ -248,7 +247,7 @@ fn a_file_that_somebody_touches_is_missed() {
     }
 }
 
-/// A file that is removed can still be read by whoever has it open.
+/// A deleted file can be restored because it is still readable through its open handle.
 #[test]
 fn what_is_being_written_is_put_back() {
     let (disk, records) = (SimDisk::default(), chain(20));
@@ -267,7 +266,7 @@ fn what_is_being_written_is_put_back() {
     assert_eq!((files.uses.ends()[0].records, all(&files)), (3, records));
 }
 
-/// What is done to a copy, and what is said of it.
+/// A test case: its name, a function that tampers with a copy of the files, and the expected error.
 type Tampering = (&'static str, fn(&Path), &'static str);
 
 fn edit(path: &Path, name: &str, change: impl FnOnce(&mut Vec<u8>)) {
@@ -286,7 +285,7 @@ fn a_copy_proves_what_happened() {
     journal.all()[0].append(&[sized(1), sized(2), sized(3)]).unwrap();
     journal.sync();
     let mut records = chain(30);
-    // While a copy is made, the node goes on.
+    // The node keeps writing while its files are being copied.
     records[29].at_ms += 60_000;
     records[25].journals = Some(journal.ends());
     for at in 26..30 {

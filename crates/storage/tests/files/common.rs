@@ -1,4 +1,4 @@
-//! What the tests of this crate share.
+//! Helpers shared by this crate's tests.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ pub fn run<T>(test: impl Future<Output = T>) -> T {
     runtime.enable_time().start_paused(true).build().unwrap().block_on(test)
 }
 
-/// `ci` when the scale says nothing, `full` when `CONCLAVE_TEST_SCALE=full`.
+/// Returns `full` if `CONCLAVE_TEST_SCALE=full`, otherwise `ci`.
 pub fn scaled(ci: u64, full: u64) -> u64 {
     if std::env::var("CONCLAVE_TEST_SCALE").as_deref() == Ok("full") { full } else { ci }
 }
@@ -38,7 +38,7 @@ pub fn entry(text: &str) -> Arc<[u8]> {
     text.as_bytes().into()
 }
 
-/// The changes of batch `number`: the same for every call.
+/// Applies the pseudo-random changes of batch `number`, which depend only on that number.
 pub fn apply_batch(records: &mut impl Records, number: u64) {
     let mut dice = Dice::new(number);
     for _ in 0..1 + dice.below(6) {
@@ -54,7 +54,7 @@ pub fn apply_batch(records: &mut impl Records, number: u64) {
     records.put(Table::Meta, b"newest", number.to_be_bytes().to_vec());
 }
 
-/// Applies batch `number` to the state file, with its number as the applied record.
+/// Commits batch `number` to the state file, storing the number in the `applied` metadata record.
 pub fn commit_batch(state: &StateFile, number: u64) {
     let mut transaction = state.begin();
     apply_batch(&mut transaction, number);
@@ -68,7 +68,7 @@ pub fn model(number: u64) -> MemoryRecords {
     records
 }
 
-/// Number of the batch that this state names as its last one.
+/// Returns the number of the last batch applied to `state`, or 0 if there is none.
 pub fn applied(state: &StateFile) -> u64 {
     let bytes = state.read().meta("applied");
     bytes.map_or(0, |bytes| u64::from_be_bytes(bytes.try_into().unwrap()))

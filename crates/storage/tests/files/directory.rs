@@ -1,4 +1,4 @@
-//! The data directory on a real file system: modes, refusals, small files, the thread of the writer.
+//! Tests of the data directory on a real file system: permissions, open errors, small files, the writer thread.
 
 use std::fs::{self, Permissions};
 use std::io;

@@ -1,5 +1,5 @@
-//! The journal of uses: what is written is there after every kind of end, the chain holds, and the
-//! bound is kept.
+//! Tests of the data-plane audit log: records survive every kind of shutdown, the hash chain stays intact, and the size
+//! limit is enforced.
 
 use std::fs;
 use std::path::Path;
@@ -22,15 +22,15 @@ use conclave_testkit::{Dice, FatalLog, ManualClock, SimDisk};
 use crate::changes::{chain, written};
 use crate::common::{run, scaled};
 
-/// Bytes of a header.
+/// Size of a segment header.
 const HEADER: usize = 180;
-/// Bytes of a record without a reason.
+/// Size of an audit record that has no refusal reason.
 const RECORD: usize = 120;
-/// So little that a segment is full after nine records, and four fit.
+/// A size limit so small that a segment is full after nine records, and four segments fit.
 const SMALL: u64 = 4 * 1_200;
 const LARGE: u64 = 1 << 30;
 
-/// A disk and what opens the journals on it.
+/// Test fixture: a simulated disk and the settings for opening journals on it.
 struct World {
     disk: SimDisk,
     fatal: FatalLog,
@@ -77,7 +77,7 @@ impl World {
         self.disk.content(&path(name)).unwrap()
     }
 
-    /// All records of a worker, and whether the chain holds from the first to the last segment.
+    /// Returns all of a worker's records, and whether the hash chain is intact across all its segments.
     fn records(&self, worker: u32) -> (Vec<Frame>, bool) {
         let (mut frames, mut holds, mut head) = (Vec::new(), true, None::<[u8; LINK_BYTES]>);
         for name in
@@ -99,7 +99,7 @@ impl World {
         (frames, holds)
     }
 
-    /// The sizes that the records of worker 1 name; the chain must hold.
+    /// Returns the `bytes` field of each of worker 1's records, and asserts that the hash chain is intact.
     fn sizes(&self) -> Vec<u64> {
         let (frames, holds) = self.records(1);
         assert!(holds, "{:?}", self.names());
@@ -116,14 +116,14 @@ fn path(name: &str) -> String {
     format!("{AUDIT_DIRECTORY}/{name}")
 }
 
-/// What a header ends with: the last link of the segment before; and its check.
+/// Returns the last two header fields: the previous segment's final chain hash, and the header checksum.
 fn links(bytes: &[u8]) -> ([u8; LINK_BYTES], [u8; LINK_BYTES]) {
     let header = &bytes[..HEADER];
     let (rest, prev) = header.split_last_chunk().unwrap();
     (*prev, *rest.last_chunk().unwrap())
 }
 
-/// A use that is told by its size.
+/// Builds a key use record that tests can identify by its `bytes` field.
 pub fn sized(bytes: u64) -> Use {
     Use {
         details: Default::default(),
@@ -165,8 +165,8 @@ fn a_batch_is_one_write_and_comes_back() {
     assert_eq!(world.names(), ["uses-01-0000000001"]);
 }
 
-/// What is stored: a change of it is a change of the format. The check was made by another implementation
-/// of BLAKE3.
+/// Golden test: any change to these bytes changes the on-disk format. The expected checksum comes from an independent
+/// BLAKE3 implementation.
 #[test]
 fn the_form_of_a_header_is_golden() {
     let world = World::new(LARGE);
@@ -200,8 +200,8 @@ fn the_chain_goes_on_over_restarts() {
     assert_eq!(world.names(), ["uses-01-0000000001"]);
 }
 
-/// `kill -9` in the middle of a write, at every byte: what was whole stays, the rest goes, the chain
-/// goes on.
+/// Simulates `kill -9` at every byte of a write: complete records are kept, the partial one is truncated, and the hash
+/// chain continues.
 #[test]
 fn a_write_that_was_cut_off_anywhere_is_cut_away() {
     let world = World::new(LARGE);
@@ -219,14 +219,14 @@ fn a_write_that_was_cut_off_anywhere_is_cut_away() {
     }
 }
 
-/// What is not simply cut off is no torn write: the file is evidence and stays as it is.
+/// Corruption other than a torn write is evidence, so the file is left untouched.
 #[test]
 fn what_is_damaged_stays_and_the_journal_goes_on_behind_it() {
     let world = World::new(LARGE);
     let (first, second) = ("uses-01-0000000001", "uses-01-0000000002");
     write(&world.first(), 0..4);
     let whole = world.bytes(first);
-    // Of the header, of the first and of the third record: every byte.
+    // Corrupt every byte of the header, the first record and the third record in turn.
     let middle = (0..HEADER + RECORD).chain(HEADER + 2 * RECORD..HEADER + 3 * RECORD);
     for at in middle {
         let disk = SimDisk::default();
@@ -240,7 +240,7 @@ fn what_is_damaged_stays_and_the_journal_goes_on_behind_it() {
         write(&journal, [9]);
         let bytes = world.bytes(second);
         let next = read_frame(&bytes[HEADER - LINK_BYTES..]).unwrap();
-        // Without the link of the record before the last one, the last one cannot be told either.
+        // If the second-to-last record's chain hash is corrupt, the last record cannot be validated either.
         let linked = at < HEADER + 3 * RECORD - LINK_BYTES;
         let (seq, end) = if linked { (4, whole.len()) } else { (2, HEADER + 2 * RECORD) };
         assert_eq!((next.seq, next.recorded.bytes), (seq, 9), "byte {at}");
@@ -276,14 +276,14 @@ fn the_oldest_records_go_when_the_bound_is_reached() {
     let kept = world.sizes();
     assert_eq!(kept, numbers(500 - kept.len() as u64..500));
     assert!(kept.len() > 20, "{kept:?}");
-    // With a lower bound there is room as soon as the node has started.
+    // A lowered size limit is enforced at startup.
     drop(journal);
     world.keep_bytes = SMALL / 2;
     world.open();
     assert!(bytes(&world) < SMALL * 3 / 4, "{} bytes", bytes(&world));
 }
 
-/// Over several segments of two workers, whether they are still written or not.
+/// The search covers several segments of two workers, both active and closed.
 #[test]
 fn a_search_finds_the_newest_in_all_segments() {
     let world = World { workers: 2, ..World::new(2 * SMALL) };
@@ -315,7 +315,7 @@ fn a_search_finds_the_newest_in_all_segments() {
     assert_eq!(journals.search(&rest).unwrap().records.len(), 8);
 }
 
-/// Whoever reads goes on where it has stopped; what has had to make room meanwhile is left out.
+/// A reader resumes where it stopped, skipping records that retention has deleted in the meantime.
 #[test]
 fn records_are_read_in_order_a_portion_at_a_time() {
     let world = World { workers: 2, ..World::new(2 * SMALL) };
@@ -373,7 +373,7 @@ fn records_are_read_in_order_a_portion_at_a_time() {
     assert!(first[0] > 50 && first.last() == Some(&498), "{first:?}");
 }
 
-/// What is done to a copy, and what is said of it.
+/// A test case: its name, a function that tampers with a copy of the files, and the expected error.
 type Tampering = (&'static str, fn(&Path, &[String]), &'static str);
 
 #[test]
@@ -461,11 +461,11 @@ fn a_copy_that_somebody_has_worked_on_is_told_from_a_whole_one() {
         let broken = check(tamper, &anchors).unwrap_err().to_string();
         assert!(broken.contains(expected), "{what}: {broken}");
     }
-    // Only an anchor tells what was cut off from what has never been.
+    // Without an anchor (a known record hash), a truncated log looks like one that was never longer.
     assert!(check(cases[5].1, &Anchors::new()).is_ok());
 }
 
-/// A node that is given fewer workers does not keep for ever what the others wrote.
+/// After the worker count is reduced, retention still deletes the segments of the removed workers.
 #[test]
 fn what_former_workers_have_written_counts_and_goes_too() {
     let mut world = World { workers: 4, ..World::new(4 * SMALL) };
@@ -488,8 +488,8 @@ fn what_former_workers_have_written_counts_and_goes_too() {
     assert_eq!(ends.iter().map(|end| end.records).collect::<Vec<_>>(), [400, 9, 9, 9]);
 }
 
-/// Nothing is promised while the disk is full, everything when it is not; the chain has no gap and no
-/// torn record in it.
+/// Appends fail while the disk is full and succeed once it has space. The hash chain ends up with no gap and no torn
+/// record.
 #[test]
 fn a_full_disk_blocks_and_room_unblocks() {
     let world = World::new(LARGE);
@@ -557,7 +557,7 @@ fn what_was_written_is_synced_in_time() {
     });
 }
 
-/// What a failed sync has lost cannot be told, so the node ends.
+/// There is no way to tell which writes a failed sync has lost, so the node stops.
 #[test]
 fn a_sync_that_fails_is_fatal() {
     let world = World::new(LARGE);
@@ -578,7 +578,7 @@ fn a_sync_that_fails_between_two_segments_is_fatal() {
     assert!(world.fatal.reason().unwrap().contains("a sync failed"));
 }
 
-/// Power cuts at any moment: everything synced is there, the journal opens and goes on.
+/// After a power cut at any moment, all synced records survive and the journal reopens and accepts appends.
 #[test]
 fn what_was_synced_survives_power_cuts() {
     for seed in 0..scaled(300, 10_000) {
@@ -605,7 +605,7 @@ fn what_was_synced_survives_power_cuts() {
     }
 }
 
-/// With `audit.durability = "synced"`: whoever was answered has a record, whatever happens to the machine then.
+/// With `audit.durability = "synced"`, every request that got a response has a record, even after a power cut.
 #[test]
 fn an_answer_that_waits_for_the_disk_has_its_record_after_a_power_cut() {
     for seed in 0..scaled(100, 2_000) {
@@ -632,7 +632,7 @@ fn an_answer_that_waits_for_the_disk_has_its_record_after_a_power_cut() {
     }
 }
 
-/// The sizes of all whole records of worker 1, also of those behind a gap.
+/// Returns the `bytes` field of each valid record of worker 1, including records after a gap.
 fn all_sizes(world: &World) -> Vec<u64> {
     let mut sizes = Vec::new();
     for name in world.names() {
@@ -651,7 +651,7 @@ fn all_sizes(world: &World) -> Vec<u64> {
     sizes
 }
 
-/// A crash while the next segment is made leaves the old one or both, never a file without a header.
+/// A crash during rotation leaves the old segment or both segments, but never a file without a header.
 #[test]
 fn a_crash_at_every_call_of_a_change_of_segments_is_survived() {
     let calls = |world: &World| {
@@ -674,7 +674,7 @@ fn a_crash_at_every_call_of_a_change_of_segments_is_survived() {
             let journal = world.first();
             write(&journal, [10]);
             let sizes = all_sizes(&world);
-            // Those before the change were synced by it, if it came so far.
+            // Records from before the rotation survive only if the rotation got as far as syncing them.
             assert_eq!(sizes.last(), Some(&10), "call {stop}, seed {seed}");
             assert!(told.is_err() || stop == after, "call {stop}");
             assert!(world.names().iter().all(|name| !name.ends_with(".new")));
@@ -700,7 +700,7 @@ fn segments_in_format_1_are_verified_and_continued() {
     let (world, copy) = (World::new(LARGE), tempfile::tempdir().unwrap());
     world.disk.make_directory(AUDIT_DIRECTORY).unwrap();
     let mut position = Position::START;
-    // An empty segment moves the chain on, too.
+    // In format 1, even an empty segment advances the hash chain.
     for (number, sizes) in [(1, &[0, 1][..]), (2, &[]), (3, &[2]), (4, &[])] {
         let (name, bytes) =
             (format!("uses-01-{number:010}"), in_format_1(number, &mut position, sizes));

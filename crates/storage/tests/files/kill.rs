@@ -12,10 +12,10 @@ use conclave_storage::{
 };
 use conclave_testkit::{Dice, FatalLog, ManualClock, SMALL_LOG, TaskSpawner};
 
-/// Names the directory to a test binary that was started as the child.
+/// Environment variable that passes the data directory to the child process.
 const DIRECTORY: &str = "CONCLAVE_STORAGE_KILL_DIRECTORY";
 
-/// Where the child's choices come from.
+/// Environment variable that passes the RNG seed to the child process.
 const CHILD_SEED: &str = "CONCLAVE_STORAGE_KILL_SEED";
 
 const VOTE: MetaKey = MetaKey::new("vote");
@@ -27,13 +27,13 @@ fn bytes_of(index: u64) -> Arc<[u8]> {
 }
 
 fn acknowledge(what: &str, number: u64) {
-    // One write: it reaches the pipe whole or not at all.
+    // Use a single write, so that the line reaches the pipe whole or not at all.
     let line = format!("\nack {what} {number}\n");
     std::io::stdout().write_all(line.as_bytes()).unwrap();
 }
 
-/// What the child does until it is killed: appends with many in flight, votes, purges, rewrites the
-/// tail, applies and syncs the state, replaces a small file.
+/// The child's workload until it is killed: pipelined appends, votes, purges, rewrites of the log's tail, state commits
+/// and syncs, and replacements of a small file.
 #[test]
 fn child() {
     let Ok(directory) = std::env::var(DIRECTORY) else { return };
@@ -61,7 +61,7 @@ fn child() {
                 }
                 1 => log.purge_to(last.saturating_sub(500), Vec::new()).await.unwrap(),
                 2 => {
-                    // Waits for all that is in flight, so that no acknowledgement comes later.
+                    // Wait for all in-flight appends, so that none is acknowledged after the truncation.
                     log.write_meta(Vec::new()).await.unwrap();
                     let kept = last.saturating_sub(dice.below(3));
                     acknowledge("truncation", kept);
@@ -115,7 +115,7 @@ impl Acknowledged {
         true
     }
 
-    /// Runs a child, kills it after some acknowledgements, and notes all that it made.
+    /// Runs a child process, kills it after `lines` acknowledgements, and records everything it acknowledged.
     fn run_and_kill(&mut self, directory: &Path, lines: u64, seed: u64) {
         let mut child = Command::new(std::env::current_exe().unwrap())
             .args(["kill::child", "--exact", "--nocapture", "--test-threads=1"])
@@ -171,7 +171,7 @@ fn nothing_acknowledged_is_lost_by_sigkill() {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
     let seed = std::env::var("CONCLAVE_TEST_SEED")
         .map_or(now.as_nanos() as u64, |seed| seed.parse().unwrap());
-    // Past the capture of the test runner: the seed is wanted whatever happens.
+    // Bypass the test runner's output capture, so that the seed is always printed.
     writeln!(std::io::stderr(), "CONCLAVE_TEST_SEED={seed}").unwrap();
     let mut dice = Dice::new(seed);
     for directory_number in 0..scaled(3, 25) {

@@ -1,4 +1,4 @@
-//! The log: order, visibility, group commit, refusals, reopening.
+//! Tests of the Raft log: ordering, visibility, group commit, rejected operations, reopening.
 
 use parking_lot::Mutex;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -11,7 +11,7 @@ use conclave_testkit::{FatalLog, SMALL_LOG, SimDisk, TaskSpawner};
 /// Frames begin at multiples of this.
 const BLOCK: usize = 4096;
 
-/// What stands before the bytes of the first entry in a frame.
+/// Size of the frame and record headers that precede the first entry's bytes in a frame.
 const BYTES_BEFORE_AN_ENTRY: usize = 20 + 17 + 8;
 
 const VOTE: MetaKey = MetaKey::new("vote");
@@ -78,7 +78,7 @@ fn a_batch_is_bounded() {
         let before = disk.syncs();
         fill();
         log.append_synced(numbered(3..4)).await.unwrap();
-        // Each of them fills a segment, and the next one begins with a synced header.
+        // Each entry fills a segment, and creating the next segment costs one more sync for its header.
         assert_eq!(disk.syncs() - before, 3 + 2, "600 KiB and 600 KiB exceed one batch of 1 MiB");
     });
 }
@@ -153,7 +153,7 @@ fn a_purge_past_the_end_moves_the_log() {
         let refused = log.append_synced(numbered(3..4)).await;
         assert_eq!(refused, Err(LogFailure::NotContiguous { expected: 101, found: 3 }));
         log.append_synced(numbered(101..102)).await.unwrap();
-        // A purge that came too late does not move it back.
+        // A purge to a lower index does not move the purged index back.
         log.purge_to(50, Vec::new()).await.unwrap();
         log.truncate_after(None).await.unwrap();
         assert_eq!((log.purged_index(), log.synced_index()), (Some(100), Some(100)));
@@ -247,13 +247,13 @@ fn a_writer_that_was_torn_down_keeps_nobody_waiting() {
     assert_eq!(fatal.reason(), None);
 }
 
-/// The names of the segments.
+/// Returns the paths of the log's segment files.
 fn segments(disk: &SimDisk) -> Vec<String> {
     let names = disk.list(LOG_DIRECTORY).unwrap();
     names.into_iter().map(|name| format!("{LOG_DIRECTORY}/{name}")).collect()
 }
 
-/// A closed log over several segments.
+/// Returns a disk with a cleanly closed log that spans several segments.
 async fn long() -> SimDisk {
     let (disk, _, log) = fresh();
     for index in 0..200 {
@@ -311,8 +311,8 @@ fn a_damaged_or_missing_segment_is_found_at_open() {
     }
 }
 
-/// Whether a log still opens in which a client has planted the bytes of a frame from a log with this
-/// salt, and the disk has lost the block before them.
+/// Embeds a frame from a log with `salt` in an entry, zeroes the block before it, and returns whether the log still
+/// opens, treating the damage as a torn write.
 async fn opens_with_a_planted_frame(salt: u64) -> bool {
     let (disk, fatal) = (SimDisk::default(), FatalLog::default());
     let options = LogOptions { salt, ..SMALL_LOG };
@@ -348,7 +348,7 @@ fn old_entries_are_read_from_disk() {
         for index in 0..200 {
             log.append_synced(vec![(index, bytes(index))]).await.unwrap();
         }
-        // Others stand there now.
+        // Replace the tail with different entries at the same indexes.
         log.truncate_after(Some(149)).await.unwrap();
         let others = (150..170).map(|index| (index, bytes(index + 1)));
         log.append_synced(others.collect()).await.unwrap();

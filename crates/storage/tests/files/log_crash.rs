@@ -1,6 +1,6 @@
-//! The log when the machine stops: at every call to the disk, with unsynced writes lost, torn or
-//! kept. What is found afterwards is the outcome of some first part of what was asked for, and that
-//! part holds all that was acknowledged.
+//! Crash tests of the Raft log: a power cut at every disk call, with unsynced writes lost, torn or kept. The recovered
+//! log must equal the result of a prefix of the submitted operations, and that prefix must include every acknowledged
+//! one.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ const VOTE: MetaKey = MetaKey::new("vote");
 const PURGED_ID: MetaKey = MetaKey::new("purged-id");
 const NOTE: MetaKey = MetaKey::new("note");
 
-/// Something that is asked of the log.
+/// One operation submitted to the log.
 #[derive(Clone, Debug)]
 enum Step {
     Append(Vec<(u64, Arc<[u8]>)>),
@@ -25,7 +25,7 @@ enum Step {
     Purge(u64),
 }
 
-/// What the log holds after some steps.
+/// Reference model of the log's contents after a sequence of steps.
 #[derive(Clone, Debug, Default, PartialEq)]
 struct Model {
     entries: BTreeMap<u64, Arc<[u8]>>,
@@ -89,7 +89,7 @@ impl Model {
     }
 }
 
-/// Steps that make sense one after the other.
+/// Generates a valid pseudo-random sequence of `count` steps.
 fn steps(seed: u64, count: usize) -> Vec<Step> {
     let (mut dice, mut model) = (Dice::new(seed), Model::default());
     let mut steps = Vec::new();
@@ -104,7 +104,7 @@ fn steps(seed: u64, count: usize) -> Vec<Step> {
     steps
 }
 
-/// Runs the steps until one fails. Returns how many were asked for and how many acknowledged.
+/// Runs the steps until one fails. Returns how many were submitted and how many were acknowledged.
 async fn perform(log: &LogFile, steps: &[Step], first: usize) -> (usize, usize) {
     let acknowledged = Arc::new(AtomicUsize::new(first));
     for (at, step) in steps.iter().enumerate().skip(first) {
@@ -127,7 +127,7 @@ async fn perform(log: &LogFile, steps: &[Step], first: usize) -> (usize, usize) 
             }
         };
         if at % 3 == 0 {
-            // Lets the writer commit now and then, so that groups differ.
+            // Yield occasionally so that the writer commits, which varies the size of group commits.
             tokio::task::yield_now().await;
         }
         let durable = !matches!(step, Step::Append(_) | Step::Note(_));
@@ -140,7 +140,7 @@ async fn perform(log: &LogFile, steps: &[Step], first: usize) -> (usize, usize) 
     (steps.len(), acknowledged.load(Ordering::SeqCst))
 }
 
-/// The number of steps whose outcome the log holds: at least `acknowledged`, at most `asked`.
+/// Returns the length of the step prefix that the log matches: at least `acknowledged`, at most `asked`.
 fn found(log: &LogFile, steps: &[Step], asked: usize, acknowledged: usize, context: &str) -> usize {
     let found = Model::of(log);
     let mut model = Model::after(&steps[..acknowledged]);
@@ -183,7 +183,7 @@ fn whatever_the_crash_leaves_is_a_prefix_with_all_that_was_acknowledged() {
                     .unwrap_or_else(|error| panic!("{context}: {error}"));
                 let kept = found(&log, &steps, asked, acknowledged, &context);
                 partial += usize::from(kept < asked);
-                // The reopened log goes on from there.
+                // The reopened log must accept the remaining steps.
                 assert_eq!(perform(&log, &steps, kept).await.0, count, "{context}");
                 log.close().await.unwrap();
                 let log = open_log(&disk, &FatalLog::default()).unwrap();
@@ -194,7 +194,7 @@ fn whatever_the_crash_leaves_is_a_prefix_with_all_that_was_acknowledged() {
     assert!(partial > 10, "the sweep lost next to nothing: {partial}");
 }
 
-/// The machine stops at the very moment of an acknowledgement: what is found then.
+/// Cuts the power at the moment of an acknowledgement, and returns what the log holds after recovery.
 async fn crash_at_an_acknowledgement(commit_delay: Duration) -> (Option<u64>, Option<Vec<u8>>) {
     let disk = SimDisk::default();
     disk.set_commit_delay(commit_delay);
@@ -227,7 +227,7 @@ fn the_mutant_that_acknowledges_before_the_commit_is_caught() {
     }
 }
 
-/// The machine stops in the middle of a write of several blocks. Whether what is found later is whole.
+/// Cuts the power during a multi-block write, and returns whether recovery always yields intact entries.
 fn a_torn_write_is_seen() -> bool {
     let large: Arc<[u8]> = vec![7; 40_000].into();
     (0..30).all(|seed| {

@@ -1,4 +1,4 @@
-//! Files on simulated and real disks: what is acknowledged stays, what is damaged is noticed.
+//! Storage tests on simulated and real disks: acknowledged writes survive, and corruption is detected.
 #![allow(clippy::unwrap_used, clippy::panic, clippy::print_stdout, clippy::disallowed_methods)]
 
 mod changes;

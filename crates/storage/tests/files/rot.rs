@@ -1,4 +1,4 @@
-//! Bytes that change on the disk: never a wrong record, whatever else happens.
+//! Bit rot tests: corruption on disk must never cause a wrong record to be returned.
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -11,7 +11,7 @@ use conclave_testkit::{Dice, FatalLog, SimDisk};
 
 const VOTE: MetaKey = MetaKey::new("vote");
 
-/// A log with 60 entries and a vote; closed, or as a crash leaves it.
+/// Returns a disk whose log has 60 entries and a vote, either cleanly closed or as left by a crash.
 fn log_disk(closed: bool) -> SimDisk {
     let disk = SimDisk::default();
     run(async {
@@ -28,7 +28,7 @@ fn log_disk(closed: bool) -> SimDisk {
     disk.crash(0)
 }
 
-/// A state with 20 batches, closed.
+/// Returns a disk with a closed state file that holds 20 batches.
 fn state_disk() -> SimDisk {
     let disk = SimDisk::default();
     let state = open_state(&disk, &FatalLog::default()).unwrap();
@@ -53,8 +53,8 @@ fn flip(disk: &SimDisk, file: &str, dice: &mut Dice) -> usize {
     at
 }
 
-/// Damage is refused by name or does no harm; both must have happened. (Most bytes that are in use
-/// lie in pages that redb has freed.)
+/// Asserts that corruption was always either detected or harmless, and that both outcomes occurred. (Most bytes that
+/// are in use belong to pages that redb has freed.)
 fn judge(what: &str, outcomes: &BTreeMap<&str, u64>) {
     println!("{what}: {outcomes:?}");
     let allowed = ["refused", "harmless", "fatal"];

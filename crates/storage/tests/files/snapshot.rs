@@ -1,5 +1,5 @@
-//! Snapshots: built while writes go on, carried in chunks, refused when damaged, installed whole or
-//! not at all.
+//! Tests that snapshots can be built during writes and sent in chunks, are rejected when corrupt, and are installed
+//! atomically.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -97,7 +97,7 @@ fn equal_states_give_equal_snapshots_in_bounded_chunks() {
     assert!(sizes.len() > 5 && sizes.iter().all(|size| *size < 80_000), "{sizes:?}");
 }
 
-/// The tables of which a snapshot holds a record, of a state with one in each.
+/// Snapshots a state with one record in every table, and returns the tables that appear in the snapshot.
 fn tables_in_a_snapshot() -> Vec<Table> {
     let (disk, state) = state_with(0);
     let mut transaction = state.begin();
@@ -301,7 +301,7 @@ fn a_new_state_is_built_beside_the_old_one() {
     assert_eq!(dump(&target.read()), dump(&model(9)));
 }
 
-/// Nothing rests on it yet, so the member goes on with the state that it has.
+/// Nothing depends on the new file yet, so a failed sync is not fatal and the member keeps its current state.
 #[test]
 fn a_new_state_that_cannot_be_synced_ends_nobody() {
     let (_, source) = state_with(9);

@@ -1,4 +1,4 @@
-//! The state file: transactions, views, applied records, damage, crashes.
+//! Tests of the state file: transactions, read views, applied-state metadata, corruption, crashes.
 
 use std::ops::Bound;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -57,8 +57,8 @@ fn model_of(state: &StateFile) -> MemoryRecords {
     memory
 }
 
-/// A queue: records leave at its front and come at its end, now and then before its front, and it is
-/// asked for its first ones.
+/// Uses a table as a queue: removes records at the front, adds them at the back (occasionally before the front), and
+/// reads the first few.
 #[test]
 fn a_queue_begins_where_its_first_record_is() {
     for seed in 0..scaled(20, 200) {
@@ -97,7 +97,7 @@ fn a_queue_begins_where_its_first_record_is() {
     }
 }
 
-/// Neighbours are merged and written together. These rows overlap, have holes, and share pages with another table.
+/// Exercises bulk merges and writes with key ranges that overlap, have gaps, and share pages with another table.
 #[test]
 fn long_rows_of_changes_read_like_the_records_in_memory() {
     for seed in 0..scaled(6, 200) {
@@ -170,7 +170,7 @@ fn others_read_and_commit_while_a_sync_runs() {
     }
 }
 
-/// What a sync of the state costs the disk, in syncs, when so many records of 32 KiB were changed.
+/// Returns the number of disk syncs in one state sync after `records` records of 32 KiB were changed.
 fn syncs_for(records: u8) -> u64 {
     let disk = SimDisk::default();
     let state = open_state(&disk, &FatalLog::default()).unwrap();
@@ -310,8 +310,8 @@ fn a_damaged_record_stops_the_node_by_name() {
     assert!(range.is_err(), "nor by a range");
 }
 
-/// Commits batches, syncing after each `period`. Returns the last batch that may be there, and the
-/// last that must be.
+/// Commits batches, syncing after every `period` of them. Returns the last batch that may survive a crash and the last
+/// batch that must.
 fn work(disk: &SimDisk, fatal: &FatalLog, batches: u64, period: u64) -> (u64, u64) {
     let Ok(state) = open_state(disk, fatal) else { return (0, 0) };
     let (mut asked, mut synced) = (applied(&state), applied(&state));

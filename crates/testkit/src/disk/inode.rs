@@ -1,11 +1,11 @@
-//! A file: its bytes as programs see them, as the disk has them, and what lies between.
+//! A simulated file: its current bytes, its durable bytes, and the unsynced changes between them.
 
 use std::sync::Arc;
 
 use super::sparse::Sparse;
 use crate::Dice;
 
-/// The unit that a real disk writes whole.
+/// The size of the unit that a real disk writes atomically, in bytes.
 const SECTOR: usize = 512;
 
 /// A file, with or without a name. `current` is `durable` with all of `pending` applied.
@@ -40,11 +40,11 @@ impl Inode {
         }
     }
 
-    /// The file after a crash, and how many unsynced bytes were kept.
+    /// Returns the file's state after a crash, and the number of unsynced bytes that survived.
     pub(super) fn survivor(&self, dice: &mut Dice) -> (Inode, u64) {
         let mut bytes = self.durable.clone();
         let mut kept = 0;
-        // Some crashes lose everything, some nothing, most a part.
+        // Some crashes lose all unsynced changes, some lose none, and the others lose a part.
         let percent = [0, 50, 90, 100][dice.below(4) as usize];
         for change in &self.pending {
             if dice.chance(percent) {
@@ -56,7 +56,7 @@ impl Inode {
 }
 
 impl FileChange {
-    /// Applies it; returns how many bytes it has.
+    /// Applies the change and returns the number of bytes written.
     fn apply(&self, bytes: &mut Sparse) -> usize {
         match self {
             FileChange::Length(length) => {
@@ -70,7 +70,7 @@ impl FileChange {
         }
     }
 
-    /// Applies it, in one case of four with only some of its sectors; returns how many bytes it took.
+    /// Applies the change, tearing one in four writes so that only some sectors land. Returns the bytes written.
     fn torn(&self, dice: &mut Dice, bytes: &mut Sparse) -> usize {
         match self {
             FileChange::Write { offset, data } if dice.chance(25) => {

@@ -1,4 +1,4 @@
-//! A disk in memory that loses and tears what was not synced, fills up, fails and is slow.
+//! An in-memory disk with fault injection: lost and torn unsynced writes, full disk, I/O errors and latency.
 
 mod inode;
 mod sparse;
@@ -21,15 +21,15 @@ use inode::{FileChange, Inode};
 use sparse::Sparse;
 use watch::{Call, Watch};
 
-/// A log whose files are soon full, and that reads most entries from them.
+/// Log options with small segments and a small cache, so that segments roll over often and most reads hit the disk.
 pub const SMALL_LOG: LogOptions = LogOptions { segment_bytes: 64 * 1024, in_memory: 8, salt: 1 };
 
-/// A simulated data directory; clones share it.
+/// A simulated data directory. Clones share the same state.
 ///
-/// A write reaches the durable bytes when its file is synced, a name when its directory is.
-/// [`SimDisk::crash`] decides by a seed which unsynced writes survive, whole or in part, and fences
-/// the disk: every later call through an old handle fails, as calls of a dead process would.
-/// Nothing here depends on time or on the order of threads, so one seed gives one history.
+/// A write becomes durable when its file is synced, and a directory entry when its directory is synced.
+/// [`SimDisk::crash`] uses a seed to decide which unsynced writes survive, whole or in part, and fences the disk: every
+/// later call through an old handle fails, as if the process were dead. Nothing depends on time or thread scheduling,
+/// so a seed determines the outcome.
 #[derive(Clone)]
 pub struct SimDisk {
     state: Arc<Mutex<State>>,
@@ -38,11 +38,11 @@ pub struct SimDisk {
 #[derive(Clone, Default)]
 struct State {
     files: Vec<Inode>,
-    /// Names as programs see them: directory and name, in one string.
+    /// The current directory entries, from full path to file number.
     names: BTreeMap<String, usize>,
-    /// Names as they would be after a crash.
+    /// The directory entries that have been synced and are certain to survive a crash.
     durable_names: BTreeMap<String, usize>,
-    /// Changes to names since the last sync of their directory, in order.
+    /// Changes to directory entries since the last sync of their directory, in order.
     pending_names: Vec<NameChange>,
     calls: u64,
     writes: u64,
@@ -59,9 +59,9 @@ struct State {
 #[derive(Clone)]
 struct NameChange {
     name: String,
-    /// The file that has the name now, or `None` if it has gone.
+    /// The file that the name refers to after the change, or `None` if the name was removed.
     file: Option<usize>,
-    /// Changes that belong together (a rename) have one number: they survive together.
+    /// Changes with the same group number, such as the two halves of a rename, survive a crash atomically.
     group: u64,
 }
 
@@ -72,9 +72,9 @@ impl Default for SimDisk {
 }
 
 impl SimDisk {
-    /// Loses, tears or keeps each unsynced change as the seed says, fences this disk and gives the
-    /// disk that the next process finds: as slow and as watched as this one, but with room, and
-    /// without errors.
+    /// Simulates a crash: loses, tears or keeps each unsynced change according to `seed`, and fences this disk. Returns
+    /// the disk that the next process sees, which has the same delay and trace but has free space and no injected
+    /// errors.
     pub fn crash(&self, seed: u64) -> SimDisk {
         let mut old = self.state();
         old.fenced = true;
@@ -99,8 +99,8 @@ impl SimDisk {
         SimDisk { state: Arc::new(Mutex::new(state)) }
     }
 
-    /// The process has ended in order: fences this disk and gives the one that the next process finds, with
-    /// all bytes, synced or not.
+    /// Simulates a clean process exit: fences this disk, and returns the disk that the next process sees, with all data
+    /// whether synced or not.
     pub fn hand_over(&self) -> SimDisk {
         let mut old = self.state();
         let next = State { watch: old.watch.take(), ..old.clone() };
@@ -108,25 +108,25 @@ impl SimDisk {
         SimDisk { state: Arc::new(Mutex::new(next)) }
     }
 
-    /// A disk of its own with the same bytes, synced or not, and the same names. Nobody watches it.
+    /// Returns an independent, untraced copy of this disk, including its unsynced changes.
     pub fn copy(&self) -> SimDisk {
         let state = State { watch: None, ..self.state().clone() };
         SimDisk { state: Arc::new(Mutex::new(state)) }
     }
 
-    /// From now on, here and after a crash, each writing call that reaches the disk goes into the
-    /// trace: what it was, where, its bytes, and whether it succeeded.
+    /// Records every later mutating call in `trace`, including after a crash: its kind, location and data, and whether
+    /// it succeeded.
     pub fn watch(&self, trace: Trace, node: u32) {
         self.state().watch = Some(Watch { trace, node });
     }
 
-    /// Number of writing calls so far (writes, lengths, syncs, names).
+    /// Returns the number of mutating calls so far: writes, resizes, syncs and directory changes.
     pub fn calls(&self) -> u64 {
         self.state().calls
     }
 
-    /// Lets the writing call with this number, and every call after it, fail as if the machine had
-    /// stopped there. Follow it with [`SimDisk::crash`].
+    /// Makes the mutating call with this number and all later calls fail, as if the machine had stopped there. Follow
+    /// it with [`SimDisk::crash`].
     pub fn stop_at_call(&self, call: u64) {
         self.state().crash_at = Some(call);
     }
@@ -136,8 +136,8 @@ impl SimDisk {
         self.state().writes
     }
 
-    /// Lets this write to a file (0 is the first ever) and all later ones fail with an I/O error;
-    /// they change nothing. Lengths, syncs and names still work.
+    /// Makes file write number `write` (counting from 0) and all later writes fail with an I/O error and change
+    /// nothing. Resizes, syncs and directory changes still work.
     pub fn fail_writes_from(&self, write: u64) {
         self.state().fail_writes_from = Some(write);
     }
@@ -147,42 +147,40 @@ impl SimDisk {
         self.state().syncs
     }
 
-    /// Lets this sync of a file (0 is the first ever) and all later ones fail; what they should have
-    /// synced stays unsynced.
+    /// Makes file sync number `sync` (counting from 0) and all later syncs fail, leaving their data unsynced.
     pub fn fail_syncs_from(&self, sync: u64) {
         self.state().fail_syncs_from = Some(sync);
     }
 
-    /// Takes all free space away, or gives it back.
+    /// Makes the disk full, or frees its space again.
     ///
-    /// As on a file system with sparse files that writes in place (ext4, XFS), space is given out by
-    /// blocks, when they are first written. So on a full disk a write works where the file has its
-    /// blocks already, and fails with `StorageFull` from the first that it has not, after what comes
-    /// before it was written. A longer length is granted, for a hole needs no space: who grew a file
-    /// first learns of the full disk from the write. Names and syncs need no space either.
+    /// As on a file system with sparse files and in-place writes (ext4, XFS), blocks are allocated when first written.
+    /// On a full disk, a write succeeds for blocks that are already allocated and fails with `StorageFull` at the first
+    /// that is not, leaving the earlier part written. Extending a file succeeds because a hole needs no space, so the
+    /// error appears only at the write. Directory changes and syncs need no space either.
     pub fn set_full(&self, full: bool) {
         self.state().full = full;
     }
 
-    /// How long the log writer waits before a commit, in virtual time.
+    /// Sets how long the log writer waits before a commit, in simulated time.
     pub fn set_commit_delay(&self, delay: Duration) {
         self.state().commit_delay = delay;
     }
 
-    /// The bytes of a file as programs see them.
+    /// Returns the current content of a file, including unsynced writes.
     pub fn content(&self, name: &str) -> Option<Vec<u8>> {
         let state = self.state();
         state.names.get(name).map(|&file| state.files[file].current.to_vec())
     }
 
-    /// How many changes (writes, lengths) of a file a crash could lose now, or `None` if there is
-    /// no such file.
+    /// Returns the number of unsynced writes and resizes of a file, which a crash could lose, or `None` if there is no
+    /// such file.
     pub fn unsynced(&self, name: &str) -> Option<usize> {
         let state = self.state();
         state.names.get(name).map(|&file| state.files[file].pending.len())
     }
 
-    /// Changes the bytes of a file behind everybody's back, durably: rot, or a cut.
+    /// Durably modifies a file's bytes without going through the disk API, to simulate bit rot or truncation.
     pub fn tamper(&self, name: &str, change: impl FnOnce(&mut Vec<u8>)) {
         let mut state = self.state();
         let file = *state.names.get(name).unwrap_or_else(|| panic!("no file {name}"));
@@ -319,14 +317,14 @@ impl State {
         if self.fenced { Err(io::Error::other("simulated crash")) } else { Ok(()) }
     }
 
-    /// Counts a writing call; fails if the machine stops at it.
+    /// Counts a mutating call, and fails if the simulated machine stops at this call.
     fn writing(&mut self) -> io::Result<()> {
         self.calls += 1;
         self.fenced = self.crash_at.is_some_and(|call| self.calls >= call);
         self.reading()
     }
 
-    /// A writing call other than a write. A dead process reaches nothing, and is not noted.
+    /// Runs and traces a mutating call other than a write. Calls on a fenced disk fail and are not traced.
     fn calling(
         &mut self,
         file: Option<usize>,
@@ -346,7 +344,7 @@ impl State {
     }
 
     fn write(&mut self, file: usize, offset: usize, data: &[u8]) -> io::Result<()> {
-        // The write at which the machine stops is under way: it may survive, whole or torn.
+        // A write that is in flight when the machine stops may still survive, whole or torn.
         let going_on = self.writing();
         self.writes += 1;
         if self.fail_writes_from.is_some_and(|first| self.writes > first) {
@@ -388,7 +386,7 @@ impl State {
         }
     }
 
-    /// A journal keeps the order of changes to names, so some first part of them survives.
+    /// Returns the directory entries after a crash. As in a journaling file system, a prefix of the changes survives.
     fn surviving_names(&self, dice: &mut Dice) -> BTreeMap<String, usize> {
         let mut names = self.durable_names.clone();
         let kept = dice.below(self.pending_names.len() as u64 + 1) as usize;
@@ -401,7 +399,7 @@ impl State {
     }
 }
 
-/// Gives up the bytes of files that lost their name. They keep their numbers.
+/// Frees the content of files that have no directory entry. File numbers stay unchanged.
 fn free_nameless(files: &mut [Inode], names: &BTreeMap<String, usize>) {
     for (number, file) in files.iter_mut().enumerate() {
         if !names.values().any(|&named| named == number) {

@@ -1,18 +1,17 @@
-//! The bytes of a file in blocks, with holes. Blocks are shared, between the versions of a file and
-//! with the write that brought them, and never changed: a page of a database is copied once, however
-//! many of its versions are kept.
+//! Sparse, block-based file content. Blocks are immutable and shared between versions of a file and with the write that
+//! supplied them, so a database page is copied once however many versions of the file are kept.
 
 use std::ops::Range;
 use std::sync::Arc;
 
-/// The unit in which a file system gives out space; a page of redb.
+/// The file system's allocation unit in bytes, which is also the page size of redb.
 pub(super) const BLOCK: usize = 4096;
 
-/// The bytes of a file.
+/// The content of a file, as blocks with holes.
 #[derive(Clone, Default)]
 pub(super) struct Sparse {
     length: usize,
-    /// One for each begun block of the length; `None` is a hole, which reads as zeros.
+    /// One entry per full or partial block of the file. `None` is a hole, which reads as zeros.
     blocks: Vec<Option<Block>>,
 }
 
@@ -41,7 +40,7 @@ impl Sparse {
         self.length
     }
 
-    /// Fills `out` from `offset` on, or gives `None` if the file ends before.
+    /// Fills `out` from `offset`, or returns `None` if the file is too short.
     pub(super) fn read(&self, offset: usize, out: &mut [u8]) -> Option<()> {
         if offset.checked_add(out.len())? > self.length {
             return None;
@@ -76,7 +75,7 @@ impl Sparse {
         }
     }
 
-    /// Cuts the file, or lets it grow by a hole.
+    /// Truncates the file, or extends it with a hole.
     pub(super) fn set_len(&mut self, length: usize) {
         self.blocks.resize(length.div_ceil(BLOCK), None);
         let used = length % BLOCK;
@@ -84,7 +83,7 @@ impl Sparse {
             && let Some(Some(last)) = self.blocks.last_mut()
             && used > 0
         {
-            // Else the rest of the last block would show when the file grows again.
+            // Zero the rest of the last block, or its old bytes would reappear when the file grows again.
             *last = Block::merged(Some(last), &[0; BLOCK][used..], used);
         }
         self.length = length;
@@ -103,7 +102,7 @@ impl Block {
         &self.buffer[self.start..][..BLOCK]
     }
 
-    /// The old block, or zeros, with `data` at `at`.
+    /// Returns a copy of `old`, or a zeroed block, with `data` written at offset `at`.
     fn merged(old: Option<&Block>, data: &[u8], at: usize) -> Block {
         let mut bytes = [0; BLOCK];
         if let Some(old) = old {
@@ -114,16 +113,16 @@ impl Block {
     }
 }
 
-/// What a range of a file has in one block.
+/// The part of a file range that falls within one block.
 struct Part {
     block: usize,
-    /// Where, in the block.
+    /// The byte range relative to the start of the block.
     inner: Range<usize>,
-    /// Where, in the range.
+    /// The byte range relative to the start of the whole file range.
     outer: Range<usize>,
 }
 
-/// Cuts a range of a file at the bounds of its blocks.
+/// Splits a file range at block boundaries.
 fn parts(offset: usize, length: usize) -> impl Iterator<Item = Part> {
     let mut done = 0;
     std::iter::from_fn(move || {

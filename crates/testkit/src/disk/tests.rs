@@ -22,7 +22,7 @@ fn kind<T>(result: Result<T, impl Into<io::Error>>) -> ErrorKind {
     result.err().unwrap().into().kind()
 }
 
-/// The contract in its plainest form: flat bytes, every version a copy.
+/// A simple reference model of a simulated file: flat byte vectors, with every version a full copy.
 #[derive(Default)]
 struct FlatFile {
     current: Vec<u8>,
@@ -75,7 +75,7 @@ fn put(bytes: &mut Vec<u8>, offset: usize, data: &[u8]) {
     bytes[offset..][..data.len()].copy_from_slice(data);
 }
 
-/// Offsets and lengths around the bounds of blocks.
+/// Returns a random offset or length at or near a block boundary.
 fn odd_size(dice: &mut Dice, blocks: u64) -> usize {
     let size = dice.below(blocks) as usize * BLOCK;
     match dice.below(3) {
@@ -226,7 +226,7 @@ fn a_full_disk_takes_only_what_has_its_blocks() {
     let expected = [[1; 100].as_slice(), &[2; BLOCK - 100], &[4; BLOCK], &[0; 2 * BLOCK]].concat();
     assert_eq!(disk.content(FILE).unwrap(), expected);
 
-    // What was cut off is not this file's any more; what lies behind the end in its last block is.
+    // Truncation frees the blocks past the end, but the whole last block stays allocated.
     file.set_len(1).unwrap();
     assert_eq!(kind(file.write(BLOCK as u64, &[5; 1])), ErrorKind::StorageFull);
     file.write(0, &[5; BLOCK]).unwrap();
@@ -252,7 +252,7 @@ fn a_crash_takes_the_faults_away_and_keeps_the_slowness() {
     assert_eq!(disk.commit_delay(), Duration::from_millis(9));
 }
 
-/// What happens to a watched disk in the tests of the trace: steps that can each be left out.
+/// Runs a fixed series of steps on a traced disk, omitting step `left_out`. Returns the event count and trace hash.
 fn watched(left_out: Option<usize>, node: u32, data: &[u8], seed: u64) -> (u64, blake3::Hash) {
     let trace = Trace::new(false);
     let (disk, file) = disk_with_file();
@@ -292,7 +292,7 @@ async fn each_writing_call_is_in_the_trace() {
     assert_ne!(watched(None, 1, b"Data", 1).1, hash, "the bytes");
 }
 
-/// The hash of one write, to a file with this number, that does or does not succeed.
+/// Returns the trace hash of one write to file `number`, which fails if the disk is `full`.
 fn traced_write(number: usize, offset: u64, length: usize, full: bool) -> blake3::Hash {
     let disk = SimDisk::default();
     let files: Vec<_> =
@@ -376,11 +376,11 @@ fn a_file_keeps_its_bytes_through_a_rename_and_a_crash_and_loses_them_with_its_l
     assert!(disk.state().files.iter().all(|file| file.current.len() == 0));
 }
 
-/// More batches than any of the faults lets through.
+/// More batches than can be committed before any of the injected faults strikes.
 const BATCHES: u64 = 150;
 
-/// Commits and syncs batch after batch, each with a new key, until the disk fails; gives the number of
-/// the last batch that is known to be durable.
+/// Commits and syncs batches, each with a new key, until the disk fails. Returns the number of the last batch that is
+/// known to be durable.
 fn commit_until_it_stops(state: &StateFile) -> u64 {
     let mut synced = 0;
     let _the_stop = catch_unwind(AssertUnwindSafe(|| {

@@ -1,18 +1,18 @@
-//! What the trace learns of a disk.
+//! Recording of disk operations in the simulation trace.
 
 use crate::trace::{Kind, Trace};
 
-/// Stands for the file in calls that are about no file.
+/// The file number recorded for operations that do not concern a file.
 const NO_FILE: u32 = u32::MAX;
 
-/// The trace that a disk reports to, and as whose disk.
+/// The trace that a disk reports its operations to, and the node that owns the disk.
 #[derive(Clone)]
 pub(super) struct Watch {
     pub(super) trace: Trace,
     pub(super) node: u32,
 }
 
-/// A writing call, or the end of the machine.
+/// A traced disk event: a mutating call or a crash.
 #[derive(Clone, Copy)]
 pub(super) enum Call<'a> {
     Write {
@@ -28,7 +28,7 @@ pub(super) enum Call<'a> {
     },
     Remove(&'a str),
     SyncDirectory(&'a str),
-    /// With the number of unsynced bytes that survived.
+    /// A crash, with the number of unsynced bytes that survived.
     Crash {
         kept: u64,
     },
@@ -42,9 +42,8 @@ impl Watch {
 }
 
 impl Call<'_> {
-    /// One byte for the kind of call and one for success; then what is particular to it. A page goes
-    /// in as its hash: for that alone blake3 works on several chunks at once, in a stream of small
-    /// pieces it does not.
+    /// Encodes the event for the trace: one byte for its kind, one for success, then its arguments. Written data is
+    /// hashed separately, because BLAKE3 can parallelize over one large input but not over a stream of small pieces.
     fn detail(&self, succeeded: bool) -> Vec<u8> {
         let head = |kind: u8| vec![kind, u8::from(succeeded)];
         match *self {

@@ -1,4 +1,4 @@
-//! Pages that must exist: one for each reason of an error, and an index that lists each decision.
+//! Checks that each error reason code has a page, and that the ADR index lists each decision record.
 
 use conclave_formats::Reason;
 
@@ -16,7 +16,7 @@ pub fn findings(files: &[(String, String)]) -> Vec<String> {
     findings
 }
 
-/// Reasons without a page, and pages without a reason.
+/// Returns findings for reason codes without a page, and for pages without a reason code.
 fn pages_of_reasons(reasons: &[&str], pages: &[&str]) -> Vec<String> {
     let missing = reasons
         .iter()
@@ -32,7 +32,7 @@ fn pages_of_reasons(reasons: &[&str], pages: &[&str]) -> Vec<String> {
     missing.chain(strays).collect()
 }
 
-/// Decisions that the index does not link.
+/// Returns findings for decision records that the index does not link to.
 fn unlisted_decisions(records: &[&str], index: &str) -> Vec<String> {
     records
         .iter()

@@ -1,9 +1,9 @@
-//! Who may import whom (`docs/ARCHITECTURE.md`). Dev-dependencies and tests are free.
+//! Enforces the crate dependency rules of `docs/ARCHITECTURE.md`. Dev-dependencies and tests are exempt.
 
 use crate::Rule;
 use crate::sources::production_lines;
 
-/// What each of our crates may import of ours. What is not listed imports nothing of ours.
+/// The workspace crates that each crate may depend on. A crate that is not listed may depend on none.
 const ALLOWED: [(&str, &[&str]); 15] = [
     ("crypto", &["core", "formats"]),
     ("storage", &["core", "formats"]),
@@ -38,22 +38,22 @@ const ALLOWED: [(&str, &[&str]); 15] = [
     ("core", &["formats"]),
 ];
 
-/// Crates of others that stay behind some of ours.
+/// Third-party crates, each with the only workspace crates that may depend on it.
 const FOREIGN: [(&str, &[&str]); 9] = [
-    // A pre-release stays behind one crate.
+    // A pre-release dependency is confined to one crate.
     ("openraft", &["raft"]),
     // Only storage makes bytes durable.
     ("redb", &["storage", "testkit"]),
-    // Storage, raft and api never see a cipher, core only checks signatures; clients encrypt streams and make certificates.
+    // storage, raft and api use no cipher, core only verifies signatures; clients encrypt streams, make certificates.
     ("aws-lc-rs", &["core", "crypto", "client", "cli", "bench"]),
     ("aes-siv", &["crypto"]),
     // Only crypto handles shares.
     ("sharks", &["crypto"]),
     ("age", &["crypto"]),
-    // One file of the server draws entropy; all others get it as an argument.
+    // Only one file in `server` reads OS entropy; all other code receives it as an argument.
     ("getrandom", &["server"]),
     ("rand", &["harness"]),
-    // Only benches measure by it.
+    // Only the microbenchmarks use criterion.
     ("criterion", &["microbench"]),
 ];
 
@@ -112,7 +112,7 @@ pub const FOREIGN_CRATES: Rule = Rule {
 
 /// The module with the types of data format 1.
 const OLD_FORMAT_FOLDER: &str = "crates/server/src/migrate/data/format1/";
-/// The command that it serves, and the only lines there that may name it.
+/// The migration command's file, and the only lines in it that may refer to the old format's module.
 const OLD_FORMAT_USER: (&str, [&str; 2]) =
     ("crates/server/src/migrate/data/mod.rs", ["mod format1;", "use format1::OldDirectory;"]);
 
@@ -138,7 +138,7 @@ fn is_manifest(path: &str) -> bool {
     path.ends_with("/Cargo.toml")
 }
 
-/// `crates/api/src/lib.rs` -> `api`; the benches and the black-box harness live beside them.
+/// Returns the crate of a path, such as `api` for `crates/api/…`. Benches and the harness are outside `crates/`.
 fn crate_of(path: &str) -> &str {
     match path.strip_prefix("crates/") {
         Some(rest) => rest.split('/').next().unwrap_or_default(),
@@ -151,7 +151,7 @@ fn allowed(own: &str) -> &'static [&'static str] {
     ALLOWED.iter().find(|(name, _)| *name == own).map_or(&[], |(_, allowed)| allowed)
 }
 
-/// The lines of the dependencies (build dependencies too) whose package breaks a rule.
+/// Returns the manifest line numbers of dependencies, including build dependencies, for which `breaks` is true.
 fn lines_of(manifest: &str, breaks: impl Fn(&str) -> bool) -> Vec<usize> {
     let mut counts = false;
     let mut lines = Vec::new();
@@ -170,14 +170,14 @@ fn lines_of(manifest: &str, breaks: impl Fn(&str) -> bool) -> Vec<usize> {
     lines
 }
 
-/// The packages that a line of dependencies names: by its key, or renamed by `package = "…"`.
+/// Returns the package names in a manifest dependency line: its key, and the value of `package = "…"` if present.
 fn packages(line: &str) -> impl Iterator<Item = &str> {
     let key = line.split(['.', '=', ' ']).next().filter(|key| !key.starts_with('#'));
     let renamed = line.split_once("package = \"").and_then(|(_, rest)| rest.split('"').next());
     key.into_iter().chain(renamed)
 }
 
-/// Our crates that a line of Rust names: `conclave_core` -> `core`.
+/// Returns the workspace crates that a line of Rust refers to: `conclave_core` yields `core`.
 fn names_in(line: &str) -> Vec<&str> {
     let ends = |c: char| !c.is_ascii_alphanumeric() && c != '_';
     let words = line.split(ends).filter_map(|word| word.strip_prefix("conclave_"));

@@ -1,6 +1,5 @@
-//! Rules of the tree that compilers do not know: who may import whom, where the clock and the disk
-//! are touched, nothing left unfinished. Each rule is a function over a path and a text, and shows
-//! on a planted example that it can fail.
+//! Repository lints that the compiler cannot enforce: allowed dependencies, where clocks and disks are accessed, and no
+//! unfinished code. Each rule is a function of a file's path and content, with an example that proves that it can fail.
 
 #![allow(clippy::unwrap_used, clippy::panic)]
 
@@ -12,17 +11,17 @@ mod wrapped;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// A rule over single files.
+/// A lint rule that checks one file at a time.
 struct Rule {
     name: &'static str,
     why: &'static str,
-    /// Whether it looks at the file with this path (from the root, with `/`).
+    /// Whether the rule applies to the file at this path, which is relative to the repository root and uses `/`.
     applies: fn(&str) -> bool,
-    /// The lines (from 1) that break it.
+    /// Returns the line numbers, starting at 1, that violate the rule.
     broken_lines: fn(&str, &str) -> Vec<usize>,
-    /// A path and a text that break it.
+    /// An example path and content that violate the rule.
     planted: (&'static str, &'static str),
-    /// A path and a text close to it that do not.
+    /// A similar path and content that satisfy the rule.
     clean: (&'static str, &'static str),
 }
 
@@ -40,7 +39,7 @@ const RULES: [Rule; 10] = [
 ];
 
 impl Rule {
-    /// `file:line: what stands there (name: why)`, for each broken line.
+    /// Returns one message per violating line, in the form `file:line: content (name: why)`.
     fn findings(&self, path: &str, text: &str) -> Vec<String> {
         if !(self.applies)(path) {
             return Vec::new();
@@ -83,7 +82,7 @@ fn a_finding_names_file_line_and_reason() {
     );
 }
 
-/// A rule that looks at nothing would hold for ever.
+/// A rule that applies to no file would always pass.
 #[test]
 fn every_rule_looks_at_something() {
     let files = tree();
@@ -93,7 +92,7 @@ fn every_rule_looks_at_something() {
     }
 }
 
-/// Paths from the root with `/`, and texts, of everything that a rule may look at.
+/// Returns the path (relative to the root, with `/`) and content of every file that rules may check.
 fn tree() -> Vec<(String, String)> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).unwrap();
     let mut files = Vec::new();
@@ -119,7 +118,7 @@ fn collect(root: &Path, folder: &Path, files: &mut Vec<(String, String)>) {
     }
 }
 
-/// The text of Rust files, manifests and pages.
+/// Reads a Rust, TOML or Markdown file. Returns `None` for other file types.
 fn text_of(path: &PathBuf) -> Option<String> {
     let kind = path.extension()?.to_str()?;
     ["rs", "toml", "md"].contains(&kind).then(|| fs::read_to_string(path).unwrap())

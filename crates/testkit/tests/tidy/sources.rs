@@ -2,7 +2,7 @@
 
 use crate::Rule;
 
-/// Longest file: beyond it nobody reads from the first line to the last.
+/// The maximum number of lines in a source file. Longer files are not read from start to end.
 const MOST_LINES: usize = 800;
 
 // Split, so that this file does not break the rule that it states.
@@ -36,7 +36,7 @@ pub const LONG_FILES: Rule = Rule {
     clean: ("crates/api/src/x.rs", "fn f() {}\n"),
 };
 
-/// One line too many.
+/// File content that is one line over the limit.
 const LONG: &str = {
     const BYTES: [u8; MOST_LINES + 1] = [b'\n'; MOST_LINES + 1];
     match std::str::from_utf8(&BYTES) {
@@ -82,8 +82,8 @@ pub const SYNCING: Rule = Rule {
     name: "syncing",
     why: "only storage makes bytes durable",
     applies: |path| {
-        // A file that the user asked for is synced by the command line; a probe measures what a sync
-        // takes; the simulated disk of the test kit syncs nothing.
+        // Exceptions: the CLI syncs its output files, a benchmark measures fsync latency, and the test kit's simulated
+        // disk does not really sync.
         let elsewhere = [
             "crates/storage/",
             "crates/cli/",
@@ -101,8 +101,8 @@ pub const SYNCING: Rule = Rule {
     clean: ("crates/storage/src/x.rs", "fn f() {\n    file.sync_all()?;\n}"),
 };
 
-/// What runs in a node, but for the one file that meets the operating system. What runs at the
-/// user's side (`client`, `cli`) has a clock of its own.
+/// Whether the file's code runs in a node, except for the one file that calls the operating system. Client-side code
+/// (`client`, `cli`) has its own clock.
 fn is_node_code(path: &str) -> bool {
     const NODE: [&str; 10] = [
         "core",
@@ -124,13 +124,13 @@ fn is_source(path: &str) -> bool {
     path.ends_with(".rs") && path.contains("/src/")
 }
 
-/// Lines of production code that break a rule; comments cannot.
+/// Returns the numbers of production code lines for which `breaks` is true. Comment lines are skipped.
 fn lines_with(path: &str, text: &str, breaks: impl Fn(&str) -> bool) -> Vec<usize> {
     let code = production_lines(path, text).filter(|(_, line)| !line.trim().starts_with("//"));
     code.filter(|(_, line)| breaks(line)).map(|(number, _)| number).collect()
 }
 
-/// The lines (from 1) of a file that are not tests. Tests stand last in a file, or in files of theirs.
+/// Returns a file's non-test lines, numbered from 1. Tests are at the end of a file or in separate files.
 pub fn production_lines<'a>(
     path: &str,
     text: &'a str,
@@ -150,7 +150,7 @@ pub fn production_lines<'a>(
     lines.into_iter().take(if all_tests { 0 } else { end })
 }
 
-/// Whether `Instant` in this file is tokio's, which the simulator stops and moves.
+/// Whether `Instant` in this file is tokio's, which the simulator controls.
 fn imports_tokio_instant(text: &str) -> bool {
     text.split(';').any(|part| {
         let import = part.rsplit("use ").next().unwrap_or_default();

@@ -1,9 +1,9 @@
-//! A secret that the rewrap does not know is lost when the old wrapping key goes, and nothing else would notice.
+//! Checks that the rewrap knows every wrapped secret. Any other would be silently lost with the old wrapping key.
 
 use crate::Rule;
 
 const CORE: &str = "crates/core/src/";
-/// Each of these files has one field with a wrapped secret, and a rotation of the wrapping key takes care of it.
+/// The files that each have one field with a wrapped secret that a wrapping-key rotation handles.
 const KNOWN: [&str; 9] = [
     "approvals/record.rs",
     "command/advance_renewal.rs",

@@ -1,4 +1,4 @@
-//! What approvers see of a request.
+//! Tests for the details that approvers see when they review an approval request.
 
 use super::{agree, company, delete, policy, waits};
 use crate::testing::{Actor, FakeCluster, reason};

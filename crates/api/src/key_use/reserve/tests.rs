@@ -15,7 +15,7 @@ async fn limit(admin: &Actor, uses: u64, refuses: bool) {
     admin.set_key_policy(request).await.unwrap();
 }
 
-/// Encrypts so often, at all nodes in turn; counts by version, and refusals as version 0.
+/// Encrypts `calls` times, round-robin over the nodes. Returns the count per key version; refusals count as version 0.
 async fn spread(cluster: &FakeCluster, admin: &Actor, calls: usize) -> BTreeMap<u32, u64> {
     let mut counts = BTreeMap::new();
     for node in cluster.nodes.iter().cycle().take(calls) {

@@ -1,4 +1,4 @@
-//! What time has done to a key although no entry shows it yet.
+//! Tests that time-based key transitions, such as expiry, take effect before any log entry records them.
 
 use crate::testing::{Actor, DAY, FakeCluster, HOUR, Told, fact, reason, request_id};
 use conclave_proto::v1;
@@ -6,7 +6,7 @@ use prost_types::Timestamp;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// A key that expires an hour after the start, warm at node 2, with something encrypted under it.
+/// Sets up a key that expires in an hour and is cached on node 2, with a ciphertext under it.
 async fn expiring() -> (Arc<FakeCluster>, Actor, Vec<u8>) {
     let (cluster, admin, _) = FakeCluster::unsealed(3).await;
     let request = v1::CreateKeyRequest {
@@ -85,7 +85,7 @@ async fn a_key_past_its_automatic_purge_is_one_that_never_was() {
     }
 }
 
-/// The time of a barrier counts, also on a node that has applied nothing of late.
+/// The read barrier's time is used even on a node that has applied no recent entries.
 #[tokio::test]
 async fn an_idle_node_notices_the_time() {
     let (cluster, there, ciphertext) = expiring().await;
@@ -95,7 +95,7 @@ async fn an_idle_node_notices_the_time() {
     assert_eq!(there.open_up(&ciphertext).await.unwrap(), b"plain");
 }
 
-/// A development clock runs ahead for keys; the rights of callers end by the clock on the wall.
+/// In development, cluster time can run fast for keys, but credentials still expire by wall-clock time.
 #[tokio::test]
 async fn keys_age_by_cluster_time_and_credentials_by_the_wall() {
     let (cluster, there, _) = expiring().await;

@@ -86,7 +86,7 @@ async fn a_version_has_a_switch_of_its_own() {
     assert_eq!(off, [(1, false, false), (2, true, true)]);
     assert_eq!(reason(&admin.open_up(&old).await.unwrap_err()), "VERSION_STATE");
     assert!(admin.seal_up("orders", b"new").await.is_ok());
-    // The switch stays as it is while the whole key is off.
+    // A version keeps its `enabled` flag while the whole key is disabled.
     let disabled = admin.disable_key(Actor::of_key("orders")).await.unwrap();
     assert_eq!(versions(disabled), [(1, false, false), (2, true, false)]);
     admin.enable_key(Actor::of_key("orders")).await.unwrap();
@@ -107,7 +107,7 @@ async fn an_alias_comes_and_goes() {
     let left = admin.remove_alias(alias(&key, "orders")).await.unwrap().key.unwrap();
     assert_eq!(left.aliases, ["bills"]);
     assert_eq!(reason(&there.seal_up("orders", b"").await.unwrap_err()), "NOT_FOUND");
-    // The name is free for another key; what was made under it still belongs to the first one.
+    // Another key can reuse the alias; existing ciphertexts still decrypt under the first key.
     let heir = admin.key("orders").await;
     assert_eq!(there.look("orders").await.unwrap().id, heir);
     assert!(there.open_up(&made).await.is_ok());
@@ -215,7 +215,7 @@ async fn refused_changes_say_why() {
     note("not a window", admin.set_key_policy(windows(more)).await.unwrap_err());
     let long = v1::PolicyChange { auto_purge_s: Some(400_000_000), ..Default::default() };
     note("too long", admin.set_key_policy(windows(long)).await.unwrap_err());
-    // One that could not be registered today may be there, and must not protect the key for ever.
+    // A name that is now invalid may be registered already. It must stay removable, or it would block deletion.
     let hidden = unregister("crn:\u{202e}x");
     note("not registered", admin.unregister_resource(hidden).await.unwrap_err());
     let past = v1::CreateKeyRequest {
@@ -263,7 +263,7 @@ async fn refused_changes_say_why() {
     "#);
 }
 
-/// A line of a history.
+/// Formats a key history entry as one line.
 fn entry(entry: &v1::HistoryEntry) -> String {
     let state = |state: v1::KeyState| match state.as_str_name().trim_start_matches("KEY_STATE_") {
         "UNSPECIFIED" => "-",

@@ -1,4 +1,4 @@
-//! The way of a key from the request to delete it to its purge.
+//! Tests for a key's lifecycle from the deletion request to the purge.
 
 use crate::testing::{
     Actor, DAY, FakeCluster, HOUR, Told, fact, reason, refusal, request_id, time,
@@ -6,7 +6,7 @@ use crate::testing::{
 use conclave_proto::v1;
 use std::sync::Arc;
 
-/// One line: the state, and the times of the deletion.
+/// Formats a key's state and deletion times as one line.
 fn line(step: &str, key: &v1::Key) -> String {
     let state = key.state().as_str_name().trim_start_matches("KEY_STATE_");
     let Some(deletion) = &key.deletion else { return format!("{step}: {state}\n") };
@@ -24,7 +24,7 @@ fn line(step: &str, key: &v1::Key) -> String {
     )
 }
 
-/// A key `orders`, its administrator, and somebody who purges.
+/// Sets up a key `orders`, an administrator and a principal with the role KeyPurge.
 async fn purgeable() -> (Arc<FakeCluster>, Actor, Actor, String) {
     let (cluster, admin, _) = FakeCluster::unsealed(3).await;
     let key = admin.key("orders").await;
@@ -32,7 +32,7 @@ async fn purgeable() -> (Arc<FakeCluster>, Actor, Actor, String) {
     (cluster, admin, purger, key)
 }
 
-/// The same, deleted, and past its purge floor.
+/// Like `purgeable`, but the key is already destroyed and past its purge floor.
 async fn past_the_floor() -> (Arc<FakeCluster>, Actor, Actor, String) {
     let (cluster, admin, purger, key) = purgeable().await;
     admin.delete(&key, false).await.unwrap();
@@ -143,7 +143,7 @@ async fn a_purge_before_its_floor_says_from_when_on() {
     assert!(purger.purge_key(Actor::of_key(&key)).await.is_ok());
 }
 
-/// The request has removed the key that it names; its repeat is no request for a key that is not there.
+/// A retry of a successful purge must replay the first response instead of failing with `NOT_FOUND`.
 #[tokio::test]
 async fn a_repeat_of_a_purge_gets_the_first_answer() {
     for name_of in [|key: &str| key.to_owned(), |_: &str| "orders".to_owned()] {
@@ -155,7 +155,7 @@ async fn a_repeat_of_a_purge_gets_the_first_answer() {
             let repeat = purger.at(node).purge_key(request.clone()).await.unwrap();
             assert_eq!(repeat, replayed);
         }
-        // Also once the alias means another key, which stays.
+        // The retry is also replayed after another key has reused the alias, and that key is not purged.
         admin.key("orders").await;
         assert_eq!(purger.purge_key(request.clone()).await.unwrap(), replayed);
         assert!(admin.look("orders").await.is_ok());
@@ -189,7 +189,7 @@ async fn the_first_answer_is_for_the_same_request_of_the_same_caller() {
     assert_eq!(reason(&other_caller), "NOT_FOUND");
     assert_eq!(reason(&other_body), "NOT_FOUND");
     assert_eq!(reason(&without_credential), "UNAUTHENTICATED");
-    // Who has lost the role learns nothing any more.
+    // A caller who has lost the role no longer gets the replayed response.
     let unbind = v1::UnbindRoleRequest {
         request_id: request_id(),
         role: "KeyPurge".to_owned(),
@@ -201,7 +201,7 @@ async fn the_first_answer_is_for_the_same_request_of_the_same_caller() {
     assert_eq!(reason(&without_role), "PERMISSION_DENIED");
 }
 
-/// What is out of sight is not gone.
+/// A key that the caller can no longer see still exists, so a retry must not replay the first response.
 #[tokio::test]
 async fn a_repeat_for_a_key_that_was_moved_away_learns_nothing() {
     let (_, admin, _) = FakeCluster::unsealed(1).await;
@@ -220,7 +220,7 @@ async fn a_repeat_for_a_key_that_was_moved_away_learns_nothing() {
     assert_eq!(reason(&writer.rotate_key(rotate).await.unwrap_err()), "NOT_FOUND");
 }
 
-/// Only what is gone is answered from memory: seal and role come first.
+/// A retry skips the seal and role checks only if its key no longer exists.
 #[tokio::test]
 async fn a_repeat_where_the_key_is_still_there_is_judged_anew() {
     let (cluster, admin, _) = FakeCluster::unsealed(3).await;
@@ -260,7 +260,7 @@ async fn without_any_delay_a_request_purges() {
     assert_eq!(reason(&there.look(&key).await.unwrap_err()), "NOT_FOUND");
 }
 
-/// Answers of a deletion that another change follows: a repeat shows the state as it was then.
+/// A retried deletion returns the key's state right after the first attempt, even if the key has changed since.
 #[tokio::test]
 async fn a_repeat_of_a_deletion_shows_what_it_came_to() {
     let (_, admin, _) = FakeCluster::unsealed(1).await;

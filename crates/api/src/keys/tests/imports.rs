@@ -1,4 +1,4 @@
-//! Material that somebody brings.
+//! Tests for importing key material.
 
 use crate::testing::{Actor, FakeCluster, reason, request_id};
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
@@ -85,7 +85,7 @@ async fn parameters_are_looked_at_so_often_and_end() {
     assert_eq!(reason(&admin.import_key(late).await.unwrap_err()), "NOT_FOUND");
 }
 
-/// The log holds a digest of each request: whoever reads it must not be able to try out short secrets.
+/// The log holds a digest of each request. A reader of the log must not be able to brute-force short secrets from it.
 #[tokio::test]
 async fn no_digest_of_a_plain_secret_is_stored() {
     let (cluster, admin, _) = FakeCluster::unsealed(1).await;
@@ -102,7 +102,7 @@ async fn no_digest_of_a_plain_secret_is_stored() {
     assert!(!format!("{:?}", cluster.entries_after(0)).contains("[49, 50, 51, 52]"));
 }
 
-/// A partner has wrapped a key for an instance. Others get hold of what was sent.
+/// A partner wraps a key for an instance. Others who obtain the wrapped material must not be able to import it.
 #[tokio::test]
 async fn whoever_cannot_get_the_parameters_cannot_open_what_was_wrapped_under_them() {
     let (_, admin, _) = FakeCluster::unsealed(1).await;

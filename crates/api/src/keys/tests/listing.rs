@@ -1,4 +1,4 @@
-//! Lists by ring, state, instance and page.
+//! Tests for listing keys by ring, state and instance, and for pagination.
 
 use crate::testing::{Actor, DAY, FakeCluster, reason};
 use conclave_proto::v1;
@@ -16,7 +16,7 @@ fn in_states(states: &[v1::KeyState]) -> v1::ListKeysRequest {
     v1::ListKeysRequest { states, ..list() }
 }
 
-/// First aliases of all pages, sorted, and how many pages there were.
+/// Fetches all pages. Returns each key's first alias, sorted, and the number of pages.
 async fn pages(actor: &Actor, request: v1::ListKeysRequest) -> (Vec<String>, usize) {
     let (mut seen, mut pages, mut cursor) = (Vec::new(), 0, String::new());
     loop {
@@ -59,7 +59,7 @@ async fn a_list_is_of_one_instance_and_perhaps_of_one_ring() {
     ] {
         assert_eq!(names(actor, request.clone()).await, expected, "{request:?}");
     }
-    // Rings belong to their instance, also by id.
+    // A ring is found only in its own instance, even by id.
     for (actor, ring) in [(&admin, "nowhere"), (&there, ring.as_str())] {
         let refused = actor.list_keys(in_ring(ring)).await.unwrap_err();
         assert_eq!(reason(&refused), "NOT_FOUND");
@@ -131,7 +131,7 @@ async fn pages_of_a_ring_hold_its_keys_alone() {
     assert_eq!(pages(&admin, enabled).await, (without, 2));
 }
 
-/// A row: a search, and the first aliases of what it finds, in order.
+/// Each row holds a search string and the first aliases of the expected keys, in order.
 #[tokio::test]
 async fn a_search_finds_parts_of_aliases_and_whole_ids() {
     let (_, admin, _) = FakeCluster::unsealed(1).await;

@@ -36,7 +36,7 @@ async fn shares_given_at_three_nodes_meet_at_one() {
         assert_eq!(answer.restarted, "");
     }
     assert_eq!(sealed_nodes(&cluster), [false; 3]);
-    // What went to the collector holds no share in the clear.
+    // The messages to the collector must not contain a share in plaintext.
     assert!(cluster.messages_to(1).len() >= 4);
     for share in &shares {
         let text = conclave_formats::share_text::ShareText::parse(share).unwrap();
@@ -80,7 +80,7 @@ async fn a_collector_that_was_restarted_has_lost_the_shares() {
     let shares = texts(init);
     cluster.submit(1, &shares[0]).await.unwrap();
     cluster.nodes[0].restart();
-    // Told by itself, and told by another node.
+    // The loss of the shares is reported both by the restarted collector and by another node.
     let here = cluster.submit(1, &shares[0]).await.unwrap();
     assert_eq!(here.have, 1);
     assert!(here.restarted.contains("this node"), "{}", here.restarted);
@@ -120,7 +120,7 @@ async fn a_restarted_member_needs_its_own_ceremony_and_any_node_takes_it() {
     let (cluster, admin, shares) = FakeCluster::unsealed(3).await;
     let key = admin.key("orders").await;
     let ciphertext = admin.seal_up(&key, b"plain").await.unwrap();
-    // Taken by the sealed member itself, by an open node, and by several.
+    // Submit the shares to the sealed member itself, to an unsealed node, and to several nodes.
     for at in [[3, 3, 3], [1, 1, 1], [1, 2, 3]] {
         cluster.nodes[2].restart();
         assert_eq!(sealed_nodes(&cluster), [false, false, true]);
@@ -188,7 +188,7 @@ async fn a_seal_ends_a_running_ceremony() {
     assert_eq!((after.have, after.node_unsealed), (1, false));
 }
 
-/// A node opens first; the audited fact follows as soon as there is a quorum.
+/// The node unseals first, and the unseal is committed to the log as soon as there is a quorum.
 #[tokio::test(start_paused = true)]
 async fn the_fact_of_an_unseal_is_recorded_later_if_it_must() {
     let (cluster, init) = FakeCluster::initialized(1).await;
@@ -210,14 +210,14 @@ async fn the_fact_of_an_unseal_is_recorded_later_if_it_must() {
     assert_eq!(cluster.index(), index);
 }
 
-/// A custodian who hangs up does not leave the cluster half open.
+/// A custodian who disconnects must not leave the cluster partly unsealed.
 #[tokio::test]
 async fn an_unseal_goes_on_without_its_caller() {
     let (cluster, init) = FakeCluster::initialized(3).await;
     let shares = texts(init);
     cluster.submit(1, &shares[0]).await.unwrap();
     cluster.submit(1, &shares[1]).await.unwrap();
-    // The members wait for their barriers while the collector hands over.
+    // Block the members' read barriers to pause the collector's hand-over.
     for node in &cluster.nodes[1..] {
         node.barriers_open.send_replace(false);
     }
@@ -243,7 +243,7 @@ async fn an_unseal_goes_on_without_its_caller() {
     }
 }
 
-/// A caller without patience is told that the unseal goes on.
+/// A caller whose deadline passes during the hand-over gets an error saying that the unseal continues.
 #[tokio::test(start_paused = true)]
 async fn a_deadline_during_the_hand_over_leaves_the_unseal_running() {
     let (cluster, init) = FakeCluster::initialized(2).await;

@@ -5,7 +5,7 @@ use conclave_core::limits::{CHALLENGE_MS, PROVEN_WITHIN_MS};
 async fn a_share_is_proven_without_being_sent() {
     let (cluster, admin, shares) = FakeCluster::unsealed(3).await;
     let nobody = Actor::nobody(&cluster.nodes[1]);
-    // A sealed cluster takes drills, too.
+    // Share drills also work on a sealed cluster.
     admin.seal(seal_request()).await.unwrap();
     let request = nobody.signed(&shares[3], None).await.unwrap();
     let elsewhere = Actor::nobody(&cluster.nodes[0]).drill(request.clone()).await.unwrap_err();

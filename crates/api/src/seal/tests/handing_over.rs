@@ -1,9 +1,9 @@
-//! The hand-over of wrapping keys: what is bound to what.
+//! Tests that a hand-over of wrapping keys is bound to its sender, receiver and ceremony.
 
 use super::*;
 use conclave_crypto::handover::seal_to;
 
-/// A cluster whose restarted node 3 was opened by node 1, with what went to node 3.
+/// Returns a cluster in which node 1 has unsealed the restarted node 3, and the messages that node 3 received.
 async fn recorded() -> (Arc<FakeCluster>, Vec<Vec<u8>>) {
     let (cluster, admin, shares) = FakeCluster::unsealed(3).await;
     admin.key("orders").await;
@@ -30,7 +30,7 @@ fn refused(reply: Reply) -> Option<Reason> {
     }
 }
 
-/// Node 1 hands node 2 a wrapping key of its own. It is refused.
+/// Makes node 1 hand a forged wrapping key to node 2, which must reject it.
 async fn hand_over_foreign_keys(cluster: &FakeCluster, generation: u32) {
     let seal = cluster.nodes[0].shared().gate.view.load().seal().unwrap().clone();
     let (ceremony, seal_generation) = (seal.ceremony.clone().unwrap().id, seal.generation);
@@ -55,7 +55,7 @@ async fn a_hand_over_replayed_to_anybody_opens_nothing() {
     let keys = messages.iter().find(is_keys).unwrap();
     cluster.nodes[1].restart();
     cluster.nodes[2].restart();
-    // To another member, to the same member after a restart, and as if from another member.
+    // Replay the keys to another member, to the same member after a restart, and from another sender.
     for (to, from) in [(2, 1), (3, 1), (3, 2)] {
         let reply = answer(&cluster, to, from, keys).await;
         assert_eq!(refused(reply), Some(Reason::CeremonyExpired), "{from} to {to}");
@@ -79,10 +79,10 @@ async fn keys_for_one_member_do_not_open_another_in_the_same_ceremony() {
     };
     let members = cluster.nodes[0].shared().gate.replica().members();
     assert!(two.verify(&members[1].node_key, &context(2)).is_ok());
-    // An offer is signed by its own node, for itself.
+    // An offer verifies only with its own node's key and its own member context.
     assert!(two.verify(&members[2].node_key, &context(2)).is_err());
     assert!(two.verify(&members[1].node_key, &context(3)).is_err());
-    // Sealed to the key of node 3 but meant for node 2.
+    // Encrypt to node 3's key, but with node 2's context.
     let sealed = seal_to(&three.public_key, &context(2), b"keys").unwrap();
     let ask = Ask::WrappingKeys { ceremony, seal_generation, sealed }.encode();
     assert_eq!(refused(answer(&cluster, 3, 1, &ask).await), Some(Reason::NoQuorum));
@@ -122,7 +122,7 @@ async fn keys_that_are_not_the_clusters_are_not_used() {
     assert_eq!(sealed_nodes(&cluster), [false, true]);
 }
 
-/// The collector of the first ceremony could hand its own keys to the others, if nothing told them apart.
+/// Even before any key exists, members must detect forged wrapping keys from the collector.
 #[tokio::test]
 async fn a_cluster_without_keys_knows_its_wrapping_key_too() {
     let cluster = FakeCluster::new(2);

@@ -11,7 +11,7 @@ async fn init_deals_shares_and_keeps_nothing() {
         assert!(share.text.contains(&format!("epoch 1 index {number} of 5 need 3")));
     }
     assert_eq!(sealed_nodes(&cluster), [true; 3]);
-    // Not before an unseal has confirmed the shares.
+    // The admin token cannot change anything until a first unseal has confirmed the shares.
     let admin = Actor::with_token(&cluster.nodes[0], &init.admin_token);
     let request = v1::CreateKeyRequest { request_id: request_id(), ..Default::default() };
     assert_eq!(reason(&admin.create_key(request).await.unwrap_err()), "SEALED");
@@ -62,7 +62,7 @@ async fn an_init_that_another_one_overtakes_deals_again() {
     let second = &cluster.nodes[1];
     second.barriers_open.send_replace(false);
     let (there, here) = (Actor::operator(second), Actor::operator(&cluster.nodes[0]));
-    // Node 2 has dealt for an empty cluster when the init of node 1 is committed before its own.
+    // Node 2 prepares its init for an empty cluster, but node 1's init commits first.
     cluster.overtaken.lock().replace(Box::pin(async move {
         here.init(v1::InitRequest::default()).await.unwrap();
     }));

@@ -1,16 +1,16 @@
-//! A node that has restarted gets the keys from another one, as far as that is permitted.
+//! Tests for peer-assisted unseal, in which a restarted node gets the wrapping keys from another member.
 
 use super::*;
 use std::time::Duration;
 
-/// Longer than a sealed node needs to ask.
+/// Enough time for a sealed node to request the wrapping keys from a peer.
 const A_WHILE: Duration = Duration::from_secs(5);
 
 async fn cluster() -> (Arc<FakeCluster>, Actor, Vec<String>) {
     FakeCluster::of(3, |config| config.readmissions_per_day = 2).opened().await
 }
 
-/// Lets a node ask for a while; whether it is sealed then.
+/// Runs a node's peer-assisted unseal loop for a while, and returns whether the node is still sealed.
 async fn asks(cluster: &FakeCluster, node: usize) -> bool {
     let services = cluster.nodes[node - 1].services();
     let _ = tokio::time::timeout(A_WHILE, services.keep_asking_back_in()).await;
@@ -53,7 +53,7 @@ async fn readmission_is_off_unless_the_configuration_says_so() {
     assert!(asks(&cluster, 3).await);
 }
 
-/// Whether a restarted node can use a key although the first node that it asks gives it foreign ones.
+/// Returns whether a restarted node can use a key although the first peer it contacts sends forged wrapping keys.
 #[cfg(debug_assertions)]
 async fn works_beside_a_liar() -> bool {
     let (cluster, admin, _) = cluster().await;

@@ -6,7 +6,7 @@ use conclave_core::model::RecoveryGoal;
 use conclave_crypto::token;
 use tonic::Status;
 
-/// The delay is over, and the hour after it is not.
+/// A time span that exceeds the one-day recovery delay by less than an hour.
 const DELAY_MS: u64 = DAY + 2 * HOUR / 3;
 
 fn for_admin(cluster: &FakeCluster, seed: u64) -> (RecoveryGoal, Actor) {
@@ -114,7 +114,7 @@ async fn a_manager_or_enough_custodians_stop_it_and_nobody_else() {
     let wendy = admin.colleague("wendy", "Writer").await;
     let local = admin.colleague_in("instance:default", "max", "Manager").await;
     let (goal, rescuer) = for_admin(&cluster, 1);
-    // One custodian's own recovery is not in the way.
+    // A recovery that a single custodian has started does not block another one.
     cluster.sign(&shares[4..], Intent::StartRecovery(for_admin(&cluster, 2).0)).await.unwrap();
     assert_eq!(
         refused(cluster.sign(&shares[4..], Intent::StartRecovery(goal)).await),

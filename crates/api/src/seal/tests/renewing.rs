@@ -4,10 +4,10 @@ use crate::testing::DAY;
 use conclave_core::command::Intent;
 use conclave_core::limits::{CANCELS_PER_DAY, CEREMONY_MS, RENEWAL_MS};
 
-/// Time in which nodes finish a renewal, with a member that does not answer.
+/// Enough time for the nodes to finish a renewal while one member is unreachable.
 const ENOUGH_MS: u64 = 50_000;
 
-/// All nodes restart; whether these shares unseal them.
+/// Restarts all nodes and returns whether these shares unseal them.
 async fn opens(cluster: &FakeCluster, shares: &[String]) -> bool {
     cluster.nodes.iter().for_each(|node| node.restart());
     for share in shares {

@@ -1,7 +1,7 @@
 use super::*;
 use conclave_formats::share_text::{ShareHeader, ShareText};
 
-/// A share text with one letter of numbered line `line` replaced.
+/// Returns the share string with one character of the numbered line `line` replaced.
 fn mistyped(share: &str, line: usize) -> String {
     let change = |text: &str| {
         let (rest, last) = text.split_at(text.len() - 1);
@@ -16,7 +16,7 @@ fn mistyped(share: &str, line: usize) -> String {
 async fn bad_shares_are_named_and_never_reach_the_log() {
     let (cluster, init) = FakeCluster::initialized(1).await;
     let shares = texts(init);
-    // Node 2 of another cluster draws other ids.
+    // Initialize the other cluster through node 2, whose seed yields a different keyspace id.
     let other = FakeCluster::new(2);
     let foreign = Actor::operator(&other.nodes[1]).init(v1::InitRequest::default()).await;
     let foreign = texts(foreign.unwrap());
@@ -40,7 +40,7 @@ async fn bad_shares_are_named_and_never_reach_the_log() {
     assert_eq!(cluster.index(), index);
 }
 
-/// A well-formed share of this keyspace that was never dealt.
+/// A well-formed share of this keyspace that was never issued must fail the commitment check.
 #[tokio::test]
 async fn a_forged_share_is_wrong_by_its_commitment() {
     let (cluster, init) = FakeCluster::initialized(1).await;

@@ -1,4 +1,4 @@
-//! Principals, tokens and roles.
+//! The fake node's service for principals, tokens and roles.
 
 use conclave_client::v1;
 use conclave_proto::served_in_part;
@@ -19,7 +19,7 @@ impl Fake {
         let principal = Some(principal);
         Ok(Response::new(v1::PrincipalAnswer { principal, log_index: 4, replayed: true }))
     }
-    /// One principal a page.
+    /// Returns one principal per page, to exercise pagination.
     async fn list_principals(
         &self,
         r: Request<v1::ListPrincipalsRequest>,
@@ -30,7 +30,7 @@ impl Fake {
         let next_cursor = if more { (at + 1).to_string() } else { String::new() };
         Ok(Response::new(v1::ListPrincipalsAnswer { principals: vec![principal], next_cursor }))
     }
-    /// A token, but for the principal `again`: then this is a repeat.
+    /// Returns a token. For the principal `again`, simulates a replayed request, which carries no secret.
     async fn create_token(
         &self,
         r: Request<v1::CreateTokenRequest>,

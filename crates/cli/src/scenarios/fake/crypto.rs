@@ -1,4 +1,4 @@
-//! Cryptography with one key for all keys.
+//! The fake node's crypto service, which uses the same fixed key material for every key.
 
 use aws_lc_rs::aead::{AES_256_GCM_SIV, Aad, LessSafeKey, Nonce, UnboundKey};
 use conclave_client::v1;

@@ -1,4 +1,4 @@
-//! Instances and key rings, without anything in them.
+//! The fake node's service for instances and key rings. It does not track which keys they contain.
 
 use conclave_client::v1;
 use conclave_proto::served_in_part;
@@ -8,11 +8,11 @@ use v1::instances_server::Instances;
 use super::{Answer, Fake, Served, changed, refuse};
 use crate::key::STATES;
 
-/// Log index of every answer.
+/// The log index in every response of the fake instance service.
 const INDEX: u64 = 20;
 
 impl Fake {
-    /// The instance with this name, after a change.
+    /// Applies `change` to the instance with this name or id, and returns the instance.
     fn instance(
         &self,
         name: &str,
@@ -106,7 +106,7 @@ impl Fake {
         let rings = self.called().rings.clone();
         Ok(Response::new(v1::ListKeyRingsAnswer { rings, log_index: INDEX, next_cursor: None }))
     }
-    /// A ring is never empty here: force is needed.
+    /// The fake treats every key ring as non-empty, so deleting one requires `force`.
     async fn delete_key_ring(
         &self,
         r: Request<v1::DeleteKeyRingRequest>,

@@ -1,4 +1,4 @@
-//! Keys, without anything that time does to them.
+//! The fake node's key service, without timed transitions such as expiry or scheduled destruction.
 
 use conclave_client::v1;
 use conclave_proto::served_in_part;
@@ -9,7 +9,7 @@ use v1::keys_server::Keys;
 
 use super::{Answer, Fake, Served, changed, find, refuse};
 
-/// When everything happens.
+/// The fixed timestamp that the fake node uses for all events.
 const NOW: Option<prost_types::Timestamp> =
     Some(prost_types::Timestamp { seconds: 1_795_255_200, nanos: 0 });
 
@@ -111,7 +111,7 @@ impl Fake {
             }
         })
     }
-    /// Makes the version, if it is not there.
+    /// Enables or disables a key version, creating the version if it does not exist.
     async fn set_version_enabled(
         &self,
         r: Request<v1::SetVersionEnabledRequest>,

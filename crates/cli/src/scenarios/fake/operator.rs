@@ -1,4 +1,4 @@
-//! Shares and seal.
+//! The fake node's operator service: init, share submission, seal, members and status.
 
 use conclave_client::v1;
 use conclave_formats::share_text::{ShareHeader, ShareText};
@@ -8,7 +8,7 @@ use v1::operator_server::Operator;
 
 use super::{Answer, Fake, Served};
 
-/// The text of share `index` of 5.
+/// Returns the text form of share `index` of 5.
 pub(in crate::scenarios) fn share(index: u8) -> String {
     let header = ShareHeader { keyspace8: [1; 4], epoch: 1, index, shares: 5, threshold: 3 };
     let bytes: Vec<u8> = std::iter::once(index).chain(1..=32).collect();

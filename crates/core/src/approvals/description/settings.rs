@@ -1,4 +1,4 @@
-//! The settings and values inside commands, in words.
+//! Human-readable formatting of the settings and values inside commands.
 
 use crate::approvals::policy::{ApprovalPolicy, Covered};
 use crate::command::{LimitChange, RotationChange};
@@ -124,7 +124,7 @@ pub(super) fn backups(schedule: &BackupSchedule) -> String {
     )
 }
 
-/// A duration in the largest unit that is exact, as the command line takes it.
+/// Formats a duration in the largest exact unit, in the syntax that the command line accepts.
 pub(super) fn duration(ms: u64) -> String {
     let units = [(DAY_MS, "d"), (HOUR_MS, "h"), (60_000, "m"), (1_000, "s")];
     match units.into_iter().find(|(unit, _)| ms.is_multiple_of(*unit)) {
@@ -134,7 +134,7 @@ pub(super) fn duration(ms: u64) -> String {
     }
 }
 
-/// Free text in quotes that it cannot close, so that it cannot pose as another part of the description.
+/// Quotes and escapes free text, so that it cannot pose as another part of the description.
 pub(super) fn quoted(text: &str) -> String {
     format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""))
 }

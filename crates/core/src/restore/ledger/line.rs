@@ -1,4 +1,4 @@
-//! The lines of a ledger. Each ends with a checksum of its text.
+//! The line format of a ledger (revocation log). Each line ends with a checksum.
 
 use crate::canonical::Canonical;
 use crate::codec;
@@ -7,16 +7,16 @@ use crate::restore::fact::Fact;
 use crate::state::State;
 use uuid::Uuid;
 
-/// The state that a ledger describes.
+/// Identifies the state that a ledger describes at the end of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Position {
-    /// Its log index.
+    /// The log index of the state.
     pub index: u64,
     /// No fact changed until this time, in milliseconds since the Unix epoch.
     pub at_ms: u64,
-    /// The length of its audit log.
+    /// The number of records in the state's audit log.
     audit_records: u64,
-    /// The first bytes of the hash of its last audit record.
+    /// The first eight bytes of the hash of the state's last audit record.
     audit_head: u64,
 }
 
@@ -27,8 +27,8 @@ impl Position {
         Position { index, at_ms: machine.unscaled_ms, audit_records, audit_head }
     }
 
-    /// Whether `state` contains this position and more. A higher log index does not prove that: the last node of a
-    /// cluster may hold entries that were never committed, while the others committed different ones.
+    /// Whether `state` is a strict successor of this position. A higher log index does not prove that: the last node of
+    /// a cluster may hold entries that were never committed, while the others committed different ones.
     pub(in crate::restore) fn is_behind(&self, state: &State<'_>) -> bool {
         let next = state.audit(self.audit_records, 1).pop();
         // If the state has already dropped that record, it is far ahead.
@@ -43,7 +43,7 @@ fn prefix(hash: [u8; 32]) -> u64 {
     u64::from_be_bytes([a, b, c, d, e, f, g, h])
 }
 
-/// A line after the heading.
+/// A ledger line other than the heading.
 pub(super) enum Line {
     /// The encoded fact of a record; `None` if the record has none any more.
     Fact { table: Table, key: Vec<u8>, fact: Option<Vec<u8>> },
@@ -94,7 +94,7 @@ pub(super) fn with_checksum(words: &str) -> String {
     format!("{words} {}", checksum(words))
 }
 
-/// A line without its checksum, if that matches.
+/// Verifies a line's checksum and returns the line without it; `None` on a mismatch.
 pub(super) fn checked(line: &str) -> Option<&str> {
     let (words, sum) = line.rsplit_once(' ')?;
     (checksum(words) == sum).then_some(words)

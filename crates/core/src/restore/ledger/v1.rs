@@ -6,7 +6,7 @@ use crate::ids::KeyId;
 use std::collections::BTreeMap;
 use uuid::Uuid;
 
-/// What happened to a key.
+/// What happened to a key, according to a format 1 ledger.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::restore) enum Fate {
     /// The key or one of its versions became unusable.
@@ -15,7 +15,7 @@ pub(in crate::restore) enum Fate {
     Purged,
 }
 
-/// A line. One with the nil key only says that nothing else happened until its time.
+/// One line of a format 1 ledger. A line with the nil key only states that nothing else happened until its time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Event {
     pub(super) seq: u64,
@@ -39,12 +39,12 @@ impl Event {
     }
 }
 
-/// The lines of all ledgers read so far.
+/// The events of all format 1 ledgers read so far.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(in crate::restore) struct Events(Vec<Event>);
 
 impl Events {
-    /// Adds numbered lines, and returns how many bytes they are.
+    /// Adds numbered lines, and returns their total size in bytes.
     pub(super) fn read<'a>(
         &mut self,
         lines: impl Iterator<Item = (usize, &'a str)>,
@@ -61,7 +61,7 @@ impl Events {
         self.0.iter().map(|event| event.at_ms).max()
     }
 
-    /// The worst that happened to each key from the event `from` on.
+    /// The most severe event for each key, from event number `from` on.
     pub(in crate::restore) fn fates(&self, from: u64) -> BTreeMap<KeyId, Fate> {
         let mut fates = BTreeMap::new();
         for event in self.0.iter().filter(|event| event.seq >= from) {

@@ -1,4 +1,4 @@
-//! Produces the text of a ledger as a node applies entries.
+//! Produces the text of a ledger (revocation log) as a node applies entries.
 
 use super::line::{self, Line, Position};
 use super::v1;
@@ -15,7 +15,7 @@ use uuid::Uuid;
 /// Records that are read at once.
 const PAGE: usize = 1_000;
 
-/// Follows a state and says what to append to its ledger.
+/// Tracks changes to the state and produces the lines to append to its ledger (revocation log).
 #[derive(Clone, Debug)]
 pub struct LedgerWriter {
     position: Position,
@@ -25,10 +25,10 @@ pub struct LedgerWriter {
     rings: BTreeSet<Vec<u8>>,
 }
 
-/// Lines to append.
+/// Lines to append to a ledger.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Batch {
-    /// Empty if no fact has changed.
+    /// The lines; empty if no fact has changed.
     pub text: String,
     /// Whether losing the lines could revive a right or drop a protection.
     pub needs_sync: bool,
@@ -115,7 +115,7 @@ impl LedgerWriter {
         batch
     }
 
-    /// The line which states that no fact has changed until `until_ms`, or until the last entry if that is later.
+    /// Returns a line stating that no fact changed until `until_ms`, or until the last entry if that is later.
     pub fn mark(&mut self, until_ms: u64) -> String {
         self.position.at_ms = self.position.at_ms.max(until_ms);
         let mut text = String::new();
@@ -128,26 +128,26 @@ fn fact_line(table: Table, key: &[u8], fact: Option<&Fact>) -> Line {
     Line::Fact { table, key: key.to_vec(), fact: fact.map(codec::encode) }
 }
 
-/// Saves a line for each new version. Only a restore, which also skips version numbers, disables a primary version.
+/// Whether a version was never disabled and needs no line: only a restore, which skips versions, disables a primary.
 fn was_always_enabled(records: &dyn RecordsRead, place: &[u8], value: &[u8]) -> bool {
     let VersionRecord { version, .. } = decode_record(value);
     let key = key_id_of(place).and_then(|id| State(records).key(id));
     key.is_some_and(|key| key.primary_version == version && key.skipped_versions.is_none())
 }
 
-/// What a node does with the ledger that it finds on its disk.
+/// What a node should do with the existing ledger file on its disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LedgerEnd {
-    /// Append to it: it ends cleanly, at or after the state.
+    /// Append to the file, which ends cleanly at or after the node's state.
     Resume(Position),
-    /// Leave it until the state has caught up: it knows more, but cannot be continued.
+    /// Keep the file until the state has caught up: it is ahead of the state, but cannot be appended to.
     Keep,
-    /// Replace it: the state knows at least as much.
+    /// Replace the file, because the state is at least as recent.
     Replace,
 }
 
 impl LedgerEnd {
-    /// Judges a file by its first line and its last lines, given the state at `index`.
+    /// Decides from the file's first line and last lines, given the state at `index`.
     pub fn of(first: &str, tail: &str, cluster: Uuid, state: &State<'_>, index: u64) -> LedgerEnd {
         let mut lines = tail.lines().rev();
         if first == v1::heading(cluster) {

@@ -1,4 +1,4 @@
-//! Commands, and who gives them.
+//! Examples of commands and callers.
 
 use super::records::{
     approval_id, approval_policy, backup_schedule, delivery_record, issuer_record, journal_end,
@@ -220,7 +220,7 @@ pub fn commands() -> Vec<Command> {
     ]
 }
 
-/// A node as it introduces itself.
+/// Returns the member description that node `node_id` presents when it joins.
 pub fn member(node_id: u32) -> Member {
     Member {
         member: node_id.into(),
@@ -232,7 +232,7 @@ pub fn member(node_id: u32) -> Member {
     }
 }
 
-/// Every field changed.
+/// Returns a policy change that sets every field.
 fn policy_change() -> PolicyChange {
     PolicyChange {
         preset: Some(Preset::Scheduled),
@@ -252,7 +252,7 @@ fn policy_change() -> PolicyChange {
     }
 }
 
-/// The place of a command in the list above.
+/// Returns the position of a command in the list of example commands.
 pub fn place_of_command(command: &Command) -> usize {
     match command {
         Command::InitializeSeal(_) => 0,

@@ -1,4 +1,4 @@
-//! What commands come to.
+//! Examples of command outcomes: effects and refusals.
 
 use super::records::{approval_id, recipient_id};
 use crate::script::*;
@@ -163,7 +163,7 @@ pub fn refusals() -> Vec<Refusal> {
     ]
 }
 
-/// The place of a refusal in the order of precedence.
+/// Returns the position of a refusal in the order of precedence.
 pub fn place_of_refusal(refusal: &Refusal) -> usize {
     match refusal {
         Refusal::FeatureLevel { .. } => 0,

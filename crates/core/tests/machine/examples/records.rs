@@ -1,4 +1,4 @@
-//! What the tables hold.
+//! Examples of the records stored in the tables.
 
 use super::commands::{jwt, member};
 use crate::random_ceremonies::{next_epoch, next_key, plan};

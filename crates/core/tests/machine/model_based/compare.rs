@@ -1,4 +1,4 @@
-//! What the state machine answers and shows, in the words of the model.
+//! Converts the state machine's results and keys to the model's types for comparison.
 
 use super::model::{VersionView, View};
 use crate::machine::Machine;
@@ -12,7 +12,7 @@ use conclave_core::roles::Action;
 use conclave_core::timers::{self, DeletionTimes};
 use conclave_core::usage::{Consent, permit_use};
 
-/// Done, or the stable reason.
+/// Converts a result to `Ok` or the stable reason code of its refusal.
 pub fn answer<T>(result: Result<T, &Refusal>) -> Result<(), &'static str> {
     match result {
         Ok(_) => Ok(()),
@@ -21,7 +21,7 @@ pub fn answer<T>(result: Result<T, &Refusal>) -> Result<(), &'static str> {
     }
 }
 
-/// What a command that was done says of the key is what the key then is.
+/// Whether the key data in a successful command's outcome matches the key after the command.
 pub fn is_told(outcome: &Outcome, after: Option<&View>) -> bool {
     match (outcome, after) {
         (Outcome::Done(Effect::Key { state, primary_version, .. }), Some(view)) => {
@@ -39,13 +39,13 @@ pub struct Look<'a> {
 }
 
 impl Look<'_> {
-    /// The state of the key as time has left it.
+    /// Returns the name of the key's state with all due timers applied.
     pub fn state(&self, id: KeyId) -> Option<&'static str> {
         let key = timers::as_of(&self.machine.state().key(id)?, self.now_ms)?;
         Some(state_name(key.state))
     }
 
-    /// The key as time has left it.
+    /// Returns the model's view of the key with all due timers applied.
     pub fn view(&self, id: KeyId) -> Option<View> {
         let state = self.machine.state();
         let record = state.key(id)?;
@@ -76,7 +76,7 @@ impl Look<'_> {
         })
     }
 
-    /// A record that is behind may still hold material that time has erased.
+    /// Returns the key's versions. If timers are pending (`behind`), records may still hold material due for erasure.
     fn versions(&self, key: &KeyRecord, behind: bool) -> Vec<VersionView> {
         let (proof, free) = (self.proof(key, Action::Decrypt), free(key, Action::Decrypt));
         let erased = key.deletion.as_ref().is_some_and(|deletion| deletion.erased);
@@ -91,7 +91,7 @@ impl Look<'_> {
             .collect()
     }
 
-    /// A use of the key, as the data plane decides it.
+    /// Decides a use of the key the way the data plane does.
     pub fn use_key(&self, id: KeyId, wanted: Option<u32>) -> Result<(), Refusal> {
         let missing = |what| Refusal::NotFound { what };
         let state = self.machine.state();
@@ -119,7 +119,7 @@ impl Look<'_> {
     }
 }
 
-/// The model's names, which are written down anew there.
+/// Returns the model's name for a state. The model defines these names independently.
 fn state_name(state: KeyState) -> &'static str {
     match state {
         KeyState::Enabled => "Enabled",
@@ -130,7 +130,7 @@ fn state_name(state: KeyState) -> &'static str {
     }
 }
 
-/// Nobody else has to agree.
+/// Returns the proof that the operation needs no approvals.
 fn free(key: &KeyRecord, action: Action) -> Consent {
     Consent::free(None, key, action).unwrap()
 }

@@ -1,4 +1,4 @@
-//! One episode: a cluster and the model, side by side.
+//! One episode of the model-based test: the same commands run on a state machine and on the model.
 
 use super::compare::{self, Look};
 use super::model::{Command as ModelCommand, Model, Policy, VERSION_CAP_DEFAULT};
@@ -21,17 +21,17 @@ use std::collections::BTreeMap;
 use std::fmt;
 use uuid::Uuid;
 
-/// State of the key before, name of the command, what it came to: done, or the reason.
+/// A coverage case: the key's state before the command, the command's name, and "done" or the reason code.
 pub type Asked = (&'static str, &'static str, &'static str);
 
-/// Two principals, because some registrations are lifted only by who made them.
+/// Two principals, because some registrations can be removed only by the principal that created them.
 const PEOPLE: [&str; 2] = ["ann", "bob"];
-/// How often all keys are compared, and not only the one that was touched.
+/// The number of steps between comparisons of all keys. Other steps compare only the affected key.
 const COMPARED_EVERY: u64 = 25;
-/// How many of the last commands of a key a difference shows.
+/// The number of a key's most recent commands that a mismatch report shows.
 const SHOWN: usize = 40;
 
-/// Model and state machine do not agree.
+/// A mismatch between the model and the state machine.
 #[derive(Debug)]
 pub struct Difference {
     pub what: String,
@@ -56,15 +56,15 @@ pub struct Episode {
     policies: Vec<Policy>,
     now_ms: u64,
     requests: u128,
-    /// Where the episode began, and what was sent since, with the answers.
+    /// The state at the start of the episode. `log` has all entries applied since then, with their results.
     origin: Machine<MemoryRecords>,
     log: Vec<(Entry, Applied)>,
     done: Vec<Line>,
-    /// Ticks for each hundred commands: none, few, or many.
+    /// The number of ticks per hundred commands: none, few or many.
     ticks: u64,
 }
 
-/// A command of an episode.
+/// One executed command of an episode, kept for mismatch reports.
 struct Line {
     at_ms: u64,
     key: u32,
@@ -109,7 +109,7 @@ impl Episode {
         }
     }
 
-    /// Gives commands. What was asked of keys in which state.
+    /// Runs `steps` commands, and returns how often each combination of state, command and result occurred.
     pub fn run(mut self, steps: u64) -> Result<BTreeMap<Asked, u64>, Difference> {
         let mut seen = BTreeMap::new();
         for step in 1..=steps {
@@ -146,7 +146,7 @@ impl Episode {
     fn judge(&mut self, command: ModelCommand) -> Result<Asked, (u32, String)> {
         let (name, key) = moves::name_and_key(&command);
         self.mover.note(self.now_ms);
-        // The state that the command finds: of the key as it is before it.
+        // The key's state before the command.
         let before = self.look().state(key_of(key)).unwrap_or("none");
         let expected = self.model.apply(self.now_ms, &command);
         let (answer, outcome) = self.ask(&command);
@@ -174,7 +174,7 @@ impl Episode {
         Look { machine: &self.machine, who: &self.who, now_ms: self.now_ms }
     }
 
-    /// What the state machine answers.
+    /// Runs the command on the state machine and returns its result.
     fn ask(&mut self, command: &ModelCommand) -> (Result<(), &'static str>, Option<Outcome>) {
         let used = match command {
             ModelCommand::Encrypt { key } => self.look().use_key(key_of(*key), None),
@@ -219,13 +219,13 @@ impl Episode {
     fn tick(&mut self) {
         self.send(Caller::Cluster, Command::Tick(Tick));
         let state = self.machine.state();
-        // What is left of a purged key goes in later ticks.
+        // The remaining records of a purged key are deleted in later ticks.
         let mut left = state.due_timers(self.now_ms, usize::MAX);
         left.retain(|(_, key)| state.key(*key).is_some());
         assert_eq!(left, [], "so few keys are all worked off by one tick");
     }
 
-    /// A new leader has its state from a snapshot.
+    /// Simulates a new leader that got its state from a snapshot.
     fn copy_to_another(&mut self) {
         let mut records = MemoryRecords::default();
         for (table, (key, value)) in self.machine.dump() {
@@ -237,7 +237,7 @@ impl Episode {
         self.machine = Machine { records, digest, index, view };
     }
 
-    /// A new leader has its state from the log.
+    /// Simulates a new leader that got its state by replaying the log.
     fn replay_on_another(&mut self) {
         let mut machine = self.origin.clone();
         for (entry, applied) in &self.log {
@@ -247,7 +247,7 @@ impl Episode {
         self.machine = machine;
     }
 
-    /// Keys that are there keep the policy that they have.
+    /// Changes the deletion policy of a random instance. Existing keys keep their own policy.
     fn change_policy(&mut self) {
         let n = self.mover.dice.below(u64::from(INSTANCES)) as usize;
         self.policies[n] = self.mover.policy();
@@ -256,7 +256,7 @@ impl Episode {
         assert!(matches!(applied.outcome, Outcome::Done(_)), "{applied:?}");
     }
 
-    /// A request that is sent again has its first answer and no other effect.
+    /// Checks that a retried request gets its original response and has no further effect.
     fn repeat(&mut self) -> Result<(), String> {
         let from = self.log.len().saturating_sub(30);
         let remembered = |(entry, applied): &&(Entry, Applied)| {
@@ -365,13 +365,13 @@ impl Episode {
         }
     }
 
-    /// Material for the version after the present one, as a node wraps it.
+    /// Builds a rotation with wrapped material for the key's next version, as a node would.
     fn next_version(&self, key: KeyId) -> RotateKey {
         let present = self.machine.state().key(key).map_or(0, |key| key.primary_version);
         RotateKey { key, version: present + 1, material: material(1), imported: None }
     }
 
-    /// Half of the updates move the key: the same state allows both.
+    /// Builds an update. Half of the updates move the key to a ring, since the same states allow both.
     fn update(&mut self, key: KeyId, n: u32) -> UpdateKey {
         let instance = n % INSTANCES;
         let rings = [

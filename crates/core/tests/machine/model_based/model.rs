@@ -1,8 +1,8 @@
-//! A second, deliberately simple account of the key lifecycle, written from the design text alone.
+//! A second, deliberately simple implementation of the key lifecycle, written from the design document alone.
 //!
-//! The property test drives it next to the real state machine and compares every answer and every
-//! view. It favours plainness over speed: maps, strings and loops, one small function a rule. It
-//! shares no code with the implementation, so a misreading has to be made twice to go unseen.
+//! The property test runs it next to the real state machine and compares every result and every key view. It favours
+//! simplicity over speed: maps, strings, loops, and one small function per rule. It shares no code with the
+//! implementation, so a misreading of the design must be made twice to go undetected.
 
 mod command;
 mod policy;
@@ -12,7 +12,7 @@ pub use policy::Policy;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How many versions a key may have where the cluster says nothing else.
+/// The default maximum number of versions per key.
 pub const VERSION_CAP_DEFAULT: u32 = 100;
 
 const DAY: u64 = 24 * 3_600 * 1_000;
@@ -31,50 +31,50 @@ const POLICY_INVALID: &str = "POLICY_INVALID";
 const INVALID_ARGUMENT: &str = "INVALID_ARGUMENT";
 const NOT_DUE: &str = "NOT_DUE";
 
-/// What a command answers: nothing, or the stable reason of its refusal.
+/// The result of a command: success, or the stable reason code of its refusal.
 type Answer = Result<(), &'static str>;
 
-/// What one version looks like from outside.
+/// The observable state of one key version.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VersionView {
-    /// Its number, from 1.
+    /// The version number, starting at 1.
     pub version: u32,
-    /// Its own switch.
+    /// Whether this version is enabled, independently of the key's state.
     pub enabled: bool,
-    /// Whether anything can be done with it: its switch, its material and its key all allow it.
+    /// Whether the version can be used: it is enabled, its material exists, and the key's state allows use.
     pub usable: bool,
-    /// Whether its material is gone.
+    /// Whether the version's material has been erased.
     pub erased: bool,
 }
 
-/// What a key looks like from outside. What belongs to a deletion is `None` where there is none.
+/// The observable state of a key. The deletion fields are `None` unless the key is being deleted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct View {
-    /// The name of its state.
+    /// The name of the key's state.
     pub state: &'static str,
-    /// Its versions, oldest first.
+    /// The key's versions, oldest first.
     pub versions: Vec<VersionView>,
     /// The version that encrypts: the newest.
     pub primary_version: u32,
-    /// Its aliases, sorted.
+    /// The key's aliases, sorted.
     pub aliases: Vec<String>,
-    /// The resources it is tied to, sorted, and whether each forbids deletion.
+    /// The registered resources, sorted, and whether each prevents deletion.
     pub registrations: Vec<(String, bool)>,
-    /// When it expires.
+    /// When the key expires.
     pub expires_at_ms: Option<u64>,
     /// The rotation schedule: period, next due date, on or off.
     pub rotation: Option<(u64, u64, bool)>,
-    /// When its deletion was requested.
+    /// When the key's deletion was requested.
     pub requested_at_ms: Option<u64>,
-    /// When it was destroyed.
+    /// When the key was destroyed.
     pub destroyed_at_ms: Option<u64>,
-    /// When the grace ends, while the deletion is pending.
+    /// When the grace period ends. Set while the deletion is pending.
     pub destroys_at_ms: Option<u64>,
-    /// The last moment for a restore, while destroyed.
+    /// The last instant at which a restore is possible. Set while the key is destroyed.
     pub restore_until_ms: Option<u64>,
-    /// The first moment for a user's purge, while destroyed.
+    /// The first instant at which a manual purge is possible. Set while the key is destroyed.
     pub purge_from_ms: Option<u64>,
-    /// The last moment before it purges itself, while destroyed.
+    /// The last instant before the automatic purge. Set while the key is destroyed.
     pub purge_at_ms: Option<u64>,
 }
 
@@ -85,17 +85,17 @@ enum State {
     Deactivated,
     PendingDeletion,
     Destroyed,
-    /// Passing only: `Model::sweep` drops the key before anybody can look at it.
+    /// A transient state: `Model::sweep` drops the key before it can be observed.
     Purged,
 }
 
 use State::{Deactivated, Destroyed, Disabled, Enabled, PendingDeletion, Purged};
 
-/// Where a key can be managed, and where its deletion can be requested.
+/// The states in which a key can be managed and its deletion can be requested.
 const LIVE: [State; 3] = [Enabled, Disabled, Deactivated];
-/// Where at least some of its material can be used.
+/// The states in which at least some of a key's material can be used.
 const WORKING: [State; 2] = [Enabled, Deactivated];
-/// Where a resource can still be untied.
+/// The states in which a resource can still be unregistered.
 const NOT_GONE: [State; 4] = [Enabled, Disabled, Deactivated, PendingDeletion];
 
 impl State {
@@ -138,7 +138,7 @@ struct Rotation {
     on: bool,
 }
 
-/// All that is known of a deletion; a cancel or a restore forgets the whole of it.
+/// The state of a key deletion. Cancelling the deletion or restoring the key discards all of it.
 #[derive(Debug)]
 struct Deletion {
     requested_at: u64,
@@ -161,7 +161,7 @@ struct Key {
     deletion: Option<Deletion>,
 }
 
-/// All keys of one instance.
+/// The reference model of all keys in one instance.
 #[derive(Debug)]
 pub struct Model {
     /// How many versions a key may have.
@@ -173,23 +173,23 @@ pub struct Model {
 }
 
 impl Model {
-    /// An instance without keys.
+    /// Creates a model without keys.
     pub fn new(version_cap: u32) -> Self {
         Self { version_cap, aliases_cap: 5, keys: BTreeMap::new(), purged: BTreeSet::new() }
     }
 
-    /// Does one command at `now_ms`, or says why not. Timers that are due take effect either way:
-    /// they are no part of what a refusal holds back.
+    /// Applies one command at `now_ms`, or returns the reason code of its refusal. Due timers take effect even if the
+    /// command is refused.
     pub fn apply(&mut self, now_ms: u64, command: &Command) -> Result<(), &'static str> {
         self.bring_up(command.key(), now_ms);
-        // The holder of a wanted alias may be due for its purge, which would set the alias free.
+        // The key that has the requested alias may be due for its purge, which would free the alias.
         if let Some(holder) = command.claimed_alias().and_then(|alias| self.holder(alias)) {
             self.bring_up(holder, now_ms);
         }
         self.decide(now_ms, command)
     }
 
-    /// Lets all timers of all keys run that are due by `now_ms`.
+    /// Runs the timers of all keys that are due by `now_ms`.
     pub fn advance(&mut self, now_ms: u64) {
         let ids: Vec<u32> = self.keys.keys().copied().collect();
         for id in ids {
@@ -197,8 +197,8 @@ impl Model {
         }
     }
 
-    /// The key as it stands after the last command or advance that touched it. `None` means that
-    /// it never existed or is purged, which nobody can tell apart.
+    /// Returns the key as of the last command or `advance` that touched it. `None` means that the key never existed or
+    /// is purged; the two are indistinguishable.
     pub fn view(&self, key: u32) -> Option<View> {
         self.keys.get(&key).map(Key::view)
     }
@@ -210,7 +210,7 @@ impl Model {
         self.sweep(id);
     }
 
-    /// Leaves of a purged key only that its number was used.
+    /// Removes the key if it is purged, and remembers only that its id was used.
     fn sweep(&mut self, id: u32) {
         if self.keys.get(&id).is_some_and(|key| key.state == Purged) {
             self.keys.remove(&id);
@@ -222,7 +222,7 @@ impl Model {
         self.keys.iter().find(|(_, key)| key.aliases.contains(alias)).map(|(id, _)| *id)
     }
 
-    /// The command itself, on keys that are already brought up to `now`.
+    /// Executes the command. Timers due by `now` must already have run.
     fn decide(&mut self, now: u64, command: &Command) -> Answer {
         let taken = command.claimed_alias().is_some_and(|alias| self.holder(alias).is_some());
         if let Command::CreateKey { .. } = command {
@@ -269,7 +269,7 @@ impl Model {
     }
 }
 
-/// A fresh schedule that counts from `now`, or none.
+/// Returns a new rotation schedule that starts at `now`, or `None` if `every` is `None`.
 fn schedule(now: u64, every: Option<u64>) -> Result<Option<Rotation>, &'static str> {
     let Some(period) = every else { return Ok(None) };
     if !(DAY..=730 * DAY).contains(&period) {
@@ -291,8 +291,8 @@ impl Key {
         }
     }
 
-    /// The due timer with the earliest deadline. Expiry comes first in the list, and the search
-    /// keeps the first of equals.
+    /// Returns the due timer with the earliest deadline. Expiry wins a tie, because it is first in the list and the
+    /// search keeps the first minimum.
     fn next_due(&self, now: u64) -> Option<(u64, Timer)> {
         let due = |timer: Timer, at: u64| match timer {
             Timer::ExpiryReached => now >= at,
@@ -320,7 +320,7 @@ impl Key {
         set
     }
 
-    /// What a timer does, dated `at`, its own deadline. In any other state it does nothing.
+    /// Applies a timer as of its deadline `at`. Has no effect if the timer does not apply to the key's state.
     fn fire(&mut self, timer: Timer, at: u64) {
         match (timer, self.state) {
             (Timer::ExpiryReached, Enabled) => self.state = Deactivated,
@@ -339,7 +339,7 @@ impl Key {
         }
     }
 
-    /// Destroys at `at`, and goes straight on where the next duration is nothing.
+    /// Destroys the key at `at`, and immediately performs any following step whose delay is zero.
     fn destroy(&mut self, at: u64) {
         self.state = Destroyed;
         self.registrations.clear();
@@ -360,7 +360,7 @@ impl Key {
         }
     }
 
-    /// Back from a pending deletion: to Disabled, unless the key has expired by then.
+    /// Cancels a pending deletion. The key becomes Disabled, or Deactivated if it has expired by `at`.
     fn forget_deletion(&mut self, at: u64) {
         self.deletion = None;
         self.state = if self.expired(at) { Deactivated } else { Disabled };
@@ -396,7 +396,7 @@ impl Key {
     }
 }
 
-/// The commands on a key. Each asks for its state first and changes nothing before the last check.
+/// The commands on a key. Each checks the key's state first and changes nothing until all checks have passed.
 impl Key {
     fn decide(&mut self, now: u64, command: &Command) -> Answer {
         match command {
@@ -420,7 +420,7 @@ impl Key {
             Command::RemoveAlias { alias, .. } => self.remove_alias(alias),
             Command::SetRotation { every_ms, .. } => self.set_rotation(now, *every_ms),
             Command::LengthenWindows { .. } => self.lengthen(command),
-            // `Model::decide` keeps these: they need to know more than the key.
+            // `Model::decide` handles these commands, because they need more than this key.
             Command::CreateKey { .. }
             | Command::AddAlias { .. }
             | Command::RotateKey { .. }
@@ -472,7 +472,7 @@ impl Key {
         Ok(())
     }
 
-    /// A new version is on, whatever the state of the key.
+    /// Adds a version, which starts enabled regardless of the key's state.
     fn add_version(&mut self, now: u64) {
         self.versions.insert(self.newest() + 1, Version { enabled: true, erased: false });
         self.last_rotated = Some(now);
@@ -494,7 +494,7 @@ impl Key {
         Ok(())
     }
 
-    /// An outage of several periods is made up for once: the next date is always after `now`.
+    /// Runs a scheduled rotation. Several missed periods cause one rotation: the next due date is always after `now`.
     fn rotate_by_schedule(&mut self, now: u64, cap: u32) -> Answer {
         let full = self.newest() >= cap;
         let (runs, restarts) = (self.schedule_runs(), self.policy.manual_rotation_restarts);
@@ -523,7 +523,7 @@ impl Key {
         }
     }
 
-    /// Retention comes before registrations: force passes the second, nothing the first.
+    /// Checks retentions first and then other registrations. `force` overrides only the latter.
     fn deletable(&self, force: bool) -> Answer {
         if self.registrations.values().any(|registration| registration.prevent_deletion) {
             return Err(RETENTION);
@@ -564,14 +564,14 @@ impl Key {
 
     fn restore(&mut self, now: u64) -> Answer {
         self.require(&[Destroyed])?;
-        // The table of the design: "by policy". One without a window never restores.
+        // The design's table says "by policy": a policy without a restore window never allows a restore.
         if self.policy.restore_window_ms == 0 {
             return Err(KEY_STATE);
         }
         if self.expired(now) {
             return Err(EXPIRED);
         }
-        // The timer has run before: the window is over exactly when the material is gone.
+        // Due timers have already run, so the window is over exactly when the material is erased.
         if self.erased() {
             return Err(WINDOW_OVER);
         }
@@ -592,7 +592,7 @@ impl Key {
         Ok(())
     }
 
-    /// Whether a registration that protects stands in the way of this principal.
+    /// Whether another principal has a registration of `resource` that prevents deletion.
     fn protected_from(&self, principal: u32, resource: &str) -> bool {
         let standing = self.registrations.get(resource);
         standing.is_some_and(|it| it.prevent_deletion && it.principal != principal)
@@ -639,7 +639,7 @@ impl Key {
         Ok(())
     }
 
-    /// Shortening would need an approval, which the model does not have.
+    /// Lengthens the key's deletion windows. Shortening would need an approval, which the model does not support.
     fn lengthen(&mut self, command: &Command) -> Answer {
         let Command::LengthenWindows {
             grace_ms,
@@ -696,7 +696,7 @@ impl Key {
         }
     }
 
-    /// Inheritance is computed here and stored nowhere.
+    /// Returns the views of all versions. Their usability is derived from the key's state and never stored.
     fn version_views(&self) -> Vec<VersionView> {
         let key_usable = WORKING.contains(&self.state);
         let view = |(number, version): (&u32, &Version)| VersionView {

@@ -1,12 +1,12 @@
-//! What is done next: commands, times and policies, drawn at random.
+//! Random generation of the commands, times and policies of an episode.
 
 use super::model::{Command, Model, Policy, View};
 use crate::dice::Dice;
 use crate::script::{DAY, HOUR, SECOND};
 
-/// Instances of an episode: three presets, and policies drawn at random.
+/// The number of instances in an episode. Three use presets and the others random policies.
 pub const INSTANCES: u32 = 5;
-/// Keys that there are at one time.
+/// The number of keys that an episode works with at one time.
 const SLOTS: u32 = 6;
 
 pub const NAMES: [&str; 20] = [
@@ -58,14 +58,14 @@ pub fn name_and_key(command: &Command) -> (&'static str, u32) {
     }
 }
 
-/// Draws the moves of one episode.
+/// Generates the random steps of one episode.
 pub struct Mover {
     pub dice: Dice,
-    /// The key in each slot; after a purge another one takes its place, because ids never come back.
+    /// The key in each slot. A purged key is replaced by a new one, because ids are never reused.
     slots: Vec<u32>,
-    /// When something was done: what is counted from there ends at a known distance.
+    /// The times of recent commands, used to aim at the deadlines that count from them.
     recent: Vec<u64>,
-    /// Some episodes rotate until no version is left.
+    /// Whether this episode rotates keys until they reach the version limit.
     rotates: bool,
 }
 
@@ -79,7 +79,7 @@ impl Mover {
         self.slots.clone().into_iter()
     }
 
-    /// The time of the next command: soon, at a boundary of some key or next to it, or much later.
+    /// Picks the time of the next command: soon, at or next to a key's deadline, or much later.
     pub fn time(&mut self, now_ms: u64, model: &Model) -> u64 {
         match self.dice.below(if self.rotates { 70 } else { 100 }) {
             0..=34 => now_ms,
@@ -123,12 +123,12 @@ impl Mover {
         self.beside(from + passed).max(now_ms)
     }
 
-    /// Exactly then, or 1 ms before or after.
+    /// Returns `at_ms`, or a time 1 ms before or after it.
     fn beside(&mut self, at_ms: u64) -> u64 {
         (at_ms + self.dice.below(3)).saturating_sub(1)
     }
 
-    /// A valid policy.
+    /// Returns a random valid deletion policy.
     pub fn policy(&mut self) -> Policy {
         let long = [0, 1, SECOND, HOUR, 4 * HOUR, 72 * HOUR, 30 * DAY, 90 * DAY];
         let short = [0, 0, 1, 30 * SECOND, HOUR];
@@ -169,7 +169,7 @@ impl Mover {
         self.on(key, versions)
     }
 
-    /// Mostly of a key in deletion, if there is one: that is where time is short and rules are many.
+    /// Picks a key slot, preferring keys that are being deleted, where deadlines are short and most rules apply.
     fn slot(&mut self, model: &Model) -> usize {
         let drawn: Vec<_> = (0..3).map(|_| self.dice.below(u64::from(SLOTS)) as usize).collect();
         let in_deletion = |slot: &&usize| {
@@ -178,7 +178,7 @@ impl Mover {
         drawn.iter().find(in_deletion).copied().unwrap_or(drawn[0])
     }
 
-    /// Mostly a fresh id, sometimes one that was used before.
+    /// Builds a create command, usually with a fresh key id and sometimes with a used one.
     fn create(&mut self, slot: usize, now_ms: u64, policies: &[Policy]) -> Command {
         if self.dice.chance(90) {
             self.slots[slot] += SLOTS;
@@ -204,7 +204,7 @@ impl Mover {
         *self.dice.pick(&[DAY - 1, DAY, DAY, 2 * DAY, 7 * DAY, 30 * DAY, 730 * DAY + 1])
     }
 
-    /// Of the key's instance, or none would be unique in it.
+    /// Picks an alias prefixed with the key's instance, because aliases are unique only within an instance.
     fn alias(&mut self, key: u32) -> String {
         format!("{}-{}", key % INSTANCES, self.dice.below(9))
     }

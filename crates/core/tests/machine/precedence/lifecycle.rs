@@ -1,4 +1,4 @@
-//! Situations of deletion, schedules, instances and rings.
+//! Refusal precedence scenarios for deletion, rotation schedules, instances and key rings.
 
 use super::{Situation, create, labels, with_manager, with_writer};
 use crate::script::*;
@@ -84,7 +84,7 @@ pub fn situations() -> Vec<(&'static str, Situation)> {
         ("restore: expired, window over", |first, second| {
             let mut s = with_deletion(Preset::Layered, true);
             if !first {
-                // The same, of a key that does not expire.
+                // The same scenario with a key that does not expire.
                 s = with_deletion_of(Preset::Layered, true, None);
             }
             s.wait_ms(match (first, second) {
@@ -287,8 +287,7 @@ pub fn situations() -> Vec<(&'static str, Situation)> {
     ]
 }
 
-/// What belongs to a key is looked up only in a state that allows the action: the one exception from the
-/// order.
+/// The one exception to the precedence order: a key's sub-resources are looked up only if its state allows the action.
 #[test]
 fn of_a_refused_action_the_state_is_told_before_what_is_missing() {
     let mut s = with_writer();
@@ -310,7 +309,7 @@ fn of_a_refused_action_the_state_is_told_before_what_is_missing() {
     assert!(matches!(answer, Err(Refusal::KeyState { .. })), "{answer:?}");
 }
 
-/// A key of the preset, in deletion from START_MS on: pending, or destroyed. It expires a day later.
+/// Returns a cluster with a key that is pending deletion or destroyed at `START_MS`, and expires a day later.
 fn with_deletion(policy: Preset, destroyed: bool) -> Script {
     with_deletion_of(policy, destroyed, Some(START_MS + DAY))
 }
@@ -327,7 +326,7 @@ fn with_deletion_of(policy: Preset, destroyed: bool, expires_at_ms: Option<u64>)
     s
 }
 
-/// A key as Key Protect has them.
+/// Returns a cluster with a key under the soft-delete preset, which matches IBM Key Protect.
 fn soft() -> Script {
     let mut s = Script::unsealed();
     s.admin().send(create_instance("soft", preset(Preset::SoftDelete))).unwrap();

@@ -1,4 +1,4 @@
-//! Reading ledgers that are damaged, stale, diverged or of an earlier release.
+//! Tests reading revocation logs that are damaged, stale, diverged or from an earlier release.
 
 use super::{CLUSTER, ledger_of, read, restore, with_keys};
 use crate::script::*;

@@ -1,5 +1,5 @@
-//! A random log in which keys and instances are often deleted, purged and brought back. In the log of all commands, few
-//! get that far.
+//! Generates a random log in which keys and instances are often deleted, purged and restored. The general random log
+//! rarely reaches these states.
 
 use super::{Node, reopen, with_keys};
 use crate::approvals::{approve, set_policy};

@@ -1,4 +1,4 @@
-//! What must hold after a restore, judged from whole states and without any ledger.
+//! Invariants that must hold after a restore, checked on full states without using the revocation log.
 
 use super::{Node, pass_time};
 use crate::script::*;
@@ -14,7 +14,7 @@ use conclave_core::view::View;
 
 const ALL: usize = usize::MAX;
 
-/// Nothing works in `restored` that did not work in `known`, and each protection of `known` is in force.
+/// Asserts that `restored` allows nothing that `known` had revoked, and keeps every protection of `known`.
 pub fn assert_nothing_revived(restored: &Node, known: &Node) {
     let (restored, known) = (&restored.state(), &known.state());
     for token in restored.tokens(None, ALL).iter().filter(|token| !token.revoked) {
@@ -101,8 +101,8 @@ fn assert_as_long(policy: &DeletionPolicy, later: &DeletionPolicy) {
     assert!(windows(policy).into_iter().zip(windows(later)).all(|(is, was)| is >= was));
 }
 
-/// After 100 days without anybody looking, a Manager makes each key decrypt that is in `backup` and was usable at the
-/// crash. Returns how many keys those are.
+/// Asserts that after 100 idle days a Manager can still decrypt with each key that is in `backup` and was usable at the
+/// crash. Returns the number of those keys.
 pub fn assert_nothing_lost(restored: Node, backup: &Node, crashed: &Node) -> usize {
     let mut s = Script::empty();
     let crashed = crashed.state();
@@ -125,7 +125,7 @@ pub fn assert_nothing_lost(restored: Node, backup: &Node, crashed: &Node) -> usi
         ];
         let switches = versions.iter().map(|it| Command::SetVersionEnabled(switch(it.version)));
         for command in commands.into_iter().chain(switches) {
-            // Most are not needed, and are refused.
+            // Most of these commands are unnecessary for a given key and are refused.
             let _ = s.by("rescuer").send(command);
         }
         let state = s.machine.state();
@@ -141,7 +141,7 @@ pub fn assert_nothing_lost(restored: Node, backup: &Node, crashed: &Node) -> usi
     keys.len()
 }
 
-/// Stands for the Manager whom an Administrator or the custodians appoint. Its commands need no proof.
+/// Adds a Manager, as an Administrator or the custodians would. Its commands need no command signature.
 fn add_manager(node: &mut Node) {
     let mut touched = Vec::new();
     let mut records = Tracked::new(&mut node.records, &mut node.digest, &mut touched);

@@ -1,4 +1,4 @@
-//! Random logs, a backup at a random point, a crash, and a restore with random ledgers.
+//! Tests with random logs, a backup at a random point, a crash, and a restore with random revocation logs.
 
 use super::{Node, ledger_of, lifecycles, oracle, read, restore};
 use crate::dice::Dice;
@@ -12,13 +12,13 @@ use conclave_core::restore::ledger::LedgerWriter;
 use conclave_core::restore::rule::{OnRestore, Reapplied};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Commands of all kinds but ceremonies, at the newest feature level or, as in old backups, at the first.
+/// Generates commands of all kinds except ceremonies, at the newest feature level or, like old backups, the first.
 fn log(seed: u64, entries: usize) -> Vec<Entry> {
     let mut author = if seed % 4 == 2 { Author::new(seed) } else { Author::upgraded(seed) };
     (0..entries).map(|_| author.entry()).collect()
 }
 
-/// Rekeys, recoveries and usage limits, after the entries that set them up.
+/// Returns an initial state and a random log of rekeys, recoveries and usage limits.
 fn ceremonies(seed: u64) -> (Node, Vec<Entry>) {
     let entries = random_ceremonies::log(seed).into_iter().map(|(entry, _)| entry);
     (random_ceremonies::start(seed), entries.take(900).collect())
@@ -39,7 +39,7 @@ fn logs() -> Vec<(u64, Node, Vec<Entry>)> {
     logs
 }
 
-/// A node that writes its ledger as it follows the log.
+/// A node that writes its revocation log while it applies the Raft log.
 struct Follower {
     node: Node,
     writer: LedgerWriter,
@@ -70,7 +70,7 @@ impl Follower {
         }
     }
 
-    /// A copy of the ledger, which says the same as that of a node that has just installed a snapshot.
+    /// Returns a copy of the revocation log, and asserts that it is equivalent to one written from a snapshot.
     fn copy(&mut self, dice: &mut Dice) -> String {
         self.ledger += &self.writer.mark(0);
         let (_, installed) = ledger_of(&self.node);
@@ -133,7 +133,7 @@ fn a_restore_does_with_each_command_what_its_rule_declares() {
         for entry in &log {
             let (command, state) = (&entry.proposal.command, node.state());
             let now = entry.stamp.max(state.machine().time());
-            // Timers that are due run with any command on their key.
+            // Any command on a key also runs the key's due timers.
             let is_alone =
                 matches!(command, Command::Tick(_)) || state.due_timers(now.at_ms, 1).is_empty();
             let tries = tried.entry(command.name()).or_default();

@@ -1,4 +1,4 @@
-//! Ids that follow from names, and commands in a few words.
+//! Helpers that derive ids from names and build commands concisely.
 
 use super::*;
 
@@ -23,12 +23,12 @@ pub fn ceremony_id(name: &str) -> CeremonyId {
     CeremonyId(id("ceremony", name))
 }
 
-/// The instance of this name; `default` is the one that init makes.
+/// Returns the id of the instance with this name. Init creates the instance `default`.
 pub fn instance_id(name: &str) -> InstanceId {
     InstanceId(id("instance", name))
 }
 
-/// The instance that init makes.
+/// Returns the id of the instance that init creates.
 pub fn home() -> InstanceId {
     instance_id("default")
 }
@@ -61,7 +61,7 @@ pub fn create_of(alias: &str) -> CreateKey {
     }
 }
 
-/// In the ring `default` of an instance.
+/// Builds a command that creates a key in the `default` key ring of `instance`.
 pub fn create_in(instance: &str, alias: &str) -> CreateKey {
     let instance = instance_id(instance);
     CreateKey { instance, ring: instance.default_ring(), ..create_of(alias) }
@@ -130,7 +130,7 @@ pub fn set_instance_policy(name: &str, policy: PolicyChange) -> Command {
     Command::SetInstancePolicy(SetInstancePolicy { instance: instance_id(name), policy })
 }
 
-/// At most so many keys.
+/// Builds a command that limits the instance `name` to `keys` keys.
 pub fn set_quota(name: &str, keys: u64) -> Command {
     let instance = instance_id(name);
     Command::SetQuota(SetQuota { instance, keys: Some(keys), calls_per_second: None })
@@ -161,7 +161,7 @@ pub fn rotation(alias: &str, version: u32, generation: u32) -> RotateKey {
     RotateKey { key: key_id(alias), version, material: material(generation), imported: None }
 }
 
-/// They can be looked at once.
+/// Builds a command that creates key import parameters that can be retrieved once.
 pub fn create_import_params(instance: &str, name: &str) -> Command {
     Command::CreateImportParams(CreateImportParams {
         instance: instance_id(instance),
@@ -244,7 +244,7 @@ pub fn leave(group: &str, name: &str) -> Command {
     })
 }
 
-/// Of the secret of every token.
+/// The secret hash that all test tokens use.
 pub const SECRET_HASH: [u8; 32] = [0x17; 32];
 
 pub fn create_token(owner: &str, token: &str, ttl_ms: u64) -> Command {
@@ -257,7 +257,7 @@ pub fn create_token(owner: &str, token: &str, ttl_ms: u64) -> Command {
     })
 }
 
-/// Begins a session with a token of this name, by another token.
+/// Builds a command that starts a session whose token is named `token`.
 pub fn sign_in(token: &str, ttl_ms: u64) -> Command {
     Command::SignIn(SignIn {
         token: token_id(token),
@@ -294,7 +294,7 @@ pub fn unbind(grant: Grant) -> Command {
     Command::UnbindRole(UnbindRole { grant })
 }
 
-/// Init for an epoch. Principal `admin` has Id and token of that name, in later epochs `admin-2`, …
+/// Builds the init command for an epoch. The first principal's id and token derive from `admin`, `admin-2`, etc.
 pub fn init(epoch: u32) -> Command {
     Command::InitializeSeal(init_of(epoch))
 }
@@ -320,7 +320,7 @@ pub fn init_of(epoch: u32) -> InitializeSeal {
     }
 }
 
-/// A share collected by member 1.
+/// Builds a command that records a share collected by member 1.
 pub fn share(ceremony: &str, index: u8, epoch: u32) -> Command {
     Command::RecordShare(share_of(ceremony, index, epoch))
 }
@@ -347,7 +347,7 @@ pub fn complete(ceremony: &str, indexes: &[u8], epoch: u32) -> Command {
     })
 }
 
-/// A value as it is written inside of others.
+/// Returns the plain CBOR encoding of a value, as it appears nested in other values.
 pub fn bytes_of<T: minicbor::Encode<()>>(value: &T) -> Vec<u8> {
     minicbor::to_vec(value).unwrap()
 }

@@ -11,7 +11,7 @@ use tower::service_fn;
 
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// Answers two questions at a time, the later one first; ends the stream at an empty one.
+/// A test peer that responds to requests in pairs, in reverse order, and closes the stream on an empty request.
 struct Backwards;
 
 #[tonic::async_trait]
@@ -51,7 +51,7 @@ impl Peer for Backwards {
     }
 }
 
-/// A lane to [`Backwards`], in memory.
+/// Opens an in-memory multiplexed stream to [`Backwards`].
 fn lane() -> Lane {
     let connector = service_fn(|_: http::Uri| async {
         let (ours, theirs) = tokio::io::duplex(64 * 1024);
@@ -89,7 +89,7 @@ async fn who_waits_learns_of_the_end_and_another_lane_is_needed() {
     assert!(lane.ask(b"more".to_vec()).is_none());
 }
 
-/// What is not sent must never be, once it was said so: the same proposal may go elsewhere.
+/// A request reported as not sent must never be sent later: the proposal may be retried on another member.
 #[tokio::test(start_paused = true)]
 async fn a_question_that_waits_for_the_stream_is_withdrawn() {
     let never = service_fn(|_: http::Uri| {
@@ -99,7 +99,7 @@ async fn a_question_that_waits_for_the_stream_is_withdrawn() {
     let answer = lane.ask(b"question".to_vec()).unwrap().answer(PATIENCE).await;
     assert!(matches!(answer, Err(TransportError::NotSent(_))), "{answer:?}");
     assert!(lock(&lane.asked).waiting.is_empty());
-    // And the stream, whenever it opens, does not carry it.
+    // The stream must not carry the withdrawn request even if it opens later.
     let (letters, outgoing) = mpsc::unbounded_channel();
     let mut wanted = Wanted { letters: outgoing, asked: lane.asked.clone() };
     letters.send(Letter { number: 1, body: Vec::new() }).unwrap();

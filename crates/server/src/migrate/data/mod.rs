@@ -82,7 +82,7 @@ async fn migrate(from: &Path, data_dir: Option<&Path>, discard_incomplete_write:
     Ok((json, text))
 }
 
-/// What an operator needs to choose among the old nodes.
+/// Summarises the old node's log position as JSON and text, so that the operator can choose which node to migrate.
 fn describe(old: &OldDirectory) -> (Value, String) {
     let last = old.last_log_id();
     let json = json!({

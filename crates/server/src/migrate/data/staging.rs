@@ -1,4 +1,4 @@
-//! The directory in which a new data directory is built, so that it appears complete or not at all.
+//! A staging directory in which a new data directory is built, so that the result appears atomically.
 
 use std::ffi::OsString;
 use std::os::unix::fs::MetadataExt;
@@ -9,10 +9,10 @@ use std::{fs, io};
 use conclave_client::{Error, Reason};
 use conclave_storage::{DirectoryLock, Disk, FsDisk, LOCK_FILE, OpenError};
 
-/// Appended to the name of the target.
+/// The suffix added to the target's name to form the name of the staging directory.
 const SUFFIX: &str = ".migrating";
 
-/// `.NAME.migrating` beside the target. Removed on drop unless it has been published.
+/// The staging directory `.NAME.migrating` next to the target. Removed on drop unless it has been published.
 pub struct Staging {
     disk: Arc<FsDisk>,
     target: PathBuf,
@@ -20,10 +20,10 @@ pub struct Staging {
     _lock: DirectoryLock,
 }
 
-/// The absolute path of the new data directory.
+/// Validates the path of the new data directory and returns it as an absolute path.
 ///
 /// # Errors
-/// A directory cannot be renamed to that path, or that would change `source`.
+/// Fails if the path is a non-empty directory or a mount point, cannot be resolved, or overlaps `source`.
 pub fn resolve_target(path: &Path, source: &Path) -> Result<PathBuf, Error> {
     let refused = |problem: &str, next: &str| {
         Error::new(Reason::LocalFile, format!("{} {problem}", path.display()), next)
@@ -62,10 +62,10 @@ pub fn cannot_write(target: &Path, cause: &dyn std::fmt::Display) -> Error {
 }
 
 impl Staging {
-    /// Creates the directory, or empties the one that an interrupted run has left.
+    /// Creates the staging directory, or empties the one left by an interrupted run.
     ///
     /// # Errors
-    /// It cannot be written, or another migration is using it.
+    /// Fails if the directory cannot be written, or another migration is using it.
     pub fn create(target: &Path) -> Result<Staging, Error> {
         let path = staging_path(target);
         let refused = |error: OpenError| match error {
@@ -85,15 +85,15 @@ impl Staging {
         Ok(Staging { disk, target: target.to_owned(), is_published: false, _lock: lock })
     }
 
-    /// Its files.
+    /// Returns access to the files in the staging directory.
     pub fn disk(&self) -> &Arc<FsDisk> {
         &self.disk
     }
 
-    /// Renames it to the target, durably. Its files must be durable already.
+    /// Durably renames the staging directory to the target. The files in it must already be synced.
     ///
     /// # Errors
-    /// The disk fails, or the target is no longer empty.
+    /// Fails on an I/O error, or if the target is no longer empty.
     pub fn publish(mut self) -> io::Result<()> {
         fs::rename(self.disk.root(), &self.target)?;
         self.is_published = true;

@@ -1,9 +1,8 @@
-//! An allocator whose price depends on nothing: each block costs the same few instructions, and
-//! where it lies depends only on what was asked for before.
+//! A bump allocator with a constant cost: every allocation takes the same few instructions, and its address depends
+//! only on the preceding allocations.
 //!
-//! What the C library's allocator takes depends on what lies in its lists, and that is different from
-//! run to run, because the hash maps of the standard library begin with random keys. So memory is
-//! handed out once and never taken back, and allocations are counted instead: a figure of its own.
+//! The cost of the C library's allocator depends on its free lists, which vary between runs because the standard
+//! library's hash maps use random keys. This allocator never frees memory, and counts allocations as a separate metric.
 #![allow(unsafe_code)]
 
 use std::alloc::{GlobalAlloc, Layout, System};
@@ -17,14 +16,14 @@ static ONE_WAY: OneWay = OneWay {
     allocations: AtomicU64::new(0),
 };
 
-/// Bytes that are taken from the system at once.
+/// Size in bytes of each chunk requested from the system allocator.
 const CHUNK: usize = 64 * 1024 * 1024;
 
-/// Where blocks begin: at multiples of a cache line, which is wider than any register, so that
-/// copying a block takes the same wherever it lies.
+/// Alignment of every block: one cache line. This is wider than any register, so the cost of copying a block does not
+/// depend on its address.
 const ALIGN: usize = 64;
 
-/// How often memory was asked for so far; growing a block asks for a new one.
+/// Returns the number of allocations so far. A reallocation counts as a new allocation.
 pub(super) fn allocations() -> u64 {
     ONE_WAY.allocations.load(Ordering::Relaxed)
 }
@@ -34,22 +33,22 @@ struct OneWay {
     allocations: AtomicU64,
 }
 
-/// What is left of the memory that was taken from the system.
+/// The unused remainder of the current chunk from the system allocator.
 struct Chunk {
     next: *mut u8,
     left: usize,
 }
 
-// SAFETY: what `next` points to belongs to nobody yet, and to one caller once it is handed out.
+// SAFETY: the memory behind `next` has no owner yet, and has exactly one once it is allocated.
 unsafe impl Send for Chunk {}
 
-// SAFETY: a block is a part of a chunk of the system's, as long and as aligned as its layout says,
-// and since nothing is taken back no two blocks overlap. Without memory the answer is null.
+// SAFETY: each block lies within a chunk from the system allocator and has the size and alignment of its layout. Blocks
+// never overlap because memory is never reused. Returns null when out of memory.
 unsafe impl GlobalAlloc for OneWay {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         self.allocations.fetch_add(1, Ordering::Relaxed);
         if layout.align() > ALIGN {
-            // SAFETY: the caller's promises about `layout` are passed on.
+            // SAFETY: the caller's guarantees about `layout` carry over to the system allocator.
             return unsafe { System.alloc(layout) };
         }
         let size = layout.size().next_multiple_of(ALIGN);
@@ -64,12 +63,12 @@ unsafe impl GlobalAlloc for OneWay {
 }
 
 impl Chunk {
-    /// Takes a new chunk from the system, for at least `size` bytes; what was left of the old one
-    /// stays unused. False if there is no memory.
+    /// Allocates a new chunk of at least `size` bytes from the system and abandons the rest of the old chunk. Returns
+    /// false when out of memory.
     fn renew(&mut self, size: usize) -> bool {
         let size = size.max(CHUNK);
         let Ok(layout) = Layout::from_size_align(size, ALIGN) else { return false };
-        // SAFETY: the layout is not empty.
+        // SAFETY: the layout has a non-zero size.
         let next = unsafe { System.alloc(layout) };
         if next.is_null() {
             return false;
@@ -78,7 +77,7 @@ impl Chunk {
         true
     }
 
-    /// The next `size` bytes, of which there are enough.
+    /// Allocates the next `size` bytes. The chunk must have at least that many left.
     fn take(&mut self, size: usize) -> *mut u8 {
         let block = self.next;
         self.next = block.wrapping_add(size);

@@ -1,4 +1,4 @@
-//! What is written down: what each case takes, and for what that holds.
+//! The instruction budget: the recorded cost of each benchmark case, and the toolchain that measured it.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -7,13 +7,13 @@ use std::path::Path;
 use conclave_simulator::measure::CASES;
 use serde::Deserialize;
 
-/// Where the budget lies in the source tree.
+/// Path of the budget file in the source tree.
 pub(super) const FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/instructions.toml");
 
-/// The compiler that has built this program.
+/// Version of the compiler that built this program.
 pub(super) const RUSTC: &str = env!("CONCLAVE_RUSTC");
 
-/// How to write the budget anew, from the root, with the program as CI builds it.
+/// The command that regenerates the budget. Run it from the repository root, on a build made as in CI.
 pub(super) const RECORD: &str = "target/release/instructions --record";
 
 const HEAD: &str = "\
@@ -22,31 +22,31 @@ const HEAD: &str = "\
 # Written by: target/release/instructions --record
 ";
 
-/// The budget.
+/// The recorded instruction and allocation counts of all benchmark cases.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Budget {
-    /// How far instructions may be from what is written down, on either side.
+    /// Allowed deviation from the recorded instruction count, in either direction.
     pub(super) tolerance_percent: u32,
-    /// The compiler.
+    /// Version of the compiler with which the budget was recorded.
     rustc: String,
-    /// What has counted.
+    /// Version of valgrind with which the budget was recorded.
     valgrind: String,
     cases: BTreeMap<String, Count>,
 }
 
-/// What one operation takes.
+/// The cost of one operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Count {
     /// Instructions, without those of the C library's allocator.
     pub(super) instructions: u64,
-    /// How often memory is asked for.
+    /// Number of heap allocations.
     pub(super) allocations: u64,
 }
 
 impl Budget {
-    /// Reads the file.
+    /// Reads and parses the budget file.
     pub(super) fn read(file: &Path) -> Result<Budget, String> {
         let text = std::fs::read_to_string(file).map_err(|error| error.to_string());
         let budget = text.and_then(|text| Budget::parse(&text));
@@ -57,7 +57,7 @@ impl Budget {
         toml::from_str(text).map_err(|error| error.to_string())
     }
 
-    /// Writes the file.
+    /// Writes the budget to `file` as TOML.
     pub(super) fn write(&self, file: &Path) -> Result<(), String> {
         std::fs::write(file, self.text()).map_err(|error| format!("{}: {error}", file.display()))
     }
@@ -80,7 +80,7 @@ impl Budget {
         text
     }
 
-    /// The tolerance stays; everything else is to be set.
+    /// Clears all counts and updates the tool versions for a new recording. Keeps the tolerance.
     pub(super) fn start_anew(&mut self, valgrind: String) {
         let rustc = RUSTC.to_owned();
         let tolerance_percent = self.tolerance_percent;
@@ -91,12 +91,12 @@ impl Budget {
         self.cases.insert(case.to_owned(), count);
     }
 
-    /// What a case may take; `None`: it is not written down.
+    /// Returns the recorded cost of a case, or `None` if the case has no budget.
     pub(super) fn of(&self, case: &str) -> Option<Count> {
         self.cases.get(case).copied()
     }
 
-    /// Another compiler makes other code: the difference would say nothing about a change.
+    /// Fails if the budget was recorded with another compiler, whose counts would not be comparable.
     pub(super) fn check_compiler(&self, built_with: &str) -> Result<(), String> {
         if self.rustc == built_with {
             return Ok(());
@@ -109,7 +109,7 @@ impl Budget {
         ))
     }
 
-    /// What to do about complaints.
+    /// Returns advice to print when a count deviates from the budget.
     pub(super) fn what_to_do(&self, valgrind: &str) -> String {
         let mut text = format!(
             "If that is meant, write the budget anew and say why in the commit: {RECORD}\nTo see where \
@@ -144,7 +144,7 @@ mod tests {
         assert_eq!(Budget::parse(&budget.text()), Ok(budget));
     }
 
-    /// In the tree, every case has a budget, and nothing else has.
+    /// The checked-in budget has an entry for every benchmark case, and no others.
     #[test]
     fn the_budget_of_the_tree_has_every_case() {
         let budget = Budget::read(Path::new(FILE)).unwrap();

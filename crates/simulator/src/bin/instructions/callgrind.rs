@@ -1,20 +1,20 @@
-//! Running a case under callgrind.
+//! Runs a benchmark case under callgrind and parses the instruction count.
 
 use std::process::{Command, Output};
 
 use super::budget::Count;
 use super::counted::TIMES;
 
-/// The function of `counted.rs` that is counted, as callgrind sees it.
+/// Callgrind's symbol pattern for `counted`, the function whose instructions are counted.
 const COUNTED: &str = "instructions::counted::counted*";
 
-/// What valgrind calls itself.
+/// Returns the output of `valgrind --version`.
 pub(super) fn version() -> Result<String, String> {
     let output = run(Command::new("valgrind").arg("--version"))?;
     Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }
 
-/// What one operation of a case takes.
+/// Measures the average cost of one operation of a benchmark case.
 pub(super) fn count(case: &str) -> Result<Count, String> {
     let program = std::env::current_exe().map_err(|error| error.to_string())?;
     let output = run(Command::new("valgrind")
@@ -46,7 +46,7 @@ fn run(command: &mut Command) -> Result<Output, String> {
     Err(format!("valgrind has ended with {}:\n{said}", output.status))
 }
 
-/// The number in `==PID== Collected : NUMBER`.
+/// Parses the instruction count from callgrind's line `==PID== Collected : NUMBER`.
 fn collected(said: &str) -> Option<u64> {
     let mut lines = said.lines().filter_map(|line| line.split_once("Collected :"));
     lines.next()?.1.trim().parse().ok()

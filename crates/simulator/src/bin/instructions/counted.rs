@@ -1,4 +1,4 @@
-//! What runs under callgrind: one case, of which only the operation itself is counted.
+//! The code that runs under callgrind: one benchmark case, with only the operation itself counted.
 
 use std::hint::black_box;
 
@@ -6,20 +6,20 @@ use conclave_simulator::measure::{self, Meter, World};
 
 use super::allocator::allocations;
 
-/// Operations before any is counted: caches are filled, lazily made things are made.
+/// Number of uncounted operations that run first, to fill caches and trigger lazy initialization.
 const WARM_UP: u32 = 64;
 
-/// Operations that are counted. Even, because some cases do two things in turn.
+/// Number of counted operations. Must be even, because some cases alternate between two actions.
 pub(super) const TIMES: u32 = 128;
 
-/// Room for every case, in bytes.
+/// Stack size in bytes, large enough for every benchmark case.
 const STACK: usize = 16 * 1024 * 1024;
 
-/// Runs a case. Gives the allocations of all operations that are counted.
+/// Runs a benchmark case and returns the total number of allocations in the counted operations.
 pub(super) fn run(case: &str) -> u64 {
     let case = case.to_owned();
-    // On a stack of its own: where the first one begins depends on the length of the environment,
-    // and what a copy of memory takes depends on where it lies.
+    // Use a new thread: the address of the main stack depends on the size of the environment, and the cost of a memory
+    // copy depends on the address.
     let work = move || {
         let mut counting = Counting { allocations: 0 };
         measure::measure(&case, World::simulated(), &mut counting);
@@ -47,10 +47,10 @@ impl Meter for Counting {
     }
 }
 
-/// Callgrind knows this function by its name and counts from its beginning to its end.
+/// Runs `work`. Callgrind finds this function by name and counts the instructions from entry to return.
 #[inline(never)]
 fn counted(work: &mut dyn FnMut()) {
     work();
-    // Without it the call above would be a jump, and this function never end.
+    // Prevents a tail call above, with which callgrind would never see this function return.
     black_box(());
 }

@@ -1,4 +1,4 @@
-//! Counts the instructions of the hot path, and compares them with what is written down.
+//! Counts the instructions on the hot path and compares them with the recorded budget.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::print_stdout, clippy::print_stderr)]
 
@@ -50,7 +50,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Does what it was asked for; true if the budget is kept.
+/// Executes the command line. Returns true if all counts are within the budget.
 fn run(cli: &Cli) -> Result<bool, String> {
     if let Some(case) = &cli.count {
         println!("{}", counted::run(case));
@@ -94,7 +94,7 @@ fn record(cli: &Cli, mut budget: Budget, valgrind: String) -> Result<bool, Strin
     Ok(true)
 }
 
-/// The ciphers have other code for other processors, so counts belong to a kind of processor.
+/// Requires a release build on x86-64 with AVX2 and AES-NI: the ciphers run other code on other CPUs.
 fn check_machine() -> Result<(), String> {
     if cfg!(debug_assertions) {
         return Err("the budget is for what ships: build this with --release".to_owned());

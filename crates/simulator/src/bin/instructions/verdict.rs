@@ -1,14 +1,14 @@
-//! Whether a count keeps the budget.
+//! Compares a measured count with its budget.
 
 use std::fmt;
 
 use super::budget::{Budget, Count};
 
-/// The head of the table of verdicts.
+/// Header row of the results table.
 pub(super) const HEAD: &str =
     "case                    instructions     budget  difference  allocations  budget";
 
-/// A count beside its budget.
+/// The measured cost of one benchmark case, together with its budget.
 #[derive(Debug)]
 pub(super) struct Verdict {
     case: String,
@@ -23,8 +23,8 @@ impl Verdict {
         Verdict { case: case.to_owned(), count, budget: budget.of(case), tolerance_percent }
     }
 
-    /// What is wrong, if anything is. Less is wrong, too: the budget is out of date then, and what
-    /// was gained could be lost again unseen.
+    /// Describes the deviation from the budget, if any. A count below the budget also fails, because a stale budget
+    /// would let the improvement regress unnoticed.
     pub(super) fn complaint(&self) -> Option<String> {
         let Verdict { case, count, budget, tolerance_percent } = self;
         let Some(budget) = budget else { return Some(format!("{case}: it has no budget")) };

@@ -1,4 +1,4 @@
-//! The command line.
+//! Command-line arguments of `simulate`.
 
 use std::ops::Range;
 use std::path::PathBuf;
@@ -71,7 +71,7 @@ pub(super) struct Replay {
     pub(super) how: How,
 }
 
-/// A number of threads.
+/// Returns the argument parser for a thread count from 1 to 256.
 pub(super) fn threads() -> RangedU64ValueParser<usize> {
     RangedU64ValueParser::new().range(1..=256)
 }
@@ -80,7 +80,7 @@ fn seed(text: &str) -> Result<u64, String> {
     text.parse().map_err(|_| "a seed is a whole number".to_owned())
 }
 
-/// Seeds `A..B`.
+/// Parses a non-empty, half-open range of seeds written as `A..B`.
 fn range(text: &str) -> Result<Range<u64>, String> {
     let (first, end) = text.split_once("..").ok_or("allowed is A..B, for example 1..201")?;
     let (first, end) = (seed(first)?, seed(end)?);

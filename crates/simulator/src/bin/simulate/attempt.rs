@@ -1,4 +1,4 @@
-//! Running a plan from here.
+//! Runs a single plan with the options from the command line.
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -22,13 +22,13 @@ pub(super) struct How {
 }
 
 impl How {
-    /// Makes the place for plans, so that one that cannot be written is known before the first run.
+    /// Creates the output directory for failing plans, so that a bad path is reported before the first run.
     pub(super) fn prepare(&self) -> Result<(), String> {
         let made = std::fs::create_dir_all(&self.out);
         made.map_err(|error| format!("{}: {error}", self.out.display()))
     }
 
-    /// Runs a plan, with the bug that was asked for.
+    /// Runs a plan, with the selected mutant enabled if there is one.
     pub(super) fn run(&self, plan: &Plan, with_lines: bool) -> Result<Report, String> {
         let run = || caught(plan.seed, || run::run(plan, with_lines));
         #[cfg(debug_assertions)]
@@ -38,7 +38,7 @@ impl How {
         run()
     }
 
-    /// The options that a repeat needs.
+    /// Returns the command-line options needed to reproduce a run.
     pub(super) fn options(&self) -> String {
         #[cfg(debug_assertions)]
         if let Some(mutant) = self.mutant {
@@ -48,8 +48,8 @@ impl How {
     }
 }
 
-/// A panic of a node is part of its run. One that leaves the run tells nothing of the cluster: not even
-/// its preparations have worked, or the simulator is broken.
+/// Turns a panic that escapes `run` into an error. A node's panic is recorded in the report instead, so an escaping one
+/// means that the setup failed or the simulator has a bug.
 pub(super) fn caught(seed: u64, run: impl FnOnce() -> Report) -> Result<Report, String> {
     catch_unwind(AssertUnwindSafe(run))
         .map_err(|panic| format!("seed {seed}: the run panicked: {}", text_of(&*panic)))

@@ -1,4 +1,4 @@
-//! What is left of a run that fails: its plan, and the smallest one that still fails.
+//! Saves the plan of a failing run, and the smallest plan found that still fails.
 
 use std::collections::BTreeSet;
 
@@ -10,19 +10,19 @@ use conclave_simulator::shrink;
 use super::attempt::How;
 use super::say::say;
 
-/// What the plan of a seed is called, without the ending of a file.
+/// Returns the file name for a plan, without the extension.
 pub(super) fn name(plan: &Plan) -> String {
     format!("seed-{}", plan.seed)
 }
 
-/// Writes the plan down.
+/// Saves the plan to a file and prints the command that replays it.
 pub(super) fn keep(plan: &Plan, how: &How) -> Result<(), String> {
     let again = write(plan, &name(plan), how)?;
     say(format_args!("  plan of seed {}; again by: {again}", plan.seed));
     Ok(())
 }
 
-/// Searches a smaller plan that fails in the same way, in at most so many runs, and writes it down.
+/// Shrinks a failing plan, using at most `runs` runs, and saves the result if it is smaller.
 pub(super) fn make_smaller(
     plan: &Plan,
     report: &Report,
@@ -40,12 +40,12 @@ pub(super) fn make_smaller(
             return report.violated_by_ms;
         }
         done += 1;
-        // One that cannot be run at all fails in another way.
+        // A candidate that cannot run at all does not reproduce the original failure.
         let smaller = how.run(candidate, false).ok()?;
         let is_the_same = is_the_same(violated(report), violated(&smaller));
         smaller.violated_by_ms.filter(|_| is_the_same)
     };
-    // The first one is what is known already.
+    // Allow one extra call: the first is for the original plan, whose result is already known.
     let small = shrink::shrink(plan, fails, runs.saturating_add(1));
     if small == *plan {
         say(format_args!("  after {done} runs none was found"));
@@ -62,16 +62,15 @@ pub(super) fn make_smaller(
     Ok(())
 }
 
-/// Names of invariants.
+/// A set of invariant names.
 type Names = BTreeSet<&'static str>;
 
 fn violated(report: &Report) -> Names {
     report.violations.iter().map(|violation| violation.invariant).collect()
 }
 
-/// Whether a smaller run shows what the first one has shown: one of the invariants is violated again. A
-/// run with hardly any clients has too little overlap with and without a bug, so that counts only if
-/// there was nothing else.
+/// Whether the shrunk run reproduces the first failure, by violating one of the same invariants. A run with few clients
+/// has too little overlap even without a bug, so the overlap invariant counts only if it was the sole violation.
 fn is_the_same(mut first: Names, mut smaller: Names) -> bool {
     let showed_too_little = first.remove(overlap::NAME);
     let shows_too_little = smaller.remove(overlap::NAME);
@@ -81,7 +80,7 @@ fn is_the_same(mut first: Names, mut smaller: Names) -> bool {
     (showed_too_little || !shows_too_little) && !first.is_disjoint(&smaller)
 }
 
-/// Writes a plan down; gives the command that runs it.
+/// Writes a plan to the output directory and returns the command that replays it.
 fn write(plan: &Plan, name: &str, how: &How) -> Result<String, String> {
     let file = how.out.join(format!("{name}.json"));
     let written = std::fs::write(&file, plan.to_json());

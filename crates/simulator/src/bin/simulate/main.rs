@@ -1,4 +1,4 @@
-//! Runs the simulator: one seed, many, a plan from a file, or the known bugs that it must catch.
+//! The simulator's command line: runs one seed, a range of seeds, a saved plan, or the mutation tests.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::print_stdout, clippy::print_stderr)]
 
@@ -35,7 +35,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Does what it was asked for; true if nothing was violated.
+/// Executes the command line. Returns true if no invariant was violated.
 fn run(cli: Cli) -> Result<bool, String> {
     if cfg!(panic = "abort") {
         return Err(
@@ -83,7 +83,7 @@ fn replay(options: &Replay) -> Result<bool, String> {
     Ok(report.violations.is_empty())
 }
 
-/// Runs one plan and says what it came to.
+/// Runs one plan, prints its report, and writes the event log to `narrative` if given.
 fn one(plan: &Plan, narrative: Option<&Path>, how: &How) -> Result<Report, String> {
     let told = |file: &Path, error| format!("{}: {error}", file.display());
     // Opened before the run, so that a path that cannot be written costs no time.

@@ -1,4 +1,4 @@
-//! Many seeds on all processors: each run stays on one thread.
+//! Runs a range of seeds in parallel. Each run is single-threaded.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -13,13 +13,13 @@ use super::attempt::How;
 use super::failure;
 use super::say::say;
 
-/// How many threads there are to be.
+/// Returns the requested number of threads, or by default one per processor.
 pub(super) fn threads(asked: Option<usize>) -> usize {
     asked.unwrap_or_else(|| std::thread::available_parallelism().map_or(1, usize::from))
 }
 
-/// Runs all of them; true if nothing was violated. The plans of those that fail are kept, the first one
-/// is made smaller.
+/// Runs all seeds and returns true if no invariant was violated. Saves the plan of every failing seed and shrinks the
+/// first.
 pub(super) fn run(
     seeds: Range<u64>,
     jobs: usize,
@@ -44,7 +44,7 @@ pub(super) fn run(
     Ok(true)
 }
 
-/// The reports in order of their seeds, and how many runs have none.
+/// Runs the seeds on `jobs` threads. Returns the reports in seed order and the number of runs that panicked.
 fn run_all(seeds: Range<u64>, jobs: usize, how: &How) -> (Vec<Report>, usize) {
     let next = AtomicU64::new(seeds.start);
     let results = Mutex::new(BTreeMap::new());

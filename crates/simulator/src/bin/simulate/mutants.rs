@@ -1,4 +1,4 @@
-//! The known bugs: each must be caught by ordinary runs, in bounded time.
+//! Mutation testing: ordinary runs must catch each mutant (a deliberately injected bug) within a time limit.
 
 use std::collections::BTreeSet;
 use std::sync::Mutex;
@@ -16,11 +16,11 @@ use super::attempt::caught;
 use super::many::threads;
 use super::say::say;
 
-/// Stands for an invariant where a run had no report.
+/// Reported in place of an invariant name when a run panicked without a report.
 const PANICKED: &str = "the run panicked";
 
-/// Mutants that no run can meet, and why; a test of the crate that they are in does. They are hunted when
-/// they are named.
+/// Mutants that no simulated run can trigger, with the reason. Tests in their own crates cover them. They are skipped
+/// unless named on the command line.
 const OUT_OF_REACH: [(Mutant, &str); 13] = [
     (
         Mutant::StaleFront,
@@ -40,8 +40,8 @@ const OUT_OF_REACH: [(Mutant, &str); 13] = [
     (Mutant::RecoversAtOnce, "no run has a recovery"),
 ];
 
-/// Seeds that have caught mutants which few runs meet: they are tried first. What a seed does changes with the code; then
-/// the hunt goes on as for the others.
+/// Seeds that have caught rarely triggered mutants, and are therefore tried first. If a code change makes such a seed
+/// ineffective, the search continues with the usual seeds.
 const CAUGHT_BY: [(Mutant, u64); 11] = [
     (Mutant::ConfirmBlindly, 28),
     (Mutant::KeepCacheOnInstall, 7),
@@ -73,22 +73,22 @@ pub(super) struct Options {
     jobs: Option<usize>,
 }
 
-/// A mutant by its name.
+/// Returns the argument parser for a mutant name.
 pub(super) fn parser() -> impl TypedValueParser<Value = Mutant> {
     PossibleValuesParser::new(Mutant::ALL.map(Mutant::name)).try_map(|name| Mutant::named(&name))
 }
 
-/// How a hunt ended.
+/// The result of searching for a seed that catches one mutant.
 struct Hunt {
     mutant: Mutant,
     seeds: u64,
     last: u64,
     took: Duration,
-    /// The invariants that were violated; empty: not caught.
+    /// The violated invariants. Empty if the mutant was not caught.
     caught_by: Vec<&'static str>,
 }
 
-/// Hunts them; true if all were caught.
+/// Tests the selected mutants and prints a table of results. Returns true if all were caught.
 pub(super) fn run(options: &Options) -> bool {
     let (mut chosen, mut left_out) = (options.mutants.clone(), Vec::new());
     if chosen.is_empty() {
@@ -122,12 +122,12 @@ pub(super) fn run(options: &Options) -> bool {
     hunts.iter().all(|hunt| !hunt.caught_by.is_empty())
 }
 
-/// Why no run can meet a mutant, if so.
+/// Returns the reason why no run can trigger `mutant`, or `None` if runs can.
 fn out_of_reach(mutant: Mutant) -> Option<&'static str> {
     OUT_OF_REACH.into_iter().find(|(known, _)| *known == mutant).map(|(_, why)| why)
 }
 
-/// Whether anything in a plan makes the mutant do something else than the correct code.
+/// Whether `plan` can trigger the mutant, that is, make it behave differently from the correct code.
 fn is_met(mutant: Mutant, plan: &Plan) -> bool {
     let has = |wanted: fn(&Fault) -> bool| plan.faults.iter().any(|timed| wanted(&timed.fault));
     match mutant {
@@ -137,7 +137,7 @@ fn is_met(mutant: Mutant, plan: &Plan) -> bool {
         Mutant::OwnClock | Mutant::SilentClocksAgree | Mutant::MiddleClock => {
             has(|fault| matches!(fault, Fault::WallJump { .. }))
         }
-        // What went wrong shows when the cluster was sealed.
+        // This mutant only has a visible effect once the cluster has been sealed.
         Mutant::ReadmitsInSecret => plan.readmission && has(|fault| *fault == Fault::Seal),
         Mutant::AnyKeysOpen => plan.readmission && restarts_beside_a_liar(plan),
         Mutant::BlocksCountOnce => plan.maintenance.usage_limit.is_some(),
@@ -147,7 +147,7 @@ fn is_met(mutant: Mutant, plan: &Plan) -> bool {
     }
 }
 
-/// Whether a node comes back, and asks for the keys, while another one lies.
+/// Whether a node restarts, and so requests the keys from its peers, while another node is Byzantine.
 fn restarts_beside_a_liar(plan: &Plan) -> bool {
     let mut lies = plan.faults.iter().filter_map(|timed| match timed.fault {
         Fault::Lie { node, for_ms } => Some((node, timed.at_ms..timed.at_ms + for_ms)),

@@ -25,7 +25,7 @@ const CEREMONY: CeremonyId = CeremonyId(Uuid::from_u128(4));
 const KEYSPACE: KeyspaceId = KeyspaceId(Uuid::from_u128(5));
 const INSTANCE: InstanceId = InstanceId(Uuid::from_u128(6));
 
-/// The state machine as it ships, unsealed.
+/// The production state machine, unsealed.
 struct Core {
     records: MemoryRecords,
     digest: StateDigest,
@@ -98,7 +98,7 @@ impl Core {
         }
     }
 
-    /// The key after a change, or why it was refused.
+    /// Applies `action` to the real state machine. Returns the key's new state or the rejection reason.
     fn change(&mut self, action: Action) -> Result<KeyFacts, String> {
         let command = self.command(action);
         let credential = CredentialRef::Token(TOKEN);
@@ -169,7 +169,7 @@ fn shown(state: CoreState) -> State {
     }
 }
 
-/// Any change; rotations are frequent, so that walks meet the limit.
+/// Picks a random change. Rotations are frequent, so that random walks reach the version limit.
 fn any_change(dice: &mut Dice) -> Action {
     let changes = [Action::Create, Action::Enable, Action::Disable, Action::Update];
     let deletion = [Action::Delete, Action::Cancel];
@@ -286,13 +286,13 @@ fn an_answer_fits_its_state_and_no_other() {
         let op = (action, outcome);
         assert_eq!(KeyModel::step(&state, &op), fits.then_some(state), "{op:?}");
     }
-    // A change is rendered from a later state: what else its answer shows does not count.
+    // The response to a change is rendered from a later state, so the model ignores its contents.
     let rotated = Some(KeyFacts { primary: 4, revision: 10, ..facts });
     assert_eq!(KeyModel::step(&state, &(Action::Rotate(0), answer(9, false, 99))), Some(rotated));
     assert_eq!(KeyModel::step(&state, &(Action::Rotate(0), Outcome::Unknown)), Some(rotated));
 }
 
-/// What the search is told is past must be past, or it would call a right history a violation.
+/// `is_past` must only prune impossible operations, or the search would reject a correct history.
 #[test]
 fn what_is_past_never_comes_again() {
     let mut past = 0;

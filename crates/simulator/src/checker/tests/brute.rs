@@ -1,4 +1,4 @@
-//! The same questions answered by trying everything. For few operations.
+//! Brute-force reference implementations of both checkers, feasible only for short histories.
 
 use crate::checker::key_model::{KeyModel, KeyState, ask};
 use crate::checker::version_oracle::Effect;
@@ -7,7 +7,7 @@ use crate::checker::{call, is_telling};
 use crate::history::{Action, Operation, Outcome};
 use conclave_testkit::trace::Micros;
 
-/// Whether any permutation of the calls, with any of those of unknown outcome left out, fits.
+/// Whether some permutation of the calls satisfies the model. Calls with unknown outcome may be omitted.
 pub fn is_linearizable<M: Model>(calls: &[Call<M::Op>]) -> bool {
     let mut all: Vec<&Call<M::Op>> = calls.iter().collect();
     all.sort_by_key(|call| call.rank);
@@ -34,7 +34,7 @@ fn without<T: Copy>(all: &[T], number: usize) -> Vec<T> {
     all.iter().enumerate().filter(|(other, _)| *other != number).map(|(_, one)| *one).collect()
 }
 
-/// Whether any permutation fits in which the changes stand in this order, and no others.
+/// Whether some valid permutation contains exactly the changes in `order`, in that order.
 pub fn follows(order: &[Effect], operations: &[&Operation]) -> bool {
     let by_request = |effect: &Effect| {
         operations.iter().find(|operation| operation.request == Some(effect.request))
@@ -86,9 +86,9 @@ fn is_done(operation: &Operation) -> bool {
 struct Item {
     invoked: Micros,
     returned: Option<Micros>,
-    /// What was observed; `None` for a change.
+    /// The observed request and outcome, or `None` for a change.
     op: Option<(Action, Outcome)>,
-    /// Of a read: the log index that it named.
+    /// For a read, the log index in its response.
     read_at: Option<u64>,
 }
 

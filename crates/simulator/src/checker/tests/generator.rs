@@ -1,5 +1,5 @@
-//! Histories of a cluster that does everything right: each operation has its effect at a point of its
-//! own, somewhere between its invocation and its return, or later if nobody was told.
+//! Generates linearizable histories. Each operation takes effect at its own instant between its invocation and its
+//! return, or possibly later if its outcome is unknown.
 
 use std::collections::BTreeMap;
 
@@ -13,26 +13,26 @@ use crate::history::{Action, Answer, History, KeyNo, Operation, Outcome, TokenNo
 use conclave_testkit::Dice;
 use conclave_testkit::trace::Micros;
 
-/// When the first operation is asked for; before it, there is room for what must not be.
+/// Time of the first invocation. Leaves room to inject violations before it.
 pub const START: Micros = 1_000;
 
-/// What a history is made of.
+/// Parameters of a generated history.
 #[derive(Clone, Copy, Debug)]
 pub struct Shape {
     pub clients: u32,
-    /// Of each client.
+    /// Number of operations per client.
     pub operations: u32,
     pub keys: u32,
     pub tokens: u32,
-    /// Of outcomes.
+    /// Percentage of operations with an unknown outcome.
     pub unknown_percent: u64,
-    /// How long an operation takes at most; half of that from the invocation to the effect.
+    /// Maximum duration of an operation. At most half of it passes between invocation and effect.
     pub longest: Micros,
-    /// All times are multiples of this, so that some are equal.
+    /// Clock granularity. All times are multiples of this value, so that ties occur.
     pub grain: Micros,
 }
 
-/// A history, and what really happened.
+/// A generated history, with the true order of its changes.
 #[derive(Clone, Debug)]
 pub struct Run {
     pub history: History,
@@ -43,7 +43,7 @@ pub struct Run {
     clients: u32,
 }
 
-/// An operation before it has an answer.
+/// A planned operation whose outcome has not been computed yet.
 struct Sketch {
     client: u32,
     action: Action,
@@ -54,11 +54,11 @@ struct Sketch {
 }
 
 enum Fate {
-    /// Has its effect here, and an answer.
+    /// The operation takes effect at this time and the client gets a response.
     Answered(Micros),
-    /// Has its effect here, if at all, and no answer.
+    /// The operation takes effect at this time, or never, and the client gets no response.
     Unknown(Option<Micros>),
-    /// Is refused for a reason that says nothing about keys.
+    /// The operation is rejected for a reason unrelated to the state of any key.
     Unrelated,
 }
 
@@ -115,7 +115,7 @@ impl Run {
         }
     }
 
-    /// Lets everything happen in the order of the points.
+    /// Executes the planned operations in the order of their linearization points.
     fn carry_out(&mut self, dice: &mut Dice, sketches: Vec<Sketch>) {
         let mut in_order: Vec<_> = sketches
             .into_iter()
@@ -175,7 +175,7 @@ impl Run {
         Uuid::from_u128(self.requests)
     }
 
-    /// Adds an operation of a client of its own.
+    /// Adds an operation, issued by a new client.
     pub fn add(&mut self, action: Action, (invoked, returned): (Micros, Micros), outcome: Outcome) {
         let request = action.is_mutation().then(|| self.new_request());
         let client = self.clients;
@@ -197,7 +197,7 @@ impl Run {
         self.history.operations.iter().filter(move |operation| operation.action.key() == Some(key))
     }
 
-    /// What can have changed the key.
+    /// Returns the operations that may have changed `key`: all mutations that were not rejected.
     pub fn changes(&self, key: KeyNo) -> impl Iterator<Item = &Operation> {
         let may_change = |operation: &&Operation| {
             operation.action.is_mutation() && !matches!(operation.outcome, Outcome::Refused(_))
@@ -205,7 +205,7 @@ impl Run {
         self.on_key(key).filter(may_change)
     }
 
-    /// The states of a key, one after each effect; first the one before.
+    /// Returns the initial state of `key`, followed by its state after each change.
     pub fn states(&self, key: KeyNo) -> Vec<KeyState> {
         let mut states = vec![KeyModel::initial()];
         for effect in &self.orders[&key] {
@@ -214,13 +214,13 @@ impl Run {
         states
     }
 
-    /// A time when everything is over.
+    /// Returns a time after the last operation has returned.
     pub fn end(&self) -> Micros {
         self.history.operations.iter().map(|operation| operation.returned).max().unwrap_or(0) + 1
     }
 }
 
-/// The true state of everything.
+/// The true state of all keys and tokens while a history is generated.
 #[derive(Default)]
 struct World {
     keys: BTreeMap<KeyNo, KeyState>,
@@ -232,7 +232,7 @@ impl World {
         self.keys.get(&key).copied().flatten()
     }
 
-    /// Mostly versions that there are, and sometimes the one after.
+    /// Picks the key version for `action`: usually an existing version, sometimes the next unused one.
     fn with_version(&self, dice: &mut Dice, action: Action) -> Action {
         let (Action::Decrypt(key, _) | Action::Switch(key, ..)) = action else { return action };
         let versions = self.key(key).map_or(1, |key| key.primary);
@@ -244,7 +244,7 @@ impl World {
         }
     }
 
-    /// What comes of it, and whether a key has changed.
+    /// Applies `action`. Returns its outcome and whether it changed a key.
     fn carry_out(&mut self, action: Action, index: u64) -> (Outcome, bool) {
         match action {
             Action::Revoke(token) => {
@@ -274,7 +274,7 @@ impl World {
     }
 }
 
-/// What an operation tells of the state in which it was done.
+/// Builds the response to `action` for a key in `state`.
 pub fn answer_of(action: Action, state: KeyState) -> Answer {
     let Some(key) = state else { return Answer::default() };
     match action {

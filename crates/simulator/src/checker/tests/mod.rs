@@ -1,5 +1,5 @@
-//! The checkers against histories whose truth is known: drawn from a right cluster, spoilt on purpose,
-//! or small enough to try everything.
+//! Tests the checkers on histories with a known verdict: generated from a correct model, deliberately corrupted, or
+//! small enough for brute force.
 
 mod brute;
 pub(super) mod generator;
@@ -15,7 +15,7 @@ use plants::{PLANTS, Plant, Seen, Site};
 
 const HISTORIES: u64 = 1_000;
 
-/// Of every kind: many and few unknown outcomes, crowded and calm, with and without equal times.
+/// Picks random history parameters, varying unknown outcomes, contention and timestamp ties.
 fn shape(dice: &mut Dice) -> Shape {
     Shape {
         clients: 2 + dice.below(5) as u32,
@@ -63,7 +63,7 @@ fn what_cannot_be_is_rejected() {
     }
 }
 
-/// A history with this plant: not every one has a place for it.
+/// Generates a history with this violation injected. Retries, because not every history allows it.
 fn planted(plant: &Plant, seed: u64) -> Site {
     let mut dice = Dice::new(seed);
     for _ in 0..200 {
@@ -110,7 +110,7 @@ fn the_oracle_finds_what_trying_everything_in_order_finds() {
         let violations = version_oracle::check(order, &operations);
         let texts = text(&violations);
         assert_eq!(violations.is_empty(), expected, "seed {seed}: {texts} {run:#?}");
-        // With an order, there is one.
+        // If the history fits the log order, the search must also find a linearization.
         let searched = search::<KeyModel>("key 0", &operations, BUDGET);
         assert!(!expected || searched.is_none(), "seed {seed}: {searched:?}");
         *verdicts.get_mut(&expected).unwrap() += 1;
@@ -118,8 +118,8 @@ fn the_oracle_finds_what_trying_everything_in_order_finds() {
     assert!(verdicts.values().all(|count| *count > 500), "{verdicts:?}");
 }
 
-/// At most seven operations on one key, mostly at the same time; up to four times one of them is
-/// spoilt, which may or may not show.
+/// Generates at most seven mostly concurrent operations on one key, then applies up to four corruptions, which may or
+/// may not cause a violation.
 fn small(seed: u64) -> Run {
     let mut dice = Dice::new(seed);
     let (clients, operations) = [(7, 1), (3, 2), (2, 3), (1, 7)][dice.below(4) as usize];
@@ -191,7 +191,7 @@ fn spoil_answer(operation: &mut Operation, dice: &mut Dice) {
     }
 }
 
-/// As a run of a minute makes it: ten thousand operations, of which one in seven has an unknown outcome.
+/// Generates a history like that of a one-minute run: 10,000 operations, one in seven with unknown outcome.
 fn long(dice: &mut Dice) -> Run {
     let shape = Shape {
         clients: 20,
@@ -235,7 +235,7 @@ fn a_violation_in_a_long_history_is_decided() {
         assert_eq!(found, Some(KeyModel::INVARIANT), "seed {seed}, {}", plant.name);
         planted += 1;
     }
-    // Two need a key without unknown outcomes, of which there is none.
+    // Two of the injections need a key without unknown outcomes, and this history has none.
     assert_eq!(planted, PLANTS.iter().filter(is_searched).count() - 2);
 }
 

@@ -1,5 +1,5 @@
-//! Violations planted into histories that had none. Each plant finds a place where what it adds
-//! cannot be, whatever the operations of unknown outcome did; where there is none it plants nothing.
+//! Injects violations into correct histories. Each injection looks for a point where its change is impossible whatever
+//! the operations with unknown outcome did, and does nothing if there is no such point.
 
 use super::generator::{Run, START, answer_of};
 use crate::checker::key_model::{KeyFacts, KeyState};
@@ -8,7 +8,7 @@ use crate::history::{Action, Answer, KeyNo, Operation, Outcome, State, TokenNo};
 use conclave_testkit::Dice;
 use conclave_testkit::trace::Micros;
 
-/// Who must see it.
+/// Which checkers must detect an injected violation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Seen {
     Search,
@@ -19,11 +19,11 @@ pub enum Seen {
 pub struct Plant {
     pub name: &'static str,
     pub seen: Seen,
-    /// Whether there was a place for it.
+    /// Injects the violation. Returns false if the history has no suitable point.
     pub plant: fn(&mut Site) -> bool,
 }
 
-/// A history with a key to plant at.
+/// A history and the key on which to inject a violation.
 pub struct Site {
     pub run: Run,
     pub dice: Dice,
@@ -68,7 +68,7 @@ fn use_after_delete(site: &mut Site) -> bool {
     use_after(site, is_delete)
 }
 
-/// What was taken back is not enabled by that.
+/// Injects a key use after a cancelled deletion, which leaves the key disabled.
 fn use_after_cancel(site: &mut Site) -> bool {
     use_after(site, |action| matches!(action, Action::Cancel(_)))
 }
@@ -180,7 +180,7 @@ fn second_create(site: &mut Site) -> bool {
     true
 }
 
-/// A read shows a state that was there once, but not any more.
+/// Injects a stale read, which returns a state that the key has already left.
 fn lost_update(site: &mut Site) -> bool {
     let Some(after) = site.some_return(|_| true) else { return false };
     let certain = site.certain_before(after, |_| true);
@@ -193,7 +193,7 @@ fn lost_update(site: &mut Site) -> bool {
     true
 }
 
-/// A read shows the next change before anybody has asked for it.
+/// Injects a read that shows a change before any client has requested it.
 fn revision_ahead(site: &mut Site) -> bool {
     let after = START + site.dice.below(site.run.end() - START);
     let interval = site.at(after);
@@ -212,7 +212,7 @@ fn early_limit(site: &mut Site) -> bool {
     true
 }
 
-/// A change is refused, and a read at the end shows it all the same.
+/// Injects a rejected change whose effect nevertheless appears in a final read.
 fn effect_of_refused(site: &mut Site) -> bool {
     if site.has_unknown_changes() {
         return false;
@@ -226,7 +226,7 @@ fn effect_of_refused(site: &mut Site) -> bool {
     true
 }
 
-/// While a rotation is under way, one client sees its effect, and then another one does not.
+/// Injects a rotation whose effect one client sees while it is in flight, but a later client does not.
 fn back_in_time(site: &mut Site) -> bool {
     let states = site.run.states(site.key);
     let is_enabled = |key: &KeyFacts| key.state == State::Enabled;
@@ -247,7 +247,7 @@ fn back_in_time(site: &mut Site) -> bool {
     true
 }
 
-/// The last command that was acknowledged is not in the log.
+/// Removes the last acknowledged command from the log order.
 fn lost_command(site: &mut Site) -> bool {
     let acknowledged: Vec<_> =
         site.run.changes(site.key).filter(|one| is_done_change(one)).collect();
@@ -260,7 +260,7 @@ fn lost_command(site: &mut Site) -> bool {
     true
 }
 
-/// Two updates, one after the other, stand in the log the other way round.
+/// Swaps two sequential updates in the log order, so that it contradicts real time.
 fn order_against_time(site: &mut Site) -> bool {
     let is_update =
         |one: &&Operation| matches!(one.action, Action::Update(_)) && is_done_change(one);
@@ -304,7 +304,7 @@ fn nobody_asked(site: &mut Site) -> bool {
     true
 }
 
-/// The last change that was acknowledged: the order of the answers stays as it was.
+/// Corrupts the log index of the last acknowledged change, which keeps the order of the responses intact.
 fn wrong_index(site: &mut Site) -> bool {
     let key = Some(site.key);
     let operations = site.run.history.operations.iter_mut();
@@ -404,12 +404,12 @@ impl Site {
         }
     }
 
-    /// A short time right after this one.
+    /// Returns a short time interval that starts right after `after`.
     fn at(&self, after: Micros) -> (Micros, Micros) {
         (after + 1, after + 20)
     }
 
-    /// When some acknowledged change of this kind returned.
+    /// Returns the return time of a randomly chosen acknowledged change of this kind.
     fn some_return(&mut self, kind: fn(Action) -> bool) -> Option<Micros> {
         let of_kind =
             self.run.changes(self.key).filter(|one| kind(one.action) && is_done_change(one));
@@ -417,7 +417,7 @@ impl Site {
         (!returns.is_empty()).then(|| self.pick(&returns))
     }
 
-    /// How many changes of this kind have certainly had their effect after this time.
+    /// Counts the changes of this kind that had been acknowledged by time `after`.
     fn certain_before(&self, after: Micros, kind: fn(Action) -> bool) -> u64 {
         let certain = self.run.changes(self.key).filter(|operation| {
             kind(operation.action) && is_done_change(operation) && operation.returned <= after
@@ -425,7 +425,7 @@ impl Site {
         certain.count() as u64
     }
 
-    /// How many changes of this kind can have had their effect by this time.
+    /// Counts the changes of this kind that may have taken effect by time `until`.
     fn possible_until(&self, until: Micros, kind: fn(Action) -> bool) -> u64 {
         let possible = self
             .run
@@ -438,8 +438,8 @@ impl Site {
         self.run.changes(self.key).any(|operation| operation.outcome == Outcome::Unknown)
     }
 
-    /// A time after an acknowledged `start` in which no `end` can have had its effect since, and the
-    /// state that `start` has led to.
+    /// Finds an interval after an acknowledged `start` action in which no `end` action can have taken effect yet.
+    /// Returns it with the state that `start` produced.
     fn window(
         &mut self,
         start: fn(Action) -> bool,
@@ -462,7 +462,7 @@ impl Site {
         Some((interval, self.run.states(self.key)[place + 1]))
     }
 
-    /// What a read showed at this revision.
+    /// Returns the response that a read of the key at this revision would have produced.
     fn read_at_revision(&mut self, revision: u64) -> Answer {
         let place = revision as usize;
         let index = self.order()[place - 1].index;
@@ -470,7 +470,7 @@ impl Site {
         Answer { index, ..answer_of(Action::Get(self.key), state) }
     }
 
-    /// Changes one of the operations on the key that qualify, if there is one.
+    /// Applies `change` to one of the key's operations that match `which`, if there is any.
     fn change_some(
         &mut self,
         which: fn(&Operation) -> bool,

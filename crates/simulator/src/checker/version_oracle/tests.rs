@@ -2,14 +2,14 @@ use super::*;
 use crate::history::{Answer, State};
 use conclave_core::ids::{KeyId, PrincipalId, RequestId};
 
-/// Operations by client, one after the other in the order of their return.
+/// Builds a test history: the client operations in the order of their return, and the log order.
 struct Script {
     order: Vec<Effect>,
     operations: Vec<Operation>,
 }
 
 impl Script {
-    /// A key that was created from 0 to 1, at log index 10.
+    /// Starts a history with a key created between times 0 and 1, at log index 10.
     fn new() -> Script {
         let mut script = Script { order: Vec::new(), operations: Vec::new() };
         script.change((0, 1), Action::Create(0), 10);
@@ -38,7 +38,7 @@ impl Script {
         self.op(interval, action, Outcome::Done(Answer { index, ..Answer::default() }))
     }
 
-    /// A change that took effect, and nobody was told.
+    /// Adds a change that took effect but whose response was lost.
     fn lost(&mut self, invoked: Micros, action: Action, index: u64) -> &mut Script {
         let request = Uuid::from_u128(self.operations.len() as u128);
         self.order.push(Effect { index, request, action });
@@ -63,7 +63,7 @@ impl Script {
         self.assert_told("");
     }
 
-    /// One violation that says this; none, if this is nothing.
+    /// Asserts that exactly one violation is reported and contains `expected`, or none if `expected` is empty.
     fn assert_told(&self, expected: &str) {
         let texts = self.texts();
         let is_so = match texts.as_slice() {
@@ -95,7 +95,7 @@ fn a_use_lies_where_its_version_was_primary() {
 fn a_use_and_its_refusal_lie_where_the_key_was_enabled_or_not() {
     const ENABLED: &str = "meanwhile: enabled at version 1";
     const DISABLED: &str = "meanwhile: disabled at version 1";
-    // From, to; what a use and what a refusal of one in between is told.
+    // Columns: time interval, expected violation for a successful encryption, and for a rejected rotation.
     let table = [
         ((2, 9), "", ENABLED),
         ((9, 10), "", ""),
@@ -211,7 +211,7 @@ fn an_effect_is_what_the_audit_chain_says() {
         ("UpdateKey", effect(Action::Update(3))),
         ("DeleteKey", effect(Action::Delete(3))),
         ("CancelDeletion", effect(Action::Cancel(3))),
-        // Nobody has asked for it.
+        // No client operation has this request ID, so the version is unknown.
         ("SetVersionEnabled", effect(Action::Switch(3, 0, false))),
         ("RevokeToken", None),
     ];

@@ -2,7 +2,7 @@ use super::*;
 use crate::checker::key_model::KeyModel;
 use crate::history::{Action, Answer, Outcome, State};
 
-/// A register of a number, and a counter of its writes: order shows.
+/// A test model of a read/write register that holds one number.
 struct Register;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -130,7 +130,7 @@ fn a_violation_names_where_it_lies() {
     assert_eq!(verdict(&calls), Verdict::Violation(expected));
 }
 
-/// Without the groups, each of the 2^40 subsets of the writes would be a set of its own.
+/// Without grouping identical unknown calls, the search would visit all 2^40 subsets of the writes.
 #[test]
 fn many_unknown_outcomes_do_not_multiply() {
     let mut calls: Vec<_> = (0..40).map(|at| unknown(at, Write(1 + (at % 2) as u32))).collect();
@@ -143,7 +143,7 @@ fn many_unknown_outcomes_do_not_multiply() {
     assert!(matches!(verdict(&calls), Verdict::Violation(_)));
 }
 
-/// Without the memory, each of the 8! orders of the writes would be looked at.
+/// Without memoization, the search would try all 8! orders of the writes.
 #[test]
 fn the_same_set_in_the_same_state_is_looked_at_once() {
     let mut calls: Vec<_> = (1..9).map(|number| call(0, 10, Write(number))).collect();
@@ -152,7 +152,7 @@ fn the_same_set_in_the_same_state_is_looked_at_once() {
     assert!(matches!(verdict, Verdict::Violation(_)), "{verdict:?}");
 }
 
-/// What fits at once is not taken back to try the writes before it: that would be tried after each.
+/// Backtracking skips eagerly linearized reads. Otherwise the writes would be retried after each read.
 #[test]
 fn nothing_is_tried_in_place_of_what_goes_at_once() {
     let mut calls: Vec<_> = (0..30).map(|_| call(0, 10, Read(0))).collect();
@@ -162,7 +162,7 @@ fn nothing_is_tried_in_place_of_what_goes_at_once() {
     assert!(matches!(verdict, Verdict::Violation(_)), "{verdict:?}");
 }
 
-/// A disable and an enable lead where two updates lead, but then the disable is used up.
+/// Disable plus enable reaches the same state as two updates, but consumes the unknown-outcome disable.
 #[test]
 fn how_it_was_reached_is_part_of_what_was_seen() {
     let done = |answer| Outcome::Done(answer);

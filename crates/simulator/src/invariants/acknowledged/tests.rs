@@ -29,7 +29,7 @@ fn script() -> Script {
     script
 }
 
-/// What is found when the records of node 2 are changed.
+/// Applies `change` to the records of node 2 and returns the resulting violations.
 fn after(change: impl FnOnce(&mut MemoryRecords)) -> Vec<String> {
     let mut evidence = script().evidence();
     change(&mut evidence.ends[1].records);
@@ -92,7 +92,7 @@ fn reads_and_shares_are_no_changes() {
 #[test]
 fn another_command_in_its_place_is_seen() {
     let last = last_audit(&script().evidence().ends[1].records);
-    // The place of the seal, before the four entries of the unseal.
+    // The position of the `Seal` record, which precedes the four entries of the unseal.
     let seal = last - 4;
     type Change = fn(&mut AuditRecord);
     let cases: [(Change, &str); 4] = [
@@ -141,7 +141,7 @@ fn a_member_that_is_behind_is_excused_for_what_came_after_the_heal() {
     evidence.ends[0] = behind;
     evidence.healed = healed;
     assert_eq!(check(&evidence), []);
-    // It has had the whole liveness phase for this.
+    // The member had the whole liveness phase to catch up.
     evidence.healed = script.now();
     let found = check(&evidence);
     assert_eq!(found.len(), 1);
@@ -175,17 +175,17 @@ fn an_unknown_outcome_may_be_anything() {
 
 #[test]
 fn a_request_that_was_refused_and_done_is_seen() {
-    // (reason, attempts, whether it is certain that nothing was done)
+    // Columns: reason, attempts, whether the request definitely had no effect.
     let cases = [
         ("KEY_STATE", 1, true),
         ("NO_QUORUM", 1, true),
         ("SEALED", 1, true),
         ("PERMISSION_DENIED", 1, true),
-        // The state machine would have remembered.
+        // Definite: the idempotency table would have replayed an earlier success.
         ("KEY_STATE", 3, true),
         ("ALREADY_EXISTS", 2, true),
         ("VERSION_LIMIT", 2, true),
-        // A node that had heard nothing of the attempt before.
+        // Not definite: the rejecting node may not know about an earlier attempt.
         ("NO_QUORUM", 2, false),
         ("SEALED", 2, false),
         ("NOT_FOUND", 2, false),
@@ -209,7 +209,7 @@ fn a_request_that_was_refused_and_done_is_seen() {
     }
 }
 
-/// The claim behind the three that settle a request: the machine asks its memory first.
+/// Checks the premise of `DECIDED_BY_THE_LOG`: the state machine consults the idempotency table first.
 #[test]
 fn what_was_refused_by_the_log_stays_refused() {
     let mut script = script();

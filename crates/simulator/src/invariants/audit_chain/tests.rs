@@ -13,14 +13,14 @@ fn script() -> Script {
     script
 }
 
-/// What is found when the records of node 2 are changed.
+/// Applies `change` to the records of node 2 and returns the resulting violations.
 fn after(change: impl FnOnce(&mut MemoryRecords)) -> Vec<String> {
     let mut evidence = script().evidence();
     change(&mut evidence.ends[1].records);
     check(&evidence).into_iter().map(|violation| violation.text).collect()
 }
 
-/// Recomputes the links from a record to the end, and the head.
+/// Recomputes the hash links from record `from` to the end, and the chain head.
 fn link_anew(records: &mut MemoryRecords, from: u64) {
     let mut head = [0; 32];
     for seq in 0..=last_audit(records) {
@@ -105,7 +105,7 @@ fn a_record_in_the_place_of_another_is_seen() {
     assert!(found[0].contains("record 5 stands where 6 should be"), "{found:?}");
 }
 
-/// Each verifies by itself.
+/// Each member's chain is valid on its own, so only the comparison can find the difference.
 #[test]
 fn members_with_different_chains_are_seen() {
     let found = after(|records| {

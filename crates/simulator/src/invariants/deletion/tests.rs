@@ -7,7 +7,7 @@ use crate::invariants::testing::{
     Script, change_audit, change_key, change_version, drop_key, last_audit, short_id,
 };
 
-/// Four keys: purged by hand, purged by itself, restored, and destroyed without material.
+/// Builds a run with four keys: purged manually, purged automatically, restored, and destroyed and erased.
 fn script() -> Script {
     let mut script = Script::with_short_keys();
     for key in 0..4 {
@@ -22,7 +22,7 @@ fn script() -> Script {
     script.short(0, Short::DeleteNow);
     script.short(0, Short::Purge);
     script.wait_ms(2_000);
-    // At its boundary.
+    // Cancel exactly at the end of the grace period.
     assert!(is_done(&script.short(2, Short::Cancel)));
     script.short(2, Short::Enable);
     script.short(2, Short::Delete(false));
@@ -30,7 +30,7 @@ fn script() -> Script {
     script.wait_ms(1);
     script.tick();
     script.wait_ms(3_000);
-    // Its timer runs in the same entry.
+    // The key's overdue timer fires in the same log entry as the restore.
     assert!(is_done(&script.short(2, Short::Restore)));
     script.look(2, Short::Decrypt);
     script.wait_ms(3_001);
@@ -49,14 +49,14 @@ fn found(evidence: &Evidence) -> Vec<String> {
     check(evidence).into_iter().map(|violation| violation.text).collect()
 }
 
-/// What is found when the records of node 2 are changed.
+/// Applies `change` to the records of node 2 and returns the resulting violations.
 fn after(change: impl FnOnce(&mut MemoryRecords)) -> Vec<String> {
     let mut evidence = script().evidence();
     change(&mut evidence.ends[1].records);
     found(&evidence)
 }
 
-/// Changes the first records of this action about a key.
+/// Applies `change` to the first audit record with this key and action.
 fn change_record(
     records: &mut MemoryRecords,
     (key, action): (KeyNo, &str),
@@ -171,7 +171,7 @@ fn a_timer_that_does_not_run_is_seen() {
     assert_seen(&found(&script.evidence()), "is still Destroyed at");
 }
 
-/// A key that is destroyed, or purged, and what is done with it after that.
+/// Checks which operations may still succeed after a key was destroyed or purged.
 #[test]
 fn what_clients_see_after_the_end_is_judged() {
     let table = [
@@ -200,7 +200,7 @@ fn what_clients_see_after_the_end_is_judged() {
     }
 }
 
-/// A deletion that is over when a use is asked for, and an enabling that may come in between.
+/// A use invoked after a completed deletion is valid only if an enable may have taken effect in between.
 #[test]
 fn a_use_after_a_deletion_needs_an_enabling() {
     let operation = |what, (invoked, returned), outcome| Operation {

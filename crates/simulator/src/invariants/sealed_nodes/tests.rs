@@ -1,7 +1,7 @@
 use super::*;
 use crate::invariants::testing::{STEP, Script};
 
-/// A key, and a use of it while the cluster is unsealed.
+/// Builds a run that creates a key and uses it while the cluster is unsealed.
 fn script() -> Script {
     let mut script = Script::unsealed();
     script.mutate(Action::Create(0));
@@ -45,7 +45,7 @@ fn a_use_after_a_seal_and_too_few_shares_is_seen() {
     script.submit(2, ceremony, 5);
     script.encrypt(2, 0);
     assert!(found(&script)[0].contains("only shares {4, 5} were given"));
-    // The same share twice is no third one.
+    // Submitting the same share twice does not count as a third share.
     script.submit_refused(5, "CEREMONY_EXPIRED");
     script.encrypt(2, 0);
     assert_eq!(found(&script).len(), 2);
@@ -70,7 +70,7 @@ fn a_use_that_met_the_seal_may_have_been_before_it() {
     script.seal();
     let sealed_at = script.last().returned;
     script.encrypt(2, 0);
-    // Invoked in the microsecond in which the seal was answered, or before.
+    // The use is invoked in the same microsecond as the seal returned, or earlier.
     for invoked in [sealed_at, sealed_at - STEP / 2] {
         script.last().invoked = invoked;
         assert_eq!(found(&script), [""; 0]);
@@ -106,12 +106,12 @@ fn shares_that_were_refused_for_what_they_are_open_nothing() {
         let found = found(&script);
         let by_shares = found.iter().any(|text| text.contains("were given"));
         assert_eq!(by_shares, !counts, "{reason}: {found:?}");
-        // The log knows of none of them.
+        // None of these shares is recorded in the log.
         assert_eq!(found.len(), 1, "{reason}");
     }
 }
 
-/// Of an old share nobody has heard: it may still be on its way. The log tells that it was not.
+/// An old share with an unknown outcome could still be in flight, but the log shows that it never arrived.
 #[test]
 fn the_log_sees_what_unknown_shares_hide() {
     let mut script = script();
@@ -122,7 +122,7 @@ fn the_log_sees_what_unknown_shares_hide() {
     script.encrypt(2, 0);
     let too_soon = script.last().clone();
     assert!(found(&script)[0].contains("the log had at most 0 shares behind the seal"));
-    // They come after all, and after something else.
+    // The shares do reach the log, but only after an unrelated change.
     script.mutate(Action::Update(0));
     script.unseal();
     script.encrypt(2, 0);
@@ -156,12 +156,12 @@ fn a_use_after_a_restart_without_any_share_is_seen() {
     script.encrypt(2, 0);
     assert_eq!(found(&script).len(), 1);
     assert!(found(&script)[0].contains("no share was given since the node started"));
-    // The others have not restarted.
+    // The other nodes have not restarted, so they are still unsealed.
     script.encrypt(1, 0);
     assert_eq!(found(&script).len(), 1);
 }
 
-/// A ceremony that was begun before the restart of a node opens it with its last share.
+/// A ceremony begun before a node restarted unseals that node with its last share.
 #[test]
 fn one_share_after_a_restart_may_open_a_node() {
     let mut script = script();
@@ -187,7 +187,7 @@ fn a_share_that_is_being_answered_when_a_node_starts_may_open_it() {
     assert_eq!(found(&script), [""; 0]);
 }
 
-/// An answer may outlive the life that gave it.
+/// A response can arrive after the node that sent it has restarted.
 #[test]
 fn a_use_that_met_two_lives_may_be_of_the_first() {
     let mut script = script();
@@ -210,7 +210,7 @@ fn a_use_of_a_node_that_is_down_is_seen() {
     assert!(check(&evidence)[0].text.contains("the node was down all the time"));
 }
 
-/// Before anybody has given a share.
+/// The key is used before any share has been submitted.
 #[test]
 fn a_use_before_the_first_unseal_is_seen() {
     let mut script = script();

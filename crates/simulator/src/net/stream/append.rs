@@ -1,4 +1,4 @@
-//! A pipelined stream of append requests and its answers.
+//! A pipelined stream of Raft append requests and their responses.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -16,10 +16,10 @@ use super::pipe::Pipe;
 use super::{Connection, Frame, Heard, SenderEnd, lost, not_sent, once, patience, received};
 use crate::net::route::Route;
 
-/// Frames on their way in one direction.
+/// Maximum number of frames in flight in each direction.
 const WINDOW: usize = 64;
 
-/// Opens a stream and gives its answers.
+/// Opens an append stream and returns the stream of its responses.
 pub(in crate::net) async fn append(
     route: Route,
     requests: BoxStream<'static, Vec<u8>>,
@@ -46,7 +46,7 @@ pub(in crate::net) async fn append(
     }
 }
 
-/// Requests as frames; counts what was sent, and sees who leads.
+/// Wraps append requests in frames, counts them as outstanding, and records the leader that sent them.
 fn counted(
     connection: &Arc<Connection>,
     requests: BoxStream<'static, Vec<u8>>,
@@ -62,7 +62,7 @@ fn counted(
         .boxed()
 }
 
-/// The receiver's end.
+/// Runs the receiving end of an append stream: passes requests to the handler and sends its responses back.
 async fn serve(
     connection: Arc<Connection>,
     mut arriving: mpsc::Receiver<Frame>,
@@ -92,7 +92,7 @@ fn frame_of(answer: Result<Vec<u8>, NotAdmitted>) -> Frame {
     }
 }
 
-/// Answers as the sender hears them; fails if one is outstanding for longer than `idle`.
+/// Returns the sender's stream of responses, which fails if a response is outstanding for longer than `idle`.
 fn heard(end: SenderEnd, outstanding: Arc<AtomicUsize>, idle: Duration) -> AppendAnswers {
     let next = move |state: Option<(SenderEnd, Arc<AtomicUsize>)>| async move {
         let (mut end, outstanding) = state?;
@@ -109,7 +109,7 @@ fn heard(end: SenderEnd, outstanding: Arc<AtomicUsize>, idle: Duration) -> Appen
                 Err(_) if is_waited_for || !end.connection.whole.is() => {
                     return Some((Err(lost("no answer to an append in time")), None));
                 }
-                // Nothing was asked: a quiet stream is a good stream.
+                // No request is outstanding, so the silence is not an error.
                 Err(_) => {}
             }
         }

@@ -1,4 +1,4 @@
-//! One direction of a connection.
+//! Delivers the frames of one direction of a stream connection.
 
 use std::sync::Arc;
 
@@ -11,17 +11,17 @@ use super::{Connection, Frame, once};
 use crate::net::route::{Endpoint, too_long};
 use crate::net::state::Flight;
 
-/// One direction of a connection.
+/// One direction of a stream connection.
 pub(super) enum Pipe {
-    /// From the sender of the stream.
+    /// From the node that opened the stream to the receiver.
     Forth(Arc<Connection>),
-    /// Back to it.
+    /// From the receiver back to the node that opened the stream.
     Back(Arc<Connection>),
 }
 
 impl Pipe {
-    /// Carries `input` to `output` until it ends, its source dies or the connection breaks. At most
-    /// about `window` frames are on their way.
+    /// Delivers `input` to `output` until the input ends, the source node stops or the connection breaks. At most about
+    /// `window` frames are in flight.
     pub(super) async fn carry(
         self,
         input: BoxStream<'static, Frame>,
@@ -41,7 +41,7 @@ impl Pipe {
         let mut input = input.chain(once(Frame::End));
         loop {
             let next = async {
-                // Nothing is drawn from the input before there is room for it.
+                // Backpressure: take a frame from the input only when the window has room.
                 let room = flights.reserve().await.ok()?;
                 Some((room, input.next().await?))
             };
@@ -78,12 +78,12 @@ impl Pipe {
             if output.send(frame).await.is_err() && matches!(self, Pipe::Forth(_)) {
                 return;
             }
-            // Answers that nobody wants any more are still taken from the handler, so that it goes on
-            // with the requests that arrive.
+            // Keep draining responses even if the sender has gone, so that the handler continues to process the
+            // requests that arrive.
         }
     }
 
-    /// Resolves when the sender has given up: it sends nothing more.
+    /// Resolves when the sender has abandoned the stream. Never resolves in the response direction.
     async fn unwanted(&self) {
         match self {
             Pipe::Forth(connection) => connection.wanted.ended().await,

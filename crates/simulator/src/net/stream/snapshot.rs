@@ -1,4 +1,4 @@
-//! A snapshot: chunks in one direction, one answer.
+//! A snapshot transfer: a stream of chunks in one direction, and a single response.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,10 +16,10 @@ use super::pipe::Pipe;
 use super::{Connection, Frame, Heard, SenderEnd, lost, not_sent, once, received};
 use crate::net::route::Route;
 
-/// Bytes in one frame: far fewer than the real transport takes, and ...
+/// Snapshot bytes per frame. Far below the real transport's size, so that even small snapshots take many frames.
 const CHUNK_BYTES: usize = 4 * 1024;
-/// ... few frames on their way at a time, so that also the snapshot of a small state can be struck in
-/// the middle.
+/// Maximum number of frames in flight. Kept small, so that a fault can interrupt even a small snapshot in the middle of
+/// its transfer.
 const WINDOW: usize = 1;
 
 /// Sends a snapshot.
@@ -47,8 +47,8 @@ pub(in crate::net) async fn snapshot(
     confirmed(SenderEnd { connection, answers }, progress, idle).await
 }
 
-/// The bytes of a snapshot; a file that cannot be read ends the stream early, and the other side
-/// refuses what it got.
+/// Splits a snapshot into frames. A read error ends the stream early, and the receiver then rejects the incomplete
+/// snapshot.
 fn chunks(file: SnapshotFile, moved: watch::Sender<u64>) -> impl Stream<Item = Frame> + Send {
     stream::unfold((file, 0, moved), |(file, offset, moved)| async move {
         let body = file.read_chunk(offset, CHUNK_BYTES).ok().filter(|body| !body.is_empty())?;
@@ -58,7 +58,7 @@ fn chunks(file: SnapshotFile, moved: watch::Sender<u64>) -> impl Stream<Item = F
     })
 }
 
-/// Waits for the answer, for as long as the snapshot moves.
+/// Waits for the receiver's response. Fails if the transfer makes no progress for `idle`.
 async fn confirmed(
     mut end: SenderEnd,
     mut progress: watch::Receiver<u64>,
@@ -73,7 +73,7 @@ async fn confirmed(
                 Ok(Err(_)) if !end.connection.whole.is() => {
                     return Err(lost("the connection broke"));
                 }
-                // All bytes are out: what remains is the other side's disk.
+                // All bytes are sent. The receiver only has to finish writing them to disk.
                 Ok(Err(_)) => {
                     let heard = timeout(idle, end.next()).await;
                     return answer(heard.map_err(|_| lost("the snapshot was not confirmed"))?);
@@ -94,7 +94,7 @@ fn answer(heard: Heard) -> Result<SnapshotAnswer, TransportError> {
     }
 }
 
-/// The receiver's end.
+/// Runs the receiving end of a snapshot transfer: passes chunks to the handler and sends its response back.
 async fn serve(
     connection: Arc<Connection>,
     head: SnapshotHead,
@@ -120,7 +120,7 @@ async fn serve(
     Pipe::Back(connection).carry(once(answer), answered, WINDOW).await;
 }
 
-/// The chunks as they arrive; with an error at the end, unless the stream ended in order.
+/// Yields the received chunks, followed by an error unless the stream ended normally.
 fn arrived(frames: mpsc::Receiver<Frame>) -> BoxStream<'static, Result<Vec<u8>, NotAdmitted>> {
     let broken = Frame::Status("the connection broke".to_owned());
     let frames = received(frames).chain(once(broken));

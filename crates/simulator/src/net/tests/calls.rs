@@ -1,4 +1,4 @@
-//! Questions and answers, in good and bad weather.
+//! Tests of unary calls on healthy and degraded links.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The dead hear nothing and say nothing.
+//! Tests that a crashed node neither receives nor sends messages.
 
 use std::sync::Weak;
 
@@ -46,7 +46,7 @@ fn the_dead_do_not_send() {
         let (took, answer) = timed(world.ask(1, 2, 1)).await;
         assert!(is_not_sent(&answer));
         assert!(!took.is_zero());
-        // The old life has no part in the new one.
+        // The transport of the old incarnation cannot send on behalf of the new one.
         let old = world.nodes.remove(&1).unwrap();
         world.start(1);
         let answer = old.transport.call(target(2), question(2), CALL).await;
@@ -104,7 +104,7 @@ fn who_dies_over_a_question_does_not_finish_it() {
     });
 }
 
-/// What has left a node travels on without it; what waits in its buffers dies with it.
+/// Messages on the wire survive a crash of their sender, but messages in its buffers are lost.
 #[test]
 fn what_was_sent_before_a_crash_arrives_unless_it_was_held() {
     for (is_cut, arrive) in [(false, true), (true, false)] {

@@ -1,4 +1,4 @@
-//! Who reaches whom, and what becomes of messages sent into a cut.
+//! Tests of reachability under partitions, and of messages sent across one.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use super::*;
 use crate::net::FaultId;
 use crate::net::state::HELD_FOR;
 
-/// For each pair that does not get along: whether questions arrive, and whether answers come back.
+/// Returns `(from, to, request_arrived)` for each pair of nodes whose call fails under `fault`.
 fn failing(fault: fn(&SimNet) -> FaultId) -> BTreeSet<(u32, u32, bool)> {
     simulate(20, 3, |world| async move {
         fault(&world.net);
@@ -34,7 +34,7 @@ fn each_fault_blocks_what_it_says() {
     assert_eq!(failing(|net| net.split(&[1].into())), both(&[(1, 2), (1, 3)]));
     assert_eq!(failing(|net| net.split(&[1, 3].into())), both(&[(1, 2), (2, 3)]));
     assert_eq!(failing(|net| net.cut(1, 3)), both(&[(1, 3)]), "a triangle without one side");
-    // The question of 1 does not arrive; that of 2 does, but its answer does not.
+    // Node 1's request is blocked. Node 2's request arrives, but the response to it is blocked.
     assert_eq!(failing(|net| net.one_way(1, 2)), [(1, 2, false), (2, 1, true)].into());
     assert_eq!(failing(|net| net.split(&BTreeSet::new())), BTreeSet::new());
 }
@@ -60,7 +60,7 @@ fn faults_are_healed_one_by_one_or_all_at_once() {
 fn into_a_cut_messages_are_held_lost_or_refused() {
     simulate(22, 2, |world| async move {
         let cut = world.net.cut(1, 2);
-        // Longer than a connection takes to fail.
+        // Use a timeout longer than a connection attempt takes to fail.
         let transport = &world.nodes[&1].transport;
         let asked = (0..300).map(|number| transport.call(target(2), question(number), 3 * CALL));
         let answers = join_all(asked).await;

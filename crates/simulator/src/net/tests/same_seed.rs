@@ -1,5 +1,5 @@
-//! The same seed gives the same run, another seed another one; and what happens on one link does not
-//! depend on the faults of another.
+//! Tests of determinism: the same seed gives the same run, a different seed gives a different one, and faults on one
+//! link do not affect another.
 
 use conclave_raft::types::AppendRequest;
 use futures::StreamExt;
@@ -7,7 +7,7 @@ use futures::StreamExt;
 use super::side::{request, vote};
 use super::*;
 
-/// A run with a bit of everything.
+/// Runs a mix of traffic and faults. Returns the trace hash, the observed numbers and the message counters.
 fn run(seed: u64) -> (blake3::Hash, Vec<u64>, crate::net::NetStats) {
     simulate(seed, 3, |mut world| async move {
         world.net.storm(storm(10, 10, 50));
@@ -57,7 +57,7 @@ fn a_fault_elsewhere_changes_nothing_on_a_link() {
     assert_eq!(times(false), times(true));
 }
 
-/// The hash of a run in which one message is sent.
+/// Returns the trace hash of a run that sends only `request`.
 fn hash_of(request: Request) -> blake3::Hash {
     simulate(73, 2, |world| async move {
         let _ = world.call(1, 2, request).await;

@@ -1,4 +1,4 @@
-//! A member that writes down what it hears.
+//! A stub member for the network tests, which records the requests that it receives.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -14,32 +14,32 @@ use futures::stream::BoxStream;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
-/// What a member has heard, and how it answers.
+/// A stub peer handler that records the requests it receives and has configurable responses.
 #[derive(Default)]
 pub(super) struct Side {
     heard: Arc<Mutex<Heard>>,
-    /// How long it works on a question.
+    /// How long the handler takes to process a request.
     pub(super) work: Mutex<Duration>,
-    /// Says that nothing has happened.
+    /// Whether the handler rejects requests with a response that means "no effect".
     pub(super) refuses: Mutex<bool>,
 }
 
 #[derive(Default)]
 struct Heard {
-    /// Numbers of questions and of append requests, as they came.
+    /// The numbers carried by unary and append requests, in arrival order.
     numbers: Vec<u64>,
-    /// When each came.
+    /// The arrival time of each request in `numbers`.
     times: Vec<Instant>,
-    /// Questions that were answered.
+    /// The numbers of the unary requests that the handler completed.
     finished: Vec<u64>,
-    /// Streams that ended.
+    /// Number of append streams that have ended.
     ended: u64,
     snapshots: Vec<Result<Vec<u8>, String>>,
     headers: Vec<Header>,
 }
 
 impl Side {
-    /// The numbers that came, in order.
+    /// Returns the numbers of the received requests, in arrival order.
     pub(super) fn numbers(&self) -> Vec<u64> {
         self.heard.lock().unwrap().numbers.clone()
     }
@@ -110,7 +110,7 @@ impl Handler for Side {
         if *self.refuses.lock().unwrap() {
             return Err(NotAdmitted("not now".to_owned()));
         }
-        // As a member does it: by a task of its own that ends when nobody wants the answers.
+        // Like a real member, use a separate task that stops when the response stream is dropped.
         let (answered, mut answers) = mpsc::channel(64);
         let heard = self.heard.clone();
         tokio::spawn(async move {
@@ -148,7 +148,7 @@ impl Handler for Side {
     }
 }
 
-/// The vote of a member, won or not.
+/// Builds a Raft vote for `member` in `term`, which is committed if `won` is set.
 pub(super) fn vote(term: u64, member: u64, won: bool) -> Vote {
     conclave_raft::codec::decode(&codec::encode(&VoteForm {
         term,
@@ -158,7 +158,7 @@ pub(super) fn vote(term: u64, member: u64, won: bool) -> Vote {
     .unwrap()
 }
 
-/// An append request with nothing in it but a number: no leader speaks like that.
+/// Builds a dummy append request that holds only a number, and so does not identify a leader.
 pub(super) fn request(number: u64) -> Vec<u8> {
     number.to_be_bytes().to_vec()
 }

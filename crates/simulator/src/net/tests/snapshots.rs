@@ -1,4 +1,4 @@
-//! Snapshots: whole or not at all, and slow enough to be struck in the middle.
+//! Tests that snapshots arrive completely or not at all, and that a fault can interrupt a transfer.
 
 use conclave_raft::transport::TransportError;
 use conclave_raft::types::SnapshotMeta;

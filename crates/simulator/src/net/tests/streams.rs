@@ -1,4 +1,4 @@
-//! Streams of append requests: in order or not at all.
+//! Tests that append streams deliver requests in order or not at all.
 
 use std::collections::BTreeSet;
 
@@ -33,7 +33,7 @@ impl Sender {
         numbers.for_each(|number| drop(requests.send(request(number))));
     }
 
-    /// The numbers that are answered, and how the stream ends; it is closed if `is_closed`.
+    /// Returns the numbers in the responses and the final error, if any. Closes the stream first if `is_closed`.
     async fn finish(mut self, is_closed: bool) -> (Vec<u64>, Option<TransportError>) {
         if is_closed {
             self.requests = None;
@@ -152,8 +152,8 @@ fn into_a_cut_a_stream_is_held_and_its_sender_gives_up() {
         assert!((IDLE..=2 * IDLE).contains(&took), "{took:?}");
         seconds(3).await;
         assert_eq!(world.side(2).numbers(), numbers(2));
-        // Old requests of a leader that may not be one any more: all are heard, though nobody wants
-        // the answers.
+        // The stale requests of a possibly deposed leader are all delivered, even though the sender no longer waits for
+        // the responses.
         world.net.heal_all();
         seconds(1).await;
         assert_eq!(world.side(2).numbers(), numbers(30));

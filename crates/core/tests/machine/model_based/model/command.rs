@@ -1,11 +1,11 @@
-//! What the model can be asked.
+//! The commands that the model accepts.
 
 use super::Policy;
 
-/// Everything that can be asked of a key. The caller chooses the key's number.
+/// A command on a key in the model. The caller chooses the key's numeric id.
 #[derive(Clone, Debug)]
 pub enum Command {
-    /// Makes a key with version 1, by default without alias, expiry or rotation.
+    /// Creates a key with version 1, by default without alias, expiry or rotation.
     CreateKey {
         key: u32,
         alias: Option<String>,
@@ -13,43 +13,43 @@ pub enum Command {
         expires_at_ms: Option<u64>,
         rotate_every_ms: Option<u64>,
     },
-    /// A use with the newest version; changes nothing.
+    /// Encrypts with the newest version. Changes no state.
     Encrypt { key: u32 },
-    /// A use with the version a ciphertext names; changes nothing.
+    /// Decrypts with the version that a ciphertext names. Changes no state.
     Decrypt { key: u32, version: u32 },
-    /// A rotation by hand.
+    /// Rotates the key manually.
     RotateKey { key: u32 },
-    /// The rotation a node proposes because it believes the schedule is due.
+    /// The rotation that a node proposes when it finds the schedule due.
     ScheduledRotation { key: u32 },
-    /// Undoes a disable, or ends what a cancelled deletion left.
+    /// Enables a key that was disabled explicitly or by a cancelled deletion.
     EnableKey { key: u32 },
     /// Stops all use of the key until it is enabled.
     DisableKey { key: u32 },
-    /// Turns the own switch of one version on or off.
+    /// Enables or disables one key version.
     SetVersionEnabled { key: u32, version: u32, enabled: bool },
-    /// Requests the deletion; `force` passes registrations that do not protect.
+    /// Requests the key's deletion. `force` overrides registrations that do not prevent deletion.
     DeleteKey { key: u32, force: bool },
-    /// Takes a deletion back within the grace.
+    /// Cancels a deletion during the grace period.
     CancelDeletion { key: u32 },
-    /// Skips the rest of the grace.
+    /// Skips the rest of the grace period.
     DeleteNow { key: u32 },
-    /// Takes a destruction back within the restore window.
+    /// Restores a destroyed key within the restore window.
     RestoreKey { key: u32 },
-    /// Removes a destroyed key for good.
+    /// Removes a destroyed key permanently.
     PurgeKey { key: u32 },
-    /// Ties the key to a resource, or changes the tie that is there.
+    /// Registers a resource with the key, or updates its existing registration.
     RegisterResource { key: u32, principal: u32, resource: String, prevent_deletion: bool },
-    /// Unties a resource.
+    /// Removes the registration of a resource.
     UnregisterResource { key: u32, principal: u32, resource: String },
     /// A change of labels or description, which the model does not keep.
     UpdateKey { key: u32 },
-    /// Gives the key one more alias.
+    /// Adds an alias to the key.
     AddAlias { key: u32, alias: String },
-    /// Takes an alias from the key.
+    /// Removes an alias from the key.
     RemoveAlias { key: u32, alias: String },
-    /// Sets the rotation schedule anew; `None` removes it.
+    /// Replaces the rotation schedule. `None` removes it.
     SetRotation { key: u32, every_ms: Option<u64> },
-    /// Lengthens the key's own windows; `None` leaves one as it is.
+    /// Lengthens the key's deletion windows. `None` leaves a window unchanged.
     LengthenWindows {
         key: u32,
         grace_ms: Option<u64>,
@@ -85,7 +85,7 @@ impl Command {
         }
     }
 
-    /// The alias that the command wants for its key.
+    /// Returns the alias that the command would assign to its key.
     pub(super) fn claimed_alias(&self) -> Option<&str> {
         match self {
             Self::CreateKey { alias, .. } => alias.as_deref(),

@@ -1,36 +1,36 @@
-//! The policies of the model, from the table of the design text.
+//! The deletion policies of the model, taken from the table in the design document.
 
 const SECOND: u64 = 1_000;
 const HOUR: u64 = 3_600 * SECOND;
 const DAY: u64 = 24 * HOUR;
 
-/// The deletion policy a key copies when it is created. The model takes it as valid: checking it
-/// belongs to the instance that holds it.
+/// The deletion policy that a key copies when it is created. The model assumes that it is valid, because validation is
+/// the job of the instance.
 #[derive(Clone, Debug)]
 pub struct Policy {
-    /// How long a requested deletion waits before it destroys.
+    /// The delay between a deletion request and the key's destruction.
     pub grace_ms: u64,
     /// How long after destruction a restore works; the material is erased after it.
     pub restore_window_ms: u64,
-    /// How long after destruction a user's purge is still too early.
+    /// The minimum delay between destruction and a manual purge.
     pub purge_floor_ms: u64,
-    /// How long after destruction the key purges itself.
+    /// The delay between destruction and the automatic purge.
     pub auto_purge_ms: u64,
-    /// Whether "delete now" may skip the rest of the grace.
+    /// Whether `DeleteNow` may skip the rest of the grace period.
     pub delete_now: bool,
     /// Whether scheduled rotation also runs while the key is disabled.
     pub rotate_while_disabled: bool,
     /// Whether scheduled rotation also runs while a deletion is pending.
     pub rotate_while_pending: bool,
-    /// Whether a restored key is always enabled; if not, it returns to where deletion was asked.
+    /// Whether a restored key is always enabled. Otherwise it returns to its state before the deletion request.
     pub restore_to_enabled: bool,
     /// Whether a deactivated key may be disabled.
     pub disable_deactivated: bool,
-    /// How long after a disable an enable is still too early.
+    /// The minimum delay between disabling and enabling a key.
     pub enable_cooldown_ms: u64,
-    /// How long after the destruction a restore is still too early.
+    /// The minimum delay between destruction and a restore.
     pub restore_cooldown_ms: u64,
-    /// How long after any rotation a manual one is still too early.
+    /// The minimum delay between any rotation and a manual rotation.
     pub rotate_cooldown_ms: u64,
     /// Whether the schedule counts from the last rotation, manual ones included, or from its own
     /// due dates.
@@ -57,7 +57,7 @@ impl Policy {
         }
     }
 
-    /// As NAVER Cloud KMS: a grace period, and nothing left after it.
+    /// The policy modelled on NAVER Cloud KMS: a grace period, and no restore after it.
     pub fn scheduled() -> Self {
         Self {
             restore_window_ms: 0,
@@ -69,7 +69,7 @@ impl Policy {
         }
     }
 
-    /// As IBM Key Protect: no grace, but a restore window.
+    /// The policy modelled on IBM Key Protect: no grace period, but a restore window.
     pub fn soft_delete() -> Self {
         Self {
             grace_ms: 0,

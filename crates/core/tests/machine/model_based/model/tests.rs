@@ -1,4 +1,4 @@
-//! The model against the golden file, and against stories told by hand.
+//! Tests the model against the golden file and against scripted scenarios.
 
 use super::*;
 
@@ -7,7 +7,7 @@ const HOUR: u64 = 3_600 * SECOND;
 const MINUTE: u64 = 60 * SECOND;
 const OK: &str = "OK";
 
-/// One key, number 1, and a clock. A test reads as a list of moments.
+/// Drives a model with a single key, number 1. A test is a list of timed commands and expected results.
 struct Script {
     model: Model,
 }
@@ -173,7 +173,7 @@ fn story_of_key_protect() {
         .is(31 * DAY + MINUTE, "Enabled")
         .at(32 * DAY, scheduled_rotation(), OK);
     assert_eq!(script.view().rotation, Some((30 * DAY, 62 * DAY, true)));
-    // Past its expiry the key still decrypts and rotates, and neither encrypts nor comes back.
+    // An expired key can still decrypt and rotate, but cannot encrypt or be enabled again.
     script
         .is(200 * DAY, "Deactivated")
         .at(200 * DAY, encrypt(), KEY_STATE)
@@ -244,7 +244,7 @@ fn timers_noticed_late_are_dated_at_their_deadlines() {
     script.is(93 * DAY, "Destroyed");
     assert!(script.view().versions[0].erased);
     script.is(93 * DAY + 1, "purged");
-    // Nobody looked for a year: the alias is as free as if somebody had.
+    // The alias is free after a year, even though no command has run the key's timers in that time.
     let mut script = Script::new(Policy::layered());
     script
         .at(0, delete(), OK)
@@ -283,7 +283,7 @@ fn cool_downs_end_at_their_boundary() {
         .at(DAY, delete(), OK)
         .at(DAY + 29 * SECOND, restore(), TOO_EARLY)
         .at(DAY + 30 * SECOND, restore(), OK);
-    // A cancel is no disable: only the older, real one counts.
+    // Cancelling a deletion does not start the enable cool-down; only the earlier explicit disable does.
     let policy = Policy { enable_cooldown_ms: DAY, ..Policy::layered() };
     let mut script = Script::new(policy);
     script
@@ -368,7 +368,7 @@ fn version_101_is_refused_and_the_schedule_turns_itself_off() {
     assert_eq!(script.view().primary_version, 100);
     assert_eq!(script.view().rotation, Some((DAY, DAY + HOUR, false)));
     script.at(3 * DAY, scheduled_rotation(), NOT_DUE);
-    // A raised cap brings versions back, but not the schedule.
+    // Raising the version limit allows rotations again, but does not turn the schedule back on.
     script.model.version_cap = 101;
     script.at(4 * DAY, rotate(), OK).at(9 * DAY, scheduled_rotation(), NOT_DUE);
     assert_eq!(script.view().rotation, Some((DAY, DAY + HOUR, false)));
@@ -406,7 +406,7 @@ fn registrations_hold_a_deletion_back() {
         .at(4, delete(), REGISTERED)
         .at(5, unregister(8, "urn:c"), NOT_FOUND)
         .at(6, force_delete(), OK);
-    // They go with the key, not with the request, so a cancel keeps them.
+    // Registrations are removed when the key is destroyed, not at the deletion request, so a cancel keeps them.
     assert_eq!(script.view().registrations, [("urn:a".into(), false), ("urn:b".into(), false)]);
     script.at(7, register(7, "urn:d", false), KEY_STATE).at(8, unregister(8, "urn:a"), OK).at(
         9,
@@ -419,7 +419,7 @@ fn registrations_hold_a_deletion_back() {
     script.at(12, unregister(8, "urn:b"), KEY_STATE);
 }
 
-/// The commands cannot bring a registration into a pending deletion, so this test plants one.
+/// No command can register a resource during a pending deletion, so this test inserts the registration directly.
 #[test]
 fn retention_is_checked_again_at_the_end_of_the_grace() {
     for (expires_at, state) in
@@ -482,7 +482,7 @@ fn a_window_of_nothing_goes_straight_on() {
     Script::new(nothing).at(0, delete(), OK).is(0, "purged");
 }
 
-/// Whoever looks, and whenever, the answers and the end are the same.
+/// The results and the final state do not depend on when timers are run.
 #[test]
 fn looking_changes_nothing() {
     let mut seed = 1_u64;
@@ -542,11 +542,11 @@ fn any_command(random: &mut impl FnMut(u64) -> u64, now: u64) -> Command {
     }
 }
 
-/// The hour at which the matrix asks; the expired situations expired before it.
+/// The time at which each cell of the matrix is evaluated. Keys in the "expired" situations expire earlier.
 const ASKED: u64 = 48 * HOUR;
 
-/// Brings a key into a situation by the default policy and only then gives it the preset's, so
-/// that the rows a preset cannot reach can be asked too.
+/// Puts a key into the named situation under the default policy and only then switches to the preset's policy, so that
+/// rows that the preset cannot reach can be tested too.
 fn situation(preset: &str, name: &str) -> Model {
     let expired = name.ends_with("expired") || name == "Deactivated";
     let expires_at_ms = expired.then_some(36 * HOUR);
@@ -576,7 +576,7 @@ fn situation(preset: &str, name: &str) -> Model {
     script.model
 }
 
-/// `None` where the model has no such command.
+/// Returns the model commands for an action of the table, or `None` if the model has none.
 fn command(action: &str) -> Option<Vec<Command>> {
     Some(match action {
         "Encrypt" => vec![encrypt()],
@@ -607,7 +607,7 @@ fn timer(action: &str) -> Option<Timer> {
     all.into_iter().find(|timer| format!("{timer:?}") == action)
 }
 
-/// What the model says to one cell, each command on a fresh copy of the situation.
+/// Returns the model's result for one table cell. Each command runs on a fresh copy of the situation.
 fn cell(preset: &str, name: &str, action: &str) -> Option<String> {
     if let Some(timer) = timer(action) {
         let mut model = situation(preset, name);
@@ -624,7 +624,7 @@ fn cell(preset: &str, name: &str, action: &str) -> Option<String> {
     for command in commands {
         let mut model = situation(preset, name);
         let before = model.view(1);
-        // Past `apply`, whose timers would leave a situation that the preset cannot be in.
+        // Bypass `apply`, whose timers would move the key out of a situation that the preset cannot reach.
         results.insert(match model.decide(ASKED, &command) {
             Ok(()) => change(before, model.view(1), "allowed"),
             Err(KEY_STATE | NOT_DUE) => "refused".to_owned(),
@@ -645,7 +645,7 @@ fn change(before: Option<View>, after: Option<View>, same: &str) -> String {
     }
 }
 
-/// The golden file is written by hand from the design; this holds the model against it.
+/// Checks the model against the golden file, which is derived from the design rather than generated.
 #[test]
 fn golden_file_and_model_agree() {
     let golden = include_str!("../../../../../../tests/golden/lifecycle.txt");

@@ -1,4 +1,4 @@
-//! The entries of the log.
+//! Decoders for format 1 Raft log entries.
 
 use conclave_core::command::{self as c, Command, RotationChange};
 use conclave_core::entry::{Caller, CredentialRef, Entry, Proposal, Stamp};
@@ -10,12 +10,12 @@ use conclave_core::lifecycle::{PolicyChange, Preset};
 use super::postcard::{Decoded, Malformed, Reader};
 use super::values::{algorithm, grant, labels, material, restore_to, wrapping_key};
 
-/// The position of an entry. The node with the greatest one has the most recent log.
+/// The term and index of a Raft log entry. The node with the greatest last id has the most recent log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LogId {
     /// The term of the leader that created the entry.
     pub term: u64,
-    /// Its index in the log.
+    /// The entry's index in the log.
     pub index: u64,
 }
 
@@ -23,7 +23,7 @@ pub fn log_id(from: &mut Reader<'_>) -> Decoded<LogId> {
     Ok(LogId { term: from.u64()?, index: from.u64()? })
 }
 
-/// An entry, with its command if it has one.
+/// Decodes a log entry, returning its id and its command, if it has one.
 pub fn log_entry(from: &mut Reader<'_>) -> Decoded<(LogId, Option<Entry>)> {
     let id = log_id(from)?;
     match from.u32()? {
@@ -31,7 +31,7 @@ pub fn log_entry(from: &mut Reader<'_>) -> Decoded<(LogId, Option<Entry>)> {
         0 => {}
         1 => match from.u32()? {
             0 => return Ok((id, Some(entry(from)?))),
-            // A digest for replicas to compare.
+            // A state digest for replicas to compare; not needed for migration.
             1 => from.skip_rest(),
             _ => return Err(Malformed),
         },
@@ -41,7 +41,7 @@ pub fn log_entry(from: &mut Reader<'_>) -> Decoded<(LogId, Option<Entry>)> {
     Ok((id, None))
 }
 
-/// The new cluster starts with one new member, so the old membership is not needed.
+/// Skips an encoded Raft membership. It is not needed, because the new cluster starts with one new member.
 pub fn skip_membership(from: &mut Reader<'_>) -> Decoded<()> {
     let _voters = from.list(|from| from.list(|from| from.u64()))?;
     let member = |from: &mut Reader<'_>| {

@@ -1,4 +1,4 @@
-//! `audit/uses-…`: the journals of uses. A node reads their segments as they are, so they are verified and copied.
+//! `audit/uses-…`: the data-plane audit log. Its segments need no conversion, so they are only verified and copied.
 
 use std::path::Path;
 use std::{fs, io};
@@ -45,14 +45,14 @@ pub fn copy(directory: &Path, target: &dyn Disk) -> Result<(), Error> {
 
 fn segments(folder: &Path) -> Result<Vec<String>, Error> {
     let entries = match fs::read_dir(folder) {
-        // An operator may have moved the journals elsewhere.
+        // An operator may have moved the audit directory elsewhere.
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         entries => entries.map_err(|error| unreadable(folder, &error))?,
     };
     let mut names = Vec::new();
     for entry in entries {
         let name = entry.map_err(|error| unreadable(folder, &error))?.file_name();
-        // A segment is called `….new` until it has a header.
+        // Skip segments named `….new`, which do not have a header yet.
         let is_segment = |name: &String| name.starts_with("uses-") && !name.ends_with(".new");
         names.extend(name.into_string().ok().filter(is_segment));
     }

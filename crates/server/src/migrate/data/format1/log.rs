@@ -1,4 +1,4 @@
-//! `raft.redb`: the part of the log that the state file does not contain yet.
+//! Reads `raft.redb`, the format 1 Raft log, to find the entries not yet applied to the state file.
 
 use std::io;
 
@@ -12,13 +12,13 @@ use super::{STATE_FILE, damaged};
 const ENTRIES: &str = "entries";
 const META: &str = "meta";
 
-/// The end of the log.
+/// The unapplied tail of a format 1 Raft log.
 pub struct Log {
-    /// The last entry.
+    /// The id of the last log entry.
     pub last: LogId,
     /// How many entries follow the last applied one.
     pub unapplied: u64,
-    /// The commands among them, with their indexes.
+    /// The commands among the unapplied entries, with their log indexes.
     ///
     /// Entries beyond the stored commit index are included. That index is saved lazily, so such an entry may have been
     /// acknowledged; if it was not, its client never learned the outcome, and either outcome is correct.
@@ -26,7 +26,7 @@ pub struct Log {
 }
 
 impl Log {
-    /// Verifies the whole log, and that it continues a state whose last entry is `applied`.
+    /// Reads and verifies the whole log, including that it continues a state whose last applied entry is `applied`.
     pub fn read(file: &ReadOnlyDatabase, applied: Option<LogId>) -> io::Result<Log> {
         let Bounds { purged, committed } = bounds(file)?;
         let mismatch = |what: &str| damaged(format!("it does not match {STATE_FILE}: {what}"));

@@ -1,11 +1,11 @@
-//! Data format 1, as release 05cb57e wrote it. Only `migrate data` uses this module.
+//! Reads data format 1, as written by release 05cb57e. Only `migrate data` uses this module.
 //!
 //! ```text
 //! LOCK  node.json  node.key  raft.redb  state.redb  audit/uses-WW-NNNNNNNNNN
 //! ```
 //!
 //! Records and log entries are postcard, which has no field names or numbers: the order in which the decoders here read
-//! fields and list variants *is* the format, and must never change. They decode straight into today's types.
+//! fields and list variants *is* the format, and must never change. They decode directly into the current types.
 
 mod entries;
 mod journal;
@@ -40,9 +40,9 @@ const KEY_FILE: &str = "node.key";
 const LOG_FILE: &str = "raft.redb";
 const STATE_FILE: &str = "state.redb";
 
-/// The format in `node.json`.
+/// The format version expected in `node.json`.
 const DIRECTORY_FORMAT: u32 = 1;
-/// The format in the table `format` of both databases.
+/// The format version expected in the `format` table of both databases.
 const DATABASE_FORMAT: u32 = 2;
 /// Length of `node.key`: an Ed25519 seed.
 const KEY_BYTES: u64 = 32;
@@ -50,7 +50,7 @@ const KEY_BYTES: u64 = 32;
 const USE_ANOTHER: &str =
     "migrate the directory of another node of the cluster, or a complete copy of this one";
 
-/// A verified data directory. No node can start on it while this value exists.
+/// A verified format 1 data directory. Its lock keeps a node from starting on it while this value exists.
 pub struct OldDirectory {
     path: PathBuf,
     identity: Identity,
@@ -73,7 +73,7 @@ impl OldDirectory {
     /// Opens the directory for reading and verifies every record in it.
     ///
     /// # Errors
-    /// It is in use, of another format, incomplete or damaged, or its cluster was never initialized.
+    /// Fails if the directory is in use, of another format, incomplete or corrupt, or was never initialized.
     pub fn open(path: &Path, discard_incomplete_write: bool) -> Result<OldDirectory, Error> {
         fs::read_dir(path).map_err(|error| unreadable(path, &error))?;
         if ![IDENTITY_FILE, LOG_FILE, STATE_FILE].iter().any(|name| path.join(name).exists()) {
@@ -130,12 +130,12 @@ impl OldDirectory {
         self.log.last
     }
 
-    /// How many entries of the log are not in the state file.
+    /// Returns the number of Raft log entries not yet applied to the state file.
     pub fn unapplied_entries(&self) -> u64 {
         self.log.unapplied
     }
 
-    /// How many records the journals of uses hold.
+    /// Returns the number of records in the data-plane audit log.
     pub fn use_records(&self) -> u64 {
         self.use_records
     }
@@ -157,10 +157,10 @@ impl OldDirectory {
         Ok(replay::finish_state(records, requests, &self.log.commands))
     }
 
-    /// Copies the journals of uses into the data directory `target`.
+    /// Copies the data-plane audit log into the data directory `target`.
     ///
     /// # Errors
-    /// A segment can no longer be read, or cannot be written.
+    /// Fails if a segment can no longer be read, or cannot be written.
     pub fn copy_journals(&self, target: &dyn Disk) -> Result<(), Error> {
         journal::copy(&self.path, target)
     }
@@ -212,7 +212,7 @@ fn read_identity(directory: &Path) -> Result<Identity, Error> {
     Ok(identity)
 }
 
-/// The key is not carried over, but a directory without it is an incomplete copy.
+/// Checks the size of `node.key`. The key is not migrated, but a directory without it is an incomplete copy.
 fn check_node_key(path: &Path) -> io::Result<()> {
     match fs::metadata(path)?.len() {
         KEY_BYTES => Ok(()),
@@ -228,7 +228,7 @@ fn open_database(path: &Path) -> io::Result<ReadOnlyDatabase> {
     }
 }
 
-/// A torn write and a damaged one look the same, and only the torn one was never acknowledged.
+/// Creates the error for an incomplete last write, which may be torn (never acknowledged) or corrupt (data loss).
 fn incomplete_write(directory: &Path) -> Error {
     Error::new(
         Reason::LocalFile,
@@ -245,7 +245,7 @@ fn damaged(cause: impl std::fmt::Display) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, cause.to_string())
 }
 
-/// Names the file in which an error occurred, and the next step.
+/// Returns a function that converts an I/O error into a CLI error with the file's path and a suggested fix.
 fn in_file(directory: &Path, name: &str) -> impl FnOnce(io::Error) -> Error + use<> {
     let path = directory.join(name);
     move |error| {

@@ -19,7 +19,7 @@ pub fn decode<T>(bytes: &[u8], value: Decoder<T>) -> Decoded<T> {
     if from.0.is_empty() { Ok(value) } else { Err(Malformed) }
 }
 
-/// The bytes that have not been read yet.
+/// A postcard decoder over the bytes that have not been read yet.
 pub struct Reader<'a>(&'a [u8]);
 
 impl Reader<'_> {
@@ -31,12 +31,12 @@ impl Reader<'_> {
         self.variant(&[false, true])
     }
 
-    /// Also the index of an enum variant.
+    /// Reads a varint `u32`. Enum variant indexes use the same encoding.
     pub fn u32(&mut self) -> Decoded<u32> {
         u32::try_from(self.u64()?).map_err(|_| Malformed)
     }
 
-    /// A varint: seven bits per byte, least significant first.
+    /// Reads a varint: seven bits per byte, least significant first.
     pub fn u64(&mut self) -> Decoded<u64> {
         let mut number = 0u128;
         for shift in (0..64).step_by(7) {
@@ -53,7 +53,7 @@ impl Reader<'_> {
         self.option(|from| from.u64())
     }
 
-    /// An array, which has no length prefix.
+    /// Reads a 32-byte array, which has no length prefix.
     pub fn hash(&mut self) -> Decoded<[u8; 32]> {
         self.take(32)?.try_into().map_err(|_| Malformed)
     }
@@ -80,7 +80,7 @@ impl Reader<'_> {
         Uuid::from_slice(self.take(length)?).map_err(|_| Malformed)
     }
 
-    /// An enum without fields; `variants` is in the order of format 1.
+    /// Reads an enum without fields. `variants` must be in format 1 order.
     pub fn variant<T: Copy>(&mut self, variants: &[T]) -> Decoded<T> {
         variants.get(self.u32()? as usize).copied().ok_or(Malformed)
     }
@@ -89,7 +89,7 @@ impl Reader<'_> {
         if self.bool()? { value(self).map(Some) } else { Ok(None) }
     }
 
-    /// A sequence, set or map.
+    /// Reads a length-prefixed sequence, set or map.
     pub fn list<T>(&mut self, item: Decoder<T>) -> Decoded<Vec<T>> {
         let mut items = Vec::new();
         for _ in 0..self.length()? {

@@ -1,4 +1,4 @@
-//! The records of the state. Fields that format 1 lacks are `None`, which today's types read as "from before that field".
+//! Decoders for format 1 state records. Fields that format 1 lacks are set to `None`, as for any older record.
 
 use conclave_core::audit::AuditRecord;
 use conclave_core::ids::{
@@ -46,7 +46,7 @@ fn ceremony(from: &mut Reader<'_>) -> Decoded<CeremonyRecord> {
     })
 }
 
-/// Also returns the log index of the newest forgotten request.
+/// Decodes the machine record. Also returns the log index of the newest request evicted from the idempotency table.
 pub fn machine(from: &mut Reader<'_>) -> Decoded<(MachineRecord, u64)> {
     let mut machine = MachineRecord {
         cluster_time_ms: from.u64()?,
@@ -275,7 +275,7 @@ pub fn binding(from: &mut Reader<'_>) -> Decoded<BindingRecord> {
     Ok(BindingRecord { id, grant, until_ms: from.optional_u64()?, since: None })
 }
 
-/// Its hash stays the same, so the audit chain continues across the migration.
+/// Decodes an audit record. Its hash is unchanged, so the audit chain continues across the migration.
 pub fn audit(from: &mut Reader<'_>) -> Decoded<AuditRecord> {
     Ok(AuditRecord {
         seq: from.u64()?,

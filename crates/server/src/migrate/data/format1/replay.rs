@@ -1,7 +1,7 @@
-//! Applies the unapplied end of the log to the converted state, and adds the indexes that format 1 lacks.
+//! Applies the unapplied log entries to the converted state, and builds the indexes that format 1 lacks.
 //!
-//! At feature level 1 today's state machine decides each command as format 1 did. It differs in how it expires tokens
-//! and request ids, so it does not see those indexes until the log has been applied.
+//! At feature level 1 the current state machine gives each command the same outcome as format 1 did. It expires tokens
+//! and request ids differently, so those indexes are hidden from it until the log has been applied.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -18,10 +18,10 @@ use conclave_core::state::{State, StateMut};
 
 use super::requests::RequestMemory;
 
-/// Records that are read at once.
+/// The number of key records read per page.
 const PAGE: usize = 1_000;
 
-/// Returns the number of keys in the finished state.
+/// Replays `commands`, builds the missing indexes, and returns the number of keys in the finished state.
 ///
 /// The state stays at feature level 1. The node therefore accepts the time that has passed since the last entry, as the
 /// old release did, and then raises the level.
@@ -35,7 +35,7 @@ pub fn finish_state(
     }
     let mut machine = State(records).machine();
     machine.remembered = index_requests(records, &requests);
-    // Otherwise new audit records would evict old ones before the node has copied those to files.
+    // Retain all existing audit records, or new ones would evict them before the node has copied them to files.
     let first = machine.audit_begins();
     machine.kept_audit = Some(KeptAudit { first, floor: first });
     StateMut(records).put_machine(&machine);
@@ -53,7 +53,7 @@ fn replay(records: &mut dyn Records, requests: &mut RequestMemory, index: u64, e
         request_memory::mark_used(&mut StateMut(&mut scratch), known);
     }
     let is_new = known.is_none();
-    // The digest is computed once, from the finished state.
+    // This digest is discarded; the real one is computed once, from the finished state.
     let mut digest = StateDigest::default();
     apply(&mut WithScratch { records, scratch: &mut scratch }, &mut digest, index, entry);
     if matches!(proposal.command, Command::SetVersionEnabled(_)) {
@@ -65,7 +65,7 @@ fn replay(records: &mut dyn Records, requests: &mut RequestMemory, index: u64, e
     }
 }
 
-/// Format 1 has no event for a disabled version.
+/// Removes the `VersionDisabled` event that replay has just emitted, because format 1 has no such event.
 fn remove_version_event(records: &mut dyn Records) {
     let mut machine = State(records).machine();
     let newest = State(records).events(machine.next_event.saturating_sub(1), 1).pop();
@@ -84,11 +84,11 @@ fn index_requests(records: &mut dyn Records, requests: &RequestMemory) -> u64 {
     requests.write_requests(records)
 }
 
-/// Schedules the expiry of every token. Format 1 does not record when a token was revoked, so `now_ms` stands in.
+/// Schedules the expiry of every token. Format 1 has no revocation time, so revoked tokens use `now_ms`.
 fn index_tokens(records: &mut dyn Records, now_ms: u64) {
     for mut token in State(records).tokens(None, usize::MAX) {
         token.over_ms = token.revoked.then_some(now_ms);
-        // `put_token` indexes only what differs from the stored record.
+        // Delete first, because `put_token` only indexes what differs from the stored record.
         records.delete(Table::Tokens, token.id.bytes());
         StateMut(records).put_token(&token);
     }
@@ -114,7 +114,7 @@ fn count_keys(records: &mut dyn Records) -> u64 {
     all
 }
 
-/// The state, with the tables for expiring tokens and request ids replaced by ones that last for a single entry.
+/// A view of the state that redirects the token expiry and idempotency tables to scratch storage for one entry.
 struct WithScratch<'a> {
     records: &'a mut dyn Records,
     scratch: &'a mut MemoryRecords,

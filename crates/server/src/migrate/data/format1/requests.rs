@@ -1,7 +1,7 @@
-//! Remembered request ids. Format 1 expires them in one queue for the whole cluster; today each principal has its own.
+//! Converts the idempotency table. Format 1 expires request ids in one cluster-wide queue, not one per principal.
 //!
-//! The stored responses are not converted. Request digests are computed differently today, so a retry never matches its
-//! record: it is refused with `REQUEST_ID_REUSED`, and does not run twice.
+//! The stored responses are not converted. The current format computes request digests differently, so a retry never
+//! matches its record: it is refused with `REQUEST_ID_REUSED`, and does not run twice.
 
 use std::collections::BTreeMap;
 
@@ -16,14 +16,14 @@ use uuid::Uuid;
 
 use super::postcard::{Decoded, Malformed, decode};
 
-/// The most requests that format 1 remembers.
+/// The maximum number of request ids in format 1's idempotency table.
 const CAPACITY: usize = 1_000_000;
-/// The most requests that it forgets when it remembers a new one.
+/// The maximum number of old request ids that format 1 evicts for each new one.
 const EXPIRED_PER_REQUEST: usize = 8;
 
 #[derive(Default)]
 pub struct RequestMemory {
-    /// The log index of the newest forgotten request.
+    /// The log index of the newest request that was evicted from the idempotency table.
     pub floor: u64,
     by_index: BTreeMap<u64, UsedRequestId>,
     indexes: BTreeMap<(PrincipalId, RequestId), u64>,
@@ -63,7 +63,7 @@ impl RequestMemory {
         self.by_index.get(self.indexes.get(&(principal, request))?)
     }
 
-    /// Gives a principal the cluster's floor. Must precede the principal's requests.
+    /// Writes the cluster-wide eviction index (`floor`) for one principal. Call this before writing its requests.
     pub fn write_floor(&self, records: &mut dyn Records, principal: PrincipalId) {
         if self.floor > 0 {
             let memory = MemoryRecord { floor: self.floor, ..MemoryRecord::default() };

@@ -1,4 +1,4 @@
-//! `state.redb`. Its tables have the same names, numbers and keys as today's first 25; their values are encoded differently.
+//! Reads format 1's `state.redb`. Its tables match the current first 25 except for the encoding of values.
 
 use std::io;
 
@@ -15,20 +15,20 @@ use super::requests::RequestMemory;
 use super::{damaged, records};
 
 const TABLES: usize = 25;
-/// The name of both the table and its only record.
+/// The name of the table that holds the last applied log id, and of that table's only record.
 const APPLIED: &str = "applied";
-/// The table of the file that holds these tables of the state together.
+/// The name of the redb table in which format 1 interleaves the per-key state tables, and the list of those tables.
 const OF_KEYS: (&str, [Table; 4]) =
     ("of_keys", [Table::Keys, Table::Versions, Table::Registrations, Table::History]);
 
-/// Takes the table, key and value of a converted record.
+/// A callback that receives the table, key and value of each converted record.
 pub type Sink<'a> = &'a mut dyn FnMut(Table, &[u8], Vec<u8>);
 
-/// What the state says about itself.
+/// The metadata of a format 1 state file: its last applied log entry and its digest.
 pub struct Applied {
-    /// The last entry that it contains.
+    /// The id of the last applied log entry.
     pub last: Option<LogId>,
-    /// The digest of all its records, as [`StateDigest`] prints it.
+    /// The digest of all state records, as [`StateDigest`] prints it.
     digest: String,
 }
 
@@ -50,7 +50,7 @@ fn applied_record(from: &mut Reader<'_>) -> Decoded<Applied> {
     Ok(Applied { last, digest: format!("{d:016x}{c:016x}{b:016x}{a:016x}") })
 }
 
-/// Converts every record and verifies the state digest. Remembered requests are returned instead of going to `sink`.
+/// Converts every record into `sink` and verifies the state digest. The idempotency table is returned instead.
 pub fn read(file: &ReadOnlyDatabase, sink: Sink<'_>) -> io::Result<RequestMemory> {
     let (mut digest, mut requests) = (StateDigest::default(), RequestMemory::default());
     let mut visit = |table: Table, key: &[u8], stored: &[u8]| {
@@ -75,7 +75,7 @@ pub fn read(file: &ReadOnlyDatabase, sink: Sink<'_>) -> io::Result<RequestMemory
     Ok(requests)
 }
 
-/// A key in `of_keys` is the key id, twice the table's number plus one, and the rest of the record's key.
+/// Splits an `of_keys` key, which is the key id, one byte `2 * table number + 1`, and the rest of the record's key.
 fn split(file_key: &[u8]) -> Option<(Table, Vec<u8>)> {
     let (id, rest) = file_key.split_at_checked(16)?;
     let (marker, rest) = rest.split_first()?;
@@ -109,7 +109,7 @@ fn convert(
         Table::Tokens => encode(&decode(value, records::token)?),
         Table::Bindings => encode(&decode(value, records::binding)?),
         Table::Audit => encode(&decode(value, records::audit)?),
-        // The value is an id, and all kinds of id have one encoding.
+        // The value is an id. All id types share one encoding, so `KeyId` works for each of them.
         Table::Aliases
         | Table::PrincipalNames
         | Table::CertificateNames
@@ -117,7 +117,7 @@ fn convert(
         | Table::RingNames => encode(&KeyId(decode(value, |from| from.uuid())?)),
         Table::InstanceKeys | Table::RingKeys | Table::Deadlines | Table::Rotations => Vec::new(),
         Table::Requests => return requests.load(key, value).map(|()| None),
-        // An index of `Requests`.
+        // This table is an index of `Requests`, and is rebuilt later.
         Table::RequestOrder => return Ok(None),
         _ => return Err(Malformed),
     }))

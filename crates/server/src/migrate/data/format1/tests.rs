@@ -1,4 +1,4 @@
-//! Tests on the directories that release 05cb57e wrote. `tests/compatibility/migrate.rs` tests the command.
+//! Tests of the decoders on directories written by release 05cb57e. The compatibility suite tests the command.
 
 #[path = "../../../../../../tests/compatibility/archive.rs"]
 mod archive;
@@ -18,7 +18,7 @@ use super::*;
 const FIXTURES: &str =
     concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/fixtures/releases/05cb57e");
 
-/// A copy of the fixture, and the data directory of its node 1.
+/// Unpacks a fixture into a temporary folder, and returns that folder and node 1's data directory.
 fn unpack(fixture: &str) -> (TempDir, PathBuf) {
     let folder = tempfile::tempdir().unwrap();
     archive::unpack(Path::new(&format!("{FIXTURES}/{fixture}.tar.gz")), folder.path()).unwrap();
@@ -46,7 +46,7 @@ fn refusal(data: &Path) -> String {
     OldDirectory::open(data, false).err().expect("the directory is refused").message
 }
 
-/// The old release has applied the same log, so this compares both state machines and all decoders.
+/// The old release applied the same log, so this cross-checks the two state machines and all decoders.
 #[test]
 fn replaying_the_whole_log_gives_the_records_of_the_old_state_file() {
     for fixture in ["clean", "killed"] {
@@ -87,7 +87,7 @@ fn a_repeated_request_runs_again_only_after_format_1_has_forgotten_it() {
     log.push(disable(index + 2, 1, 0));
     assert_eq!(history(&log), once, "a retry");
 
-    // A day later the requests of anybody expire it, eight at a time. These ones are refused.
+    // A day later, other callers' requests (refused here) evict that request id, removing up to eight ids each.
     for number in index + 3..2 * index {
         let (number, mut other) = disable(number, number.into(), REQUEST_MEMORY_MS);
         other.proposal.caller = conclave_core::entry::Caller::Custodian;

@@ -1,4 +1,4 @@
-//! Values that occur in both records and commands.
+//! Format 1 decoders for values that occur in both records and commands.
 
 use std::collections::BTreeMap;
 
