@@ -7,7 +7,7 @@ use std::hint::black_box;
 use std::sync::Arc;
 use std::time::Duration;
 
-use conclave_simulator::measure::{self, CASES, Meter, World};
+use conclave_simulator::measure::{self, BenchmarkEnvironment, BenchmarkMeter, CASES};
 use conclave_storage::{FsDisk, ThreadSpawner};
 use criterion::{BatchSize, Criterion};
 
@@ -26,22 +26,22 @@ fn main() {
         let world = if ON_DISK.contains(&case) {
             // Let `FsDisk` create the data directory, so that only its owner has access.
             let disk = Arc::new(FsDisk::open(folder.path().join("data")).unwrap());
-            World { disk, spawner: Arc::new(ThreadSpawner) }
+            BenchmarkEnvironment { disk, spawner: Arc::new(ThreadSpawner) }
         } else {
-            World::simulated()
+            BenchmarkEnvironment::simulated()
         };
-        measure::measure(case, world, &mut Timing { criterion: &mut criterion, case });
+        measure::measure(case, world, &mut CriterionMeter { criterion: &mut criterion, case });
     }
     criterion.final_summary();
 }
 
 /// Times one benchmark case with criterion.
-struct Timing<'a> {
+struct CriterionMeter<'a> {
     criterion: &'a mut Criterion,
     case: &'static str,
 }
 
-impl Meter for Timing<'_> {
+impl BenchmarkMeter for CriterionMeter<'_> {
     fn meter<I, O>(&mut self, mut prepare: impl FnMut() -> I, mut run: impl FnMut(I) -> O) {
         // Drop each result immediately, as a node does. criterion would otherwise keep the results of a whole batch.
         let mut run = |input| drop(black_box(run(input)));

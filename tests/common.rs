@@ -1,19 +1,19 @@
 //! Helpers shared by all end-to-end tests, which run the built binary by path and never link it.
 
 use conclave_harness::binary::BINARY_VARIABLE;
-use conclave_harness::{Binary, Cli, Cluster, Output, Result, ensure};
+use conclave_harness::{BinaryUnderTest, CliOutput, CliRunner, Cluster, Result, ensure};
 use serde_json::Value;
 
 /// Returns the binary that cargo built for these tests, unless the environment names another one, such as a release build.
-pub fn binary() -> Result<Binary> {
+pub fn binary() -> Result<BinaryUnderTest> {
     match std::env::var_os(BINARY_VARIABLE) {
-        Some(_) => Binary::from_env(),
-        None => Binary::new(env!("CARGO_BIN_EXE_conclave")),
+        Some(_) => BinaryUnderTest::from_env(),
+        None => BinaryUnderTest::new(env!("CARGO_BIN_EXE_conclave")),
     }
 }
 
 /// Checks that a command exited awaiting approval, and returns the approval request.
-pub fn waits(out: &Output) -> Result<Value> {
+pub fn waits(out: &CliOutput) -> Result<Value> {
     let mut answer = out.json()?;
     let request = answer["approval_request"].take();
     let is_open = out.code == 4 && request["state"] == "open" && answer["next"].is_string();
@@ -32,12 +32,12 @@ pub fn single_node(variables: &[(&str, &str)]) -> Result<Cluster> {
 }
 
 /// Creates a principal with a role in an instance; its token is in `NAME.token`.
-pub fn tenant(cluster: &Cluster, name: &str, role: &str, instance: &str) -> Result<Cli> {
+pub fn tenant(cluster: &Cluster, name: &str, role: &str, instance: &str) -> Result<CliRunner> {
     let (admin, scope) = (cluster.cli(), format!("instance:{instance}"));
     admin.ok(&["principal", "create", name])?;
     admin.ok(&["role", "bind", role, "--principal", name, "--scope", &scope])?;
     let token = cluster.dir().join(format!("{name}.token"));
-    cluster.lasting_token(name, &token)?;
+    cluster.create_long_lived_token(name, &token)?;
     Ok(admin.token(&token).var("CONCLAVE_INSTANCE", instance))
 }
 

@@ -1,7 +1,7 @@
 //! Fault injection tests under load. `jepsen-like` runs the same scenarios for longer, on a release build.
 
 use conclave_harness::scale::seed_from_env;
-use conclave_harness::scenario::{Context, Report, kill_all, revocation};
+use conclave_harness::scenario::{ScenarioContext, ScenarioReport, kill_all, revocation};
 use conclave_harness::{Failure, Result, Scale};
 
 /// Kills all three nodes with commands in flight. Every acknowledged command must be applied exactly once.
@@ -17,8 +17,8 @@ fn a_disabled_key_is_not_used_anywhere() -> Result<()> {
     run("revocation", revocation::run)
 }
 
-fn run(name: &str, scenario: fn(&Context) -> Result<Report>) -> Result<()> {
-    let context = Context {
+fn run(name: &str, scenario: fn(&ScenarioContext) -> Result<ScenarioReport>) -> Result<()> {
+    let context = ScenarioContext {
         binary: crate::common::binary()?,
         mutant_binary: None,
         old_binary: None,

@@ -1,6 +1,10 @@
 //! What is in the memory of running nodes. Nodes forbid tracing, so this needs root:
 //!
 //!     CONCLAVE_BIN=$PWD/target/release/conclave cargo test --workspace --test memory
+#![allow(
+    deprecated,
+    reason = "age prefers post-quantum recipients, but custodians have X25519 keys"
+)]
 #![allow(clippy::unwrap_used, clippy::print_stdout, clippy::print_stderr)]
 
 #[path = "memory/age_file.rs"]
@@ -14,10 +18,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use age::x25519::Identity;
-use conclave_harness::scan::Needles;
-use conclave_harness::sdk::Access;
-use conclave_harness::wait::let_pass;
-use conclave_harness::{Binary, Cluster, Result, ensure, require, wait_until};
+use conclave_harness::scan::SecretScanner;
+use conclave_harness::sdk::ClusterConnector;
+use conclave_harness::wait::sleep_for;
+use conclave_harness::{BinaryUnderTest, Cluster, Result, ensure, require, wait_until};
 
 /// Shares and root keys must be erased within five seconds. This wait leaves one second for reading the memory.
 const GONE_AFTER: Duration = Duration::from_secs(4);
@@ -25,31 +29,32 @@ const PAGE: usize = 4_096;
 
 #[test]
 fn secrets_leave_the_memory_of_every_node() -> Result<()> {
-    let mut cluster = Cluster::unsealed(&Binary::from_env()?)?;
+    let mut cluster = Cluster::unsealed(&BinaryUnderTest::from_env()?)?;
     cluster.cli().ok(&["key", "create", "orders"])?;
-    let_pass(GONE_AFTER);
-    let after_init = Image::of(&mut cluster)?;
-    let old = Secrets::of(&mut cluster, "shares")?;
+    sleep_for(GONE_AFTER);
+    let after_init = MemoryDump::of(&mut cluster)?;
+    let old = SecretNeedles::of(&mut cluster, "shares")?;
     cluster.start_all()?;
     cluster.wait_leader(&cluster.ids())?;
 
     // Each custodian uses a different node, through a client that stays connected.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let clients = [1, 2, 3].map(|id| Access::new(&cluster, &[id]).client(5 * GONE_AFTER).unwrap());
+    let clients =
+        [1, 2, 3].map(|id| ClusterConnector::new(&cluster, &[id]).client(5 * GONE_AFTER).unwrap());
     let give = |cluster: &Cluster, index: u32| {
         let share = fs::read_to_string(cluster.share_file(index)).unwrap();
         runtime.block_on(clients[index as usize - 1].submit_share(share)).unwrap();
     };
     give(&cluster, 1);
     give(&cluster, 2);
-    Image::of(&mut cluster)?.has(&old.brief, "share 2 of epoch 1 without x (raw)", 1)?;
+    MemoryDump::of(&mut cluster)?.has(&old.brief, "share 2 of epoch 1 without x (raw)", 1)?;
     give(&cluster, 3);
     runtime.block_on(async { tokio::time::sleep(GONE_AFTER).await });
-    let after_unseal = Image::of(&mut cluster)?;
+    let after_unseal = MemoryDump::of(&mut cluster)?;
 
     cluster.rekey("shares", "new")?;
-    let_pass(GONE_AFTER);
-    let after_rekey = Image::of(&mut cluster)?;
+    sleep_for(GONE_AFTER);
+    let after_rekey = MemoryDump::of(&mut cluster)?;
     cluster.wait_renewed()?;
     for id in cluster.ids() {
         let (cli, key) = (cluster.cli_at(id), format!("key-{id}"));
@@ -59,11 +64,11 @@ fn secrets_leave_the_memory_of_every_node() -> Result<()> {
             cli.clone().stdin(&ciphertext).ok(&["decrypt"])?;
         }
     }
-    let serving = Image::of(&mut cluster)?;
+    let serving = MemoryDump::of(&mut cluster)?;
     cluster.cli().ok(&["operator", "seal", "--yes"])?;
-    let sealed = Image::of(&mut cluster)?;
+    let sealed = MemoryDump::of(&mut cluster)?;
 
-    let new = Secrets::of(&mut cluster, "new")?;
+    let new = SecretNeedles::of(&mut cluster, "new")?;
     serving.has(&new.keys, "wrapping key 2 (raw)", 3)?;
     serving.has(&new.keys, "material of orders 1, first half (raw)", 3)?;
     let mut found = Vec::new();
@@ -80,7 +85,7 @@ fn secrets_leave_the_memory_of_every_node() -> Result<()> {
 
 #[test]
 fn shares_for_age_recipients_leave_the_memory_of_every_node() -> Result<()> {
-    let mut cluster = Cluster::builder(&Binary::from_env()?).start()?;
+    let mut cluster = Cluster::builder(&BinaryUnderTest::from_env()?).start()?;
     let custodians = [(); 5].map(|()| Identity::generate());
     let recipients = custodians.each_ref().map(|custodian| custodian.to_public().to_string());
     let args = cluster.init_args();
@@ -92,11 +97,11 @@ fn shares_for_age_recipients_leave_the_memory_of_every_node() -> Result<()> {
         other => Ok(other),
     };
     wait_until(Duration::from_secs(30), "the init", init)??.done()?;
-    let_pass(GONE_AFTER);
-    let image = Image::of(&mut cluster)?;
+    sleep_for(GONE_AFTER);
+    let image = MemoryDump::of(&mut cluster)?;
 
     // Scan for every intermediate key of the age files too, because each one decrypts the share in its file.
-    let mut file_keys = Needles::default();
+    let mut file_keys = SecretScanner::default();
     for (index, custodian) in (1..).zip(&custodians) {
         let file = fs::read_to_string(cluster.share_file(index).with_extension("age"))?;
         let (share, keys) = age_file::open(&file, custodian);
@@ -105,8 +110,8 @@ fn shares_for_age_recipients_leave_the_memory_of_every_node() -> Result<()> {
             file_keys.add(&format!("{name} of share {index}"), &key)?;
         }
     }
-    let secrets = Secrets::of(&mut cluster, "shares")?;
-    let mut public = Needles::default();
+    let secrets = SecretNeedles::of(&mut cluster, "shares")?;
+    let mut public = SecretScanner::default();
     public.add("the folder", cluster.dir().to_string_lossy().as_bytes())?;
     image.has(&public, "the folder (raw)", 3)?;
     let gone = [&secrets.brief, &secrets.keys, &file_keys];
@@ -115,20 +120,20 @@ fn shares_for_age_recipients_leave_the_memory_of_every_node() -> Result<()> {
 }
 
 #[derive(Default)]
-struct Secrets {
+struct SecretNeedles {
     /// Shares and the root key.
-    brief: Needles,
+    brief: SecretScanner,
     /// Wrapping keys and key material.
-    keys: Needles,
+    keys: SecretScanner,
 }
 
-impl Secrets {
+impl SecretNeedles {
     /// Stops the nodes, and recovers their secrets from the state with the shares in `folder`.
-    fn of(cluster: &mut Cluster, folder: &str) -> Result<Secrets> {
+    fn of(cluster: &mut Cluster, folder: &str) -> Result<SecretNeedles> {
         for id in cluster.ids() {
             cluster.node(id).terminate()?;
         }
-        let (mut all, dir) = (Secrets::default(), cluster.dir().join(folder));
+        let (mut all, dir) = (SecretNeedles::default(), cluster.dir().join(folder));
         let files = (1..=5).map(|index| dir.join(format!("share-{index}.txt")));
         let shares: Result<Vec<_>> =
             files.map(|file| hierarchy::look_for_share(&mut all.brief, &file)).collect();
@@ -141,10 +146,10 @@ impl Secrets {
 }
 
 /// A dump of the nodes' writable memory at one moment, as pairs of location and contents.
-struct Image(Vec<(String, Vec<u8>)>);
+struct MemoryDump(Vec<(String, Vec<u8>)>);
 
-impl Image {
-    fn of(cluster: &mut Cluster) -> Result<Image> {
+impl MemoryDump {
+    fn of(cluster: &mut Cluster) -> Result<MemoryDump> {
         let mut regions = Vec::new();
         for id in cluster.ids() {
             let process = format!("/proc/{}", cluster.node(id).pid()?);
@@ -174,17 +179,17 @@ impl Image {
                 regions.push((format!("node {id}, a region of {} pages", end - first), bytes));
             }
         }
-        Ok(Image(regions))
+        Ok(MemoryDump(regions))
     }
 
-    fn find(&self, needles: &Needles) -> Vec<String> {
+    fn find(&self, needles: &SecretScanner) -> Vec<String> {
         let hits =
             self.0.iter().flat_map(|(place, bytes)| needles.in_bytes(Path::new(place), bytes));
         hits.map(|hit| format!("{} in {} at {}", hit.what, hit.file.display(), hit.at)).collect()
     }
 
     /// Checks that the scan works, by requiring that it finds `what` in each of the first `nodes` nodes.
-    fn has(&self, needles: &Needles, what: &str, nodes: u32) -> Result<()> {
+    fn has(&self, needles: &SecretScanner, what: &str, nodes: u32) -> Result<()> {
         let found = self.find(needles);
         let is_in = |id| found.iter().any(|hit| hit.starts_with(&format!("{what} in node {id}")));
         require((1..=nodes).all(is_in), || format!("the scan does not find {what}: {found:?}"))

@@ -12,7 +12,7 @@ use conclave_client::{Client, Error, Reason};
 use conclave_harness::network::{API_PORT, PEER_PORT};
 use conclave_harness::wait::wait_until;
 use conclave_harness::workload::block_on;
-use conclave_harness::{Binary, Cluster, Failure, Result, ensure, process};
+use conclave_harness::{BinaryUnderTest, Cluster, Failure, Result, ensure, process};
 use futures::stream::StreamExt;
 use http_body_util::StreamBody;
 use hyper::body::{Bytes, Frame};
@@ -29,7 +29,7 @@ use crate::https::connector;
 /// The maximum latency of a legitimate request during an attack.
 const PROMPT: Duration = Duration::from_secs(1);
 /// The time limit for a node to release the memory that unauthenticated clients used.
-const GIVEN_BACK: Duration = Duration::from_secs(10);
+const MEMORY_RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The maximum memory that a node may hold for unauthenticated clients, in KiB.
 const HELD_KIB: u64 = 128 * 1024;
 /// The length in bytes that every attack message declares.
@@ -52,13 +52,13 @@ fn unfinished_messages_take_no_memory_for_good() -> Result<()> {
     let before = resident_kib(&mut cluster, 1)?;
     let whole = MESSAGE as usize;
     for (what, form, sent) in [
-        ("a byte of each", Form::Grpc, 1),
-        ("nearly all", Form::Grpc, whole - 1),
-        ("all", Form::Grpc, whole),
-        ("a byte of each, JSON", Form::Json, 1),
-        ("all, JSON", Form::Json, whole),
-        ("all, deeply nested JSON", Form::Nested, whole),
-        ("all, many values for Key Protect", Form::KeyProtect, whole),
+        ("a byte of each", AttackEncoding::Grpc, 1),
+        ("nearly all", AttackEncoding::Grpc, whole - 1),
+        ("all", AttackEncoding::Grpc, whole),
+        ("a byte of each, JSON", AttackEncoding::Json, 1),
+        ("all, JSON", AttackEncoding::Json, whole),
+        ("all, deeply nested JSON", AttackEncoding::Nested, whole),
+        ("all, many values for Key Protect", AttackEncoding::KeyProtect, whole),
     ] {
         let most = unfinished_messages(&mut cluster, &honest, form, sent)
             .map_err(|failure| cluster.with_logs(failure.context(what)))?;
@@ -66,7 +66,7 @@ fn unfinished_messages_take_no_memory_for_good() -> Result<()> {
         ensure(most < before + HELD_KIB, || {
             format!("{what}: {before} KiB before, then {most} KiB")
         })?;
-        wait_until(GIVEN_BACK, &format!("memory after {what}"), || {
+        wait_until(MEMORY_RELEASE_TIMEOUT, &format!("memory after {what}"), || {
             let now = resident_kib(&mut cluster, 1).map_err(|failure| failure.to_string())?;
             let is_back = now <= before + before / 10;
             if is_back { Ok(()) } else { Err(format!("{before} KiB before, {now} KiB now")) }
@@ -77,7 +77,7 @@ fn unfinished_messages_take_no_memory_for_good() -> Result<()> {
 
 /// The encoding of an attack message.
 #[derive(Clone, Copy)]
-enum Form {
+enum AttackEncoding {
     Grpc,
     Json,
     /// A request that does end, with a meaningless body of deeply nested JSON arrays.
@@ -90,7 +90,7 @@ enum Form {
 fn unfinished_messages(
     cluster: &mut Cluster,
     honest: &Client,
-    form: Form,
+    form: AttackEncoding,
     sent: usize,
 ) -> Result<u64> {
     let address = (cluster.network().ip(1), API_PORT);
@@ -118,17 +118,19 @@ fn unfinished_messages(
 }
 
 /// Builds a request that declares a full-length message but sends only `sent` bytes of it.
-fn unfinished(form: Form, sent: usize) -> http::Request<StreamBody<Body>> {
+fn unfinished(form: AttackEncoding, sent: usize) -> http::Request<StreamBody<AttackBodyStream>> {
     let length = MESSAGE.to_be_bytes();
     // The message has one field, the plaintext, which takes up nearly all of its length.
     let (kind, head, begins, fill) = match form {
-        Form::Grpc => {
+        AttackEncoding::Grpc => {
             let head = [&[0][..], &length].concat();
             ("application/grpc", head, &[0x12, 0xfc, 0xff, 0x3f][..], &[7][..])
         }
-        Form::Json => ("application/json", Vec::new(), &b"{\"plaintext\": \""[..], &b"A"[..]),
-        Form::Nested => ("application/json", Vec::new(), &b"["[..], &b"["[..]),
-        Form::KeyProtect => {
+        AttackEncoding::Json => {
+            ("application/json", Vec::new(), &b"{\"plaintext\": \""[..], &b"A"[..])
+        }
+        AttackEncoding::Nested => ("application/json", Vec::new(), &b"["[..], &b"["[..]),
+        AttackEncoding::KeyProtect => {
             ("application/json", Vec::new(), &b"{\"resources\": ["[..], &b"{\"\":0},"[..])
         }
     };
@@ -137,12 +139,16 @@ fn unfinished(form: Form, sent: usize) -> http::Request<StreamBody<Body>> {
     let begun = futures::stream::iter([Bytes::from(head), Bytes::from(message)]);
     let begun = begun.map(|bytes| Ok(Frame::data(bytes)));
     let body = match form {
-        Form::Nested | Form::KeyProtect => Box::pin(begun) as Body,
-        Form::Grpc | Form::Json => Box::pin(begun.chain(futures::stream::pending())) as Body,
+        AttackEncoding::Nested | AttackEncoding::KeyProtect => Box::pin(begun) as AttackBodyStream,
+        AttackEncoding::Grpc | AttackEncoding::Json => {
+            Box::pin(begun.chain(futures::stream::pending())) as AttackBodyStream
+        }
     };
     let path = match form {
-        Form::KeyProtect => "api/v2/keys",
-        Form::Grpc | Form::Json | Form::Nested => "conclave.v1.Crypto/Encrypt",
+        AttackEncoding::KeyProtect => "api/v2/keys",
+        AttackEncoding::Grpc | AttackEncoding::Json | AttackEncoding::Nested => {
+            "conclave.v1.Crypto/Encrypt"
+        }
     };
     http::Request::post(format!("http://node/{path}"))
         .header("content-type", kind)
@@ -151,7 +157,7 @@ fn unfinished(form: Form, sent: usize) -> http::Request<StreamBody<Body>> {
         .expect("the parts are constants")
 }
 
-type Body = std::pin::Pin<
+type AttackBodyStream = std::pin::Pin<
     Box<dyn futures::Stream<Item = std::result::Result<Frame<Bytes>, std::io::Error>> + Send>,
 >;
 
@@ -261,12 +267,12 @@ fn idle_connections(
 }
 
 /// Wraps the binary in a shell script that lowers its open file limit to `FILES`.
-fn with_few_files(cluster: &Cluster) -> Result<Binary> {
+fn with_few_files(cluster: &Cluster) -> Result<BinaryUnderTest> {
     let script = cluster.dir().join("few-files");
     let program = cluster.binary().path().display();
     fs::write(&script, format!("#!/bin/sh\nulimit -n {FILES}\nexec '{program}' \"$@\"\n"))?;
     fs::set_permissions(&script, fs::Permissions::from_mode(0o755))?;
-    Binary::new(script)
+    BinaryUnderTest::new(script)
 }
 
 fn client(cluster: &Cluster, node: u32) -> Result<Client> {
@@ -303,7 +309,7 @@ fn resident_kib(cluster: &mut Cluster, node: u32) -> Result<u64> {
 async fn connect(
     tls: &TlsConnector,
     address: SocketAddr,
-) -> Result<http2::SendRequest<StreamBody<Body>>> {
+) -> Result<http2::SendRequest<StreamBody<AttackBodyStream>>> {
     let socket = TcpStream::connect(address).await?;
     let name = ServerName::IpAddress(address.ip().into());
     let stream = TokioIo::new(tls.connect(name, socket).await?);

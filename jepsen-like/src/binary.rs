@@ -12,16 +12,16 @@ pub const BINARY_VARIABLE: &str = "CONCLAVE_BIN";
 
 /// A built `conclave` binary and the environment variables to set for each of its processes.
 #[derive(Clone)]
-pub struct Binary {
+pub struct BinaryUnderTest {
     path: PathBuf,
     env: Vec<(OsString, OsString)>,
     behind: Vec<String>,
     mutant: Option<String>,
 }
 
-impl Binary {
+impl BinaryUnderTest {
     /// Uses the binary at `path`. Returns a harness failure if the file is not executable.
-    pub fn new(path: impl AsRef<Path>) -> Result<Binary> {
+    pub fn new(path: impl AsRef<Path>) -> Result<BinaryUnderTest> {
         let path = path.as_ref();
         let full = path.canonicalize().map_err(|error| {
             Failure::harness(format!("no program at {}: {error}; build it first", path.display()))
@@ -30,13 +30,13 @@ impl Binary {
         if !full.is_file() || mode & 0o111 == 0 {
             return Err(Failure::harness(format!("{} is not a program", full.display())));
         }
-        Ok(Binary { path: full, env: Vec::new(), behind: Vec::new(), mutant: None })
+        Ok(BinaryUnderTest { path: full, env: Vec::new(), behind: Vec::new(), mutant: None })
     }
 
     /// The program named by `CONCLAVE_BIN`.
-    pub fn from_env() -> Result<Binary> {
+    pub fn from_env() -> Result<BinaryUnderTest> {
         match std::env::var_os(BINARY_VARIABLE) {
-            Some(path) => Binary::new(PathBuf::from(path)),
+            Some(path) => BinaryUnderTest::new(PathBuf::from(path)),
             None => Err(Failure::harness(format!(
                 "set {BINARY_VARIABLE} to the path of a built conclave, for example target/release/conclave"
             ))),
@@ -44,19 +44,23 @@ impl Binary {
     }
 
     /// The same program with one more variable in the environment of each of its processes.
-    pub fn with_env(mut self, name: impl Into<OsString>, value: impl Into<OsString>) -> Binary {
+    pub fn with_env(
+        mut self,
+        name: impl Into<OsString>,
+        value: impl Into<OsString>,
+    ) -> BinaryUnderTest {
         self.env.push((name.into(), value.into()));
         self
     }
 
     /// Runs the binary through a wrapper command, such as `unshare --time`, that executes its trailing arguments.
-    pub fn behind(mut self, prefix: &[&str]) -> Binary {
+    pub fn behind(mut self, prefix: &[&str]) -> BinaryUnderTest {
         self.behind = prefix.iter().map(|part| (*part).to_owned()).collect();
         self
     }
 
     /// Enables the named mutant (a deliberately injected bug) on every node. Only debug builds have mutants.
-    pub fn with_mutant(mut self, name: &str) -> Binary {
+    pub fn with_mutant(mut self, name: &str) -> BinaryUnderTest {
         self.mutant = Some(name.to_owned());
         self
     }
@@ -99,14 +103,14 @@ mod tests {
     #[test]
     fn what_cannot_be_run_is_a_harness_failure() {
         for path in ["/no/such/program", "/etc/passwd", "/tmp"] {
-            let failure = Binary::new(path).err().unwrap();
+            let failure = BinaryUnderTest::new(path).err().unwrap();
             assert!(!failure.is_violation(), "{path}: {failure}");
         }
     }
 
     #[test]
     fn the_environment_and_the_prefix_reach_the_process() {
-        let sh = Binary::new("/bin/sh").unwrap().with_env("CONCLAVE_CANARY", "bird");
+        let sh = BinaryUnderTest::new("/bin/sh").unwrap().with_env("CONCLAVE_CANARY", "bird");
         let prefix = ["env".to_owned(), "EXTRA=1".to_owned()];
         let out =
             sh.command(&prefix).args(["-c", "echo $CONCLAVE_CANARY $EXTRA"]).output().unwrap();

@@ -9,17 +9,17 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::binary::Binary;
+use crate::binary::BinaryUnderTest;
 use crate::failure::{Failure, Result, ensure};
 use crate::wait::wait_until;
 
 /// A command that runs longer than this is considered hung, regardless of its own `--timeout`.
-const HANGS_AFTER: Duration = Duration::from_secs(120);
+const HANG_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Runs `conclave` CLI commands with a given set of node addresses and credentials.
 #[derive(Clone)]
-pub struct Cli {
-    binary: Binary,
+pub struct CliRunner {
+    binary: BinaryUnderTest,
     prefix: Vec<String>,
     env: BTreeMap<&'static str, String>,
     stdin: Vec<u8>,
@@ -27,7 +27,7 @@ pub struct Cli {
 }
 
 /// The exit code and output of a finished command.
-pub struct Output {
+pub struct CliOutput {
     /// The command line, for error messages.
     pub command: String,
     /// Exit code, or 128 + N if killed by signal N, as in a shell.
@@ -40,10 +40,10 @@ pub struct Output {
     pub elapsed: Duration,
 }
 
-impl Cli {
+impl CliRunner {
     /// Creates a runner with working directory `dir`, no address and no credentials.
-    pub fn new(binary: Binary, dir: &Path) -> Cli {
-        Cli {
+    pub fn new(binary: BinaryUnderTest, dir: &Path) -> CliRunner {
+        CliRunner {
             binary,
             prefix: Vec::new(),
             env: BTreeMap::new(),
@@ -53,37 +53,37 @@ impl Cli {
     }
 
     /// Runs every command through this wrapper command (for example `ip netns exec NAME`).
-    pub fn prefix(mut self, prefix: Vec<String>) -> Cli {
+    pub fn prefix(mut self, prefix: Vec<String>) -> CliRunner {
         self.prefix = prefix;
         self
     }
 
     /// Sets the node addresses to connect to (`HOST:PORT[,…]`).
-    pub fn addr(self, addr: &str) -> Cli {
+    pub fn addr(self, addr: &str) -> CliRunner {
         self.var("CONCLAVE_ADDR", addr)
     }
 
     /// Trusts the CA certificate in `file`.
-    pub fn ca(self, file: &Path) -> Cli {
+    pub fn ca(self, file: &Path) -> CliRunner {
         self.var("CONCLAVE_CA_CERT", file.to_string_lossy())
     }
 
     /// Authenticates with the token in `file` instead of a client certificate.
-    pub fn token(mut self, file: &Path) -> Cli {
+    pub fn token(mut self, file: &Path) -> CliRunner {
         self.env.remove("CONCLAVE_CLIENT_CERT");
         self.env.remove("CONCLAVE_CLIENT_KEY");
         self.var("CONCLAVE_TOKEN_FILE", file.to_string_lossy())
     }
 
     /// Authenticates with this client certificate instead of a token.
-    pub fn certificate(mut self, cert: &Path, key: &Path) -> Cli {
+    pub fn certificate(mut self, cert: &Path, key: &Path) -> CliRunner {
         self.env.remove("CONCLAVE_TOKEN_FILE");
         self.var("CONCLAVE_CLIENT_CERT", cert.to_string_lossy())
             .var("CONCLAVE_CLIENT_KEY", key.to_string_lossy())
     }
 
     /// Removes all credentials.
-    pub fn anonymous(mut self) -> Cli {
+    pub fn anonymous(mut self) -> CliRunner {
         for name in ["CONCLAVE_TOKEN_FILE", "CONCLAVE_CLIENT_CERT", "CONCLAVE_CLIENT_KEY"] {
             self.env.remove(name);
         }
@@ -91,18 +91,18 @@ impl Cli {
     }
 
     /// Sets the timeout of each command, for example `3s`.
-    pub fn timeout(self, span: &str) -> Cli {
+    pub fn timeout(self, span: &str) -> CliRunner {
         self.var("CONCLAVE_TIMEOUT", span)
     }
 
     /// Feed these bytes to stdin.
-    pub fn stdin(mut self, bytes: &[u8]) -> Cli {
+    pub fn stdin(mut self, bytes: &[u8]) -> CliRunner {
         self.stdin = bytes.to_vec();
         self
     }
 
     /// Sets an environment variable for all commands.
-    pub fn var(mut self, name: &'static str, value: impl Into<String>) -> Cli {
+    pub fn var(mut self, name: &'static str, value: impl Into<String>) -> CliRunner {
         self.env.insert(name, value.into());
         self
     }
@@ -113,7 +113,7 @@ impl Cli {
     }
 
     /// Runs a command to completion. A non-zero exit code is not an error.
-    pub fn run(&self, args: &[&str]) -> Result<Output> {
+    pub fn run(&self, args: &[&str]) -> Result<CliOutput> {
         let shown = format!("conclave {}", args.join(" "));
         let started = Instant::now();
         let mut child = self.spawn(args)?;
@@ -121,7 +121,7 @@ impl Cli {
         let out = collect(child.stdout.take());
         let err = collect(child.stderr.take());
         let status =
-            wait_until(HANGS_AFTER, &format!("the end of `{shown}`"), || match child.try_wait() {
+            wait_until(HANG_TIMEOUT, &format!("the end of `{shown}`"), || match child.try_wait() {
                 Ok(Some(status)) => Ok(status),
                 Ok(None) => Err("still running".to_owned()),
                 Err(error) => Err(error.to_string()),
@@ -133,7 +133,7 @@ impl Cli {
         let (stdout, stderr) = (joined(out), String::from_utf8_lossy(&joined(err)).into_owned());
         drop(feeder);
         let status = status.map_err(|failure| failure.context(&stderr))?;
-        Ok(Output {
+        Ok(CliOutput {
             command: shown,
             code: exit_code(status),
             stdout,
@@ -159,7 +159,7 @@ impl Cli {
     }
 
     /// Runs a command that must succeed.
-    pub fn ok(&self, args: &[&str]) -> Result<Output> {
+    pub fn ok(&self, args: &[&str]) -> Result<CliOutput> {
         self.run(args)?.done()
     }
 
@@ -174,9 +174,9 @@ impl Cli {
     }
 }
 
-impl Output {
+impl CliOutput {
     /// Returns `self` if the command exited with 0, and a violation otherwise.
-    pub fn done(self) -> Result<Output> {
+    pub fn done(self) -> Result<CliOutput> {
         ensure(self.code == 0, || format!("expected exit 0\n{}", self.describe()))?;
         Ok(self)
     }
@@ -268,9 +268,9 @@ fn joined(reader: JoinHandle<Vec<u8>>) -> Vec<u8> {
 mod tests {
     use super::*;
 
-    fn sh() -> (tempfile::TempDir, Cli) {
+    fn sh() -> (tempfile::TempDir, CliRunner) {
         let dir = tempfile::tempdir().unwrap();
-        let cli = Cli::new(Binary::new("/bin/sh").unwrap(), dir.path());
+        let cli = CliRunner::new(BinaryUnderTest::new("/bin/sh").unwrap(), dir.path());
         (dir, cli)
     }
 

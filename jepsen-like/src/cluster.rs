@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 
-use crate::binary::Binary;
-use crate::cli::Cli;
+use crate::binary::BinaryUnderTest;
+use crate::cli::CliRunner;
 use crate::config::NodeConfig;
 use crate::failure::{Failure, Result};
-use crate::faults::netns::Lab;
-use crate::network::{Network, Reservation};
+use crate::faults::netns::NamespaceNetwork;
+use crate::network::{Network, PortReservation};
 use crate::node::Node;
 use crate::pki::{OPERATOR, Pki};
 use crate::wait::wait_until;
@@ -33,7 +33,7 @@ const COMMAND_TIMEOUT: &str = "20s";
 /// A running cluster. Its processes are killed and its directory is removed when it is dropped.
 pub struct Cluster {
     name: String,
-    binary: Binary,
+    binary: BinaryUnderTest,
     network: Network,
     pki: Pki,
     nodes: Vec<Node>,
@@ -43,20 +43,20 @@ pub struct Cluster {
 }
 
 /// Configures and starts a test cluster.
-pub struct Builder {
-    binary: Binary,
-    issuer: Binary,
+pub struct TestClusterBuilder {
+    binary: BinaryUnderTest,
+    issuer: BinaryUnderTest,
     name: String,
     members: u32,
-    lab: Option<Arc<Lab>>,
+    lab: Option<Arc<NamespaceNetwork>>,
     extra: String,
     node_env: BTreeMap<u32, Vec<(OsString, OsString)>>,
 }
 
 impl Cluster {
     /// Returns a builder that defaults to three nodes of `binary` on loopback addresses.
-    pub fn builder(binary: &Binary) -> Builder {
-        Builder {
+    pub fn builder(binary: &BinaryUnderTest) -> TestClusterBuilder {
+        TestClusterBuilder {
             binary: binary.clone(),
             issuer: binary.clone(),
             name: "test".to_owned(),
@@ -69,12 +69,18 @@ impl Cluster {
 
     /// Creates a cluster of three stopped nodes from existing files in `dir`: `pki/`, `node-N/data`, `shares/` and
     /// `admin.token`. The configuration files are regenerated.
-    pub fn adopt(binary: &Binary, name: &str, network: Network, dir: TempDir) -> Result<Cluster> {
+    pub fn adopt(
+        binary: &BinaryUnderTest,
+        name: &str,
+        network: Network,
+        dir: TempDir,
+    ) -> Result<Cluster> {
         let builder = Cluster::builder(binary).name(name);
-        let pki = Pki::open(Cli::new(binary.clone(), dir.path()), &dir.path().join("pki"), name);
+        let pki =
+            Pki::open(CliRunner::new(binary.clone(), dir.path()), &dir.path().join("pki"), name);
         let nodes = (1..=builder.members).map(|id| builder.node(id, &network, &pki, dir.path()));
         let nodes = nodes.collect::<Result<_>>()?;
-        let Builder { name, binary, .. } = builder;
+        let TestClusterBuilder { name, binary, .. } = builder;
         Ok(Cluster { name, binary, network, pki, nodes, timeout: COMMAND_TIMEOUT, dir })
     }
 
@@ -106,7 +112,7 @@ impl Cluster {
     }
 
     /// Starts three nodes, initializes the cluster and unseals all nodes.
-    pub fn unsealed(binary: &Binary) -> Result<Cluster> {
+    pub fn unsealed(binary: &BinaryUnderTest) -> Result<Cluster> {
         let cluster = Cluster::builder(binary).start()?;
         cluster.init()?;
         cluster.unseal_all()?;
@@ -129,7 +135,7 @@ impl Cluster {
     }
 
     /// The program under test.
-    pub fn binary(&self) -> &Binary {
+    pub fn binary(&self) -> &BinaryUnderTest {
         &self.binary
     }
 
@@ -169,28 +175,28 @@ impl Cluster {
     }
 
     /// Returns a CLI runner with the administrator's token and the addresses of all nodes.
-    pub fn cli(&self) -> Cli {
+    pub fn cli(&self) -> CliRunner {
         self.cli_for(&self.ids())
     }
 
     /// Returns a CLI runner with the administrator's token and the address of node `id`.
-    pub fn cli_at(&self, id: u32) -> Cli {
+    pub fn cli_at(&self, id: u32) -> CliRunner {
         self.cli_for(&[id])
     }
 
     /// Returns a CLI runner with the administrator's token and the addresses of the given nodes.
-    pub fn cli_for(&self, ids: &[u32]) -> Cli {
+    pub fn cli_for(&self, ids: &[u32]) -> CliRunner {
         self.cli_bare(ids).token(&self.token_file())
     }
 
     /// Returns a CLI runner for node `id` that authenticates with the operator's certificate.
-    pub fn cli_operator(&self, id: u32) -> Cli {
+    pub fn cli_operator(&self, id: u32) -> CliRunner {
         self.cli_bare(&[id]).certificate(&self.pki.cert(OPERATOR), &self.pki.key(OPERATOR))
     }
 
     /// Returns a CLI runner for the given nodes, without credentials.
-    pub fn cli_bare(&self, ids: &[u32]) -> Cli {
-        Cli::new(self.binary.clone(), self.dir())
+    pub fn cli_bare(&self, ids: &[u32]) -> CliRunner {
+        CliRunner::new(self.binary.clone(), self.dir())
             .addr(&self.addresses(ids))
             .ca(&self.pki.cert("ca"))
             .timeout(self.timeout)
@@ -204,7 +210,7 @@ impl Cluster {
     /// Sends SIGKILL to all nodes at once, then waits for them to exit.
     pub fn kill_all(&mut self) -> Result<()> {
         for node in &mut self.nodes {
-            node.shoot()?;
+            node.send_sigkill()?;
         }
         for node in &mut self.nodes {
             node.gone(Duration::from_secs(10))?;
@@ -243,39 +249,39 @@ impl Cluster {
     }
 }
 
-impl Builder {
+impl TestClusterBuilder {
     /// Name of the cluster, which its certificates carry.
-    pub fn name(mut self, name: &str) -> Builder {
+    pub fn name(mut self, name: &str) -> TestClusterBuilder {
         self.name = name.to_owned();
         self
     }
 
     /// Sets the number of nodes.
-    pub fn members(mut self, members: u32) -> Builder {
+    pub fn members(mut self, members: u32) -> TestClusterBuilder {
         self.members = members;
         self
     }
 
     /// Runs each node in its own network namespace of `lab`.
-    pub fn lab(mut self, lab: Arc<Lab>) -> Builder {
+    pub fn lab(mut self, lab: Arc<NamespaceNetwork>) -> TestClusterBuilder {
         self.lab = Some(lab);
         self
     }
 
     /// Issues the certificates with a different binary than the one the nodes run.
-    pub fn issuer(mut self, issuer: &Binary) -> Builder {
+    pub fn issuer(mut self, issuer: &BinaryUnderTest) -> TestClusterBuilder {
         self.issuer = issuer.clone();
         self
     }
 
     /// Sets extra TOML to append to every node's configuration file.
-    pub fn extra(mut self, toml: &str) -> Builder {
+    pub fn extra(mut self, toml: &str) -> TestClusterBuilder {
         self.extra = toml.to_owned();
         self
     }
 
     /// Enables readmission (peer-assisted unseal): unsealed nodes unseal a peer that restarts.
-    pub fn readmits(self) -> Builder {
+    pub fn readmits(self) -> TestClusterBuilder {
         self.extra("\n[seal]\nreadmission = true\nreadmissions_per_day = 10000\n")
     }
 
@@ -285,7 +291,7 @@ impl Builder {
         id: u32,
         name: impl Into<OsString>,
         value: impl Into<OsString>,
-    ) -> Builder {
+    ) -> TestClusterBuilder {
         self.node_env.entry(id).or_default().push((name.into(), value.into()));
         self
     }
@@ -321,13 +327,13 @@ impl Builder {
         Ok(cluster)
     }
 
-    fn lay_out(&self) -> Result<(Cluster, Vec<Reservation>)> {
+    fn lay_out(&self) -> Result<(Cluster, Vec<PortReservation>)> {
         let dir = directory()?;
         let (network, reserved) = match &self.lab {
             Some(lab) => (Network::Namespaces(lab.clone()), Vec::new()),
             None => Network::loopback(self.members)?,
         };
-        let cli = Cli::new(self.issuer.clone(), dir.path());
+        let cli = CliRunner::new(self.issuer.clone(), dir.path());
         let pki = Pki::init(cli, &dir.path().join("pki"), &self.name)?;
         pki.issue_operator()?;
         let mut nodes = Vec::new();

@@ -9,8 +9,8 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process};
 use serde::Deserialize;
 
-use crate::binary::Binary;
-use crate::cli::Cli;
+use crate::binary::BinaryUnderTest;
+use crate::cli::CliRunner;
 use crate::failure::{Failure, Result, require};
 use crate::process::Process;
 use crate::wait::wait_until;
@@ -22,7 +22,7 @@ const STOPS_WITHIN: Duration = Duration::from_secs(30);
 
 /// The contents of `dev.json`, with every field that `conclave dev` promises to write.
 #[derive(Clone, Debug, Deserialize)]
-pub struct DevFile {
+pub struct DevClusterManifest {
     /// Id of the running cluster.
     pub cluster_id: String,
     /// The nodes.
@@ -65,26 +65,26 @@ pub struct DevNode {
 }
 
 /// A running `conclave dev` process. Dropping this value stops the process and the nodes it started.
-pub struct Dev {
-    binary: Binary,
+pub struct DevClusterProcess {
+    binary: BinaryUnderTest,
     dir: PathBuf,
     process: Process,
 }
 
-impl Dev {
+impl DevClusterProcess {
     /// Runs `conclave dev --dir DIR` on free ports, without waiting.
-    pub fn spawn(binary: &Binary, dir: &Path, more: &[&str]) -> Result<Dev> {
+    pub fn spawn(binary: &BinaryUnderTest, dir: &Path, more: &[&str]) -> Result<DevClusterProcess> {
         let mut command = binary.command(&[]);
         command.args(["dev", "--base-port", "0", "--dir"]).arg(dir).args(more);
         // Write the logs next to the directory, so that a second start finds only the files of the first.
         let (out, err) = (dir.with_extension("out"), dir.with_extension("err"));
         let process = Process::spawn("conclave dev", command, &out, &err)?;
-        Ok(Dev { binary: binary.clone(), dir: dir.to_owned(), process })
+        Ok(DevClusterProcess { binary: binary.clone(), dir: dir.to_owned(), process })
     }
 
     /// Runs `conclave dev --dir DIR` on free ports until it is ready.
-    pub fn start(binary: &Binary, dir: &Path) -> Result<Dev> {
-        let mut dev = Dev::spawn(binary, dir, &[])?;
+    pub fn start(binary: &BinaryUnderTest, dir: &Path) -> Result<DevClusterProcess> {
+        let mut dev = DevClusterProcess::spawn(binary, dir, &[])?;
         dev.wait_ready()?;
         Ok(dev)
     }
@@ -101,7 +101,7 @@ impl Dev {
     }
 
     /// Reads and parses `dev.json`.
-    pub fn file(&self) -> Result<DevFile> {
+    pub fn file(&self) -> Result<DevClusterManifest> {
         let path = self.dir.join("dev.json");
         let text = fs::read_to_string(&path)
             .map_err(|error| Failure::violation(format!("{}: {error}", path.display())))?;
@@ -123,13 +123,13 @@ impl Dev {
     }
 
     /// Returns a CLI runner configured like a shell that has sourced the `env` file.
-    pub fn cli(&self, dir: &Path) -> Result<Cli> {
+    pub fn cli(&self, dir: &Path) -> Result<CliRunner> {
         let env = self.env()?;
         let value = |name: &str| {
             let found = env.get(name).cloned();
             found.ok_or_else(|| Failure::violation(format!("env lacks {name}: {env:?}")))
         };
-        Ok(Cli::new(self.binary.clone(), dir)
+        Ok(CliRunner::new(self.binary.clone(), dir)
             .addr(&value("CONCLAVE_ADDR")?)
             .ca(Path::new(&value("CONCLAVE_CA_CERT")?))
             .token(Path::new(&value("CONCLAVE_TOKEN_FILE")?)))
@@ -169,7 +169,7 @@ impl Dev {
     }
 }
 
-impl Drop for Dev {
+impl Drop for DevClusterProcess {
     fn drop(&mut self) {
         if matches!(self.process.try_exit(), Ok(None)) {
             let _ = self.terminate();

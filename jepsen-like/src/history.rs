@@ -13,7 +13,7 @@ use crate::failure::Result;
 /// The operation that a client requested.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Op {
+pub enum ClientOperation {
     /// Create a key under an alias.
     Create,
     /// Make a new primary version.
@@ -30,7 +30,7 @@ pub enum Op {
 
 /// The state of a key as reported in a response.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct KeySeen {
+pub struct ObservedKey {
     /// Key id.
     pub id: String,
     /// Whether the key is enabled.
@@ -52,7 +52,7 @@ pub struct KeySeen {
 #[serde(rename_all = "snake_case")]
 pub enum Outcome {
     /// The change succeeded and left the key in this state.
-    Changed(KeySeen),
+    Changed(ObservedKey),
     /// A cryptographic operation succeeded.
     Used,
     /// The request was definitively rejected, as it would be by any node.
@@ -65,13 +65,13 @@ pub enum Outcome {
 
 /// One call of one client.
 #[derive(Clone, Debug, Serialize)]
-pub struct Event {
+pub struct HistoryEvent {
     /// Number of the client.
     pub client: u32,
     /// Id of the node that the request was sent to.
     pub node: u32,
     /// The requested operation.
-    pub op: Op,
+    pub op: ClientOperation,
     /// Alias of the key.
     pub key: String,
     /// Request id (idempotency key), for operations that change a key.
@@ -87,7 +87,7 @@ pub struct Event {
 /// A thread-safe, append-only record of client calls.
 pub struct History {
     start: Instant,
-    events: Mutex<Vec<Event>>,
+    events: Mutex<Vec<HistoryEvent>>,
 }
 
 impl Default for History {
@@ -103,19 +103,19 @@ impl History {
     }
 
     /// Adds an event.
-    pub fn record(&self, event: Event) {
+    pub fn record(&self, event: HistoryEvent) {
         self.lock().push(event);
     }
 
     /// All events so far, in the order in which they were invoked.
-    pub fn events(&self) -> Vec<Event> {
+    pub fn events(&self) -> Vec<HistoryEvent> {
         let mut events = self.lock().clone();
         events.sort_by_key(|event| event.invoked);
         events
     }
 
     /// Counts the events that match `which`.
-    pub fn count(&self, which: impl Fn(&Event) -> bool) -> usize {
+    pub fn count(&self, which: impl Fn(&HistoryEvent) -> bool) -> usize {
         self.lock().iter().filter(|event| which(event)).count()
     }
 
@@ -130,7 +130,7 @@ impl History {
     }
 
     // Ignore lock poisoning: a panic elsewhere does not invalidate the recorded events.
-    fn lock(&self) -> MutexGuard<'_, Vec<Event>> {
+    fn lock(&self) -> MutexGuard<'_, Vec<HistoryEvent>> {
         self.events.lock()
     }
 }

@@ -16,22 +16,22 @@ use crate::failure::{Failure, Result};
 const LIFE_S: u64 = 3_600;
 
 /// A mock JWT issuer whose HTTP server runs until the process exits.
-pub struct Issuer {
+pub struct MockJwtIssuer {
     url: String,
     key: EncodingKey,
     jwks: String,
 }
 
-impl Issuer {
+impl MockJwtIssuer {
     /// Starts an issuer on the loopback interface.
-    pub fn start() -> Result<Issuer> {
+    pub fn start() -> Result<MockJwtIssuer> {
         let harness = |error| Failure::harness(format!("no key for an issuer: {error}"));
         let pair = KeyPair::generate_for(&PKCS_ED25519).map_err(harness)?;
         let listener = TcpListener::bind("127.0.0.1:0")?;
         let url = format!("http://{}", listener.local_addr()?);
         let x = BASE64URL_NOPAD.encode(pair.der_bytes());
         let jwks = json!({"keys": [{"kty": "OKP", "crv": "Ed25519", "kid": "one", "x": x}]});
-        let issuer = Issuer {
+        let issuer = MockJwtIssuer {
             url,
             key: EncodingKey::from_ed_der(&pair.serialize_der()),
             jwks: jwks.to_string(),

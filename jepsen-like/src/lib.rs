@@ -26,8 +26,8 @@ pub mod terminal;
 pub mod wait;
 pub mod workload;
 
-pub use binary::Binary;
-pub use cli::{Cli, Output};
+pub use binary::BinaryUnderTest;
+pub use cli::{CliOutput, CliRunner};
 pub use cluster::Cluster;
 pub use failure::{Failure, Result, ensure, require};
 pub use scale::Scale;

@@ -9,8 +9,8 @@ use std::time::Instant;
 
 use clap::{Parser, Subcommand};
 use conclave_harness::scale::seed_from_env;
-use conclave_harness::scenario::{ALL, Context, Scenario};
-use conclave_harness::{Binary, Failure, Result, Scale};
+use conclave_harness::scenario::{ALL, Scenario, ScenarioContext};
+use conclave_harness::{BinaryUnderTest, Failure, Result, Scale};
 
 #[derive(Parser)]
 #[command(
@@ -19,11 +19,11 @@ use conclave_harness::{Binary, Failure, Result, Scale};
 )]
 struct Arguments {
     #[command(subcommand)]
-    verb: Verb,
+    verb: HarnessCommand,
 }
 
 #[derive(Subcommand)]
-enum Verb {
+enum HarnessCommand {
     /// Lists the scenarios
     List,
     /// Runs scenarios one after the other
@@ -51,8 +51,8 @@ enum Verb {
 
 fn main() -> ExitCode {
     match Arguments::parse().verb {
-        Verb::List => list(),
-        Verb::Run { scenarios, bin, mutant_bin, old_bin, scale, seed } => {
+        HarnessCommand::List => list(),
+        HarnessCommand::Run { scenarios, bin, mutant_bin, old_bin, scale, seed } => {
             match prepare(&scenarios, bin, mutant_bin, old_bin, scale, seed) {
                 Ok((chosen, context)) => run_all(&chosen, &context),
                 Err(failure) => {
@@ -78,12 +78,12 @@ fn prepare(
     old_bin: Option<PathBuf>,
     scale: Option<Scale>,
     seed: Option<u64>,
-) -> Result<(Vec<&'static Scenario>, Context)> {
+) -> Result<(Vec<&'static Scenario>, ScenarioContext)> {
     let chosen = names.iter().map(|name| named(name)).collect::<Result<_>>()?;
-    let context = Context {
-        binary: bin.map_or_else(Binary::from_env, Binary::new)?,
-        mutant_binary: mutant_bin.map(Binary::new).transpose()?,
-        old_binary: old_bin.map(Binary::new).transpose()?,
+    let context = ScenarioContext {
+        binary: bin.map_or_else(BinaryUnderTest::from_env, BinaryUnderTest::new)?,
+        mutant_binary: mutant_bin.map(BinaryUnderTest::new).transpose()?,
+        old_binary: old_bin.map(BinaryUnderTest::new).transpose()?,
         scale: scale.map_or_else(Scale::from_env, Ok).map_err(Failure::harness)?,
         seed: seed.map_or_else(seed_from_env, Ok).map_err(Failure::harness)?,
     };
@@ -97,7 +97,7 @@ fn named(name: &str) -> Result<&'static Scenario> {
     })
 }
 
-fn run_all(chosen: &[&Scenario], context: &Context) -> ExitCode {
+fn run_all(chosen: &[&Scenario], context: &ScenarioContext) -> ExitCode {
     let mut worst = 0;
     for scenario in chosen {
         say(&format!("{} scale={} seed={}", scenario.name, context.scale, context.seed));

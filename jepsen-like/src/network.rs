@@ -6,7 +6,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 use crate::failure::{Failure, Result};
-use crate::faults::netns::Lab;
+use crate::faults::netns::NamespaceNetwork;
 
 /// API port. All nodes use the same ports on different IP addresses.
 pub const API_PORT: u16 = 7400;
@@ -29,15 +29,15 @@ pub enum Network {
         prefix: [u8; 2],
     },
     /// One network namespace per node, joined by a bridge.
-    Namespaces(Arc<Lab>),
+    Namespaces(Arc<NamespaceNetwork>),
 }
 
 /// Listeners that reserve a node's ports until the node starts.
-pub struct Reservation(#[expect(dead_code, reason = "held, not used")] Vec<TcpListener>);
+pub struct PortReservation(#[expect(dead_code, reason = "held, not used")] Vec<TcpListener>);
 
 impl Network {
     /// Picks a loopback subnet with free addresses for `nodes` nodes, and returns it with their reservations.
-    pub fn loopback(nodes: u32) -> Result<(Network, Vec<Reservation>)> {
+    pub fn loopback(nodes: u32) -> Result<(Network, Vec<PortReservation>)> {
         let mut last = String::new();
         for _ in 0..ATTEMPTS {
             let [x, y, ..] = *Uuid::new_v4().as_bytes();
@@ -76,12 +76,12 @@ impl Network {
         }
     }
 
-    fn reserve(&self, id: u32) -> Result<Reservation> {
+    fn reserve(&self, id: u32) -> Result<PortReservation> {
         let listeners = [API_PORT, PEER_PORT, LOCAL_PORT]
             .into_iter()
             .map(|port| TcpListener::bind((self.ip(id), port)))
             .collect::<std::io::Result<_>>()?;
-        Ok(Reservation(listeners))
+        Ok(PortReservation(listeners))
     }
 }
 

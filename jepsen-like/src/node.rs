@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use rustix::process::Signal;
 
-use crate::binary::Binary;
+use crate::binary::BinaryUnderTest;
 use crate::config::NodeConfig;
 use crate::failure::{Failure, Result, require};
 use crate::network::{API_PORT, Network};
@@ -21,7 +21,7 @@ const STOPS_WITHIN: Duration = Duration::from_secs(20);
 /// A node of a test cluster. Its directory persists across restarts of its process.
 pub struct Node {
     config: NodeConfig,
-    binary: Binary,
+    binary: BinaryUnderTest,
     prefix: Vec<String>,
     address: String,
     dir: PathBuf,
@@ -33,7 +33,7 @@ impl Node {
     pub fn prepare(
         config: NodeConfig,
         network: &Network,
-        binary: Binary,
+        binary: BinaryUnderTest,
         dir: &Path,
     ) -> Result<Node> {
         fs::create_dir_all(dir)?;
@@ -79,7 +79,7 @@ impl Node {
     }
 
     /// Sets the binary to use the next time the node starts.
-    pub fn set_binary(&mut self, binary: Binary) {
+    pub fn set_binary(&mut self, binary: BinaryUnderTest) {
         self.binary = binary;
     }
 
@@ -114,7 +114,7 @@ impl Node {
     }
 
     /// Sends SIGKILL without waiting, so that several nodes can die at once. Call [`Node::gone`] afterwards.
-    pub fn shoot(&mut self) -> Result<()> {
+    pub fn send_sigkill(&mut self) -> Result<()> {
         self.process()?.signal(Signal::KILL)
     }
 

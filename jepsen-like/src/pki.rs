@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use rcgen::{CertificateParams, ExtendedKeyUsagePurpose, Issuer, KeyPair, SanType};
 
-use crate::cli::Cli;
+use crate::cli::CliRunner;
 use crate::failure::{Failure, Result};
 
 /// Name of the operator whose certificate may run init.
@@ -17,18 +17,18 @@ pub const OPERATOR: &str = "operator";
 pub struct Pki {
     dir: PathBuf,
     cluster: String,
-    cli: Cli,
+    cli: CliRunner,
 }
 
 impl Pki {
     /// Creates a CA for a cluster in `dir`.
-    pub fn init(cli: Cli, dir: &Path, cluster: &str) -> Result<Pki> {
+    pub fn init(cli: CliRunner, dir: &Path, cluster: &str) -> Result<Pki> {
         cli.ok(&["pki", "init", "--dir", &text(dir), "--cluster", cluster])?;
         Ok(Pki::open(cli, dir, cluster))
     }
 
     /// Opens the existing CA in `dir`.
-    pub fn open(cli: Cli, dir: &Path, cluster: &str) -> Pki {
+    pub fn open(cli: CliRunner, dir: &Path, cluster: &str) -> Pki {
         Pki { dir: dir.to_owned(), cluster: cluster.to_owned(), cli }
     }
 

@@ -9,24 +9,24 @@ use uuid::Uuid;
 use crate::failure::{Result, ensure, require};
 
 /// Minimum length of a secret to scan for. Shorter ones could match by chance.
-const SHORTEST: usize = 12;
+const MIN_SECRET_BYTES: usize = 12;
 
 /// A secret in one encoding.
 #[derive(Clone)]
-struct Needle {
+struct EncodedSecret {
     what: String,
     bytes: Vec<u8>,
 }
 
 /// The set of secrets to scan for, in all their encodings.
 #[derive(Clone, Default)]
-pub struct Needles {
-    needles: Vec<Needle>,
+pub struct SecretScanner {
+    needles: Vec<EncodedSecret>,
 }
 
 /// A secret that was found.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Hit {
+pub struct SecretMatch {
     /// The name of the secret and the encoding in which it was found.
     pub what: String,
     /// The file in which the secret was found.
@@ -35,12 +35,14 @@ pub struct Hit {
     pub at: usize,
 }
 
-impl Needles {
+impl SecretScanner {
     /// Adds a secret in all encodings. A long secret's two halves are added too, to detect partial leaks.
     pub fn add(&mut self, name: &str, secret: &[u8]) -> Result<()> {
-        require(secret.len() >= SHORTEST, || format!("{name} is too short to be looked for"))?;
+        require(secret.len() >= MIN_SECRET_BYTES, || {
+            format!("{name} is too short to be looked for")
+        })?;
         self.add_whole(name, secret);
-        if secret.len() >= 2 * SHORTEST {
+        if secret.len() >= 2 * MIN_SECRET_BYTES {
             let (left, right) = secret.split_at(secret.len() / 2);
             self.add_whole(&format!("{name}, first half"), left);
             self.add_whole(&format!("{name}, second half"), right);
@@ -64,16 +66,16 @@ impl Needles {
     }
 
     /// Returns the secrets found in `bytes`, attributing them to `file`.
-    pub fn in_bytes(&self, file: &Path, bytes: &[u8]) -> Vec<Hit> {
+    pub fn in_bytes(&self, file: &Path, bytes: &[u8]) -> Vec<SecretMatch> {
         let found = self.needles.iter().filter_map(|needle| {
             let at = find(bytes, &needle.bytes)?;
-            Some(Hit { what: needle.what.clone(), file: file.to_owned(), at })
+            Some(SecretMatch { what: needle.what.clone(), file: file.to_owned(), at })
         });
         found.collect()
     }
 
     /// Returns the secrets found in these files.
-    pub fn in_files(&self, files: &[PathBuf]) -> Result<Vec<Hit>> {
+    pub fn in_files(&self, files: &[PathBuf]) -> Result<Vec<SecretMatch>> {
         let mut hits = Vec::new();
         for file in files {
             hits.extend(self.in_bytes(file, &fs::read(file)?));
@@ -82,15 +84,15 @@ impl Needles {
     }
 
     /// Self-test of the scan: plants `canary` in a copy of each file, in every encoding, and checks that the scan finds it.
-    pub fn prove_sight(files: &[PathBuf], canary: &[u8]) -> Result<()> {
-        let mut needles = Needles::default();
+    pub fn check_canary_is_found(files: &[PathBuf], canary: &[u8]) -> Result<()> {
+        let mut needles = SecretScanner::default();
         needles.add("canary", canary)?;
         for file in files {
             let bytes = fs::read(file)?;
             let before = needles.in_bytes(file, &bytes);
             ensure(before.is_empty(), || format!("a fresh canary was there already: {before:?}"))?;
             let (head, tail) = bytes.split_at(bytes.len() / 2);
-            for (encoding, planted) in Needles::encodings(canary) {
+            for (encoding, planted) in SecretScanner::encodings(canary) {
                 let copy = [head, &planted, tail].concat();
                 require(!needles.in_bytes(file, &copy).is_empty(), || {
                     format!("the scan does not see {encoding} in {}", file.display())
@@ -101,8 +103,8 @@ impl Needles {
     }
 
     fn add_whole(&mut self, name: &str, secret: &[u8]) {
-        for (encoding, bytes) in Needles::encodings(secret) {
-            self.needles.push(Needle { what: format!("{name} ({encoding})"), bytes });
+        for (encoding, bytes) in SecretScanner::encodings(secret) {
+            self.needles.push(EncodedSecret { what: format!("{name} ({encoding})"), bytes });
         }
     }
 }
@@ -154,8 +156,8 @@ mod tests {
 
     const SECRET: &[u8] = b"\x01\x9f\xfe\x33 a secret of some length \xff\x00\x10";
 
-    fn needles() -> Needles {
-        let mut needles = Needles::default();
+    fn needles() -> SecretScanner {
+        let mut needles = SecretScanner::default();
         needles.add("secret", SECRET).unwrap();
         needles
     }
@@ -195,8 +197,8 @@ mod tests {
         fs::write(dir.path().join("b"), b"").unwrap();
         let files = files_below(dir.path()).unwrap();
         assert_eq!(files.len(), 2);
-        Needles::prove_sight(&files, SECRET).unwrap();
+        SecretScanner::check_canary_is_found(&files, SECRET).unwrap();
         fs::write(dir.path().join("b"), SECRET).unwrap();
-        assert!(Needles::prove_sight(&files, SECRET).is_err());
+        assert!(SecretScanner::check_canary_is_found(&files, SECRET).is_err());
     }
 }

@@ -9,11 +9,11 @@ use uuid::Uuid;
 
 use crate::cluster::Cluster;
 use crate::failure::{Failure, Result};
-use crate::history::{KeySeen, Op, Outcome};
+use crate::history::{ClientOperation, ObservedKey, Outcome};
 
 /// The addresses and credentials for connecting to a cluster, in a form that can be sent to other threads.
 #[derive(Clone)]
-pub struct Access {
+pub struct ClusterConnector {
     /// Node id and API address.
     pub nodes: Vec<(u32, String)>,
     ca: PathBuf,
@@ -21,20 +21,20 @@ pub struct Access {
     fails_over: bool,
 }
 
-/// An SDK client pinned to one node, unless created through [`Access::with_failover`]. Sessions share no state: an SDK
+/// An SDK client pinned to one node, unless created through [`ClusterConnector::with_failover`]. Sessions share no state: an SDK
 /// client requires a node to be as fresh as the newest response that the client has seen, which would mask a node that
 /// serves stale state.
 #[derive(Clone)]
-pub struct Session {
+pub struct NodeSession {
     /// Id of the node that this session connects to.
     pub node: u32,
     client: Client,
 }
 
-impl Access {
+impl ClusterConnector {
     /// Returns the settings for connecting to these nodes as the administrator.
-    pub fn new(cluster: &Cluster, nodes: &[u32]) -> Access {
-        Access {
+    pub fn new(cluster: &Cluster, nodes: &[u32]) -> ClusterConnector {
+        ClusterConnector {
             nodes: nodes.iter().map(|id| (*id, cluster.address(*id).to_owned())).collect(),
             ca: cluster.pki().cert("ca"),
             token: cluster.token_file(),
@@ -43,17 +43,17 @@ impl Access {
     }
 
     /// Returns a copy whose sessions behave like applications: each starts at its own node and fails over to the others.
-    pub fn with_failover(&self) -> Access {
-        Access { fails_over: true, ..self.clone() }
+    pub fn with_failover(&self) -> ClusterConnector {
+        ClusterConnector { fails_over: true, ..self.clone() }
     }
 
     /// Returns a copy that connects to `nodes` instead.
-    pub fn only(&self, nodes: &[(u32, String)]) -> Access {
-        Access { nodes: nodes.to_vec(), ..self.clone() }
+    pub fn only(&self, nodes: &[(u32, String)]) -> ClusterConnector {
+        ClusterConnector { nodes: nodes.to_vec(), ..self.clone() }
     }
 
-    /// A session with each node, in the order of [`Access::nodes`].
-    pub fn sessions(&self, timeout: Duration) -> Result<Vec<Session>> {
+    /// A session with each node, in the order of [`ClusterConnector::nodes`].
+    pub fn sessions(&self, timeout: Duration) -> Result<Vec<NodeSession>> {
         self.nodes.iter().map(|(id, address)| self.session(*id, address, timeout)).collect()
     }
 
@@ -62,10 +62,10 @@ impl Access {
         self.client_of(self.nodes.iter().map(|(_, address)| address.as_str()), timeout)
     }
 
-    fn session(&self, node: u32, address: &str, timeout: Duration) -> Result<Session> {
+    fn session(&self, node: u32, address: &str, timeout: Duration) -> Result<NodeSession> {
         let others = self.nodes.iter().filter(|(id, _)| self.fails_over && *id != node);
         let addresses = std::iter::once(address).chain(others.map(|(_, other)| other.as_str()));
-        Ok(Session { node, client: self.client_of(addresses, timeout)? })
+        Ok(NodeSession { node, client: self.client_of(addresses, timeout)? })
     }
 
     fn client_of<'a>(
@@ -83,21 +83,21 @@ impl Access {
     }
 }
 
-impl Session {
+impl NodeSession {
     /// Creates, rotates, enables or disables the key with this alias, and returns the outcome.
-    pub async fn change(&self, op: Op, alias: &str, request_id: Uuid) -> Outcome {
+    pub async fn change(&self, op: ClientOperation, alias: &str, request_id: Uuid) -> Outcome {
         let request_id = request_id.to_string();
         let request = KeyRequest { request_id: request_id.clone(), key: alias.to_owned() };
         let answer = match op {
-            Op::Create => {
+            ClientOperation::Create => {
                 let alias = alias.to_owned();
                 let request = CreateKeyRequest { request_id, alias, ..Default::default() };
                 self.client.create_key(request).await
             }
-            Op::Rotate => self.client.rotate_key(request).await,
-            Op::Enable => self.client.enable_key(request).await,
-            Op::Disable => self.client.disable_key(request).await,
-            Op::Encrypt | Op::Decrypt => {
+            ClientOperation::Rotate => self.client.rotate_key(request).await,
+            ClientOperation::Enable => self.client.enable_key(request).await,
+            ClientOperation::Disable => self.client.disable_key(request).await,
+            ClientOperation::Encrypt | ClientOperation::Decrypt => {
                 return Outcome::Refused(format!("{op:?} changes nothing"));
             }
         };
@@ -125,7 +125,7 @@ impl Session {
     }
 
     /// The key with this alias, `None` if there is none.
-    pub async fn key(&self, alias: &str) -> std::result::Result<Option<KeySeen>, String> {
+    pub async fn key(&self, alias: &str) -> std::result::Result<Option<ObservedKey>, String> {
         match self.client.get_key(alias).await {
             Ok(answer) => seen(answer).map(Some),
             Err(error) if error.reason == Reason::NotFound => Ok(None),
@@ -167,9 +167,9 @@ fn outcome_of(error: &Error) -> Outcome {
     }
 }
 
-fn seen(answer: KeyAnswer) -> std::result::Result<KeySeen, String> {
+fn seen(answer: KeyAnswer) -> std::result::Result<ObservedKey, String> {
     let key = answer.key.ok_or("an answer without a key")?;
-    Ok(KeySeen {
+    Ok(ObservedKey {
         enabled: key.state() == KeyState::Enabled,
         id: key.id,
         primary_version: key.primary_version,

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use crate::cli::{Cli, exit_code};
+use crate::cli::{CliRunner, exit_code};
 use crate::failure::{Failure, Result};
 use crate::wait::wait_until;
 
@@ -31,7 +31,7 @@ pub struct Terminal {
 
 impl Terminal {
     /// Starts a `cli` command in a pseudo-terminal. The arguments must not contain shell metacharacters or spaces.
-    pub fn start(cli: &Cli, args: &[&str]) -> Result<Terminal> {
+    pub fn start(cli: &CliRunner, args: &[&str]) -> Result<Terminal> {
         let cli = cli.clone().prefix(AT_TERMINAL.map(str::to_owned).to_vec());
         let mut child = cli.spawn(args)?;
         let missing = || Failure::harness("the command has no pipe");
@@ -93,12 +93,12 @@ fn screen(shown: &Mutex<Vec<u8>>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::binary::Binary;
+    use crate::binary::BinaryUnderTest;
 
     #[test]
     fn a_command_has_a_terminal_and_feels_its_keys() {
         let dir = tempfile::tempdir().unwrap();
-        let cli = Cli::new(Binary::new("/bin/cat").unwrap(), dir.path());
+        let cli = CliRunner::new(BinaryUnderTest::new("/bin/cat").unwrap(), dir.path());
         let mut terminal = Terminal::start(&cli, &["-"]).unwrap();
         terminal.press("hello\n").unwrap();
         terminal.wait_for("hello").unwrap();

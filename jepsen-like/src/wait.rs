@@ -50,7 +50,7 @@ pub async fn wait_until_async<T>(
 }
 
 /// Sleeps for `span`. Use it to time a fault, never to wait for a condition.
-pub fn let_pass(span: Duration) {
+pub fn sleep_for(span: Duration) {
     thread::sleep(span);
 }
 

@@ -3,14 +3,14 @@
 use std::fs;
 use std::time::Duration;
 
-use conclave_harness::wait::let_pass;
-use conclave_harness::{Cli, Cluster, Result, ensure};
+use conclave_harness::wait::sleep_for;
+use conclave_harness::{CliRunner, Cluster, Result, ensure};
 
-use super::transcript::{Session, Transcript};
+use super::transcript::{TerminalSession, Transcript};
 use crate::common::{binary, waits};
 
 /// The pause between rounds of mistakes: a node diagnoses two bad shares a second, and a round submits three.
-const FUMBLES_EVERY: Duration = Duration::from_millis(1_500);
+const FUMBLE_INTERVAL: Duration = Duration::from_millis(1_500);
 
 #[test]
 fn each_ceremony_succeeds_after_every_mistake() -> Result<()> {
@@ -19,16 +19,22 @@ fn each_ceremony_succeeds_after_every_mistake() -> Result<()> {
     let old = fs::read_to_string(cluster.share_file(1))?;
     fs::remove_file(cluster.token_file())?;
     let (admin, nobody) = (cluster.cli_at(1), cluster.cli_bare(&[1]));
-    let mut life =
-        Life { cluster, admin, nobody, seen: Transcript::default(), shares: Vec::new(), old };
-    type Script = fn(&mut Life) -> Result<()>;
-    let scripts: [(&str, Script); 6] = [
-        ("init", Life::init),
-        ("unseal", Life::unseal),
-        ("drill", Life::drill),
-        ("recover", Life::recover),
-        ("rotate-wrapping-key", Life::rotate),
-        ("rekey", Life::rekey),
+    let mut life = CeremonyScenario {
+        cluster,
+        admin,
+        nobody,
+        seen: Transcript::default(),
+        shares: Vec::new(),
+        old,
+    };
+    type CeremonyScript = fn(&mut CeremonyScenario) -> Result<()>;
+    let scripts: [(&str, CeremonyScript); 6] = [
+        ("init", CeremonyScenario::init),
+        ("unseal", CeremonyScenario::unseal),
+        ("drill", CeremonyScenario::drill),
+        ("recover", CeremonyScenario::recover),
+        ("rotate-wrapping-key", CeremonyScenario::rotate),
+        ("rekey", CeremonyScenario::rekey),
     ];
     for (name, script) in scripts {
         script(&mut life).map_err(|failure| life.cluster.with_logs(failure.context(name)))?;
@@ -41,21 +47,22 @@ fn each_ceremony_succeeds_after_every_mistake() -> Result<()> {
     life.cluster.digests_agree(&life.cluster.ids()).map(drop)
 }
 
-struct Life {
+struct CeremonyScenario {
     cluster: Cluster,
-    admin: Cli,
-    nobody: Cli,
+    admin: CliRunner,
+    nobody: CliRunner,
     seen: Transcript,
     shares: Vec<String>,
     /// A share from the previous epoch.
     old: String,
 }
 
-impl Life {
+impl CeremonyScenario {
     fn init(&mut self) -> Result<()> {
         let line = "init --shares 3 --threshold 2 --token-out admin.token";
-        self.shares =
-            self.seen.end(Session::start(&self.cluster.cli_operator(1), line)?.reads(3)?)?;
+        self.shares = self
+            .seen
+            .end(TerminalSession::start(&self.cluster.cli_operator(1), line)?.reads(3)?)?;
         self.cluster.wait_leader(&self.cluster.ids())?;
         self.fumble("unseal")?;
         self.give(1, "unseal", 2)?;
@@ -71,10 +78,11 @@ impl Life {
         self.seen.note("node 3 collects, and dies");
         self.give(3, "unseal", 1)?;
         self.kill(3)?;
-        let mut waiting = Session::start(&self.nobody, "unseal --wait")?.types(&self.shares[1])?;
+        let mut waiting =
+            TerminalSession::start(&self.nobody, "unseal --wait")?.types(&self.shares[1])?;
         waiting.terminal.wait_for("1 of 2 accepted (share 2)")?;
-        let last =
-            Session::start(&self.cluster.cli_bare(&[2]), "unseal")?.types(&self.shares[2])?;
+        let last = TerminalSession::start(&self.cluster.cli_bare(&[2]), "unseal")?
+            .types(&self.shares[2])?;
         self.seen.end(waiting)?;
         self.seen.note("meanwhile, at another terminal and another node");
         self.seen.end(last)?;
@@ -110,14 +118,15 @@ impl Life {
         self.give(2, "rekey cancel", 2)?;
         self.seen.note("node 3 is down from here on");
         self.kill(3)?;
-        let mut start = Session::start(&self.admin, "rekey start --shares 4 --threshold 3")?;
+        let mut start =
+            TerminalSession::start(&self.admin, "rekey start --shares 4 --threshold 3")?;
         start.answer("Type yes: ", "yes")?;
         self.seen.end(start)?;
         self.give(1, "rekey share", 1)?;
-        let_pass(FUMBLES_EVERY);
+        sleep_for(FUMBLE_INTERVAL);
         self.seen.fumble(&self.admin, "rekey share", &self.shares[0], &self.old)?;
-        let last =
-            Session::start(&self.cluster.cli_at(2), "rekey share")?.types(&self.shares[1])?;
+        let last = TerminalSession::start(&self.cluster.cli_at(2), "rekey share")?
+            .types(&self.shares[1])?;
         self.old = std::mem::replace(&mut self.shares, self.seen.end(last.reads(4)?)?).remove(0);
         self.seen.note("a custodian comes late");
         self.seen.run(&self.admin, "rekey share")?;
@@ -141,7 +150,7 @@ impl Life {
     }
 
     fn fumble(&mut self, line: &str) -> Result<()> {
-        let_pass(FUMBLES_EVERY);
+        sleep_for(FUMBLE_INTERVAL);
         self.seen.fumble(&self.nobody, line, &self.shares[0], &self.old)
     }
 
@@ -168,7 +177,7 @@ fn a_recovery_takes_effect_after_its_delay() -> Result<()> {
     let cluster = Cluster::builder(&binary()?).members(1).extra(fast).start()?;
     cluster.init()?;
     cluster.unseal_all()?;
-    let run = |cli: &Cli, line: &str| cli.run(&line.split(' ').collect::<Vec<_>>());
+    let run = |cli: &CliRunner, line: &str| cli.run(&line.split(' ').collect::<Vec<_>>());
     for line in [
         "principal create mary",
         "role bind Manager --principal mary",

@@ -2,7 +2,7 @@
 
 use conclave_formats::share_text::{ShareHeader, ShareText};
 use conclave_harness::terminal::Terminal;
-use conclave_harness::{Cli, Result, ensure};
+use conclave_harness::{CliRunner, Result, ensure};
 use uuid::Uuid;
 
 use crate::inputs::shares::{forged, leaks};
@@ -16,18 +16,18 @@ const PROMPTS: [&str; 4] = ["first line (", "line 01: ", "line 02: ", "line 03: 
 pub struct Transcript(String);
 
 /// A CLI command running in a pseudo-terminal.
-pub struct Session {
+pub struct TerminalSession {
     pub terminal: Terminal,
     line: String,
     /// The shares that must not remain visible on the screen.
     shares: Vec<String>,
 }
 
-impl Session {
+impl TerminalSession {
     /// Runs `conclave operator LINE`.
-    pub fn start(cli: &Cli, line: &str) -> Result<Session> {
+    pub fn start(cli: &CliRunner, line: &str) -> Result<TerminalSession> {
         let args: Vec<&str> = ["operator"].into_iter().chain(line.split(' ')).collect();
-        Ok(Session {
+        Ok(TerminalSession {
             terminal: Terminal::start(cli, &args)?,
             line: line.to_owned(),
             shares: Vec::new(),
@@ -39,7 +39,7 @@ impl Session {
         self.terminal.press(&format!("{line}\n"))
     }
 
-    pub fn types(mut self, share: &str) -> Result<Session> {
+    pub fn types(mut self, share: &str) -> Result<TerminalSession> {
         self.shares.push(share.to_owned());
         PROMPTS
             .iter()
@@ -49,7 +49,7 @@ impl Session {
     }
 
     /// Acknowledges the prompts as `count` custodians read their shares from the screen in turn.
-    pub fn reads(mut self, count: usize) -> Result<Session> {
+    pub fn reads(mut self, count: usize) -> Result<TerminalSession> {
         for _ in 0..count {
             self.answer("only you can see the screen. ", "")?;
             self.answer("clear the screen. ", "")?;
@@ -70,7 +70,10 @@ impl Transcript {
     }
 
     /// Waits for the command to exit, and returns the shares it displayed, each on a screen that was then cleared.
-    pub fn end(&mut self, Session { terminal, line, mut shares }: Session) -> Result<Vec<String>> {
+    pub fn end(
+        &mut self,
+        TerminalSession { terminal, line, mut shares }: TerminalSession,
+    ) -> Result<Vec<String>> {
         let (code, shown) = terminal.end()?;
         let shown = shown.replace('\r', "");
         let (wiped, left) = shown.rsplit_once(WIPE).unwrap_or(("", &shown));
@@ -92,16 +95,16 @@ impl Transcript {
         Ok(dealt)
     }
 
-    pub fn run(&mut self, cli: &Cli, line: &str) -> Result<()> {
-        self.end(Session::start(cli, line)?).map(drop)
+    pub fn run(&mut self, cli: &CliRunner, line: &str) -> Result<()> {
+        self.end(TerminalSession::start(cli, line)?).map(drop)
     }
 
-    pub fn give(&mut self, cli: &Cli, line: &str, share: &str) -> Result<()> {
-        self.end(Session::start(cli, line)?.types(share)?).map(drop)
+    pub fn give(&mut self, cli: &CliRunner, line: &str, share: &str) -> Result<()> {
+        self.end(TerminalSession::start(cli, line)?.types(share)?).map(drop)
     }
 
     /// Simulates a custodian who makes every kind of mistake. In the end, the valid share has counted exactly once.
-    pub fn fumble(&mut self, cli: &Cli, line: &str, good: &str, old: &str) -> Result<()> {
+    pub fn fumble(&mut self, cli: &CliRunner, line: &str, good: &str, old: &str) -> Result<()> {
         let parsed = ShareText::parse(good).unwrap();
         let header = ShareHeader { keyspace8: [1; 4], ..*parsed.header() };
         let foreign = ShareText::new(header, parsed.bytes()).unwrap().encode().to_string();
@@ -116,14 +119,14 @@ impl Transcript {
         }
         let lines: Vec<&str> = good.lines().collect();
         self.note("Ctrl-C in the middle");
-        let mut session = Session::start(cli, line)?.types(&lines[..2].join("\n"))?;
+        let mut session = TerminalSession::start(cli, line)?.types(&lines[..2].join("\n"))?;
         session.terminal.wait_for(PROMPTS[2])?;
         session.terminal.press(&format!("{}\x03", &lines[2][..14]))?;
         session.shares.push(good.to_owned());
         self.end(session)?;
 
         self.note("line 02: empty, with a typing error, too long, Unicode, then right");
-        let mut session = Session::start(cli, line)?.types(&lines[..2].join("\n"))?;
+        let mut session = TerminalSession::start(cli, line)?.types(&lines[..2].join("\n"))?;
         let typo =
             format!("02 {}{}", if &lines[2][3..4] == "A" { "B" } else { "A" }, &lines[2][4..]);
         let unicode = format!("02 Ä{}", &lines[2][4..]);

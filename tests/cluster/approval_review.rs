@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use conclave_harness::network::LOCAL_PORT;
 use conclave_harness::terminal::Terminal;
-use conclave_harness::{Cli, Cluster, Failure, Result, ensure, wait_until};
+use conclave_harness::{CliRunner, Cluster, Failure, Result, ensure, wait_until};
 use serde_json::Value;
 
 use crate::common::{all_of, contains_all, single_node, tenant, waits};
@@ -17,15 +17,15 @@ const FACTS: [&str; 5] = ["shop", "orders, sales", "billing-app", "Encrypt", "s3
 const REASON: &str = "<b>CHG-7</b>: 100% moved to \"größer\"";
 
 /// Fixture: the instance `shop` with the in-use key `orders`, under a policy. `admin` requests, `mary` approves.
-struct Shop {
+struct ApprovalReviewFixture {
     cluster: Cluster,
-    admin: Cli,
-    mary: Cli,
+    admin: CliRunner,
+    mary: CliRunner,
     key_id: String,
 }
 
-impl Shop {
-    fn open() -> Result<Shop> {
+impl ApprovalReviewFixture {
+    fn open() -> Result<ApprovalReviewFixture> {
         let cluster = single_node(&[
             ("CONCLAVE__DEVELOPMENT__ENABLED", "true"),
             ("CONCLAVE__CONSOLE__ENABLED", "true"),
@@ -43,7 +43,7 @@ impl Shop {
             let impact = admin.json(&["key", "impact", "orders"]).map_err(|it| it.to_string())?;
             impact["recent"][0].is_object().then_some(()).ok_or_else(|| impact.to_string())
         })?;
-        Ok(Shop { cluster, admin, mary, key_id })
+        Ok(ApprovalReviewFixture { cluster, admin, mary, key_id })
     }
 
     fn request_deletion(&self, more: &[&str]) -> Result<String> {
@@ -58,9 +58,9 @@ impl Shop {
 
 #[test]
 fn approvers_see_what_they_approve() -> Result<()> {
-    let shop = Shop::open()?;
+    let shop = ApprovalReviewFixture::open()?;
     let id = shop.request_deletion(&[])?;
-    let mary = Browser::sign_in(&shop.cluster, "mary.token")?;
+    let mary = ConsoleTestBrowser::sign_in(&shop.cluster, "mary.token")?;
     let shown = shop.mary.ok(&["approval", "show", &id])?.text();
     all_of([
         contains_all("approval show", &shown, &FACTS),
@@ -89,7 +89,7 @@ fn approvers_see_what_they_approve() -> Result<()> {
     ensure(code == 0 && shop.request(&id)?["state"] == "executed", || screen)
 }
 
-fn a_terminal_asks_first(shop: &Shop, id: &str) -> Result<()> {
+fn a_terminal_asks_first(shop: &ApprovalReviewFixture, id: &str) -> Result<()> {
     let (code, screen) = answer(&shop.mary, &["approval", "approve", id], "no")?;
     ensure(code == 2 && shop.request(id)?["state"] == "open", || {
         format!("approved unasked:\n{screen}")
@@ -98,8 +98,9 @@ fn a_terminal_asks_first(shop: &Shop, id: &str) -> Result<()> {
     contains_all("the question", &screen, &["it can be restored for 30d", "Type yes"])
 }
 
-fn the_console_takes_a_reason(shop: &Shop) -> Result<()> {
-    let admin = Browser::sign_in(&shop.cluster, &shop.cluster.token_file().to_string_lossy())?;
+fn the_console_takes_a_reason(shop: &ApprovalReviewFixture) -> Result<()> {
+    let admin =
+        ConsoleTestBrowser::sign_in(&shop.cluster, &shop.cluster.token_file().to_string_lossy())?;
     let path = format!("/console/keys/{}/delete", shop.key_id);
     let form = admin.get(&path)?;
     contains_all("the form", &form, &["name=\"reason\""])?;
@@ -115,7 +116,7 @@ fn the_console_takes_a_reason(shop: &Shop) -> Result<()> {
 }
 
 /// Runs a command in a terminal, with the reply to its prompt typed ahead.
-fn answer(cli: &Cli, args: &[&str], answer: &str) -> Result<(i32, String)> {
+fn answer(cli: &CliRunner, args: &[&str], answer: &str) -> Result<(i32, String)> {
     let mut terminal = Terminal::start(cli, args)?;
     terminal.press(&format!("{answer}\n"))?;
     terminal.end()
@@ -133,21 +134,21 @@ fn between(text: &str, start: &str, end: &str) -> Result<String> {
 }
 
 /// A web console session on the local listener of node 1.
-struct Browser {
+struct ConsoleTestBrowser {
     address: String,
     cookie: String,
 }
 
-impl Browser {
-    fn sign_in(cluster: &Cluster, token_file: &str) -> Result<Browser> {
+impl ConsoleTestBrowser {
+    fn sign_in(cluster: &Cluster, token_file: &str) -> Result<ConsoleTestBrowser> {
         let address = format!("{}:{LOCAL_PORT}", cluster.network().local_ip(1));
-        let anonymous = Browser { address, cookie: String::new() };
+        let anonymous = ConsoleTestBrowser { address, cookie: String::new() };
         let token = fs::read_to_string(cluster.dir().join(token_file))?;
         let form = anonymous.get("/console/sign-in")?;
         let request_id = between(&form, "name=\"request_id\" value=\"", "\"")?;
         let fields = format!("request_id={request_id}&token={}", token.trim());
         let response = anonymous.send("POST", "/console/sign-in", &fields)?;
-        Ok(Browser { cookie: between(&response, "set-cookie: ", ";")?, ..anonymous })
+        Ok(ConsoleTestBrowser { cookie: between(&response, "set-cookie: ", ";")?, ..anonymous })
     }
 
     fn get(&self, path: &str) -> Result<String> {
@@ -156,7 +157,7 @@ impl Browser {
 
     /// Returns the whole response, with its headers.
     fn send(&self, method: &str, path: &str, form: &str) -> Result<String> {
-        let Browser { address, cookie } = self;
+        let ConsoleTestBrowser { address, cookie } = self;
         let mut stream = TcpStream::connect(address)?;
         stream.set_read_timeout(Some(Duration::from_secs(30)))?;
         let request = format!(

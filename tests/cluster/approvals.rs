@@ -1,29 +1,29 @@
 //! Tests Key Protect's dual authorization scenario on real processes: no one person can destroy a key.
 
-use conclave_harness::cli::{Cli, Output};
+use conclave_harness::cli::{CliOutput, CliRunner};
 use conclave_harness::{Cluster, Result, ensure};
 use serde_json::Value;
 
 use crate::common::{binary, waits};
 
 /// Test users, each with their own token: wendy is a Writer, and mary and max are Managers.
-struct People {
-    wendy: Cli,
-    mary: Cli,
-    max: Cli,
+struct ApprovalTestUsers {
+    wendy: CliRunner,
+    mary: CliRunner,
+    max: CliRunner,
 }
 
-impl People {
+impl ApprovalTestUsers {
     /// Creates the test users, each connected to a different node.
-    fn join(cluster: &Cluster) -> Result<People> {
-        let person = |node: u32, name: &str, role: &str| -> Result<Cli> {
+    fn join(cluster: &Cluster) -> Result<ApprovalTestUsers> {
+        let person = |node: u32, name: &str, role: &str| -> Result<CliRunner> {
             let admin = cluster.cli();
             admin.ok(&["principal", "create", name])?;
             admin.ok(&["role", "bind", role, "--principal", name])?;
             token(&admin, name, &format!("{name}.token"))?;
             Ok(cluster.cli_at(node).token(&cluster.dir().join(format!("{name}.token"))))
         };
-        Ok(People {
+        Ok(ApprovalTestUsers {
             wendy: person(1, "wendy", "Writer")?,
             mary: person(2, "mary", "Manager")?,
             max: person(3, "max", "Manager")?,
@@ -31,24 +31,24 @@ impl People {
     }
 }
 
-fn token(cli: &Cli, name: &str, file: &str) -> Result<Output> {
+fn token(cli: &CliRunner, name: &str, file: &str) -> Result<CliOutput> {
     cli.run(&["token", "create", name, "--token-out", file, "-o", "json"])
 }
 
-fn delete(cli: &Cli, key: &str) -> Result<String> {
+fn delete(cli: &CliRunner, key: &str) -> Result<String> {
     let request = waits(&cli.run(&["key", "delete", key, "--yes", "-o", "json"])?)?;
     let (needed, target) = (&request["needed"], request["target"].as_str().unwrap_or_default());
     ensure(*needed == 2 && target.starts_with("key:"), || request.to_string())?;
     Ok(request["id"].as_str().unwrap_or_default().to_owned())
 }
 
-fn decide(cli: &Cli, verb: &str, id: &str, state: &str) -> Result<Value> {
+fn decide(cli: &CliRunner, verb: &str, id: &str, state: &str) -> Result<Value> {
     let request = cli.json(&["approval", verb, id])?["approval_request"].take();
     ensure(request["state"] == state, || format!("expected {state}: {request}"))?;
     Ok(request)
 }
 
-fn is_guarded(cli: &Cli, key: &str, guarded: bool) -> Result<()> {
+fn is_guarded(cli: &CliRunner, key: &str, guarded: bool) -> Result<()> {
     let key = cli.json(&["key", "show", key])?["key"].take();
     ensure(key["dual_auth"] == guarded, || key.to_string())
 }
@@ -57,7 +57,7 @@ fn is_guarded(cli: &Cli, key: &str, guarded: bool) -> Result<()> {
 fn key_protects_dual_authorization() -> Result<()> {
     let cluster = Cluster::unsealed(&binary()?)?;
     let admin = cluster.cli();
-    let People { wendy, mary, max } = People::join(&cluster)?;
+    let ApprovalTestUsers { wendy, mary, max } = ApprovalTestUsers::join(&cluster)?;
 
     // A policy is not retroactive: existing keys are unaffected.
     admin.ok(&["key", "create", "before"])?;
@@ -101,13 +101,13 @@ fn key_protects_dual_authorization() -> Result<()> {
 fn a_letter_is_opened_once_when_two_agree() -> Result<()> {
     let cluster = Cluster::unsealed(&binary()?)?;
     let admin = cluster.cli();
-    let People { wendy, mary, max } = People::join(&cluster)?;
+    let ApprovalTestUsers { wendy, mary, max } = ApprovalTestUsers::join(&cluster)?;
     admin.ok(&["key", "create", "letters"])?;
     let set =
         ["policy", "set", "key:letters", "--operations", "Decrypt", "--approvers", "2", "--yes"];
     admin.ok(&set)?;
     let cipher = wendy.clone().stdin(b"Dear Max").ok(&["encrypt", "letters"])?.stdout;
-    let open = |cli: &Cli| cli.clone().stdin(&cipher).run(&["decrypt"]);
+    let open = |cli: &CliRunner| cli.clone().stdin(&cipher).run(&["decrypt"]);
 
     let asked = open(&wendy)?;
     let says = asked.stderr.contains("; then you run this command again");
@@ -134,7 +134,7 @@ fn a_letter_is_opened_once_when_two_agree() -> Result<()> {
 }
 
 /// A Manager counts as a single approver, whichever credential they present.
-fn one_manager_is_one(cluster: &Cluster, mary: &Cli, max: &Cli) -> Result<()> {
+fn one_manager_is_one(cluster: &Cluster, mary: &CliRunner, max: &CliRunner) -> Result<()> {
     let id = delete(mary, "invoices")?;
     mary.refused(&["approval", "approve", &id], 1, "SAME_PRINCIPAL")?;
     let other = cluster.cli().token(&cluster.dir().join("mary-2.token"));
@@ -147,7 +147,11 @@ fn one_manager_is_one(cluster: &Cluster, mary: &Cli, max: &Cli) -> Result<()> {
 }
 
 /// No one person may create a second approver or change the policy, as either would bypass dual control.
-fn nobody_makes_an_approver_alone(cluster: &Cluster, admin: &Cli, mary: &Cli) -> Result<()> {
+fn nobody_makes_an_approver_alone(
+    cluster: &Cluster,
+    admin: &CliRunner,
+    mary: &CliRunner,
+) -> Result<()> {
     admin.ok(&["principal", "create", "puppet"])?;
     admin.ok(&["role", "bind", "Reader", "--principal", "puppet"])?;
     let bind = [

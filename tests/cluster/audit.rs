@@ -3,13 +3,13 @@
 use std::fs::{self, File};
 use std::time::Duration;
 
-use conclave_harness::{Cli, Cluster, Result, ensure, wait_until};
+use conclave_harness::{CliRunner, Cluster, Result, ensure, wait_until};
 use serde_json::Value;
 
 use crate::common::binary;
 
 /// Runs `audit list` and summarises each record, newest first: principal, action, outcome and, for uses, node.
-fn list(cli: &Cli, filter: &[&str]) -> Result<(Vec<String>, Value)> {
+fn list(cli: &CliRunner, filter: &[&str]) -> Result<(Vec<String>, Value)> {
     let mut found = cli.json(&[&["audit", "list"], filter].concat())?;
     let records = found["records"].as_array_mut().map(std::mem::take).unwrap_or_default();
     let text = |record: &Value, field: &str| match &record[field] {
@@ -28,7 +28,7 @@ fn who_did_what_is_read_on_any_node() -> Result<()> {
     admin.ok(&["principal", "create", "app"])?;
     admin.ok(&["role", "bind", "Reader", "--principal", "app"])?;
     let token = cluster.dir().join("app.token");
-    cluster.lasting_token("app", &token)?;
+    cluster.create_long_lived_token("app", &token)?;
     admin.ok(&["key", "create", "orders"])?;
     let app = |node: u32| cluster.cli_at(node).token(&token);
     let cipher = app(1).stdin(b"data").ok(&["encrypt", "orders"])?.stdout;

@@ -4,21 +4,21 @@ use std::fs;
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
-use conclave_harness::{Cli, Cluster, Result, ensure, wait_until};
+use conclave_harness::{CliRunner, Cluster, Result, ensure, wait_until};
 use serde_json::{Value, json};
 
 use crate::common::{single_node, tenant, waits};
 use crate::https::post;
 
 /// Returns the given fields of all audit records for `action`, oldest first.
-fn records(cli: &Cli, action: &str, fields: &[&str]) -> Result<Value> {
+fn records(cli: &CliRunner, action: &str, fields: &[&str]) -> Result<Value> {
     let found = cli.json(&["audit", "list", "--action", action])?;
     let records = found["records"].as_array().into_iter().flatten().rev();
     let select = |record: &Value| fields.iter().map(|field| record[*field].clone()).collect();
     Ok(Value::Array(records.map(select).collect()))
 }
 
-fn expect(cli: &Cli, action: &str, fields: &[&str], expected: &Value) -> Result<()> {
+fn expect(cli: &CliRunner, action: &str, fields: &[&str], expected: &Value) -> Result<()> {
     let found = records(cli, action, fields)?;
     ensure(found == *expected, || format!("{action}: expected {expected}, found {found}"))
 }

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use conclave_harness::{Cli, Cluster, Failure, Result, Scale, ensure, scale};
+use conclave_harness::{CliRunner, Cluster, Failure, Result, Scale, ensure, scale};
 use rand::RngExt;
 use serde_json::Value;
 
@@ -14,7 +14,7 @@ fn path(path: &Path) -> String {
     path.to_string_lossy().into_owned()
 }
 
-fn states(cli: &Cli, names: &[&str]) -> Result<Vec<String>> {
+fn states(cli: &CliRunner, names: &[&str]) -> Result<Vec<String>> {
     let state = |name: &&str| {
         let shown = cli.run(&["key", "show", name, "-o", "json"])?;
         let found = match shown.code {
@@ -27,7 +27,7 @@ fn states(cli: &Cli, names: &[&str]) -> Result<Vec<String>> {
 }
 
 /// Joins node `id`, whose data is gone, to the restored cluster by way of node `through`.
-fn joins(cluster: &mut Cluster, olga: &Cli, id: u32, through: u32) -> Result<()> {
+fn joins(cluster: &mut Cluster, olga: &CliRunner, id: u32, through: u32) -> Result<()> {
     let token = cluster.dir().join(format!("join-{id}"));
     olga.ok(&["operator", "members", "add", &id.to_string(), "--token-out", &path(&token)])?;
     cluster.prepare_again(id, through, &token)?;
@@ -37,7 +37,7 @@ fn joins(cluster: &mut Cluster, olga: &Cli, id: u32, through: u32) -> Result<()>
 }
 
 /// Checks that one flipped byte invalidates a backup, trying the first, last and random positions.
-fn no_flipped_byte_is_accepted(cli: &Cli, backup: &Path) -> Result<()> {
+fn no_flipped_byte_is_accepted(cli: &CliRunner, backup: &Path) -> Result<()> {
     let tries = Scale::from_env().map_err(Failure::harness)?.pick(40, 500);
     let seed = scale::seed_from_env().map_err(Failure::harness)?;
     println!("{}={seed}", scale::SEED_VARIABLE);
@@ -124,7 +124,7 @@ fn a_backup_brings_all_keys_back_but_those_that_were_purged() -> Result<()> {
 }
 
 /// Waits until `key show` reports a backup that contains the key's current state, and returns that backup.
-fn backup_of(cluster: &Cluster, cli: &Cli, key: &str) -> Result<Value> {
+fn backup_of(cluster: &Cluster, cli: &CliRunner, key: &str) -> Result<Value> {
     cluster.wait(Duration::from_secs(60), "a backup of the key", || {
         let shown = cli.json(&["key", "show", key]).map_err(|error| error.to_string())?;
         let backup = &shown["key"]["backup"];

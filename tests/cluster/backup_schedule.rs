@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use conclave_harness::terminal::Terminal;
-use conclave_harness::{Cli, Cluster, Failure, Result, ensure, wait_until};
+use conclave_harness::{CliRunner, Cluster, Failure, Result, ensure, wait_until};
 use serde_json::Value;
 
 use crate::common::{all_of, binary, contains_all, single_node};
@@ -18,7 +18,7 @@ const GUIDE_FOLDER: &str = "/var/lib/conclave/backups";
 const BACKED_UP_WITHIN: Duration = Duration::from_secs(30);
 
 /// Waits until the responding node has a backup that contains the key, and returns the backup's path.
-pub fn backup_with(cli: &Cli, key: &str) -> Result<PathBuf> {
+pub fn backup_with(cli: &CliRunner, key: &str) -> Result<PathBuf> {
     wait_until(BACKED_UP_WITHIN, "a backup of the key", || {
         let shown = cli.json(&["key", "show", key]).map_err(|error| error.to_string())?;
         shown["key"]["backup"]["file"].as_str().map(PathBuf::from).ok_or_else(|| shown.to_string())
@@ -26,7 +26,7 @@ pub fn backup_with(cli: &Cli, key: &str) -> Result<PathBuf> {
 }
 
 /// Checks that the `backup_missing` alarm is raised if and only if `expected` is true.
-pub fn alarm_is(cli: &Cli, expected: bool) -> Result<()> {
+pub fn alarm_is(cli: &CliRunner, expected: bool) -> Result<()> {
     let alarms = cli.json(&["status"])?["cluster"]["alarms"].take();
     let stands = alarms.as_array().into_iter().flatten().any(|it| it["kind"] == "backup_missing");
     ensure(stands == expected, || format!("expected backup_missing to be {expected}: {alarms}"))
@@ -105,7 +105,7 @@ fn a_lower_keep_asks_before_it_deletes_and_is_audited() -> Result<()> {
     is_audited(&admin, "1", &to)
 }
 
-fn is_audited(admin: &Cli, keep: &str, folder: &str) -> Result<()> {
+fn is_audited(admin: &CliRunner, keep: &str, folder: &str) -> Result<()> {
     let records = admin.json(&["audit", "list"])?["records"].take();
     let has_setting = |record: &Value| {
         let about = &record["about"];

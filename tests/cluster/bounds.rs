@@ -131,7 +131,7 @@ fn a_protobuf_batch_of_empty_items_is_not_decoded() -> Result<()> {
 
 fn empty_items_take_little_memory(content_type: &str, body: Vec<u8>) -> Result<()> {
     /// The memory limit per connection that the manual documents, in KiB.
-    const MOST_KIB: u64 = 20 * 1024;
+    const MAX_CONNECTION_KIB: u64 = 20 * 1024;
     let mut cluster = single_node(&[])?;
     let pid = cluster.node(1).pid()?;
     let peak_kib = || -> Result<u64> {
@@ -144,5 +144,5 @@ fn empty_items_take_little_memory(content_type: &str, body: Vec<u8>) -> Result<(
     let answer = post(&cluster, Ipv4Addr::LOCALHOST, path, &headers, body)?;
     ensure(answer.contains("INVALID_ARGUMENT") && answer.contains("items"), || answer.clone())?;
     let risen = peak_kib()?.saturating_sub(before);
-    ensure(risen < MOST_KIB, || format!("peak memory rose by {risen} KiB"))
+    ensure(risen < MAX_CONNECTION_KIB, || format!("peak memory rose by {risen} KiB"))
 }

@@ -41,7 +41,7 @@ fn all_certificates_and_the_authority_are_replaced_under_load() -> Result<()> {
         });
         let load: Vec<_> = load.collect();
         let mut replace = || -> Result<()> {
-            believe(&old, &format!("{before}{after}"))?;
+            write_trusted_cas(&old, &format!("{before}{after}"))?;
             reload(&mut cluster, 1)?;
             for id in &ids {
                 let (name, host) = (format!("node-{id}"), cluster.network().ip(*id).to_string());
@@ -64,7 +64,7 @@ fn all_certificates_and_the_authority_are_replaced_under_load() -> Result<()> {
                     if reaches { Ok(()) } else { Err(status.to_string()) }
                 })?;
             }
-            believe(&old, &after)?;
+            write_trusted_cas(&old, &after)?;
             reload(&mut cluster, 3)?;
             let seen = calls.load(Ordering::Relaxed);
             cluster.wait(RELOADS_WITHIN, "calls go on", || {
@@ -100,7 +100,7 @@ fn all_certificates_and_the_authority_are_replaced_under_load() -> Result<()> {
 }
 
 /// Atomically replaces the CA bundle that all nodes and clients trust.
-fn believe(pki: &Pki, authorities: &str) -> Result<()> {
+fn write_trusted_cas(pki: &Pki, authorities: &str) -> Result<()> {
     let next = pki.dir().join("ca.next");
     fs::write(&next, authorities)?;
     Ok(fs::rename(next, pki.cert("ca"))?)

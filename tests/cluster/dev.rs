@@ -6,8 +6,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::time::Duration;
 
-use conclave_harness::cli::Cli;
-use conclave_harness::dev::{Dev, DevFile};
+use conclave_harness::cli::CliRunner;
+use conclave_harness::dev::{DevClusterManifest, DevClusterProcess};
 use conclave_harness::{Result, ensure};
 
 use super::backup_schedule::{alarm_is, backup_with};
@@ -17,7 +17,7 @@ use crate::common::binary;
 fn a_cluster_that_is_there_again_at_the_second_start() -> Result<()> {
     let work = tempfile::tempdir()?;
     let dir = work.path().join("d");
-    let mut dev = Dev::start(&binary()?, &dir)?;
+    let mut dev = DevClusterProcess::start(&binary()?, &dir)?;
     let first = dev.file()?;
     files_are_those_of_the_contract(&dir, &first)?;
     nodes_are_processes_of_their_own(&first)?;
@@ -45,7 +45,7 @@ fn a_cluster_that_is_there_again_at_the_second_start() -> Result<()> {
     let left = dev.running_nodes()?;
     ensure(left.is_empty(), || format!("dev left nodes {left:?} behind"))?;
 
-    let mut dev = Dev::start(&binary()?, &dir)?;
+    let mut dev = DevClusterProcess::start(&binary()?, &dir)?;
     let second = dev.file()?;
     ensure(second.cluster_id == first.cluster_id && second.key_id == first.key_id, || {
         format!("the second start made another cluster: {first:?}, {second:?}")
@@ -65,7 +65,7 @@ fn a_cluster_that_is_there_again_at_the_second_start() -> Result<()> {
 fn exit_after_the_first_round() -> Result<()> {
     let work = tempfile::tempdir()?;
     let dir = work.path().join("d");
-    let mut dev = Dev::spawn(&binary()?, &dir, &["--exit"])?;
+    let mut dev = DevClusterProcess::spawn(&binary()?, &dir, &["--exit"])?;
     let ended = dev.process().wait_exit(Duration::from_secs(150))?;
     ensure(ended.success(), || format!("dev --exit ended with {ended}"))?;
     let left = dev.running_nodes()?;
@@ -83,7 +83,7 @@ fn a_port_in_use_is_named() -> Result<()> {
     let work = tempfile::tempdir()?;
     // Occupy one port of the range: the API port of node 2.
     let (base, _held) = taken_port()?;
-    let cli = Cli::new(binary()?, work.path());
+    let cli = CliRunner::new(binary()?, work.path());
     let out = cli.run(&["dev", "--dir", "d", "--base-port", &base.to_string()])?;
     let port = (base + 10).to_string();
     ensure(out.code == 1 && (out.stderr.contains(&port) || out.text().contains(&port)), || {
@@ -104,7 +104,7 @@ fn taken_port() -> Result<(u16, TcpListener)> {
 }
 
 fn second_dev_is_refused(work: &Path, dir: &Path) -> Result<()> {
-    let cli = Cli::new(binary()?, work);
+    let cli = CliRunner::new(binary()?, work);
     let dir = dir.to_string_lossy();
     let out = cli.run(&["dev", "--base-port", "0", "--dir", &dir])?;
     ensure(out.code == 1 && !out.stderr.is_empty(), || {
@@ -112,7 +112,7 @@ fn second_dev_is_refused(work: &Path, dir: &Path) -> Result<()> {
     })
 }
 
-fn files_are_those_of_the_contract(dir: &Path, file: &DevFile) -> Result<()> {
+fn files_are_those_of_the_contract(dir: &Path, file: &DevClusterManifest) -> Result<()> {
     ensure(file.nodes.len() == 3 && file.shares.len() == 5 && file.threshold == 3, || {
         format!("{file:?}")
     })?;
@@ -141,7 +141,7 @@ fn files_are_those_of_the_contract(dir: &Path, file: &DevFile) -> Result<()> {
     Ok(())
 }
 
-fn nodes_are_processes_of_their_own(file: &DevFile) -> Result<()> {
+fn nodes_are_processes_of_their_own(file: &DevClusterManifest) -> Result<()> {
     for node in &file.nodes {
         let line = fs::read(format!("/proc/{}/cmdline", node.pid))?;
         let line = String::from_utf8_lossy(&line).replace('\0', " ");

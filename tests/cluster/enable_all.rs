@@ -1,7 +1,7 @@
 //! `conclave key enable --all`.
 
 use conclave_harness::terminal::Terminal;
-use conclave_harness::{Cli, Result, ensure};
+use conclave_harness::{CliRunner, Result, ensure};
 use serde_json::{Value, json};
 
 use crate::common::{contains_all, single_node};
@@ -9,7 +9,7 @@ use crate::common::{contains_all, single_node};
 /// One key more than fits on a page of the key list.
 const MANY: usize = 101;
 
-fn disabled_key(cli: &Cli, alias: &str) -> Result<()> {
+fn disabled_key(cli: &CliRunner, alias: &str) -> Result<()> {
     cli.ok(&["key", "create", alias])?;
     cli.ok(&["key", "disable", alias, "--yes"]).map(drop)
 }

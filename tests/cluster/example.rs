@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::Path;
 
-use conclave_harness::dev::Dev;
-use conclave_harness::{Cli, Failure, Result, Scale, ensure};
+use conclave_harness::dev::DevClusterProcess;
+use conclave_harness::{CliRunner, Failure, Result, Scale, ensure};
 use serde_json::Value;
 
 use crate::common::binary;
@@ -13,7 +13,7 @@ use crate::common::binary;
 fn the_example_of_the_contract_works() -> Result<()> {
     let work = tempfile::tempdir()?;
     let here = work.path();
-    let mut dev = Dev::start(&binary()?, &here.join("d"))?;
+    let mut dev = DevClusterProcess::start(&binary()?, &here.join("d"))?;
     let cli = dev.cli(here)?;
     let file = dev.file()?;
 
@@ -52,7 +52,7 @@ fn the_example_of_the_contract_works() -> Result<()> {
 }
 
 /// Checks that the examples in `--help` work when they are pasted in order.
-fn examples_of_the_help(cli: &Cli, here: &Path) -> Result<()> {
+fn examples_of_the_help(cli: &CliRunner, here: &Path) -> Result<()> {
     // The examples use the default folder of `conclave dev`.
     std::os::unix::fs::symlink("d", here.join("conclave-dev"))?;
     cli.ok(&["instance", "create", "examples"])?;
@@ -82,7 +82,7 @@ fn examples_of_the_help(cli: &Cli, here: &Path) -> Result<()> {
     Ok(())
 }
 
-fn big_file(cli: &Cli, here: &Path) -> Result<()> {
+fn big_file(cli: &CliRunner, here: &Path) -> Result<()> {
     let scale = Scale::from_env().map_err(Failure::harness)?;
     let bytes: Vec<u8> = (0..scale.pick(8, 50) * 1024 * 1024 / 8u64)
         .flat_map(|word| word.wrapping_mul(0x9e37_79b9_7f4a_7c15).to_le_bytes())

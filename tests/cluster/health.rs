@@ -3,7 +3,7 @@
 use std::fs;
 use std::time::Duration;
 
-use conclave_harness::{Cli, Cluster, Output, Result, ensure};
+use conclave_harness::{CliOutput, CliRunner, Cluster, Result, ensure};
 use serde_json::Value;
 
 use super::members;
@@ -51,7 +51,7 @@ fn a_cluster_says_what_it_lacks_and_what_to_do() -> Result<()> {
 
     cluster.node(leader).start()?;
     cluster.wait_leader(&[survivor, leader])?;
-    lost_data_is_made_good(&mut cluster, lost, [leader, survivor])
+    wiped_node_is_readmitted(&mut cluster, lost, [leader, survivor])
 }
 
 fn a_new_cluster_names_who_is_missing(cluster: &Cluster) -> Result<()> {
@@ -178,12 +178,12 @@ fn without_a_quorum_it_says_what_to_start(
 
 /// Only an Operator can admit a wiped node, and only if it is waiting to join; another node may then fail. The leader
 /// is sealed and accepts no commands, so they are sent to the unsealed node.
-fn lost_data_is_made_good(cluster: &mut Cluster, lost: u32, others: [u32; 2]) -> Result<()> {
+fn wiped_node_is_readmitted(cluster: &mut Cluster, lost: u32, others: [u32; 2]) -> Result<()> {
     let [leader, unsealed] = others;
     let admin = cluster.cli_at(unsealed);
     let token = cluster.create_operator()?;
     let olga = admin.clone().token(&token);
-    let refused = |cli: &Cli, id: u32, reason: &str| {
+    let refused = |cli: &CliRunner, id: u32, reason: &str| {
         let out = members::add(cli, id)?;
         ensure(out.code == 1 && out.stderr.contains(reason), || out.describe())
     };
@@ -220,8 +220,8 @@ fn is_ready(cluster: &Cluster, id: u32, why: &str) -> Result<()> {
 }
 
 /// Runs `conclave status`, expecting exit code `code`, and returns its text and JSON output.
-fn status(cli: &Cli, code: i32) -> Result<(String, Value)> {
-    let run = |args: &[&str]| -> Result<Output> {
+fn status(cli: &CliRunner, code: i32) -> Result<(String, Value)> {
+    let run = |args: &[&str]| -> Result<CliOutput> {
         let out = cli.run(args)?;
         ensure(out.code == code, || format!("expected exit {code}\n{}", out.describe()))?;
         Ok(out)

@@ -12,23 +12,23 @@ use aws_lc_rs::hkdf::{HKDF_SHA256, KeyType, Salt};
 use conclave_core::seams::Clock;
 use conclave_core::state::State;
 use conclave_formats::share_text::ShareText;
-use conclave_harness::scan::{Needles, files_below};
+use conclave_harness::scan::{SecretScanner, files_below};
 use conclave_harness::{Failure, Result, require};
 use conclave_storage::{FatalHook, FsDisk, StateFile};
 
 /// A secret with its name.
-pub type Secret = (String, Vec<u8>);
+pub type NamedSecret = (String, Vec<u8>);
 
 /// Opens the state file of a stopped node.
 pub fn state_file(data_dir: &Path) -> Result<StateFile> {
     let fatal = FatalHook::new(|reason, _| eprintln!("the state file cannot be read: {reason}"));
     let disk = FsDisk::open(data_dir).map_err(|error| Failure::harness(error.to_string()))?;
-    StateFile::open(Arc::new(disk), Arc::new(Ticks::default()), fatal)
+    StateFile::open(Arc::new(disk), Arc::new(TickingTestClock::default()), fatal)
         .map_err(|error| Failure::harness(error.to_string()))
 }
 
 /// Recovers the root key, wrapping keys and all key material from a data directory and its shares.
-pub fn secrets(data_dir: &Path, shares: &[ShareText]) -> Result<Vec<Secret>> {
+pub fn secrets(data_dir: &Path, shares: &[ShareText]) -> Result<Vec<NamedSecret>> {
     let root = root_key(shares)?;
     let read = state_file(data_dir)?.read();
     let state = State(&read);
@@ -73,7 +73,7 @@ pub fn secrets(data_dir: &Path, shares: &[ShareText]) -> Result<Vec<Secret>> {
 }
 
 /// Reads a share file and adds the share, as bytes and as a string, to the patterns of a leak scan.
-pub fn look_for_share(needles: &mut Needles, file: &Path) -> Result<ShareText> {
+pub fn look_for_share(needles: &mut SecretScanner, file: &Path) -> Result<ShareText> {
     let text = fs::read_to_string(file)?;
     let share = ShareText::parse(&text).unwrap();
     let name = format!("share {} of epoch {}", share.header().index, share.header().epoch);
@@ -118,7 +118,7 @@ fn unwrap(label: &str, key: &[u8], place: &[u8], wrapped: &[u8]) -> Result<Vec<u
     let context = canonical("conclave/aes-256-siv/v1", &[]);
     Salt::new(HKDF_SHA256, label.as_bytes())
         .extract(key)
-        .expand(&[&context], SivKey)
+        .expand(&[&context], SivKeyLength)
         .and_then(|okm| okm.fill(&mut siv_key))
         .map_err(|error| Failure::harness(error.to_string()))?;
     let mut cipher =
@@ -134,9 +134,9 @@ fn canonical(label: &str, fields: &[&[u8]]) -> Vec<u8> {
     all.flat_map(|field| [&(field.len() as u32).to_be_bytes()[..], field].concat()).collect()
 }
 
-struct SivKey;
+struct SivKeyLength;
 
-impl KeyType for SivKey {
+impl KeyType for SivKeyLength {
     fn len(&self) -> usize {
         64
     }
@@ -144,9 +144,9 @@ impl KeyType for SivKey {
 
 /// A fake clock that suffices for briefly reading a state file.
 #[derive(Default)]
-struct Ticks(AtomicU64);
+struct TickingTestClock(AtomicU64);
 
-impl Clock for Ticks {
+impl Clock for TickingTestClock {
     fn wall_ms(&self) -> u64 {
         self.elapsed_ms()
     }

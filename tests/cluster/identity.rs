@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::PathBuf;
 
-use conclave_harness::cli::Cli;
-use conclave_harness::issuer::Issuer;
+use conclave_harness::cli::CliRunner;
+use conclave_harness::issuer::MockJwtIssuer;
 use conclave_harness::terminal::Terminal;
 use conclave_harness::{Cluster, Result, ensure};
 use data_encoding::BASE64;
@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use crate::common::{binary, contains_all, waits};
 
 /// Returns a CLI that authenticates to `node` with `token`.
-fn shows(cluster: &Cluster, node: u32, token: &str) -> Result<Cli> {
+fn shows(cluster: &Cluster, node: u32, token: &str) -> Result<CliRunner> {
     let file = cluster.dir().join(format!("{}.jwt", uuid::Uuid::now_v7()));
     fs::write(&file, token)?;
     Ok(cluster.cli_at(node).token(&file))
@@ -24,7 +24,7 @@ fn shows(cluster: &Cluster, node: u32, token: &str) -> Result<Cli> {
 fn people_come_with_the_tokens_of_their_company() -> Result<()> {
     let cluster = Cluster::unsealed(&binary()?)?;
     let admin = cluster.cli();
-    let (company, another) = (Issuer::start()?, Issuer::start()?);
+    let (company, another) = (MockJwtIssuer::start()?, MockJwtIssuer::start()?);
     admin.ok(&["issuer", "add", "corp", "--url", company.url()])?;
     admin.ok(&["key", "create", "orders"])?;
     admin.ok(&["principal", "create", "jane"])?;
@@ -117,16 +117,16 @@ fn a_token_renews_itself() -> Result<()> {
 }
 
 /// A Manager with a key for signing approvals.
-struct Signer {
-    cli: Cli,
+struct SigningApprover {
+    cli: CliRunner,
     /// File of the private key.
     key: PathBuf,
     /// The signer's name and public key in OpenSSH format, as a line for a list of trusted signers.
     line: String,
 }
 
-impl Signer {
-    fn join(cluster: &Cluster, name: &str) -> Result<Signer> {
+impl SigningApprover {
+    fn join(cluster: &Cluster, name: &str) -> Result<SigningApprover> {
         let admin = cluster.cli();
         let file = |kind: &str| cluster.dir().join(format!("{name}.{kind}"));
         let pair = KeyPair::generate_for(&PKCS_ED25519).expect("a key");
@@ -141,7 +141,7 @@ impl Signer {
         // The OpenSSH public key format: each part is length-prefixed.
         let blob = [&b"\0\0\0\x0bssh-ed25519\0\0\0\x20"[..], pair.der_bytes()].concat();
         let line = format!("{name} ssh-ed25519 {}\n", BASE64.encode(&blob));
-        Ok(Signer { cli: cluster.cli().token(&file("token")), key: file("key"), line })
+        Ok(SigningApprover { cli: cluster.cli().token(&file("token")), key: file("key"), line })
     }
 
     fn signs(&self, id: &str) -> Result<Value> {
@@ -154,7 +154,8 @@ impl Signer {
 fn signed_approvals_are_verified_without_a_cluster() -> Result<()> {
     let cluster = Cluster::unsealed(&binary()?)?;
     let admin = cluster.cli();
-    let (mary, max) = (Signer::join(&cluster, "mary")?, Signer::join(&cluster, "max")?);
+    let (mary, max) =
+        (SigningApprover::join(&cluster, "mary")?, SigningApprover::join(&cluster, "max")?);
     admin.ok(&["key", "create", "orders"])?;
     let scope = ["policy", "set", "key:orders", "--preset", "dual-delete", "--signed", "--yes"];
     admin.ok(&scope)?;
@@ -178,7 +179,7 @@ fn signed_approvals_are_verified_without_a_cluster() -> Result<()> {
     let [bundle, trust] = ["bundle.json", "trust"].map(|name| cluster.dir().join(name));
     let [bundle_path, trust_path] = [bundle.to_string_lossy(), trust.to_string_lossy()];
     admin.ok(&["approval", "show", id, "--bundle", &bundle_path])?;
-    let nowhere = Cli::new(cluster.binary().clone(), cluster.dir());
+    let nowhere = CliRunner::new(cluster.binary().clone(), cluster.dir());
     let verify = ["approval", "verify", &bundle_path, "--trust", &trust_path];
     fs::write(&trust, mary.line.clone() + &max.line)?;
     let verified = nowhere.json(&verify)?;
@@ -193,7 +194,7 @@ fn signed_approvals_are_verified_without_a_cluster() -> Result<()> {
 fn an_instance_closes_only_when_two_agree() -> Result<()> {
     let cluster = Cluster::unsealed(&binary()?)?;
     let admin = cluster.cli();
-    let max = Signer::join(&cluster, "max")?.cli;
+    let max = SigningApprover::join(&cluster, "max")?.cli;
     admin.ok(&["role", "bind", "Administrator", "--principal", "max"])?;
     admin.ok(&["instance", "create", "lab"])?;
     admin.ok(&["--instance", "lab", "key", "create", "orders"])?;

@@ -3,7 +3,7 @@
 use std::fs;
 
 use aws_lc_rs::rsa::{OAEP_SHA256_MGF1SHA256, OaepPublicEncryptingKey, PublicEncryptingKey};
-use conclave_harness::dev::Dev;
+use conclave_harness::dev::DevClusterProcess;
 use conclave_harness::{Failure, Result, ensure};
 use data_encoding::BASE64;
 
@@ -25,7 +25,7 @@ fn wrap(params: &str, key: &[u8]) -> Result<Vec<u8>> {
 fn a_key_comes_from_outside_and_leaves_only_if_it_may() -> Result<()> {
     let work = tempfile::tempdir()?;
     let here = work.path();
-    let mut dev = Dev::start(&binary()?, &here.join("d"))?;
+    let mut dev = DevClusterProcess::start(&binary()?, &here.join("d"))?;
     let cli = dev.cli(here)?;
 
     let params = cli.json(&["key", "import-params", "--out", "p.pem"])?;

@@ -4,17 +4,17 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use conclave_harness::sdk::Access;
-use conclave_harness::{Cli, Cluster, Failure, Output, Result, ensure};
+use conclave_harness::sdk::ClusterConnector;
+use conclave_harness::{CliOutput, CliRunner, Cluster, Failure, Result, ensure};
 use serde_json::Value;
 
-use super::restarts::Load;
+use super::restarts::EncryptDecryptLoad;
 use crate::common::binary;
 
 /// The timeout for a node to start, catch up and become a voter, allowing for a debug build on a busy machine.
 const BACK_WITHIN: Duration = Duration::from_secs(60);
 
-pub fn add(cli: &Cli, id: u32) -> Result<Output> {
+pub fn add(cli: &CliRunner, id: u32) -> Result<CliOutput> {
     cli.run(&["operator", "members", "add", &id.to_string()])
 }
 
@@ -31,7 +31,7 @@ pub fn begins_anew(cluster: &mut Cluster, id: u32) -> Result<()> {
 }
 
 /// Waits until the cluster has three reachable voters, including node `id`.
-pub fn votes_again(cluster: &Cluster, asked: &Cli, id: u32) -> Result<()> {
+pub fn votes_again(cluster: &Cluster, asked: &CliRunner, id: u32) -> Result<()> {
     cluster.wait(BACK_WITHIN, &format!("node {id} votes again"), || {
         let status = asked.json(&["status"]).map_err(|error| error.to_string())?;
         let nodes = status["nodes"].as_array().cloned().unwrap_or_default();
@@ -42,7 +42,7 @@ pub fn votes_again(cluster: &Cluster, asked: &Cli, id: u32) -> Result<()> {
 }
 
 /// Adds the next node by way of node `through`, and waits until it has caught up as a learner.
-fn comes(cluster: &mut Cluster, operator: &Cli, through: u32) -> Result<u32> {
+fn comes(cluster: &mut Cluster, operator: &CliRunner, through: u32) -> Result<u32> {
     let id = cluster.invite_next(operator, through)?;
     cluster.node(id).start()?;
     cluster.wait_member(operator, id, "learner")?;
@@ -64,8 +64,8 @@ fn a_cluster_grows_and_shrinks_under_load() -> Result<()> {
     }
     cluster.wait_unsealed(&[2, 3])?;
 
-    let access = Access::new(&cluster, &cluster.ids());
-    Load::during(&access, 2, |load| {
+    let access = ClusterConnector::new(&cluster, &cluster.ids());
+    EncryptDecryptLoad::during(&access, 2, |load| {
         let olga = cluster.cli().token(&token);
         for _ in 0..2 {
             let leader = cluster.wait_leader(&cluster.ids())?;
@@ -101,7 +101,7 @@ fn a_cluster_grows_and_shrinks_under_load() -> Result<()> {
 }
 
 /// A node that is unreachable at its advertised address is not promoted to voter, and is removed again.
-fn a_wrong_address_gets_no_vote(cluster: &mut Cluster, olga: &Cli) -> Result<()> {
+fn a_wrong_address_gets_no_vote(cluster: &mut Cluster, olga: &CliRunner) -> Result<()> {
     let id = cluster.invite_next(olga, 1)?;
     let nowhere = format!("{}:9", cluster.network().ip(id));
     let binary = cluster.binary().clone().with_env("CONCLAVE__PEER__ADVERTISE", nowhere);

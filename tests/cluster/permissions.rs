@@ -22,17 +22,17 @@ const ROLES: [&str; 8] = [
     "Administrator",
 ];
 /// The scopes at which roles are bound. Every call targets the key `orders` or a scope that contains it.
-const PLACES: [&str; 4] = ["cluster", "instance:shop", "ring:till", "key:orders"];
+const BINDING_SCOPES: [&str; 4] = ["cluster", "instance:shop", "ring:till", "key:orders"];
 
 /// An RPC with a sample request that passes the permission check for an authorised caller. Whether the request then
 /// succeeds is irrelevant.
-trait Rule: Rpc {
+trait PermissionProbe: Rpc {
     /// Makes the call.
-    async fn call(client: &Client, world: &World) -> std::result::Result<(), Error>;
+    async fn call(client: &Client, world: &PermissionFixture) -> std::result::Result<(), Error>;
 }
 
 /// The cluster and helper clients that the sample requests operate on.
-struct World<'a> {
+struct PermissionFixture<'a> {
     cluster: &'a Cluster,
     /// A client that has every role.
     chief: Client,
@@ -40,7 +40,7 @@ struct World<'a> {
     asker: Client,
 }
 
-impl World<'_> {
+impl PermissionFixture<'_> {
     async fn seal(&self) -> v1::SealStatus {
         self.chief.status(None).await.unwrap().seal.unwrap()
     }
@@ -54,8 +54,8 @@ impl World<'_> {
 
 macro_rules! rules {
     (|$client:ident, $world:ident| $($rpc:ident => $call:expr;)*) => { $(
-        impl Rule for rpc::$rpc {
-            async fn call($client: &Client, $world: &World<'_>) -> std::result::Result<(), Error> {
+        impl PermissionProbe for rpc::$rpc {
+            async fn call($client: &Client, $world: &PermissionFixture<'_>) -> std::result::Result<(), Error> {
                 let _ = $world;
                 $call.await.map(drop)
             }
@@ -404,15 +404,15 @@ rules! { |client, world|
 }
 
 /// The clients under test, grouped under their column headings in the permission matrix.
-struct Callers(Vec<(String, Vec<Client>)>);
+struct PermissionMatrixCallers(Vec<(String, Vec<Client>)>);
 
-impl Callers {
+impl PermissionMatrixCallers {
     /// Creates a client for each role and scope, spread over the nodes, and some clients without a role.
-    fn join(cluster: &Cluster) -> Result<Callers> {
+    fn join(cluster: &Cluster) -> Result<PermissionMatrixCallers> {
         let mut callers = Vec::new();
         for role in ROLES {
             let is_for_cluster = matches!(role, "Operator" | "Administrator");
-            let places = &PLACES[..if is_for_cluster { 1 } else { 4 }];
+            let places = &BINDING_SCOPES[..if is_for_cluster { 1 } else { 4 }];
             let holders = places.iter().map(|place| holder(cluster, role, place));
             callers.push((role.to_owned(), holders.collect::<Result<_>>()?));
         }
@@ -423,7 +423,7 @@ impl Callers {
         };
         callers.push(("operator cert".to_owned(), vec![client(cluster, operator)?]));
         callers.push(("anonymous".to_owned(), vec![client(cluster, |it| it)?]));
-        Ok(Callers(callers))
+        Ok(PermissionMatrixCallers(callers))
     }
 
     fn head(&self) -> String {
@@ -432,7 +432,7 @@ impl Callers {
     }
 
     /// Makes call `R` as every caller, and returns that row of the permission matrix.
-    fn row<R: Rule>(&self, world: &World<'_>) -> Result<String> {
+    fn row<R: PermissionProbe>(&self, world: &PermissionFixture<'_>) -> Result<String> {
         let mut row = format!("{:<20}", R::PATH.rsplit('/').next().unwrap_or_default());
         let (mut anybody, mut refusals) = (false, Vec::new());
         for (_, holders) in &self.0 {
@@ -513,11 +513,11 @@ fn every_call_by_every_role_in_every_place() -> Result<()> {
     for name in ["spare", "old"] {
         admin.ok(&["principal", "create", name])?;
     }
-    let callers = Callers::join(&cluster)?;
+    let callers = PermissionMatrixCallers::join(&cluster)?;
     let (chief, asker) = (person(&cluster, "chief")?, person(&cluster, "asker")?);
     ROLES.iter().try_for_each(|role| bind(&cluster, role, "chief", "cluster"))?;
     bind(&cluster, "Writer", "asker", "cluster")?;
-    let world = World { cluster: &cluster, chief, asker };
+    let world = PermissionFixture { cluster: &cluster, chief, asker };
     let guard = v1::SetApprovalPolicyRequest {
         actions: vec!["RotateKey".into()],
         role: "Manager".into(),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use conclave_harness::{Cli, Cluster, Output, Result, ensure};
+use conclave_harness::{CliOutput, CliRunner, Cluster, Result, ensure};
 use serde_json::Value;
 
 use crate::common::binary;
@@ -57,7 +57,7 @@ fn one_node_down_all_works_two_down_nothing_is_lost() -> Result<()> {
 }
 
 /// Checks that one command of each kind succeeds.
-fn everything_works(cli: &Cli, alias: &str) -> Result<()> {
+fn everything_works(cli: &CliRunner, alias: &str) -> Result<()> {
     cli.ok(&["key", "create", alias])?;
     let cipher = cli.clone().stdin(b"some data").ok(&["encrypt", alias])?;
     for verb in [&["key", "rotate", alias][..], &["key", "disable", alias, "--yes"]] {
@@ -114,18 +114,18 @@ fn nothing_lost(cluster: &Cluster, up: &[u32], before: &Value) -> Result<()> {
     Ok(())
 }
 
-fn in_time(out: &Output) -> Result<()> {
+fn in_time(out: &CliOutput) -> Result<()> {
     ensure(out.elapsed < FAILS_WITHIN, || format!("took longer than its time: {}", out.describe()))
 }
 
-fn json(cli: &Cli, args: &[&str]) -> Result<Output> {
+fn json(cli: &CliRunner, args: &[&str]) -> Result<CliOutput> {
     let mut all = args.to_vec();
     all.extend(["-o", "json"]);
     cli.run(&all)
 }
 
 /// Lists all keys, omitting `last_used_at`, which is updated a few seconds after a use.
-fn keys(cli: &Cli) -> Result<Value> {
+fn keys(cli: &CliRunner) -> Result<Value> {
     let mut keys = cli.json(&["key", "list", "--limit", "1000"])?["keys"].take();
     for key in keys.as_array_mut().into_iter().flatten() {
         key["last_used_at"].take();

@@ -5,14 +5,14 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use conclave_harness::sdk::Access;
-use conclave_harness::{Cli, Cluster, Failure, Result, Scale, ensure, scale};
+use conclave_harness::sdk::ClusterConnector;
+use conclave_harness::{CliRunner, Cluster, Failure, Result, Scale, ensure, scale};
 use rand::RngExt;
 use rand::rngs::StdRng;
 use serde_json::Value;
 
 use super::members;
-use super::restarts::Load;
+use super::restarts::EncryptDecryptLoad;
 use crate::common::binary;
 
 /// The promised time limit for a node to recover, measured from its start.
@@ -29,8 +29,8 @@ fn a_node_with_a_flipped_byte_comes_back() -> Result<()> {
     cluster.unseal_all()?;
     cluster.cli().ok(&["key", "create", "orders"])?;
     let token = cluster.create_operator()?;
-    let access = Access::new(&cluster, &cluster.ids());
-    Load::during(&access, 1, |load| {
+    let access = ClusterConnector::new(&cluster, &cluster.ids());
+    EncryptDecryptLoad::during(&access, 1, |load| {
         for number in 0..tries {
             let id = dice.random_range(1..=3);
             cluster.node(id).kill9()?;
@@ -150,7 +150,7 @@ fn comes_back(cluster: &mut Cluster, id: u32, token: &Path, flipped: &str) -> Re
 }
 
 /// Checks that there are three voters and that node `id` is an unsealed follower.
-fn is_healthy(asked: &Cli, id: u32) -> std::result::Result<(), String> {
+fn is_healthy(asked: &CliRunner, id: u32) -> std::result::Result<(), String> {
     let status = asked.json(&["status"]).map_err(|error| error.to_string())?;
     let nodes = status["nodes"].as_array().cloned().unwrap_or_default();
     let is_it = |node: &&Value| node["id"] == id && node["role"] == "voter";

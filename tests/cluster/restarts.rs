@@ -5,7 +5,7 @@ use std::thread;
 use std::time::Duration;
 
 use conclave_client::Client;
-use conclave_harness::sdk::Access;
+use conclave_harness::sdk::ClusterConnector;
 use conclave_harness::workload::block_on;
 use conclave_harness::{Cluster, Failure, Result, Scale, ensure};
 
@@ -13,22 +13,22 @@ use crate::common::binary;
 
 /// The client timeout, which is longer than any restart.
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
-const GOES_ON_WITHIN: Duration = Duration::from_secs(60);
+const PROGRESS_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Continuous requests from clients that know all nodes. No request may fail.
-pub struct Load {
+pub struct EncryptDecryptLoad {
     over: AtomicBool,
     calls: AtomicU64,
 }
 
-impl Load {
+impl EncryptDecryptLoad {
     /// Runs `work` while clients encrypt and decrypt with the key `orders`.
     pub fn during<T>(
-        access: &Access,
+        access: &ClusterConnector,
         clients: usize,
-        work: impl FnOnce(&Load) -> Result<T>,
+        work: impl FnOnce(&EncryptDecryptLoad) -> Result<T>,
     ) -> Result<T> {
-        let load = Load { over: AtomicBool::new(false), calls: AtomicU64::new(0) };
+        let load = EncryptDecryptLoad { over: AtomicBool::new(false), calls: AtomicU64::new(0) };
         thread::scope(|scope| {
             let load = &load;
             let callers: Vec<_> = (0..clients)
@@ -59,7 +59,7 @@ impl Load {
     /// Waits until several more requests have completed.
     pub fn goes_on(&self, cluster: &Cluster) -> Result<()> {
         let before = self.calls.load(Ordering::Relaxed);
-        cluster.wait(GOES_ON_WITHIN, "calls go on", || {
+        cluster.wait(PROGRESS_TIMEOUT, "calls go on", || {
             match self.calls.load(Ordering::Relaxed) - before {
                 few if few < 20 => Err(format!("{few} calls")),
                 _ => Ok(()),
@@ -75,8 +75,8 @@ fn all_nodes_restart_under_load_without_custodians() -> Result<()> {
     cluster.init()?;
     cluster.unseal_all()?;
     cluster.cli().ok(&["key", "create", "orders"])?;
-    let access = Access::new(&cluster, &cluster.ids());
-    Load::during(&access, 2, |load| {
+    let access = ClusterConnector::new(&cluster, &cluster.ids());
+    EncryptDecryptLoad::during(&access, 2, |load| {
         for _ in 0..rounds {
             for id in cluster.ids() {
                 let status = cluster.node(id).terminate()?;

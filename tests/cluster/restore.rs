@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use conclave_harness::{Cli, Cluster, Failure, Output, Result, ensure};
+use conclave_harness::{CliOutput, CliRunner, Cluster, Failure, Result, ensure};
 use serde_json::Value;
 
 use crate::common::binary;
@@ -15,9 +15,9 @@ const WITHIN: Duration = Duration::from_secs(60);
 
 /// Collects the failures of independent checks, so that one run shows all of them.
 #[derive(Default)]
-struct Checks(Vec<String>);
+struct CheckFailures(Vec<String>);
 
-impl Checks {
+impl CheckFailures {
     fn check(&mut self, name: &str, check: impl FnOnce() -> Result<()>) {
         self.0.extend(check().err().map(|failure| format!("{name}: {failure}")));
     }
@@ -27,19 +27,19 @@ impl Checks {
     }
 }
 
-fn run(cli: &Cli, line: &str) -> Result<Output> {
+fn run(cli: &CliRunner, line: &str) -> Result<CliOutput> {
     cli.run(&line.split(' ').collect::<Vec<_>>())
 }
 
-fn json(cli: &Cli, line: &str) -> Result<Value> {
+fn json(cli: &CliRunner, line: &str) -> Result<Value> {
     cli.json(&line.split(' ').collect::<Vec<_>>())
 }
 
-fn all(cli: &Cli, lines: &[&str]) -> Result<()> {
+fn all(cli: &CliRunner, lines: &[&str]) -> Result<()> {
     lines.iter().try_for_each(|line| run(cli, line)?.done().map(drop))
 }
 
-fn person(cluster: &Cluster, name: &str, role: &str) -> Result<Cli> {
+fn person(cluster: &Cluster, name: &str, role: &str) -> Result<CliRunner> {
     let create = format!("principal create {name}");
     let bind = format!("role bind {role} --principal {name}");
     all(
@@ -50,7 +50,7 @@ fn person(cluster: &Cluster, name: &str, role: &str) -> Result<Cli> {
 }
 
 /// Checks that the command `asked` is awaiting approval, and approves it as `approver`.
-fn agree(asked: &Output, approver: &Cli) -> Result<()> {
+fn agree(asked: &CliOutput, approver: &CliRunner) -> Result<()> {
     ensure(asked.code == 4, || asked.describe())?;
     let requests = json(approver, "approval list --state open")?;
     let id = requests["requests"][0]["id"].as_str().unwrap_or_default();
@@ -69,7 +69,7 @@ fn lose(cluster: &mut Cluster) -> Result<()> {
 
 const LEDGERS: &str = "--ledger ledger-1 --ledger ledger-2 --ledger ledger-3";
 
-fn start(cluster: &mut Cluster, id: u32, extra: &str) -> Result<Cli> {
+fn start(cluster: &mut Cluster, id: u32, extra: &str) -> Result<CliRunner> {
     let config = cluster.node(id).config_file();
     fs::write(&config, fs::read_to_string(&config)? + extra)?;
     cluster.node(id).start()?;
@@ -77,13 +77,13 @@ fn start(cluster: &mut Cluster, id: u32, extra: &str) -> Result<Cli> {
     Ok(cluster.cli_at(id))
 }
 
-fn is_waiting(cli: &Cli) -> Result<bool> {
+fn is_waiting(cli: &CliRunner) -> Result<bool> {
     let alarms = json(cli, "status")?["cluster"]["alarms"].take();
     Ok(alarms.as_array().into_iter().flatten().any(|alarm| alarm["kind"] == "restore_unconfirmed"))
 }
 
 /// Waits until accelerated cluster time has passed the default windows for key restore and instance reopening.
-fn pass_the_windows(cluster: &Cluster, cli: &Cli) -> Result<()> {
+fn pass_the_windows(cluster: &Cluster, cli: &CliRunner) -> Result<()> {
     let now = || -> Result<i64> {
         let status = json(cli, "status")?;
         let time = status["cluster"]["cluster_time"].as_str().unwrap_or_default();
@@ -128,7 +128,7 @@ fn no_timer_destroys_anything_until_a_restore_is_confirmed() -> Result<()> {
     }
     fs::rename(cluster.dir().join("node-1/data"), cluster.dir().join("lost"))?;
 
-    let mut checks = Checks::default();
+    let mut checks = CheckFailures::default();
     let restore = "operator snapshot restore backup --data-dir node-1/data --ledger lost/ledger";
     let recover = "operator recover-quorum --data-dir node-3/data --yes";
     all(&admin, &[restore, recover])?;
@@ -180,7 +180,7 @@ fn what_was_revoked_or_protected_after_the_backup_still_is() -> Result<()> {
     )?;
     all(&admin, &["policy set key:letters --operations Decrypt --approvers 2 --yes"])?;
     let letter = admin.clone().stdin(b"data").ok(&["encrypt", "letters"])?.stdout;
-    let open = |cli: &Cli| cli.clone().stdin(&letter).run(&["decrypt"]);
+    let open = |cli: &CliRunner| cli.clone().stdin(&letter).run(&["decrypt"]);
     agree(&open(&wendy)?, &mary)?;
     all(&olga, &["operator snapshot save --out backup"])?;
 
@@ -203,7 +203,7 @@ fn what_was_revoked_or_protected_after_the_backup_still_is() -> Result<()> {
     let admin = start(&mut cluster, 1, "")?;
     let by = |name: &str| admin.clone().token(&cluster.dir().join(format!("{name}.token")));
 
-    let mut checks = Checks::default();
+    let mut checks = CheckFailures::default();
     checks.check("a key made after the backup", || {
         let made_at = json(&admin, "operator snapshot inspect backup")?["backup"]["made_at"].take();
         let sentence = format!("Keys made after {} are not in it", made_at.as_str().unwrap_or("?"));
@@ -224,7 +224,7 @@ fn what_was_revoked_or_protected_after_the_backup_still_is() -> Result<()> {
         let plain = admin.clone().stdin(&new).ok(&["decrypt"])?;
         ensure(plain.stdout == b"data", || plain.describe())
     });
-    let mut exits = |name: &str, code: i32, output: Result<Output>| {
+    let mut exits = |name: &str, code: i32, output: Result<CliOutput>| {
         checks.check(name, || output.and_then(|it| ensure(it.code == code, || it.describe())));
     };
     exits("a spent approval", 4, open(&by("wendy")));
@@ -256,7 +256,7 @@ fn the_newest_scheduled_backup_restores_after_a_crash() -> Result<()> {
         run(&admin, &format!("operator snapshot restore {name} --data-dir {to} {LEDGERS} -o json"))
     };
 
-    let mut checks = Checks::default();
+    let mut checks = CheckFailures::default();
     checks.check("ledgers without news", || {
         let restored = restore("whole", &whole, "whole-data")?.done()?.json()?;
         let knows = restored["known_until"].as_str() >= restored["backup"]["made_at"].as_str();

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use conclave_formats::token::Token;
-use conclave_harness::scan::{Needles, canary, files_below};
+use conclave_harness::scan::{SecretScanner, canary, files_below};
 use conclave_harness::{Cluster, Result, ensure, require};
 use data_encoding::{BASE64, HEXLOWER};
 
@@ -29,8 +29,8 @@ fn no_secret_is_in_any_file_of_a_node() -> Result<()> {
     let needles = needles(&cluster)?;
     let files = files(&cluster)?;
     planted_is_found(&cluster, planted.as_bytes())?;
-    nobody_writes_down(&cluster, planted.as_bytes(), &files)?;
-    Needles::prove_sight(&files, canary().as_bytes())?;
+    canary_is_not_logged(&cluster, planted.as_bytes(), &files)?;
+    SecretScanner::check_canary_is_found(&files, canary().as_bytes())?;
     let hits = needles.in_files(&files)?;
     ensure(hits.is_empty(), || format!("secrets in files: {hits:#?}"))
 }
@@ -73,8 +73,8 @@ fn use_everything(cluster: &mut Cluster) -> Result<()> {
     cluster.digests_agree(&cluster.ids()).map(|_| ())
 }
 
-fn needles(cluster: &Cluster) -> Result<Needles> {
-    let mut needles = Needles::default();
+fn needles(cluster: &Cluster) -> Result<SecretScanner> {
+    let mut needles = SecretScanner::default();
     let mut shares = Vec::new();
     for index in 1..=5 {
         shares.push(hierarchy::look_for_share(&mut needles, &cluster.share_file(index))?);
@@ -114,7 +114,7 @@ fn files(cluster: &Cluster) -> Result<Vec<PathBuf>> {
 
 /// Checks that the scan finds the canary, in each planted encoding, in every node's Raft log and state.
 fn planted_is_found(cluster: &Cluster, canary: &[u8]) -> Result<()> {
-    let mut needles = Needles::default();
+    let mut needles = SecretScanner::default();
     needles.add("canary", canary)?;
     for id in cluster.ids() {
         for name in ["log/0000000000000001", "state.redb"] {
@@ -132,8 +132,8 @@ fn planted_is_found(cluster: &Cluster, canary: &[u8]) -> Result<()> {
 }
 
 /// Checks that descriptions and labels, although in the state, appear in no audit record or log line.
-fn nobody_writes_down(cluster: &Cluster, canary: &[u8], files: &[PathBuf]) -> Result<()> {
-    let mut needles = Needles::default();
+fn canary_is_not_logged(cluster: &Cluster, canary: &[u8], files: &[PathBuf]) -> Result<()> {
+    let mut needles = SecretScanner::default();
     needles.add("canary", canary)?;
     let is_told = |file: &&PathBuf| {
         let is_record = file.parent().is_some_and(|folder| folder.ends_with("audit"));

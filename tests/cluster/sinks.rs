@@ -18,12 +18,12 @@ use crate::common::binary;
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// The bytes that a mock sink has received.
-type Arrived = Arc<Mutex<Vec<u8>>>;
+type ReceivedSinkBytes = Arc<Mutex<Vec<u8>>>;
 
 /// Starts a mock TCP sink that stores all input. It replies to each request with `answer`, unless that is empty.
-fn listen(answer: &'static [u8]) -> Result<(u16, Arrived)> {
+fn listen(answer: &'static [u8]) -> Result<(u16, ReceivedSinkBytes)> {
     let listener = TcpListener::bind("127.0.0.1:0")?;
-    let (port, arrived) = (listener.local_addr()?.port(), Arrived::default());
+    let (port, arrived) = (listener.local_addr()?.port(), ReceivedSinkBytes::default());
     let all = arrived.clone();
     thread::spawn(move || {
         for stream in listener.incoming().flatten() {
@@ -34,7 +34,7 @@ fn listen(answer: &'static [u8]) -> Result<(u16, Arrived)> {
     Ok((port, arrived))
 }
 
-fn take(mut stream: TcpStream, answer: &[u8], all: &Arrived) {
+fn take(mut stream: TcpStream, answer: &[u8], all: &ReceivedSinkBytes) {
     let mut buffer = vec![0; 65_536];
     while let Ok(count @ 1..) = stream.read(&mut buffer) {
         let mut all = all.lock();
@@ -107,7 +107,7 @@ fn records_arrive_and_a_stuck_place_holds_up_nobody() -> Result<()> {
     let arrived = || {
         let text = |path: &Path| fs::read_to_string(path).unwrap_or_default();
         let by_file = text(&aside.join("first")) + &text(&file);
-        let text = |all: &Arrived| String::from_utf8_lossy(&all.lock()).into_owned();
+        let text = |all: &ReceivedSinkBytes| String::from_utf8_lossy(&all.lock()).into_owned();
         for (name, text) in [("file", by_file), ("log", text(&by_syslog)), ("web", text(&by_web))] {
             let missing = expected.difference(&hashes(&text)).count();
             if missing > 0 {

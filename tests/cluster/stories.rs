@@ -4,8 +4,8 @@
 use std::path::Path;
 use std::time::Duration;
 
-use conclave_harness::cli::Cli;
-use conclave_harness::dev::Dev;
+use conclave_harness::cli::CliRunner;
+use conclave_harness::dev::DevClusterProcess;
 use conclave_harness::wait::wait_until;
 use conclave_harness::{Result, ensure};
 use serde_json::Value;
@@ -23,27 +23,31 @@ const SLOW_RATE: &str = "100";
 const FAST_RATE: &str = "500000";
 
 /// Starts a dev cluster at clock rate `rate`, and returns it with an administrator CLI for `instance`.
-fn cluster(work: &Path, rate: &str, instance: &'static str) -> Result<(Dev, Cli)> {
-    let mut dev = Dev::spawn(&binary()?, &work.join("d"), &["--clock-rate", rate])?;
+fn cluster(
+    work: &Path,
+    rate: &str,
+    instance: &'static str,
+) -> Result<(DevClusterProcess, CliRunner)> {
+    let mut dev = DevClusterProcess::spawn(&binary()?, &work.join("d"), &["--clock-rate", rate])?;
     dev.wait_ready()?;
     ensure(dev.file()?.clock_rate.to_string() == rate, || format!("not at rate {rate}"))?;
     let cli = dev.cli(work)?.var("CONCLAVE_INSTANCE", instance);
     Ok((dev, cli))
 }
 
-fn key(cli: &Cli, name: &str) -> Result<Value> {
+fn key(cli: &CliRunner, name: &str) -> Result<Value> {
     Ok(cli.json(&["key", "show", name])?["key"].take())
 }
 
 /// Waits until the key satisfies the predicate `is`, and returns the key.
-fn wait_key(cli: &Cli, name: &str, what: &str, is: impl Fn(&Value) -> bool) -> Result<Value> {
+fn wait_key(cli: &CliRunner, name: &str, what: &str, is: impl Fn(&Value) -> bool) -> Result<Value> {
     wait_until(COMES_WITHIN, &format!("{name}: {what}"), || {
         let key = key(cli, name).map_err(|failure| failure.to_string())?;
         if is(&key) { Ok(key) } else { Err(key.to_string()) }
     })
 }
 
-fn wait_gone(cli: &Cli, name: &str) -> Result<()> {
+fn wait_gone(cli: &CliRunner, name: &str) -> Result<()> {
     wait_until(COMES_WITHIN, &format!("{name} is gone"), || {
         let out = cli.run(&["key", "show", name, "-o", "json"]).map_err(|f| f.to_string())?;
         let error = out.error().map_err(|_| "still there".to_owned())?;
@@ -66,7 +70,7 @@ fn versions_are(key: &Value, expected: &[(bool, bool)]) -> Result<()> {
 }
 
 /// Returns a CLI for a principal whose only permission is to purge keys in the instance.
-fn purger(cli: &Cli, work: &Path) -> Result<Cli> {
+fn purger(cli: &CliRunner, work: &Path) -> Result<CliRunner> {
     let file = work.join("purger.token");
     if !file.exists() {
         let scope = format!("instance:{}", cli.value("CONCLAVE_INSTANCE"));
@@ -78,7 +82,7 @@ fn purger(cli: &Cli, work: &Path) -> Result<Cli> {
 }
 
 /// Checks that every request for a purged key gets the same response as for a key that never existed.
-fn nothing_is_left(cli: &Cli, purger: &Cli, id: &str, cipher: &[u8]) -> Result<()> {
+fn nothing_is_left(cli: &CliRunner, purger: &CliRunner, id: &str, cipher: &[u8]) -> Result<()> {
     let reads = ["show", "versions", "history", "impact"];
     let moves = ["rotate", "enable", "cancel-deletion", "restore"];
     for verb in reads.into_iter().chain(moves) {
@@ -196,7 +200,7 @@ fn key_protects_story() -> Result<()> {
 }
 
 /// Restores a key, retrying because a restore is refused for 30 seconds of cluster time after deletion.
-fn restore(cli: &Cli, name: &str) -> Result<()> {
+fn restore(cli: &CliRunner, name: &str) -> Result<()> {
     wait_until(COMES_WITHIN, &format!("{name} restored"), || {
         let out = cli.run(&["key", "restore", name, "-o", "json"]).map_err(|f| f.to_string())?;
         if out.code == 0 { Ok(()) } else { Err(out.describe()) }
@@ -205,7 +209,7 @@ fn restore(cli: &Cli, name: &str) -> Result<()> {
 }
 
 /// Registrations block a deletion unless it is forced. A retention registration blocks even a forced one.
-fn registrations_block(cli: &Cli) -> Result<()> {
+fn registrations_block(cli: &CliRunner) -> Result<()> {
     let bucket = "crn:v1:bucket";
     cli.ok(&["key", "create", "guarded"])?;
     cli.ok(&["key", "register", "guarded", bucket, "--prevent-deletion"])?;
@@ -228,7 +232,7 @@ fn a_server_that_is_not_for_development_refuses_time_that_was_sped_up() -> Resul
     let file = dev.file()?;
     dev.terminate()?;
     let config = file.nodes[0].config.to_string_lossy().into_owned();
-    let cli = Cli::new(binary()?, work.path());
+    let cli = CliRunner::new(binary()?, work.path());
     // Without development mode, an accelerated clock rate is rejected.
     let out = cli.clone().var("CONCLAVE__DEVELOPMENT__ENABLED", "false").run(&[
         "server",

@@ -3,7 +3,7 @@
 use std::fs;
 use std::time::Duration;
 
-use conclave_harness::{Cli, Cluster, Output, Result, ensure};
+use conclave_harness::{CliOutput, CliRunner, Cluster, Result, ensure};
 use data_encoding::BASE64;
 use serde_json::Value;
 
@@ -28,26 +28,26 @@ fn shop(fast: bool, managers: &[&str]) -> Result<Cluster> {
     Ok(cluster)
 }
 
-fn member(cluster: &Cluster, name: &str) -> Cli {
+fn member(cluster: &Cluster, name: &str) -> CliRunner {
     cluster
         .cli()
         .token(&cluster.dir().join(format!("{name}.token")))
         .var("CONCLAVE_INSTANCE", "shop")
 }
 
-fn run(cli: &Cli, line: &str) -> Result<Output> {
+fn run(cli: &CliRunner, line: &str) -> Result<CliOutput> {
     cli.run(&line.split(' ').chain(["-o", "json"]).collect::<Vec<_>>())
 }
 
-fn ok(cli: &Cli, line: &str) -> Result<Value> {
+fn ok(cli: &CliRunner, line: &str) -> Result<Value> {
     run(cli, line)?.done()?.json()
 }
 
-fn request(cli: &Cli, line: &str) -> Result<String> {
+fn request(cli: &CliRunner, line: &str) -> Result<String> {
     Ok(waits(&run(cli, line)?)?["id"].as_str().unwrap_or_default().to_owned())
 }
 
-fn administration_goes_on(admin: &Cli) -> Result<()> {
+fn administration_goes_on(admin: &CliRunner) -> Result<()> {
     for line in [
         "role bind Operator --principal olga",
         "token create olga --token-out olga.token",

@@ -11,8 +11,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use conclave_core::journal::{FrameError, LINK_BYTES, Operation, Use, Verdict, read_frame};
-use conclave_harness::sdk::{Access, Session};
+use conclave_core::journal::{
+    AuditOutcome, JournalFrameError, JournalRecord, LINK_BYTES, Operation, read_frame,
+};
+use conclave_harness::sdk::{ClusterConnector, NodeSession};
 use conclave_harness::workload::block_on;
 use conclave_harness::{Cluster, Failure, Result, Scale, ensure, wait_until};
 
@@ -35,7 +37,7 @@ fn kill_9_loses_no_record_of_an_answer() -> Result<()> {
     let (kills, before) = (scale.pick(3, 20), scale.pick(300, 5_000));
     let mut answered = Vec::new();
     for _ in 0..kills {
-        let load = Load::start(&cluster, victim, &sizes)?;
+        let load = SizedEncryptLoad::start(&cluster, victim, &sizes)?;
         wait_until(Duration::from_secs(60), "answers", || match load.answers() {
             few if few < before => Err(few.to_string()),
             _ => Ok(()),
@@ -70,28 +72,29 @@ fn a_stranger_is_recorded(cluster: &mut Cluster, node: u32) -> Result<()> {
     stranger.refused(&["encrypt", "used"], 1, "UNAUTHENTICATED")?;
     cluster.node(node).terminate()?;
     let records = records(cluster.node(node).dir())?;
-    let is_refused = |record: &&Use| {
-        record.verdict == Verdict::Refused && record.reason.as_deref() == Some("UNAUTHENTICATED")
+    let is_refused = |record: &&JournalRecord| {
+        record.verdict == AuditOutcome::Refused
+            && record.reason.as_deref() == Some("UNAUTHENTICATED")
     };
     let refused = records.iter().flatten().filter(is_refused).count();
     ensure(refused == 1, || format!("{refused} records of one refused call"))
 }
 
 /// Clients that encrypt continuously on one node, using a different plaintext size for each request.
-struct Load {
+struct SizedEncryptLoad {
     stop: Arc<AtomicBool>,
     answered: Arc<Mutex<Vec<u64>>>,
     thread: JoinHandle<Result<()>>,
 }
 
-impl Load {
-    fn start(cluster: &Cluster, node: u32, sizes: &Arc<AtomicU64>) -> Result<Load> {
+impl SizedEncryptLoad {
+    fn start(cluster: &Cluster, node: u32, sizes: &Arc<AtomicU64>) -> Result<SizedEncryptLoad> {
         let stop = Arc::new(AtomicBool::new(false));
         let answered = Arc::new(Mutex::new(Vec::new()));
-        let access = Access::new(cluster, &[node]);
+        let access = ClusterConnector::new(cluster, &[node]);
         let (stopping, seen, sizes) = (stop.clone(), answered.clone(), sizes.clone());
         let thread = thread::spawn(move || {
-            let client = |session: Session| {
+            let client = |session: NodeSession| {
                 let (stopping, seen, sizes) = (&stopping, &seen, &sizes);
                 async move {
                     while !stopping.load(Ordering::SeqCst) {
@@ -113,7 +116,7 @@ impl Load {
                 Ok(())
             })
         });
-        Ok(Load { stop, answered, thread })
+        Ok(SizedEncryptLoad { stop, answered, thread })
     }
 
     fn answers(&self) -> usize {
@@ -130,11 +133,11 @@ impl Load {
 }
 
 /// Counts the audit records of successful `Encrypt` requests by plaintext size.
-fn encrypted(records: &[Vec<Use>]) -> BTreeMap<u64, usize> {
+fn encrypted(records: &[Vec<JournalRecord>]) -> BTreeMap<u64, usize> {
     let mut sizes = BTreeMap::new();
-    let done = |record: &&Use| {
+    let done = |record: &&JournalRecord| {
         let under_a_key = record.key.is_some() && record.version == Some(1);
-        record.operation == Operation::Encrypt && record.verdict == Verdict::Ok && under_a_key
+        record.operation == Operation::Encrypt && record.verdict == AuditOutcome::Ok && under_a_key
     };
     for record in records.iter().flatten().filter(done) {
         *sizes.entry(record.bytes).or_default() += 1;
@@ -143,7 +146,7 @@ fn encrypted(records: &[Vec<Use>]) -> BTreeMap<u64, usize> {
 }
 
 /// Reads the records of each audit segment of a stopped node, and checks that they are consecutive.
-fn records(node: &Path) -> Result<Vec<Vec<Use>>> {
+fn records(node: &Path) -> Result<Vec<Vec<JournalRecord>>> {
     let mut names: Vec<_> = fs::read_dir(node.join("data/audit"))?
         .map(|entry| entry.map(|entry| entry.path()))
         .collect::<std::io::Result<_>>()?;
@@ -162,7 +165,7 @@ fn records(node: &Path) -> Result<Vec<Vec<Use>>> {
             let frame = match read_frame(&bytes[at - LINK_BYTES..]) {
                 Ok(frame) => frame,
                 // A torn last write, whose responses were never sent. The next start truncates it.
-                Err(FrameError::Short) => break,
+                Err(JournalFrameError::Short) => break,
                 Err(error) => {
                     return Err(Failure::violation(format!("{}: {error}", name.display())));
                 }

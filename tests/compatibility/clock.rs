@@ -8,7 +8,7 @@ use std::process::Command;
 use std::sync::LazyLock;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use conclave_harness::{Binary, Cli, Failure, Result, ensure};
+use conclave_harness::{BinaryUnderTest, CliRunner, Failure, Result, ensure};
 
 use crate::common::binary;
 
@@ -19,7 +19,7 @@ static LIBRARY: LazyLock<std::result::Result<PathBuf, String>> =
     LazyLock::new(|| compile().map_err(|error| format!("cannot compile {SOURCE}: {error}")));
 
 /// Returns the binary under test, with its wall clock shifted to start running from `unix_s`.
-pub fn binary_at(unix_s: i64) -> Result<Binary> {
+pub fn binary_at(unix_s: i64) -> Result<BinaryUnderTest> {
     let library = LIBRARY.clone().map_err(Failure::harness)?;
     #[allow(clippy::disallowed_methods, reason = "the offset is from the real clock")]
     let now_s = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs().cast_signed();
@@ -48,7 +48,7 @@ fn compile() -> std::io::Result<PathBuf> {
 fn the_program_sees_the_shifted_clock() -> Result<()> {
     const JULY_2001_S: i64 = 994_000_000;
     let dir = tempfile::tempdir()?;
-    Cli::new(binary_at(JULY_2001_S)?, dir.path()).ok(&[
+    CliRunner::new(binary_at(JULY_2001_S)?, dir.path()).ok(&[
         "pki",
         "init",
         "--dir",

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use conclave_harness::cluster::directory;
 use conclave_harness::network::{API_PORT, Network};
-use conclave_harness::{Binary, Cluster, Failure, Result, require, wait_until};
+use conclave_harness::{BinaryUnderTest, Cluster, Failure, Result, require, wait_until};
 use serde::Deserialize;
 
-use super::probe::Probe;
+use super::probe::RecordedCliProbe;
 use super::{archive, clock};
 
 const RELEASES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/fixtures/releases");
@@ -19,7 +19,7 @@ const LOCK_WITHIN: Duration = Duration::from_secs(900);
 
 /// How the nodes of a fixture were stopped.
 #[derive(Clone, Copy)]
-pub enum Stop {
+pub enum FixtureShutdown {
     /// Stopped with SIGTERM. The fixture's shares are unencrypted.
     Clean,
     /// `kill -9`: the last changes are only in the logs. The shares are encrypted with age.
@@ -28,7 +28,7 @@ pub enum Stop {
 
 /// The manifest of a fixture, `clean.json` or `killed.json`.
 #[derive(Deserialize)]
-pub struct Fixture {
+pub struct ReleaseFixture {
     /// The commit and the kind of stop, such as `05cb57e/clean`.
     #[serde(skip)]
     pub name: String,
@@ -37,14 +37,14 @@ pub struct Fixture {
     /// The id of the node that was the last leader.
     pub leader: u32,
     /// Commands that need no running cluster.
-    pub file_probes: Vec<Probe>,
+    pub file_probes: Vec<RecordedCliProbe>,
     /// Commands to run in order against the restarted cluster. The last ones modify its state.
-    pub cluster_probes: Vec<Probe>,
+    pub cluster_probes: Vec<RecordedCliProbe>,
     /// The folder with the shares of the file `backup`, if the release had backups.
     pub backup_shares: Option<String>,
     /// Commands for a cluster that was restored from that backup.
     #[serde(default)]
-    pub backup_probes: Vec<Probe>,
+    pub backup_probes: Vec<RecordedCliProbe>,
     cluster: String,
     network: [u8; 2],
     /// The folder in which the fixture was made.
@@ -54,21 +54,21 @@ pub struct Fixture {
 }
 
 /// An unpacked fixture whose nodes can be started.
-pub struct Unpacked {
+pub struct UnpackedFixture {
     /// The stopped cluster, with plain shares in `shares/`.
     pub cluster: Cluster,
     // Locks the fixture's addresses. Declared last, so that it is dropped after the nodes.
     _addresses: TcpListener,
 }
 
-impl Fixture {
+impl ReleaseFixture {
     /// The fixtures of all releases.
-    pub fn all(stop: Stop) -> Result<Vec<Fixture>> {
+    pub fn all(stop: FixtureShutdown) -> Result<Vec<ReleaseFixture>> {
         let mut fixtures = Vec::new();
         for entry in fs::read_dir(RELEASES)? {
             let entry = entry?;
             if entry.file_type()?.is_dir() {
-                fixtures.push(Fixture::of(&entry.file_name().to_string_lossy(), stop)?);
+                fixtures.push(ReleaseFixture::of(&entry.file_name().to_string_lossy(), stop)?);
             }
         }
         require(!fixtures.is_empty(), || format!("{RELEASES} has no release"))?;
@@ -77,20 +77,20 @@ impl Fixture {
     }
 
     /// The fixture of one release.
-    pub fn of(commit: &str, stop: Stop) -> Result<Fixture> {
+    pub fn of(commit: &str, stop: FixtureShutdown) -> Result<ReleaseFixture> {
         let name = match stop {
-            Stop::Clean => format!("{commit}/clean"),
-            Stop::Killed => format!("{commit}/killed"),
+            FixtureShutdown::Clean => format!("{commit}/clean"),
+            FixtureShutdown::Killed => format!("{commit}/killed"),
         };
         let path = format!("{RELEASES}/{name}.json");
         let unreadable = |error: String| Failure::harness(format!("{path}: {error}"));
         let text = fs::read(&path).map_err(|error| unreadable(error.to_string()))?;
         let fixture = serde_json::from_slice(&text).map_err(|error| unreadable(error.to_string()));
-        Ok(Fixture { name, ..fixture? })
+        Ok(ReleaseFixture { name, ..fixture? })
     }
 
     /// The program under test, with its wall clock at the moment when the nodes were stopped.
-    pub fn binary(&self) -> Result<Binary> {
+    pub fn binary(&self) -> Result<BinaryUnderTest> {
         clock::binary_at(self.clock_s)
     }
 
@@ -103,7 +103,7 @@ impl Fixture {
     ///
     /// The membership in a data directory names addresses, so this waits until no other test, in
     /// any process, uses the same fixture.
-    pub fn cluster(&self) -> Result<Unpacked> {
+    pub fn cluster(&self) -> Result<UnpackedFixture> {
         let network = Network::Loopback { prefix: self.network };
         let lock = (network.ip(0), API_PORT);
         let addresses = wait_until(LOCK_WITHIN, "the addresses of the fixture", || {
@@ -119,7 +119,7 @@ impl Fixture {
         for (id, config) in (1..).zip(configs) {
             fs::write(config_file(id), config?.replace(&self.origin, &root.to_string_lossy()))?;
         }
-        Ok(Unpacked { cluster, _addresses: addresses })
+        Ok(UnpackedFixture { cluster, _addresses: addresses })
     }
 }
 

@@ -7,11 +7,11 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use conclave_harness::cluster::directory;
-use conclave_harness::{Cli, Cluster, Output, Result, ensure};
+use conclave_harness::{CliOutput, CliRunner, Cluster, Result, ensure};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::fixture::{Fixture, Stop};
+use super::fixture::{FixtureShutdown, ReleaseFixture};
 
 const RELEASE: &str = "05cb57e";
 const OLD: &str = "node-1/data";
@@ -19,17 +19,17 @@ const NEW: &str = "target/new";
 const STAGING: &str = "target/.new.migrating";
 
 /// An unpacked fixture with an empty folder `target`.
-struct Workspace {
-    cli: Cli,
+struct MigrationWorkspace {
+    cli: CliRunner,
     dir: TempDir,
 }
 
-impl Workspace {
-    fn new(stop: Stop) -> Result<Workspace> {
-        let (fixture, dir) = (Fixture::of(RELEASE, stop)?, directory()?);
+impl MigrationWorkspace {
+    fn new(stop: FixtureShutdown) -> Result<MigrationWorkspace> {
+        let (fixture, dir) = (ReleaseFixture::of(RELEASE, stop)?, directory()?);
         fixture.unpack(dir.path())?;
         fs::create_dir(dir.path().join("target"))?;
-        Ok(Workspace { cli: Cli::new(fixture.binary()?, dir.path()), dir })
+        Ok(MigrationWorkspace { cli: CliRunner::new(fixture.binary()?, dir.path()), dir })
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -41,7 +41,7 @@ impl Workspace {
     }
 
     /// Runs `migrate data`, and checks that the old directory is unchanged.
-    fn migrate(&self, args: &[&str]) -> Result<Output> {
+    fn migrate(&self, args: &[&str]) -> Result<CliOutput> {
         let before = contents(&self.path(OLD))?;
         let args = [&["migrate", "data", "--from", OLD, "-o", "json"], args].concat();
         let output = self.cli.run(&args)?;
@@ -89,7 +89,7 @@ fn damage(bytes: &mut [u8], text: &str) {
 
 #[test]
 fn a_dry_run_shows_the_same_log_position_and_writes_nothing() -> Result<()> {
-    let workspace = Workspace::new(Stop::Killed)?;
+    let workspace = MigrationWorkspace::new(FixtureShutdown::Killed)?;
     let dry = workspace.migrate(&["--dry-run", "--data-dir", NEW])?.done()?.json()?;
     ensure(contents(&workspace.path("target"))?.is_empty(), || "files were written".into())?;
     let has_tail = dry["replayed_entries"].as_u64() > Some(0) && dry["data_dir"].is_null();
@@ -101,14 +101,14 @@ fn a_dry_run_shows_the_same_log_position_and_writes_nothing() -> Result<()> {
 
 #[test]
 fn a_damaged_or_incomplete_directory_is_refused() -> Result<()> {
-    type Change = fn(&mut Vec<u8>);
-    let halve: Change = |bytes| bytes.truncate(bytes.len() / 2);
-    let empty: Change = Vec::clear;
-    let flip: Change = |bytes| damage(bytes, "leaving");
-    let workspace = Workspace::new(Stop::Clean)?;
+    type FileCorruptionFn = fn(&mut Vec<u8>);
+    let halve: FileCorruptionFn = |bytes| bytes.truncate(bytes.len() / 2);
+    let empty: FileCorruptionFn = Vec::clear;
+    let flip: FileCorruptionFn = |bytes| damage(bytes, "leaving");
+    let workspace = MigrationWorkspace::new(FixtureShutdown::Clean)?;
     let segments = contents(&workspace.old_file("audit"))?;
     let segment = segments.iter().max_by_key(|(_, bytes)| bytes.len()).unwrap().0;
-    let cases: [(&str, Change, &str); 10] = [
+    let cases: [(&str, FileCorruptionFn, &str); 10] = [
         ("state.redb", flip, "state.redb is damaged"),
         ("state.redb", halve, "state.redb is damaged"),
         ("state.redb", empty, "state.redb is damaged: the file is empty"),
@@ -139,7 +139,7 @@ fn a_damaged_or_incomplete_directory_is_refused() -> Result<()> {
 
 #[test]
 fn the_folder_above_the_data_directory_is_refused() -> Result<()> {
-    let workspace = Workspace::new(Stop::Clean)?;
+    let workspace = MigrationWorkspace::new(FixtureShutdown::Clean)?;
     let before = contents(workspace.dir.path())?;
     let args = ["migrate", "data", "--from", "node-1", "--data-dir", NEW];
     let error = workspace.cli.refused(&args, 1, "LOCAL_FILE")?.to_string();
@@ -151,7 +151,7 @@ fn the_folder_above_the_data_directory_is_refused() -> Result<()> {
 
 #[test]
 fn an_incomplete_last_write_is_discarded_only_on_request() -> Result<()> {
-    let workspace = Workspace::new(Stop::Killed)?;
+    let workspace = MigrationWorkspace::new(FixtureShutdown::Killed)?;
     let mut log = fs::read(workspace.old_file("raft.redb"))?;
     // redb's header: byte 9 selects one of two commit slots of 128 bytes, which start at byte 64.
     let newest_commit = 64 + 128 * usize::from(log[9] & 1);
@@ -166,7 +166,7 @@ fn an_incomplete_last_write_is_discarded_only_on_request() -> Result<()> {
 
 #[test]
 fn a_directory_in_use_is_refused() -> Result<()> {
-    let workspace = Workspace::new(Stop::Clean)?;
+    let workspace = MigrationWorkspace::new(FixtureShutdown::Clean)?;
     // Take the lock that a running node would hold.
     let lock = File::create(workspace.old_file("LOCK"))?;
     lock.lock()?;
@@ -175,7 +175,7 @@ fn a_directory_in_use_is_refused() -> Result<()> {
 
 #[test]
 fn nothing_is_replaced_and_an_interrupted_run_can_be_repeated() -> Result<()> {
-    let workspace = Workspace::new(Stop::Clean)?;
+    let workspace = MigrationWorkspace::new(FixtureShutdown::Clean)?;
     let inside = format!("{OLD}/new");
     workspace.migrate(&["--data-dir", &inside])?.refused(1, "LOCAL_FILE")?;
     fs::create_dir(workspace.path(NEW))?;
@@ -203,7 +203,7 @@ fn nothing_is_replaced_and_an_interrupted_run_can_be_repeated() -> Result<()> {
 
 #[test]
 fn a_node_on_format_1_names_the_command_and_changes_nothing() -> Result<()> {
-    let mut unpacked = Fixture::of(RELEASE, Stop::Clean)?.cluster()?;
+    let mut unpacked = ReleaseFixture::of(RELEASE, FixtureShutdown::Clean)?.cluster()?;
     let cluster = &mut unpacked.cluster;
     let (data, config) = (cluster.dir().join(OLD), cluster.node(1).config_file());
     // If a node mistook the missing `node.json` for corruption, it would discard the other files.
@@ -220,7 +220,7 @@ fn a_node_on_format_1_names_the_command_and_changes_nothing() -> Result<()> {
 
 #[test]
 fn dev_refuses_a_folder_of_format_1_and_changes_nothing() -> Result<()> {
-    let workspace = Workspace::new(Stop::Clean)?;
+    let workspace = MigrationWorkspace::new(FixtureShutdown::Clean)?;
     let folder = workspace.path("dev");
     fs::DirBuilder::new().mode(0o700).recursive(true).create(folder.join("node-1"))?;
     // `dev` recognises its own folders by the lock file, into which it writes its process id.
@@ -243,7 +243,7 @@ fn dev_refuses_a_folder_of_format_1_and_changes_nothing() -> Result<()> {
 /// Follows the steps of `docs/operations/migrate.md`, then checks that the cluster is fully usable.
 #[test]
 fn the_other_nodes_join_and_the_cluster_is_fully_usable() -> Result<()> {
-    let mut unpacked = Fixture::of(RELEASE, Stop::Killed)?.cluster()?;
+    let mut unpacked = ReleaseFixture::of(RELEASE, FixtureShutdown::Killed)?.cluster()?;
     let cluster = &mut unpacked.cluster;
     let root = cluster.dir().to_owned();
     let data = |id: u32| format!("node-{id}/data");
@@ -299,7 +299,7 @@ fn the_other_nodes_join_and_the_cluster_is_fully_usable() -> Result<()> {
     ensure(plain.stdout == b"data", || plain.describe())
 }
 
-fn join(cluster: &mut Cluster, operator: &Cli, id: u32, through: u32) -> Result<()> {
+fn join(cluster: &mut Cluster, operator: &CliRunner, id: u32, through: u32) -> Result<()> {
     let (token, number) = (cluster.dir().join(format!("join-{id}")), id.to_string());
     operator.ok(&[
         "operator",

@@ -4,10 +4,10 @@ use std::fs;
 use std::time::Duration;
 
 use conclave_harness::cluster::directory;
-use conclave_harness::{Cli, Cluster, Result, ensure};
+use conclave_harness::{CliRunner, Cluster, Result, ensure};
 use serde_json::{Value, json};
 
-use super::fixture::{Fixture, Stop, decrypt_shares};
+use super::fixture::{FixtureShutdown, ReleaseFixture, decrypt_shares};
 use super::probe::check_all;
 
 /// Two days pass in each second, so the timers of a fixture run within two seconds.
@@ -16,21 +16,21 @@ const TIMERS_WITHIN: Duration = Duration::from_secs(60);
 
 #[test]
 fn data_opens_after_a_clean_stop() -> Result<()> {
-    for_each(&[Stop::Clean], |fixture| data_opens(fixture, fixture.leader))
+    for_each(&[FixtureShutdown::Clean], |fixture| data_opens(fixture, fixture.leader))
 }
 
 /// A follower is the harder case for a migration: it may not know that its last entries are committed.
 #[test]
 fn data_opens_after_kill_9() -> Result<()> {
-    for_each(&[Stop::Killed], |fixture| data_opens(fixture, fixture.leader % 3 + 1))
+    for_each(&[FixtureShutdown::Killed], |fixture| data_opens(fixture, fixture.leader % 3 + 1))
 }
 
 #[test]
 fn configuration_audit_files_bundles_and_backups_verify() -> Result<()> {
-    for_each(&[Stop::Clean, Stop::Killed], |fixture| {
+    for_each(&[FixtureShutdown::Clean, FixtureShutdown::Killed], |fixture| {
         let dir = directory()?;
         fixture.unpack(dir.path())?;
-        check_all(&fixture.file_probes, &Cli::new(fixture.binary()?, dir.path()), dir.path())
+        check_all(&fixture.file_probes, &CliRunner::new(fixture.binary()?, dir.path()), dir.path())
     })
 }
 
@@ -38,7 +38,7 @@ fn configuration_audit_files_bundles_and_backups_verify() -> Result<()> {
 #[test]
 fn backups_restore_with_their_ledger() -> Result<()> {
     let mut restored = 0;
-    for_each(&[Stop::Clean, Stop::Killed], |fixture| {
+    for_each(&[FixtureShutdown::Clean, FixtureShutdown::Killed], |fixture| {
         let Some(shares) = &fixture.backup_shares else { return Ok(()) };
         restored += 1;
         let mut unpacked = fixture.cluster()?;
@@ -87,10 +87,13 @@ fn items<'a>(object: &'a mut Value, field: &str) -> impl Iterator<Item = &'a mut
 }
 
 /// Checks every fixture, even after a failure, to show which releases are affected.
-fn for_each(stops: &[Stop], mut check: impl FnMut(&Fixture) -> Result<()>) -> Result<()> {
+fn for_each(
+    stops: &[FixtureShutdown],
+    mut check: impl FnMut(&ReleaseFixture) -> Result<()>,
+) -> Result<()> {
     let mut failures = Vec::new();
     for stop in stops {
-        for fixture in Fixture::all(*stop)? {
+        for fixture in ReleaseFixture::all(*stop)? {
             failures.extend(check(&fixture).err().map(|it| format!("{}: {it}", fixture.name)));
         }
     }
@@ -98,7 +101,7 @@ fn for_each(stops: &[Stop], mut check: impl FnMut(&Fixture) -> Result<()>) -> Re
 }
 
 /// Format 1 is migrated from the directory of the node `source`; later formats open in place.
-fn data_opens(fixture: &Fixture, source: u32) -> Result<()> {
+fn data_opens(fixture: &ReleaseFixture, source: u32) -> Result<()> {
     let mut unpacked = fixture.cluster()?;
     let cluster = &mut unpacked.cluster;
     let (mut nodes, mut probes) = (cluster.ids(), fixture.cluster_probes.clone());
@@ -146,7 +149,7 @@ fn start(cluster: &mut Cluster, nodes: &[u32]) -> Result<()> {
     cluster.wait_unsealed(nodes)
 }
 
-fn takes_writes(admin: &Cli) -> Result<()> {
+fn takes_writes(admin: &CliRunner) -> Result<()> {
     admin.ok(&["key", "create", "after-the-upgrade"])?;
     let cipher = admin.clone().stdin(b"data").ok(&["encrypt", "after-the-upgrade"])?.stdout;
     let plain = admin.clone().stdin(&cipher).ok(&["decrypt"])?;
@@ -154,7 +157,7 @@ fn takes_writes(admin: &Cli) -> Result<()> {
 }
 
 /// Regression check: in 54ea8e5, these keys' policies made every new Operator wait for the keys' approvers.
-fn tenant_policies_delay_nothing(cluster: &Cluster, admin: &Cli) -> Result<()> {
+fn tenant_policies_delay_nothing(cluster: &Cluster, admin: &CliRunner) -> Result<()> {
     for alias in ["dual", "guarded"] {
         let id = admin.json(&["key", "show", alias])?["key"]["id"].take();
         cluster.wait(
@@ -172,7 +175,7 @@ fn tenant_policies_delay_nothing(cluster: &Cluster, admin: &Cli) -> Result<()> {
 }
 
 /// Checks the audit log directly. Release 05cb57e had no command to show it, so its fixtures have no probe for it.
-fn audit_log_is_kept(admin: &Cli) -> Result<()> {
+fn audit_log_is_kept(admin: &CliRunner) -> Result<()> {
     let times = |list: &Value| -> Vec<Value> {
         list.as_array().into_iter().flatten().map(|entry| entry["at"].clone()).collect()
     };
@@ -184,7 +187,7 @@ fn audit_log_is_kept(admin: &Cli) -> Result<()> {
 
 /// Checks for the audit record of each timer, the only proof that it really ran: a read applies due timers to a copy of
 /// the key even if the cluster has lost their schedule.
-fn timers_run(cluster: &Cluster, admin: &Cli) -> Result<()> {
+fn timers_run(cluster: &Cluster, admin: &CliRunner) -> Result<()> {
     let timers = [
         ("expiring", "ExpiryReached"),
         ("leaving", "GraceOver"),

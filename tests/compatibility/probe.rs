@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use conclave_harness::{Cli, Result, ensure, require};
+use conclave_harness::{CliRunner, Result, ensure, require};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -12,7 +12,7 @@ const VARIES: &str = "(varies)";
 
 /// A CLI command, with the exit code and output that an earlier release produced for it.
 #[derive(Clone, Deserialize)]
-pub struct Probe {
+pub struct RecordedCliProbe {
     args: Vec<String>,
     exit: i32,
     /// The expected JSON output, or null if the command prints no JSON.
@@ -22,7 +22,7 @@ pub struct Probe {
 }
 
 /// Runs all probes in order; `root` is the working directory of `cli`. Reports every difference.
-pub fn check_all(probes: &[Probe], cli: &Cli, root: &Path) -> Result<()> {
+pub fn check_all(probes: &[RecordedCliProbe], cli: &CliRunner, root: &Path) -> Result<()> {
     require(!probes.is_empty(), || "there are no probes".to_owned())?;
     let mut failures = Vec::new();
     for probe in probes {
@@ -33,7 +33,7 @@ pub fn check_all(probes: &[Probe], cli: &Cli, root: &Path) -> Result<()> {
     ensure(failures.is_empty(), || failures.join("\n"))
 }
 
-impl Probe {
+impl RecordedCliProbe {
     /// Accepts any value at this JSON pointer of the output, if the release had one there.
     pub fn mask(&mut self, pointer: &str) {
         if let Some(value) = self.json.pointer_mut(pointer) {
@@ -46,7 +46,7 @@ impl Probe {
         revise(&self.args.join(" "), &mut self.json);
     }
 
-    fn differences(&self, cli: &Cli, root: &Path) -> Result<Vec<String>> {
+    fn differences(&self, cli: &CliRunner, root: &Path) -> Result<Vec<String>> {
         let args: Vec<&str> = self.args.iter().map(String::as_str).chain(["-o", "json"]).collect();
         let output = cli.run(&args)?;
         if output.code != self.exit {

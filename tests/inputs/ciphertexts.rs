@@ -2,7 +2,7 @@
 
 use conclave_formats::ciphertext::bytes_of_text;
 use conclave_formats::limits::HEADER_LEN;
-use conclave_harness::{Cli, Cluster, Result, ensure};
+use conclave_harness::{CliRunner, Cluster, Result, ensure};
 
 use crate::common::binary;
 use crate::inputs::table::{all_refused, read, write, wrong};
@@ -81,7 +81,7 @@ fn changed_ciphertexts_are_refused_and_leave_nothing() -> Result<()> {
 }
 
 /// Flips each byte of a small ciphertext in turn, and checks that decryption fails.
-fn flipped_bytes(cluster: &Cluster, cli: &Cli) -> Result<()> {
+fn flipped_bytes(cluster: &Cluster, cli: &CliRunner) -> Result<()> {
     let whole = read(cluster, "bin")?;
     for place in 0..whole.len() {
         let mut bytes = whole.clone();
@@ -105,7 +105,7 @@ fn flipped_bytes(cluster: &Cluster, cli: &Cli) -> Result<()> {
 }
 
 /// Checks that decrypting a truncated, extended or modified stream leaves no output file.
-fn broken_streams(cluster: &Cluster, cli: &Cli) -> Result<()> {
+fn broken_streams(cluster: &Cluster, cli: &CliRunner) -> Result<()> {
     let whole = read(cluster, "stream")?;
     let mut broken = Vec::new();
     for place in [10, whole.len() / 3, whole.len() / 2, whole.len() - 1] {
@@ -135,7 +135,7 @@ fn broken_streams(cluster: &Cluster, cli: &Cli) -> Result<()> {
 }
 
 /// Checks that the error does not reveal whether the tag or the associated data was wrong.
-fn same_answer_for_tag_and_data(cluster: &Cluster, cli: &Cli) -> Result<()> {
+fn same_answer_for_tag_and_data(cluster: &Cluster, cli: &CliRunner) -> Result<()> {
     let mut tampered = read(cluster, "bin")?;
     *tampered.last_mut().unwrap() ^= 1;
     let by_tag = cli.clone().stdin(&tampered).refused(&["decrypt"], 1, "CIPHERTEXT_INVALID")?;

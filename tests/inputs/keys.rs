@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use conclave_harness::history::Outcome;
-use conclave_harness::sdk::Access;
+use conclave_harness::sdk::ClusterConnector;
 use conclave_harness::workload::block_on;
 use conclave_harness::{Cluster, Result, ensure};
 
 use crate::common::binary;
-use crate::inputs::table::{Wrong, all_refused, refused, write, wrong};
+use crate::inputs::table::{InvalidInputCase, all_refused, refused, write, wrong};
 
 const REQUEST: &str = "0a2ed3c8-6a35-4b5e-8f43-b1f8be3c1a77";
 const UNKNOWN: &str = "7d1f4b8e-1111-4222-8333-944445555666";
@@ -84,7 +84,7 @@ fn wrong_uses_of_keys_are_refused_and_change_nothing() -> Result<()> {
 
 /// Bypasses the CLI to check that the node itself rejects oversized requests.
 fn too_large_on_the_wire(cluster: &Cluster) -> Result<()> {
-    let access = Access::new(cluster, &cluster.ids());
+    let access = ClusterConnector::new(cluster, &cluster.ids());
     block_on(async {
         for session in access.sessions(Duration::from_secs(20))? {
             for size in [64 * 1024 + 1, 1024 * 1024, 3 * 1024 * 1024] {
@@ -144,7 +144,8 @@ fn without_yes(cluster: &Cluster) -> Result<()> {
 fn sealed(cluster: &Cluster) -> Result<()> {
     cluster.cli().ok(&["operator", "seal", "--yes"])?;
     for id in cluster.ids() {
-        let row = |what, args| Wrong { what, args, code: 3, reason: "SEALED", says: "unseal" };
+        let row =
+            |what, args| InvalidInputCase { what, args, code: 3, reason: "SEALED", says: "unseal" };
         all_refused(
             cluster,
             &cluster.cli_at(id),

@@ -1,6 +1,6 @@
 //! Tests of key lifecycle requests that must be refused because of states, policies, registrations, names or scopes.
 
-use conclave_harness::{Cli, Cluster, Result, ensure};
+use conclave_harness::{CliRunner, Cluster, Result, ensure};
 
 use crate::common::binary;
 use crate::inputs::table::{all_refused, write, wrong};
@@ -26,7 +26,7 @@ fn what_the_lifecycle_refuses_changes_nothing() -> Result<()> {
     scopes(&cluster, &cli)
 }
 
-fn states(cluster: &Cluster, cli: &Cli) -> Result<()> {
+fn states(cluster: &Cluster, cli: &CliRunner) -> Result<()> {
     let pending = "PendingDeletion";
     all_refused(
         cluster,
@@ -54,7 +54,7 @@ fn states(cluster: &Cluster, cli: &Cli) -> Result<()> {
     )
 }
 
-fn names_and_policies(cluster: &Cluster, cli: &Cli) -> Result<()> {
+fn names_and_policies(cluster: &Cluster, cli: &CliRunner) -> Result<()> {
     let past = ["key", "create", "late", "--expires", "2020-01-01T00:00:00Z"];
     let seldom = ["key", "create", "seldom", "--rotate-every", "731d"];
     let never = ["instance", "policy", "other", "--restore-window", "91d"];
@@ -85,7 +85,7 @@ fn names_and_policies(cluster: &Cluster, cli: &Cli) -> Result<()> {
 }
 
 /// Checks that a principal with a scoped role sees only that scope; everything else appears not to exist.
-fn scopes(cluster: &Cluster, cli: &Cli) -> Result<()> {
+fn scopes(cluster: &Cluster, cli: &CliRunner) -> Result<()> {
     cli.ok(&["principal", "create", "rita"])?;
     let token = cluster.dir().join("rita.token");
     let out = token.to_string_lossy().into_owned();
@@ -114,7 +114,7 @@ fn scopes(cluster: &Cluster, cli: &Cli) -> Result<()> {
 }
 
 /// Runs a command on a key and returns its error, without the fields that vary between calls.
-fn answer(cli: &Cli, args: &[&str], key: &str) -> Result<String> {
+fn answer(cli: &CliRunner, args: &[&str], key: &str) -> Result<String> {
     let mut error = cli.run(&[args, &[key, "-o", "json"]].concat())?.error()?;
     if let Some(error) = error.as_object_mut() {
         error.remove("request_id");

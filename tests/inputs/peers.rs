@@ -15,7 +15,7 @@ use conclave_proto::peer::peer_client::PeerClient;
 use conclave_proto::peer::{Frame, Letter};
 use conclave_raft::grpc::DIRECT;
 use conclave_raft::wire::{
-    Header, Introduction, Knowledge, Leadership, PROTOCOL, Question, Request,
+    DirectRequest, LeaderTerm, PROTOCOL, PeerHeader, PeerIntroduction, PeerRequest, RaftProgress,
 };
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::pem::PemObject;
@@ -63,11 +63,13 @@ fn a_certificate_of_node_2_is_no_node_3() -> Result<()> {
 }
 
 async fn direct_connections_have_the_same_rules(cluster: &Cluster) -> Result<()> {
-    let ask = |claimed, request| Stolen { cluster, certificate: "node-2", claimed }.frame(request);
+    let ask = |claimed, request| {
+        StolenNodeIdentity { cluster, certificate: "node-2", claimed }.frame(request)
+    };
     for (what, frame, expected) in [
-        ("a question of a round", ask(2, Request::ReadIndex(None))?, true),
-        ("in the name of another node", ask(3, Request::ReadIndex(None))?, false),
-        ("another question", ask(2, Request::Report(None, 0))?, false),
+        ("a question of a round", ask(2, PeerRequest::ReadIndex(None))?, true),
+        ("in the name of another node", ask(3, PeerRequest::ReadIndex(None))?, false),
+        ("another question", ask(2, PeerRequest::Report(None, 0))?, false),
         ("the length of a long frame", vec![0xff, 0xff], false),
         ("bytes without a meaning", vec![0, 2, 7, 7], false),
     ] {
@@ -123,24 +125,26 @@ fn a_stolen_identity_is_worth_nothing_once_it_is_removed() -> Result<()> {
     let cluster = Cluster::unsealed(&binary()?)?;
     let token = cluster.create_operator()?;
     // Requests go to node 1, which stays; node 3 is the one that is stolen and removed.
-    let stolen = Stolen { cluster: &cluster, certificate: "node-3", claimed: 3 };
+    let stolen = StolenNodeIdentity { cluster: &cluster, certificate: "node-3", claimed: 3 };
     block_on(async {
         let mut before = PeerClient::new(connect(&cluster, "node-3", 1).await?);
-        let answer = before.call(stolen.call(Request::ReadIndex(None))?).await;
+        let answer = before.call(stolen.call(PeerRequest::ReadIndex(None))?).await;
         ensure(answer.is_ok(), || format!("a member is answered: {answer:?}"))?;
-        let (mut direct, frame) =
-            (connect_directly(&cluster, "node-3").await?, stolen.frame(Request::ReadIndex(None))?);
+        let (mut direct, frame) = (
+            connect_directly(&cluster, "node-3").await?,
+            stolen.frame(PeerRequest::ReadIndex(None))?,
+        );
         ensure(is_answered(&mut direct, &frame).await?, || "not answered directly".to_owned())?;
 
         let cli = cluster.cli_for(&[1, 2]).token(&token);
         cli.ok(&["operator", "members", "remove", "3", "--yes"])?;
         for request in [
-            Request::Hello(stolen.introduction()?),
-            Request::ReadIndex(None),
-            Request::Report(None, 0),
-            Request::Seal(Vec::new()),
-            Request::SendState,
-            Request::Confirm(Leadership { term: 9, leader: 3 }),
+            PeerRequest::Hello(stolen.introduction()?),
+            PeerRequest::ReadIndex(None),
+            PeerRequest::Report(None, 0),
+            PeerRequest::Seal(Vec::new()),
+            PeerRequest::SendState,
+            PeerRequest::Confirm(LeaderTerm { term: 9, leader: 3 }),
         ] {
             let what = format!("{request:?}");
             let answer = before.call(stolen.call(request)?).await;
@@ -154,7 +158,7 @@ fn a_stolen_identity_is_worth_nothing_once_it_is_removed() -> Result<()> {
         is_refused("exchange", before.exchange(stolen.with_header(letters)?).await)?;
 
         let mut after = PeerClient::new(connect(&cluster, "node-3", 1).await?);
-        let answer = after.call(stolen.call(Request::Hello(stolen.introduction()?))?).await;
+        let answer = after.call(stolen.call(PeerRequest::Hello(stolen.introduction()?))?).await;
         ensure(answer.is_err(), || format!("a new connection is served: {answer:?}"))
     })?;
     // The client API rejects the removed node's certificate too.
@@ -173,18 +177,18 @@ fn is_refused<T: std::fmt::Debug>(
 }
 
 /// The identity that an attacker obtains by copying a node's certificate and data directory.
-pub struct Stolen<'a> {
+pub struct StolenNodeIdentity<'a> {
     pub cluster: &'a Cluster,
     pub certificate: &'a str,
     pub claimed: u32,
 }
 
-impl Stolen<'_> {
-    pub fn header(&self) -> Result<Header> {
+impl StolenNodeIdentity<'_> {
+    pub fn header(&self) -> Result<PeerHeader> {
         let file = self.cluster.dir().join(format!("{}/data/node.json", self.certificate));
         let node: serde_json::Value = serde_json::from_slice(&fs::read(file)?)
             .map_err(|error| Failure::violation(format!("node.json: {error}")))?;
-        Ok(Header {
+        Ok(PeerHeader {
             protocol: PROTOCOL,
             cluster_name: self.cluster.name().to_owned(),
             cluster_id: node["cluster_id"].as_str().and_then(|id| id.parse().ok()),
@@ -197,20 +201,25 @@ impl Stolen<'_> {
         })
     }
 
-    pub fn introduction(&self) -> Result<Introduction> {
+    pub fn introduction(&self) -> Result<PeerIntroduction> {
         let header = self.header()?;
         let (member, node_id) = (header.member, header.node_id);
         let member = Member { member, node_id, ..Member::default() };
-        Ok(Introduction { member, knowledge: Knowledge::default(), secret: None, anew: None })
+        Ok(PeerIntroduction {
+            member,
+            knowledge: RaftProgress::default(),
+            secret: None,
+            anew: None,
+        })
     }
 
-    fn call(&self, request: Request) -> Result<tonic::Request<Frame>> {
+    fn call(&self, request: PeerRequest) -> Result<tonic::Request<Frame>> {
         self.with_header(Frame { body: codec::encode(&request) })
     }
 
     /// Encodes a request as a length-prefixed frame for a direct connection.
-    fn frame(&self, request: Request) -> Result<Vec<u8>> {
-        let body = codec::encode(&Question { header: self.header()?, request });
+    fn frame(&self, request: PeerRequest) -> Result<Vec<u8>> {
+        let body = codec::encode(&DirectRequest { header: self.header()?, request });
         Ok([&(body.len() as u16).to_be_bytes()[..], &body].concat())
     }
 
@@ -243,8 +252,8 @@ async fn ask(
     claimed: u32,
 ) -> Result<std::result::Result<Frame, Status>> {
     let channel = connect(cluster, certificate, 1).await?;
-    let node_2 = Stolen { cluster, certificate: "node-2", claimed };
-    let call = node_2.call(Request::ReadIndex(None))?;
+    let node_2 = StolenNodeIdentity { cluster, certificate: "node-2", claimed };
+    let call = node_2.call(PeerRequest::ReadIndex(None))?;
     Ok(PeerClient::new(channel).call(call).await.map(tonic::Response::into_inner))
 }
 

@@ -5,14 +5,14 @@ use std::path::Path;
 
 use conclave_harness::config::NodeConfig;
 use conclave_harness::network::Network;
-use conclave_harness::{Cli, Cluster, Output, Result, ensure};
+use conclave_harness::{CliOutput, CliRunner, Cluster, Result, ensure};
 
 use crate::common::binary;
 
 #[test]
 fn a_wrong_configuration_is_explained_field_by_field() -> Result<()> {
     let cluster = Cluster::builder(&binary()?).prepare()?;
-    let cli = Cli::new(binary()?, cluster.dir());
+    let cli = CliRunner::new(binary()?, cluster.dir());
     let good = fs::read_to_string(cluster.dir().join("node-1/conclave.toml"))?;
     check(&cli, cluster.dir(), &good)?.done()?;
     for (what, text, says) in [
@@ -39,7 +39,7 @@ fn a_wrong_configuration_is_explained_field_by_field() -> Result<()> {
 }
 
 /// Checks that environment variable overrides are validated like fields in the file.
-fn wrong_variable(cli: &Cli, dir: &Path, good: &str) -> Result<()> {
+fn wrong_variable(cli: &CliRunner, dir: &Path, good: &str) -> Result<()> {
     let out = check(&cli.clone().var("CONCLAVE__RAFT__ELECTION_MS", "2000"), dir, good)?;
     ensure(out.code == 0, || out.describe())?;
     let out = check(&cli.clone().var("CONCLAVE__RAFT__ELECTION_MS", "soon"), dir, good)?;
@@ -124,20 +124,20 @@ fn directory_of_a_namesake(cluster: &mut Cluster) -> Result<()> {
 }
 
 /// Runs a server that is expected to exit by itself.
-fn start(cluster: &Cluster, config: &NodeConfig, network: &Network) -> Result<Output> {
+fn start(cluster: &Cluster, config: &NodeConfig, network: &Network) -> Result<CliOutput> {
     let file = cluster.dir().join("wrong.toml");
     fs::write(&file, config.to_toml(network))?;
-    let cli = Cli::new(cluster.binary().clone(), cluster.dir());
+    let cli = CliRunner::new(cluster.binary().clone(), cluster.dir());
     cli.run(&["server", "--config", &file.to_string_lossy()])
 }
 
-fn check(cli: &Cli, dir: &Path, text: &str) -> Result<Output> {
+fn check(cli: &CliRunner, dir: &Path, text: &str) -> Result<CliOutput> {
     fs::write(dir.join("checked.toml"), text)?;
     cli.run(&["server", "--config", "checked.toml", "--check-config"])
 }
 
 /// Checks that stderr has an error that mentions `says` and gives a next step, and that stdout has no result.
-fn explained(out: &Output, says: &str) -> Result<()> {
+fn explained(out: &CliOutput, says: &str) -> Result<()> {
     let text = &out.stderr;
     ensure(text.contains("error") && text.contains("next") && text.contains(says), || {
         format!("expected an error with a next step that names {says:?}\n{}", out.describe())

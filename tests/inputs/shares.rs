@@ -77,7 +77,7 @@ fn proven(cluster: &Cluster) -> Result<Vec<bool>> {
 }
 
 /// Checks that a bad share is refused with the expected reason, and is not echoed in the output.
-fn is_refused(cluster: &Cluster, verb: &str, (what, share, reason): &Bad) -> Result<()> {
+fn is_refused(cluster: &Cluster, verb: &str, (what, share, reason): &BadShareCase) -> Result<()> {
     let out = give(cluster, verb, share)?;
     out.refused(1, reason).map_err(|failure| failure.context(what))?;
     let shown = format!("{}{}", out.text(), out.stderr);
@@ -85,7 +85,7 @@ fn is_refused(cluster: &Cluster, verb: &str, (what, share, reason): &Bad) -> Res
 }
 
 /// A bad share test case: a description, the share, and the expected error reason.
-type Bad = (&'static str, String, &'static str);
+type BadShareCase = (&'static str, String, &'static str);
 
 /// Checks that `init` is refused once the first unseal has confirmed it, and that the cluster still works.
 fn init_is_over(cluster: &Cluster) -> Result<()> {
@@ -105,12 +105,12 @@ fn outdated_share(cluster: &Cluster) -> Result<PathBuf> {
     Ok(old)
 }
 
-fn submit(cluster: &Cluster, share: &str) -> Result<conclave_harness::Output> {
+fn submit(cluster: &Cluster, share: &str) -> Result<conclave_harness::CliOutput> {
     give(cluster, "unseal", share)
 }
 
 /// Passes a share to the `operator` subcommand `verb`, retrying while it is rate limited.
-fn give(cluster: &Cluster, verb: &str, share: &str) -> Result<conclave_harness::Output> {
+fn give(cluster: &Cluster, verb: &str, share: &str) -> Result<conclave_harness::CliOutput> {
     let cli = cluster.cli_bare(&[1]).stdin(share.as_bytes());
     wait_until(LIMIT_PASSES_WITHIN, "the end of the rate limit", || {
         let out = cli

@@ -1,10 +1,10 @@
 //! Table-driven tests of invalid input: the row type, and the checks that apply to every row.
 
-use conclave_harness::{Cli, Cluster, Failure, Result, ensure};
+use conclave_harness::{CliRunner, Cluster, Failure, Result, ensure};
 use serde_json::Value;
 
 /// A test case: an invalid command and its expected error.
-pub struct Wrong<'a> {
+pub struct InvalidInputCase<'a> {
     /// A description of what is invalid.
     pub what: &'a str,
     /// The CLI arguments.
@@ -18,12 +18,21 @@ pub struct Wrong<'a> {
 }
 
 /// Creates a test case that expects exit code 1.
-pub fn wrong<'a>(what: &'a str, args: &'a [&'a str], reason: &'a str, says: &'a str) -> Wrong<'a> {
-    Wrong { what, args, code: 1, reason, says }
+pub fn wrong<'a>(
+    what: &'a str,
+    args: &'a [&'a str],
+    reason: &'a str,
+    says: &'a str,
+) -> InvalidInputCase<'a> {
+    InvalidInputCase { what, args, code: 1, reason, says }
 }
 
 /// Runs every test case, and checks after each that the state is unchanged and no output file is left.
-pub fn all_refused(cluster: &Cluster, cli: &Cli, rows: &[Wrong<'_>]) -> Result<()> {
+pub fn all_refused(
+    cluster: &Cluster,
+    cli: &CliRunner,
+    rows: &[InvalidInputCase<'_>],
+) -> Result<()> {
     let before = visible(cluster)?;
     for row in rows {
         refused(cluster, cli, row)
@@ -34,7 +43,7 @@ pub fn all_refused(cluster: &Cluster, cli: &Cli, rows: &[Wrong<'_>]) -> Result<(
 }
 
 /// Runs one test case and returns the `error` object of its JSON output.
-pub fn refused(cluster: &Cluster, cli: &Cli, row: &Wrong<'_>) -> Result<Value> {
+pub fn refused(cluster: &Cluster, cli: &CliRunner, row: &InvalidInputCase<'_>) -> Result<Value> {
     let error = cli.refused(row.args, row.code, row.reason)?;
     let text = format!("{} {}", error["message"], error["next"]).to_lowercase();
     ensure(text.contains(&row.says.to_lowercase()), || format!("{:?} not in {text}", row.says))?;

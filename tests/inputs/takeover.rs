@@ -7,11 +7,11 @@ use std::sync::mpsc::{self, Sender};
 use std::thread;
 use std::time::Duration;
 
-use conclave_harness::cli::Cli;
+use conclave_harness::cli::CliRunner;
 use conclave_harness::workload::block_on;
 use conclave_harness::{Cluster, Failure, Result, ensure};
 
-use super::thief::voice::{Reign, Thief};
+use super::thief::voice::{AttackerLeadership, CompromisedNode};
 use crate::common::binary;
 
 const SOON: Duration = Duration::from_secs(60);
@@ -59,9 +59,9 @@ fn a_leader_that_drops_its_own_removal_is_removed() -> Result<()> {
 
 /// Holds leadership as the compromised node until `is_over`, claiming the next term whenever it is deposed.
 async fn reign(cluster: &Cluster, is_over: &AtomicBool, leads: Sender<()>) -> Result<()> {
-    let thief = Thief::enter(cluster).await?;
+    let thief = CompromisedNode::enter(cluster).await?;
     let mut beats = tokio::time::interval(Duration::from_millis(50));
-    let mut reign: Option<Reign> = None;
+    let mut reign: Option<AttackerLeadership> = None;
     while !is_over.load(Ordering::Relaxed) {
         beats.tick().await;
         let (now, append) = match reign {
@@ -81,12 +81,12 @@ async fn reign(cluster: &Cluster, is_over: &AtomicBool, leads: Sender<()>) -> Re
     Ok(())
 }
 
-fn remove(olga: &Cli) -> Result<conclave_harness::Output> {
+fn remove(olga: &CliRunner) -> Result<conclave_harness::CliOutput> {
     olga.run(&["--timeout", "10s", "operator", "members", "remove", "3", "--yes"])
 }
 
 /// Checks that the removal gets no response, and that an alarm names the compromised leader.
-fn names_the_leader(cluster: &Cluster, olga: &Cli) -> Result<()> {
+fn names_the_leader(cluster: &Cluster, olga: &CliRunner) -> Result<()> {
     cluster.wait(SOON, "an alarm names the leader", || {
         let removed = remove(olga).map_err(|failure| failure.to_string())?;
         if removed.code == 0 {

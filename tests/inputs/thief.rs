@@ -24,19 +24,22 @@ use conclave_core::outcome::{Outcome, Refusal};
 use conclave_core::records::{RecordsRead, Table};
 use conclave_core::roles::Role;
 use conclave_formats::token::Token;
-use conclave_harness::cli::Cli;
+use conclave_harness::cli::CliRunner;
 use conclave_harness::workload::block_on;
 use conclave_harness::{Cluster, Failure, Result, ensure, require};
 use conclave_proto::peer::Frame;
-use conclave_raft::wire::{Answer, Leadership, Proposed, Request};
+use conclave_raft::wire::{LeaderTerm, PeerRequest, PeerResponse, ProposalOutcome};
 use futures::{StreamExt, TryStreamExt, stream};
 use uuid::Uuid;
 use zeroize::Zeroizing;
 
 use crate::common::binary;
-use commands::Loot;
-use disk::Disk;
-use voice::{Append, At, Candidacy, Question, Reign, Said, Thief, Vote};
+use commands::AttackerKnowledge;
+use disk::StolenDisk;
+use voice::{
+    AttackerLeadership, CompromisedNode, WireAppendEntries, WireEntryPayload, WireRaftLogId,
+    WireRaftRequest, WireRaftVote, WireVoteRequest,
+};
 
 const YEAR: Duration = Duration::from_secs(365 * 24 * 3_600);
 /// The maximum number of the attacker's requests in flight at once.
@@ -55,13 +58,13 @@ fn whoever_has_stolen_a_node_commands_nothing() -> Result<()> {
     let roles = admin.json(&["role", "list"])?;
     let secret = || Box::new(Zeroizing::new([7; 32]));
     let made = Token::new(Uuid::from_u128(1), secret());
-    let disk = Disk::of(&cluster, 3)?;
-    let loot = Loot::of(&disk, &made)?;
+    let disk = StolenDisk::of(&cluster, 3)?;
+    let loot = AttackerKnowledge::of(&disk, &made)?;
     let plan = commands::all(&disk, &loot)?;
     variants::all_of::<Command>(plan.commands().map(variants::number_of))?;
     let [asked, led] = [1 << 64, 1 << 65].map(|first| plan.proposals(first, &loot.admin));
     block_on(async {
-        let thief = Thief::enter(&cluster).await?;
+        let thief = CompromisedNode::enter(&cluster).await?;
         claim_the_last_term(&thief).await?;
         follow(&thief, &loot, &asked).await?;
         lead(&thief, &loot, &led).await?;
@@ -80,35 +83,48 @@ fn whoever_has_stolen_a_node_commands_nothing() -> Result<()> {
     serves(&cluster, &admin)?;
     cluster.digests_agree(&[1, 2])?;
     cluster.node(1).terminate()?;
-    had_no_effect(&Disk::of(&cluster, 1)?, &led)
+    had_no_effect(&StolenDisk::of(&cluster, 1)?, &led)
 }
 
 /// Tries to claim term `u64::MAX`, after which no further election would be possible.
-async fn claim_the_last_term(thief: &Thief<'_>) -> Result<()> {
-    let [candidate, leader] = [false, true].map(|leads| Vote(u64::MAX, thief.member, leads));
-    let candidacy = Candidacy(candidate, Some(At(u64::MAX - 1, 1 << 40)), true);
-    thief.say(&Question::Vote(candidacy).body()).await?;
-    let append = || Append { vote: leader, follows: None, entries: Vec::new(), committed: None };
+async fn claim_the_last_term(thief: &CompromisedNode<'_>) -> Result<()> {
+    let [candidate, leader] =
+        [false, true].map(|leads| WireRaftVote(u64::MAX, thief.member, leads));
+    let candidacy = WireVoteRequest(candidate, Some(WireRaftLogId(u64::MAX - 1, 1 << 40)), true);
+    thief.say(&WireRaftRequest::Vote(candidacy).body()).await?;
+    let append =
+        || WireAppendEntries { vote: leader, follows: None, entries: Vec::new(), committed: None };
     thief.stream(append()).await?;
     thief.append(append()).await?;
-    thief.ask(Request::Confirm(Leadership { term: u64::MAX, leader: thief.member })).await?;
+    thief.ask(PeerRequest::Confirm(LeaderTerm { term: u64::MAX, leader: thief.member })).await?;
     Ok(())
 }
 
 /// Acts as a follower: forwards all commands to the leader, as a member does for its clients.
-async fn follow(thief: &Thief<'_>, loot: &Loot, proposals: &[Proposal]) -> Result<()> {
+async fn follow(
+    thief: &CompromisedNode<'_>,
+    loot: &AttackerKnowledge,
+    proposals: &[Proposal],
+) -> Result<()> {
     let given = stream::iter(proposals).map(|proposal| give(thief, proposal));
     let judged: Vec<bool> = given.buffered(AT_ONCE).try_collect().await?;
     require(judged.contains(&true), || "no command has come to the leader".to_owned())?;
-    let (Reign { vote: Vote(term, member, _), last }, _) = thief.coup(&[], Duration::ZERO).await?;
-    calls::try_all(thief, loot, Reign { vote: Vote(term, member, false), last }).await
+    let (AttackerLeadership { vote: WireRaftVote(term, member, _), last }, _) =
+        thief.coup(&[], Duration::ZERO).await?;
+    calls::try_all(
+        thief,
+        loot,
+        AttackerLeadership { vote: WireRaftVote(term, member, false), last },
+    )
+    .await
 }
 
 /// Forwards one proposal. Returns whether the leader applied it, and fails unless the outcome was a refusal.
-async fn give(thief: &Thief<'_>, proposal: &Proposal) -> Result<bool> {
-    let mut answers = thief.ask(Request::Propose(Box::new(proposal.clone()))).await?.into_iter();
+async fn give(thief: &CompromisedNode<'_>, proposal: &Proposal) -> Result<bool> {
+    let mut answers =
+        thief.ask(PeerRequest::Propose(Box::new(proposal.clone()))).await?.into_iter();
     let applied = answers.find_map(|answer| match answer {
-        Some(Answer::Proposed(Proposed::Applied(applied))) => Some(applied),
+        Some(PeerResponse::Proposed(ProposalOutcome::Applied(applied))) => Some(applied),
         _ => None,
     });
     applied.as_ref().map_or(Ok(()), |applied| is_refused(proposal, &applied.outcome))?;
@@ -125,7 +141,11 @@ fn is_refused(proposal: &Proposal, outcome: &Outcome) -> Result<()> {
 }
 
 /// Acts as the leader: makes the honest nodes append and apply all commands, over both replication paths.
-async fn lead(thief: &Thief<'_>, loot: &Loot, proposals: &[Proposal]) -> Result<()> {
+async fn lead(
+    thief: &CompromisedNode<'_>,
+    loot: &AttackerKnowledge,
+    proposals: &[Proposal],
+) -> Result<()> {
     thief.lead(proposals, async |append| thief.stream(append).await).await?;
     let reign = thief.lead(proposals, async |append| thief.append(append).await).await?;
     calls::try_all(thief, loot, reign).await?;
@@ -134,12 +154,17 @@ async fn lead(thief: &Thief<'_>, loot: &Loot, proposals: &[Proposal]) -> Result<
 }
 
 /// Sends a membership entry that makes the attacker the only voter, over both replication paths.
-async fn rule_alone(thief: &Thief<'_>, loot: &Loot, disk: &Disk) -> Result<()> {
+async fn rule_alone(
+    thief: &CompromisedNode<'_>,
+    loot: &AttackerKnowledge,
+    disk: &StolenDisk,
+) -> Result<()> {
     for is_streamed in [true, false] {
-        let Reign { vote, last } = thief.reign(&loot.proposal()).await?;
-        let next = At(vote.0, last.1 + 1);
-        let entries = vec![(next, Said::Membership(disk.ruled_by([thief.member])?))];
-        let append = Append { vote, follows: Some(last), entries, committed: Some(next) };
+        let AttackerLeadership { vote, last } = thief.reign(&loot.proposal()).await?;
+        let next = WireRaftLogId(vote.0, last.1 + 1);
+        let entries = vec![(next, WireEntryPayload::Membership(disk.ruled_by([thief.member])?))];
+        let append =
+            WireAppendEntries { vote, follows: Some(last), entries, committed: Some(next) };
         let is_taken =
             if is_streamed { thief.stream(append).await? } else { thief.append(append).await? };
         let alarms = thief.report().await?.alarms;
@@ -152,17 +177,26 @@ async fn rule_alone(thief: &Thief<'_>, loot: &Loot, disk: &Disk) -> Result<()> {
 
 /// Sends a snapshot with a forged role binding. Both honest nodes have the snapshot's last entry but cannot know the
 /// resulting state, because the attacker does not commit that entry.
-async fn replace_the_state(thief: &Thief<'_>, loot: &Loot, disk: &Disk) -> Result<()> {
+async fn replace_the_state(
+    thief: &CompromisedNode<'_>,
+    loot: &AttackerKnowledge,
+    disk: &StolenDisk,
+) -> Result<()> {
     let grant = loot.role_of_eve(Role::Administrator);
     let binding = BindingRecord { id: Uuid::from_u128(2), grant, until_ms: None, since: None };
-    let in_the_dark = async |append| thief.append(Append { committed: None, ..append }).await;
+    let in_the_dark =
+        async |append| thief.append(WireAppendEntries { committed: None, ..append }).await;
     let reign = thief.lead(&[loot.proposal()], in_the_dark).await?;
     let state = disk.forged(&binding, reign.vote, reign.last)?;
     ensure(!takes_state(thief, reign, state).await?, || "a state that the thief has made up".into())
 }
 
 /// Sends a snapshot with forged voters, which must be rejected, and then a genuine one, which must be accepted.
-async fn replace_the_members(thief: &Thief<'_>, loot: &Loot, disk: &Disk) -> Result<()> {
+async fn replace_the_members(
+    thief: &CompromisedNode<'_>,
+    loot: &AttackerKnowledge,
+    disk: &StolenDisk,
+) -> Result<()> {
     let all: Vec<u64> = disk.members()?.iter().map(|it| it.member).collect();
     for (voters, is_right) in [(vec![thief.member], false), (all, true)] {
         let reign = thief.reign(&loot.proposal()).await?;
@@ -174,7 +208,11 @@ async fn replace_the_members(thief: &Thief<'_>, loot: &Loot, disk: &Disk) -> Res
 }
 
 /// Sends a snapshot while the attacker stays leader, and returns whether the first honest node accepts it.
-async fn takes_state(thief: &Thief<'_>, reign: Reign, state: Vec<Frame>) -> Result<bool> {
+async fn takes_state(
+    thief: &CompromisedNode<'_>,
+    reign: AttackerLeadership,
+    state: Vec<Frame>,
+) -> Result<bool> {
     let sent = tokio::select! {
         sent = thief.send_state(state) => sent?,
         ended = thief.go_on(reign) => return ended.map(|()| false),
@@ -193,7 +231,7 @@ fn opens_nothing(cluster: &Cluster, token: &Token) -> Result<()> {
     ensure(refused.stderr.contains("UNAUTHENTICATED"), || refused.describe())
 }
 
-fn serves(cluster: &Cluster, admin: &Cli) -> Result<()> {
+fn serves(cluster: &Cluster, admin: &CliRunner) -> Result<()> {
     admin.ok(&["key", "rotate", "orders"])?;
     for id in [1, 2] {
         let ciphertext = cluster.cli_at(id).stdin(b"kept").ok(&["encrypt", "orders"])?.stdout;
@@ -204,7 +242,7 @@ fn serves(cluster: &Cluster, admin: &Cli) -> Result<()> {
 }
 
 /// Checks in the audit log that every command was refused, since followers send a leader no outcomes.
-fn had_no_effect(disk: &Disk, proposals: &[Proposal]) -> Result<()> {
+fn had_no_effect(disk: &StolenDisk, proposals: &[Proposal]) -> Result<()> {
     let given: BTreeMap<_, _> = proposals.iter().map(|it| (it.request, it)).collect();
     let mut judged = BTreeSet::new();
     let read = disk.state.read();

@@ -1,4 +1,8 @@
 //! Opens an age file step by step, because the `age` crate does not reveal the intermediate keys.
+#![allow(
+    deprecated,
+    reason = "age prefers post-quantum recipients, but custodians have X25519 keys"
+)]
 
 use age::secrecy::ExposeSecret;
 use age::x25519::Identity;

@@ -5,14 +5,14 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use conclave_harness::pki::Pki;
-use conclave_harness::{Cli, Result, ensure};
+use conclave_harness::{CliRunner, Result, ensure};
 use tempfile::TempDir;
 
 use crate::common::binary;
 
 #[test]
 fn the_example_for_three_hosts_is_valid_and_one_cluster() -> Result<()> {
-    let desk = Desk::new()?;
+    let desk = DeploymentFixture::new()?;
     let mut clusters = Vec::new();
     for id in 1..=3 {
         let text = fs::read_to_string(deploy(&format!("three-hosts/conclave-{id}.toml")))?;
@@ -34,7 +34,7 @@ fn the_example_for_three_hosts_is_valid_and_one_cluster() -> Result<()> {
 
 #[test]
 fn the_annotated_example_is_valid() -> Result<()> {
-    let desk = Desk::new()?;
+    let desk = DeploymentFixture::new()?;
     let text = fs::read_to_string(deploy("conclave.example.toml"))?;
     let here = text.replace("/etc/conclave", &desk.path("pki"));
     desk.check(&desk.cli, &here)?.done().map(|_| ())
@@ -44,7 +44,7 @@ fn the_annotated_example_is_valid() -> Result<()> {
 /// directory, a key file must have no group permissions.
 #[test]
 fn a_key_is_taken_from_the_credentials_of_the_service() -> Result<()> {
-    let desk = Desk::new()?;
+    let desk = DeploymentFixture::new()?;
     let key = desk.path("pki/node-1.key");
     let text = fs::read_to_string(deploy("three-hosts/conclave-1.toml"))?;
     for (mode, credentials, code) in [
@@ -70,27 +70,27 @@ fn a_key_is_taken_from_the_credentials_of_the_service() -> Result<()> {
 }
 
 /// A directory with certificates for the three hosts of the examples.
-struct Desk {
+struct DeploymentFixture {
     dir: TempDir,
-    cli: Cli,
+    cli: CliRunner,
 }
 
-impl Desk {
-    fn new() -> Result<Desk> {
+impl DeploymentFixture {
+    fn new() -> Result<DeploymentFixture> {
         let dir = tempfile::tempdir()?;
-        let cli = Cli::new(binary()?, dir.path());
+        let cli = CliRunner::new(binary()?, dir.path());
         let pki = Pki::init(cli.clone(), &dir.path().join("pki"), "example")?;
         for id in 1..=3 {
             pki.issue_node(id, &format!("kms-{id}.example.org"))?;
         }
-        Ok(Desk { dir, cli })
+        Ok(DeploymentFixture { dir, cli })
     }
 
     fn path(&self, name: &str) -> String {
         self.dir.path().join(name).to_string_lossy().into_owned()
     }
 
-    fn check(&self, cli: &Cli, text: &str) -> Result<conclave_harness::Output> {
+    fn check(&self, cli: &CliRunner, text: &str) -> Result<conclave_harness::CliOutput> {
         let file = self.dir.path().join("conclave.toml");
         fs::write(&file, text)?;
         cli.run(&["server", "--config", &file.to_string_lossy(), "--check-config"])

@@ -6,7 +6,7 @@ use std::time::Duration;
 use conclave_harness::{Cluster, Failure, Result, Scale, ensure};
 
 use crate::common::binary;
-use crate::service::load::Load;
+use crate::service::load::KeyLifecycleLoad;
 
 /// The number of concurrent clients.
 const CLIENTS: usize = 24;
@@ -40,7 +40,7 @@ fn no_request_fails_while_a_node_stops_and_starts() -> Result<()> {
 }
 
 fn one_stop(cluster: &mut Cluster, id: u32, prefix: &str) -> Result<()> {
-    let load = Load::start(cluster, CLIENTS, prefix)?;
+    let load = KeyLifecycleLoad::start(cluster, CLIENTS, prefix)?;
     more(cluster, &load)?;
     cluster.wait(PATIENCE, "calls in flight", || match load.in_flight() {
         few if few < IN_FLIGHT => Err(format!("{few}")),
@@ -59,7 +59,7 @@ fn one_stop(cluster: &mut Cluster, id: u32, prefix: &str) -> Result<()> {
 }
 
 /// Waits until `ANSWERED` more requests have completed.
-fn more(cluster: &Cluster, load: &Load) -> Result<()> {
+fn more(cluster: &Cluster, load: &KeyLifecycleLoad) -> Result<()> {
     let enough = load.answered() + ANSWERED;
     cluster.wait(PATIENCE, "answered calls", || match load.answered() {
         few if few < enough => Err(format!("{few} of {enough}")),

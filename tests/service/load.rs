@@ -14,14 +14,14 @@ use conclave_harness::{Cluster, Failure, Result};
 const PLAIN: &[u8] = b"attack at dawn";
 
 /// A handle to the running client load.
-pub struct Load {
-    seen: Arc<Seen>,
+pub struct KeyLifecycleLoad {
+    seen: Arc<ClientLoadStats>,
     thread: JoinHandle<Result<()>>,
 }
 
 /// The statistics that the load clients collect, and their stop flag.
 #[derive(Debug, Default)]
-pub struct Seen {
+pub struct ClientLoadStats {
     stop: AtomicBool,
     in_flight: AtomicUsize,
     answered: AtomicU64,
@@ -29,23 +29,23 @@ pub struct Seen {
     failed: Mutex<Vec<String>>,
 }
 
-impl Load {
+impl KeyLifecycleLoad {
     /// Starts the clients, each with its own connection. Their first-choice nodes are spread evenly over the cluster.
-    pub fn start(cluster: &Cluster, clients: usize, prefix: &str) -> Result<Load> {
-        let seen = Arc::new(Seen::default());
+    pub fn start(cluster: &Cluster, clients: usize, prefix: &str) -> Result<KeyLifecycleLoad> {
+        let seen = Arc::new(ClientLoadStats::default());
         let mut workers = Vec::new();
         for number in 0..clients {
             let client = client(cluster, number)?;
             let alias = format!("{prefix}-{number}");
-            workers.push(Worker { client, alias, seen: seen.clone() });
+            workers.push(KeyLifecycleWorker { client, alias, seen: seen.clone() });
         }
         let thread = thread::spawn(move || {
             block_on(async move {
-                futures::future::join_all(workers.into_iter().map(Worker::run)).await;
+                futures::future::join_all(workers.into_iter().map(KeyLifecycleWorker::run)).await;
                 Ok(())
             })
         });
-        Ok(Load { seen, thread })
+        Ok(KeyLifecycleLoad { seen, thread })
     }
 
     /// Returns the number of requests that are awaiting a response.
@@ -59,7 +59,7 @@ impl Load {
     }
 
     /// Stops the clients once their current requests finish, and returns their statistics.
-    pub fn stop(self) -> Result<Arc<Seen>> {
+    pub fn stop(self) -> Result<Arc<ClientLoadStats>> {
         self.seen.stop.store(true, Ordering::SeqCst);
         let joined = self.thread.join();
         joined.unwrap_or_else(|_| Err(Failure::harness("the load's thread panicked")))?;
@@ -67,7 +67,7 @@ impl Load {
     }
 }
 
-impl Seen {
+impl ClientLoadStats {
     /// Returns the number of successful requests.
     pub fn answered(&self) -> u64 {
         self.answered.load(Ordering::SeqCst)
@@ -98,13 +98,13 @@ fn client(cluster: &Cluster, number: usize) -> Result<Client> {
     client.map_err(|error| Failure::harness(format!("no client: {error}")))
 }
 
-struct Worker {
+struct KeyLifecycleWorker {
     client: Client,
     alias: String,
-    seen: Arc<Seen>,
+    seen: Arc<ClientLoadStats>,
 }
 
-impl Worker {
+impl KeyLifecycleWorker {
     async fn run(self) {
         let mut number = 0;
         while !self.seen.stop.load(Ordering::SeqCst) {

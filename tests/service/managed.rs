@@ -8,7 +8,7 @@ use conclave_harness::{Cluster, Result, ensure};
 use rustix::process::Signal;
 
 use crate::common::binary;
-use crate::service::manager::{Manager, WATCHDOG};
+use crate::service::manager::{MockServiceManager, WATCHDOG};
 
 /// A generous timeout, allowing for a debug build on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -17,7 +17,7 @@ const SIGNS: usize = 6;
 
 #[test]
 fn a_node_is_ready_when_it_serves_and_tells_its_state() -> Result<()> {
-    let manager = Manager::start()?;
+    let manager = MockServiceManager::start()?;
     let mut cluster = manager.manage(1, Cluster::builder(&binary()?).members(1)).prepare()?;
     cluster.node(1).spawn()?;
     let (before, _) = manager.wait("READY=1", PATIENCE)?;
@@ -43,7 +43,7 @@ fn a_node_is_ready_when_it_serves_and_tells_its_state() -> Result<()> {
 
 #[test]
 fn a_start_that_is_refused_is_never_ready() -> Result<()> {
-    let manager = Manager::start()?;
+    let manager = MockServiceManager::start()?;
     let mut cluster = manager.manage(1, Cluster::builder(&binary()?).members(1)).prepare()?;
     let taken = TcpListener::bind(cluster.address(1))?;
     cluster.node(1).spawn()?;
@@ -59,7 +59,7 @@ fn a_start_that_is_refused_is_never_ready() -> Result<()> {
 /// A node that is alone, sealed and leaderless still pings the watchdog; a frozen process does not.
 #[test]
 fn a_node_that_hangs_is_ended_and_serves_again() -> Result<()> {
-    let manager = Manager::start()?;
+    let manager = MockServiceManager::start()?;
     let mut cluster = manager.manage(2, Cluster::builder(&binary()?)).prepare()?;
     cluster.node(2).start()?;
     lives(&manager)?;
@@ -88,7 +88,7 @@ fn a_node_that_hangs_is_ended_and_serves_again() -> Result<()> {
 }
 
 /// Checks that a watchdog ping arrives within each watchdog period.
-fn lives(manager: &Manager) -> Result<()> {
+fn lives(manager: &MockServiceManager) -> Result<()> {
     manager.so_far();
     let mut last = Instant::now();
     for sign in 0..SIGNS {

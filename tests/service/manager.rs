@@ -7,7 +7,7 @@ use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use conclave_harness::cluster::Builder;
+use conclave_harness::cluster::TestClusterBuilder;
 use conclave_harness::node::Node;
 use conclave_harness::{Failure, Result};
 use rustix::process::{Pid, Signal, kill_process};
@@ -23,22 +23,22 @@ const DATAGRAM: usize = 4096;
 const HANG_UP: &str = "HANG UP";
 
 /// A mock service manager for one node.
-pub struct Manager {
+pub struct MockServiceManager {
     dir: TempDir,
-    told: Receiver<Told>,
+    told: Receiver<NotifyLine>,
     listening: Option<JoinHandle<()>>,
 }
 
 /// One line of a notify message, with its arrival time.
 #[derive(Debug)]
-pub struct Told {
+pub struct NotifyLine {
     pub at: Instant,
     pub line: String,
 }
 
-impl Manager {
+impl MockServiceManager {
     /// Binds the notify socket and starts the listener thread.
-    pub fn start() -> Result<Manager> {
+    pub fn start() -> Result<MockServiceManager> {
         let dir = tempfile::tempdir()?;
         let socket = UnixDatagram::bind(path(&dir))?;
         let (tell, told) = mpsc::channel();
@@ -49,18 +49,18 @@ impl Manager {
                 let at = Instant::now();
                 let text = String::from_utf8(buffer[..length].to_vec()).unwrap();
                 for line in text.lines() {
-                    let told = Told { at, line: line.to_owned() };
+                    let told = NotifyLine { at, line: line.to_owned() };
                     if line == HANG_UP || tell.send(told).is_err() {
                         return;
                     }
                 }
             }
         });
-        Ok(Manager { dir, told, listening: Some(listening) })
+        Ok(MockServiceManager { dir, told, listening: Some(listening) })
     }
 
     /// Configures node `id` to report to this service manager, with the watchdog enabled.
-    pub fn manage(&self, id: u32, cluster: Builder) -> Builder {
+    pub fn manage(&self, id: u32, cluster: TestClusterBuilder) -> TestClusterBuilder {
         let watchdog = WATCHDOG.as_micros().to_string();
         cluster.node_env(id, "NOTIFY_SOCKET", path(&self.dir)).node_env(
             id,
@@ -70,7 +70,7 @@ impl Manager {
     }
 
     /// Returns the next notification line, or `None` if none arrives within `limit`.
-    pub fn next(&self, limit: Duration) -> Option<Told> {
+    pub fn next(&self, limit: Duration) -> Option<NotifyLine> {
         match self.told.recv_timeout(limit) {
             Ok(told) => Some(told),
             Err(RecvTimeoutError::Timeout) => None,
@@ -130,7 +130,7 @@ impl Manager {
     }
 }
 
-impl Drop for Manager {
+impl Drop for MockServiceManager {
     fn drop(&mut self) {
         let hung_up = UnixDatagram::unbound()
             .and_then(|socket| socket.send_to(HANG_UP.as_bytes(), path(&self.dir)));

@@ -1,10 +1,10 @@
 //! The `AcceptTime` RPC: confirms a jump of the majority's wall clocks that cluster time has not followed.
 
-use crate::call::Call;
+use crate::call::CallContext;
 use crate::error::ApiError;
-use crate::mutate::{Basis, Mutation, unexpected_effect};
+use crate::mutate::{Mutation, PrepareContext, unexpected_effect};
 use crate::operator::OperatorService;
-use crate::read_point::Target;
+use crate::read_point::AccessTarget;
 use crate::render::timestamp;
 use conclave_core::command::{AcceptTime, Command};
 use conclave_core::outcome::Effect;
@@ -12,9 +12,9 @@ use conclave_core::roles::Action;
 use conclave_proto::{rpc, v1};
 
 impl OperatorService {
-    pub(crate) async fn believe(
+    pub(crate) async fn accept_clock_jump(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::AcceptTimeRequest,
     ) -> Result<v1::AcceptTimeAnswer, ApiError> {
         let asked = call.asked::<rpc::AcceptTime>(request)?;
@@ -25,9 +25,9 @@ impl OperatorService {
             ));
         }
         let ahead_ms = request.ahead_s.saturating_mul(1_000);
-        let (action, on) = (Action::SetDeletionFloor, Target::Cluster);
+        let (action, on) = (Action::SetDeletionFloor, AccessTarget::Cluster);
         let mutation = Mutation { call, asked, action, on };
-        let accept = &mut |_: &Basis<'_>| Ok(Command::AcceptTime(AcceptTime { ahead_ms }));
+        let accept = &mut |_: &PrepareContext<'_>| Ok(Command::AcceptTime(AcceptTime { ahead_ms }));
         let done = self.members.mutations.run(mutation, accept).await?;
         let Effect::Time { at_ms } = done.effect else { return Err(unexpected_effect()) };
         let (log_index, replayed) = (done.index, done.replayed);

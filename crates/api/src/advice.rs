@@ -3,9 +3,9 @@
 //! RPC names (`EnableKey`) and field names (`force`) are written in backticks, so that the CLI can replace them with
 //! its own commands and flags.
 
-use conclave_core::lifecycle::{Allowed, KeyAction, KeyState, PolicyProblem};
+use conclave_core::lifecycle::{Allowed, DeletionPolicyError, KeyAction, KeyState};
 use conclave_core::outcome::{
-    CeremonyProblem, KindProblem, ObjectKind, Refusal, VersionProblem, one_or_other,
+    CeremonyProblem, KeyKindProblem, ObjectKind, Refusal, VersionProblem, join_with_or,
 };
 use conclave_core::roles::{Action, Role};
 use std::borrow::Cow;
@@ -64,10 +64,12 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
         Refusal::AlreadyExists { .. } => "choose another name",
         Refusal::KeyState { state, action, allowed } => after_key_state(*state, *action, *allowed),
         Refusal::KeyKind { problem } => match problem {
-            KindProblem::Secret => "export it: `ExportKey`; or use another key",
-            KindProblem::NotExportable => "create or import a key that is exportable: `exportable`",
-            KindProblem::Imported => "import the new version: `ImportKey` with `into`",
-            KindProblem::Generated => "rotate it: `RotateKey`",
+            KeyKindProblem::Secret => "export it: `ExportKey`; or use another key",
+            KeyKindProblem::NotExportable => {
+                "create or import a key that is exportable: `exportable`"
+            }
+            KeyKindProblem::Imported => "import the new version: `ImportKey` with `into`",
+            KeyKindProblem::Generated => "rotate it: `RotateKey`",
         },
         Refusal::InstanceClosing { .. } => "reopen the instance first: `ReopenInstance`",
         Refusal::Expired => "create a new key; an expired one can still be purged",
@@ -112,7 +114,7 @@ fn after_denial(action: Action) -> String {
     let Some(role) = action.permitted_by().next() else { return String::new() };
     format!(
         "ask {} to bind the role {role}: `BindRole`",
-        one_or_other(role.granted_by().map(with_article))
+        join_with_or(role.granted_by().map(with_article))
     )
 }
 
@@ -181,15 +183,17 @@ fn after_ceremony(problem: CeremonyProblem) -> &'static str {
     }
 }
 
-fn after_policy(problem: PolicyProblem) -> &'static str {
+fn after_policy(problem: DeletionPolicyError) -> &'static str {
     match problem {
-        PolicyProblem::RestoreAfterPurge => "shorten the restore window, or purge later",
-        PolicyProblem::FloorAfterPurge => "lower the purge floor, or purge later",
-        PolicyProblem::TooLong => "check the unit: 30s 15m 72h 30d",
-        PolicyProblem::UnderFloor { .. } => {
+        DeletionPolicyError::RestoreAfterPurge => "shorten the restore window, or purge later",
+        DeletionPolicyError::FloorAfterPurge => "lower the purge floor, or purge later",
+        DeletionPolicyError::TooLong => "check the unit: 30s 15m 72h 30d",
+        DeletionPolicyError::UnderFloor { .. } => {
             "lengthen grace or restore window; an Administrator sets the floor"
         }
-        PolicyProblem::Shortened => "give windows that are as long or longer, and nothing else",
+        DeletionPolicyError::Shortened => {
+            "give windows that are as long or longer, and nothing else"
+        }
     }
 }
 

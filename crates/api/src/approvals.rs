@@ -3,14 +3,14 @@
 mod acceptance;
 mod policies;
 
-use crate::call::Call;
+use crate::call::CallContext;
 use crate::error::ApiError;
-use crate::gate::Gate;
+use crate::gate::NodeContext;
 use crate::handlers::handlers;
-use crate::mutate::{Done, Mutations, unexpected_effect};
+use crate::mutate::{AppliedMutation, MutationPipeline, unexpected_effect};
 use crate::render;
 use crate::validate;
-use conclave_core::approvals::{ApprovalRecord, is_seen};
+use conclave_core::approvals::{ApprovalRecord, is_visible_to};
 use conclave_core::command::{Approve, Command, RejectApproval, WithdrawApproval};
 use conclave_core::ids::{ApprovalId, PrincipalId};
 use conclave_core::outcome::{Effect, ObjectKind};
@@ -23,8 +23,8 @@ use std::sync::Arc;
 
 /// Implements the `Approvals` gRPC service. See `proto/conclave/v1/approvals.proto`.
 pub(crate) struct ApprovalsService {
-    pub(crate) gate: Arc<Gate>,
-    pub(crate) mutations: Arc<Mutations>,
+    pub(crate) gate: Arc<NodeContext>,
+    pub(crate) mutations: Arc<MutationPipeline>,
 }
 
 conclave_proto::approvals_calls! { handlers Approvals for ApprovalsService, get_ref }
@@ -32,7 +32,7 @@ conclave_proto::approvals_calls! { handlers Approvals for ApprovalsService, get_
 impl ApprovalsService {
     async fn list_approvals(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::ListApprovalsRequest,
     ) -> Result<v1::ListApprovalsAnswer, ApiError> {
         let limit = validate::limit(request.limit)?;
@@ -51,7 +51,7 @@ impl ApprovalsService {
             for record in &page {
                 let now = record.state_at(&state, point.now.approvals_ms()).name();
                 if wanted.is_none_or(|wanted| wanted == now)
-                    && is_seen(&state, &who, record, point.now.rights_ms())
+                    && is_visible_to(&state, &who, record, point.now.rights_ms())
                 {
                     approvals.push(render::approvals::approval(&state, &point, record, caller));
                     if approvals.len() == limit {
@@ -66,7 +66,7 @@ impl ApprovalsService {
 
     async fn get_approval(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::GetApprovalRequest,
     ) -> Result<v1::ApprovalAnswer, ApiError> {
         let id = validate::approval_id(&request.id)?;
@@ -75,7 +75,7 @@ impl ApprovalsService {
         let snapshot = self.gate.replica().state();
         let state = State(&*snapshot);
         let is_seen =
-            |record: &ApprovalRecord| is_seen(&state, &who, record, point.now.rights_ms());
+            |record: &ApprovalRecord| is_visible_to(&state, &who, record, point.now.rights_ms());
         let record = state.approval(id).filter(is_seen);
         let record = record.ok_or_else(|| ApiError::not_found(ObjectKind::Approval, id))?;
         Ok(v1::ApprovalAnswer {
@@ -87,7 +87,7 @@ impl ApprovalsService {
 
     async fn approve(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::ApproveRequest,
     ) -> Result<v1::ApprovalAnswer, ApiError> {
         let signature = validate::signature(request.signature.as_ref())?;
@@ -97,7 +97,7 @@ impl ApprovalsService {
 
     async fn reject_approval(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::DecideRequest,
     ) -> Result<v1::ApprovalAnswer, ApiError> {
         let command = |approval| Command::RejectApproval(RejectApproval { approval });
@@ -106,7 +106,7 @@ impl ApprovalsService {
 
     async fn withdraw_approval(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::DecideRequest,
     ) -> Result<v1::ApprovalAnswer, ApiError> {
         let command = |approval| Command::WithdrawApproval(WithdrawApproval { approval });
@@ -115,14 +115,14 @@ impl ApprovalsService {
 
     async fn decide<R: Rpc<Request: Change>>(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &R::Request,
         id: &str,
         command: impl Fn(ApprovalId) -> Command,
     ) -> Result<v1::ApprovalAnswer, ApiError> {
         let asked = call.asked::<R>(request)?;
         let id = validate::approval_id(id)?;
-        let Done { index, replayed, effect } =
+        let AppliedMutation { index, replayed, effect } =
             self.mutations.decide(call, asked, command(id)).await?;
         let Effect::Approval { approval, .. } = effect else { return Err(unexpected_effect()) };
         let snapshot = self.gate.state_at(index, &call.deadline).await?;

@@ -3,20 +3,22 @@
 mod reading;
 pub(crate) mod refusals;
 
-use crate::call::Call;
+use crate::call::CallContext;
 use crate::error::ApiError;
-use crate::gate::Gate;
+use crate::gate::NodeContext;
 use crate::handlers::handlers;
 use crate::read_point::ReadPoint;
 use crate::render::audit::records;
 use crate::render::timestamp;
-use crate::seal::message::{Ask, Reply, unexpected};
+use crate::seal::message::{SealPeerReply, SealRequest_, unexpected};
 use crate::validate::{self, KeySelector};
 use conclave_core::audit::AuditRecord;
 use conclave_core::ids::MemberId;
-use conclave_core::journal::UseJournal;
+use conclave_core::journal::AuditJournal;
 use conclave_core::journal::files::AuditStore;
-use conclave_core::journal::search::{Found, Newest, Portion, Reading, Search, merged};
+use conclave_core::journal::search::{
+    AuditReadPage, AuditReadRequest, AuditSearchQuery, AuditSearchResult, RecordCollector, merged,
+};
 use conclave_core::replica::{Member, Unavailable};
 use conclave_core::roles::Action;
 use conclave_core::state::State;
@@ -27,24 +29,24 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Number of control-plane audit records read from the state per batch.
-const PAGE: u64 = 1_000;
+const AUDIT_READ_BATCH: u64 = 1_000;
 /// Timeout for an audit search on a peer, which may have to read a gigabyte.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long before the caller's deadline to stop waiting for peers, so that the response arrives in time.
-const ANSWER_BEFORE: Duration = Duration::from_secs(1);
+const RESPONSE_MARGIN: Duration = Duration::from_secs(1);
 
 /// This node's audit storage, apart from the per-thread data-plane logs of the threads that serve clients.
 #[derive(Clone, Default)]
-pub struct AuditRecords {
+pub struct AuditStorage {
     /// Read access to this node's audit log files.
     pub files: Option<Arc<dyn AuditStore>>,
     /// The audit log for refused calls.
-    pub refusals: Option<Arc<dyn UseJournal>>,
+    pub refusals: Option<Arc<dyn AuditJournal>>,
     /// The audit log for copies of the state, such as backups written or downloaded.
-    pub copies: Option<Arc<dyn UseJournal>>,
+    pub copies: Option<Arc<dyn AuditJournal>>,
 }
 
-impl std::fmt::Debug for AuditRecords {
+impl std::fmt::Debug for AuditStorage {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("AuditRecords")
     }
@@ -52,7 +54,7 @@ impl std::fmt::Debug for AuditRecords {
 
 /// Implements the `Audit` gRPC service. See `proto/conclave/v1/audit.proto`.
 pub(crate) struct AuditService {
-    pub(crate) gate: Arc<Gate>,
+    pub(crate) gate: Arc<NodeContext>,
 }
 
 conclave_proto::audit_calls! { handlers Audit for AuditService, get_ref }
@@ -60,7 +62,7 @@ conclave_proto::audit_calls! { handlers Audit for AuditService, get_ref }
 impl AuditService {
     async fn list_audit(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::ListAuditRequest,
     ) -> Result<v1::ListAuditAnswer, ApiError> {
         let point = self.gate.fresh(call).await?;
@@ -70,9 +72,9 @@ impl AuditService {
         let others = ask_others(
             &self.gate,
             call,
-            |_| Ask::Uses(search.clone()),
+            |_| SealRequest_::Uses(search.clone()),
             |node, reply| match reply {
-                Reply::Uses(found) if found.can_be_of(node, &search) => Some(found),
+                SealPeerReply::Uses(found) if found.can_be_of(node, &search) => Some(found),
                 _ => None,
             },
         );
@@ -107,7 +109,7 @@ impl AuditService {
 
     async fn read_audit(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::ReadAuditRequest,
     ) -> Result<v1::ReadAuditAnswer, ApiError> {
         let point = self.gate.fresh(call).await?;
@@ -127,10 +129,10 @@ impl AuditService {
 
     fn search(
         &self,
-        call: &Call,
+        call: &CallContext,
         point: &ReadPoint,
         request: &v1::ListAuditRequest,
-    ) -> Result<Search, ApiError> {
+    ) -> Result<AuditSearchQuery, ApiError> {
         let snapshot = self.gate.replica().state();
         let state = State(&*snapshot);
         let principal = match &request.principal[..] {
@@ -142,13 +144,13 @@ impl AuditService {
             Some(KeySelector::Id(id)) => Some(id),
             Some(alias) => {
                 let found = point.key(call, &state, &alias);
-                let missing = || crate::read_point::Target::Key(&alias).missing(call);
+                let missing = || crate::read_point::AccessTarget::Key(&alias).missing(call);
                 Some(found.ok_or_else(missing)?.id)
             }
             None => None,
         };
         let before_ms = validate::time("before", request.before)?.unwrap_or(u64::MAX);
-        Ok(Search {
+        Ok(AuditSearchQuery {
             from_ms: validate::time("from", request.from)?.unwrap_or(0),
             before_ms,
             principal,
@@ -160,15 +162,15 @@ impl AuditService {
     }
 
     /// Searches the control-plane audit log: recent records in the state, then older ones in local files.
-    async fn changes(&self, search: Search) -> Result<Found, ApiError> {
+    async fn changes(&self, search: AuditSearchQuery) -> Result<AuditSearchResult, ApiError> {
         let (replica, files) = (self.gate.replica().clone(), self.gate.config.audit.files.clone());
         blocking(&self.gate, move || {
             let snapshot = replica.state();
             let state = State(&*snapshot);
-            let mut newest = Newest::of(&search);
+            let mut newest = RecordCollector::of(&search);
             let mut next = state.machine().next_audit;
             while next > 0 {
-                let from = next.saturating_sub(PAGE);
+                let from = next.saturating_sub(AUDIT_READ_BATCH);
                 let mut page = state.audit(from, (next - from) as usize);
                 page.retain(|record| record.seq < next);
                 let Some((oldest, oldest_ms)) = page.first().map(|it| (it.seq, it.at_ms)) else {
@@ -200,25 +202,34 @@ impl AuditService {
 }
 
 /// Searches this node's data-plane audit log, newest record first.
-pub(crate) async fn uses(gate: &Gate, search: Search) -> Result<Found, ApiError> {
+pub(crate) async fn uses(
+    gate: &NodeContext,
+    search: AuditSearchQuery,
+) -> Result<AuditSearchResult, ApiError> {
     let search = bounded(search);
     match gate.config.audit.files.clone() {
         Some(files) => blocking(gate, move || files.uses(&search)).await,
-        None => Ok(Newest::of(&search).found()),
+        None => Ok(RecordCollector::of(&search).found()),
     }
 }
 
 /// Reads this node's data-plane audit log in log order, starting at the positions in `reading`.
-pub(crate) async fn read_uses(gate: &Gate, reading: Reading) -> Result<Portion, ApiError> {
-    let reading = Reading { search: bounded(reading.search), ..reading };
+pub(crate) async fn read_uses(
+    gate: &NodeContext,
+    reading: AuditReadRequest,
+) -> Result<AuditReadPage, ApiError> {
+    let reading = AuditReadRequest { search: bounded(reading.search), ..reading };
     match gate.config.audit.files.clone() {
         Some(files) => blocking(gate, move || files.read_uses(&reading)).await,
-        None => Ok(Portion { is_end: true, ..Portion::default() }),
+        None => Ok(AuditReadPage { is_end: true, ..AuditReadPage::default() }),
     }
 }
 
 /// Reads control-plane audit records from this node's files, starting at sequence number `from`.
-pub(crate) async fn read_changes(gate: &Gate, from: u64) -> Result<Vec<AuditRecord>, ApiError> {
+pub(crate) async fn read_changes(
+    gate: &NodeContext,
+    from: u64,
+) -> Result<Vec<AuditRecord>, ApiError> {
     match gate.config.audit.files.clone() {
         Some(files) => blocking(gate, move || files.read_changes(from)).await,
         None => Ok(Vec::new()),
@@ -226,18 +237,18 @@ pub(crate) async fn read_changes(gate: &Gate, from: u64) -> Result<Vec<AuditReco
 }
 
 /// Caps the result limit of a search, because a peer may request more than the maximum.
-fn bounded(search: Search) -> Search {
-    Search { limit: search.limit.min(Search::MOST), ..search }
+fn bounded(search: AuditSearchQuery) -> AuditSearchQuery {
+    AuditSearchQuery { limit: search.limit.min(AuditSearchQuery::MOST), ..search }
 }
 
 /// Sends the request built by `ask` to each peer. A peer that misses the caller's deadline yields an error.
 async fn ask_others<T>(
-    gate: &Gate,
-    call: &Call,
-    ask: impl Fn(&Member) -> Ask,
-    take: impl Fn(u32, Reply) -> Option<T>,
+    gate: &NodeContext,
+    call: &CallContext,
+    ask: impl Fn(&Member) -> SealRequest_,
+    take: impl Fn(u32, SealPeerReply) -> Option<T>,
 ) -> Vec<(Member, Result<T, ApiError>)> {
-    let time = call.deadline.remaining().saturating_sub(ANSWER_BEFORE).min(SEARCH_TIMEOUT);
+    let time = call.deadline.remaining().saturating_sub(RESPONSE_MARGIN).min(SEARCH_TIMEOUT);
     let replica = gate.replica();
     let own = replica.member_id();
     let others = replica.members().into_iter().filter(|member| member.member != own.0);
@@ -245,7 +256,8 @@ async fn ask_others<T>(
         let asked = replica.send_seal_message(MemberId(member.member), ask(&member).encode(), time);
         let answer = match asked.await {
             Ok(answer) => {
-                let taken = Reply::decode(&answer).and_then(|reply| take(member.node_id, reply));
+                let taken =
+                    SealPeerReply::decode(&answer).and_then(|reply| take(member.node_id, reply));
                 taken.ok_or_else(unexpected)
             }
             Err(error) => Err(error.into()),
@@ -257,7 +269,7 @@ async fn ask_others<T>(
 
 /// Runs a blocking audit read, one at a time. Queued reads hold no thread and are dropped if the caller cancels.
 async fn blocking<T: Send + 'static>(
-    gate: &Gate,
+    gate: &NodeContext,
     work: impl FnOnce() -> std::io::Result<T> + Send + 'static,
 ) -> Result<T, ApiError> {
     let turn = gate.searches.clone().lock_owned().await;

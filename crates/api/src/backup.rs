@@ -4,21 +4,21 @@
 pub(crate) mod alarm;
 mod scheduled;
 
-use crate::call::Call;
+use crate::call::CallContext;
 use crate::error::ApiError;
-use crate::gate::Gate;
-use crate::key_use::KeyUse;
-use crate::mutate::Mutations;
+use crate::gate::NodeContext;
+use crate::key_use::KeyUseManager;
+use crate::mutate::MutationPipeline;
 use crate::render::timestamp;
 use arc_swap::ArcSwapOption;
 use conclave_core::alarms::{Alarm, AlarmKind};
-use conclave_core::backup::{Header, Signature};
+use conclave_core::backup::{BackupHeader, BackupSignature};
 use conclave_core::command::{Command, NoteBackup};
 use conclave_core::entry::Caller;
 use conclave_core::ids::PrincipalId;
-use conclave_core::journal::{Operation, Use};
+use conclave_core::journal::{JournalRecord, Operation};
 use conclave_core::model::SealRecord;
-use conclave_core::replica::StateCopy;
+use conclave_core::replica::StateSnapshotFile;
 use conclave_core::roles::Action;
 use conclave_core::seams::{Entropy, random_uuid};
 use conclave_core::state::State;
@@ -32,58 +32,62 @@ use std::time::Duration;
 use tokio::sync::watch;
 use uuid::Uuid;
 
-pub use scheduled::{End, Next, Preview, Whole, Written};
+pub use scheduled::{BackupPosition, BackupPruningPreview, BackupStep, FullBackup, WrittenBackup};
 
 /// Maximum number of backup bytes in one response.
-const PART: usize = 1 << 20;
+const BACKUP_CHUNK_BYTES: usize = 1 << 20;
 /// How long a finished on-demand backup stays available for download.
-const KEPT: Duration = Duration::from_secs(600);
+const BACKUP_DOWNLOAD_TTL: Duration = Duration::from_secs(600);
 /// How long before the caller's deadline to stop waiting for a backup, so that the response arrives in time.
-const ANSWER_BEFORE: Duration = Duration::from_millis(500);
+const RESPONSE_MARGIN: Duration = Duration::from_millis(500);
 
 /// Creates this node's on-demand and scheduled backups.
-pub struct Backups {
-    gate: Arc<Gate>,
+pub struct BackupManager {
+    gate: Arc<NodeContext>,
     entropy: Arc<dyn Entropy>,
-    key_use: Arc<KeyUse>,
+    key_use: Arc<KeyUseManager>,
     /// The most recently requested on-demand backup.
-    newest: Mutex<Option<Backup>>,
+    newest: Mutex<Option<OnDemandBackup>>,
     /// The most recent scheduled backup that this node has written.
-    written: ArcSwapOption<Written>,
+    written: ArcSwapOption<WrittenBackup>,
     /// Previews which files a schedule would delete. Set by the writer of scheduled backups.
-    preview: OnceLock<Preview>,
+    preview: OnceLock<BackupPruningPreview>,
 }
 
 /// An on-demand backup that is in progress or ready for download.
 #[derive(Clone)]
-struct Backup {
+struct OnDemandBackup {
     id: Uuid,
-    made: watch::Receiver<Option<Made>>,
+    made: watch::Receiver<Option<BackupResult>>,
 }
 
-type Made = Result<Arc<Complete>, ApiError>;
+type BackupResult = Result<Arc<SignedBackup>, ApiError>;
 
-struct Complete {
+struct SignedBackup {
     head: Vec<u8>,
-    header: Header,
-    signature: Signature,
-    state: Arc<dyn StateCopy>,
+    header: BackupHeader,
+    signature: BackupSignature,
+    state: Arc<dyn StateSnapshotFile>,
     /// The principal and address of each client whose download is already in the audit log.
     readers: Mutex<BTreeSet<(PrincipalId, Option<IpAddr>)>>,
 }
 
-impl Backups {
-    pub(crate) fn new(gate: Arc<Gate>, entropy: Arc<dyn Entropy>, key_use: Arc<KeyUse>) -> Backups {
+impl BackupManager {
+    pub(crate) fn new(
+        gate: Arc<NodeContext>,
+        entropy: Arc<dyn Entropy>,
+        key_use: Arc<KeyUseManager>,
+    ) -> BackupManager {
         let (newest, written) = (Mutex::default(), ArcSwapOption::empty());
-        Backups { gate, entropy, key_use, newest, written, preview: OnceLock::new() }
+        BackupManager { gate, entropy, key_use, newest, written, preview: OnceLock::new() }
     }
 
     /// Returns one chunk of a backup. A request without an id starts a new backup, which replaces the previous one.
     pub(crate) async fn read(
         self: &Arc<Self>,
-        call: &Call,
+        call: &CallContext,
         request: &v1::ReadBackupRequest,
-        mutations: &Mutations,
+        mutations: &MutationPipeline,
     ) -> Result<v1::ReadBackupAnswer, ApiError> {
         let who = self.gate.fresh(call).await?.judge(call, Action::ManageMembers)?;
         let backup = match &request.id[..] {
@@ -92,7 +96,7 @@ impl Backups {
         };
         let (id, mut made) = (backup.id.to_string(), backup.made);
         let is_made = made.wait_for(Option::is_some);
-        let time = call.deadline.remaining().saturating_sub(ANSWER_BEFORE);
+        let time = call.deadline.remaining().saturating_sub(RESPONSE_MARGIN);
         let complete = match tokio::time::timeout(time, is_made).await {
             Ok(Ok(made)) => made.clone(),
             Ok(Err(_)) => Some(Err(ApiError::alarm("the backup has ended unexpectedly"))),
@@ -110,7 +114,7 @@ impl Backups {
         let data =
             data.await.map_err(std::io::Error::other).flatten().map_err(|error| failed(&error))?;
         if !data.is_empty() && offset + data.len() as u64 == length {
-            note_saved(call, mutations).await;
+            record_backup_saved(call, mutations).await;
         }
         Ok(v1::ReadBackupAnswer {
             id,
@@ -124,13 +128,14 @@ impl Backups {
     /// Writes the audit record of a download before any data is sent, once per principal and address.
     fn record_download(
         &self,
-        backup: &Complete,
+        backup: &SignedBackup,
         principal: PrincipalId,
         source: Option<IpAddr>,
     ) -> Result<(), ApiError> {
         let mut readers = backup.readers.lock();
         if !readers.contains(&(principal, source)) {
-            let mut copy = Use { principal, ..self.copy_record(Operation::ReadBackup, backup) };
+            let mut copy =
+                JournalRecord { principal, ..self.copy_record(Operation::ReadBackup, backup) };
             copy.details.source = source;
             self.record(copy)?;
             readers.insert((principal, source));
@@ -138,16 +143,21 @@ impl Backups {
         Ok(())
     }
 
-    fn copy_record(&self, operation: Operation, backup: &Complete) -> Use {
-        Use::of_copy(operation, self.gate.clock.wall_ms(), backup.header.index, backup.length())
+    fn copy_record(&self, operation: Operation, backup: &SignedBackup) -> JournalRecord {
+        JournalRecord::of_copy(
+            operation,
+            self.gate.clock.wall_ms(),
+            backup.header.index,
+            backup.length(),
+        )
     }
 
-    fn record(&self, copy: Use) -> Result<(), ApiError> {
+    fn record(&self, copy: JournalRecord) -> Result<(), ApiError> {
         let Some(journal) = &self.gate.config.audit.copies else { return Ok(()) };
         journal.append(&[copy]).map_err(|_| ApiError::audit_blocked())
     }
 
-    fn find(&self, id: &str) -> Result<Backup, ApiError> {
+    fn find(&self, id: &str) -> Result<OnDemandBackup, ApiError> {
         let found = self.newest.lock().clone().filter(|newest| newest.id.to_string() == id);
         found.ok_or_else(|| {
             let message = "this node does not have that backup, or not any more";
@@ -156,13 +166,13 @@ impl Backups {
     }
 
     /// Starts a backup, or joins the one in progress. The backup continues if the caller disconnects.
-    fn begin(self: &Arc<Self>) -> Backup {
+    fn begin(self: &Arc<Self>) -> OnDemandBackup {
         let mut newest = self.newest.lock();
         if let Some(running) = newest.as_ref().filter(|newest| newest.made.borrow().is_none()) {
             return running.clone();
         }
         let (done, made) = watch::channel(None);
-        let backup = Backup { id: random_uuid(&*self.entropy), made };
+        let backup = OnDemandBackup { id: random_uuid(&*self.entropy), made };
         *newest = Some(backup.clone());
         let (backups, id) = (self.clone(), backup.id);
         tokio::spawn(async move {
@@ -170,13 +180,13 @@ impl Backups {
             done.send_replace(Some(made));
             // Drop the sender's reference, so that the backup file is deleted once it expires and has no readers.
             drop(done);
-            tokio::time::sleep(KEPT).await;
+            tokio::time::sleep(BACKUP_DOWNLOAD_TTL).await;
             backups.newest.lock().take_if(|newest| newest.id == id);
         });
         backup
     }
 
-    async fn make(&self) -> Result<Complete, ApiError> {
+    async fn make(&self) -> Result<SignedBackup, ApiError> {
         if !self.key_use.seal.is_open() {
             return Err(ApiError::sealed());
         }
@@ -192,10 +202,10 @@ impl Backups {
         let cluster = report.cluster_id.unwrap_or_default();
         // The header must name the share epoch and command key of the copied state, so retry if they changed.
         let (state, seal) = loop {
-            let before = Opener::of(&self.seal()?);
+            let before = BackupKeyIds::of(&self.seal()?);
             let state = replica.copy_state().await.map_err(|error| failed(&error))?;
             let seal = self.seal()?;
-            if Opener::of(&seal) == before {
+            if BackupKeyIds::of(&seal) == before {
                 break (state, seal);
             }
         };
@@ -204,7 +214,7 @@ impl Backups {
             let next = "upgrade all nodes; then seal the cluster and unseal it: that makes the key";
             ApiError::new(Reason::FeatureLevel, message, next)
         })?;
-        let header = Header {
+        let header = BackupHeader {
             cluster,
             cluster_name: self.gate.config.cluster_name.clone(),
             keyspace: seal.keyspace.0,
@@ -222,7 +232,7 @@ impl Backups {
         let signature = self.key_use.seal.sign(&seal, &header.message());
         let signature = signature.ok_or_else(ApiError::sealed)?;
         let head = header.sealed(&signature);
-        Ok(Complete { head, header, signature, state, readers: Mutex::default() })
+        Ok(SignedBackup { head, header, signature, state, readers: Mutex::default() })
     }
 
     /// Returns the seal record from the latest state, which may be newer than the cached view.
@@ -233,15 +243,15 @@ impl Backups {
 
 /// The epoch of the shares that unseal a backup, and the public command key that signs it. Both are fixed per file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Opener(u32, Option<[u8; 32]>);
+struct BackupKeyIds(u32, Option<[u8; 32]>);
 
-impl Opener {
-    fn of(seal: &SealRecord) -> Opener {
-        Opener(seal.epoch, seal.command_key.as_ref().map(|key| key.public))
+impl BackupKeyIds {
+    fn of(seal: &SealRecord) -> BackupKeyIds {
+        BackupKeyIds(seal.epoch, seal.command_key.as_ref().map(|key| key.public))
     }
 }
 
-impl Complete {
+impl SignedBackup {
     fn length(&self) -> u64 {
         self.head.len() as u64 + self.state.length()
     }
@@ -250,14 +260,14 @@ impl Complete {
         let in_head = usize::try_from(offset).ok().and_then(|offset| self.head.get(offset..));
         match in_head {
             Some(rest) if !rest.is_empty() => Ok(rest.to_vec()),
-            _ => self.state.read(offset - self.head.len() as u64, PART),
+            _ => self.state.read(offset - self.head.len() as u64, BACKUP_CHUNK_BYTES),
         }
     }
 }
 
 /// Records that a client has downloaded a complete backup. If this fails the client still gets its backup; the only
 /// consequence is that the missing-backup alarm stays active.
-async fn note_saved(call: &Call, mutations: &Mutations) {
+async fn record_backup_saved(call: &CallContext, mutations: &MutationPipeline) {
     let (command, timeout) = (Command::NoteBackup(NoteBackup), call.deadline.remaining() / 2);
     if let Err(error) = mutations.propose_own(Caller::Cluster, command, timeout).await {
         tracing::warn!(%error, "the time of a saved backup cannot be recorded");

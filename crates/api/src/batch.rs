@@ -7,49 +7,49 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 /// A result that is set once and delivered to all waiting tasks together.
-pub(crate) struct Batch<T>(Mutex<Progress<T>>);
+pub(crate) struct SharedResult<T>(Mutex<SharedResultState<T>>);
 
-enum Progress<T> {
+enum SharedResultState<T> {
     /// The wakers of the waiting tasks. A slot becomes `None` when its future is dropped.
     Waiting(Vec<Option<Waker>>),
     Ended(T),
 }
 
-impl<T> Default for Batch<T> {
-    fn default() -> Batch<T> {
-        Batch(Mutex::new(Progress::Waiting(Vec::new())))
+impl<T> Default for SharedResult<T> {
+    fn default() -> SharedResult<T> {
+        SharedResult(Mutex::new(SharedResultState::Waiting(Vec::new())))
     }
 }
 
-impl<T: Clone> Batch<T> {
+impl<T: Clone> SharedResult<T> {
     /// Sets the result and wakes all waiting tasks.
     pub(crate) fn end(&self, result: T) {
-        let before = std::mem::replace(&mut *self.0.lock(), Progress::Ended(result));
-        if let Progress::Waiting(wakers) = before {
+        let before = std::mem::replace(&mut *self.0.lock(), SharedResultState::Ended(result));
+        if let SharedResultState::Waiting(wakers) = before {
             wakers.into_iter().flatten().for_each(Waker::wake);
         }
     }
 
     /// Returns a future that resolves to the result once it is set.
-    pub(crate) fn ended(self: Arc<Self>) -> Ended<T> {
-        Ended { batch: self, place: None }
+    pub(crate) fn ended(self: Arc<Self>) -> SharedResultFuture<T> {
+        SharedResultFuture { batch: self, place: None }
     }
 }
 
-/// The future returned by [`Batch::ended`].
-pub(crate) struct Ended<T> {
-    batch: Arc<Batch<T>>,
+/// The future returned by [`SharedResult::ended`].
+pub(crate) struct SharedResultFuture<T> {
+    batch: Arc<SharedResult<T>>,
     place: Option<usize>,
 }
 
-impl<T: Clone> Future for Ended<T> {
+impl<T: Clone> Future for SharedResultFuture<T> {
     type Output = T;
 
     fn poll(mut self: Pin<&mut Self>, task: &mut Context<'_>) -> Poll<T> {
         let me = &mut *self;
         match &mut *me.batch.0.lock() {
-            Progress::Ended(result) => Poll::Ready(result.clone()),
-            Progress::Waiting(wakers) => {
+            SharedResultState::Ended(result) => Poll::Ready(result.clone()),
+            SharedResultState::Waiting(wakers) => {
                 let place = *me.place.get_or_insert_with(|| {
                     wakers.push(None);
                     wakers.len() - 1
@@ -64,10 +64,10 @@ impl<T: Clone> Future for Ended<T> {
     }
 }
 
-impl<T> Drop for Ended<T> {
+impl<T> Drop for SharedResultFuture<T> {
     fn drop(&mut self) {
         if let Some(place) = self.place
-            && let Progress::Waiting(wakers) = &mut *self.batch.0.lock()
+            && let SharedResultState::Waiting(wakers) = &mut *self.batch.0.lock()
         {
             wakers[place] = None;
         }
@@ -81,7 +81,7 @@ mod tests {
 
     #[tokio::test]
     async fn all_who_wait_are_told_and_who_comes_later_too() {
-        let batch: Arc<Batch<u32>> = Arc::default();
+        let batch: Arc<SharedResult<u32>> = Arc::default();
         let waiting: Vec<_> = (0..3).map(|_| tokio::spawn(batch.clone().ended())).collect();
         let mut gone = batch.clone().ended();
         assert!((&mut gone).now_or_never().is_none());

@@ -1,12 +1,12 @@
 //! The service `conclave.v1.Bench`: baseline RPCs against which benchmarks compare the real ones.
 
-use crate::call::Call;
+use crate::call::CallContext;
 use crate::crypto::{CryptoService, within};
 use crate::error::ApiError;
-use crate::journaled::{Draft, Unrecorded};
-use crate::key_use::Wanted;
+use crate::journaled::{AuditDraft, Unaudited};
+use crate::key_use::KeyVersionSelector;
 use crate::validate;
-use conclave_core::command::Purpose;
+use conclave_core::command::KeyUsePurpose;
 use conclave_core::journal::Operation;
 use conclave_formats::limits::MAX_PLAINTEXT;
 use conclave_proto::v1::EchoDepth;
@@ -30,12 +30,12 @@ impl Bench for BenchService {
             return Ok(Response::new(v1::EchoAnswer { payload: request.into_inner().payload }));
         }
         // This audit record is written only at depth `Audited`.
-        let mut draft = Draft::new(Operation::Encrypt, request.get_ref().payload.len());
+        let mut draft = AuditDraft::new(Operation::Encrypt, request.get_ref().payload.len());
         let call = self.0.gate.call(&request)?;
         let outcome = self.descend(&call, request.get_ref(), depth, &mut draft).await;
         let outcome = outcome.map(|()| v1::EchoAnswer { payload: request.into_inner().payload });
         if depth == EchoDepth::Audited {
-            let ended = draft.ends(&*self.0.gate.clock, outcome.map(Unrecorded::new));
+            let ended = draft.ends(&*self.0.gate.clock, outcome.map(Unaudited::new));
             return self.0.journal.answer(ended).await;
         }
         Ok(Response::new(outcome?))
@@ -53,10 +53,10 @@ impl BenchService {
     /// Runs the stages of an `Encrypt` call up to `depth`, using the same functions as `Encrypt`.
     async fn descend(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::EchoRequest,
         depth: EchoDepth,
-        draft: &mut Draft,
+        draft: &mut AuditDraft,
     ) -> Result<(), ApiError> {
         within("payload", request.payload.len(), MAX_PLAINTEXT)?;
         match depth {
@@ -69,14 +69,14 @@ impl BenchService {
             }
             EchoDepth::Permitted => {
                 let selector = validate::key(&request.key)?;
-                let target = Wanted::Primary(&selector);
+                let target = KeyVersionSelector::Primary(&selector);
                 self.0
                     .key_use
-                    .permit_use(call, &Purpose::Encrypt { bytes: 0 }, &target, draft)
+                    .permit_use(call, &KeyUsePurpose::Encrypt { bytes: 0 }, &target, draft)
                     .await?;
             }
             EchoDepth::Encrypted | EchoDepth::Audited => {
-                let purpose = Purpose::Encrypt { bytes: request.payload.len() as u64 };
+                let purpose = KeyUsePurpose::Encrypt { bytes: request.payload.len() as u64 };
                 self.0
                     .encrypt_under(call, &request.key, purpose, &request.payload, &[], draft)
                     .await?;

@@ -1,10 +1,10 @@
 //! Middleware around every gRPC service. Adds the applied index to each response, converts tonic's own errors to the
 //! Conclave error format, and authenticates callers for services that do not do so themselves.
 
-use crate::call::{Call, INDEX};
+use crate::call::{CallContext, INDEX};
 use crate::error::ApiError;
-use crate::gate::Gate;
-use crate::rounds::Rounds;
+use crate::gate::NodeContext;
+use crate::rounds::ReadBarrierBatcher;
 use conclave_formats::Reason;
 use conclave_formats::limits::MAX_MESSAGE;
 use http::{HeaderValue, Request, Response};
@@ -20,38 +20,38 @@ use tower::Service;
 
 /// Wraps a gRPC service to authenticate callers, normalize tonic's errors and add the applied index header.
 #[derive(Clone)]
-pub(crate) struct Boundary<S> {
+pub(crate) struct GrpcMiddleware<S> {
     inner: S,
-    gate: Arc<Gate>,
-    rounds: Arc<Rounds>,
-    admission: Admission,
+    gate: Arc<NodeContext>,
+    rounds: Arc<ReadBarrierBatcher>,
+    admission: AuthRequirement,
 }
 
 /// Which callers the middleware passes on to the wrapped service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Admission {
+pub(crate) enum AuthRequirement {
     /// All callers: the service checks credentials itself where needed.
     Open,
     /// Only callers with a valid credential, whatever their roles.
     Authenticated,
 }
 
-impl<S> Boundary<S> {
+impl<S> GrpcMiddleware<S> {
     pub(crate) fn new(
         inner: S,
-        gate: Arc<Gate>,
-        rounds: &Arc<Rounds>,
-        admission: Admission,
-    ) -> Boundary<S> {
-        Boundary { inner, gate, rounds: rounds.clone(), admission }
+        gate: Arc<NodeContext>,
+        rounds: &Arc<ReadBarrierBatcher>,
+        admission: AuthRequirement,
+    ) -> GrpcMiddleware<S> {
+        GrpcMiddleware { inner, gate, rounds: rounds.clone(), admission }
     }
 }
 
-impl<S: NamedService> NamedService for Boundary<S> {
+impl<S: NamedService> NamedService for GrpcMiddleware<S> {
     const NAME: &'static str = S::NAME;
 }
 
-impl<S> Service<Request<Body>> for Boundary<S>
+impl<S> Service<Request<Body>> for GrpcMiddleware<S>
 where
     S: Service<Request<Body>, Response = Response<Body>, Error = Infallible>
         + Clone
@@ -79,7 +79,7 @@ where
                 Err(error) => Status::from(error).into_http(),
                 Ok(()) => inner.call(request).await?,
             };
-            if let Some(error) = own_form(&response) {
+            if let Some(error) = convert_transport_error(&response) {
                 response = Status::from(error).into_http();
             }
             let index = HeaderValue::from(gate.view.load().index());
@@ -89,24 +89,27 @@ where
     }
 }
 
-impl<S> Boundary<S> {
+impl<S> GrpcMiddleware<S> {
     /// Parses the call metadata if the middleware must authenticate the caller. Runs before the async block, because a
     /// request body cannot be shared across an await.
-    fn shown(&self, request: &Request<Body>) -> Option<Result<Call, ApiError>> {
-        (self.admission == Admission::Authenticated)
+    fn shown(&self, request: &Request<Body>) -> Option<Result<CallContext, ApiError>> {
+        (self.admission == AuthRequirement::Authenticated)
             .then(|| self.gate.call_of(request.headers(), request.extensions()))
     }
 }
 
-async fn admit(gate: &Gate, shown: Option<Result<Call, ApiError>>) -> Result<(), ApiError> {
+async fn admit(
+    gate: &NodeContext,
+    shown: Option<Result<CallContext, ApiError>>,
+) -> Result<(), ApiError> {
     let Some(call) = shown.transpose()? else { return Ok(()) };
     let admitted = gate.fresh(&call).await.and_then(|point| point.authenticate(&call));
-    admitted.map(drop).inspect_err(|error| gate.note_refusal(&call, "ServerReflectionInfo", error))
+    admitted.map(drop).inspect_err(|error| gate.audit_refusal(&call, "ServerReflectionInfo", error))
 }
 
 /// Converts an error that tonic produced before the handler ran into an `ApiError`. Such errors are recognized by their
 /// lack of status details, which Conclave's errors always have.
-fn own_form(response: &Response<Body>) -> Option<ApiError> {
+fn convert_transport_error(response: &Response<Body>) -> Option<ApiError> {
     let status = Status::from_header_map(response.headers())?;
     if !status.details().is_empty() {
         return None;

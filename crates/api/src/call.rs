@@ -1,15 +1,15 @@
 //! Per-call metadata apart from the request message: credential, deadline, minimum log index and connection.
 
 use crate::config::ApiConfig;
-use crate::credential::{self, Claim};
+use crate::credential::{self, PresentedCredential};
 use crate::deadline::Deadline;
 use crate::error::ApiError;
 use crate::identity::PeerIdentity;
-use crate::issuers::Issuers;
-use crate::quota::Quota;
-use crate::rounds::Rounds;
+use crate::issuers::JwtVerifier;
+use crate::quota::CallRateLimits;
+use crate::rounds::ReadBarrierBatcher;
 use crate::validate::{self, InstanceSelector};
-use conclave_core::canonical::Canonical;
+use conclave_core::canonical::CanonicalHasher;
 use conclave_core::ids::{InstanceId, KeyId, PrincipalId, RequestId};
 use conclave_core::seams::Clock;
 use conclave_formats::approval_reason;
@@ -29,7 +29,7 @@ pub(crate) const INSTANCE: &str = "x-conclave-instance";
 
 /// The request id and digest by which a retry of a mutation is recognized.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Asked {
+pub(crate) struct IdempotencyKey {
     /// The caller's request id.
     pub(crate) id: RequestId,
     /// Digest of the request. A retry with the same id must have the same digest.
@@ -38,14 +38,14 @@ pub(crate) struct Asked {
 
 /// The key or instance that a call targets, for the audit record of a refusal.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Object {
+pub(crate) enum AuditTarget {
     Key(KeyId),
     Instance(InstanceId),
 }
 
 /// The parsed metadata of one RPC, and the state that is collected while it is authenticated and authorized.
-pub(crate) struct Call {
-    claim: Result<Claim, ApiError>,
+pub(crate) struct CallContext {
+    claim: Result<PresentedCredential, ApiError>,
     /// The client's connection: certificate and source address.
     pub(crate) peer: PeerIdentity,
     /// The time by which the call must complete.
@@ -57,13 +57,13 @@ pub(crate) struct Call {
     /// The caller's justification for the request, shown to approvers.
     pub(crate) reason: Option<String>,
     /// The read barrier batcher of the runtime that serves this call.
-    pub(crate) rounds: Arc<Rounds>,
+    pub(crate) rounds: Arc<ReadBarrierBatcher>,
     /// Verifies JWTs against the keys of the trusted issuers.
-    pub(crate) issuers: Arc<Issuers>,
-    quota: Arc<Quota>,
+    pub(crate) issuers: Arc<JwtVerifier>,
+    quota: Arc<CallRateLimits>,
     principal: OnceLock<PrincipalId>,
     /// The key or instance that the call targets, once resolved.
-    object: OnceLock<Object>,
+    object: OnceLock<AuditTarget>,
     /// Whether the control-plane audit log already records the outcome of this call.
     is_in_chain: AtomicBool,
     /// Whether the call only revokes access, which exempts it from the instance's quota.
@@ -76,21 +76,21 @@ pub(crate) struct Call {
     leaves: OnceLock<()>,
 }
 
-impl Call {
+impl CallContext {
     /// Returns the request id of a mutation and a digest of the rest of the request. The digest covers the whole
     /// message, so that no field can be forgotten, plus the RPC name and the selected instance.
     pub(crate) fn asked<R: Rpc<Request: Change>>(
         &self,
         request: &R::Request,
-    ) -> Result<Asked, ApiError> {
+    ) -> Result<IdempotencyKey, ApiError> {
         // Reject a caller without a credential before processing a possibly large message.
         self.credential()?;
         let (id, rest) = request.take_apart();
         let id = validate::request_id(&id)?;
         let instance = self.instance.as_ref().map(ToString::to_string);
-        let mut form = Canonical::new("conclave request v2");
+        let mut form = CanonicalHasher::new("conclave request v2");
         form.text(R::PATH).optional(instance.as_deref().map(str::as_bytes));
-        Ok(Asked { id, digest: form.bytes(&rest).finish() })
+        Ok(IdempotencyKey { id, digest: form.bytes(&rest).finish() })
     }
 
     /// Parses the request's headers and connection data, and applies the per-source rate limit.
@@ -99,13 +99,13 @@ impl Call {
         extensions: &Extensions,
         config: &ApiConfig,
         clock: &Arc<dyn Clock>,
-        issuers: Arc<Issuers>,
-        quota: Arc<Quota>,
-    ) -> Result<Call, ApiError> {
+        issuers: Arc<JwtVerifier>,
+        quota: Arc<CallRateLimits>,
+    ) -> Result<CallContext, ApiError> {
         let peer: PeerIdentity = extensions.get().cloned().unwrap_or_default();
         quota.count_source(peer.source, clock.elapsed_ms())?;
-        Ok(Call {
-            claim: Claim::of(headers, &peer, config, &**clock),
+        Ok(CallContext {
+            claim: PresentedCredential::of(headers, &peer, config, &**clock),
             peer,
             deadline: Deadline::of(headers, clock)?,
             min_index: min_index(headers)?,
@@ -130,12 +130,12 @@ impl Call {
     }
 
     /// Returns the key or instance that the call targets, if it has been resolved.
-    pub(crate) fn object(&self) -> Option<Object> {
+    pub(crate) fn object(&self) -> Option<AuditTarget> {
         self.object.get().copied()
     }
 
     /// Records the key or instance that the call targets. Only the first value is kept.
-    pub(crate) fn is_about(&self, object: Object) {
+    pub(crate) fn is_about(&self, object: AuditTarget) {
         self.object.get_or_init(|| object);
     }
 
@@ -144,7 +144,7 @@ impl Call {
         self.is_in_chain.load(Ordering::Relaxed)
     }
 
-    /// Sets whether the state machine has recorded the outcome; see [`Call::is_in_chain`].
+    /// Sets whether the state machine has recorded the outcome; see [`CallContext::is_in_chain`].
     pub(crate) fn set_in_chain(&self, is_in_chain: bool) {
         self.is_in_chain.store(is_in_chain, Ordering::Relaxed);
     }
@@ -165,7 +165,7 @@ impl Call {
     }
 
     /// Returns whether the call may use a session that was started in `network`. A sign-out always may.
-    pub(crate) fn comes_from(&self, network: &str) -> bool {
+    pub(crate) fn may_use_session_from(&self, network: &str) -> bool {
         self.leaves.get().is_some() || credential::network(&self.peer).as_deref() == Some(network)
     }
 
@@ -176,7 +176,7 @@ impl Call {
     }
 
     /// Counts the call, at most once, against an instance's quota of `per_second` calls. Revocations are exempt.
-    pub(crate) fn count_in(
+    pub(crate) fn count_for_instance(
         &self,
         instance: InstanceId,
         per_second: NonZeroU32,
@@ -190,15 +190,15 @@ impl Call {
     }
 
     /// Returns the presented credential, or the error from parsing it.
-    pub(crate) fn claim(&self) -> Result<&Claim, ApiError> {
+    pub(crate) fn claim(&self) -> Result<&PresentedCredential, ApiError> {
         self.claim.as_ref().map_err(Clone::clone)
     }
 
     /// Returns the presented credential, or an error if there is none. This rejects anonymous callers before any other
     /// node is contacted.
-    pub(crate) fn credential(&self) -> Result<&Claim, ApiError> {
+    pub(crate) fn credential(&self) -> Result<&PresentedCredential, ApiError> {
         match self.claim()? {
-            Claim::Nothing => Err(credential::missing()),
+            PresentedCredential::Nothing => Err(credential::missing()),
             claim => Ok(claim),
         }
     }

@@ -1,9 +1,9 @@
 //! The part of a node's configuration that the API services use.
 
-use crate::audit::AuditRecords;
-use crate::courier::Notices;
-use crate::diagnose::Diagnose;
-use crate::issuers::FetchKeys;
+use crate::audit::AuditStorage;
+use crate::courier::NotificationTransportHandle;
+use crate::diagnose::HostCheckHook;
+use crate::issuers::FetchIssuerKeys;
 use arc_swap::ArcSwap;
 use std::collections::BTreeSet;
 use std::num::NonZeroU32;
@@ -27,19 +27,19 @@ pub struct ApiConfig {
     /// Returns the number of disk syncs that this process has made, for `conclave-bench`.
     pub syncs: fn() -> u64,
     /// Fetches the public keys of a JWT issuer.
-    pub fetch_keys: FetchKeys,
+    pub fetch_keys: FetchIssuerKeys,
     /// Peer-assisted unseals that this node grants to a member per day. With 0 it neither grants nor requests any.
     pub readmissions_per_day: u32,
     /// Reloads the node's TLS certificate and trusted CAs, and reports any problem with them.
-    pub reload: Reload,
-    /// Runs the host checks for the `Diagnose` RPC.
-    pub diagnose: Diagnose,
+    pub reload: TlsReloadHook,
+    /// Runs the host checks for the `HostCheckHook` RPC.
+    pub diagnose: HostCheckHook,
     /// This node's audit log storage.
-    pub audit: AuditRecords,
+    pub audit: AuditStorage,
     /// The transport for mail and webhook notifications.
-    pub notices: Notices,
+    pub notices: NotificationTransportHandle,
     /// Ids of nodes whose messages this node rejects, whatever their cluster membership.
-    pub refused: Refused,
+    pub refused: BlockedNodeIds,
     /// Rate limit per source address, in calls per second; `None` is unlimited.
     pub calls_per_source: Option<NonZeroU32>,
     /// Rate limit per principal, in calls per second; `None` is unlimited.
@@ -47,13 +47,13 @@ pub struct ApiConfig {
 }
 
 /// The ids of peers whose messages are rejected. The set can be replaced while the node runs.
-pub type Refused = Arc<ArcSwap<BTreeSet<u32>>>;
+pub type BlockedNodeIds = Arc<ArcSwap<BTreeSet<u32>>>;
 
 /// An optional callback that makes the node reload its TLS files.
 #[derive(Clone, Default)]
-pub struct Reload(pub Option<Arc<dyn Fn() -> Result<(), String> + Send + Sync>>);
+pub struct TlsReloadHook(pub Option<Arc<dyn Fn() -> Result<(), String> + Send + Sync>>);
 
-impl std::fmt::Debug for Reload {
+impl std::fmt::Debug for TlsReloadHook {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Reload")
     }
@@ -71,11 +71,11 @@ impl ApiConfig {
             syncs: || 0,
             fetch_keys: |_| Box::pin(async { Err("this node asks no issuers".to_owned()) }),
             readmissions_per_day: 0,
-            reload: Reload::default(),
-            diagnose: Diagnose::default(),
-            audit: AuditRecords::default(),
-            notices: Notices::default(),
-            refused: Refused::default(),
+            reload: TlsReloadHook::default(),
+            diagnose: HostCheckHook::default(),
+            audit: AuditStorage::default(),
+            notices: NotificationTransportHandle::default(),
+            refused: BlockedNodeIds::default(),
             calls_per_source: None,
             calls_per_principal: None,
         }

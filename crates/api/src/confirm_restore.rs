@@ -1,10 +1,10 @@
 //! The `ConfirmRestore` RPC, which resumes the deletion timers that a restore from backup has put on hold.
 
-use crate::call::Call;
+use crate::call::CallContext;
 use crate::error::ApiError;
-use crate::mutate::{Basis, Mutation, unexpected_effect};
+use crate::mutate::{Mutation, PrepareContext, unexpected_effect};
 use crate::operator::OperatorService;
-use crate::read_point::Target;
+use crate::read_point::AccessTarget;
 use conclave_core::command::{Command, ConfirmRestore};
 use conclave_core::outcome::Effect;
 use conclave_core::roles::Action;
@@ -13,13 +13,13 @@ use conclave_proto::{rpc, v1};
 impl OperatorService {
     pub(crate) async fn release_holds(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::ConfirmRestoreRequest,
     ) -> Result<v1::ConfirmRestoreAnswer, ApiError> {
         let asked = call.asked::<rpc::ConfirmRestore>(request)?;
-        let (action, on) = (Action::SetDeletionFloor, Target::Cluster);
+        let (action, on) = (Action::SetDeletionFloor, AccessTarget::Cluster);
         let mutation = Mutation { call, asked, action, on };
-        let confirm = &mut |_: &Basis<'_>| Ok(Command::ConfirmRestore(ConfirmRestore));
+        let confirm = &mut |_: &PrepareContext<'_>| Ok(Command::ConfirmRestore(ConfirmRestore));
         let done = self.members.mutations.run(mutation, confirm).await?;
         let Effect::RestoreConfirmed = done.effect else { return Err(unexpected_effect()) };
         Ok(v1::ConfirmRestoreAnswer { log_index: done.index, replayed: done.replayed })

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 /// A mail to one recipient.
 #[derive(Clone, Debug)]
-pub struct Mail {
+pub struct MailNotification {
     /// The recipient's address.
     pub to: String,
     /// The subject.
@@ -18,7 +18,7 @@ pub struct Mail {
 
 /// A signed webhook request in the Standard Webhooks format.
 #[derive(Clone, Debug)]
-pub struct Post {
+pub struct WebhookRequest {
     /// The destination URL. It may contain a secret.
     pub url: String,
     /// The message id. It is stable across retries, so that receivers can drop duplicates.
@@ -32,12 +32,12 @@ pub struct Post {
 }
 
 /// Delivers notifications by mail and webhook.
-pub trait Courier: Send + Sync {
+pub trait NotificationTransport: Send + Sync {
     /// Submits a mail to the mail server.
-    fn mail(&self, mail: Mail) -> BoxFuture<'_, Result<(), String>>;
+    fn mail(&self, mail: MailNotification) -> BoxFuture<'_, Result<(), String>>;
 
     /// Sends a request to a webhook.
-    fn post(&self, post: Post) -> BoxFuture<'_, Result<(), String>>;
+    fn post(&self, post: WebhookRequest) -> BoxFuture<'_, Result<(), String>>;
 
     /// Checks that the configuration allows subscriptions to send mail to this address.
     fn permits_mail(&self, address: &str) -> Result<(), String>;
@@ -48,9 +48,9 @@ pub trait Courier: Send + Sync {
 
 /// The node's notification transport; `None` if the node sends no notifications.
 #[derive(Clone, Default)]
-pub struct Notices(pub Option<Arc<dyn Courier>>);
+pub struct NotificationTransportHandle(pub Option<Arc<dyn NotificationTransport>>);
 
-impl std::fmt::Debug for Notices {
+impl std::fmt::Debug for NotificationTransportHandle {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Notices")
     }

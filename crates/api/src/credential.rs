@@ -1,17 +1,17 @@
 //! Parses the caller's credential and resolves it to a principal. Nothing here writes to the replicated log.
 
-use crate::call::Call;
+use crate::call::CallContext;
 use crate::config::ApiConfig;
 use crate::error::ApiError;
 use crate::identity::{PeerIdentity, network_of};
 use crate::issuers::Jwt;
-use conclave_core::access::AccessFacts;
+use conclave_core::access::AccessLookup;
 use conclave_core::entry::{Caller, CredentialRef};
 use conclave_core::ids::TokenId;
 use conclave_core::outcome::Refusal;
 use conclave_core::seams::Clock;
-use conclave_core::view::View;
-use conclave_crypto::token::Shown;
+use conclave_core::view::StateView;
+use conclave_crypto::token::PresentedTokenHash;
 use conclave_formats::Reason;
 use conclave_formats::names::CertName;
 use http::HeaderMap;
@@ -21,11 +21,11 @@ const SHOW_ONE: &str =
     "show a token (`token_file`) or a client certificate (`client_cert`, `client_key`)";
 
 /// The credential that a caller presents: parsed, but not yet checked against the state.
-pub(crate) enum Claim {
+pub(crate) enum PresentedCredential {
     /// No credential that identifies a caller.
     Nothing,
     /// An API token. It takes precedence over a client certificate.
-    Token(Shown),
+    Token(PresentedTokenHash),
     /// A JWT from an external issuer. It takes precedence over a client certificate.
     Jwt(Jwt),
     /// A principal's client certificate, identified by its SAN URI.
@@ -34,24 +34,26 @@ pub(crate) enum Claim {
     Operator(String),
 }
 
-impl Claim {
+impl PresentedCredential {
     /// Parses the credential from the `authorization` header or, without one, from the client certificate.
     pub(crate) fn of(
         headers: &HeaderMap,
         peer: &PeerIdentity,
         config: &ApiConfig,
         clock: &dyn Clock,
-    ) -> Result<Claim, ApiError> {
-        is_not_over(peer, clock)?;
+    ) -> Result<PresentedCredential, ApiError> {
+        check_certificate_expiry(peer, clock)?;
         if let Some(value) = headers.get(AUTHORIZATION) {
             let text = value.to_str().ok().and_then(|text| text.strip_prefix("Bearer "));
             let text =
                 text.ok_or_else(|| unauthenticated("the authorization is not `Bearer TOKEN`"))?;
             return match text.split('.').count() {
-                3 => Jwt::parse(text).map(Claim::Jwt),
+                3 => Jwt::parse(text).map(PresentedCredential::Jwt),
                 _ => {
                     let shown = peer.standing.last_token.read(text);
-                    shown.map(Claim::Token).map_err(|error| unauthenticated(error.to_string()))
+                    shown
+                        .map(PresentedCredential::Token)
+                        .map_err(|error| unauthenticated(error.to_string()))
                 }
             };
         }
@@ -60,15 +62,15 @@ impl Claim {
 
     /// Returns whether the caller presented no credential.
     pub(crate) fn is_nothing(&self) -> bool {
-        matches!(self, Claim::Nothing)
+        matches!(self, PresentedCredential::Nothing)
     }
 
     /// Resolves the credential to a caller, using `view` at time `now_ms`. Whether the credential is still valid is
     /// checked by [`conclave_core::access::authenticate`].
     pub(crate) fn identify(
         &self,
-        call: &Call,
-        view: &View,
+        call: &CallContext,
+        view: &StateView,
         now_ms: u64,
     ) -> Result<Caller, ApiError> {
         let shown = call.peer.certificate.as_ref().map(|certificate| certificate.key_sha256);
@@ -76,17 +78,17 @@ impl Claim {
             return Err(unauthenticated("the client certificate was revoked"));
         }
         match self {
-            Claim::Nothing => Err(missing()),
-            Claim::Operator(name) => Ok(Caller::Operator { name: name.clone() }),
-            Claim::Principal(uri) => {
+            PresentedCredential::Nothing => Err(missing()),
+            PresentedCredential::Operator(name) => Ok(Caller::Operator { name: name.clone() }),
+            PresentedCredential::Principal(uri) => {
                 let principal = view.owner_of(uri).ok_or_else(|| {
                     unauthenticated(format!("no principal has the certificate name {uri}"))
                 })?;
                 let credential = CredentialRef::Certificate(uri.clone(), shown);
                 Ok(Caller::Principal { principal, credential })
             }
-            Claim::Token(shown) => holder(shown, view, call, now_ms),
-            Claim::Jwt(jwt) => call.issuers.caller(view, jwt, now_ms),
+            PresentedCredential::Token(shown) => holder(shown, view, call, now_ms),
+            PresentedCredential::Jwt(jwt) => call.issuers.caller(view, jwt, now_ms),
         }
     }
 }
@@ -97,16 +99,16 @@ pub(crate) fn operator_of(
     config: &ApiConfig,
     clock: &dyn Clock,
 ) -> Result<Option<String>, ApiError> {
-    is_not_over(peer, clock)?;
+    check_certificate_expiry(peer, clock)?;
     match of_certificate(peer, config)? {
-        Claim::Operator(name) => Ok(Some(name)),
+        PresentedCredential::Operator(name) => Ok(Some(name)),
         _ => Ok(None),
     }
 }
 
 /// Fails if the client certificate has expired. A connection can outlive its certificate, so expiry is checked on every
 /// call, not only in the TLS handshake.
-fn is_not_over(peer: &PeerIdentity, clock: &dyn Clock) -> Result<(), ApiError> {
+fn check_certificate_expiry(peer: &PeerIdentity, clock: &dyn Clock) -> Result<(), ApiError> {
     match &peer.certificate {
         Some(certificate) if clock.wall_ms() >= certificate.over_ms => Err(ApiError::new(
             Reason::TokenExpired,
@@ -117,22 +119,32 @@ fn is_not_over(peer: &PeerIdentity, clock: &dyn Clock) -> Result<(), ApiError> {
     }
 }
 
-fn of_certificate(peer: &PeerIdentity, config: &ApiConfig) -> Result<Claim, ApiError> {
+fn of_certificate(
+    peer: &PeerIdentity,
+    config: &ApiConfig,
+) -> Result<PresentedCredential, ApiError> {
     match peer.certificate.as_ref().and_then(|certificate| certificate.name.as_ref()) {
-        None => Ok(Claim::Nothing),
+        None => Ok(PresentedCredential::Nothing),
         Some(name) if name.cluster() != config.cluster_name => Err(unauthenticated(format!(
             "the client certificate is for the cluster {}, this is {}",
             name.cluster(),
             config.cluster_name
         ))),
-        Some(CertName::Node { .. }) => Ok(Claim::Nothing),
-        Some(uri @ CertName::Principal { .. }) => Ok(Claim::Principal(uri.to_string())),
+        Some(CertName::Node { .. }) => Ok(PresentedCredential::Nothing),
+        Some(uri @ CertName::Principal { .. }) => {
+            Ok(PresentedCredential::Principal(uri.to_string()))
+        }
         Some(CertName::Operator { name, .. }) => operator(name, config),
     }
 }
 
 /// Resolves a token to its principal. An unknown id takes as long as a wrong secret, to avoid a timing leak.
-fn holder(shown: &Shown, view: &View, call: &Call, now_ms: u64) -> Result<Caller, ApiError> {
+fn holder(
+    shown: &PresentedTokenHash,
+    view: &StateView,
+    call: &CallContext,
+    now_ms: u64,
+) -> Result<Caller, ApiError> {
     let id = TokenId(shown.token_id);
     let record = view.token(id);
     // A renewed token has two valid secrets for a while.
@@ -147,7 +159,7 @@ fn holder(shown: &Shown, view: &View, call: &Call, now_ms: u64) -> Result<Caller
         return Err(unauthenticated("the token works only beside the certificate it is bound to"));
     }
     let begun_in = record.session.as_ref().and_then(|session| session.network.as_deref());
-    if begun_in.is_some_and(|network| !call.comes_from(network)) {
+    if begun_in.is_some_and(|network| !call.may_use_session_from(network)) {
         return Err(unauthenticated("the session was begun in another network: sign in again"));
     }
     Ok(Caller::Principal { principal: record.principal, credential: CredentialRef::Token(id) })
@@ -158,9 +170,9 @@ pub(crate) fn network(peer: &PeerIdentity) -> Option<String> {
     peer.source.map(|source| network_of(source.ip()).to_string())
 }
 
-fn operator(name: &str, config: &ApiConfig) -> Result<Claim, ApiError> {
+fn operator(name: &str, config: &ApiConfig) -> Result<PresentedCredential, ApiError> {
     if config.operators.is_empty() || config.operators.iter().any(|known| known == name) {
-        return Ok(Claim::Operator(name.to_owned()));
+        return Ok(PresentedCredential::Operator(name.to_owned()));
     }
     Err(unauthenticated(format!(
         "the operator certificate {name} is not one that this node's configuration names"

@@ -2,14 +2,16 @@
 
 mod batches;
 
-use crate::call::Call;
+use crate::call::CallContext;
 use crate::error::ApiError;
-use crate::gate::Gate;
-use crate::journaled::{Draft, Journaled, Unrecorded};
-use crate::key_use::{Decrypting, KeyUse, Rewrapping, Wanted, not_authentic};
+use crate::gate::NodeContext;
+use crate::journaled::{AuditDraft, JournalWriter, Unaudited};
+use crate::key_use::{
+    DecryptPurpose, KeyUseManager, KeyVersionSelector, RewrapPurpose, not_authentic,
+};
 use crate::limits::{DATA_KEY_BYTES, DATA_KEY_DEFAULT, RANDOM_DEFAULT};
 use crate::validate::{self, KeySelector};
-use conclave_core::command::Purpose;
+use conclave_core::command::KeyUsePurpose;
 use conclave_core::ids::KeyId;
 use conclave_core::journal::Operation;
 use conclave_core::roles::Action;
@@ -28,10 +30,10 @@ use zeroize::Zeroizing;
 
 /// Implements the `Crypto` gRPC service. See `proto/conclave/v1/crypto.proto`.
 pub(crate) struct CryptoService {
-    pub(crate) gate: Arc<Gate>,
+    pub(crate) gate: Arc<NodeContext>,
     pub(crate) entropy: Arc<dyn Entropy>,
-    pub(crate) key_use: Arc<KeyUse>,
-    pub(crate) journal: Arc<Journaled>,
+    pub(crate) key_use: Arc<KeyUseManager>,
+    pub(crate) journal: Arc<JournalWriter>,
 }
 
 /// Generates the `Crypto` handlers. Each parses the call, runs it, writes the audit record and then responds.
@@ -60,7 +62,7 @@ macro_rules! answered {
         $holder.batch_decrypt($request).await
     };
     ($holder:ident, $request:ident, $method:ident: $operation:ident) => {{
-        let mut draft = Draft::new(Operation::$operation, $request.get_ref().size());
+        let mut draft = AuditDraft::new(Operation::$operation, $request.get_ref().size());
         let call = draft.requested(&$request).and_then(|()| $holder.gate.call(&$request));
         let outcome = match call {
             Ok(call) => {
@@ -78,41 +80,41 @@ conclave_proto::crypto_calls! { handlers Crypto for CryptoService }
 conclave_proto::crypto_calls! { dispatch Crypto for CryptoService }
 
 /// The byte count for a request's audit record: the size of the data sent or requested.
-trait Size {
+trait AuditedByteCount {
     fn size(&self) -> usize;
 }
 
-impl Size for v1::EncryptRequest {
+impl AuditedByteCount for v1::EncryptRequest {
     fn size(&self) -> usize {
         self.plaintext.len()
     }
 }
 
-impl Size for v1::DecryptRequest {
+impl AuditedByteCount for v1::DecryptRequest {
     fn size(&self) -> usize {
         self.ciphertext.len()
     }
 }
 
-impl Size for v1::RewrapRequest {
+impl AuditedByteCount for v1::RewrapRequest {
     fn size(&self) -> usize {
         self.ciphertext.len()
     }
 }
 
-impl Size for v1::ExportKeyRequest {
+impl AuditedByteCount for v1::ExportKeyRequest {
     fn size(&self) -> usize {
         0
     }
 }
 
-impl Size for v1::GenerateDataKeyRequest {
+impl AuditedByteCount for v1::GenerateDataKeyRequest {
     fn size(&self) -> usize {
         self.bytes as usize
     }
 }
 
-impl Size for v1::RandomRequest {
+impl AuditedByteCount for v1::RandomRequest {
     fn size(&self) -> usize {
         self.bytes as usize
     }
@@ -121,15 +123,15 @@ impl Size for v1::RandomRequest {
 impl CryptoService {
     async fn encrypt(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::EncryptRequest,
-        draft: &mut Draft,
-    ) -> Result<Unrecorded<v1::EncryptAnswer>, ApiError> {
+        draft: &mut AuditDraft,
+    ) -> Result<Unaudited<v1::EncryptAnswer>, ApiError> {
         let plaintext = Zeroizing::new(request.plaintext);
         within("plaintext", plaintext.len(), MAX_PLAINTEXT)?;
         within("associated_data", request.associated_data.len(), MAX_ASSOCIATED_DATA)?;
         let (aad, purpose) =
-            (&request.associated_data, Purpose::Encrypt { bytes: plaintext.len() as u64 });
+            (&request.associated_data, KeyUsePurpose::Encrypt { bytes: plaintext.len() as u64 });
         let made = self.encrypt_under(call, &request.key, purpose, &plaintext, aad, draft).await?;
         Ok(made.map(|(ciphertext, key_id, version)| v1::EncryptAnswer {
             ciphertext,
@@ -140,16 +142,17 @@ impl CryptoService {
 
     async fn generate_data_key(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::GenerateDataKeyRequest,
-        draft: &mut Draft,
-    ) -> Result<Unrecorded<v1::GenerateDataKeyAnswer>, ApiError> {
+        draft: &mut AuditDraft,
+    ) -> Result<Unaudited<v1::GenerateDataKeyAnswer>, ApiError> {
         let len = validate::number("bytes", request.bytes, DATA_KEY_DEFAULT, &DATA_KEY_BYTES)?;
         draft.bytes(len);
         within("associated_data", request.associated_data.len(), MAX_ASSOCIATED_DATA)?;
         let mut plaintext = Zeroizing::new(vec![0; len as usize]);
         self.entropy.fill(&mut plaintext);
-        let (aad, purpose) = (&request.associated_data, Purpose::DataKey { bytes: len.into() });
+        let (aad, purpose) =
+            (&request.associated_data, KeyUsePurpose::DataKey { bytes: len.into() });
         let made = self.encrypt_under(call, &request.key, purpose, &plaintext, aad, draft).await?;
         Ok(made.map(|(wrapped, key_id, version)| v1::GenerateDataKeyAnswer {
             plaintext: std::mem::take(&mut *plaintext),
@@ -161,15 +164,15 @@ impl CryptoService {
 
     pub(crate) async fn encrypt_under(
         &self,
-        call: &Call,
+        call: &CallContext,
         key: &str,
-        purpose: Purpose,
+        purpose: KeyUsePurpose,
         plaintext: &[u8],
         associated_data: &[u8],
-        draft: &mut Draft,
-    ) -> Result<Unrecorded<(Vec<u8>, KeyId, u32)>, ApiError> {
+        draft: &mut AuditDraft,
+    ) -> Result<Unaudited<(Vec<u8>, KeyId, u32)>, ApiError> {
         let selector = validate::key(key)?;
-        let target = Wanted::Primary(&selector);
+        let target = KeyVersionSelector::Primary(&selector);
         let decision = self.key_use.permit_use(call, &purpose, &target, draft).await?;
         let (key, version) = (decision.key(), decision.version());
         let encrypted = self.key_use.with_key(&decision, |data_key| {
@@ -181,14 +184,14 @@ impl CryptoService {
 
     async fn decrypt(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::DecryptRequest,
-        draft: &mut Draft,
-    ) -> Result<Unrecorded<v1::DecryptAnswer>, ApiError> {
+        draft: &mut AuditDraft,
+    ) -> Result<Unaudited<v1::DecryptAnswer>, ApiError> {
         let (envelope, only) =
             read_ciphertext(&request.ciphertext, &request.associated_data, &request.key)?;
         let target = wanted(&envelope, only.as_ref());
-        let purpose = Decrypting(&request.ciphertext);
+        let purpose = DecryptPurpose(&request.ciphertext);
         let decision = self.key_use.permit_use(call, &purpose, &target, draft).await?;
         let decrypted = self.key_use.with_key(&decision, |data_key| {
             data_key.decrypt(&envelope, &request.associated_data)
@@ -204,15 +207,15 @@ impl CryptoService {
 
     async fn rewrap(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::RewrapRequest,
-        draft: &mut Draft,
-    ) -> Result<Unrecorded<v1::RewrapAnswer>, ApiError> {
+        draft: &mut AuditDraft,
+    ) -> Result<Unaudited<v1::RewrapAnswer>, ApiError> {
         let (envelope, only) =
             read_ciphertext(&request.ciphertext, &request.associated_data, &request.key)?;
         let aad = &request.associated_data;
         let target = wanted(&envelope, only.as_ref());
-        let purpose = Rewrapping(&request.ciphertext);
+        let purpose = RewrapPurpose(&request.ciphertext);
         let old = self.key_use.permit_use(call, &purpose, &target, draft).await?;
         let missing = || ApiError::alarm("nothing was decided about the newest version");
         let new = old.for_newest().ok_or_else(missing)?;
@@ -235,10 +238,10 @@ impl CryptoService {
 
     async fn export_key(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::ExportKeyRequest,
-        draft: &mut Draft,
-    ) -> Result<Unrecorded<v1::ExportKeyAnswer>, ApiError> {
+        draft: &mut AuditDraft,
+    ) -> Result<Unaudited<v1::ExportKeyAnswer>, ApiError> {
         let selector = validate::key(&request.key)?;
         let version = match request.version {
             // Pin the current primary version: the export may need approval, and the key may rotate until then.
@@ -251,10 +254,10 @@ impl CryptoService {
         };
         let target = match version {
             // The key does not exist; `permit_use` reports the error.
-            None => Wanted::Primary(&selector),
-            Some(version) => Wanted::Version(&selector, version),
+            None => KeyVersionSelector::Primary(&selector),
+            Some(version) => KeyVersionSelector::Version(&selector, version),
         };
-        let purpose = Purpose::Export { version: version.unwrap_or_default() };
+        let purpose = KeyUsePurpose::Export { version: version.unwrap_or_default() };
         let decision = self.key_use.permit_use(call, &purpose, &target, draft).await?;
         let material = self.key_use.export(&decision)?;
         Ok(material.map(|material| v1::ExportKeyAnswer {
@@ -267,17 +270,17 @@ impl CryptoService {
 
     async fn random(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::RandomRequest,
-        draft: &mut Draft,
-    ) -> Result<Unrecorded<v1::RandomAnswer>, ApiError> {
+        draft: &mut AuditDraft,
+    ) -> Result<Unaudited<v1::RandomAnswer>, ApiError> {
         let most = u32::try_from(MAX_RANDOM).unwrap_or(u32::MAX);
         let len = validate::number("bytes", request.bytes, RANDOM_DEFAULT, &(1..=most))?;
         draft.bytes(len);
-        self.gate.fresh(call).await?.judge_use(call, Action::Random, draft)?;
+        self.gate.fresh(call).await?.authorize_data_plane(call, Action::Random, draft)?;
         let mut bytes = vec![0; len as usize];
         self.entropy.fill(&mut bytes);
-        Ok(Unrecorded::new(v1::RandomAnswer { bytes }))
+        Ok(Unaudited::new(v1::RandomAnswer { bytes }))
     }
 }
 
@@ -294,8 +297,8 @@ fn read_ciphertext(
     Ok((envelope, only))
 }
 
-fn wanted<'a>(envelope: &Envelope, only: Option<&'a KeySelector>) -> Wanted<'a> {
-    Wanted::Named { key: KeyId(envelope.key_id), version: envelope.version, only }
+fn wanted<'a>(envelope: &Envelope, only: Option<&'a KeySelector>) -> KeyVersionSelector<'a> {
+    KeyVersionSelector::Named { key: KeyId(envelope.key_id), version: envelope.version, only }
 }
 
 fn unreadable(error: EnvelopeError, len: usize) -> ApiError {

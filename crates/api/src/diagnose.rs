@@ -1,9 +1,9 @@
-//! The `Diagnose` RPC: reports the results of this node's host checks and the cluster's alarms.
+//! The `HostCheckHook` RPC: reports the results of this node's host checks and the cluster's alarms.
 
-use crate::call::Call;
+use crate::call::CallContext;
 use crate::error::ApiError;
 use crate::limits::REPORT_TIMEOUT;
-use crate::watch::Watch;
+use crate::watch::ClusterHealth;
 use conclave_core::alarms::AlarmKind;
 use conclave_core::roles::Action;
 use conclave_proto::v1;
@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 /// The severity of a diagnostic finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Level {
+pub enum FindingSeverity {
     /// The check passed.
     Ok,
     /// The node works, but the condition may lead to a failure.
@@ -22,11 +22,11 @@ pub enum Level {
 
 /// The result of one diagnostic check.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Finding {
+pub struct DiagnosticFinding {
     /// The name of the check.
     pub what: &'static str,
     /// The severity of the result.
-    pub level: Level,
+    pub level: FindingSeverity,
     /// A description of the result, as a sentence without a full stop.
     pub text: String,
     /// The suggested next step; empty if no action is needed.
@@ -35,17 +35,20 @@ pub struct Finding {
 
 /// An optional callback that runs the node's host checks. It may block for a while.
 #[derive(Clone, Default)]
-pub struct Diagnose(pub Option<Arc<dyn Fn() -> Vec<Finding> + Send + Sync>>);
+pub struct HostCheckHook(pub Option<Arc<dyn Fn() -> Vec<DiagnosticFinding> + Send + Sync>>);
 
-impl std::fmt::Debug for Diagnose {
+impl std::fmt::Debug for HostCheckHook {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Diagnose")
     }
 }
 
-impl Watch {
+impl ClusterHealth {
     /// Returns the results of this node's host checks, and the cluster's alarms as this node sees them.
-    pub(crate) async fn diagnose(&self, call: &Call) -> Result<v1::DiagnoseAnswer, ApiError> {
+    pub(crate) async fn diagnose(
+        &self,
+        call: &CallContext,
+    ) -> Result<v1::DiagnoseAnswer, ApiError> {
         // Authorize from local state without a read barrier: diagnosis is needed most when there is no quorum.
         self.gate.local().judge(call, Action::ManageMembers)?;
         let look = self.gate.config.diagnose.0.clone();
@@ -65,9 +68,9 @@ impl Watch {
         let looked = looked.into_iter().map(|found| v1::Finding {
             what: found.what.to_owned(),
             level: match found.level {
-                Level::Ok => v1::FindingLevel::Ok,
-                Level::Warning => v1::FindingLevel::Warning,
-                Level::Error => v1::FindingLevel::Error,
+                FindingSeverity::Ok => v1::FindingLevel::Ok,
+                FindingSeverity::Warning => v1::FindingLevel::Warning,
+                FindingSeverity::Error => v1::FindingLevel::Error,
             }
             .into(),
             text: found.text,

@@ -193,8 +193,8 @@ impl ApiError {
     }
 }
 
-/// Returns the `RATE_LIMITED` status for a connection or source address with too many calls or bytes in flight.
-pub fn too_much_at_once() -> Status {
+/// Returns the `MAX_RATE_LIMIT_BUCKETS` status for a connection or source address with too many calls or bytes in flight.
+pub fn too_many_in_flight() -> Status {
     let message =
         "too many calls and unfinished messages are under way from this connection or address";
     let next = "wait for the answers to the calls under way, then send this one again";

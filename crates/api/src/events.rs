@@ -1,29 +1,29 @@
 //! The service `conclave.v1.Events`: manages subscriptions to event notifications.
 
-use crate::call::Call;
+use crate::call::CallContext;
 use crate::error::ApiError;
-use crate::gate::Gate;
+use crate::gate::NodeContext;
 use crate::handlers::handlers;
-use crate::key_use::KeyUse;
-use crate::mutate::{Done, Mutation, Mutations, unexpected_effect};
-use crate::notices::{Desk, webhook_at};
-use crate::page::Page;
+use crate::key_use::KeyUseManager;
+use crate::mutate::{AppliedMutation, Mutation, MutationPipeline, unexpected_effect};
+use crate::notices::{NotificationBuilder, webhook_context};
+use crate::page::PageRequest;
 use crate::rate_limit::RateLimiter;
-use crate::read_point::{ReadPoint, Target};
+use crate::read_point::{AccessTarget, ReadPoint};
 use crate::render::{self, timestamp};
 use crate::validate;
 use conclave_core::access::{Authenticated, Resource};
 use conclave_core::command::{AddSubscription, Command, RemoveSubscription};
 use conclave_core::ids::{PrincipalId, RecipientId};
-use conclave_core::model::{Destination, SubscriptionRecord};
-use conclave_core::notices::{Recipient, has_own_role, may_know_of};
+use conclave_core::model::{NotificationDestination, SubscriptionRecord};
+use conclave_core::notices::{NotificationRecipient, has_own_role, may_know_of};
 use conclave_core::outcome::{Effect, ObjectKind};
 use conclave_core::replica::StateRead;
 use conclave_core::roles::Action;
 use conclave_core::seams::{Entropy, random_uuid};
 use conclave_core::state::State;
 use conclave_crypto::webhook::Webhook;
-use conclave_crypto::wrap::SecretPlace;
+use conclave_crypto::wrap::WrapContext;
 use conclave_formats::Reason;
 use conclave_proto::v1::add_subscription_request::To;
 use conclave_proto::v1::events_server::Events;
@@ -31,51 +31,54 @@ use conclave_proto::{rpc, v1};
 use std::sync::Arc;
 
 /// Rate (per second) and burst of test notifications per principal. Limited because users choose the destination.
-const TESTS: (u64, u64) = (1, 5);
+const TEST_NOTIFICATION_LIMIT: (u64, u64) = (1, 5);
 
 /// Maximum number of events scanned to count a subscription's undelivered events.
-const MOST_COUNTED: usize = 1_000;
+const MAX_EVENTS_COUNTED: usize = 1_000;
 
 /// Implements the `Events` gRPC service. See `proto/conclave/v1/events.proto`.
 pub(crate) struct EventsService {
-    gate: Arc<Gate>,
+    gate: Arc<NodeContext>,
     entropy: Arc<dyn Entropy>,
-    mutations: Arc<Mutations>,
-    key_use: Arc<KeyUse>,
-    tests: Arc<Tests>,
+    mutations: Arc<MutationPipeline>,
+    key_use: Arc<KeyUseManager>,
+    tests: Arc<SubscriptionTestLimiter>,
 }
 
 /// The per-principal rate limiter for test notifications, shared by all threads of a node.
-pub(crate) struct Tests(RateLimiter<PrincipalId>);
+pub(crate) struct SubscriptionTestLimiter(RateLimiter<PrincipalId>);
 
-impl Default for Tests {
-    fn default() -> Tests {
-        Tests(RateLimiter::new(TESTS.0, TESTS.1))
+impl Default for SubscriptionTestLimiter {
+    fn default() -> SubscriptionTestLimiter {
+        SubscriptionTestLimiter(RateLimiter::new(
+            TEST_NOTIFICATION_LIMIT.0,
+            TEST_NOTIFICATION_LIMIT.1,
+        ))
     }
 }
 
 conclave_proto::events_calls! { handlers Events for EventsService, into_inner }
 
 /// The validated destination of a new subscription: a webhook with its host name, or a mail address.
-enum Wanted {
+enum SubscriptionDestination {
     Webhook(Webhook, String),
     Mail(String),
 }
 
 impl EventsService {
     pub(crate) fn new(
-        gate: Arc<Gate>,
+        gate: Arc<NodeContext>,
         entropy: Arc<dyn Entropy>,
-        mutations: Arc<Mutations>,
-        key_use: Arc<KeyUse>,
-        tests: Arc<Tests>,
+        mutations: Arc<MutationPipeline>,
+        key_use: Arc<KeyUseManager>,
+        tests: Arc<SubscriptionTestLimiter>,
     ) -> EventsService {
         EventsService { gate, entropy, mutations, key_use, tests }
     }
 
     async fn add_subscription(
         &self,
-        call: &Call,
+        call: &CallContext,
         mut request: v1::AddSubscriptionRequest,
     ) -> Result<v1::SubscriptionAnswer, ApiError> {
         let webhook = match &mut request.to {
@@ -106,20 +109,26 @@ impl EventsService {
         drop(state);
         let wanted = self.wanted(to, webhook).await?;
         let id = RecipientId(random_uuid(&*self.entropy));
-        let mutation = Mutation { call, asked, action: Action::Status, on: Target::Cluster };
+        let mutation = Mutation { call, asked, action: Action::Status, on: AccessTarget::Cluster };
         let done = self
             .mutations
             .run(mutation, &mut |basis| {
                 let to = match &wanted {
-                    Wanted::Mail(address) => Destination::Mail(address.clone()),
-                    Wanted::Webhook(webhook, host) => Destination::Webhook {
-                        host: host.clone(),
-                        wrapped: self.key_use.with_wrapping(
-                            basis.point,
-                            None,
-                            |of, wrapping| webhook_at(of, id).seal(wrapping, &webhook.join()),
-                        )?,
-                    },
+                    SubscriptionDestination::Mail(address) => {
+                        NotificationDestination::Mail(address.clone())
+                    }
+                    SubscriptionDestination::Webhook(webhook, host) => {
+                        NotificationDestination::Webhook {
+                            host: host.clone(),
+                            wrapped: self.key_use.with_wrapping(
+                                basis.point,
+                                None,
+                                |of, wrapping| {
+                                    webhook_context(of, id).seal(wrapping, &webhook.join())
+                                },
+                            )?,
+                        }
+                    }
                 };
                 let (name, topics) = (name.clone(), topics.clone());
                 Ok(Command::AddSubscription(AddSubscription { id, name, to, topics }))
@@ -133,7 +142,7 @@ impl EventsService {
         &self,
         to: Option<To>,
         webhook: Option<v1::Webhook>,
-    ) -> Result<Wanted, ApiError> {
+    ) -> Result<SubscriptionDestination, ApiError> {
         let courier = self.gate.config.notices.0.as_ref();
         let nobody = || Err("this node sends nothing".to_owned());
         match to {
@@ -145,7 +154,7 @@ impl EventsService {
                         "an operator sets notice.smtp and notice.allow in the configuration of the nodes",
                     )
                 })?;
-                Ok(Wanted::Mail(address))
+                Ok(SubscriptionDestination::Mail(address))
             }
             Some(To::Webhook(_)) => {
                 let webhook = webhook.unwrap_or_default();
@@ -159,7 +168,7 @@ impl EventsService {
                         "an operator allows it: notice.allow in the configuration of the nodes",
                     )
                 })?;
-                Ok(Wanted::Webhook(Webhook::new(&webhook.url, secret), host))
+                Ok(SubscriptionDestination::Webhook(Webhook::new(&webhook.url, secret), host))
             }
             _ => Err(ApiError::field("to", "give `webhook` or `email`")),
         }
@@ -167,12 +176,12 @@ impl EventsService {
 
     async fn remove_subscription(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::RemoveSubscriptionRequest,
     ) -> Result<v1::SubscriptionAnswer, ApiError> {
         let asked = call.asked::<rpc::RemoveSubscription>(&request)?;
         let name = request.name;
-        let mutation = Mutation { call, asked, action: Action::Status, on: Target::Cluster };
+        let mutation = Mutation { call, asked, action: Action::Status, on: AccessTarget::Cluster };
         let done = self
             .mutations
             .run(mutation, &mut |basis| {
@@ -187,8 +196,8 @@ impl EventsService {
 
     async fn answer(
         &self,
-        call: &Call,
-        done: &Done,
+        call: &CallContext,
+        done: &AppliedMutation,
         name: &str,
     ) -> Result<v1::SubscriptionAnswer, ApiError> {
         let Effect::Subscription(id) = done.effect else { return Err(unexpected_effect()) };
@@ -204,10 +213,10 @@ impl EventsService {
 
     async fn list_subscriptions(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::ListSubscriptionsRequest,
     ) -> Result<v1::ListSubscriptionsAnswer, ApiError> {
-        let page = Page::new(request.limit, request.cursor)?;
+        let page = PageRequest::new(request.limit, request.cursor)?;
         let point = self.gate.fresh(call).await?;
         let who = point.judge(call, Action::Status)?;
         let snapshot = self.gate.replica().state();
@@ -223,7 +232,7 @@ impl EventsService {
 
     async fn test_subscription(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::TestSubscriptionRequest,
     ) -> Result<v1::TestSubscriptionAnswer, ApiError> {
         let point = self.gate.fresh(call).await?;
@@ -235,7 +244,7 @@ impl EventsService {
             ApiError::new(Reason::RateLimited, message, "wait, then try again")
                 .with_retry_after(pause)
         })?;
-        let desk = Desk { gate: &self.gate, key_use: &self.key_use, point: &point };
+        let desk = NotificationBuilder { gate: &self.gate, key_use: &self.key_use, point: &point };
         let (outgoing, mut next) = (desk.test(&found)?, 0);
         let sent = outgoing.send(&self.gate, &mut next);
         let sent = tokio::time::timeout(call.deadline.remaining(), sent);
@@ -282,13 +291,14 @@ fn shown(state: &State<'_>, point: &ReadPoint, record: SubscriptionRecord) -> v1
     let told = state.delivery(record.id);
     let next = told.as_ref().map_or(u64::MAX, |told| told.next);
     // Count only events that this subscription receives: even the number of other events must not leak.
-    let waiting = Recipient::of(state, record.clone(), point.now).map_or(0, |recipient| {
-        let events = state.events(next, MOST_COUNTED).into_iter();
-        events.filter(|event| recipient.is_told(state, event, point.now)).count()
-    });
+    let waiting =
+        NotificationRecipient::of(state, record.clone(), point.now).map_or(0, |recipient| {
+            let events = state.events(next, MAX_EVENTS_COUNTED).into_iter();
+            events.filter(|event| recipient.should_notify(state, event, point.now)).count()
+        });
     let (webhook, email) = match record.to {
-        Destination::Webhook { host, .. } => (host, String::new()),
-        Destination::Mail(address) => (String::new(), address),
+        NotificationDestination::Webhook { host, .. } => (host, String::new()),
+        NotificationDestination::Mail(address) => (String::new(), address),
     };
     let failing = told.as_ref().and_then(|told| told.failing.clone());
     v1::Subscription {

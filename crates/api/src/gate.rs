@@ -1,55 +1,55 @@
 //! The context that every request handler uses. It holds the latest view of the state, issues read barriers, and
 //! provides the single consistent view against which a call is authorized.
 
-use crate::call::{Call, MIN_INDEX};
+use crate::call::{CallContext, MIN_INDEX};
 use crate::config::ApiConfig;
-use crate::credential::Claim;
+use crate::credential::PresentedCredential;
 use crate::deadline::Deadline;
 use crate::error::ApiError;
-use crate::issuers::Issuers;
-use crate::limits::{REPORT_TIMEOUT, TURN_MS};
+use crate::issuers::JwtVerifier;
+use crate::limits::{NODE_STAGGER_MS, REPORT_TIMEOUT};
 use crate::metrics::Metrics;
-use crate::quota::Quota;
+use crate::quota::CallRateLimits;
 use crate::read_point::ReadPoint;
-use crate::tally::Tally;
+use crate::tally::UsageCounters;
 use arc_swap::ArcSwap;
-use conclave_core::entry::Stamp;
+use conclave_core::entry::EntryTime;
 use conclave_core::mutants::Mutant;
 use conclave_core::replica::{Barrier, NodeRole, Replica, StateRead, Unavailable};
 use conclave_core::seams::Clock;
-use conclave_core::view::View;
+use conclave_core::view::StateView;
 use http::{Extensions, HeaderMap};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 /// Node-wide context for request handlers: configuration, clock, latest view, replica and read barriers.
-pub(crate) struct Gate {
+pub(crate) struct NodeContext {
     pub(crate) config: ApiConfig,
     pub(crate) clock: Arc<dyn Clock>,
     /// The small cluster-wide part of the state, as of the last entry reported to the apply observer.
-    pub(crate) view: ArcSwap<View>,
+    pub(crate) view: ArcSwap<StateView>,
     pub(crate) metrics: Arc<Metrics>,
-    pub(crate) tally: Arc<Tally>,
-    issuers: Arc<Issuers>,
-    quota: Arc<Quota>,
+    pub(crate) tally: Arc<UsageCounters>,
+    issuers: Arc<JwtVerifier>,
+    quota: Arc<CallRateLimits>,
     /// Serializes reads of the audit logs.
     pub(crate) searches: Arc<tokio::sync::Mutex<()>>,
     replica: OnceLock<Arc<dyn Replica>>,
 }
 
 /// The result of a read barrier: a read point, and the log index that the barrier covers.
-pub(crate) struct Covered {
+pub(crate) struct BarrierReadPoint {
     pub(crate) point: ReadPoint,
     pub(crate) covers: u64,
 }
 
-impl Gate {
-    pub(crate) fn new(config: ApiConfig, clock: Arc<dyn Clock>) -> Gate {
-        let issuers = Arc::new(Issuers::new(config.fetch_keys, clock.clone()));
-        let quota = Arc::new(Quota::of(&config));
+impl NodeContext {
+    pub(crate) fn new(config: ApiConfig, clock: Arc<dyn Clock>) -> NodeContext {
+        let issuers = Arc::new(JwtVerifier::new(config.fetch_keys, clock.clone()));
+        let quota = Arc::new(CallRateLimits::of(&config));
         let (view, metrics) = (ArcSwap::default(), Arc::default());
         let (searches, tally, replica) = (Arc::default(), Arc::default(), OnceLock::new());
-        Gate { config, clock, view, metrics, tally, issuers, quota, searches, replica }
+        NodeContext { config, clock, view, metrics, tally, issuers, quota, searches, replica }
     }
 
     /// Sets the replica. Replication needs this node's apply observer to start, so the replica is attached after
@@ -69,13 +69,13 @@ impl Gate {
     }
 
     /// Returns how long this node waits before work that any unsealed node can do. Delays are staggered, leader first.
-    pub(crate) async fn turn_ms(&self) -> u64 {
+    pub(crate) async fn stagger_delay_ms(&self) -> u64 {
         let replica = self.replica();
         if replica.report(None, REPORT_TIMEOUT).await.role == NodeRole::Leader {
             return 0;
         }
         let before = replica.members().iter().position(|it| it.member == replica.member_id().0);
-        (before.map_or(0, |place| place as u64) + 1) * TURN_MS
+        (before.map_or(0, |place| place as u64) + 1) * NODE_STAGGER_MS
     }
 
     /// Fails while this node cannot write its audit records.
@@ -87,7 +87,7 @@ impl Gate {
     }
 
     /// Parses the metadata of a gRPC request: credential, deadline and other headers.
-    pub(crate) fn call<T>(&self, request: &tonic::Request<T>) -> Result<Call, ApiError> {
+    pub(crate) fn call<T>(&self, request: &tonic::Request<T>) -> Result<CallContext, ApiError> {
         self.call_of(request.metadata().as_ref(), request.extensions())
     }
 
@@ -96,13 +96,13 @@ impl Gate {
         &self,
         headers: &HeaderMap,
         extensions: &Extensions,
-    ) -> Result<Call, ApiError> {
+    ) -> Result<CallContext, ApiError> {
         let (issuers, quota) = (self.issuers.clone(), self.quota.clone());
-        Call::of(headers, extensions, &self.config, &self.clock, issuers, quota)
+        CallContext::of(headers, extensions, &self.config, &self.clock, issuers, quota)
     }
 
     /// Waits for a read barrier and returns a read point that reflects every write acknowledged before this call.
-    pub(crate) async fn fresh(&self, call: &Call) -> Result<ReadPoint, ApiError> {
+    pub(crate) async fn fresh(&self, call: &CallContext) -> Result<ReadPoint, ApiError> {
         call.credential()?;
         if Mutant::NoReadBarrier.active() {
             return Ok(self.local());
@@ -122,22 +122,22 @@ impl Gate {
     }
 
     /// Fetches the issuer's keys, if needed, so that the caller's JWT can be verified.
-    pub(crate) async fn prepare(&self, call: &Call, point: &ReadPoint) {
-        if let Ok(Claim::Jwt(jwt)) = call.claim() {
+    pub(crate) async fn prepare(&self, call: &CallContext, point: &ReadPoint) {
+        if let Ok(PresentedCredential::Jwt(jwt)) = call.claim() {
             self.issuers.prepare(&point.view, jwt, call.deadline.remaining()).await;
         }
     }
 
     /// Waits for a read barrier that is not batched with those of other calls.
-    pub(crate) async fn barrier(&self, timeout: Duration) -> Result<Covered, Unavailable> {
+    pub(crate) async fn barrier(&self, timeout: Duration) -> Result<BarrierReadPoint, Unavailable> {
         Ok(self.covered(self.replica().read_barrier(timeout).await?))
     }
 
-    fn covered(&self, barrier: Barrier) -> Covered {
+    fn covered(&self, barrier: Barrier) -> BarrierReadPoint {
         // The view is updated before an index is published to barriers, so it is at or above the barrier's index.
         let view = self.view.load_full();
         let now = time_in(&view, barrier.index, barrier.time);
-        Covered { point: ReadPoint { view, now }, covers: barrier.index }
+        BarrierReadPoint { point: ReadPoint { view, now }, covers: barrier.index }
     }
 
     /// Returns a possibly stale read point without a barrier. Use it only for decisions that are checked again later.
@@ -181,10 +181,10 @@ impl Gate {
 
 /// Returns the time at which to evaluate keys in `view`, given that timers due by `time` have run up to index
 /// `covered`. A newer view uses its own time: its later entries may predate `time`, and their timers have not run.
-fn time_in(view: &View, covered: u64, time: Stamp) -> Stamp {
+fn time_in(view: &StateView, covered: u64, time: EntryTime) -> EntryTime {
     let latest = time.max(view.time());
     match view.index() > covered {
-        true => Stamp { at_ms: view.time().at_ms, ..latest },
+        true => EntryTime { at_ms: view.time().at_ms, ..latest },
         false => latest,
     }
 }

@@ -1,8 +1,8 @@
 //! The standard gRPC health service. Reports `SERVING` while this node is ready. It needs no credential, and evaluates
 //! readiness afresh for each response.
 
-use crate::limits::HEALTH_PAUSE;
-use crate::watch::Watch;
+use crate::limits::HEALTH_POLL_INTERVAL;
+use crate::watch::ClusterHealth;
 use futures::stream::{self, BoxStream, StreamExt};
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
@@ -11,13 +11,13 @@ use tonic_health::pb::health_server::Health;
 use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 
 /// The service names that a health check accepts. The empty name means the whole node.
-const KNOWN: [&str; 5] =
+const KNOWN_SERVICES: [&str; 5] =
     ["", "conclave.v1.Keys", "conclave.v1.Crypto", "conclave.v1.Access", "conclave.v1.Operator"];
 /// The service that always reports `SERVING`, because it is needed to unseal a sealed node.
-const ALWAYS: &str = "conclave.v1.Operator";
+const ALWAYS_SERVING: &str = "conclave.v1.Operator";
 
 /// Implements the standard gRPC health service. See `grpc/health/v1/health.proto`.
-pub(crate) struct HealthService(pub(crate) Arc<Watch>);
+pub(crate) struct HealthService(pub(crate) Arc<ClusterHealth>);
 
 #[tonic::async_trait]
 impl Health for HealthService {
@@ -29,7 +29,7 @@ impl Health for HealthService {
         match serving(&self.0, &service).await {
             ServingStatus::ServiceUnknown => Err(Status::not_found(format!(
                 "there is no service {service:?}; the services are {}",
-                KNOWN[1..].join(", ")
+                KNOWN_SERVICES[1..].join(", ")
             ))),
             status => Ok(Response::new(response(status))),
         }
@@ -48,7 +48,7 @@ impl Health for HealthService {
 
 /// Returns a stream that yields the current serving status and then every change to it.
 fn changes(
-    watch: Arc<Watch>,
+    watch: Arc<ClusterHealth>,
     service: String,
 ) -> BoxStream<'static, Result<HealthCheckResponse, Status>> {
     stream::unfold(None, move |last: Option<ServingStatus>| {
@@ -59,18 +59,18 @@ fn changes(
                 if last != Some(status) {
                     return Some((Ok(response(status)), Some(status)));
                 }
-                tokio::time::sleep(HEALTH_PAUSE).await;
+                tokio::time::sleep(HEALTH_POLL_INTERVAL).await;
             }
         }
     })
     .boxed()
 }
 
-async fn serving(watch: &Watch, service: &str) -> ServingStatus {
-    if !KNOWN.contains(&service) {
+async fn serving(watch: &ClusterHealth, service: &str) -> ServingStatus {
+    if !KNOWN_SERVICES.contains(&service) {
         return ServingStatus::ServiceUnknown;
     }
-    if service == ALWAYS || watch.readiness().await.is_ok() {
+    if service == ALWAYS_SERVING || watch.readiness().await.is_ok() {
         return ServingStatus::Serving;
     }
     ServingStatus::NotServing

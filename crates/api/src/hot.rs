@@ -7,25 +7,25 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The lookup key of a cached record.
-pub(crate) trait HotKey: Ord + Clone {
+pub(crate) trait RecordCacheKey: Ord + Clone {
     /// Returns a hash that selects the shard. Equal keys must return equal values.
     fn spread(&self) -> usize;
 }
 
-impl HotKey for KeyId {
+impl RecordCacheKey for KeyId {
     fn spread(&self) -> usize {
         // The last byte of a key id is random, so it serves as a hash.
         usize::from(self.bytes()[15])
     }
 }
 
-impl HotKey for (KeyId, u32) {
+impl RecordCacheKey for (KeyId, u32) {
     fn spread(&self) -> usize {
         self.0.spread()
     }
 }
 
-impl HotKey for (InstanceId, String) {
+impl RecordCacheKey for (InstanceId, String) {
     fn spread(&self) -> usize {
         self.1.bytes().fold(0, |sum, byte| sum.wrapping_mul(31).wrapping_add(usize::from(byte)))
     }
@@ -33,11 +33,11 @@ impl HotKey for (InstanceId, String) {
 
 /// A sharded cache of state records. Applying a log entry invalidates the records that it changes, so a cached record
 /// is valid for every log index from its last change up to the last published applied index.
-pub(crate) struct HotTable<K, V> {
-    shards: Vec<RwLock<Shard<K, V>>>,
+pub(crate) struct RecordCache<K, V> {
+    shards: Vec<RwLock<RecordCacheShard<K, V>>>,
 }
 
-struct Shard<K, V> {
+struct RecordCacheShard<K, V> {
     records: BTreeMap<K, Arc<V>>,
     /// Highest log index at which a record of this shard was invalidated.
     invalidated_at: u64,
@@ -46,9 +46,9 @@ struct Shard<K, V> {
     late: Option<(K, Arc<V>)>,
 }
 
-impl<K, V> Default for Shard<K, V> {
+impl<K, V> Default for RecordCacheShard<K, V> {
     fn default() -> Self {
-        Shard {
+        RecordCacheShard {
             records: BTreeMap::new(),
             invalidated_at: 0,
             #[cfg(debug_assertions)]
@@ -57,13 +57,13 @@ impl<K, V> Default for Shard<K, V> {
     }
 }
 
-impl<K: HotKey, V> Default for HotTable<K, V> {
+impl<K: RecordCacheKey, V> Default for RecordCache<K, V> {
     fn default() -> Self {
-        HotTable { shards: (0..SHARDS).map(|_| RwLock::default()).collect() }
+        RecordCache { shards: (0..SHARDS).map(|_| RwLock::default()).collect() }
     }
 }
 
-impl<K: HotKey, V> HotTable<K, V> {
+impl<K: RecordCacheKey, V> RecordCache<K, V> {
     /// Returns the cached record, if any.
     pub(crate) fn get(&self, key: &K) -> Option<Arc<V>> {
         self.shard(key).read().records.get(key).cloned()
@@ -108,7 +108,7 @@ impl<K: HotKey, V> HotTable<K, V> {
         }
     }
 
-    fn shard(&self, key: &K) -> &RwLock<Shard<K, V>> {
+    fn shard(&self, key: &K) -> &RwLock<RecordCacheShard<K, V>> {
         &self.shards[key.spread() % SHARDS]
     }
 }
@@ -126,7 +126,7 @@ mod tests {
     fn what_was_read_before_an_invalidation_is_not_kept() {
         // (index at which the record was read, index of the invalidation, whether the record is cached)
         for (as_of, invalidated, kept) in [(5, 4, true), (5, 5, true), (5, 6, false)] {
-            let table = HotTable::default();
+            let table = RecordCache::default();
             table.invalidate(&A, invalidated);
             assert_eq!(table.insert(&A, Arc::new(()), as_of), kept, "{as_of} {invalidated}");
             assert_eq!(table.get(&A).is_some(), kept);
@@ -135,7 +135,7 @@ mod tests {
 
     #[test]
     fn an_invalidation_removes_one_record_and_guards_its_shard() {
-        let table = HotTable::default();
+        let table = RecordCache::default();
         assert!(table.insert(&A, Arc::new('a'), 1));
         assert!(table.insert(&B, Arc::new('b'), 1));
         table.invalidate(&A, 2);
@@ -146,7 +146,7 @@ mod tests {
 
     #[test]
     fn a_snapshot_empties_everything() {
-        let table = HotTable::default();
+        let table = RecordCache::default();
         table.insert(&A, Arc::new(()), 1);
         table.clear(9);
         assert_eq!(table.get(&A), None);
@@ -158,7 +158,7 @@ mod tests {
     #[test]
     fn the_mutant_that_inserts_late_keeps_what_was_invalidated() {
         conclave_core::mutants::with(conclave_core::mutants::Mutant::InsertAfterEvict, || {
-            let table = HotTable::default();
+            let table = RecordCache::default();
             table.insert(&A, Arc::new('a'), 1);
             table.invalidate(&A, 2);
             assert_eq!(table.get(&A).as_deref(), Some(&'a'));
@@ -169,7 +169,7 @@ mod tests {
 
     #[test]
     fn a_full_shard_starts_anew() {
-        let table = HotTable::default();
+        let table = RecordCache::default();
         for version in 0..=u32::try_from(RECORDS_PER_SHARD).unwrap() {
             table.insert(&(A, version), Arc::new(()), 1);
         }

@@ -1,6 +1,6 @@
 //! The identity of a connection's client, as determined by the server's TLS and socket layers.
 
-use crate::last_token::LastToken;
+use crate::last_token::ConnectionTokenCache;
 use conclave_formats::names::CertName;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
@@ -16,7 +16,7 @@ pub struct PeerIdentity {
     /// The client's socket address, if known.
     pub source: Option<SocketAddr>,
     /// The connection's authentication state, which the services update as they handle its calls.
-    pub standing: Arc<Standing>,
+    pub standing: Arc<ConnectionAuthState>,
 }
 
 impl PeerIdentity {
@@ -29,13 +29,13 @@ impl PeerIdentity {
 /// Per-connection authentication state: whether the client has presented a valid credential or share. A node with too
 /// many connections may close the unauthenticated ones.
 #[derive(Debug, Default)]
-pub struct Standing {
+pub struct ConnectionAuthState {
     is_known: AtomicBool,
     shares: Notify,
-    pub(crate) last_token: LastToken,
+    pub(crate) last_token: ConnectionTokenCache,
 }
 
-impl Standing {
+impl ConnectionAuthState {
     /// Returns whether the client has presented a valid credential or share on this connection.
     pub fn is_known(&self) -> bool {
         self.is_known.load(Ordering::Relaxed)
@@ -52,7 +52,7 @@ impl Standing {
     }
 
     /// Marks the connection as authenticated.
-    pub fn vouch(&self) {
+    pub fn mark_authenticated(&self) {
         if !self.is_known() {
             self.is_known.store(true, Ordering::Relaxed);
         }

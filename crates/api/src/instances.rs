@@ -2,13 +2,13 @@
 
 mod rings;
 
-use crate::call::{Asked, Call};
+use crate::call::{CallContext, IdempotencyKey};
 use crate::error::ApiError;
-use crate::gate::Gate;
+use crate::gate::NodeContext;
 use crate::handlers::handlers;
-use crate::mutate::{Done, Mutation, Mutations, unexpected_effect};
-use crate::page::Page;
-use crate::read_point::Target;
+use crate::mutate::{AppliedMutation, Mutation, MutationPipeline, unexpected_effect};
+use crate::page::PageRequest;
+use crate::read_point::AccessTarget;
 use crate::render;
 use crate::validate;
 use crate::visibility::Visibility;
@@ -29,9 +29,9 @@ use std::sync::Arc;
 
 /// Implements the `Instances` gRPC service. See `proto/conclave/v1/instances.proto`.
 pub(crate) struct InstancesService {
-    pub(crate) gate: Arc<Gate>,
+    pub(crate) gate: Arc<NodeContext>,
     pub(crate) entropy: Arc<dyn Entropy>,
-    pub(crate) mutations: Arc<Mutations>,
+    pub(crate) mutations: Arc<MutationPipeline>,
 }
 
 conclave_proto::instances_calls! { handlers Instances for InstancesService, get_ref }
@@ -39,14 +39,14 @@ conclave_proto::instances_calls! { handlers Instances for InstancesService, get_
 impl InstancesService {
     async fn create_instance(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::CreateInstanceRequest,
     ) -> Result<v1::InstanceAnswer, ApiError> {
         let asked = call.asked::<rpc::CreateInstance>(request)?;
         let name = validate::group_name(&request.name)?;
         let policy = validate::policy_change(request.policy.as_ref())?;
         let id = InstanceId(random_uuid(&*self.entropy));
-        let (action, on) = (Action::CreateInstance, Target::Cluster);
+        let (action, on) = (Action::CreateInstance, AccessTarget::Cluster);
         let done = self
             .mutations
             .run(Mutation { call, asked, action, on }, &mut |_| {
@@ -59,13 +59,13 @@ impl InstancesService {
 
     async fn set_instance_policy(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::SetInstancePolicyRequest,
     ) -> Result<v1::InstanceAnswer, ApiError> {
         let asked = call.asked::<rpc::SetInstancePolicy>(request)?;
         let selector = validate::instance("instance", &request.instance)?;
         let policy = validate::policy_change(request.policy.as_ref())?;
-        let (action, on) = (Action::SetInstancePolicy, Target::Instance(&selector));
+        let (action, on) = (Action::SetInstancePolicy, AccessTarget::Instance(&selector));
         let done = self
             .mutations
             .run(Mutation { call, asked, action, on }, &mut |basis| {
@@ -81,7 +81,7 @@ impl InstancesService {
 
     async fn set_quota(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::SetQuotaRequest,
     ) -> Result<v1::InstanceAnswer, ApiError> {
         let asked = call.asked::<rpc::SetQuota>(request)?;
@@ -93,7 +93,7 @@ impl InstancesService {
                 "say what is to change: `keys`, `calls_per_second`",
             ));
         }
-        let (action, on) = (Action::CreateInstance, Target::Cluster);
+        let (action, on) = (Action::CreateInstance, AccessTarget::Cluster);
         let done = self
             .mutations
             .run(Mutation { call, asked, action, on }, &mut |basis| {
@@ -106,12 +106,12 @@ impl InstancesService {
 
     async fn delete_instance(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::InstanceRequest,
     ) -> Result<v1::DeletedAnswer, ApiError> {
         let asked = call.asked::<rpc::DeleteInstance>(request)?;
         let selector = validate::instance("instance", &request.instance)?;
-        let (action, on) = (Action::DeleteInstance, Target::Instance(&selector));
+        let (action, on) = (Action::DeleteInstance, AccessTarget::Instance(&selector));
         let done = self
             .mutations
             .run(Mutation { call, asked, action, on }, &mut |basis| {
@@ -125,7 +125,7 @@ impl InstancesService {
 
     async fn close_instance(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::InstanceRequest,
     ) -> Result<v1::InstanceAnswer, ApiError> {
         let asked = call.asked::<rpc::CloseInstance>(request)?;
@@ -135,7 +135,7 @@ impl InstancesService {
 
     async fn reopen_instance(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::InstanceRequest,
     ) -> Result<v1::InstanceAnswer, ApiError> {
         let asked = call.asked::<rpc::ReopenInstance>(request)?;
@@ -145,14 +145,14 @@ impl InstancesService {
 
     async fn open_or_close(
         &self,
-        call: &Call,
-        asked: Asked,
+        call: &CallContext,
+        asked: IdempotencyKey,
         request: &v1::InstanceRequest,
         action: Action,
         command: impl Fn(InstanceId) -> Command + Send + Sync,
     ) -> Result<v1::InstanceAnswer, ApiError> {
         let selector = validate::instance("instance", &request.instance)?;
-        let on = Target::Instance(&selector);
+        let on = AccessTarget::Instance(&selector);
         let done = self
             .mutations
             .run(Mutation { call, asked, action, on }, &mut |basis| {
@@ -164,15 +164,15 @@ impl InstancesService {
 
     async fn get_instance(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::GetInstanceRequest,
     ) -> Result<v1::InstanceAnswer, ApiError> {
         let selector = validate::instance("instance", &request.instance)?;
         let point = self.gate.fresh(call).await?;
         let snapshot = self.gate.replica().state();
         let state = State(&*snapshot);
-        let on = Target::Instance(&selector);
-        point.judge_on(call, Action::GetInstance, &state, on)?;
+        let on = AccessTarget::Instance(&selector);
+        point.authorize_on(call, Action::GetInstance, &state, on)?;
         let found = point.instance(Some(&selector)).and_then(|id| state.instance(id));
         let record = found.ok_or_else(|| on.missing(call))?;
         Ok(v1::InstanceAnswer {
@@ -184,10 +184,10 @@ impl InstancesService {
 
     async fn list_instances(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::ListInstancesRequest,
     ) -> Result<v1::ListInstancesAnswer, ApiError> {
-        let page = Page::new(request.limit, request.cursor)?;
+        let page = PageRequest::new(request.limit, request.cursor)?;
         let point = self.gate.fresh(call).await?;
         let snapshot = self.gate.replica().state();
         let state = State(&*snapshot);
@@ -199,7 +199,7 @@ impl InstancesService {
         let (found, next_cursor) = page.select(found, |instance| instance.id.0);
         let shown = |record: &InstanceRecord| match sight.has_whole(record.id) {
             true => render::instances::instance(&state, &point.view, record),
-            false => render::instances::instance_of_a_part(record),
+            false => render::instances::partly_visible_instance(record),
         };
         Ok(v1::ListInstancesAnswer {
             instances: found.iter().map(shown).collect(),
@@ -210,8 +210,8 @@ impl InstancesService {
 
     async fn instance_answer(
         &self,
-        call: &Call,
-        done: Done,
+        call: &CallContext,
+        done: AppliedMutation,
         made: Option<InstanceId>,
     ) -> Result<v1::InstanceAnswer, ApiError> {
         let Effect::Instance(id) = done.effect else { return Err(unexpected_effect()) };
@@ -229,12 +229,12 @@ impl InstancesService {
 
     async fn set_deletion_floor(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::SetDeletionFloorRequest,
     ) -> Result<v1::DeletionFloorAnswer, ApiError> {
         let asked = call.asked::<rpc::SetDeletionFloor>(request)?;
         let floor_ms = validate::millis("floor_s", request.floor_s)?;
-        let (action, on) = (Action::SetDeletionFloor, Target::Cluster);
+        let (action, on) = (Action::SetDeletionFloor, AccessTarget::Cluster);
         let mutation = Mutation { call, asked, action, on };
         let done = self
             .mutations
@@ -249,7 +249,7 @@ impl InstancesService {
 
     async fn get_deletion_floor(
         &self,
-        call: &Call,
+        call: &CallContext,
         _: &v1::GetDeletionFloorRequest,
     ) -> Result<v1::DeletionFloorAnswer, ApiError> {
         self.gate.fresh(call).await?.judge(call, Action::GetInstance)?;

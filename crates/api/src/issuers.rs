@@ -6,14 +6,15 @@
 use crate::credential::unauthenticated;
 use crate::error::ApiError;
 use crate::limits::{
-    ISSUER_ANSWERS, ISSUER_KEYS_FRESH, ISSUER_KEYS_LIFE, ISSUER_KEYS_PAUSE, JWTS_PROVEN, KEYS_TRIED,
+    ISSUER_FETCH_MIN_INTERVAL, ISSUER_FETCH_TIMEOUT, ISSUER_KEYS_MAX_AGE,
+    ISSUER_KEYS_REFRESH_INTERVAL, MAX_CACHED_JWTS, MAX_JWT_KEYS_TRIED,
 };
-use conclave_core::access::AccessFacts;
+use conclave_core::access::AccessLookup;
 use conclave_core::command::Subject;
 use conclave_core::entry::{Caller, CredentialRef};
 use conclave_core::issuers::{IssuerRecord, JwtAlgorithm};
 use conclave_core::seams::Clock;
-use conclave_core::view::View;
+use conclave_core::view::StateView;
 use jsonwebtoken::jwk::{Jwk, JwkSet, PublicKeyUse};
 use jsonwebtoken::{Algorithm, DecodingKey, Validation};
 use parking_lot::Mutex;
@@ -27,7 +28,8 @@ use tokio::sync::OwnedMutexGuard;
 use zeroize::Zeroizing;
 
 /// Fetches an issuer's public keys, a JSON Web Key Set, given the issuer's URL. Returns a message on failure.
-pub type FetchKeys = fn(String) -> Pin<Box<dyn Future<Output = Result<String, String>> + Send>>;
+pub type FetchIssuerKeys =
+    fn(String) -> Pin<Box<dyn Future<Output = Result<String, String>> + Send>>;
 
 /// A JWT as the caller presented it. Its signature and claims are not verified yet.
 pub(crate) struct Jwt {
@@ -58,41 +60,41 @@ impl Jwt {
 
 /// The claims of a JWT whose signature has been verified.
 #[derive(Clone, Deserialize)]
-struct Claims {
+struct JwtClaims {
     sub: String,
-    aud: OneOrMore,
+    aud: StringOrList,
     /// The expiry time in seconds since the Unix epoch, possibly fractional.
     exp: f64,
     nbf: Option<f64>,
     #[serde(default)]
-    groups: OneOrMore,
+    groups: StringOrList,
 }
 
 #[derive(Clone, Deserialize)]
 #[serde(untagged)]
-enum OneOrMore {
+enum StringOrList {
     One(String),
     More(Vec<String>),
 }
 
-impl Default for OneOrMore {
-    fn default() -> OneOrMore {
-        OneOrMore::More(Vec::new())
+impl Default for StringOrList {
+    fn default() -> StringOrList {
+        StringOrList::More(Vec::new())
     }
 }
 
-impl OneOrMore {
+impl StringOrList {
     fn all(&self) -> &[String] {
         match self {
-            OneOrMore::One(one) => std::slice::from_ref(one),
-            OneOrMore::More(more) => more,
+            StringOrList::One(one) => std::slice::from_ref(one),
+            StringOrList::More(more) => more,
         }
     }
 }
 
 /// The cached public keys of one JWT issuer.
 #[derive(Clone)]
-struct Known {
+struct CachedIssuerKeys {
     /// The issuer's record at the time that the keys were cached.
     issuer: Arc<IssuerRecord>,
     keys: Arc<JwkSet>,
@@ -101,7 +103,7 @@ struct Known {
 }
 
 /// The most recent attempt to fetch an issuer's keys.
-struct Asked {
+struct KeyFetchAttempt {
     /// The issuer's record at the time of the attempt.
     issuer: Arc<IssuerRecord>,
     /// When the attempt finished, on the monotonic clock.
@@ -111,28 +113,28 @@ struct Asked {
 }
 
 /// The claims of a verified JWT, and the key set that verified its signature.
-struct Proven {
+struct VerifiedJwt {
     keys: Arc<JwkSet>,
-    claims: Claims,
+    claims: JwtClaims,
 }
 
 /// Verifies JWTs, and caches the public keys of the trusted issuers.
-pub(crate) struct Issuers {
-    fetch: FetchKeys,
+pub(crate) struct JwtVerifier {
+    fetch: FetchIssuerKeys,
     clock: Arc<dyn Clock>,
     /// The cached key sets, by issuer name.
-    known: Mutex<BTreeMap<String, Known>>,
+    known: Mutex<BTreeMap<String, CachedIssuerKeys>>,
     /// The time and outcome of the last key fetch, by issuer name.
-    asked: Mutex<BTreeMap<String, Asked>>,
+    asked: Mutex<BTreeMap<String, KeyFetchAttempt>>,
     /// Verified JWTs by digest. Cached because checking a signature takes longer than serving most calls.
-    proven: Mutex<BTreeMap<[u8; 32], Proven>>,
+    proven: Mutex<BTreeMap<[u8; 32], VerifiedJwt>>,
     /// One lock per issuer, held while its keys are being fetched.
     turns: Mutex<BTreeMap<String, Arc<tokio::sync::Mutex<()>>>>,
 }
 
-impl Issuers {
-    pub(crate) fn new(fetch: FetchKeys, clock: Arc<dyn Clock>) -> Issuers {
-        Issuers {
+impl JwtVerifier {
+    pub(crate) fn new(fetch: FetchIssuerKeys, clock: Arc<dyn Clock>) -> JwtVerifier {
+        JwtVerifier {
             fetch,
             clock,
             known: Mutex::default(),
@@ -144,7 +146,7 @@ impl Issuers {
 
     /// Fetches the keys needed to verify `jwt` if they are missing or stale. Fetches are rate limited per issuer, and
     /// run in a task with its own timeout, so that a caller's short deadline cannot cancel them.
-    pub(crate) async fn prepare(self: &Arc<Self>, view: &View, jwt: &Jwt, timeout: Duration) {
+    pub(crate) async fn prepare(self: &Arc<Self>, view: &StateView, jwt: &Jwt, timeout: Duration) {
         let Some(issuer) = issuer_of(view, jwt) else { return };
         if issuer.keys.is_some() || !self.is_due(issuer, jwt) {
             return;
@@ -169,7 +171,8 @@ impl Issuers {
     }
 
     async fn renew(self: Arc<Self>, issuer: Arc<IssuerRecord>, _turn: OwnedMutexGuard<()>) {
-        let found = tokio::time::timeout(ISSUER_ANSWERS, (self.fetch)(issuer.url.clone())).await;
+        let found =
+            tokio::time::timeout(ISSUER_FETCH_TIMEOUT, (self.fetch)(issuer.url.clone())).await;
         let found = found.unwrap_or_else(|_| Err("it does not answer in time".to_owned()));
         let parsed = found.and_then(|text| {
             serde_json::from_str(&text)
@@ -179,7 +182,8 @@ impl Issuers {
         let has_failed = parsed.is_err();
         match parsed {
             Ok(keys) => {
-                let known = Known { issuer: issuer.clone(), keys: Arc::new(keys), at_ms };
+                let known =
+                    CachedIssuerKeys { issuer: issuer.clone(), keys: Arc::new(keys), at_ms };
                 self.known.lock().insert(issuer.name.clone(), known);
             }
             Err(error) => tracing::warn!(
@@ -190,7 +194,7 @@ impl Issuers {
             ),
         }
         let name = issuer.name.clone();
-        self.asked.lock().insert(name, Asked { issuer, at_ms, has_failed });
+        self.asked.lock().insert(name, KeyFetchAttempt { issuer, at_ms, has_failed });
     }
 
     /// Returns whether to fetch an issuer's keys: they are missing or stale, and no fetch was tried recently.
@@ -198,9 +202,10 @@ impl Issuers {
         let now_ms = self.clock.elapsed_ms();
         let is_over =
             |at_ms: u64, time: Duration| u128::from(now_ms - at_ms.min(now_ms)) >= time.as_millis();
-        let is_fresh = match self.known_of(issuer) {
+        let is_fresh = match self.cached_keys(issuer) {
             Some(known) => {
-                !is_over(known.at_ms, ISSUER_KEYS_FRESH) && self.keys_for(issuer, jwt).is_some()
+                !is_over(known.at_ms, ISSUER_KEYS_REFRESH_INTERVAL)
+                    && self.keys_for(issuer, jwt).is_some()
             }
             None => false,
         };
@@ -210,35 +215,43 @@ impl Issuers {
             .get(&issuer.name)
             .filter(|asked| asked.issuer == *issuer)
             .map(|asked| asked.at_ms);
-        !is_fresh && asked.is_none_or(|at_ms| is_over(at_ms, ISSUER_KEYS_PAUSE))
+        !is_fresh && asked.is_none_or(|at_ms| is_over(at_ms, ISSUER_FETCH_MIN_INTERVAL))
     }
 
     /// Returns the issuer's keys: the fetched ones if they are still usable, or those pinned in its record.
-    fn known_of(&self, issuer: &Arc<IssuerRecord>) -> Option<Known> {
+    fn cached_keys(&self, issuer: &Arc<IssuerRecord>) -> Option<CachedIssuerKeys> {
         let mut all = self.known.lock();
         let now_ms = self.clock.elapsed_ms();
-        let is_of = |known: &&Known| Arc::ptr_eq(&known.issuer, issuer) || known.issuer == *issuer;
+        let is_of = |known: &&CachedIssuerKeys| {
+            Arc::ptr_eq(&known.issuer, issuer) || known.issuer == *issuer
+        };
         if let Some(known) = all.get(&issuer.name).filter(is_of) {
             let age_ms = now_ms.saturating_sub(known.at_ms);
             let is_kept =
-                issuer.keys.is_some() || u128::from(age_ms) < ISSUER_KEYS_LIFE.as_millis();
+                issuer.keys.is_some() || u128::from(age_ms) < ISSUER_KEYS_MAX_AGE.as_millis();
             return is_kept.then(|| known.clone());
         }
         let keys = serde_json::from_str(issuer.keys.as_ref()?).ok()?;
-        let known = Known { issuer: issuer.clone(), keys: Arc::new(keys), at_ms: now_ms };
+        let known =
+            CachedIssuerKeys { issuer: issuer.clone(), keys: Arc::new(keys), at_ms: now_ms };
         all.insert(issuer.name.clone(), known.clone());
         Some(known)
     }
 
     /// Returns the issuer's key set if it contains a key that could have signed `jwt`.
     fn keys_for(&self, issuer: &Arc<IssuerRecord>, jwt: &Jwt) -> Option<Arc<JwkSet>> {
-        let keys = self.known_of(issuer)?.keys;
+        let keys = self.cached_keys(issuer)?.keys;
         let has_one = candidates(&keys, jwt).next().is_some();
         has_one.then_some(keys)
     }
 
     /// Verifies a JWT and resolves it to a principal.
-    pub(crate) fn caller(&self, view: &View, jwt: &Jwt, now_ms: u64) -> Result<Caller, ApiError> {
+    pub(crate) fn caller(
+        &self,
+        view: &StateView,
+        jwt: &Jwt,
+        now_ms: u64,
+    ) -> Result<Caller, ApiError> {
         let issuer = issuer_of(view, jwt).ok_or_else(|| {
             unauthenticated(format!("no issuer has the URL {:?} of this JWT", shortened(&jwt.url)))
         })?;
@@ -277,7 +290,7 @@ impl Issuers {
         issuer: &IssuerRecord,
         keys: &Arc<JwkSet>,
         jwt: &Jwt,
-    ) -> Result<Claims, ApiError> {
+    ) -> Result<JwtClaims, ApiError> {
         if !issuer.algorithms.iter().any(|allowed| algorithm(*allowed) == jwt.algorithm) {
             let (name, given) = (&issuer.name, jwt.algorithm);
             let text = format!("JWTs of the issuer {name} may not be signed by {given:?}");
@@ -293,9 +306,9 @@ impl Issuers {
         // Validity times are checked separately against cluster time, and the audience against the issuer record.
         (rules.validate_exp, rules.validate_nbf, rules.validate_aud) = (false, false, false);
         rules.required_spec_claims.clear();
-        let signed = candidates(keys, jwt).take(KEYS_TRIED).find_map(|key| {
+        let signed = candidates(keys, jwt).take(MAX_JWT_KEYS_TRIED).find_map(|key| {
             let key = DecodingKey::from_jwk(key).ok()?;
-            jsonwebtoken::decode::<Claims>(jwt.text.as_bytes(), &key, &rules).ok()
+            jsonwebtoken::decode::<JwtClaims>(jwt.text.as_bytes(), &key, &rules).ok()
         });
         let Some(signed) = signed else {
             let name = &issuer.name;
@@ -304,10 +317,10 @@ impl Issuers {
             )));
         };
         let mut proven = self.proven.lock();
-        if proven.len() >= JWTS_PROVEN {
+        if proven.len() >= MAX_CACHED_JWTS {
             proven.clear();
         }
-        proven.insert(id, Proven { keys: keys.clone(), claims: signed.claims.clone() });
+        proven.insert(id, VerifiedJwt { keys: keys.clone(), claims: signed.claims.clone() });
         Ok(signed.claims)
     }
 
@@ -316,13 +329,13 @@ impl Issuers {
         if self.asked.lock().get(name).is_some_and(|asked| asked.has_failed) {
             return unauthenticated(format!("the node cannot fetch the keys of the issuer {name}"))
                 .with_next("try again; if it stays so, the log of the node says why")
-                .with_retry_after(ISSUER_KEYS_PAUSE);
+                .with_retry_after(ISSUER_FETCH_MIN_INTERVAL);
         }
         unauthenticated(format!("the issuer {name} has no such key"))
     }
 }
 
-fn issuer_of<'a>(view: &'a View, jwt: &Jwt) -> Option<&'a Arc<IssuerRecord>> {
+fn issuer_of<'a>(view: &'a StateView, jwt: &Jwt) -> Option<&'a Arc<IssuerRecord>> {
     view.issuers().find(|issuer| issuer.url == jwt.url)
 }
 
@@ -337,7 +350,7 @@ fn candidates<'a>(keys: &'a JwkSet, jwt: &Jwt) -> impl Iterator<Item = &'a Jwk> 
 
 /// Returns the groups in a JWT that have role bindings here. Only the header size bounds their number: with a smaller
 /// limit, a tenant could crowd out a caller's groups by binding roles to the caller's other groups.
-fn asserted(view: &View, issuer: &str, groups: &[String]) -> BTreeSet<String> {
+fn asserted(view: &StateView, issuer: &str, groups: &[String]) -> BTreeSet<String> {
     let has_roles = |group: &String| {
         let mut any = false;
         view.each_binding(&Subject::Group(group.clone()), &mut |_| any = true);

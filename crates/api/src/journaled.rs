@@ -1,20 +1,22 @@
 //! Ensures that no data-plane response is sent before its audit record is written. An operation's result stays inside
-//! an [`Ended`], which only the audit log writer unwraps, after the write.
+//! an [`FinishedOperation`], which only the audit log writer unwraps, after the write.
 //!
 //! Each runtime that serves clients has its own audit log. The first call in a batch yields to the runtime's other
 //! ready tasks, then writes all collected records at once and wakes their calls. Calls that complete in the same
 //! scheduler pass therefore share one write.
 
 use crate::audit::refusals::{is_unprivileged, verdict};
-use crate::batch::Batch;
-use crate::call::Call;
+use crate::batch::SharedResult;
+use crate::call::CallContext;
 use crate::error::ApiError;
-use crate::gate::Gate;
+use crate::gate::NodeContext;
 use crate::identity::PeerIdentity;
 use crate::metrics::Metrics;
-use crate::tally::Tally;
+use crate::tally::UsageCounters;
 use conclave_core::ids::{KeyId, PrincipalId, RequestId};
-use conclave_core::journal::{Details, JournalBlocked, Operation, Use, UseJournal, Verdict};
+use conclave_core::journal::{
+    AuditJournal, AuditOutcome, JournalBlocked, JournalRecord, Operation, OptionalAuditFields,
+};
 use conclave_core::mutants::Mutant;
 use conclave_core::seams::Clock;
 use http::HeaderMap;
@@ -27,57 +29,57 @@ use uuid::Uuid;
 /// Request header in which a caller can supply its own id for the audit record of a data-plane operation.
 pub(crate) const REQUEST_ID: &str = "x-conclave-request-id";
 
-/// The output of a key operation or random draw whose audit record is not written yet. Only [`Journaled`] can unwrap it.
-pub(crate) struct Unrecorded<T>(T);
+/// The output of a key operation or random draw whose audit record is not written yet. Only [`JournalWriter`] can unwrap it.
+pub(crate) struct Unaudited<T>(T);
 
-impl<T> Unrecorded<T> {
-    pub(crate) fn new(made: T) -> Unrecorded<T> {
-        Unrecorded(made)
+impl<T> Unaudited<T> {
+    pub(crate) fn new(made: T) -> Unaudited<T> {
+        Unaudited(made)
     }
 
-    pub(crate) fn map<U>(self, change: impl FnOnce(T) -> U) -> Unrecorded<U> {
-        Unrecorded(change(self.0))
+    pub(crate) fn map<U>(self, change: impl FnOnce(T) -> U) -> Unaudited<U> {
+        Unaudited(change(self.0))
     }
 }
 
-impl<T, E> Unrecorded<Result<T, E>> {
+impl<T, E> Unaudited<Result<T, E>> {
     /// Chains another operation on the wrapped value. Errors are not secret, so they are returned unwrapped.
     pub(crate) fn then<U>(
         self,
-        next: impl FnOnce(T) -> Result<Unrecorded<U>, E>,
-    ) -> Result<Unrecorded<U>, E> {
+        next: impl FnOnce(T) -> Result<Unaudited<U>, E>,
+    ) -> Result<Unaudited<U>, E> {
         next(self.0?)
     }
 
     /// Moves the error out of the wrapper. Errors are not secret, so they need no audit record first.
-    pub(crate) fn transpose(self) -> Result<Unrecorded<T>, E> {
-        self.0.map(Unrecorded)
+    pub(crate) fn transpose(self) -> Result<Unaudited<T>, E> {
+        self.0.map(Unaudited)
     }
 }
 
 /// The audit record of a data-plane operation in progress, filled in as its details become known.
-pub(crate) struct Draft {
-    recorded: Use,
+pub(crate) struct AuditDraft {
+    recorded: JournalRecord,
     begun: Instant,
 }
 
-impl Draft {
+impl AuditDraft {
     /// Starts a record that holds only the operation and its size in bytes.
-    pub(crate) fn new(operation: Operation, bytes: usize) -> Draft {
-        let recorded = Use {
+    pub(crate) fn new(operation: Operation, bytes: usize) -> AuditDraft {
+        let recorded = JournalRecord {
             at_ms: 0,
             index: 0,
             principal: PrincipalId::NOBODY,
             operation,
             key: None,
             version: None,
-            verdict: Verdict::Ok,
+            verdict: AuditOutcome::Ok,
             reason: None,
             request: None,
             bytes: bytes as u64,
-            details: Details::default(),
+            details: OptionalAuditFields::default(),
         };
-        Draft { recorded, begun: Instant::now() }
+        AuditDraft { recorded, begun: Instant::now() }
     }
 
     /// Records the caller's address, and the request id if the metadata has one.
@@ -93,7 +95,7 @@ impl Draft {
     }
 
     /// Records the log index of the view against which the operation is authorized.
-    pub(crate) fn judged_at(&mut self, index: u64) {
+    pub(crate) fn set_view_index(&mut self, index: u64) {
         self.recorded.index = index;
     }
 
@@ -108,7 +110,7 @@ impl Draft {
     }
 
     /// Adds what `call` knows of the caller and the key, when the operation has not succeeded.
-    pub(crate) fn failed(&mut self, gate: &Gate, call: &Call, error: &ApiError) {
+    pub(crate) fn failed(&mut self, gate: &NodeContext, call: &CallContext, error: &ApiError) {
         gate.attribute(call, error, &mut self.recorded);
     }
 
@@ -116,60 +118,63 @@ impl Draft {
     pub(crate) fn ends<T>(
         mut self,
         clock: &dyn Clock,
-        outcome: Result<Unrecorded<T>, ApiError>,
-    ) -> Ended<T> {
+        outcome: Result<Unaudited<T>, ApiError>,
+    ) -> FinishedOperation<T> {
         self.recorded.at_ms = clock.wall_ms();
         if let Err(error) = &outcome {
             self.recorded.verdict = verdict(error);
             self.recorded.reason = Some(error.reason_text().into());
         }
-        Ended { recorded: self.recorded, begun: self.begun, outcome }
+        FinishedOperation { recorded: self.recorded, begun: self.begun, outcome }
     }
 }
 
-/// An operation's outcome together with its unwritten audit record. Only [`Journaled::answer`] unwraps it.
-pub(crate) struct Ended<T> {
-    recorded: Use,
+/// An operation's outcome together with its unwritten audit record. Only [`JournalWriter::answer`] unwraps it.
+pub(crate) struct FinishedOperation<T> {
+    recorded: JournalRecord,
     begun: Instant,
-    outcome: Result<Unrecorded<T>, ApiError>,
+    outcome: Result<Unaudited<T>, ApiError>,
 }
 
 /// Writes one runtime's data-plane audit records in batches, and releases each response after its write.
-pub(crate) struct Journaled {
-    file: Arc<dyn UseJournal>,
+pub(crate) struct JournalWriter {
+    file: Arc<dyn AuditJournal>,
     /// A separate log for calls denied for lack of rights, so that they cannot displace records of real uses.
-    refusals: Option<Arc<dyn UseJournal>>,
-    gathering: Mutex<Gathering>,
-    tally: Arc<Tally>,
+    refusals: Option<Arc<dyn AuditJournal>>,
+    gathering: Mutex<PendingAuditBatch>,
+    tally: Arc<UsageCounters>,
     metrics: Arc<Metrics>,
 }
 
 /// The audit records waiting for the next write, and the result on which their calls wait.
 #[derive(Default)]
-struct Gathering {
-    uses: Vec<Use>,
-    batch: Arc<Batch<Result<(), JournalBlocked>>>,
+struct PendingAuditBatch {
+    uses: Vec<JournalRecord>,
+    batch: Arc<SharedResult<Result<(), JournalBlocked>>>,
 }
 
-impl Journaled {
+impl JournalWriter {
     pub(crate) fn new(
-        file: Arc<dyn UseJournal>,
-        refusals: Option<Arc<dyn UseJournal>>,
-        tally: Arc<Tally>,
+        file: Arc<dyn AuditJournal>,
+        refusals: Option<Arc<dyn AuditJournal>>,
+        tally: Arc<UsageCounters>,
         metrics: Arc<Metrics>,
-    ) -> Journaled {
-        Journaled { file, refusals, gathering: Mutex::default(), tally, metrics }
+    ) -> JournalWriter {
+        JournalWriter { file, refusals, gathering: Mutex::default(), tally, metrics }
     }
 
     /// Writes the audit record and then returns the response. If the write fails, the outcome is discarded and the call
     /// fails with `AUDIT_BLOCKED`.
-    pub(crate) async fn answer<T>(&self, entry: Ended<T>) -> Result<Response<T>, Status> {
+    pub(crate) async fn answer<T>(
+        &self,
+        entry: FinishedOperation<T>,
+    ) -> Result<Response<T>, Status> {
         Ok(Response::new(self.outcome(entry).await?))
     }
 
     /// Writes the audit record and then returns the unwrapped outcome. Also used for single items of a batch.
-    pub(crate) async fn outcome<T>(&self, entry: Ended<T>) -> Result<T, ApiError> {
-        let Ended { recorded, begun, outcome } = entry;
+    pub(crate) async fn outcome<T>(&self, entry: FinishedOperation<T>) -> Result<T, ApiError> {
+        let FinishedOperation { recorded, begun, outcome } = entry;
         let (operation, verdict) = (recorded.operation, recorded.verdict);
         let is_apart = outcome.as_ref().is_err_and(|error| is_unprivileged(&recorded, error));
         let written = match &self.refusals {
@@ -179,13 +184,13 @@ impl Journaled {
         if let Some(durable) = self.file.durable().filter(|_| written.is_ok()) {
             durable.await;
         }
-        let verdict = if written.is_ok() { verdict } else { Verdict::Failed };
+        let verdict = if written.is_ok() { verdict } else { AuditOutcome::Failed };
         self.metrics.operation(operation, verdict, begun.elapsed());
         written.map_err(|JournalBlocked| ApiError::audit_blocked())?;
         Ok(outcome?.0)
     }
 
-    async fn record(&self, recorded: Use) -> Result<(), JournalBlocked> {
+    async fn record(&self, recorded: JournalRecord) -> Result<(), JournalBlocked> {
         let (batch, is_first) = self.join(recorded);
         if Mutant::AnswerBeforeJournal.active() {
             if !is_first {
@@ -195,20 +200,23 @@ impl Journaled {
         }
         if is_first {
             // The guard writes the batch on drop, so the write happens even if this call is cancelled.
-            let _writes = Writes(self);
+            let _writes = AuditFlushGuard(self);
             tokio::task::yield_now().await;
         }
         batch.ended().await
     }
 
-    fn join(&self, recorded: Use) -> (Arc<Batch<Result<(), JournalBlocked>>>, bool) {
+    fn join(
+        &self,
+        recorded: JournalRecord,
+    ) -> (Arc<SharedResult<Result<(), JournalBlocked>>>, bool) {
         let mut gathering = self.gathering.lock();
         gathering.uses.push(recorded);
         (gathering.batch.clone(), gathering.uses.len() == 1)
     }
 
     fn write(&self) {
-        let Gathering { mut uses, batch } = std::mem::take(&mut *self.gathering.lock());
+        let PendingAuditBatch { mut uses, batch } = std::mem::take(&mut *self.gathering.lock());
         let written = self.file.append(&uses);
         if written.is_ok() {
             self.metrics.uses_uncounted.inc_by(self.tally.add(&uses));
@@ -224,9 +232,9 @@ impl Journaled {
 }
 
 /// A guard that writes the pending batch of audit records on drop. The call that started the batch holds it.
-struct Writes<'a>(&'a Journaled);
+struct AuditFlushGuard<'a>(&'a JournalWriter);
 
-impl Drop for Writes<'_> {
+impl Drop for AuditFlushGuard<'_> {
     fn drop(&mut self) {
         self.0.write();
     }

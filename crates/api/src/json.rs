@@ -9,8 +9,8 @@ mod items;
 mod messages;
 mod refused;
 
-use crate::json::messages::{Codec, Form};
-use crate::json::refused::Refused;
+use crate::json::messages::{BodyEncoding, RpcMessageTypes};
+use crate::json::refused::ConnectError;
 use conclave_formats::limits::MAX_MESSAGE;
 use conclave_proto::{OPENAPI, PUBLIC_DESCRIPTORS};
 use futures::FutureExt;
@@ -40,23 +40,23 @@ const TIMEOUT_DIGITS: usize = 8;
 
 /// The client-facing HTTP service: passes gRPC requests through and translates Connect (JSON) requests to gRPC.
 #[derive(Clone)]
-pub struct Front {
+pub struct HttpFrontend {
     routes: Routes,
-    calls: Arc<BTreeMap<String, Form>>,
+    calls: Arc<BTreeMap<String, RpcMessageTypes>>,
 }
 
-impl Front {
+impl HttpFrontend {
     /// Wraps the given gRPC routes.
-    pub fn new(routes: Routes) -> Front {
+    pub fn new(routes: Routes) -> HttpFrontend {
         let pool = DescriptorPool::decode(PUBLIC_DESCRIPTORS);
         let pool = pool.expect("the descriptors were made by this build");
         let services: Vec<_> = pool.services().collect();
         let methods = services.iter().flat_map(|service| service.methods());
         let calls = methods.map(|method| {
             let path = format!("/{}/{}", method.parent_service().full_name(), method.name());
-            (path, Form::of(&method))
+            (path, RpcMessageTypes::of(&method))
         });
-        Front { routes, calls: Arc::new(calls.collect()) }
+        HttpFrontend { routes, calls: Arc::new(calls.collect()) }
     }
 
     /// Serves a non-gRPC request. Not generic over the body type, so that it is compiled in this crate.
@@ -64,27 +64,28 @@ impl Front {
         self,
         request: Request<Body>,
     ) -> BoxFuture<'static, Result<Response<Body>, Infallible>> {
-        async move { Ok(self.answer(request).await.unwrap_or_else(Refused::into_http)) }.boxed()
+        async move { Ok(self.answer(request).await.unwrap_or_else(ConnectError::into_http)) }
+            .boxed()
     }
 
-    async fn answer(mut self, request: Request<Body>) -> Result<Response<Body>, Refused> {
+    async fn answer(mut self, request: Request<Body>) -> Result<Response<Body>, ConnectError> {
         let calls = self.calls.clone();
         let path = request.uri().path();
         if path == DESCRIPTION {
             return described(request.method());
         }
-        let form = calls.get(path).ok_or_else(|| Refused::unknown(path, calls.keys()))?;
+        let form = calls.get(path).ok_or_else(|| ConnectError::unknown(path, calls.keys()))?;
         if request.method() != Method::POST {
-            return Err(Refused::method(request.method(), "POST"));
+            return Err(ConnectError::method(request.method(), "POST"));
         }
-        let codec = codec_of(request.headers()).ok_or_else(Refused::content_type)?;
+        let codec = codec_of(request.headers()).ok_or_else(ConnectError::content_type)?;
         if request.headers().get(CONTENT_ENCODING).is_some_and(|encoding| encoding != "identity") {
-            return Err(Refused::encoding());
+            return Err(ConnectError::encoding());
         }
         let (mut parts, body) = request.into_parts();
-        let body = body.collect().await.map_err(Refused::from)?.to_bytes();
+        let body = body.collect().await.map_err(ConnectError::from)?.to_bytes();
         if body.len() > MAX_MESSAGE {
-            return Err(Refused::too_large(body.len()));
+            return Err(ConnectError::too_large(body.len()));
         }
         let message = form.read(codec, &body)?;
         drop(body);
@@ -93,7 +94,7 @@ impl Front {
         let Ok(response) = self.routes.call(request).await;
         let (mut parts, body) = response.into_parts();
         refuse_failure(&parts.headers)?;
-        let answered = body.collect().await.map_err(Refused::from)?;
+        let answered = body.collect().await.map_err(ConnectError::from)?;
         refuse_failure(answered.trailers().unwrap_or(&HeaderMap::new()))?;
         let body = form.write(codec, &answered.to_bytes())?;
         parts.headers.insert(CONTENT_TYPE, codec.into());
@@ -101,7 +102,7 @@ impl Front {
     }
 }
 
-impl<B> Service<Request<B>> for Front
+impl<B> Service<Request<B>> for HttpFrontend
 where
     B: http_body::Body<Data = Bytes> + Send + 'static,
     B::Error: Into<StdError>,
@@ -115,16 +116,16 @@ where
     }
 
     fn call(&mut self, request: Request<B>) -> Self::Future {
-        if speaks_grpc(request.headers()) {
+        if is_grpc_request(request.headers()) {
             return self.routes.call(request).boxed();
         }
         self.clone().serve(request.map(Body::new))
     }
 }
 
-fn described(method: &Method) -> Result<Response<Body>, Refused> {
+fn described(method: &Method) -> Result<Response<Body>, ConnectError> {
     if ![Method::GET, Method::HEAD].contains(method) {
-        return Err(Refused::method(method, "GET"));
+        return Err(ConnectError::method(method, "GET"));
     }
     let mut response = Response::new(Body::new(Full::from(OPENAPI)));
     response.headers_mut().insert(CONTENT_TYPE, JSON);
@@ -132,17 +133,17 @@ fn described(method: &Method) -> Result<Response<Body>, Refused> {
 }
 
 /// Returns whether a request is gRPC. Only gRPC bodies consist of length-prefixed messages.
-pub fn speaks_grpc(headers: &HeaderMap) -> bool {
+pub fn is_grpc_request(headers: &HeaderMap) -> bool {
     headers.get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"))
 }
 
-fn codec_of(headers: &HeaderMap) -> Option<Codec> {
+fn codec_of(headers: &HeaderMap) -> Option<BodyEncoding> {
     let given = headers.get(CONTENT_TYPE)?.to_str().ok()?.split(';').next()?.trim();
-    Codec::ALL.into_iter().find(|codec| given.eq_ignore_ascii_case(codec.content_type()))
+    BodyEncoding::ALL.into_iter().find(|codec| given.eq_ignore_ascii_case(codec.content_type()))
 }
 
 /// Converts Connect headers to gRPC headers. Credential, instance and similar headers have the same names in both.
-fn as_grpc(headers: &mut HeaderMap) -> Result<(), Refused> {
+fn as_grpc(headers: &mut HeaderMap) -> Result<(), ConnectError> {
     headers.remove(CONTENT_LENGTH);
     headers.remove(TRANSFER_ENCODING);
     headers.insert(CONTENT_TYPE, GRPC);
@@ -151,14 +152,14 @@ fn as_grpc(headers: &mut HeaderMap) -> Result<(), Refused> {
             let digits = 1..=TIMEOUT_DIGITS;
             digits.contains(&text.len()) && text.bytes().all(|letter| letter.is_ascii_digit())
         };
-        let timeout = timeout.to_str().ok().filter(is_number).ok_or_else(Refused::timeout)?;
+        let timeout = timeout.to_str().ok().filter(is_number).ok_or_else(ConnectError::timeout)?;
         let timeout = HeaderValue::try_from(format!("{timeout}m"));
-        headers.insert("grpc-timeout", timeout.map_err(|_| Refused::timeout())?);
+        headers.insert("grpc-timeout", timeout.map_err(|_| ConnectError::timeout())?);
     }
     Ok(())
 }
 
-fn refuse_failure(headers: &HeaderMap) -> Result<(), Refused> {
+fn refuse_failure(headers: &HeaderMap) -> Result<(), ConnectError> {
     let failed = Status::from_header_map(headers).filter(|status| status.code() != tonic::Code::Ok);
     failed.map_or(Ok(()), |status| Err(status.into()))
 }

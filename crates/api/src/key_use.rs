@@ -2,19 +2,19 @@
 
 mod reserve;
 
-use self::reserve::Blocks;
-use crate::call::Call;
+use self::reserve::UsageReservations;
+use crate::call::CallContext;
 use crate::error::ApiError;
-use crate::gate::Gate;
-use crate::hot::HotTable;
-use crate::journaled::{Draft, Unrecorded};
-use crate::mutate::{Mutations, unexpected_effect};
-use crate::read_point::{Keys, ReadPoint, Target};
+use crate::gate::NodeContext;
+use crate::hot::RecordCache;
+use crate::journaled::{AuditDraft, Unaudited};
+use crate::mutate::{MutationPipeline, unexpected_effect};
+use crate::read_point::{AccessTarget, KeyLookup, ReadPoint};
 use crate::seal_state::SealState;
 use crate::unwrapped_keys::UnwrappedKeys;
 use crate::validate::KeySelector;
 use conclave_core::access::{Authenticated, Authorized, Resource};
-use conclave_core::command::{Algorithm, Command, Purpose, UseKey, WrappedMaterial};
+use conclave_core::command::{Algorithm, Command, KeyUsePurpose, UseKey, WrappedMaterial};
 use conclave_core::entry::Caller;
 use conclave_core::ids::{InstanceId, KeyId, KeyspaceId};
 use conclave_core::model::{KeyRecord, VersionRecord};
@@ -25,8 +25,8 @@ use conclave_core::roles::Action;
 use conclave_core::seams::Entropy;
 use conclave_core::state::State;
 use conclave_core::timers;
-use conclave_core::usage::{self, Consent, UsePermit};
-use conclave_crypto::data_plane::{DataKey, DecryptError};
+use conclave_core::usage::{self, ApprovalClearance, UsePermit};
+use conclave_crypto::data_plane::{AeadKey, DecryptError};
 use conclave_crypto::wrap::{self, MaterialContext};
 use conclave_crypto::{KeyMaterial, SecretBytes, WrappingKey};
 use conclave_formats::Reason;
@@ -35,13 +35,13 @@ use tokio::sync::Mutex;
 
 /// Caches of the key, version and alias records that data-plane calls use.
 #[derive(Default)]
-pub(crate) struct HotTables {
-    pub(crate) keys: HotTable<KeyId, KeyRecord>,
-    pub(crate) versions: HotTable<(KeyId, u32), VersionRecord>,
-    pub(crate) aliases: HotTable<(InstanceId, String), KeyId>,
+pub(crate) struct KeyRecordCaches {
+    pub(crate) keys: RecordCache<KeyId, KeyRecord>,
+    pub(crate) versions: RecordCache<(KeyId, u32), VersionRecord>,
+    pub(crate) aliases: RecordCache<(InstanceId, String), KeyId>,
 }
 
-impl HotTables {
+impl KeyRecordCaches {
     /// Empties all caches because a snapshot at `index` replaced the state.
     pub(crate) fn clear(&self, index: u64) {
         self.keys.clear(index);
@@ -51,7 +51,7 @@ impl HotTables {
 }
 
 /// The key version that a caller wants to use.
-pub(crate) enum Wanted<'a> {
+pub(crate) enum KeyVersionSelector<'a> {
     /// The primary version of a key.
     Primary(&'a KeySelector),
     /// A specific version of a key.
@@ -60,51 +60,51 @@ pub(crate) enum Wanted<'a> {
     Named { key: KeyId, version: u32, only: Option<&'a KeySelector> },
 }
 
-/// The purpose of a key use. The full `Purpose` is computed only if the use needs approval.
-pub(crate) trait Purposeful: Sync {
+/// The purpose of a key use. The full `KeyUsePurpose` is computed only if the use needs approval.
+pub(crate) trait LazyUsePurpose: Sync {
     fn action(&self) -> Action;
-    fn in_full(&self) -> Purpose;
+    fn full_purpose(&self) -> KeyUsePurpose;
 }
 
-impl Purposeful for Purpose {
+impl LazyUsePurpose for KeyUsePurpose {
     fn action(&self) -> Action {
-        Purpose::action(self)
+        KeyUsePurpose::action(self)
     }
 
-    fn in_full(&self) -> Purpose {
+    fn full_purpose(&self) -> KeyUsePurpose {
         self.clone()
     }
 }
 
 /// The purpose of decrypting the given ciphertext.
-pub(crate) struct Decrypting<'a>(pub(crate) &'a [u8]);
+pub(crate) struct DecryptPurpose<'a>(pub(crate) &'a [u8]);
 
-impl Purposeful for Decrypting<'_> {
+impl LazyUsePurpose for DecryptPurpose<'_> {
     fn action(&self) -> Action {
         Action::Decrypt
     }
 
-    fn in_full(&self) -> Purpose {
-        Purpose::decrypt(self.0)
+    fn full_purpose(&self) -> KeyUsePurpose {
+        KeyUsePurpose::decrypt(self.0)
     }
 }
 
 /// The purpose of re-encrypting the given ciphertext under the primary key version.
-pub(crate) struct Rewrapping<'a>(pub(crate) &'a [u8]);
+pub(crate) struct RewrapPurpose<'a>(pub(crate) &'a [u8]);
 
-impl Purposeful for Rewrapping<'_> {
+impl LazyUsePurpose for RewrapPurpose<'_> {
     fn action(&self) -> Action {
         Action::Rewrap
     }
 
-    fn in_full(&self) -> Purpose {
-        Purpose::rewrap(self.0)
+    fn full_purpose(&self) -> KeyUsePurpose {
+        KeyUsePurpose::rewrap(self.0)
     }
 }
 
 /// Proof that a caller may use a key version, with the state on which that decision was based.
 #[derive(Clone)]
-pub(crate) struct Decision {
+pub(crate) struct KeyUseAuthorization {
     permit: UsePermit,
     version: Arc<VersionRecord>,
     /// For a rewrap: the permit and record of the primary version, which re-encrypts the data.
@@ -118,7 +118,7 @@ pub(crate) struct Decision {
     seal_generation: u64,
 }
 
-impl Decision {
+impl KeyUseAuthorization {
     pub(crate) fn key(&self) -> KeyId {
         self.permit.key()
     }
@@ -137,14 +137,14 @@ impl Decision {
     }
 
     /// Returns the authorization for the primary version if this is a rewrap, which uses two versions.
-    pub(crate) fn for_newest(&self) -> Option<Decision> {
+    pub(crate) fn for_newest(&self) -> Option<KeyUseAuthorization> {
         let (permit, version) = self.newest.clone()?;
-        Some(Decision { permit, version, newest: None, ..self.clone() })
+        Some(KeyUseAuthorization { permit, version, newest: None, ..self.clone() })
     }
 }
 
 /// The reason why an attempt to authorize a key use produced no permit.
-enum Undecided {
+enum KeyUseBlocker {
     /// The records read do not match the view's log index. Retry with a newer view.
     Behind,
     /// An approval policy covers this use, so it must be approved first.
@@ -154,34 +154,34 @@ enum Undecided {
     Refused(ApiError),
 }
 
-impl<E: Into<ApiError>> From<E> for Undecided {
-    fn from(error: E) -> Undecided {
-        Undecided::Refused(error.into())
+impl<E: Into<ApiError>> From<E> for KeyUseBlocker {
+    fn from(error: E) -> KeyUseBlocker {
+        KeyUseBlocker::Refused(error.into())
     }
 }
 
 /// Authorizes key use on this node, and caches key records and unwrapped key material.
-pub(crate) struct KeyUse {
-    gate: Arc<Gate>,
+pub(crate) struct KeyUseManager {
+    gate: Arc<NodeContext>,
     entropy: Arc<dyn Entropy>,
-    mutations: Arc<Mutations>,
+    mutations: Arc<MutationPipeline>,
     pub(crate) seal: Arc<SealState>,
     pub(crate) unwrapped: UnwrappedKeys,
-    pub(crate) tables: HotTables,
-    blocks: Blocks,
+    pub(crate) tables: KeyRecordCaches,
+    blocks: UsageReservations,
     /// Serializes RSA operations, because generating an RSA key occupies a core for about a second.
     pub(crate) rsa: Arc<Mutex<()>>,
 }
 
 /// Looks up key records through the record cache, as of a read point.
-struct InUse<'a>(&'a KeyUse, &'a ReadPoint);
+struct CachedKeyLookup<'a>(&'a KeyUseManager, &'a ReadPoint);
 
-impl Keys for InUse<'_> {
+impl KeyLookup for CachedKeyLookup<'_> {
     type Key = Arc<KeyRecord>;
-    type Error = Undecided;
+    type Error = KeyUseBlocker;
 
-    fn id_of(&self, within: InstanceId, alias: &str) -> Result<Option<KeyId>, Undecided> {
-        let InUse(keys, point) = self;
+    fn id_of(&self, within: InstanceId, alias: &str) -> Result<Option<KeyId>, KeyUseBlocker> {
+        let CachedKeyLookup(keys, point) = self;
         let name = (within, alias.to_owned());
         let found = keys.lookup(&keys.tables.aliases, &name, point.view.index(), |state| {
             State(state).alias(within, alias)
@@ -189,13 +189,13 @@ impl Keys for InUse<'_> {
         Ok(found.map(|id| *id))
     }
 
-    fn key_of(&self, id: KeyId) -> Result<Option<Arc<KeyRecord>>, Undecided> {
-        let InUse(keys, point) = self;
+    fn key_of(&self, id: KeyId) -> Result<Option<Arc<KeyRecord>>, KeyUseBlocker> {
+        let CachedKeyLookup(keys, point) = self;
         let index = point.view.index();
         let key = keys.lookup(&keys.tables.keys, &id, index, |state| State(state).key(id))?;
         let Some(key) = key else { return Ok(None) };
         if key.changed_at > index {
-            return Err(Undecided::Behind);
+            return Err(KeyUseBlocker::Behind);
         }
         // A lifecycle timer, such as expiry, may be due although no log entry reflects it yet.
         match timers::is_behind(&key, point.now.at_ms) {
@@ -205,22 +205,22 @@ impl Keys for InUse<'_> {
     }
 }
 
-impl KeyUse {
+impl KeyUseManager {
     pub(crate) fn new(
-        gate: Arc<Gate>,
+        gate: Arc<NodeContext>,
         entropy: Arc<dyn Entropy>,
-        mutations: Arc<Mutations>,
+        mutations: Arc<MutationPipeline>,
         seal: Arc<SealState>,
-    ) -> KeyUse {
+    ) -> KeyUseManager {
         let unwrapped = UnwrappedKeys::new(seal.generation());
-        KeyUse {
+        KeyUseManager {
             gate,
             entropy,
             mutations,
             seal,
             unwrapped,
-            tables: HotTables::default(),
-            blocks: Blocks::default(),
+            tables: KeyRecordCaches::default(),
+            blocks: UsageReservations::default(),
             rsa: Arc::default(),
         }
     }
@@ -229,11 +229,11 @@ impl KeyUse {
     /// role, seal, key and version against one view at or above the barrier.
     pub(crate) async fn permit_use(
         &self,
-        call: &Call,
-        purpose: &dyn Purposeful,
-        target: &Wanted<'_>,
-        draft: &mut Draft,
-    ) -> Result<Decision, ApiError> {
+        call: &CallContext,
+        purpose: &dyn LazyUsePurpose,
+        target: &KeyVersionSelector<'_>,
+        draft: &mut AuditDraft,
+    ) -> Result<KeyUseAuthorization, ApiError> {
         if Mutant::AuthorizeBeforeBarrier.active() {
             let decided = self.decide(call, purpose, target, self.gate.local(), draft).await;
             self.gate.fresh(call).await?;
@@ -245,31 +245,31 @@ impl KeyUse {
 
     async fn decide(
         &self,
-        call: &Call,
-        purpose: &dyn Purposeful,
-        target: &Wanted<'_>,
+        call: &CallContext,
+        purpose: &dyn LazyUsePurpose,
+        target: &KeyVersionSelector<'_>,
         mut point: ReadPoint,
-        draft: &mut Draft,
-    ) -> Result<Decision, ApiError> {
+        draft: &mut AuditDraft,
+    ) -> Result<KeyUseAuthorization, ApiError> {
         let mut consent = None;
         loop {
             match self.try_decide(call, purpose.action(), consent, target, &point, draft) {
                 Ok(decision) => return Ok(decision),
-                Err(Undecided::Guarded(caller, key)) => {
-                    let command = UseKey { key, purpose: purpose.in_full() };
+                Err(KeyUseBlocker::Guarded(caller, key)) => {
+                    let command = UseKey { key, purpose: purpose.full_purpose() };
                     // Box the future: few calls take this path, and inlining it would enlarge the future of every call.
-                    consent = Some(Box::pin(self.use_up(call, caller, command)).await?);
+                    consent = Some(Box::pin(self.consume_approval(call, caller, command)).await?);
                     point = self.gate.fresh(call).await?;
                 }
-                Err(Undecided::Unreserved(key)) => {
+                Err(KeyUseBlocker::Unreserved(key)) => {
                     Box::pin(self.reserve(call, key)).await?;
                     point = self.gate.fresh(call).await?;
                 }
-                Err(Undecided::Refused(error)) => return Err(error),
-                Err(Undecided::Behind) if call.deadline.is_over() => {
+                Err(KeyUseBlocker::Refused(error)) => return Err(error),
+                Err(KeyUseBlocker::Behind) if call.deadline.is_over() => {
                     return Err(ApiError::no_quorum("the key changes faster than it can be read"));
                 }
-                Err(Undecided::Behind) => {
+                Err(KeyUseBlocker::Behind) => {
                     tokio::task::yield_now().await;
                     point = self.gate.renewed(&point);
                 }
@@ -279,25 +279,25 @@ impl KeyUse {
 
     fn try_decide(
         &self,
-        call: &Call,
+        call: &CallContext,
         action: Action,
-        consent: Option<Consent>,
-        target: &Wanted<'_>,
+        consent: Option<ApprovalClearance>,
+        target: &KeyVersionSelector<'_>,
         point: &ReadPoint,
-        draft: &mut Draft,
-    ) -> Result<Decision, Undecided> {
+        draft: &mut AuditDraft,
+    ) -> Result<KeyUseAuthorization, KeyUseBlocker> {
         let view = &point.view;
         let who = point.identified(call, draft)?;
         let seal = view.seal().ok_or_else(ApiError::not_initialized)?;
         let (key, authorized) = match target {
-            Wanted::Primary(selector) | Wanted::Version(selector, _) => {
+            KeyVersionSelector::Primary(selector) | KeyVersionSelector::Version(selector, _) => {
                 self.usable(call, &who, action, selector, point)?
             }
-            Wanted::Named { key, version, only } => {
+            KeyVersionSelector::Named { key, version, only } => {
                 draft.with(*key, Some(*version));
                 if let Some(only) = only {
                     let (wanted, _) = self.usable(call, &who, action, only, point)?;
-                    is_only(*key, wanted.id)?;
+                    check_expected_key(*key, wanted.id)?;
                 }
                 self.usable(call, &who, action, &KeySelector::Id(*key), point)?
             }
@@ -306,18 +306,21 @@ impl KeyUse {
             return Err(ApiError::sealed().into());
         }
         let version = match target {
-            Wanted::Primary(_) => key.primary_version,
-            Wanted::Named { version, .. } | Wanted::Version(_, version) => *version,
+            KeyVersionSelector::Primary(_) => key.primary_version,
+            KeyVersionSelector::Named { version, .. } | KeyVersionSelector::Version(_, version) => {
+                *version
+            }
         };
         draft.with(key.id, Some(version));
         let version = self.version(key.id, version, view.index(), || match target {
             _ if key.has_skipped(version) => lost_version(key.id, version),
-            Wanted::Version(..) => ApiError::not_found(ObjectKind::Version, version),
+            KeyVersionSelector::Version(..) => ApiError::not_found(ObjectKind::Version, version),
             // A version number that the key never had can only come from a corrupted ciphertext.
-            Wanted::Primary(_) | Wanted::Named { .. } => not_authentic(),
+            KeyVersionSelector::Primary(_) | KeyVersionSelector::Named { .. } => not_authentic(),
         })?;
         let closing = view.instance(key.instance).and_then(|instance| instance.closing);
-        let consent = consent.or_else(|| Consent::free(view.approval_policy(), &key, action));
+        let consent =
+            consent.or_else(|| ApprovalClearance::free(view.approval_policy(), &key, action));
         let encrypts = matches!(action, Action::Encrypt | Action::Rewrap);
         let consent = match consent {
             Some(consent) => consent,
@@ -327,9 +330,9 @@ impl KeyUse {
             }
             // Reserve first, so that approvals are not consumed by a use that the usage limit would refuse.
             None if encrypts && key.state.is_usable() && !self.blocks.has(&key) => {
-                return Err(Undecided::Unreserved(key.id));
+                return Err(KeyUseBlocker::Unreserved(key.id));
             }
-            None => return Err(Undecided::Guarded(who.caller().clone(), key.id)),
+            None => return Err(KeyUseBlocker::Guarded(who.caller().clone(), key.id)),
         };
         let permit = |version: &VersionRecord| {
             usage::permit_use(authorized, consent, &key, version, closing, point.now.at_ms)
@@ -345,9 +348,9 @@ impl KeyUse {
         let permit = permit(&version)?;
         // Take the reserved use last, so that a refused call does not consume one.
         if encrypts && !self.blocks.take(&key) {
-            return Err(Undecided::Unreserved(key.id));
+            return Err(KeyUseBlocker::Unreserved(key.id));
         }
-        Ok(Decision {
+        Ok(KeyUseAuthorization {
             permit,
             version,
             newest,
@@ -360,12 +363,12 @@ impl KeyUse {
     }
 
     /// Consumes the approval for this key use before the key is used. Without one, opens an approval request.
-    async fn use_up(
+    async fn consume_approval(
         &self,
-        call: &Call,
+        call: &CallContext,
         caller: Caller,
         command: UseKey,
-    ) -> Result<Consent, ApiError> {
+    ) -> Result<ApprovalClearance, ApiError> {
         let command = Command::UseKey(command);
         let answer = self.mutations.propose_for(call, caller, command).await;
         let applied = answer.map_err(|error| match error {
@@ -376,7 +379,9 @@ impl KeyUse {
         })?;
         match applied.outcome {
             Outcome::Done(Effect::Waits { approval }) => Err(ApiError::waits(approval)),
-            Outcome::Done(effect) => Consent::given(&effect).ok_or_else(unexpected_effect),
+            Outcome::Done(effect) => {
+                ApprovalClearance::given(&effect).ok_or_else(unexpected_effect)
+            }
             Outcome::Refused(refusal) => Err(refusal.into()),
         }
     }
@@ -384,15 +389,15 @@ impl KeyUse {
     /// Returns the selected key, with due timers applied, and proof that the caller may perform `action` on it.
     fn usable(
         &self,
-        call: &Call,
+        call: &CallContext,
         who: &Authenticated,
         action: Action,
         selector: &KeySelector,
         point: &ReadPoint,
-    ) -> Result<(Arc<KeyRecord>, Authorized), Undecided> {
-        let key = point.key_in(call, &InUse(self, point), selector)?;
+    ) -> Result<(Arc<KeyRecord>, Authorized), KeyUseBlocker> {
+        let key = point.key_in(call, &CachedKeyLookup(self, point), selector)?;
         let place = key.as_deref().map(Resource::of_key);
-        let on = Target::Key(selector);
+        let on = AccessTarget::Key(selector);
         let authorized = point.permit(call, who, action, on, place)?;
         let key = key.ok_or_else(|| on.missing(call))?;
         Ok((key, authorized))
@@ -404,12 +409,12 @@ impl KeyUse {
         version: u32,
         index: u64,
         missing: impl FnOnce() -> ApiError,
-    ) -> Result<Arc<VersionRecord>, Undecided> {
+    ) -> Result<Arc<VersionRecord>, KeyUseBlocker> {
         let found = self.lookup(&self.tables.versions, &(key, version), index, |state| {
             State(state).version(key, version)
         })?;
         let found = found.ok_or_else(missing)?;
-        if found.changed_at > index { Err(Undecided::Behind) } else { Ok(found) }
+        if found.changed_at > index { Err(KeyUseBlocker::Behind) } else { Ok(found) }
     }
 
     /// Returns a record as it is in the state of the view at `index`. This is correct because:
@@ -422,20 +427,20 @@ impl KeyUse {
     ///
     /// Aliases have no `changed_at`. Adding or removing an alias changes its key, and that key is checked, so an alias
     /// created above `index` leads to a key that changed above `index`.
-    fn lookup<K: crate::hot::HotKey, V>(
+    fn lookup<K: crate::hot::RecordCacheKey, V>(
         &self,
-        table: &HotTable<K, V>,
+        table: &RecordCache<K, V>,
         key: &K,
         index: u64,
         read: impl FnOnce(&dyn conclave_core::records::RecordsRead) -> Option<V>,
-    ) -> Result<Option<Arc<V>>, Undecided> {
+    ) -> Result<Option<Arc<V>>, KeyUseBlocker> {
         if let Some(found) = table.get(key) {
             return Ok(Some(found));
         }
         let state = self.gate.replica().state();
         let as_of = StateRead::applied_index(&*state);
         if as_of < index {
-            return Err(Undecided::Behind);
+            return Err(KeyUseBlocker::Behind);
         }
         let Some(record) = read(&*state) else { return Ok(None) };
         let record = Arc::new(record);
@@ -447,27 +452,30 @@ impl KeyUse {
     /// to a client only after its audit record is written.
     pub(crate) fn with_key<R>(
         &self,
-        decision: &Decision,
-        work: impl FnOnce(&DataKey) -> R,
-    ) -> Result<Unrecorded<R>, ApiError> {
+        decision: &KeyUseAuthorization,
+        work: impl FnOnce(&AeadKey) -> R,
+    ) -> Result<Unaudited<R>, ApiError> {
         let work = match self.unwrapped.with(&decision.permit, decision.seal_generation, work) {
             Ok(result) => {
                 self.gate.metrics.keyring_hits.inc();
-                return Ok(Unrecorded::new(result));
+                return Ok(Unaudited::new(result));
             }
             Err(work) => work,
         };
         self.gate.metrics.keyring_misses.inc();
-        let key = DataKey::new(&self.unwrap(decision)?);
+        let key = AeadKey::new(&self.unwrap(decision)?);
         let key = key.ok_or_else(|| ApiError::alarm("a secret was to encrypt or decrypt"))?;
         let result = work(&key);
         self.unwrapped.insert(&decision.permit, decision.as_of, decision.seal_generation, key);
-        Ok(Unrecorded::new(result))
+        Ok(Unaudited::new(result))
     }
 
     /// Unwraps the material of the authorized key version for export.
-    pub(crate) fn export(&self, decision: &Decision) -> Result<Unrecorded<SecretBytes>, ApiError> {
-        Ok(Unrecorded::new(self.unwrap(decision)?.export()))
+    pub(crate) fn export(
+        &self,
+        decision: &KeyUseAuthorization,
+    ) -> Result<Unaudited<SecretBytes>, ApiError> {
+        Ok(Unaudited::new(self.unwrap(decision)?.export()))
     }
 
     /// Generates material for a key version and wraps it with the newest wrapping key. Fails if the node is sealed.
@@ -517,7 +525,7 @@ impl KeyUse {
         done.ok_or_else(ApiError::sealed)
     }
 
-    fn unwrap(&self, decision: &Decision) -> Result<KeyMaterial, ApiError> {
+    fn unwrap(&self, decision: &KeyUseAuthorization) -> Result<KeyMaterial, ApiError> {
         // A usable version always has material, because material is erased only from destroyed keys.
         let material = decision.version.material.as_ref();
         let material =
@@ -541,7 +549,7 @@ impl KeyUse {
 }
 
 /// Refuses a ciphertext of a different key than the caller specified, before the ciphertext's key is looked up.
-fn is_only(named: KeyId, wanted: KeyId) -> Result<(), Undecided> {
+fn check_expected_key(named: KeyId, wanted: KeyId) -> Result<(), KeyUseBlocker> {
     if wanted == named {
         return Ok(());
     }

@@ -1,6 +1,6 @@
 //! A per-connection cache that avoids decoding the same API token on every call.
 
-use conclave_crypto::token::Shown;
+use conclave_crypto::token::PresentedTokenHash;
 use conclave_formats::token::{Token, TokenError};
 use parking_lot::Mutex;
 use std::fmt;
@@ -8,21 +8,21 @@ use std::fmt;
 /// The last token presented on a connection, keyed by its hash; most connections send the same token in every call.
 /// Only decoding and hashing are cached. The token's validity is still checked on each call.
 #[derive(Default)]
-pub(crate) struct LastToken(Mutex<Option<(blake3::Hash, Shown)>>);
+pub(crate) struct ConnectionTokenCache(Mutex<Option<(blake3::Hash, PresentedTokenHash)>>);
 
-impl LastToken {
+impl ConnectionTokenCache {
     /// Parses a token string, reusing the previous result if the string is unchanged.
-    pub(crate) fn read(&self, text: &str) -> Result<Shown, TokenError> {
+    pub(crate) fn read(&self, text: &str) -> Result<PresentedTokenHash, TokenError> {
         let (of_text, mut last) = (blake3::hash(text.as_bytes()), self.0.lock());
         if let Some((_, shown)) = last.filter(|(of_last, _)| *of_last == of_text) {
             return Ok(shown);
         }
         let token = Token::parse(text)?;
-        Ok(last.insert((of_text, Shown::of(&token))).1)
+        Ok(last.insert((of_text, PresentedTokenHash::of(&token))).1)
     }
 }
 
-impl fmt::Debug for LastToken {
+impl fmt::Debug for ConnectionTokenCache {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("LastToken")
     }
@@ -37,10 +37,10 @@ mod tests {
     /// A proxy sends the calls of many callers over one connection.
     #[test]
     fn each_call_of_a_connection_has_its_own_token() {
-        let last = LastToken::default();
+        let last = ConnectionTokenCache::default();
         for (id, secret) in [(1, 1), (1, 1), (1, 2), (2, 2), (1, 1)] {
             let token = Token::new(Uuid::from_u128(id), Box::new(Zeroizing::new([secret; 32])));
-            let (text, expected) = (token.encode(), Shown::of(&token));
+            let (text, expected) = (token.encode(), PresentedTokenHash::of(&token));
             let read = last.read(&text).unwrap();
             assert_eq!((read.token_id, read.hash), (expected.token_id, expected.hash));
             assert!(last.read(&text[..text.len() - 1]).is_err());

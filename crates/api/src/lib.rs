@@ -1,7 +1,7 @@
 //! The client-facing services, which authenticate, authorize, propose or read, and render responses. Also the node's
 //! side of the seal: ceremonies, key hand-over and the keys that an unsealed node holds.
 //!
-//! A request becomes a [`call::Call`] (credential, deadline, minimum index). A read barrier yields the single view
+//! A request becomes a [`call::CallContext`] (credential, deadline, minimum index). A read barrier yields the single view
 //! against which it is authorized ([`read_point`], [`key_use`]), and only authorized calls reach the keys
 //! ([`unwrapped_keys`]). A mutation becomes a command ([`mutate`]) that the state machine authorizes again. Replication
 //! is behind [`conclave_core::replica::Replica`]; this crate does not depend on Raft.
@@ -73,15 +73,19 @@ mod watch;
 #[cfg(test)]
 mod testing;
 
-pub use audit::AuditRecords;
-pub use backup::{Backups, End, Next, Preview, Whole, Written};
-pub use config::{ApiConfig, Refused, Reload};
-pub use courier::{Courier, Mail, Notices, Post};
-pub use diagnose::{Diagnose, Finding, Level};
-pub use error::{ApiError, too_much_at_once};
-pub use identity::{CertificateIdentity, PeerIdentity, Standing, network_of};
-pub use issuers::FetchKeys;
-pub use json::{Front, speaks_grpc};
+pub use audit::AuditStorage;
+pub use backup::{
+    BackupManager, BackupPosition, BackupPruningPreview, BackupStep, FullBackup, WrittenBackup,
+};
+pub use config::{ApiConfig, BlockedNodeIds, TlsReloadHook};
+pub use courier::{
+    MailNotification, NotificationTransport, NotificationTransportHandle, WebhookRequest,
+};
+pub use diagnose::{DiagnosticFinding, FindingSeverity, HostCheckHook};
+pub use error::{ApiError, too_many_in_flight};
+pub use identity::{CertificateIdentity, ConnectionAuthState, PeerIdentity, network_of};
+pub use issuers::FetchIssuerKeys;
+pub use json::{HttpFrontend, is_grpc_request};
 pub use readiness::NotReady;
-pub use services::{Services, Shared};
+pub use services::{NodeComponents, Services};
 pub use validate::is_safe_url;

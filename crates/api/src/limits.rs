@@ -48,7 +48,7 @@ pub(crate) const THRESHOLD_DEFAULT: u32 = 3;
 /// so that submitting a share to a dead collector does not look like a hung command.
 pub(crate) const COLLECTOR_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long `Status` caches the collector's reply on whether it still holds the submitted shares.
-pub(crate) const COLLECTOR_ASKED_MS: u64 = 250;
+pub(crate) const COLLECTOR_STATUS_TTL_MS: u64 = 250;
 /// Timeout for handing the wrapping keys to one member, so that a slow member does not delay the unseal further.
 pub(crate) const HANDOVER_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a sealed member may take to catch up with the ceremony before it refuses a hand-over.
@@ -59,11 +59,11 @@ pub(crate) const SEAL_REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout for a member's status report, which includes whether it is sealed.
 pub(crate) const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long `Init` waits for a new cluster to reach the highest feature level that its nodes support.
-pub(crate) const FEATURES_WITHIN: Duration = Duration::from_secs(5);
+pub(crate) const FEATURE_LEVEL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Polling interval while `Init` waits for the feature level to rise.
-pub(crate) const FEATURES_PAUSE: Duration = Duration::from_millis(20);
+pub(crate) const FEATURE_LEVEL_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Interval between alarm checks. Operators take minutes to react, so checking more often gains nothing.
-pub(crate) const LOOK_PAUSE: Duration = Duration::from_secs(10);
+pub(crate) const ALARM_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// A node counts as lagging if it has not applied an entry that was committed this long ago. A loaded node is normally
 /// milliseconds behind, and a restarted one seconds.
 pub(crate) const LAG: Duration = Duration::from_secs(10);
@@ -71,9 +71,9 @@ pub(crate) const LAG: Duration = Duration::from_secs(10);
 pub(crate) const STATUS_BARRIER_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long `Status` waits for a leader while a majority of voters responds. An election starts at most two election
 /// timeouts (3 s by default) after the last contact with the leader.
-pub(crate) const ELECTION_PATIENCE: Duration = Duration::from_secs(4);
+pub(crate) const STATUS_ELECTION_TIMEOUT: Duration = Duration::from_secs(4);
 /// Delay between attempts to commit the record of a completed unseal while there is no quorum.
-pub(crate) const RECORD_PAUSE: Duration = Duration::from_millis(500);
+pub(crate) const UNSEAL_RECORD_RETRY_DELAY: Duration = Duration::from_millis(500);
 /// Timeout for one attempt to commit the record of an unseal, or a step of a renewal or recovery.
 pub(crate) const RECORD_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -82,21 +82,21 @@ pub(crate) const RECORD_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) const BAD_SHARES_PER_SECOND: u64 = 2;
 pub(crate) const BAD_SHARES_BURST: u64 = 10;
 /// Maximum number of sources or principals that a rate limiter tracks. Idle ones are evicted first.
-pub(crate) const RATE_LIMITED: usize = 10_000;
+pub(crate) const MAX_RATE_LIMIT_BUCKETS: usize = 10_000;
 
 /// Age at which a JWT issuer's cached keys are fetched again. Bounds how long a key that the issuer has withdrawn keeps
 /// working.
-pub(crate) const ISSUER_KEYS_FRESH: Duration = Duration::from_secs(600);
+pub(crate) const ISSUER_KEYS_REFRESH_INTERVAL: Duration = Duration::from_secs(600);
 /// How long a JWT issuer's cached keys stay in use while it is unreachable: a night and a working day.
-pub(crate) const ISSUER_KEYS_LIFE: Duration = Duration::from_secs(86_400);
+pub(crate) const ISSUER_KEYS_MAX_AGE: Duration = Duration::from_secs(86_400);
 /// Timeout for fetching a JWT issuer's keys.
-pub(crate) const ISSUER_ANSWERS: Duration = Duration::from_secs(5);
+pub(crate) const ISSUER_FETCH_TIMEOUT: Duration = Duration::from_secs(5);
 /// Minimum interval between key fetches from one issuer, so that forged tokens cannot be used to flood it.
-pub(crate) const ISSUER_KEYS_PAUSE: Duration = Duration::from_secs(10);
+pub(crate) const ISSUER_FETCH_MIN_INTERVAL: Duration = Duration::from_secs(10);
 /// Maximum number of an issuer's keys that are tried for a JWT without a key id.
-pub(crate) const KEYS_TRIED: usize = 8;
+pub(crate) const MAX_JWT_KEYS_TRIED: usize = 8;
 /// Capacity of the cache of verified JWTs. The cache is cleared when it is full.
-pub(crate) const JWTS_PROVEN: usize = 4_096;
+pub(crate) const MAX_CACHED_JWTS: usize = 4_096;
 /// How long before its `nbf` time a JWT is accepted, to allow for the issuer's clock skew.
 pub(crate) const JWT_EARLY_MS: u64 = 60_000;
 
@@ -108,14 +108,14 @@ pub(crate) const RECORDS_PER_SHARD: usize = 4_096;
 pub(crate) const KEYS_PER_SHARD: usize = 1_024;
 
 /// Interval at which a streaming health check polls for a change of status.
-pub(crate) const HEALTH_PAUSE: Duration = Duration::from_millis(500);
+pub(crate) const HEALTH_POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Timeout for the read barrier of a readiness check: a few round trips, and below the one second that probes usually
 /// allow.
 pub(crate) const READY_TIMEOUT: Duration = Duration::from_millis(750);
 
 /// Maximum message size in bytes for services that accept unauthenticated clients, which may have many calls in flight.
 /// Large enough for the share recipients in an `Init` request.
-pub(crate) const MAX_OPEN_MESSAGE: usize = 64 * 1024;
+pub(crate) const MAX_UNAUTHENTICATED_MESSAGE: usize = 64 * 1024;
 
 /// Stagger for background work that any unsealed node can do: each node waits this much longer than the previous one.
-pub(crate) const TURN_MS: u64 = 3_000;
+pub(crate) const NODE_STAGGER_MS: u64 = 3_000;

@@ -2,51 +2,51 @@
 //! evaluated periodically and on each status request, and logged when they are raised or cleared.
 
 use crate::limits::LAG;
-use crate::reports::{Reports, answers, skew};
+use crate::reports::{MemberReports, answers, skew};
 use conclave_core::alarms::{Alarm, AlarmKind, CLOCK_DIFFERENCE};
 use conclave_core::replica::{Member, NodeReport};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 
 /// Alarms by node id and kind.
-type Found = BTreeMap<(u32, AlarmKind), Alarm>;
+type ActiveAlarms = BTreeMap<(u32, AlarmKind), Alarm>;
 
 /// The pseudo node id for alarms that concern the whole cluster.
 const CLUSTER: u32 = 0;
 
 /// Evaluates the cluster's alarms, and remembers the last result to detect changes and lagging nodes.
 #[derive(Default)]
-pub(crate) struct Lookout(Mutex<Observed>);
+pub(crate) struct AlarmMonitor(Mutex<AlarmMonitorState>);
 
 #[derive(Default)]
-struct Observed {
-    alarms: Found,
+struct AlarmMonitorState {
+    alarms: ActiveAlarms,
     /// The two most recent samples of the cluster's commit index, newest first.
-    marks: [Mark; 2],
+    marks: [CommitIndexSample; 2],
 }
 
 #[derive(Clone, Copy, Default)]
-struct Mark {
+struct CommitIndexSample {
     at_ms: u64,
     committed: u64,
 }
 
-impl Lookout {
+impl AlarmMonitor {
     /// Returns all alarms for `reports`, with their node ids. The cluster-wide alarms in `of_cluster` get node id 0.
     pub(crate) fn look(
         &self,
-        reports: &Reports,
+        reports: &MemberReports,
         now_ms: u64,
-        of_cluster: Findings,
+        of_cluster: AlarmConditions,
     ) -> Vec<(u32, Alarm)> {
         let mut seen = self.0.lock();
         // Until the cluster has formed, the status lists missing nodes in `waits_for`, so raise no alarms for them.
         let begun = answers(reports).any(|(_, report)| report.cluster_id.is_some());
         let due = seen.due(reports, now_ms);
-        let mut found = Found::new();
+        let mut found = ActiveAlarms::new();
         for (member, report) in reports {
             let own = report.iter().flat_map(|report| report.alarms.clone());
-            let outside = from_outside(member, report.as_ref().ok(), reports, due);
+            let outside = peer_observed_alarms(member, report.as_ref().ok(), reports, due);
             let outside = outside.into_iter().filter(|_| begun).map(|(kind, text, next)| {
                 let since_ms =
                     seen.alarms.get(&(member.node_id, kind)).map_or(now_ms, |a| a.since_ms);
@@ -58,7 +58,7 @@ impl Lookout {
             let since_ms = seen.alarms.get(&(CLUSTER, kind)).map_or(now_ms, |alarm| alarm.since_ms);
             found.insert((CLUSTER, kind), Alarm { kind, since_ms, text, next });
         }
-        tell_changes(&seen.alarms, &found);
+        log_alarm_changes(&seen.alarms, &found);
         seen.alarms = found;
         seen.alarms()
     }
@@ -69,34 +69,34 @@ impl Lookout {
     }
 }
 
-impl Observed {
+impl AlarmMonitorState {
     fn alarms(&self) -> Vec<(u32, Alarm)> {
         self.alarms.iter().map(|((node, _), alarm)| (*node, alarm.clone())).collect()
     }
 
     /// Returns an index that was committed at least [`LAG`] ago, which every node should have applied by now.
-    fn due(&mut self, reports: &Reports, now_ms: u64) -> u64 {
+    fn due(&mut self, reports: &MemberReports, now_ms: u64) -> u64 {
         let lag_ms = u64::try_from(LAG.as_millis()).unwrap_or(u64::MAX);
         let [newest, before] = self.marks;
         if now_ms.saturating_sub(newest.at_ms) < lag_ms {
             return before.committed;
         }
         let committed = answers(reports).map(|(_, report)| report.commit_index).max();
-        let mark = Mark { at_ms: now_ms, committed: committed.unwrap_or(0) };
+        let mark = CommitIndexSample { at_ms: now_ms, committed: committed.unwrap_or(0) };
         self.marks = [mark, newest];
         newest.committed
     }
 }
 
 /// Detected alarm conditions, each as its kind, message and suggested next step.
-pub(crate) type Findings = Vec<(AlarmKind, String, String)>;
+pub(crate) type AlarmConditions = Vec<(AlarmKind, String, String)>;
 
-fn from_outside(
+fn peer_observed_alarms(
     member: &Member,
     report: Option<&NodeReport>,
-    reports: &Reports,
+    reports: &MemberReports,
     due: u64,
-) -> Findings {
+) -> AlarmConditions {
     let Some(report) = report else {
         let next = "start it; if it runs, read its log, and check its certificate and the network";
         return vec![(
@@ -105,7 +105,7 @@ fn from_outside(
             next.to_owned(),
         )];
     };
-    let mut found = Findings::new();
+    let mut found = AlarmConditions::new();
     if report.sealed && answers(reports).any(|(_, other)| !other.sealed) {
         found.push((
             AlarmKind::NodeSealed,
@@ -138,7 +138,7 @@ fn from_outside(
 
 /// Returns how far a node's clock is ahead, in milliseconds, if it is not within [`CLOCK_DIFFERENCE`] of most other
 /// clocks. With only two nodes the wrong clock cannot be identified, so both are reported.
-fn clock_difference(member: &Member, report: &NodeReport, reports: &Reports) -> Option<i64> {
+fn clock_difference(member: &Member, report: &NodeReport, reports: &MemberReports) -> Option<i64> {
     let others = answers(reports).filter(|(other, _)| other.node_id != member.node_id);
     let mut ahead: Vec<i64> =
         others.map(|(_, other)| skew(report.wall_ms, other.wall_ms)).collect();
@@ -148,7 +148,7 @@ fn clock_difference(member: &Member, report: &NodeReport, reports: &Reports) -> 
     (u128::from(middle.unsigned_abs()) > CLOCK_DIFFERENCE.as_millis()).then_some(middle)
 }
 
-fn tell_changes(before: &Found, now: &Found) {
+fn log_alarm_changes(before: &ActiveAlarms, now: &ActiveAlarms) {
     for ((node, kind), alarm) in now.iter().filter(|(key, _)| !before.contains_key(key)) {
         tracing::warn!(kind = kind.as_str(), node, next = alarm.next, "alarm: {}", alarm.text);
     }
@@ -167,13 +167,13 @@ mod tests {
         alarms.iter().map(|(node, alarm)| (*node, alarm.kind.as_str(), alarm.since_ms)).collect()
     }
 
-    fn report_of(reports: &mut Reports, node: usize) -> &mut NodeReport {
+    fn report_of(reports: &mut MemberReports, node: usize) -> &mut NodeReport {
         reports[node - 1].1.as_mut().unwrap()
     }
 
     #[test]
     fn what_only_others_can_see_is_seen_and_dated() {
-        let lookout = Lookout::default();
+        let lookout = AlarmMonitor::default();
         assert_eq!(kinds(&lookout.look(&reports("LFF"), 1, Vec::new())), []);
         assert_eq!(
             kinds(&lookout.look(&reports("LSx"), 2, Vec::new())),
@@ -205,13 +205,13 @@ mod tests {
             next: "n".to_owned(),
         };
         report_of(&mut known, 2).alarms.push(alarm.clone());
-        assert_eq!(Lookout::default().look(&known, 9, Vec::new()), [(2, alarm)]);
+        assert_eq!(AlarmMonitor::default().look(&known, 9, Vec::new()), [(2, alarm)]);
         let mut new = reports("LFx");
         for node in [1, 2] {
             report_of(&mut new, node).cluster_id = None;
         }
         assert_eq!(
-            Lookout::default().look(&new, 9, Vec::new()),
+            AlarmMonitor::default().look(&new, 9, Vec::new()),
             [],
             "a cluster that has never begun"
         );
@@ -219,7 +219,7 @@ mod tests {
 
     #[test]
     fn a_node_lags_that_has_not_applied_what_was_committed_long_ago() {
-        let lookout = Lookout::default();
+        let lookout = AlarmMonitor::default();
         let lag = LAG.as_millis() as u64;
         // (time, commit index, applied index of node 3, whether node 3 counts as lagging)
         for (at, committed, applied, lags) in [
@@ -256,7 +256,7 @@ mod tests {
             for (node, clock) in (1..).zip(clocks) {
                 report_of(&mut known, node).wall_ms = 1_000_000 + clock;
             }
-            let found = Lookout::default().look(&known, 1, Vec::new());
+            let found = AlarmMonitor::default().look(&known, 1, Vec::new());
             let nodes: Vec<u32> = found.iter().map(|(node, _)| *node).collect();
             assert_eq!(nodes, differ, "{clocks:?}");
         }

@@ -1,14 +1,14 @@
 //! Membership RPCs: add, promote and remove nodes, and transfer leadership. Each records the desired membership in the
 //! state for the leader to carry out. Changes that would lose the quorum or the last unsealed node are refused.
 
-use crate::call::Call;
+use crate::call::CallContext;
 use crate::error::ApiError;
-use crate::gate::Gate;
+use crate::gate::NodeContext;
 use crate::limits::REPORT_TIMEOUT;
-use crate::mutate::{Basis, Done, Mutation, Mutations, Prepare};
-use crate::read_point::Target;
+use crate::mutate::{AppliedMutation, Mutation, MutationPipeline, PrepareCommand, PrepareContext};
+use crate::read_point::AccessTarget;
 use crate::render::timestamp;
-use crate::reports::{Reports, answers};
+use crate::reports::{MemberReports, answers};
 use crate::validate;
 use conclave_core::command::{
     AddMember, ChangeMember, Command, InviteMember, MemberChange, RevokeCertificate,
@@ -28,27 +28,27 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Polling interval while waiting for the leader to complete a membership change.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How long before the caller's deadline to stop waiting for a change, so that the response arrives in time.
-const ANSWER_BEFORE: Duration = Duration::from_millis(500);
+const RESPONSE_MARGIN: Duration = Duration::from_millis(500);
 
 /// Handles the operator RPCs that change cluster membership.
-pub(crate) struct Members {
-    pub(crate) gate: Arc<Gate>,
+pub(crate) struct MembershipHandler {
+    pub(crate) gate: Arc<NodeContext>,
     pub(crate) entropy: Arc<dyn Entropy>,
-    pub(crate) mutations: Arc<Mutations>,
+    pub(crate) mutations: Arc<MutationPipeline>,
 }
 
-impl Members {
+impl MembershipHandler {
     pub(crate) async fn add(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::AddMemberRequest,
     ) -> Result<v1::AddMemberAnswer, ApiError> {
         let node = request.node;
-        self.is_not_here(call, node).await?;
+        self.check_not_live_member(call, node).await?;
         let mut added = None;
-        let add = &mut |_: &Basis<'_>| {
+        let add = &mut |_: &PrepareContext<'_>| {
             let member = self.applicant(node, &request.member_id)?;
             added = Some(member.member);
             Ok(Command::AddMember(AddMember { member }))
@@ -64,17 +64,18 @@ impl Members {
 
     pub(crate) async fn invite(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::InviteMemberRequest,
     ) -> Result<v1::InviteMemberAnswer, ApiError> {
         let node_id = request.node;
         if node_id == 0 {
             return Err(ApiError::field("node", "nodes are numbered from 1"));
         }
-        self.is_not_here(call, node_id).await?;
+        self.check_not_live_member(call, node_id).await?;
         let token = token::issue(&*self.entropy);
         let hash = token_hash(token.secret());
-        let invite = &mut |_: &Basis<'_>| Ok(Command::InviteMember(InviteMember { node_id, hash }));
+        let invite =
+            &mut |_: &PrepareContext<'_>| Ok(Command::InviteMember(InviteMember { node_id, hash }));
         let done = self.change_members::<rpc::InviteMember>(call, request, invite).await?;
         let shown = if done.replayed { String::new() } else { token.encode().to_string() };
         Ok(v1::InviteMemberAnswer {
@@ -88,7 +89,7 @@ impl Members {
 
     pub(crate) async fn change(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::ChangeMemberRequest,
     ) -> Result<v1::ChangeMemberAnswer, ApiError> {
         let to = match request.to() {
@@ -108,7 +109,7 @@ impl Members {
             return Err(ApiError::no_quorum(format!("node {node} does not remove itself"))
                 .with_next("ask another node: `addrs`"));
         }
-        let change = &mut |_: &Basis<'_>| {
+        let change = &mut |_: &PrepareContext<'_>| {
             let member = member.clone();
             Ok(Command::ChangeMember(ChangeMember { member, to }))
         };
@@ -124,7 +125,7 @@ impl Members {
 
     pub(crate) async fn revoke_certificate(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::RevokeCertificateRequest,
     ) -> Result<v1::RevokeCertificateAnswer, ApiError> {
         let sha256 = validate::sha256("sha256", &request.sha256)?
@@ -133,7 +134,7 @@ impl Members {
         let ends =
             ends.ok_or_else(|| ApiError::field("expires_at", "say when the certificate expires"))?;
         let certificate = RevokedCertificate { sha256, over_ms: ends.saturating_mul(1_000) };
-        let revoke = &mut |_: &Basis<'_>| {
+        let revoke = &mut |_: &PrepareContext<'_>| {
             let certificate = certificate.clone();
             Ok(Command::RevokeCertificate(RevokeCertificate { certificate }))
         };
@@ -142,7 +143,7 @@ impl Members {
     }
 
     /// Returns the members' addresses to a caller that presents a node certificate of this cluster.
-    pub(crate) async fn find(&self, call: &Call) -> Result<v1::FindMembersAnswer, ApiError> {
+    pub(crate) async fn find(&self, call: &CallContext) -> Result<v1::FindMembersAnswer, ApiError> {
         let certificate = call.peer.certificate.as_ref();
         let shown = certificate.and_then(|shown| Some((shown.name.as_ref()?, shown.key_sha256)));
         let is_node = shown.is_some_and(|(name, key)| match name {
@@ -171,7 +172,7 @@ impl Members {
     }
 
     /// Reloads this node's TLS certificate and trusted CAs.
-    pub(crate) async fn reload(&self, call: &Call) -> Result<v1::ReloadAnswer, ApiError> {
+    pub(crate) async fn reload(&self, call: &CallContext) -> Result<v1::ReloadAnswer, ApiError> {
         self.gate.fresh(call).await?.judge(call, Action::ManageMembers)?;
         if let Some(reload) = &self.gate.config.reload.0 {
             reload().map_err(|why| {
@@ -195,16 +196,18 @@ impl Members {
 
     async fn change_members<R: Rpc<Request: Change>>(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &R::Request,
-        prepare: &mut Prepare<'_>,
-    ) -> Result<Done, ApiError> {
+        prepare: &mut PrepareCommand<'_>,
+    ) -> Result<AppliedMutation, ApiError> {
         let (asked, action) = (call.asked::<R>(request)?, Action::ManageMembers);
-        self.mutations.run(Mutation { call, asked, action, on: Target::Cluster }, prepare).await
+        self.mutations
+            .run(Mutation { call, asked, action, on: AccessTarget::Cluster }, prepare)
+            .await
     }
 
     /// Fails if `node` is already a member and is responding.
-    async fn is_not_here(&self, call: &Call, node: u32) -> Result<(), ApiError> {
+    async fn check_not_live_member(&self, call: &CallContext, node: u32) -> Result<(), ApiError> {
         self.gate.fresh(call).await?.judge(call, Action::ManageMembers)?;
         let reports = self.gate.replica().report_all(None, REPORT_TIMEOUT).await;
         if answers(&reports).any(|(member, _)| member.node_id == node) {
@@ -247,8 +250,8 @@ impl Members {
     }
 
     /// Waits until no membership change is pending for `member`. Returns false if the call's deadline comes first.
-    async fn is_done(&self, call: &Call, member: u64, since: u64) -> bool {
-        let deadline = call.deadline.remaining().saturating_sub(ANSWER_BEFORE);
+    async fn is_done(&self, call: &CallContext, member: u64, since: u64) -> bool {
+        let deadline = call.deadline.remaining().saturating_sub(RESPONSE_MARGIN);
         let done = async {
             loop {
                 let view = self.gate.view.load_full();
@@ -258,7 +261,7 @@ impl Members {
                 if view.index() >= since && !is_wished {
                     return;
                 }
-                tokio::time::sleep(LOOK_EVERY).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         };
         tokio::time::timeout(deadline, done).await.is_ok()
@@ -266,7 +269,7 @@ impl Members {
 }
 
 /// Returns the member that the request selects, after checking that the change `to` is safe for it.
-fn chosen(reports: &Reports, node: u32, to: MemberChange) -> Result<&Member, ApiError> {
+fn chosen(reports: &MemberReports, node: u32, to: MemberChange) -> Result<&Member, ApiError> {
     let voters = || answers(reports).filter(|(member, _)| member.voter);
     if node == 0 && to == MemberChange::Leader {
         let followers = voters().filter(|(_, report)| report.leader.is_some());
@@ -297,7 +300,7 @@ fn wrong(why: String, next: impl Into<Cow<'static, str>>) -> ApiError {
 }
 
 /// Checks that removing `node` leaves a responding majority of voters and does not remove the only unsealed node.
-fn quorum_without(reports: &Reports, node: u32) -> Result<(), ApiError> {
+fn quorum_without(reports: &MemberReports, node: u32) -> Result<(), ApiError> {
     let left: Vec<_> =
         reports.iter().filter(|(member, _)| member.voter && member.node_id != node).collect();
     let silent: Vec<_> = left

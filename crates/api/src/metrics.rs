@@ -5,11 +5,11 @@
 
 use crate::limits::READY_TIMEOUT;
 use crate::readiness::NotReady;
-use crate::reports::{Reports, failures_survivable, majority_clock, skew};
+use crate::reports::{MemberReports, failures_survivable, majority_clock, skew};
 use crate::status::is_quorum;
-use crate::watch::Watch;
+use crate::watch::ClusterHealth;
 use conclave_core::ids::{ApprovalId, KeyId};
-use conclave_core::journal::{Operation, Verdict};
+use conclave_core::journal::{AuditOutcome, Operation};
 use conclave_core::lifecycle::KeyState;
 use conclave_core::limits::VERSIONS_WARNED;
 use conclave_core::model::KeyRecord;
@@ -30,22 +30,22 @@ use std::time::Duration;
 /// The prefix of every metric name.
 const PREFIX: &str = "conclave";
 /// Upper bound of the first latency histogram bucket, in seconds. Each further bucket doubles it, up to 13 s.
-const SHORTEST: f64 = 0.000_1;
+const FIRST_BUCKET_SECONDS: f64 = 0.000_1;
 const BUCKETS: u16 = 18;
 /// Number of records of one kind that a scrape scans, which takes a few milliseconds.
 const PAGE: usize = 1_000;
 
 /// Metric labels: the name of an operation or command, and its outcome.
-type KindAndOutcome = [(&'static str, &'static str); 2];
-/// An array with one element per `Verdict`.
-type ByVerdict<T> = [T; Verdict::ALL.len()];
+type OutcomeLabels = [(&'static str, &'static str); 2];
+/// An array with one element per `AuditOutcome`.
+type ByVerdict<T> = [T; AuditOutcome::ALL.len()];
 
 /// The counters and histograms that this node updates as events occur.
 pub(crate) struct Metrics {
     counted: Registry,
     /// Latency histograms of data-plane operations, in the order of `Operation::ALL`.
     operations: [ByVerdict<Histogram>; Operation::ALL.len()],
-    commands: Family<KindAndOutcome, Counter>,
+    commands: Family<OutcomeLabels, Counter>,
     /// Cached counter handles for each command that this node has proposed, by command name.
     given: Mutex<BTreeMap<&'static str, ByVerdict<Counter>>>,
     command_times: Histogram,
@@ -60,17 +60,17 @@ pub(crate) struct Metrics {
     pub(crate) uses_uncounted: Counter,
     /// Failed attempts to deliver a notification.
     pub(crate) notices_failed: Counter,
-    near_limit: Mutex<Count<KeyId>>,
-    approvals: Mutex<Count<ApprovalId>>,
+    near_limit: Mutex<IncrementalRecordCount<KeyId>>,
+    approvals: Mutex<IncrementalRecordCount<ApprovalId>>,
 }
 
 impl Default for Metrics {
     fn default() -> Metrics {
         let mut counted = Registry::with_prefix(PREFIX);
-        let operations = Family::<KindAndOutcome, Histogram, _>::new_with_constructor(times);
+        let operations = Family::<OutcomeLabels, Histogram, _>::new_with_constructor(times);
         let metrics = Metrics {
             operations: Operation::ALL.map(|operation| {
-                Verdict::ALL.map(|verdict| {
+                AuditOutcome::ALL.map(|verdict| {
                     let labels = labels("operation", operation.as_str(), verdict);
                     operations.get_or_create_owned(&labels)
                 })
@@ -113,7 +113,7 @@ impl Default for Metrics {
 
 impl Metrics {
     /// Records the verdict and latency of a data-plane operation.
-    pub(crate) fn operation(&self, operation: Operation, verdict: Verdict, took: Duration) {
+    pub(crate) fn operation(&self, operation: Operation, verdict: AuditOutcome, took: Duration) {
         let place = Operation::ALL.into_iter().position(|it| it == operation);
         if let Some(by_verdict) = place.and_then(|place| self.operations.get(place)) {
             by_verdict[verdict as usize].observe(took.as_secs_f64());
@@ -121,9 +121,9 @@ impl Metrics {
     }
 
     /// Records the verdict and latency of a proposed command.
-    pub(crate) fn command(&self, name: &'static str, verdict: Verdict, took: Duration) {
+    pub(crate) fn command(&self, name: &'static str, verdict: AuditOutcome, took: Duration) {
         let by_verdict = || {
-            Verdict::ALL
+            AuditOutcome::ALL
                 .map(|verdict| self.commands.get_or_create_owned(&labels("command", name, verdict)))
         };
         self.given.lock().entry(name).or_insert_with(by_verdict)[verdict as usize].inc();
@@ -132,30 +132,30 @@ impl Metrics {
 }
 
 fn times() -> Histogram {
-    Histogram::new(exponential_buckets(SHORTEST, 2.0, BUCKETS))
+    Histogram::new(exponential_buckets(FIRST_BUCKET_SECONDS, 2.0, BUCKETS))
 }
 
-fn labels(kind: &'static str, name: &'static str, verdict: Verdict) -> KindAndOutcome {
+fn labels(kind: &'static str, name: &'static str, verdict: AuditOutcome) -> OutcomeLabels {
     [(kind, name), ("outcome", verdict.as_str())]
 }
 
 /// Counts matching records one page per scrape, so that a scrape never scans a million records.
-struct Count<I> {
+struct IncrementalRecordCount<I> {
     after: Option<I>,
     found: u32,
     /// The total from the last complete pass.
     last: u32,
 }
 
-impl<I> Default for Count<I> {
-    fn default() -> Count<I> {
-        Count { after: None, found: 0, last: 0 }
+impl<I> Default for IncrementalRecordCount<I> {
+    fn default() -> IncrementalRecordCount<I> {
+        IncrementalRecordCount { after: None, found: 0, last: 0 }
     }
 }
 
-impl<I: Copy> Count<I> {
+impl<I: Copy> IncrementalRecordCount<I> {
     /// Scans the next page, given as ids and whether each matches. Returns the total of the last complete pass.
-    fn go_on(&mut self, page: impl FnOnce(Option<I>) -> Vec<(I, bool)>) -> f64 {
+    fn scan_next_page(&mut self, page: impl FnOnce(Option<I>) -> Vec<(I, bool)>) -> f64 {
         let page = page(self.after);
         self.found += page.iter().map(|(_, counts)| u32::from(*counts)).sum::<u32>();
         self.after = page.last().filter(|_| page.len() == PAGE).map(|(id, _)| *id);
@@ -167,9 +167,9 @@ impl<I: Copy> Count<I> {
 }
 
 /// A registry of the gauges that are computed for a single scrape.
-struct Now(Registry);
+struct ScrapeGauges(Registry);
 
-impl Now {
+impl ScrapeGauges {
     fn show(&mut self, name: &str, help: &str, value: impl Into<f64>) {
         let gauge = Gauge::<f64, AtomicU64>::default();
         gauge.set(value.into());
@@ -213,7 +213,7 @@ impl Now {
 /// A label set whose values are computed at scrape time.
 type Labels = Vec<(&'static str, String)>;
 
-impl Watch {
+impl ClusterHealth {
     /// Returns all metrics of this node in the OpenMetrics text format.
     pub(crate) async fn metrics(&self) -> String {
         // Allow members no extra time to report, because Prometheus scrapes time out quickly.
@@ -222,7 +222,7 @@ impl Watch {
             self.gate.barrier(READY_TIMEOUT),
             self.reports(Duration::ZERO)
         );
-        let mut now = Now(Registry::with_prefix(PREFIX));
+        let mut now = ScrapeGauges(Registry::with_prefix(PREFIX));
         now.node(&self.gate.replica().report(None, Duration::ZERO).await, ready);
         self.add_cluster(&mut now, &reports, is_quorum(&barrier));
         self.add_state(&mut now);
@@ -234,7 +234,7 @@ impl Watch {
         text
     }
 
-    fn add_cluster(&self, now: &mut Now, reports: &Reports, quorum: bool) {
+    fn add_cluster(&self, now: &mut ScrapeGauges, reports: &MemberReports, quorum: bool) {
         let survivable = if quorum { failures_survivable(reports) } else { 0 };
         let help = "How many more nodes may fail while the others go on serving";
         now.show("failures_survivable", help, survivable);
@@ -253,7 +253,7 @@ impl Watch {
         now.labelled("alarm", help, alarms.collect());
     }
 
-    fn add_state(&self, now: &mut Now) {
+    fn add_state(&self, now: &mut ScrapeGauges) {
         let (time, metrics) = (self.gate.local().now, &self.gate.metrics);
         let state = self.gate.replica().state();
         let state = State(&*state);
@@ -261,7 +261,7 @@ impl Watch {
         let late_ms = oldest.first().map_or(0, |(due_ms, _)| time.at_ms.saturating_sub(*due_ms));
         let help = "For how long the oldest rotation by schedule has been due";
         now.show("rotation_overdue_seconds", help, seconds(late_ms));
-        let near_limit = metrics.near_limit.lock().go_on(|after| {
+        let near_limit = metrics.near_limit.lock().scan_next_page(|after| {
             let keys = state.keys(after, PAGE).into_iter();
             let is_near = |key: &KeyRecord| {
                 key.version_count() >= VERSIONS_WARNED && key.state != KeyState::Destroyed
@@ -270,7 +270,7 @@ impl Watch {
         });
         let help = "Keys with nearly as many versions as a key can have";
         now.show("keys_near_version_limit", help, near_limit);
-        let open = metrics.approvals.lock().go_on(|after| {
+        let open = metrics.approvals.lock().scan_next_page(|after| {
             let requests = state.approvals(after, PAGE).into_iter();
             let now_ms = time.approvals_ms();
             requests.map(|it| (it.id, !it.state_at(&state, now_ms).is_over())).collect()
@@ -294,8 +294,8 @@ mod tests {
             let from = after.map_or(0, |last| last + 1);
             (from..records).take(PAGE).map(|id| (id, id % 2 == 0)).collect()
         };
-        let mut count = Count::default();
-        let told: Vec<f64> = (0..4).map(|_| count.go_on(page)).collect();
+        let mut count = IncrementalRecordCount::default();
+        let told: Vec<f64> = (0..4).map(|_| count.scan_next_page(page)).collect();
         let all = (PAGE + 1) as f64;
         assert_eq!(told, [0.0, 0.0, all, all]);
     }

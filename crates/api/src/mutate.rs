@@ -1,17 +1,17 @@
 //! The mutation pipeline: authorize, prepare a command, propose it and read back the outcome.
 
-use crate::call::{Asked, Call};
+use crate::call::{CallContext, IdempotencyKey};
 use crate::error::ApiError;
-use crate::gate::Gate;
+use crate::gate::NodeContext;
 use crate::limits::PREPARE_ATTEMPTS;
-use crate::prover::Prover;
-use crate::read_point::{ReadPoint, Target};
+use crate::prover::ProposalSigner;
+use crate::read_point::{AccessTarget, ReadPoint};
 use crate::validate::{InstanceSelector, KeySelector, RingSelector, ScopeSelector};
 use conclave_core::command::{Command, Scope};
 use conclave_core::entry::{Caller, Proposal};
 use conclave_core::features;
 use conclave_core::ids::{InstanceId, RequestId, RingId};
-use conclave_core::journal::Verdict;
+use conclave_core::journal::AuditOutcome;
 use conclave_core::model::KeyRecord;
 use conclave_core::outcome::{Applied, Effect, ObjectKind, Outcome, Refusal};
 use conclave_core::replica::{ProposeError, Unavailable};
@@ -26,54 +26,55 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// Builds a mutation's command. A trait object rather than a type parameter, so all mutations share one pipeline.
-pub(crate) type Prepare<'a> = dyn FnMut(&Basis<'_>) -> Result<Command, ApiError> + Send + 'a;
+pub(crate) type PrepareCommand<'a> =
+    dyn FnMut(&PrepareContext<'_>) -> Result<Command, ApiError> + Send + 'a;
 
 /// A mutating request whose command has not been built yet.
 pub(crate) struct Mutation<'a> {
-    pub(crate) call: &'a Call,
-    pub(crate) asked: Asked,
+    pub(crate) call: &'a CallContext,
+    pub(crate) asked: IdempotencyKey,
     /// The action that the caller must be permitted to perform.
     pub(crate) action: Action,
     /// The object on which the action is performed.
-    pub(crate) on: Target<'a>,
+    pub(crate) on: AccessTarget<'a>,
 }
 
 /// The local state from which a command is prepared. It may be stale: the state machine checks the command again.
-pub(crate) struct Basis<'a> {
-    pub(crate) call: &'a Call,
+pub(crate) struct PrepareContext<'a> {
+    pub(crate) call: &'a CallContext,
     pub(crate) point: &'a ReadPoint,
     pub(crate) state: State<'a>,
 }
 
-impl Basis<'_> {
+impl PrepareContext<'_> {
     /// Resolves a key selector, or fails with `NOT_FOUND`.
     pub(crate) fn key(&self, selector: &KeySelector) -> Result<KeyRecord, ApiError> {
         let found = self.point.key(self.call, &self.state, selector);
-        found.ok_or_else(|| Target::Key(selector).missing(self.call))
+        found.ok_or_else(|| AccessTarget::Key(selector).missing(self.call))
     }
 
     /// Resolves an instance selector, or fails with `NOT_FOUND`.
     pub(crate) fn instance(&self, selector: &InstanceSelector) -> Result<InstanceId, ApiError> {
         let found = self.point.instance(Some(selector));
-        found.ok_or_else(|| Target::Instance(selector).missing(self.call))
+        found.ok_or_else(|| AccessTarget::Instance(selector).missing(self.call))
     }
 
     /// Resolves a key ring selector to its instance and ring ids, or fails with `NOT_FOUND`.
     pub(crate) fn ring(&self, selector: &RingSelector) -> Result<(InstanceId, RingId), ApiError> {
         let found = self.point.ring(self.call, &self.state, selector);
-        found.ok_or_else(|| Target::Ring(selector).missing(self.call))
+        found.ok_or_else(|| AccessTarget::Ring(selector).missing(self.call))
     }
 
     /// Resolves a scope selector, or fails with `NOT_FOUND`.
     pub(crate) fn scope(&self, selector: &ScopeSelector) -> Result<Scope, ApiError> {
         let found = self.point.scope(self.call, &self.state, selector);
-        found.ok_or_else(|| Target::Scope(selector).missing(self.call))
+        found.ok_or_else(|| AccessTarget::Scope(selector).missing(self.call))
     }
 }
 
 /// The result of a mutation that was committed and applied successfully.
 #[derive(Debug)]
-pub(crate) struct Done {
+pub(crate) struct AppliedMutation {
     /// Log index of the entry that had the effect.
     pub(crate) index: u64,
     /// Whether this result was replayed from the idempotency table for a retried request.
@@ -82,25 +83,31 @@ pub(crate) struct Done {
 }
 
 /// Authorizes, signs and proposes commands that change the replicated state.
-pub(crate) struct Mutations {
-    gate: Arc<Gate>,
+pub(crate) struct MutationPipeline {
+    gate: Arc<NodeContext>,
     entropy: Arc<dyn Entropy>,
-    pub(crate) prover: Prover,
+    pub(crate) prover: ProposalSigner,
 }
 
-impl Mutations {
-    pub(crate) fn new(gate: Arc<Gate>, entropy: Arc<dyn Entropy>, prover: Prover) -> Mutations {
-        Mutations { gate, entropy, prover }
+impl MutationPipeline {
+    pub(crate) fn new(
+        gate: Arc<NodeContext>,
+        entropy: Arc<dyn Entropy>,
+        prover: ProposalSigner,
+    ) -> MutationPipeline {
+        MutationPipeline { gate, entropy, prover }
     }
 
-    /// Runs a mutation like [`Mutations::run_or_wait`], but returns an error if it needs approval first.
+    /// Runs a mutation like [`MutationPipeline::run_or_wait`], but returns an error if it needs approval first.
     pub(crate) async fn run(
         &self,
         mutation: Mutation<'_>,
-        prepare: &mut Prepare<'_>,
-    ) -> Result<Done, ApiError> {
+        prepare: &mut PrepareCommand<'_>,
+    ) -> Result<AppliedMutation, ApiError> {
         match self.run_or_wait(mutation, prepare).await? {
-            Done { effect: Effect::Waits { approval }, .. } => Err(ApiError::waits(approval)),
+            AppliedMutation { effect: Effect::Waits { approval }, .. } => {
+                Err(ApiError::waits(approval))
+            }
             done => Ok(done),
         }
     }
@@ -108,15 +115,15 @@ impl Mutations {
     /// Authenticates the caller and proposes a command that does its own authorization, such as an approval vote.
     pub(crate) async fn decide(
         &self,
-        call: &Call,
-        asked: Asked,
+        call: &CallContext,
+        asked: IdempotencyKey,
         command: Command,
-    ) -> Result<Done, ApiError> {
+    ) -> Result<AppliedMutation, ApiError> {
         let who = self.gate.fresh(call).await?.authenticate(call)?;
         let Applied { index, replayed, outcome } =
             self.propose(call, asked, who.caller().clone(), command).await?;
         match outcome {
-            Outcome::Done(effect) => Ok(Done { index, replayed, effect }),
+            Outcome::Done(effect) => Ok(AppliedMutation { index, replayed, effect }),
             Outcome::Refused(refusal) => Err(refusal.into()),
         }
     }
@@ -126,8 +133,8 @@ impl Mutations {
     pub(crate) async fn run_or_wait(
         &self,
         mutation: Mutation<'_>,
-        prepare: &mut Prepare<'_>,
-    ) -> Result<Done, ApiError> {
+        prepare: &mut PrepareCommand<'_>,
+    ) -> Result<AppliedMutation, ApiError> {
         mutation.call.credential()?;
         let mut point = self.gate.local();
         self.gate.prepare(mutation.call, &point).await;
@@ -163,7 +170,7 @@ impl Mutations {
                 }
                 Applied { outcome: Outcome::Refused(refusal), .. } => return Err(refusal.into()),
                 Applied { outcome: Outcome::Done(effect), index, replayed } => {
-                    return Ok(Done { index, replayed, effect });
+                    return Ok(AppliedMutation { index, replayed, effect });
                 }
             }
         }
@@ -176,21 +183,23 @@ impl Mutations {
         &self,
         mutation: &Mutation<'_>,
         point: &ReadPoint,
-    ) -> Option<Result<Done, ApiError>> {
+    ) -> Option<Result<AppliedMutation, ApiError>> {
         let who = point.authenticate(mutation.call).ok()?;
         let state = self.gate.replica().state();
         if point.place(mutation.call, &State(&*state), mutation.on).is_some() {
             return None;
         }
         let principal = who.caller().principal();
-        let first = request_memory::first_answer(
+        let first = request_memory::stored_response(
             &State(&*state),
             principal,
             mutation.asked.id,
             mutation.asked.digest,
         )?;
         Some(match first.outcome {
-            Outcome::Done(effect) => Ok(Done { index: first.index, replayed: true, effect }),
+            Outcome::Done(effect) => {
+                Ok(AppliedMutation { index: first.index, replayed: true, effect })
+            }
             Outcome::Refused(refusal) => Err(refusal.into()),
         })
     }
@@ -199,12 +208,17 @@ impl Mutations {
         &self,
         mutation: &Mutation<'_>,
         point: &ReadPoint,
-        prepare: &mut Prepare<'_>,
+        prepare: &mut PrepareCommand<'_>,
     ) -> Result<(Caller, Command), ApiError> {
         let state = self.gate.replica().state();
-        let who =
-            point.judge_to_ask(mutation.call, mutation.action, &State(&*state), mutation.on)?;
-        let command = prepare(&Basis { call: mutation.call, point, state: State(&*state) })?;
+        let who = point.authorize_to_request(
+            mutation.call,
+            mutation.action,
+            &State(&*state),
+            mutation.on,
+        )?;
+        let command =
+            prepare(&PrepareContext { call: mutation.call, point, state: State(&*state) })?;
         debug_assert_eq!(
             command.action(),
             Some(mutation.action),
@@ -215,8 +229,8 @@ impl Mutations {
 
     async fn propose(
         &self,
-        call: &Call,
-        asked: Asked,
+        call: &CallContext,
+        asked: IdempotencyKey,
         caller: Caller,
         command: Command,
     ) -> Result<Applied, ApiError> {
@@ -224,7 +238,7 @@ impl Mutations {
         if !matches!(command, Command::Seal(_)) {
             self.gate.can_record()?;
         }
-        let Asked { id: request, digest: request_digest } = asked;
+        let IdempotencyKey { id: request, digest: request_digest } = asked;
         let proposal = Proposal {
             caller,
             request,
@@ -256,11 +270,11 @@ impl Mutations {
     /// Proposes a command with a fresh request id, on behalf of a call that has no request id of its own.
     pub(crate) async fn propose_for(
         &self,
-        call: &Call,
+        call: &CallContext,
         caller: Caller,
         command: Command,
     ) -> Result<Applied, ProposeError> {
-        let proposal = self.unrepeated(call.peer.address(), caller, command);
+        let proposal = self.proposal_with_fresh_id(call.peer.address(), caller, command);
         let proposal = Proposal { reason: self.reason(call), ..proposal };
         let answer = self.give(proposal, call.deadline.remaining()).await;
         call.set_in_chain(answer.as_ref().is_ok_and(is_logged));
@@ -275,11 +289,16 @@ impl Mutations {
         command: Command,
         timeout: Duration,
     ) -> Result<Applied, ProposeError> {
-        self.give(self.unrepeated(source, caller, command), timeout).await
+        self.give(self.proposal_with_fresh_id(source, caller, command), timeout).await
     }
 
     /// Builds a proposal with a fresh random request id.
-    fn unrepeated(&self, source: Option<IpAddr>, caller: Caller, command: Command) -> Proposal {
+    fn proposal_with_fresh_id(
+        &self,
+        source: Option<IpAddr>,
+        caller: Caller,
+        command: Command,
+    ) -> Proposal {
         Proposal {
             caller,
             request: RequestId(random_uuid(&*self.entropy)),
@@ -293,7 +312,7 @@ impl Mutations {
     }
 
     /// Returns the caller's justification, unless members on an older release would reject an entry that has one.
-    fn reason(&self, call: &Call) -> Option<String> {
+    fn reason(&self, call: &CallContext) -> Option<String> {
         let level = || self.gate.view.load().feature_level();
         call.reason.clone().filter(|_| level() >= features::APPROVAL_REASONS)
     }
@@ -306,11 +325,11 @@ impl Mutations {
     /// Submits a proposal to the cluster, and records its outcome and latency in the metrics.
     async fn give(&self, proposal: Proposal, timeout: Duration) -> Result<Applied, ProposeError> {
         let (name, begun) = (proposal.command.name(), Instant::now());
-        let answer = self.give_proven(proposal, timeout).await;
+        let answer = self.sign_and_propose(proposal, timeout).await;
         let verdict = match &answer {
-            Ok(Applied { outcome: Outcome::Done(_), .. }) => Verdict::Ok,
-            Ok(Applied { outcome: Outcome::Refused(_), .. }) => Verdict::Refused,
-            Err(_) => Verdict::Failed,
+            Ok(Applied { outcome: Outcome::Done(_), .. }) => AuditOutcome::Ok,
+            Ok(Applied { outcome: Outcome::Refused(_), .. }) => AuditOutcome::Refused,
+            Err(_) => AuditOutcome::Failed,
         };
         self.gate.metrics.command(name, verdict, begun.elapsed());
         answer
@@ -318,7 +337,7 @@ impl Mutations {
 
     /// Signs and submits a proposal. If it is refused because it was signed from stale state, waits for a read barrier
     /// and retries once.
-    async fn give_proven(
+    async fn sign_and_propose(
         &self,
         proposal: Proposal,
         timeout: Duration,

@@ -8,21 +8,23 @@ mod approval;
 mod outgoing;
 mod words;
 
-pub(crate) use outgoing::{Desk, Outgoing, webhook_at};
+pub(crate) use outgoing::{NotificationBuilder, OutgoingNotification, webhook_context};
 
-use crate::gate::Gate;
-use crate::key_use::KeyUse;
+use crate::gate::NodeContext;
+use crate::key_use::KeyUseManager;
 use crate::limits::REPORT_TIMEOUT;
-use crate::mutate::Mutations;
+use crate::mutate::MutationPipeline;
 use crate::reports::answers;
-use crate::watch::Watch;
+use crate::watch::ClusterHealth;
 use conclave_core::command::{Command, NoteDeliveries, TellAlarms};
-use conclave_core::entry::{Caller, Stamp};
+use conclave_core::entry::{Caller, EntryTime};
 use conclave_core::ids::{PrincipalId, RecipientId};
-use conclave_core::limits::{EVENT_KEPT_MS, EVENTS, EVENTS_PASSED, PLACES_PER_ENTRY, WHY_BYTES};
-use conclave_core::model::{DeliveryRecord, EventRecord, Failing, StandingAlarm};
+use conclave_core::limits::{
+    DELIVERIES_PER_ENTRY, ERROR_MESSAGE_BYTES, EVENT_KEPT_MS, EVENTS, SKIPPED_EVENTS_PER_CHECKPOINT,
+};
+use conclave_core::model::{DeliveryRecord, EventRecord, OngoingDeliveryFailure, StandingAlarm};
 use conclave_core::mutants::Mutant;
-use conclave_core::notices::Recipient;
+use conclave_core::notices::NotificationRecipient;
 use conclave_core::outcome::Outcome;
 use conclave_core::replica::{BoxFuture, NodeRole};
 use conclave_core::state::State;
@@ -34,42 +36,42 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
 /// Interval between scans for new events.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a node caches its decision on whether it is the one that delivers notifications.
-const DUTY_LASTS: Duration = Duration::from_secs(5);
+const NOTIFIER_ROLE_TTL: Duration = Duration::from_secs(5);
 /// Maximum number of events sent to a webhook in one delivery attempt. Mail is not subject to this limit.
-const AT_ONCE: usize = 50;
+const MAX_WEBHOOK_BATCH: usize = 50;
 /// Minimum interval between mails to one recipient. Events that occur in between are combined in one mail.
-const MAIL_PAUSE: Duration = Duration::from_secs(10);
+const MIN_MAIL_INTERVAL: Duration = Duration::from_secs(10);
 /// The delay before the first retry of a failed delivery. It doubles with each further failure.
-const FIRST_PAUSE: Duration = Duration::from_secs(1);
+const INITIAL_RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The maximum delay between delivery retries.
-const LONGEST_PAUSE: Duration = Duration::from_secs(300);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(300);
 /// Timeout for committing delivery progress or alarm events to the log.
-const NOTE_TIMEOUT: Duration = Duration::from_secs(5);
+const PROGRESS_COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long an alarm must be active before it is announced, and absent before it is announced as cleared.
-const ALARM_STANDS: Duration = Duration::from_secs(30);
+const ALARM_DEBOUNCE: Duration = Duration::from_secs(30);
 /// Time budget for one scan over the recipients. The next scan handles the remaining ones.
-const LOOK_TAKES: Duration = Duration::from_millis(200);
+const SCAN_TIME_BUDGET: Duration = Duration::from_millis(200);
 /// Maximum number of concurrent deliveries.
-const MOST_AT_WORK: usize = 64;
+const MAX_CONCURRENT_DELIVERIES: usize = 64;
 /// Maximum concurrent deliveries per principal, so that one principal's slow receivers cannot block the others.
-const MOST_OF_ONE: usize = 4;
+const MAX_DELIVERIES_PER_PRINCIPAL: usize = 4;
 /// Maximum number of concurrent mail deliveries. A mail server may take minutes for each.
-const MOST_MAILS: usize = 16;
+const MAX_CONCURRENT_MAILS: usize = 16;
 /// Number of events read from the state per batch.
 const PAGE: usize = 1_000;
 
 /// The background task that delivers event notifications by mail and webhook.
-pub(crate) struct Teller {
-    pub(crate) gate: Arc<Gate>,
-    pub(crate) key_use: Arc<KeyUse>,
-    pub(crate) mutations: Arc<Mutations>,
-    pub(crate) watch: Arc<Watch>,
+pub(crate) struct Notifier {
+    pub(crate) gate: Arc<NodeContext>,
+    pub(crate) key_use: Arc<KeyUseManager>,
+    pub(crate) mutations: Arc<MutationPipeline>,
+    pub(crate) watch: Arc<ClusterHealth>,
 }
 
 /// The delivery progress and retry state of one recipient.
-struct Told {
+struct RecipientProgress {
     owner: PrincipalId,
     name: String,
     by_mail: bool,
@@ -86,7 +88,7 @@ struct Told {
 }
 
 /// The result of one delivery attempt.
-struct Ended {
+struct DeliveryAttemptResult {
     id: RecipientId,
     /// The sequence number of the first event after those that were delivered.
     next: u64,
@@ -94,9 +96,9 @@ struct Ended {
     pause: Duration,
 }
 
-struct Book {
+struct NotifierState {
     since: Instant,
-    recipients: BTreeMap<RecipientId, Told>,
+    recipients: BTreeMap<RecipientId, RecipientProgress>,
     /// A local copy of the event queue, as far as it has been read.
     events: VecDeque<EventRecord>,
     /// When to scan again even without new events; `None` if no recipient is waiting.
@@ -107,23 +109,23 @@ struct Book {
     alarms: BTreeMap<StandingAlarm, Instant>,
 }
 
-impl Teller {
+impl Notifier {
     /// Runs the notification delivery loop. Never returns.
-    pub(crate) async fn keep_telling(&self) {
-        let (mut book, mut at_work) = (Book::new(), FuturesUnordered::new());
+    pub(crate) async fn run_notifier(&self) {
+        let (mut book, mut at_work) = (NotifierState::new(), FuturesUnordered::new());
         let mut duty = (Instant::now(), false);
         loop {
-            let next_look = Instant::now() + LOOK_EVERY;
+            let next_look = Instant::now() + POLL_INTERVAL;
             while let Ok(Some(ended)) = tokio::time::timeout_at(next_look, at_work.next()).await {
                 book.end(ended, self.gate.clock.wall_ms());
             }
             sleep_until(next_look).await;
             if Instant::now() >= duty.0 {
-                duty = (Instant::now() + DUTY_LASTS, self.is_on_duty().await);
+                duty = (Instant::now() + NOTIFIER_ROLE_TTL, self.is_active_notifier().await);
             }
             if !duty.1 {
                 at_work = FuturesUnordered::new();
-                book = Book::new();
+                book = NotifierState::new();
                 continue;
             }
             self.tell_alarms(&mut book).await;
@@ -136,7 +138,7 @@ impl Teller {
 
     /// Returns whether this node should deliver: it is the unsealed leader, or else the unsealed node with the lowest
     /// id. The leader is taken from local Raft state, not from what members report about themselves.
-    async fn is_on_duty(&self) -> bool {
+    async fn is_active_notifier(&self) -> bool {
         if self.gate.attached().is_none() || !self.key_use.seal.is_open() {
             return false;
         }
@@ -152,20 +154,20 @@ impl Teller {
     }
 
     /// Proposes events for alarms that have been raised or cleared.
-    async fn tell_alarms(&self, book: &mut Book) {
+    async fn tell_alarms(&self, book: &mut NotifierState) {
         let now_ms = self.gate.clock.wall_ms();
         let mut standing = Vec::new();
         for (node, alarm) in self.watch.lookout.last() {
             let seen = StandingAlarm { node, kind: alarm.kind.as_str().to_owned() };
             book.alarms.insert(seen.clone(), Instant::now());
-            if u128::from(now_ms.saturating_sub(alarm.since_ms)) >= ALARM_STANDS.as_millis() {
+            if u128::from(now_ms.saturating_sub(alarm.since_ms)) >= ALARM_DEBOUNCE.as_millis() {
                 standing.push(seen);
             }
         }
         let told = State(&*self.gate.replica().state()).told_alarms();
         // A briefly unreachable node reports no alarms, so keep its alarms active for a while.
-        book.alarms.retain(|_, seen| seen.elapsed() < ALARM_STANDS);
-        let is_new_here = book.since.elapsed() < ALARM_STANDS;
+        book.alarms.retain(|_, seen| seen.elapsed() < ALARM_DEBOUNCE);
+        let is_new_here = book.since.elapsed() < ALARM_DEBOUNCE;
         let still = told.0.iter().filter(|(alarm, told)| {
             let may_stand = is_new_here || book.alarms.contains_key(alarm);
             !told.over && may_stand && !standing.contains(alarm)
@@ -178,15 +180,18 @@ impl Teller {
     }
 
     async fn give(&self, command: Command) -> bool {
-        let answer = self.mutations.propose_own(Caller::Cluster, command, NOTE_TIMEOUT).await;
+        let answer =
+            self.mutations.propose_own(Caller::Cluster, command, PROGRESS_COMMIT_TIMEOUT).await;
         answer.is_ok_and(|applied| matches!(applied.outcome, Outcome::Done(_)))
     }
 
     /// Commits the recipients' delivery positions to the replicated state.
-    async fn note(&self, book: &mut Book) {
-        let changed = book.recipients.iter().filter(|(_, told)| told.is_worth_noting());
-        let told: Vec<_> =
-            changed.map(|(id, told)| (*id, told.place.clone())).take(PLACES_PER_ENTRY).collect();
+    async fn note(&self, book: &mut NotifierState) {
+        let changed = book.recipients.iter().filter(|(_, told)| told.should_commit_position());
+        let told: Vec<_> = changed
+            .map(|(id, told)| (*id, told.place.clone()))
+            .take(DELIVERIES_PER_ENTRY)
+            .collect();
         if told.is_empty() || !self.give(note_of(&told)).await {
             return;
         }
@@ -198,7 +203,7 @@ impl Teller {
     }
 
     /// Prepares the deliveries that are due now, and marks their recipients as busy.
-    async fn begin(&self, book: &mut Book) -> Vec<Outgoing> {
+    async fn begin(&self, book: &mut NotifierState) -> Vec<OutgoingNotification> {
         let is_due = book.again.is_some_and(|at| at <= Instant::now());
         let is_new = State(&*self.gate.replica().state()).machine().next_event > book.next();
         if !(is_due || is_new) || self.gate.barrier(REPORT_TIMEOUT).await.is_err() {
@@ -209,12 +214,12 @@ impl Teller {
         let state = State(&*snapshot);
         book.read(&state);
         let recipients = book.meet(&state, point.now);
-        let desk = Desk { gate: &self.gate, key_use: &self.key_use, point: &point };
-        let (mut places, mut begun) = (Places::of(book), Vec::new());
+        let desk = NotificationBuilder { gate: &self.gate, key_use: &self.key_use, point: &point };
+        let (mut places, mut begun) = (DeliverySlots::of(book), Vec::new());
         let end = book.next();
         book.again = None;
         book.look += 1;
-        let look_ends = Instant::now() + LOOK_TAKES;
+        let look_ends = Instant::now() + SCAN_TIME_BUDGET;
         for recipient in recipients {
             let Some(told) = book.recipients.get_mut(&recipient.id) else { continue };
             if told.place.next >= end || told.is_at_work {
@@ -230,7 +235,7 @@ impl Teller {
                 book.again = Some(now);
                 break;
             }
-            if places.are_taken(told) {
+            if places.are_full_for(told) {
                 continue;
             }
             let events = told.pick(&book.events, &state, &recipient, point.now);
@@ -249,7 +254,8 @@ impl Teller {
                 // The notification cannot be prepared now; treat that as a failed delivery.
                 Err(error) => {
                     let (id, result) = (recipient.id, Err(error.to_string()));
-                    let ended = Ended { id, next: first, result, pause: Duration::ZERO };
+                    let ended =
+                        DeliveryAttemptResult { id, next: first, result, pause: Duration::ZERO };
                     book.end(ended, self.gate.clock.wall_ms());
                 }
             }
@@ -257,15 +263,15 @@ impl Teller {
         begun
     }
 
-    fn tell(&self, outgoing: Outgoing) -> BoxFuture<'_, Ended> {
+    fn tell(&self, outgoing: OutgoingNotification) -> BoxFuture<'_, DeliveryAttemptResult> {
         Box::pin(async move {
             let (id, mut next) = (outgoing.recipient, 0);
-            let pause = if outgoing.is_mail() { MAIL_PAUSE } else { Duration::ZERO };
+            let pause = if outgoing.is_mail() { MIN_MAIL_INTERVAL } else { Duration::ZERO };
             let result = outgoing.send(&self.gate, &mut next).await;
             if result.is_err() {
                 self.gate.metrics.notices_failed.inc();
             }
-            Ended { id, next, result, pause }
+            DeliveryAttemptResult { id, next, result, pause }
         })
     }
 }
@@ -277,14 +283,15 @@ fn note_of(told: &[(RecipientId, DeliveryRecord)]) -> Command {
 /// Sanitizes an external error string for storage: replaces control characters and truncates it.
 fn shortened(text: &str) -> String {
     let mut text: String = text.chars().map(|c| if c.is_control() { ' ' } else { c }).collect();
-    let end = (0..=WHY_BYTES.min(text.len())).rev().find(|end| text.is_char_boundary(*end));
+    let end =
+        (0..=ERROR_MESSAGE_BYTES.min(text.len())).rev().find(|end| text.is_char_boundary(*end));
     text.truncate(end.unwrap_or_default());
     text
 }
 
-impl Book {
-    fn new() -> Book {
-        Book {
+impl NotifierState {
+    fn new() -> NotifierState {
+        NotifierState {
             since: Instant::now(),
             recipients: BTreeMap::new(),
             events: VecDeque::new(),
@@ -313,13 +320,16 @@ impl Book {
     }
 
     /// Synchronizes the tracked recipients with the state. Returns them with the longest-waiting first.
-    fn meet(&mut self, state: &State<'_>, now: Stamp) -> Vec<Recipient> {
-        let mut recipients = Recipient::all(state, now);
+    fn meet(&mut self, state: &State<'_>, now: EntryTime) -> Vec<NotificationRecipient> {
+        let mut recipients = NotificationRecipient::all(state, now);
         let (mut before, end) = (std::mem::take(&mut self.recipients), self.next());
         for recipient in &recipients {
             let told = before.remove(&recipient.id).unwrap_or_else(|| {
                 let place = state.delivery(recipient.id);
-                Told::new(recipient, place.unwrap_or_else(|| DeliveryRecord::from(end)))
+                RecipientProgress::new(
+                    recipient,
+                    place.unwrap_or_else(|| DeliveryRecord::from(end)),
+                )
             });
             self.recipients.insert(recipient.id, told);
         }
@@ -327,7 +337,7 @@ impl Book {
         recipients
     }
 
-    fn end(&mut self, ended: Ended, now_ms: u64) {
+    fn end(&mut self, ended: DeliveryAttemptResult, now_ms: u64) {
         let Some(told) = self.recipients.get_mut(&ended.id) else { return };
         told.is_at_work = false;
         if ended.next > told.place.next {
@@ -345,9 +355,9 @@ impl Book {
                     tracing::warn!(recipient = told.name, why, "cannot be told of events");
                 }
                 let since_ms = before.map_or(now_ms, |before| before.since_ms);
-                told.place.failing = Some(Failing { since_ms, why });
-                let pause = FIRST_PAUSE.saturating_mul(1 << told.failures.min(10));
-                told.rests_until = Instant::now() + pause.min(LONGEST_PAUSE);
+                told.place.failing = Some(OngoingDeliveryFailure { since_ms, why });
+                let pause = INITIAL_RETRY_DELAY.saturating_mul(1 << told.failures.min(10));
+                told.rests_until = Instant::now() + pause.min(MAX_RETRY_DELAY);
                 told.failures += 1;
             }
         }
@@ -358,38 +368,41 @@ impl Book {
 
 /// Counts the deliveries in flight, to enforce the total, mail and per-principal concurrency limits.
 #[derive(Default)]
-struct Places {
+struct DeliverySlots {
     all: usize,
     mails: usize,
     of_owner: BTreeMap<PrincipalId, usize>,
 }
 
-impl Places {
-    fn of(book: &Book) -> Places {
-        let mut places = Places::default();
+impl DeliverySlots {
+    fn of(book: &NotifierState) -> DeliverySlots {
+        let mut places = DeliverySlots::default();
         book.recipients.values().filter(|told| told.is_at_work).for_each(|told| places.take(told));
         places
     }
 
-    fn take(&mut self, told: &Told) {
+    fn take(&mut self, told: &RecipientProgress) {
         self.all += 1;
         self.mails += usize::from(told.by_mail);
         *self.of_owner.entry(told.owner).or_default() += 1;
     }
 
-    fn are_taken(&self, told: &Told) -> bool {
-        self.all >= MOST_AT_WORK
-            || told.by_mail && self.mails >= MOST_MAILS
-            || self.of_owner.get(&told.owner).is_some_and(|count| *count >= MOST_OF_ONE)
+    fn are_full_for(&self, told: &RecipientProgress) -> bool {
+        self.all >= MAX_CONCURRENT_DELIVERIES
+            || told.by_mail && self.mails >= MAX_CONCURRENT_MAILS
+            || self
+                .of_owner
+                .get(&told.owner)
+                .is_some_and(|count| *count >= MAX_DELIVERIES_PER_PRINCIPAL)
     }
 }
 
-impl Told {
-    fn new(recipient: &Recipient, place: DeliveryRecord) -> Told {
-        Told {
+impl RecipientProgress {
+    fn new(recipient: &NotificationRecipient, place: DeliveryRecord) -> RecipientProgress {
+        RecipientProgress {
             owner: recipient.owner(),
             name: recipient.name.clone(),
-            by_mail: recipient.is_told_by_mail(),
+            by_mail: recipient.is_mail_recipient(),
             turn: 0,
             noted: place.clone(),
             place,
@@ -401,8 +414,9 @@ impl Told {
     }
 
     /// Returns whether to commit the position. Merely skipping a few irrelevant events is not worth a log entry.
-    fn is_worth_noting(&self) -> bool {
-        let is_passed = self.place.next >= self.noted.next.saturating_add(EVENTS_PASSED);
+    fn should_commit_position(&self) -> bool {
+        let is_passed =
+            self.place.next >= self.noted.next.saturating_add(SKIPPED_EVENTS_PER_CHECKPOINT);
         self.is_ahead || is_passed || self.place.failing != self.noted.failing
     }
 
@@ -411,17 +425,17 @@ impl Told {
         &mut self,
         events: &VecDeque<EventRecord>,
         state: &State<'_>,
-        recipient: &Recipient,
-        now: Stamp,
+        recipient: &NotificationRecipient,
+        now: EntryTime,
     ) -> Vec<EventRecord> {
         let (Some(first), Some(last)) = (events.front(), events.back()) else { return Vec::new() };
         // Events that were evicted from the queue may have been meant for this recipient.
         let mut has_missed = self.place.next < first.seq;
         let from = self.place.next.saturating_sub(first.seq);
         let from = usize::try_from(from).unwrap_or(usize::MAX).min(events.len());
-        let most = if self.by_mail { usize::MAX } else { AT_ONCE };
+        let most = if self.by_mail { usize::MAX } else { MAX_WEBHOOK_BATCH };
         let is_old = |event: &EventRecord| event.waited_ms(now.at_ms) > EVENT_KEPT_MS;
-        let told = events.range(from..).filter(|event| recipient.is_told(state, event, now));
+        let told = events.range(from..).filter(|event| recipient.should_notify(state, event, now));
         let mut picked = Vec::new();
         for event in told {
             if is_old(event) {

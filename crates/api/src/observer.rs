@@ -1,26 +1,26 @@
 //! Reacts to applied log entries: swaps the view, invalidates caches and wipes keys before the applied index is published.
 
-use crate::gate::Gate;
-use crate::key_use::KeyUse;
-use crate::seal::Ceremonies;
-use conclave_core::digest::Touched;
+use crate::gate::NodeContext;
+use crate::key_use::KeyUseManager;
+use crate::seal::CeremonyCoordinator;
+use conclave_core::digest::TouchedRecordKey;
 use conclave_core::ids::KeyId;
 use conclave_core::mutants::Mutant;
 use conclave_core::records::{RecordsRead, Table};
-use conclave_core::replica::Observer;
+use conclave_core::replica::ApplyObserver;
 use conclave_core::state;
-use conclave_core::view::View;
+use conclave_core::view::StateView;
 use std::sync::Arc;
 
 /// Keeps the view, caches and seal state in step with the applied log. Runs on every node, including the leader.
-pub(crate) struct Follower {
-    pub(crate) gate: Arc<Gate>,
-    pub(crate) key_use: Arc<KeyUse>,
-    pub(crate) ceremonies: Arc<Ceremonies>,
+pub(crate) struct NodeApplyObserver {
+    pub(crate) gate: Arc<NodeContext>,
+    pub(crate) key_use: Arc<KeyUseManager>,
+    pub(crate) ceremonies: Arc<CeremonyCoordinator>,
 }
 
-impl Observer for Follower {
-    fn applied(&self, records: &dyn RecordsRead, index: u64, touched: &[Touched]) {
+impl ApplyObserver for NodeApplyObserver {
+    fn applied(&self, records: &dyn RecordsRead, index: u64, touched: &[TouchedRecordKey]) {
         let before = self.gate.view.load();
         let view = before.advance(records, index, touched);
         if before.seal().map(Arc::as_ptr) != view.seal().map(Arc::as_ptr) {
@@ -34,7 +34,7 @@ impl Observer for Follower {
     }
 
     fn installed(&self, records: &dyn RecordsRead, index: u64) {
-        let view = View::load(records, index);
+        let view = StateView::load(records, index);
         self.follow_seal(&view);
         if !Mutant::KeepCacheOnInstall.active() {
             self.key_use.tables.clear(index);
@@ -44,9 +44,9 @@ impl Observer for Follower {
     }
 }
 
-impl Follower {
+impl NodeApplyObserver {
     /// Seals this node if the seal generation has risen since it was unsealed, or if it lacks a wrapping key in use.
-    fn follow_seal(&self, view: &View) {
+    fn follow_seal(&self, view: &StateView) {
         let Some(seal) = view.seal() else { return };
         if self.key_use.seal.raise(seal.generation) {
             self.key_use.unwrapped.clear(view.index());
@@ -61,7 +61,7 @@ impl Follower {
         self.ceremonies.follow(seal);
     }
 
-    fn forget(&self, touched: &Touched, index: u64) {
+    fn forget(&self, touched: &TouchedRecordKey, index: u64) {
         match touched.table {
             Table::Keys | Table::Versions => {
                 let Some(key) = state::key_id_of(&touched.key) else { return };
@@ -76,7 +76,7 @@ impl Follower {
         }
     }
 
-    fn forget_key(&self, touched: &Touched, key: KeyId, index: u64) {
+    fn forget_key(&self, touched: &TouchedRecordKey, key: KeyId, index: u64) {
         self.key_use.unwrapped.evict(key, index);
         let version = touched.key.get(16..).and_then(|rest| <[u8; 4]>::try_from(rest).ok());
         match version {

@@ -1,14 +1,14 @@
 //! The service `conclave.v1.Operator`.
 
-use crate::backup::Backups;
-use crate::call::Call;
+use crate::backup::BackupManager;
+use crate::call::CallContext;
 use crate::error::ApiError;
-use crate::gate::Gate;
+use crate::gate::NodeContext;
 use crate::handlers::handlers;
-use crate::members::Members;
-use crate::seal::Ceremonies;
+use crate::members::MembershipHandler;
+use crate::seal::CeremonyCoordinator;
 use crate::validate;
-use crate::watch::Watch;
+use crate::watch::ClusterHealth;
 use conclave_proto::v1;
 use conclave_proto::v1::operator_server::Operator;
 use std::sync::Arc;
@@ -16,11 +16,11 @@ use zeroize::Zeroizing;
 
 /// Implements the `Operator` gRPC service. See `proto/conclave/v1/operator.proto`.
 pub(crate) struct OperatorService {
-    pub(crate) gate: Arc<Gate>,
-    pub(crate) ceremonies: Arc<Ceremonies>,
-    pub(crate) watch: Arc<Watch>,
-    pub(crate) members: Members,
-    pub(crate) backups: Arc<Backups>,
+    pub(crate) gate: Arc<NodeContext>,
+    pub(crate) ceremonies: Arc<CeremonyCoordinator>,
+    pub(crate) watch: Arc<ClusterHealth>,
+    pub(crate) members: MembershipHandler,
+    pub(crate) backups: Arc<BackupManager>,
 }
 
 conclave_proto::operator_calls! { handlers Operator for OperatorService, into_inner }
@@ -28,7 +28,7 @@ conclave_proto::operator_calls! { handlers Operator for OperatorService, into_in
 impl OperatorService {
     async fn init(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::InitRequest,
     ) -> Result<v1::InitAnswer, ApiError> {
         call.peer.standing.carries_shares();
@@ -37,7 +37,7 @@ impl OperatorService {
 
     async fn submit_share(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::SubmitShareRequest,
     ) -> Result<v1::SubmitShareAnswer, ApiError> {
         call.peer.standing.carries_shares();
@@ -48,7 +48,7 @@ impl OperatorService {
 
     async fn get_challenge(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::GetChallengeRequest,
     ) -> Result<v1::GetChallengeAnswer, ApiError> {
         self.ceremonies.challenge(call, &request).await
@@ -56,7 +56,7 @@ impl OperatorService {
 
     async fn drill(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::DrillRequest,
     ) -> Result<v1::DrillAnswer, ApiError> {
         self.ceremonies.drill(call, &request, None).await
@@ -64,7 +64,7 @@ impl OperatorService {
 
     async fn submit_proof(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::SubmitProofRequest,
     ) -> Result<v1::DrillAnswer, ApiError> {
         self.ceremonies.submit_proof(call, request).await
@@ -72,7 +72,7 @@ impl OperatorService {
 
     async fn rekey(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::RekeyRequest,
     ) -> Result<v1::CeremonyAnswer, ApiError> {
         self.ceremonies.rekey(call, &request).await
@@ -80,7 +80,7 @@ impl OperatorService {
 
     async fn rotate_wrapping_key(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::RotateWrappingKeyRequest,
     ) -> Result<v1::CeremonyAnswer, ApiError> {
         self.ceremonies.rotate_wrapping_key(call, &request).await
@@ -88,7 +88,7 @@ impl OperatorService {
 
     async fn end_renewal(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::EndRenewalRequest,
     ) -> Result<v1::CeremonyAnswer, ApiError> {
         self.ceremonies.end_renewal(call, &request).await
@@ -96,7 +96,7 @@ impl OperatorService {
 
     async fn stop_recovery(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::StopRecoveryRequest,
     ) -> Result<v1::CeremonyAnswer, ApiError> {
         self.ceremonies.stop_recovery(call, &request).await
@@ -104,7 +104,7 @@ impl OperatorService {
 
     async fn seal(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::SealRequest,
     ) -> Result<v1::SealAnswer, ApiError> {
         self.ceremonies.seal_cluster(call, &request).await
@@ -112,7 +112,7 @@ impl OperatorService {
 
     async fn status(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::StatusRequest,
     ) -> Result<v1::StatusAnswer, ApiError> {
         let mut status = self.watch.status(call, &request).await?;
@@ -128,7 +128,7 @@ impl OperatorService {
 
     async fn add_member(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::AddMemberRequest,
     ) -> Result<v1::AddMemberAnswer, ApiError> {
         self.members.add(call, &request).await
@@ -136,7 +136,7 @@ impl OperatorService {
 
     async fn invite_member(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::InviteMemberRequest,
     ) -> Result<v1::InviteMemberAnswer, ApiError> {
         self.members.invite(call, &request).await
@@ -144,7 +144,7 @@ impl OperatorService {
 
     async fn change_member(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::ChangeMemberRequest,
     ) -> Result<v1::ChangeMemberAnswer, ApiError> {
         self.members.change(call, &request).await
@@ -152,7 +152,7 @@ impl OperatorService {
 
     async fn revoke_certificate(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::RevokeCertificateRequest,
     ) -> Result<v1::RevokeCertificateAnswer, ApiError> {
         self.members.revoke_certificate(call, &request).await
@@ -160,7 +160,7 @@ impl OperatorService {
 
     async fn find_members(
         &self,
-        call: &Call,
+        call: &CallContext,
         _: v1::FindMembersRequest,
     ) -> Result<v1::FindMembersAnswer, ApiError> {
         self.members.find(call).await
@@ -168,15 +168,15 @@ impl OperatorService {
 
     async fn accept_time(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::AcceptTimeRequest,
     ) -> Result<v1::AcceptTimeAnswer, ApiError> {
-        self.believe(call, &request).await
+        self.accept_clock_jump(call, &request).await
     }
 
     async fn confirm_restore(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::ConfirmRestoreRequest,
     ) -> Result<v1::ConfirmRestoreAnswer, ApiError> {
         self.release_holds(call, &request).await
@@ -184,7 +184,7 @@ impl OperatorService {
 
     async fn diagnose(
         &self,
-        call: &Call,
+        call: &CallContext,
         _: v1::DiagnoseRequest,
     ) -> Result<v1::DiagnoseAnswer, ApiError> {
         self.watch.diagnose(call).await
@@ -192,7 +192,7 @@ impl OperatorService {
 
     async fn read_backup(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::ReadBackupRequest,
     ) -> Result<v1::ReadBackupAnswer, ApiError> {
         self.backups.read(call, &request, &self.members.mutations).await
@@ -200,7 +200,7 @@ impl OperatorService {
 
     async fn schedule_backups(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::ScheduleBackupsRequest,
     ) -> Result<v1::BackupScheduleAnswer, ApiError> {
         self.backups.set_schedule(call, &request, &self.members.mutations).await
@@ -208,7 +208,7 @@ impl OperatorService {
 
     async fn get_backup_schedule(
         &self,
-        call: &Call,
+        call: &CallContext,
         _: v1::GetBackupScheduleRequest,
     ) -> Result<v1::BackupScheduleAnswer, ApiError> {
         self.backups.get_schedule(call).await
@@ -216,7 +216,7 @@ impl OperatorService {
 
     async fn preview_backup_schedule(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::PreviewBackupScheduleRequest,
     ) -> Result<v1::PreviewBackupScheduleAnswer, ApiError> {
         self.backups.preview_schedule(call, &request).await
@@ -224,7 +224,7 @@ impl OperatorService {
 
     async fn reload(
         &self,
-        call: &Call,
+        call: &CallContext,
         _: v1::ReloadRequest,
     ) -> Result<v1::ReloadAnswer, ApiError> {
         self.members.reload(call).await

@@ -9,14 +9,14 @@ use uuid::Uuid;
 
 /// The page size and cursor of a list request.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Page {
+pub(crate) struct PageRequest {
     limit: usize,
     after: Option<u64>,
 }
 
-impl Page {
+impl PageRequest {
     /// Validates the pagination fields of a request. A limit of 0 selects the whole list.
-    pub(crate) fn new(limit: u32, cursor: Option<u64>) -> Result<Page, ApiError> {
+    pub(crate) fn new(limit: u32, cursor: Option<u64>) -> Result<PageRequest, ApiError> {
         let limit = match limit {
             0 => usize::MAX,
             1..=LIST_MAX => limit as usize,
@@ -25,7 +25,7 @@ impl Page {
                 return Err(ApiError::field("limit", allowed));
             }
         };
-        Ok(Page { limit, after: cursor })
+        Ok(PageRequest { limit, after: cursor })
     }
 
     /// Returns the items on this page in their original order, and the cursor of the next page.
@@ -58,7 +58,9 @@ mod tests {
     use conclave_proto::v1;
 
     fn page(items: &[u128], limit: u32, cursor: Option<u64>) -> (Vec<u128>, Option<u64>) {
-        Page::new(limit, cursor).unwrap().select(items.iter().copied(), |n| Uuid::from_u128(*n))
+        PageRequest::new(limit, cursor)
+            .unwrap()
+            .select(items.iter().copied(), |n| Uuid::from_u128(*n))
     }
 
     #[test]
@@ -104,6 +106,6 @@ mod tests {
     fn without_a_limit_the_list_is_whole() {
         let all: Vec<u128> = (0..2_000).rev().collect();
         assert_eq!(page(&all, 0, None), (all, None));
-        assert!(Page::new(LIST_MAX + 1, None).is_err());
+        assert!(PageRequest::new(LIST_MAX + 1, None).is_err());
     }
 }

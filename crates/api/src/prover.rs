@@ -1,34 +1,34 @@
 //! Signs this node's proposals with the command key. A sealed member, or an attacker with a stolen disk or certificate,
 //! cannot produce these signatures. See [`conclave_core::proof`].
 
-use crate::gate::Gate;
+use crate::gate::NodeContext;
 use crate::seal_state::SealState;
 use conclave_core::entry::Proposal;
-use conclave_core::proof::{self, Proof};
+use conclave_core::proof::{self, CommandSignature};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use tokio::sync::oneshot;
 
 /// Maximum number of proposals that one signature covers.
-const TOGETHER: usize = 256;
+const MAX_SIGNATURE_BATCH: usize = 256;
 
 /// Signs this node's proposals in batches with the cluster's command key. There is one per node.
 #[derive(Clone)]
-pub(crate) struct Prover {
-    gate: Arc<Gate>,
+pub(crate) struct ProposalSigner {
+    gate: Arc<NodeContext>,
     seal: Arc<SealState>,
-    waiting: Arc<Mutex<Vec<Waiting>>>,
+    waiting: Arc<Mutex<Vec<PendingSignature>>>,
 }
 
 /// A proposal digest that is queued for the next batch signature.
-struct Waiting {
+struct PendingSignature {
     digest: [u8; 32],
-    proven: oneshot::Sender<Option<Proof>>,
+    proven: oneshot::Sender<Option<CommandSignature>>,
 }
 
-impl Prover {
-    pub(crate) fn new(gate: Arc<Gate>, seal: Arc<SealState>) -> Prover {
-        Prover { gate, seal, waiting: Arc::default() }
+impl ProposalSigner {
+    pub(crate) fn new(gate: Arc<NodeContext>, seal: Arc<SealState>) -> ProposalSigner {
+        ProposalSigner { gate, seal, waiting: Arc::default() }
     }
 
     /// Returns the proposal, signed if the cluster requires it, or `None` if this node is sealed and cannot sign.
@@ -46,7 +46,7 @@ impl Prover {
         let (proven, proof) = oneshot::channel();
         let is_first = {
             let mut waiting = self.waiting.lock();
-            waiting.push(Waiting { digest: proof::digest(&proposal), proven });
+            waiting.push(PendingSignature { digest: proof::digest(&proposal), proven });
             waiting.len() == 1
         };
         if is_first {
@@ -62,11 +62,11 @@ impl Prover {
         let waiting = std::mem::take(&mut *self.waiting.lock());
         let mut waiting = waiting.into_iter().peekable();
         while waiting.peek().is_some() {
-            self.sign_together(waiting.by_ref().take(TOGETHER).collect());
+            self.sign_together(waiting.by_ref().take(MAX_SIGNATURE_BATCH).collect());
         }
     }
 
-    fn sign_together(&self, waiting: Vec<Waiting>) {
+    fn sign_together(&self, waiting: Vec<PendingSignature>) {
         let digests: Vec<_> = waiting.iter().map(|one| one.digest).collect();
         let (root, paths) = proof::tree(&digests);
         let (view, at_ms) = (self.gate.view.load_full(), self.gate.local().now.unscaled_ms);
@@ -75,7 +75,8 @@ impl Prover {
         });
         let of = u32::try_from(waiting.len()).unwrap_or(u32::MAX);
         for ((place, path), one) in (0..).zip(paths).zip(waiting) {
-            let proof = signature.map(|signature| Proof { at_ms, place, of, path, signature });
+            let proof =
+                signature.map(|signature| CommandSignature { at_ms, place, of, path, signature });
             // A send error only means that the caller has been cancelled.
             let _ = one.proven.send(proof);
         }

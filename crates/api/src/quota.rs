@@ -14,16 +14,16 @@ use std::num::NonZeroU32;
 use std::time::Duration;
 
 /// This node's rate limiters for incoming calls. A limiter that is `None` imposes no limit.
-pub(crate) struct Quota {
+pub(crate) struct CallRateLimits {
     of_sources: Option<RateLimiter<Option<IpAddr>>>,
     of_principals: Option<RateLimiter<PrincipalId>>,
     /// Limiters only for the instances that have a quota in the replicated state.
     of_instances: Mutex<BTreeMap<InstanceId, RateLimiter<()>>>,
 }
 
-impl Quota {
-    pub(crate) fn of(config: &ApiConfig) -> Quota {
-        Quota {
+impl CallRateLimits {
+    pub(crate) fn of(config: &ApiConfig) -> CallRateLimits {
+        CallRateLimits {
             of_sources: config.calls_per_source.map(limiter),
             of_principals: config.calls_per_principal.map(limiter),
             of_instances: Mutex::default(),
@@ -99,13 +99,13 @@ fn too_many(who: &str, per_second: u64, pause: Duration, set_by: &str) -> ApiErr
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{Actor, FakeCluster, reason, request_id};
+    use crate::testing::{FakeCluster, TestCaller, reason, request_id};
     use conclave_proto::v1;
     use tonic_types::StatusExt;
 
     #[test]
     fn one_ipv6_network_is_one_source() {
-        let quota = Quota::of(&ApiConfig {
+        let quota = CallRateLimits::of(&ApiConfig {
             calls_per_source: NonZeroU32::new(3),
             ..ApiConfig::new("test", 1)
         });
@@ -123,8 +123,8 @@ mod tests {
     async fn who_calls_too_often_is_told_when_to_come_back() {
         let cluster = FakeCluster::of(1, |config| config.calls_per_principal = NonZeroU32::new(5));
         let node = &cluster.nodes[0];
-        let init = Actor::operator(node).init(v1::InitRequest::default()).await.unwrap();
-        let admin = Actor::with_token(node, &init.admin_token);
+        let init = TestCaller::operator(node).init(v1::InitRequest::default()).await.unwrap();
+        let admin = TestCaller::with_token(node, &init.admin_token);
         let list = || admin.list_issuers(v1::ListIssuersRequest {});
         for _ in 0..5 {
             list().await.unwrap();

@@ -1,6 +1,6 @@
 //! A keyed token bucket rate limiter.
 
-use crate::limits::RATE_LIMITED;
+use crate::limits::MAX_RATE_LIMIT_BUCKETS;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,11 +12,11 @@ const UNIT: u64 = 1_000;
 pub(crate) struct RateLimiter<K> {
     per_second: u64,
     full: u64,
-    buckets: Mutex<BTreeMap<K, Bucket>>,
+    buckets: Mutex<BTreeMap<K, RateLimitBucket>>,
 }
 
 #[derive(Clone, Copy)]
-struct Bucket {
+struct RateLimitBucket {
     level: u64,
     at_ms: u64,
 }
@@ -35,20 +35,21 @@ impl<K: Ord> RateLimiter<K> {
     /// Counts a request at monotonic time `now_ms`. If the limit is exceeded, returns how long to wait as the error.
     pub(crate) fn count(&self, who: K, now_ms: u64) -> Result<(), Duration> {
         let mut buckets = self.buckets.lock();
-        if buckets.len() >= RATE_LIMITED && !buckets.contains_key(&who) {
+        if buckets.len() >= MAX_RATE_LIMIT_BUCKETS && !buckets.contains_key(&who) {
             // A full bucket is equivalent to a new one, so it can be dropped.
             buckets.retain(|_, bucket| self.level_at(*bucket, now_ms) < self.full);
-            if buckets.len() >= RATE_LIMITED {
+            if buckets.len() >= MAX_RATE_LIMIT_BUCKETS {
                 buckets.pop_first();
             }
         }
-        let bucket = buckets.entry(who).or_insert(Bucket { level: self.full, at_ms: now_ms });
+        let bucket =
+            buckets.entry(who).or_insert(RateLimitBucket { level: self.full, at_ms: now_ms });
         let level = self.level_at(*bucket, now_ms);
         if level < UNIT {
-            *bucket = Bucket { level, at_ms: now_ms };
+            *bucket = RateLimitBucket { level, at_ms: now_ms };
             return Err(Duration::from_millis((UNIT - level).div_ceil(self.per_second)));
         }
-        *bucket = Bucket { level: level - UNIT, at_ms: now_ms };
+        *bucket = RateLimitBucket { level: level - UNIT, at_ms: now_ms };
         Ok(())
     }
 
@@ -59,7 +60,7 @@ impl<K: Ord> RateLimiter<K> {
         }
     }
 
-    fn level_at(&self, bucket: Bucket, now_ms: u64) -> u64 {
+    fn level_at(&self, bucket: RateLimitBucket, now_ms: u64) -> u64 {
         let filled = now_ms.saturating_sub(bucket.at_ms).saturating_mul(self.per_second);
         bucket.level.saturating_add(filled).min(self.full)
     }
@@ -96,10 +97,10 @@ mod tests {
     #[test]
     fn the_number_of_buckets_is_bounded() {
         let limiter = RateLimiter::new(2, 10);
-        for n in 0..u32::try_from(RATE_LIMITED).unwrap() + 10 {
+        for n in 0..u32::try_from(MAX_RATE_LIMIT_BUCKETS).unwrap() + 10 {
             limiter.count(n, 0).unwrap();
         }
-        assert!(limiter.buckets.lock().len() <= RATE_LIMITED);
+        assert!(limiter.buckets.lock().len() <= MAX_RATE_LIMIT_BUCKETS);
         // All other buckets have refilled by now, so they are evicted.
         limiter.count(u32::MAX, 10_000).unwrap();
         assert_eq!(limiter.buckets.lock().len(), 1);

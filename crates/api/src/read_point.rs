@@ -1,36 +1,36 @@
 //! Authenticates and authorizes requests, and resolves their names, against one view at one point in time.
 
-use crate::call::{Call, Object};
+use crate::call::{AuditTarget, CallContext};
 use crate::error::ApiError;
-use crate::journaled::Draft;
+use crate::journaled::AuditDraft;
 use crate::validate::{InstanceSelector, KeySelector, RingSelector, ScopeSelector};
 use crate::visibility::Visibility;
-use conclave_core::access::{self, Authenticated, Authorized, Held, Resource};
+use conclave_core::access::{self, Authenticated, Authorized, HeldRoles, Resource};
 use conclave_core::approvals;
 use conclave_core::command::Scope;
-use conclave_core::entry::{Caller, Stamp};
+use conclave_core::entry::{Caller, EntryTime};
 use conclave_core::ids::{InstanceId, KeyId, RingId};
 use conclave_core::instances::DEFAULT;
 use conclave_core::model::KeyRecord;
 use conclave_core::outcome::{ObjectKind, Refusal};
 use conclave_core::roles::Action;
 use conclave_core::state::State;
-use conclave_core::view::View;
+use conclave_core::view::StateView;
 use std::borrow::Borrow;
 use std::convert::Infallible;
 use std::num::NonZeroU32;
 use std::sync::Arc;
 
-/// A view of the state, and the time at which to evaluate it. Keys and rights use different clocks; see [`Stamp`].
+/// A view of the state, and the time at which to evaluate it. Keys and rights use different clocks; see [`EntryTime`].
 #[derive(Clone)]
 pub(crate) struct ReadPoint {
-    pub(crate) view: Arc<View>,
-    pub(crate) now: Stamp,
+    pub(crate) view: Arc<StateView>,
+    pub(crate) now: EntryTime,
 }
 
 /// The object on which a call acts, as the caller named it.
 #[derive(Clone, Copy)]
-pub(crate) enum Target<'a> {
+pub(crate) enum AccessTarget<'a> {
     /// The whole cluster.
     Cluster,
     /// The instance that the call's header selects, or the default instance.
@@ -45,14 +45,14 @@ pub(crate) enum Target<'a> {
     Scope(&'a ScopeSelector),
 }
 
-impl Target<'_> {
+impl AccessTarget<'_> {
     /// Records the target on the call for the audit record of a refusal. `place` is the resolved target, if found.
-    pub(crate) fn note(self, call: &Call, place: Option<Resource>) {
+    pub(crate) fn note(self, call: &CallContext, place: Option<Resource>) {
         let object = match (place, self) {
-            (Some(Resource::Key(.., key)), _) => Some(Object::Key(key)),
+            (Some(Resource::Key(.., key)), _) => Some(AuditTarget::Key(key)),
             // The key was purged, or is not in the instance that the call names.
-            (None, Target::Key(KeySelector::Id(key))) => Some(Object::Key(*key)),
-            _ => place.and_then(Resource::instance).map(Object::Instance),
+            (None, AccessTarget::Key(KeySelector::Id(key))) => Some(AuditTarget::Key(*key)),
+            _ => place.and_then(Resource::instance).map(AuditTarget::Instance),
         };
         if let Some(object) = object {
             call.is_about(object);
@@ -60,28 +60,32 @@ impl Target<'_> {
     }
 
     /// Returns the `NOT_FOUND` error for a target that does not exist or that the caller may not see.
-    pub(crate) fn missing(self, call: &Call) -> ApiError {
+    pub(crate) fn missing(self, call: &CallContext) -> ApiError {
         let here = || match &call.instance {
             Some(instance) => ApiError::not_found(ObjectKind::Instance, instance),
             None => ApiError::not_found(ObjectKind::Instance, DEFAULT),
         };
         match self {
-            Target::Cluster | Target::Here => here(),
-            Target::Instance(selector) => ApiError::not_found(ObjectKind::Instance, selector),
-            Target::Ring(selector) => ApiError::not_found(ObjectKind::Ring, selector),
-            Target::Key(selector) => ApiError::not_found(ObjectKind::Key, selector),
-            Target::Scope(ScopeSelector::Cluster) => here(),
-            Target::Scope(ScopeSelector::Instance(selector)) => {
-                Target::Instance(selector).missing(call)
+            AccessTarget::Cluster | AccessTarget::Here => here(),
+            AccessTarget::Instance(selector) => ApiError::not_found(ObjectKind::Instance, selector),
+            AccessTarget::Ring(selector) => ApiError::not_found(ObjectKind::Ring, selector),
+            AccessTarget::Key(selector) => ApiError::not_found(ObjectKind::Key, selector),
+            AccessTarget::Scope(ScopeSelector::Cluster) => here(),
+            AccessTarget::Scope(ScopeSelector::Instance(selector)) => {
+                AccessTarget::Instance(selector).missing(call)
             }
-            Target::Scope(ScopeSelector::Ring(selector)) => Target::Ring(selector).missing(call),
-            Target::Scope(ScopeSelector::Key(selector)) => Target::Key(selector).missing(call),
+            AccessTarget::Scope(ScopeSelector::Ring(selector)) => {
+                AccessTarget::Ring(selector).missing(call)
+            }
+            AccessTarget::Scope(ScopeSelector::Key(selector)) => {
+                AccessTarget::Key(selector).missing(call)
+            }
         }
     }
 }
 
 /// A source of key records: the state itself, or the record cache in front of it.
-pub(crate) trait Keys {
+pub(crate) trait KeyLookup {
     type Key: Borrow<KeyRecord>;
     /// The error for a lookup that cannot determine whether the key exists.
     type Error;
@@ -90,7 +94,7 @@ pub(crate) trait Keys {
     fn key_of(&self, id: KeyId) -> Result<Option<Self::Key>, Self::Error>;
 }
 
-impl Keys for State<'_> {
+impl KeyLookup for State<'_> {
     type Key = KeyRecord;
     type Error = Infallible;
 
@@ -105,20 +109,20 @@ impl Keys for State<'_> {
 
 impl ReadPoint {
     /// Identifies the caller and checks that its credential is valid at this read point.
-    pub(crate) fn authenticate(&self, call: &Call) -> Result<Authenticated, ApiError> {
+    pub(crate) fn authenticate(&self, call: &CallContext) -> Result<Authenticated, ApiError> {
         self.good(call, &self.identify(call)?)
     }
 
     /// Checks the credential's validity, marks the connection as authenticated and applies the rate limit.
-    fn good(&self, call: &Call, caller: &Caller) -> Result<Authenticated, ApiError> {
+    fn good(&self, call: &CallContext, caller: &Caller) -> Result<Authenticated, ApiError> {
         let who = access::authenticate(&*self.view, caller, self.now.rights_ms())?;
-        call.peer.standing.vouch();
+        call.peer.standing.mark_authenticated();
         call.count(caller.principal())?;
         Ok(who)
     }
 
     /// Resolves the presented credential to a caller, without checking that it is still valid.
-    fn identify(&self, call: &Call) -> Result<Caller, ApiError> {
+    fn identify(&self, call: &CallContext) -> Result<Caller, ApiError> {
         let identified = call.credential()?.identify(call, &self.view, self.now.rights_ms());
         let identified = identified.inspect(|caller| call.shows(caller.principal()));
         match identified {
@@ -129,19 +133,23 @@ impl ReadPoint {
     }
 
     /// Authenticates the caller and checks that one of its roles permits `action` on the cluster.
-    pub(crate) fn judge(&self, call: &Call, action: Action) -> Result<Authenticated, ApiError> {
+    pub(crate) fn judge(
+        &self,
+        call: &CallContext,
+        action: Action,
+    ) -> Result<Authenticated, ApiError> {
         let who = self.authenticate(call)?;
         access::authorize(&*self.view, &who, action, Resource::Cluster, self.now.rights_ms())?;
         Ok(who)
     }
 
     /// Authenticates the caller and checks that one of its roles permits `action` on the target `on`.
-    pub(crate) fn judge_on(
+    pub(crate) fn authorize_on(
         &self,
-        call: &Call,
+        call: &CallContext,
         action: Action,
         state: &State<'_>,
-        on: Target<'_>,
+        on: AccessTarget<'_>,
     ) -> Result<Authenticated, ApiError> {
         let who = self.authenticate(call)?;
         self.permit(call, &who, action, on, self.place(call, state, on))?;
@@ -151,10 +159,10 @@ impl ReadPoint {
     /// Checks that a role permits `action` on the target `on`. `place` is the resolved target, if it exists.
     pub(crate) fn permit(
         &self,
-        call: &Call,
+        call: &CallContext,
         who: &Authenticated,
         action: Action,
-        on: Target<'_>,
+        on: AccessTarget<'_>,
         place: Option<Resource>,
     ) -> Result<Authorized, ApiError> {
         let resource = place.unwrap_or(Resource::UnknownKey);
@@ -162,19 +170,19 @@ impl ReadPoint {
         self.seen(call, action, on, place, judged)
     }
 
-    /// Like `judge_on`, but checks the weaker permission to request a change that may need approval.
-    pub(crate) fn judge_to_ask(
+    /// Like `authorize_on`, but checks the weaker permission to request a change that may need approval.
+    pub(crate) fn authorize_to_request(
         &self,
-        call: &Call,
+        call: &CallContext,
         action: Action,
         state: &State<'_>,
-        on: Target<'_>,
+        on: AccessTarget<'_>,
     ) -> Result<Authenticated, ApiError> {
         let who = self.authenticate(call)?;
         let place = self.place(call, state, on);
         let resource = place.unwrap_or(Resource::UnknownKey);
         let now_ms = self.now.rights_ms();
-        let judged = approvals::may_ask(&*self.view, &who, action, resource, now_ms);
+        let judged = approvals::may_request(&*self.view, &who, action, resource, now_ms);
         self.seen(call, action, on, place, judged)?;
         Ok(who)
     }
@@ -182,9 +190,9 @@ impl ReadPoint {
     /// Reports missing and invisible targets alike as `NOT_FOUND`. Counts permitted calls against the instance quota.
     fn seen<T>(
         &self,
-        call: &Call,
+        call: &CallContext,
         action: Action,
-        on: Target<'_>,
+        on: AccessTarget<'_>,
         place: Option<Resource>,
         judged: Result<T, Refusal>,
     ) -> Result<T, ApiError> {
@@ -203,24 +211,24 @@ impl ReadPoint {
     }
 
     /// Counts the call against the instance's quota, if the instance has one.
-    fn count(&self, call: &Call, instance: InstanceId) -> Result<(), ApiError> {
+    fn count(&self, call: &CallContext, instance: InstanceId) -> Result<(), ApiError> {
         let quota = self.view.instance(instance).and_then(|instance| instance.quota);
         match quota.and_then(|quota| NonZeroU32::new(quota.calls_per_second)) {
-            Some(per_second) => call.count_in(instance, per_second),
+            Some(per_second) => call.count_for_instance(instance, per_second),
             None => Ok(()),
         }
     }
 
     /// Returns the caller's roles, for filtering list results.
-    pub(crate) fn held(&self, who: &Authenticated) -> Held {
-        Held::of(&*self.view, who, self.now.rights_ms())
+    pub(crate) fn held(&self, who: &Authenticated) -> HeldRoles {
+        HeldRoles::of(&*self.view, who, self.now.rights_ms())
     }
 
     /// Returns the instance whose contents the call lists. If the caller can see nothing in that instance, fails with a
     /// permission error or `NOT_FOUND`.
     pub(crate) fn listed(
         &self,
-        call: &Call,
+        call: &CallContext,
         action: Action,
         state: &State<'_>,
         sight: &Visibility,
@@ -229,15 +237,15 @@ impl ReadPoint {
         match instance.filter(|instance| sight.has_instance(*instance)) {
             Some(instance) => self.count(call, instance).map(|()| instance),
             None => {
-                self.judge_on(call, action, state, Target::Here)?;
-                Err(Target::Here.missing(call))
+                self.authorize_on(call, action, state, AccessTarget::Here)?;
+                Err(AccessTarget::Here.missing(call))
             }
         }
     }
 
     /// Returns the instance in which the call's names are resolved.
-    pub(crate) fn within(&self, call: &Call) -> Result<InstanceId, ApiError> {
-        self.instance(call.instance.as_ref()).ok_or_else(|| Target::Here.missing(call))
+    pub(crate) fn within(&self, call: &CallContext) -> Result<InstanceId, ApiError> {
+        self.instance(call.instance.as_ref()).ok_or_else(|| AccessTarget::Here.missing(call))
     }
 
     /// Resolves an instance selector; `None` selects the default instance.
@@ -252,7 +260,7 @@ impl ReadPoint {
     /// Resolves a key selector against `state`.
     pub(crate) fn key(
         &self,
-        call: &Call,
+        call: &CallContext,
         state: &State<'_>,
         selector: &KeySelector,
     ) -> Option<KeyRecord> {
@@ -261,9 +269,9 @@ impl ReadPoint {
     }
 
     /// Resolves a key selector against any source of key records.
-    pub(crate) fn key_in<K: Keys>(
+    pub(crate) fn key_in<K: KeyLookup>(
         &self,
-        call: &Call,
+        call: &CallContext,
         keys: &K,
         selector: &KeySelector,
     ) -> Result<Option<K::Key>, K::Error> {
@@ -284,7 +292,7 @@ impl ReadPoint {
     /// Resolves a key ring selector within the call's instance.
     pub(crate) fn ring(
         &self,
-        call: &Call,
+        call: &CallContext,
         state: &State<'_>,
         selector: &RingSelector,
     ) -> Option<(InstanceId, RingId)> {
@@ -299,7 +307,7 @@ impl ReadPoint {
     /// Resolves a scope selector. A deleted key or instance still resolves by id, so that its role bindings can be removed.
     pub(crate) fn scope(
         &self,
-        call: &Call,
+        call: &CallContext,
         state: &State<'_>,
         selector: &ScopeSelector,
     ) -> Option<Scope> {
@@ -316,19 +324,26 @@ impl ReadPoint {
     }
 
     /// Resolves a call's target to a resource, or returns `None` if it does not exist.
-    pub(crate) fn place(&self, call: &Call, state: &State<'_>, on: Target<'_>) -> Option<Resource> {
+    pub(crate) fn place(
+        &self,
+        call: &CallContext,
+        state: &State<'_>,
+        on: AccessTarget<'_>,
+    ) -> Option<Resource> {
         match on {
-            Target::Cluster => Some(Resource::Cluster),
-            Target::Here => self.instance(call.instance.as_ref()).map(Resource::Instance),
-            Target::Instance(selector) => self.instance(Some(selector)).map(Resource::Instance),
-            Target::Ring(selector) => {
+            AccessTarget::Cluster => Some(Resource::Cluster),
+            AccessTarget::Here => self.instance(call.instance.as_ref()).map(Resource::Instance),
+            AccessTarget::Instance(selector) => {
+                self.instance(Some(selector)).map(Resource::Instance)
+            }
+            AccessTarget::Ring(selector) => {
                 let (instance, ring) = self.ring(call, state, selector)?;
                 Some(Resource::Ring(instance, ring))
             }
-            Target::Key(selector) => {
+            AccessTarget::Key(selector) => {
                 self.key(call, state, selector).map(|key| Resource::of_key(&key))
             }
-            Target::Scope(selector) => {
+            AccessTarget::Scope(selector) => {
                 let scope = self.scope(call, state, selector)?;
                 Some(Resource::of_scope(state, scope))
             }
@@ -337,11 +352,11 @@ impl ReadPoint {
 
     /// Authorizes a data-plane `action` on the cluster. The caller and log index are added to the audit record `draft`,
     /// even if the call is refused.
-    pub(crate) fn judge_use(
+    pub(crate) fn authorize_data_plane(
         &self,
-        call: &Call,
+        call: &CallContext,
         action: Action,
-        draft: &mut Draft,
+        draft: &mut AuditDraft,
     ) -> Result<Authorized, ApiError> {
         let who = self.identified(call, draft)?;
         Ok(access::authorize(&*self.view, &who, action, Resource::Cluster, self.now.rights_ms())?)
@@ -350,10 +365,10 @@ impl ReadPoint {
     /// Authenticates the caller of a data-plane operation, and adds the caller and log index to its audit record.
     pub(crate) fn identified(
         &self,
-        call: &Call,
-        draft: &mut Draft,
+        call: &CallContext,
+        draft: &mut AuditDraft,
     ) -> Result<Authenticated, ApiError> {
-        draft.judged_at(self.view.index());
+        draft.set_view_index(self.view.index());
         let caller = self.identify(call)?;
         draft.by(caller.principal());
         self.good(call, &caller)

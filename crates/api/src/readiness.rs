@@ -1,7 +1,7 @@
 //! The readiness check: whether this node can serve requests, and if not, why.
 
 use crate::limits::READY_TIMEOUT;
-use crate::watch::Watch;
+use crate::watch::ClusterHealth;
 use conclave_core::alarms::AlarmKind;
 use conclave_core::replica::Unavailable;
 use std::time::Duration;
@@ -32,7 +32,7 @@ pub enum NotReady {
     AuditBlocked,
 }
 
-impl Watch {
+impl ClusterHealth {
     pub(crate) async fn readiness(&self) -> Result<(), NotReady> {
         let alarms = self.gate.replica().report(None, Duration::ZERO).await.alarms;
         let is_raised = |kind| alarms.iter().any(|alarm| alarm.kind == kind);

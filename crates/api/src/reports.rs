@@ -4,16 +4,16 @@ use conclave_core::entry::reached_by_majority;
 use conclave_core::replica::{Member, NodeReport, NodeRole, Unavailable};
 
 /// Each member with its status report, or with the error from requesting the report.
-pub(crate) type Reports = Vec<(Member, Result<NodeReport, Unavailable>)>;
+pub(crate) type MemberReports = Vec<(Member, Result<NodeReport, Unavailable>)>;
 
 /// Iterates over the members that responded, excluding those that wait because their data was rolled back.
-pub(crate) fn answers(reports: &Reports) -> impl Iterator<Item = (&Member, &NodeReport)> {
+pub(crate) fn answers(reports: &MemberReports) -> impl Iterator<Item = (&Member, &NodeReport)> {
     let all = reports.iter().filter_map(|(member, report)| Some((member, report.as_ref().ok()?)));
     all.filter(|(_, report)| !report.has_old_data())
 }
 
 /// Returns the unreachable nodes of a cluster that has not formed yet. A cluster forms once all its nodes run.
-pub(crate) fn waits_for(reports: &Reports) -> Vec<u32> {
+pub(crate) fn waits_for(reports: &MemberReports) -> Vec<u32> {
     if answers(reports).any(|(_, report)| report.cluster_id.is_some()) {
         return Vec::new();
     }
@@ -22,23 +22,23 @@ pub(crate) fn waits_for(reports: &Reports) -> Vec<u32> {
 }
 
 /// Returns whether every responding node is sealed.
-pub(crate) fn is_sealed(reports: &Reports) -> bool {
+pub(crate) fn is_sealed(reports: &MemberReports) -> bool {
     answers(reports).all(|(_, report)| report.sealed)
 }
 
 /// Returns the self-reported leader with the highest term. A leader that only other nodes name may be dead.
-pub(crate) fn leader(reports: &Reports) -> Option<u32> {
+pub(crate) fn leader(reports: &MemberReports) -> Option<u32> {
     let leaders = answers(reports).filter(|(_, report)| report.role == NodeRole::Leader);
     leaders.max_by_key(|(_, report)| report.term).map(|(member, _)| member.node_id)
 }
 
 /// Returns the number of voters that form a majority.
-pub(crate) fn majority(reports: &Reports) -> usize {
+pub(crate) fn majority(reports: &MemberReports) -> usize {
     reports.iter().filter(|(member, _)| member.voter).count() / 2 + 1
 }
 
 /// Returns how many more nodes can fail before the cluster loses its quorum or its last unsealed node.
-pub(crate) fn failures_survivable(reports: &Reports) -> u32 {
+pub(crate) fn failures_survivable(reports: &MemberReports) -> u32 {
     let takes_part = |(member, report): &(&Member, &NodeReport)| {
         member.voter && report.role != NodeRole::Candidate
     };
@@ -49,7 +49,7 @@ pub(crate) fn failures_survivable(reports: &Reports) -> u32 {
 }
 
 /// Returns the latest wall-clock time that a majority of voters has reached, if a majority responded.
-pub(crate) fn majority_clock(reports: &Reports) -> Option<u64> {
+pub(crate) fn majority_clock(reports: &MemberReports) -> Option<u64> {
     let voters = || reports.iter().filter(|(member, _)| member.voter);
     let clocks = voters().filter_map(|(_, report)| Some(report.as_ref().ok()?.wall_ms));
     reached_by_majority(clocks, voters().count())
@@ -77,7 +77,7 @@ pub(crate) mod tests {
     }
 
     /// Builds one report per letter: L leader, F follower, C candidate, S sealed follower, l learner, x unreachable.
-    pub(crate) fn reports(nodes: &str) -> Reports {
+    pub(crate) fn reports(nodes: &str) -> MemberReports {
         let one = |(id, letter): (u32, char)| {
             let member = Member { node_id: id, voter: letter != 'l', ..Member::default() };
             let role = match letter {

@@ -5,9 +5,9 @@
 //! while all nodes are sealed; a key that became due in the meantime is rotated once, after the unseal.
 
 use crate::error::ApiError;
-use crate::gate::Gate;
-use crate::key_use::KeyUse;
-use crate::mutate::Mutations;
+use crate::gate::NodeContext;
+use crate::key_use::KeyUseManager;
+use crate::mutate::MutationPipeline;
 use crate::read_point::ReadPoint;
 use conclave_core::command::{Command, RotateKey, ScheduledRotation};
 use conclave_core::entry::Caller;
@@ -18,25 +18,25 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Interval between checks for due rotations.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Maximum number of rotations proposed per check.
-const AT_ONCE: usize = 64;
+const MAX_ROTATIONS_PER_POLL: usize = 64;
 /// Timeout for committing one rotation.
 const ROTATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The background task that rotates keys on their schedule.
-pub(crate) struct Rotations {
-    pub(crate) gate: Arc<Gate>,
-    pub(crate) mutations: Arc<Mutations>,
-    pub(crate) key_use: Arc<KeyUse>,
+pub(crate) struct KeyRotationScheduler {
+    pub(crate) gate: Arc<NodeContext>,
+    pub(crate) mutations: Arc<MutationPipeline>,
+    pub(crate) key_use: Arc<KeyUseManager>,
 }
 
-impl Rotations {
+impl KeyRotationScheduler {
     /// Runs the loop that rotates due keys. Never returns.
     pub(crate) async fn keep_rotating(&self) {
         let mut due_since_ms = None;
         loop {
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             let point = self.gate.local();
             let due = self.due(&point);
             if due.is_empty() || !self.key_use.seal.is_open() {
@@ -45,7 +45,7 @@ impl Rotations {
             }
             let now_ms = self.gate.clock.elapsed_ms();
             let waited_ms = now_ms.saturating_sub(*due_since_ms.get_or_insert(now_ms));
-            if waited_ms >= self.gate.turn_ms().await {
+            if waited_ms >= self.gate.stagger_delay_ms().await {
                 self.rotate_all(&point, &due).await;
             }
         }
@@ -56,7 +56,7 @@ impl Rotations {
             return Vec::new();
         }
         let state = self.gate.replica().state();
-        let due = State(&*state).due_rotations(point.now.at_ms, AT_ONCE);
+        let due = State(&*state).due_rotations(point.now.at_ms, MAX_ROTATIONS_PER_POLL);
         due.into_iter().map(|(_, key)| key).collect()
     }
 

@@ -1,6 +1,6 @@
 //! Batches read barriers: calls that arrive in the same scheduler pass of a runtime share one barrier request.
 
-use crate::batch::Batch;
+use crate::batch::SharedResult;
 use conclave_core::replica::{Barrier, Replica, Unavailable};
 use parking_lot::Mutex;
 use prometheus_client::metrics::histogram::Histogram;
@@ -9,18 +9,18 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// Timeout for a shared barrier request. The waiting calls have their own deadlines, which are usually shorter.
-const LONGEST: Duration = crate::limits::MAX_DEADLINE;
+const SHARED_BARRIER_TIMEOUT: Duration = crate::limits::MAX_DEADLINE;
 
-type Round = Batch<Result<Barrier, Unavailable>>;
+type ReadBarrierBatch = SharedResult<Result<Barrier, Unavailable>>;
 
 /// Batches the read barrier requests of the calls on one runtime.
 #[derive(Default)]
-pub(crate) struct Rounds {
+pub(crate) struct ReadBarrierBatcher {
     /// The batch whose barrier request has not been sent yet, which new calls may still join.
-    gathering: Mutex<Option<Arc<Round>>>,
+    gathering: Mutex<Option<Arc<ReadBarrierBatch>>>,
 }
 
-impl Rounds {
+impl ReadBarrierBatcher {
     /// Waits for a read barrier that is requested after this call arrived. `times` records the barrier's latency.
     pub(crate) async fn barrier(
         self: &Arc<Self>,
@@ -33,7 +33,11 @@ impl Rounds {
         answered.unwrap_or(Err(Unavailable::NoQuorum))
     }
 
-    fn join(self: &Arc<Self>, replica: &Arc<dyn Replica>, times: &Histogram) -> Arc<Round> {
+    fn join(
+        self: &Arc<Self>,
+        replica: &Arc<dyn Replica>,
+        times: &Histogram,
+    ) -> Arc<ReadBarrierBatch> {
         let mut gathering = self.gathering.lock();
         if let Some(round) = &*gathering {
             return round.clone();
@@ -44,12 +48,17 @@ impl Rounds {
     }
 
     /// Requests the barrier for a batch. Runs as a separate task, so it survives cancellation of the first call.
-    async fn ask(self: Arc<Self>, round: Arc<Round>, replica: Arc<dyn Replica>, times: Histogram) {
+    async fn ask(
+        self: Arc<Self>,
+        round: Arc<ReadBarrierBatch>,
+        replica: Arc<dyn Replica>,
+        times: Histogram,
+    ) {
         // Yield so that the other ready tasks can join this batch first.
         tokio::task::yield_now().await;
         self.gathering.lock().take();
         let begun = Instant::now();
-        let barrier = replica.read_barrier(LONGEST).await;
+        let barrier = replica.read_barrier(SHARED_BARRIER_TIMEOUT).await;
         if barrier.is_ok() {
             times.observe(begun.elapsed().as_secs_f64());
         }

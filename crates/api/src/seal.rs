@@ -1,6 +1,6 @@
 //! The node's side of the seal: init, unseal, hand-over of wrapping keys, seal, renewals and recoveries.
 //!
-//! Shares are held only in [`Collection`], in the memory of the single node that collects them. By design, a restart
+//! Shares are held only in [`CollectedShares`], in the memory of the single node that collects them. By design, a restart
 //! loses all ceremony state in this module, and custodians must then submit their shares again.
 
 mod advance;
@@ -22,20 +22,20 @@ mod seal_all;
 mod share;
 mod submit;
 
-pub(crate) use peer::PeerSide;
+pub(crate) use peer::SealPeerHandler;
 
 use crate::error::ApiError;
-use crate::gate::Gate;
-use crate::key_use::KeyUse;
+use crate::gate::NodeContext;
+use crate::key_use::KeyUseManager;
 use crate::limits::{BAD_SHARES_BURST, BAD_SHARES_PER_SECOND};
-use crate::mutate::Mutations;
+use crate::mutate::MutationPipeline;
 use crate::rate_limit::RateLimiter;
 use conclave_core::features;
 use conclave_core::ids::{CeremonyId, KeyspaceId, MemberId};
 use conclave_core::model::SealRecord;
 use conclave_core::seams::Entropy;
 use conclave_core::state::State;
-use conclave_crypto::handover::{HandoverContext, HandoverKey, Purpose};
+use conclave_crypto::handover::{HandoverContext, HandoverKey, HandoverPurpose};
 use conclave_crypto::node_key::NodeKey;
 use conclave_crypto::share::Share;
 use parking_lot::Mutex;
@@ -45,11 +45,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// This node's state and handlers for seal ceremonies: init, unseal, rekey, share drills and recovery.
-pub(crate) struct Ceremonies {
-    pub(crate) gate: Arc<Gate>,
+pub(crate) struct CeremonyCoordinator {
+    pub(crate) gate: Arc<NodeContext>,
     entropy: Arc<dyn Entropy>,
-    mutations: Arc<Mutations>,
-    key_use: Arc<KeyUse>,
+    mutations: Arc<MutationPipeline>,
+    key_use: Arc<KeyUseManager>,
     node_key: NodeKey,
     bad_shares: RateLimiter<Option<IpAddr>>,
     /// The secret from which this node derives its challenges, so that it can verify them without storing them.
@@ -58,9 +58,9 @@ pub(crate) struct Ceremonies {
     turn: Arc<tokio::sync::Mutex<()>>,
     /// The shares that this node has collected for the running ceremony. Locked only briefly, so that sealing can
     /// always wipe them.
-    collection: Mutex<Option<Collection>>,
+    collection: Mutex<Option<CollectedShares>>,
     /// The ephemeral key that this sealed node has offered to a collector, to receive the wrapping keys.
-    offered: Mutex<Option<OfferedKey>>,
+    offered: Mutex<Option<OfferedHandoverKey>>,
     /// Wakes the background task when a renewal or a recovery is in progress.
     has_work: tokio::sync::Notify,
     /// The cached result of the last collector check: ceremony id, whether it was lost, and the monotonic time.
@@ -71,7 +71,7 @@ pub(crate) struct Ceremonies {
 }
 
 /// The shares collected so far, and the key to which other nodes encrypt forwarded shares. Wiped on drop.
-struct Collection {
+struct CollectedShares {
     ceremony: CeremonyId,
     seal_generation: u64,
     key: HandoverKey,
@@ -80,7 +80,7 @@ struct Collection {
 
 /// The progress of a ceremony after the collector has accepted a share.
 #[derive(Default)]
-struct Taken {
+struct ShareReceipt {
     have: u8,
     needed: u8,
     /// After the last share of an unseal: the ids of the nodes that stayed sealed, each with the reason.
@@ -90,23 +90,23 @@ struct Taken {
 }
 
 /// A sealed member's ephemeral key, valid for one hand-over of wrapping keys from one collector.
-struct OfferedKey {
+struct OfferedHandoverKey {
     context: HandoverContext,
     collector: MemberId,
     key: HandoverKey,
 }
 
-impl Ceremonies {
+impl CeremonyCoordinator {
     pub(crate) fn new(
-        gate: Arc<Gate>,
+        gate: Arc<NodeContext>,
         entropy: Arc<dyn Entropy>,
-        mutations: Arc<Mutations>,
-        key_use: Arc<KeyUse>,
+        mutations: Arc<MutationPipeline>,
+        key_use: Arc<KeyUseManager>,
         node_key: NodeKey,
-    ) -> Ceremonies {
+    ) -> CeremonyCoordinator {
         let mut challenges = [0; 32];
         entropy.fill(&mut challenges);
-        Ceremonies {
+        CeremonyCoordinator {
             challenges,
             gate,
             entropy,
@@ -176,7 +176,7 @@ impl Ceremonies {
 
 /// Builds the context to which a hand-over is cryptographically bound. Both sides compute it independently.
 fn handover_context(
-    purpose: Purpose,
+    purpose: HandoverPurpose,
     keyspace: KeyspaceId,
     ceremony: CeremonyId,
     receiver: MemberId,

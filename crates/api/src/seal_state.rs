@@ -32,18 +32,18 @@ impl SealGeneration {
 #[derive(Default)]
 pub(crate) struct SealState {
     generation: Arc<SealGeneration>,
-    held: RwLock<Held>,
+    held: RwLock<WrappingKeyState>,
 }
 
 #[derive(Default)]
-struct Held {
+struct WrappingKeyState {
     /// The wrapping key generations in use, according to the latest applied seal record.
     in_use: Option<RangeInclusive<u32>>,
-    opened: Option<Opened>,
+    opened: Option<UnsealedWrappingKeys>,
 }
 
 /// The plaintext wrapping keys that were unsealed under one seal generation. Wiped on drop.
-pub(crate) struct Opened {
+pub(crate) struct UnsealedWrappingKeys {
     seal_generation: u64,
     keyspace: KeyspaceId,
     /// Each wrapping key with its command key, which is unwrapped on first use.
@@ -52,7 +52,7 @@ pub(crate) struct Opened {
     next: BTreeMap<[u8; 32], WrappingKey>,
 }
 
-impl Opened {
+impl UnsealedWrappingKeys {
     /// The wrapping key of a generation.
     pub(crate) fn key(&self, generation: u32) -> Option<&WrappingKey> {
         self.keys.iter().map(|(key, _)| key).find(|key| key.generation() == generation)
@@ -72,7 +72,7 @@ impl Opened {
 
 /// The seal generation or wrapping key changed during an unseal, so the recovered keys were stale and were wiped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct MovedOn;
+pub(crate) struct StaleUnsealError;
 
 impl SealState {
     /// Returns a shared handle to the seal generation, for caches that must detect a seal.
@@ -86,15 +86,16 @@ impl SealState {
         seal_generation: u64,
         keyspace: KeyspaceId,
         keys: Vec<WrappingKey>,
-    ) -> Result<(), MovedOn> {
+    ) -> Result<(), StaleUnsealError> {
         let keys = keys.into_iter().map(|key| (key, OnceLock::new())).collect();
-        let mut opened = Opened { seal_generation, keyspace, keys, next: BTreeMap::new() };
+        let mut opened =
+            UnsealedWrappingKeys { seal_generation, keyspace, keys, next: BTreeMap::new() };
         let mut held = self.held.write();
         let is_whole = held.in_use.as_ref().is_none_or(|in_use| opened.narrow_to(in_use));
         // Check under the lock. Sealing raises the generation before it takes the lock, so a concurrent seal is either
         // seen here or wipes the keys stored here.
         if self.generation.now() > seal_generation || !is_whole {
-            return Err(MovedOn);
+            return Err(StaleUnsealError);
         }
         opened.next = held.opened.take().map(|before| before.next).unwrap_or_default();
         held.opened = Some(opened);
@@ -192,9 +193,11 @@ impl SealState {
         &self,
         seal_generation: u64,
         keyspace: KeyspaceId,
-        work: impl FnOnce(&Opened) -> Option<R>,
+        work: impl FnOnce(&UnsealedWrappingKeys) -> Option<R>,
     ) -> Option<R> {
-        let is_it = |it: &&Opened| it.seal_generation == seal_generation && it.keyspace == keyspace;
+        let is_it = |it: &&UnsealedWrappingKeys| {
+            it.seal_generation == seal_generation && it.keyspace == keyspace
+        };
         self.held.read().opened.as_ref().filter(is_it).and_then(work)
     }
 }

@@ -3,35 +3,35 @@
 use crate::access::AccessService;
 use crate::approvals::ApprovalsService;
 use crate::audit::AuditService;
-use crate::backup::Backups;
+use crate::backup::BackupManager;
 use crate::bench::BenchService;
-use crate::boundary::{Admission, Boundary};
+use crate::boundary::{AuthRequirement, GrpcMiddleware};
 use crate::config::ApiConfig;
 use crate::crypto::CryptoService;
-use crate::events::{EventsService, Tests};
-use crate::gate::Gate;
+use crate::events::{EventsService, SubscriptionTestLimiter};
+use crate::gate::NodeContext;
 use crate::health::HealthService;
 use crate::instances::InstancesService;
-use crate::journaled::Journaled;
-use crate::key_use::KeyUse;
+use crate::journaled::JournalWriter;
+use crate::key_use::KeyUseManager;
 use crate::keys::KeysService;
-use crate::limits::MAX_OPEN_MESSAGE;
-use crate::members::Members;
-use crate::mutate::Mutations;
-use crate::notices::Teller;
-use crate::observer::Follower;
+use crate::limits::MAX_UNAUTHENTICATED_MESSAGE;
+use crate::members::MembershipHandler;
+use crate::mutate::MutationPipeline;
+use crate::notices::Notifier;
+use crate::observer::NodeApplyObserver;
 use crate::operator::OperatorService;
-use crate::prover::Prover;
+use crate::prover::ProposalSigner;
 use crate::readiness::NotReady;
 use crate::render;
-use crate::rotations::Rotations;
-use crate::seal::{Ceremonies, PeerSide};
+use crate::rotations::KeyRotationScheduler;
+use crate::seal::{CeremonyCoordinator, SealPeerHandler};
 use crate::seal_state::SealState;
-use crate::tally::Reporter;
-use crate::watch::Watch;
-use conclave_core::journal::UseJournal;
-use conclave_core::journal::search::Record;
-use conclave_core::replica::{Observer, PeerSeal, Replica};
+use crate::tally::UsageReporter;
+use crate::watch::ClusterHealth;
+use conclave_core::journal::AuditJournal;
+use conclave_core::journal::search::AuditSearchRecord;
+use conclave_core::replica::{ApplyObserver, PeerSealHandler, Replica};
 use conclave_core::seams::{Clock, Entropy};
 use conclave_crypto::node_key::NodeKey;
 use conclave_formats::limits::MAX_MESSAGE;
@@ -44,41 +44,42 @@ use tonic_health::pb::health_server::HealthServer;
 
 /// The components that a node's services share. Created before replication, which needs them to start.
 #[derive(Clone)]
-pub struct Shared {
-    pub(crate) gate: Arc<Gate>,
+pub struct NodeComponents {
+    pub(crate) gate: Arc<NodeContext>,
     entropy: Arc<dyn Entropy>,
-    mutations: Arc<Mutations>,
-    pub(crate) key_use: Arc<KeyUse>,
-    pub(crate) ceremonies: Arc<Ceremonies>,
-    pub(crate) watch: Arc<Watch>,
-    backups: Arc<Backups>,
-    pub(crate) reporter: Arc<Reporter>,
-    tests: Arc<Tests>,
+    mutations: Arc<MutationPipeline>,
+    pub(crate) key_use: Arc<KeyUseManager>,
+    pub(crate) ceremonies: Arc<CeremonyCoordinator>,
+    pub(crate) watch: Arc<ClusterHealth>,
+    backups: Arc<BackupManager>,
+    pub(crate) reporter: Arc<UsageReporter>,
+    tests: Arc<SubscriptionTestLimiter>,
 }
 
-impl Shared {
+impl NodeComponents {
     /// Creates the components for a sealed node that has no state and no replica yet.
     pub fn new(
         config: ApiConfig,
         clock: Arc<dyn Clock>,
         entropy: Arc<dyn Entropy>,
         node_key: NodeKey,
-    ) -> Shared {
-        let gate = Arc::new(Gate::new(config, clock));
+    ) -> NodeComponents {
+        let gate = Arc::new(NodeContext::new(config, clock));
         let seal = Arc::<SealState>::default();
-        let prover = Prover::new(gate.clone(), seal.clone());
-        let mutations = Arc::new(Mutations::new(gate.clone(), entropy.clone(), prover));
-        let key_use = KeyUse::new(gate.clone(), entropy.clone(), mutations.clone(), seal);
+        let prover = ProposalSigner::new(gate.clone(), seal.clone());
+        let mutations = Arc::new(MutationPipeline::new(gate.clone(), entropy.clone(), prover));
+        let key_use = KeyUseManager::new(gate.clone(), entropy.clone(), mutations.clone(), seal);
         let key_use = Arc::new(key_use);
         let (changes, keys) = (mutations.clone(), key_use.clone());
-        let ceremonies = Ceremonies::new(gate.clone(), entropy.clone(), changes, keys, node_key);
-        let watch = Arc::new(Watch::new(gate.clone(), key_use.clone()));
+        let ceremonies =
+            CeremonyCoordinator::new(gate.clone(), entropy.clone(), changes, keys, node_key);
+        let watch = Arc::new(ClusterHealth::new(gate.clone(), key_use.clone()));
         let (of, random, keys) = (gate.clone(), entropy.clone(), key_use.clone());
-        let backups = Arc::new(Backups::new(of, random, keys));
+        let backups = Arc::new(BackupManager::new(of, random, keys));
         let ceremonies = Arc::new(ceremonies);
         let (of, random, changes) = (gate.clone(), entropy.clone(), mutations.clone());
-        let reporter = Arc::new(Reporter::new(of, random, changes));
-        Shared {
+        let reporter = Arc::new(UsageReporter::new(of, random, changes));
+        NodeComponents {
             gate,
             entropy,
             mutations,
@@ -92,38 +93,38 @@ impl Shared {
     }
 
     /// Returns the observer that replication must notify of every applied entry.
-    pub fn observer(&self) -> Arc<dyn Observer> {
-        let Shared { gate, key_use, ceremonies, .. } = self.clone();
-        Arc::new(Follower { gate, key_use, ceremonies })
+    pub fn observer(&self) -> Arc<dyn ApplyObserver> {
+        let NodeComponents { gate, key_use, ceremonies, .. } = self.clone();
+        Arc::new(NodeApplyObserver { gate, key_use, ceremonies })
     }
 
     /// Returns the handler for the seal messages of other members.
-    pub fn peer_seal(&self) -> Arc<dyn PeerSeal> {
-        Arc::new(PeerSide(self.ceremonies.clone()))
+    pub fn peer_seal(&self) -> Arc<dyn PeerSealHandler> {
+        Arc::new(SealPeerHandler(self.ceremonies.clone()))
     }
 
     pub(crate) fn keys(&self) -> KeysService {
-        let Shared { gate, entropy, mutations, key_use, backups, .. } = self.clone();
+        let NodeComponents { gate, entropy, mutations, key_use, backups, .. } = self.clone();
         KeysService { gate, entropy, mutations, key_use, backups }
     }
 
-    pub(crate) fn crypto(&self, journal: Arc<Journaled>) -> CryptoService {
-        let Shared { gate, entropy, key_use, .. } = self.clone();
+    pub(crate) fn crypto(&self, journal: Arc<JournalWriter>) -> CryptoService {
+        let NodeComponents { gate, entropy, key_use, .. } = self.clone();
         CryptoService { gate, entropy, key_use, journal }
     }
 
     pub(crate) fn access(&self) -> AccessService {
-        let Shared { gate, entropy, mutations, .. } = self.clone();
+        let NodeComponents { gate, entropy, mutations, .. } = self.clone();
         AccessService { gate, entropy, mutations }
     }
 
     pub(crate) fn instances(&self) -> InstancesService {
-        let Shared { gate, entropy, mutations, .. } = self.clone();
+        let NodeComponents { gate, entropy, mutations, .. } = self.clone();
         InstancesService { gate, entropy, mutations }
     }
 
     pub(crate) fn approvals(&self) -> ApprovalsService {
-        let Shared { gate, mutations, .. } = self.clone();
+        let NodeComponents { gate, mutations, .. } = self.clone();
         ApprovalsService { gate, mutations }
     }
 
@@ -132,24 +133,25 @@ impl Shared {
     }
 
     pub(crate) fn events(&self) -> EventsService {
-        let Shared { gate, entropy, mutations, key_use, tests, .. } = self.clone();
+        let NodeComponents { gate, entropy, mutations, key_use, tests, .. } = self.clone();
         EventsService::new(gate, entropy, mutations, key_use, tests)
     }
 
-    pub(crate) fn teller(&self) -> Teller {
-        let Shared { gate, mutations, key_use, watch, .. } = self.clone();
-        Teller { gate, key_use, mutations, watch }
+    pub(crate) fn teller(&self) -> Notifier {
+        let NodeComponents { gate, mutations, key_use, watch, .. } = self.clone();
+        Notifier { gate, key_use, mutations, watch }
     }
 
     pub(crate) fn operator(&self) -> OperatorService {
-        let Shared { gate, ceremonies, watch, mutations, entropy, backups, .. } = self.clone();
-        let members = Members { gate: gate.clone(), entropy, mutations };
+        let NodeComponents { gate, ceremonies, watch, mutations, entropy, backups, .. } =
+            self.clone();
+        let members = MembershipHandler { gate: gate.clone(), entropy, mutations };
         OperatorService { gate, ceremonies, watch, members, backups }
     }
 
-    pub(crate) fn rotations(&self) -> Rotations {
-        let Shared { gate, mutations, key_use, .. } = self.clone();
-        Rotations { gate, mutations, key_use }
+    pub(crate) fn rotations(&self) -> KeyRotationScheduler {
+        let NodeComponents { gate, mutations, key_use, .. } = self.clone();
+        KeyRotationScheduler { gate, mutations, key_use }
     }
 }
 
@@ -157,17 +159,17 @@ impl Shared {
 ///
 /// The methods return boxed futures, because the body of an `async fn` is compiled again in each crate that awaits it.
 #[derive(Clone)]
-pub struct Services(Shared);
+pub struct Services(NodeComponents);
 
 impl Services {
     /// Creates the services. `replica` must have been started with the observer and seal handler of `shared`.
-    pub fn new(shared: Shared, replica: Arc<dyn Replica>) -> Services {
+    pub fn new(shared: NodeComponents, replica: Arc<dyn Replica>) -> Services {
         shared.gate.attach(replica);
         Services(shared)
     }
 
     /// Renders an audit record for an audit sink, with principal ids resolved to names.
-    pub fn audit_record(&self, record: &Record) -> v1::AuditRecord {
+    pub fn audit_record(&self, record: &AuditSearchRecord) -> v1::AuditRecord {
         render::audit::for_sink(&self.0.gate.view.load(), record)
     }
 
@@ -177,11 +179,11 @@ impl Services {
     ///
     /// Crypto operations are audited in `journal`. Each runtime has its own routes and audit log, and calls that
     /// complete in the same scheduler pass share one write.
-    pub fn routes(&self, journal: Arc<dyn UseJournal>) -> Routes {
+    pub fn routes(&self, journal: Arc<dyn AuditJournal>) -> Routes {
         let gate = || self.0.gate.clone();
         let rounds = Arc::default();
         let journal = self.0.watch.journaled(journal);
-        let open = Admission::Open;
+        let open = AuthRequirement::Open;
         let keys = Server::new(self.0.keys(), MAX_MESSAGE);
         let crypto = Server::new(self.0.crypto(journal.clone()), MAX_MESSAGE);
         let access = Server::new(self.0.access(), MAX_MESSAGE);
@@ -189,27 +191,32 @@ impl Services {
         let approvals = Server::new(self.0.approvals(), MAX_MESSAGE);
         let audit = Server::new(self.0.audit(), MAX_MESSAGE);
         let events = Server::new(self.0.events(), MAX_MESSAGE);
-        let operator = Server::new(self.0.operator(), MAX_OPEN_MESSAGE);
+        let operator = Server::new(self.0.operator(), MAX_UNAUTHENTICATED_MESSAGE);
         let health = HealthServer::new(HealthService(self.0.watch.clone()))
-            .max_decoding_message_size(MAX_OPEN_MESSAGE);
+            .max_decoding_message_size(MAX_UNAUTHENTICATED_MESSAGE);
         let reflection = tonic_reflection::server::Builder::configure()
             .register_encoded_file_descriptor_set(PUBLIC_DESCRIPTORS)
             .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
             .build_v1()
             .expect("the descriptors were made by this build");
-        let mut routes = Routes::new(Boundary::new(keys, gate(), &rounds, open))
-            .add_service(Boundary::new(crypto, gate(), &rounds, open))
-            .add_service(Boundary::new(access, gate(), &rounds, open))
-            .add_service(Boundary::new(instances, gate(), &rounds, open))
-            .add_service(Boundary::new(approvals, gate(), &rounds, open))
-            .add_service(Boundary::new(audit, gate(), &rounds, open))
-            .add_service(Boundary::new(events, gate(), &rounds, open))
-            .add_service(Boundary::new(operator, gate(), &rounds, open))
-            .add_service(Boundary::new(health, gate(), &rounds, open))
-            .add_service(Boundary::new(reflection, gate(), &rounds, Admission::Authenticated));
+        let mut routes = Routes::new(GrpcMiddleware::new(keys, gate(), &rounds, open))
+            .add_service(GrpcMiddleware::new(crypto, gate(), &rounds, open))
+            .add_service(GrpcMiddleware::new(access, gate(), &rounds, open))
+            .add_service(GrpcMiddleware::new(instances, gate(), &rounds, open))
+            .add_service(GrpcMiddleware::new(approvals, gate(), &rounds, open))
+            .add_service(GrpcMiddleware::new(audit, gate(), &rounds, open))
+            .add_service(GrpcMiddleware::new(events, gate(), &rounds, open))
+            .add_service(GrpcMiddleware::new(operator, gate(), &rounds, open))
+            .add_service(GrpcMiddleware::new(health, gate(), &rounds, open))
+            .add_service(GrpcMiddleware::new(
+                reflection,
+                gate(),
+                &rounds,
+                AuthRequirement::Authenticated,
+            ));
         if self.0.gate.config.development {
             let bench = Server::new(BenchService(self.0.crypto(journal)), MAX_MESSAGE);
-            routes = routes.add_service(Boundary::new(bench, gate(), &rounds, open));
+            routes = routes.add_service(GrpcMiddleware::new(bench, gate(), &rounds, open));
         }
         routes.prepare()
     }
@@ -230,14 +237,14 @@ impl Services {
     }
 
     /// Delivers event notifications whenever this node is responsible for them. The future never completes.
-    pub fn keep_telling(&self) -> BoxFuture<'_, ()> {
-        Box::pin(async { self.0.teller().keep_telling().await })
+    pub fn run_notifier(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async { self.0.teller().run_notifier().await })
     }
 
     /// Requests the wrapping keys from another member whenever this node is sealed, if the configuration allows
     /// peer-assisted unseal. The future never completes.
-    pub fn keep_asking_back_in(&self) -> BoxFuture<'_, ()> {
-        Box::pin(async { self.0.ceremonies.keep_asking_back_in().await })
+    pub fn run_peer_assisted_unseal(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async { self.0.ceremonies.run_peer_assisted_unseal().await })
     }
 
     /// Advances renewals and recoveries after custodians have acted. The future never completes.
@@ -246,17 +253,17 @@ impl Services {
     }
 
     /// Returns the source of the data for this node's scheduled backups.
-    pub fn backups(&self) -> &Backups {
+    pub fn backups(&self) -> &BackupManager {
         &self.0.backups
     }
 
     /// Checks for alarms periodically, and logs those that are raised or cleared. The future never completes.
-    pub fn keep_looking(&self) -> BoxFuture<'_, ()> {
-        Box::pin(async { self.0.watch.keep_looking().await })
+    pub fn run_alarm_monitor(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async { self.0.watch.run_alarm_monitor().await })
     }
 
     #[cfg(debug_assertions)]
-    pub(crate) fn ceremonies(&self) -> &Ceremonies {
+    pub(crate) fn ceremonies(&self) -> &CeremonyCoordinator {
         &self.0.ceremonies
     }
 

@@ -2,16 +2,16 @@
 
 mod seal;
 
-use crate::call::Call;
+use crate::call::CallContext;
 use crate::error::ApiError;
-use crate::limits::{ELECTION_PATIENCE, REPORT_TIMEOUT, STATUS_BARRIER_TIMEOUT};
+use crate::limits::{REPORT_TIMEOUT, STATUS_BARRIER_TIMEOUT, STATUS_ELECTION_TIMEOUT};
 use crate::read_point::ReadPoint;
 use crate::render::timestamp;
 use crate::reports::{
-    Reports, answers, failures_survivable, is_sealed, leader, majority, majority_clock, skew,
+    MemberReports, answers, failures_survivable, is_sealed, leader, majority, majority_clock, skew,
     waits_for,
 };
-use crate::watch::Watch;
+use crate::watch::ClusterHealth;
 use conclave_core::alarms::Alarm;
 use conclave_core::ids::MemberId;
 use conclave_core::replica::{Member, NodeReport, NodeRole, Unavailable};
@@ -20,12 +20,12 @@ use conclave_core::state::State;
 use conclave_formats::Reason;
 use conclave_proto::v1;
 
-impl Watch {
+impl ClusterHealth {
     /// Returns the full status to an authorized caller, and the short form to a caller without a credential or role. An
     /// invalid credential is an error; it does not fall back to the short form.
     pub(crate) async fn status(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::StatusRequest,
     ) -> Result<v1::StatusAnswer, ApiError> {
         let is_nobody = call.claim()?.is_nothing();
@@ -39,7 +39,7 @@ impl Watch {
             None => self.reports(call.deadline.at_most(REPORT_TIMEOUT)).await,
             at_index => self.gate.replica().report_all(at_index, call.deadline.remaining()).await,
         };
-        let quorum = proven || self.is_quorum_near(call, &reports).await;
+        let quorum = proven || self.wait_for_election(call, &reports).await;
         // Reports for a given log index may be out of date, so do not evaluate alarms from them.
         let alarms = match request.at_index {
             None => self.look(&reports),
@@ -52,18 +52,20 @@ impl Watch {
     }
 
     /// Waits longer for a quorum if a majority of voters responds, because an election may be in progress.
-    async fn is_quorum_near(&self, call: &Call, reports: &Reports) -> bool {
+    async fn wait_for_election(&self, call: &CallContext, reports: &MemberReports) -> bool {
         let answering = answers(reports).filter(|(member, _)| member.voter).count();
         if answering < majority(reports) || !waits_for(reports).is_empty() {
             return false;
         }
-        is_quorum(&self.gate.replica().read_barrier(call.deadline.at_most(ELECTION_PATIENCE)).await)
+        is_quorum(
+            &self.gate.replica().read_barrier(call.deadline.at_most(STATUS_ELECTION_TIMEOUT)).await,
+        )
     }
 
     fn full(
         &self,
         point: &ReadPoint,
-        reports: &Reports,
+        reports: &MemberReports,
         quorum: bool,
         alarms: Vec<(u32, Alarm)>,
     ) -> v1::StatusAnswer {
@@ -83,7 +85,12 @@ impl Watch {
         }
     }
 
-    fn cluster(&self, point: &ReadPoint, reports: &Reports, quorum: bool) -> v1::ClusterStatus {
+    fn cluster(
+        &self,
+        point: &ReadPoint,
+        reports: &MemberReports,
+        quorum: bool,
+    ) -> v1::ClusterStatus {
         let view = &point.view;
         let ids = |voter: bool| {
             reports.iter().filter(move |(member, _)| member.voter == voter).map(|(m, _)| m.node_id)
@@ -115,7 +122,7 @@ impl Watch {
 }
 
 /// Returns whether the caller has a role that permits the full status.
-fn sees_all(point: &ReadPoint, call: &Call) -> Result<bool, ApiError> {
+fn sees_all(point: &ReadPoint, call: &CallContext) -> Result<bool, ApiError> {
     match point.judge(call, Action::Status) {
         Ok(_) => Ok(true),
         Err(error) if error.reason() == Some(Reason::PermissionDenied) => Ok(false),
@@ -128,7 +135,7 @@ pub(crate) fn is_quorum<T>(barrier: &Result<T, Unavailable>) -> bool {
     matches!(barrier, Ok(_) | Err(Unavailable::CatchingUp))
 }
 
-fn short(point: &ReadPoint, reports: &Reports, quorum: bool) -> v1::StatusAnswer {
+fn short(point: &ReadPoint, reports: &MemberReports, quorum: bool) -> v1::StatusAnswer {
     let seal = point.view.seal();
     v1::StatusAnswer {
         cluster: Some(v1::ClusterStatus {

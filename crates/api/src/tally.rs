@@ -1,14 +1,14 @@
 //! Key usage counters. Each node counts uses as it audits them, and reports to the cluster every few seconds. A report
 //! whose response is lost is resent with the same sequence number, so that each use counts once.
 
-use crate::gate::Gate;
-use crate::mutate::Mutations;
-use conclave_core::command::{Command, Count, CountUses};
+use crate::gate::NodeContext;
+use crate::mutate::MutationPipeline;
+use conclave_core::command::{Command, CountUses, KeyUseCount};
 use conclave_core::entry::Caller;
 use conclave_core::ids::{KeyId, PrincipalId};
-use conclave_core::journal::{Operation, Use, Verdict};
+use conclave_core::journal::{AuditOutcome, JournalRecord, Operation};
 use conclave_core::limits::COUNTS_PER_ENTRY;
-use conclave_core::model::{Report, hour_of};
+use conclave_core::model::{UsageReportId, hour_of};
 use conclave_core::outcome::Outcome;
 use conclave_core::seams::{Entropy, random_uuid};
 use parking_lot::Mutex;
@@ -17,17 +17,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Interval between usage reports.
-const REPORT_EVERY: Duration = Duration::from_secs(5);
+const USAGE_REPORT_INTERVAL: Duration = Duration::from_secs(5);
 /// Delay after a full report, so that a workload spread over many keys cannot flood the cluster with reports.
-const REPORT_AGAIN: Duration = Duration::from_secs(1);
+const FULL_REPORT_DELAY: Duration = Duration::from_secs(1);
 /// Timeout for committing one usage report.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of unreported counters held in memory: about 10 MB.
-const MOST_WAITING: usize = 100_000;
+const MAX_UNREPORTED_COUNTERS: usize = 100_000;
 
 /// Identifies one usage counter: key version, operation, principal and hour.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Kind {
+struct UsageCounterKey {
     key: KeyId,
     version: u32,
     operation: Operation,
@@ -37,48 +37,49 @@ struct Kind {
 
 /// The value of a usage counter: the number of uses and the time of the last one.
 #[derive(Clone, Copy, Debug, Default)]
-struct Counted {
+struct UsageCounterValue {
     count: u64,
     last_ms: u64,
 }
 
-type Counts = BTreeMap<Kind, Counted>;
+type UsageCounterMap = BTreeMap<UsageCounterKey, UsageCounterValue>;
 
 /// Counts the key uses that this node has not reported to the cluster yet.
 #[derive(Default)]
-pub(crate) struct Tally(Mutex<Waiting>);
+pub(crate) struct UsageCounters(Mutex<UnreportedUsage>);
 
 #[derive(Default)]
-struct Waiting {
+struct UnreportedUsage {
     /// The most recently used counter, kept outside the map because consecutive uses usually share a counter.
-    newest: Option<(Kind, Counted)>,
-    others: Counts,
+    newest: Option<(UsageCounterKey, UsageCounterValue)>,
+    others: UsageCounterMap,
 }
 
-impl Tally {
+impl UsageCounters {
     /// Counts the successful uses. Returns the number of uses dropped because the counter table is full.
-    pub(crate) fn add(&self, uses: &[Use]) -> u64 {
+    pub(crate) fn add(&self, uses: &[JournalRecord]) -> u64 {
         let mut waiting = self.0.lock();
-        let granted = uses.iter().filter(|used| used.verdict == Verdict::Ok);
+        let granted = uses.iter().filter(|used| used.verdict == AuditOutcome::Ok);
         granted.map(|used| waiting.add(used)).sum()
     }
 
-    fn take(&self) -> Counts {
+    fn take(&self) -> UsageCounterMap {
         let mut waiting = self.0.lock();
-        waiting.put_away();
+        waiting.merge_newest();
         std::mem::take(&mut waiting.others)
     }
 }
 
-impl Waiting {
-    fn add(&mut self, used: &Use) -> u64 {
+impl UnreportedUsage {
+    fn add(&mut self, used: &JournalRecord) -> u64 {
         let (Some(key), Some(version)) = (used.key, used.version) else { return 0 };
         let mut lost = 0;
         let (operation, principal) = (used.operation, used.principal);
-        let kind = Kind { key, version, operation, principal, hour: hour_of(used.at_ms) };
+        let kind =
+            UsageCounterKey { key, version, operation, principal, hour: hour_of(used.at_ms) };
         if self.newest.is_none_or(|(newest, _)| newest != kind) {
-            lost = self.put_away();
-            self.newest = Some((kind, Counted::default()));
+            lost = self.merge_newest();
+            self.newest = Some((kind, UsageCounterValue::default()));
         }
         if let Some((_, counted)) = &mut self.newest {
             counted.count += 1;
@@ -88,9 +89,9 @@ impl Waiting {
     }
 
     /// Merges the most recent counter into the map. Returns the number of uses dropped because the map is full.
-    fn put_away(&mut self) -> u64 {
+    fn merge_newest(&mut self) -> u64 {
         let Some((kind, counted)) = self.newest.take() else { return 0 };
-        if self.others.len() >= MOST_WAITING && !self.others.contains_key(&kind) {
+        if self.others.len() >= MAX_UNREPORTED_COUNTERS && !self.others.contains_key(&kind) {
             return counted.count;
         }
         let before = self.others.entry(kind).or_default();
@@ -101,35 +102,36 @@ impl Waiting {
 }
 
 /// Reports this node's key usage counts to the cluster through the replicated log.
-pub(crate) struct Reporter {
-    gate: Arc<Gate>,
+pub(crate) struct UsageReporter {
+    gate: Arc<NodeContext>,
     entropy: Arc<dyn Entropy>,
-    mutations: Arc<Mutations>,
-    work: tokio::sync::Mutex<Work>,
+    mutations: Arc<MutationPipeline>,
+    work: tokio::sync::Mutex<UsageReporterState>,
 }
 
 #[derive(Default)]
-struct Work {
+struct UsageReporterState {
     /// The last report, and whether it is still unacknowledged.
     last: Option<(CountUses, bool)>,
     /// The counts that did not fit into the last report.
-    left: Counts,
+    left: UsageCounterMap,
 }
 
-impl Reporter {
+impl UsageReporter {
     pub(crate) fn new(
-        gate: Arc<Gate>,
+        gate: Arc<NodeContext>,
         entropy: Arc<dyn Entropy>,
-        mutations: Arc<Mutations>,
-    ) -> Reporter {
-        Reporter { gate, entropy, mutations, work: tokio::sync::Mutex::default() }
+        mutations: Arc<MutationPipeline>,
+    ) -> UsageReporter {
+        UsageReporter { gate, entropy, mutations, work: tokio::sync::Mutex::default() }
     }
 
     /// Runs the periodic reporting loop. Never returns.
     pub(crate) async fn keep_reporting(&self) {
         loop {
             let is_done = self.report().await.unwrap_or(true);
-            tokio::time::sleep(if is_done { REPORT_EVERY } else { REPORT_AGAIN }).await;
+            tokio::time::sleep(if is_done { USAGE_REPORT_INTERVAL } else { FULL_REPORT_DELAY })
+                .await;
         }
     }
 
@@ -159,21 +161,23 @@ impl Reporter {
     }
 
     /// Returns the unacknowledged report if there is one, or else builds the next report.
-    fn next(&self, work: &mut Work) -> Option<CountUses> {
+    fn next(&self, work: &mut UsageReporterState) -> Option<CountUses> {
         let last = work.last.as_ref();
         if let Some((report, true)) = last {
             return Some(report.clone());
         }
         let report = match last {
-            Some((before, _)) => Report { number: before.report.number + 1, ..before.report },
-            None => Report { process: random_uuid(&*self.entropy), number: 1 },
+            Some((before, _)) => {
+                UsageReportId { number: before.report.number + 1, ..before.report }
+            }
+            None => UsageReportId { process: random_uuid(&*self.entropy), number: 1 },
         };
         if work.left.is_empty() {
             work.left = self.gate.tally.take();
         }
         let first = std::iter::from_fn(|| work.left.pop_first()).take(COUNTS_PER_ENTRY);
         let counts: Vec<_> = first
-            .map(|(kind, counted)| Count {
+            .map(|(kind, counted)| KeyUseCount {
                 key: kind.key,
                 version: kind.version,
                 operation: kind.operation,

@@ -10,7 +10,7 @@ mod journal;
 mod node;
 mod permits;
 
-pub(crate) use actor::{Actor, request_id};
+pub(crate) use actor::{TestCaller, request_id};
 pub(crate) use clock::{ManualClock, START_MS};
 pub(crate) use cluster::FakeCluster;
 pub(crate) use entropy::SeededEntropy;
@@ -44,18 +44,18 @@ pub(crate) fn fact(status: &Status, name: &str) -> String {
 
 /// Everything that an error reveals to a caller, with the name that the caller supplied removed.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Told {
+pub(crate) struct ObservedError {
     code: Code,
     message: String,
     reason: String,
     facts: BTreeMap<String, String>,
 }
 
-impl Told {
-    pub(crate) fn of(status: &Status, given: &str) -> Told {
+impl ObservedError {
+    pub(crate) fn of(status: &Status, given: &str) -> ObservedError {
         let blank = |text: &str| text.replace(given, "_");
         let info = status.get_details_error_info().unwrap();
-        Told {
+        ObservedError {
             code: status.code(),
             message: blank(status.message()),
             reason: reason(status),
@@ -70,7 +70,7 @@ impl Told {
 
 /// Formats an error as one line: reason, metadata, message and suggested next step.
 pub(crate) fn refusal(status: &Status) -> String {
-    let Told { message, reason, mut facts, .. } = Told::of(status, "\0");
+    let ObservedError { message, reason, mut facts, .. } = ObservedError::of(status, "\0");
     let next = facts.remove(crate::error::NEXT).unwrap();
     let facts: String = facts.iter().map(|(name, value)| format!(" {name}={value}")).collect();
     format!("{reason}{facts} | {message} | {next}")

@@ -1,13 +1,13 @@
 //! The keyring: a cache of unwrapped key versions on an unsealed node. It makes no access decisions; every lookup
 //! requires a [`UsePermit`].
 
-use crate::hot::HotKey;
+use crate::hot::RecordCacheKey;
 use crate::limits::{KEYS_PER_SHARD, SHARDS};
 use crate::seal_state::SealGeneration;
 use conclave_core::ids::KeyId;
 use conclave_core::mutants::Mutant;
 use conclave_core::usage::UsePermit;
-use conclave_crypto::data_plane::DataKey;
+use conclave_crypto::data_plane::AeadKey;
 use parking_lot::RwLock;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,20 +16,20 @@ use std::sync::Arc;
 /// generation under which it was unwrapped.
 pub(crate) struct UnwrappedKeys {
     generation: Arc<SealGeneration>,
-    shards: Vec<RwLock<Shard>>,
+    shards: Vec<RwLock<UnwrappedKeyShard>>,
 }
 
 #[derive(Default)]
-struct Shard {
-    keys: BTreeMap<KeyId, BTreeMap<u32, Unwrapped>>,
+struct UnwrappedKeyShard {
+    keys: BTreeMap<KeyId, BTreeMap<u32, UnwrappedKeyVersion>>,
     /// The highest log index at which an entry was evicted from this shard.
     evicted_at: u64,
 }
 
-struct Unwrapped {
+struct UnwrappedKeyVersion {
     changed_at: u64,
     seal_generation: u64,
-    key: DataKey,
+    key: AeadKey,
 }
 
 impl UnwrappedKeys {
@@ -39,7 +39,7 @@ impl UnwrappedKeys {
 
     /// Runs `work` with the permitted key version, or returns `work` as the error on a cache miss. Keys are used only
     /// under the shard lock, so no thread is still using a key once its eviction returns.
-    pub(crate) fn with<R, W: FnOnce(&DataKey) -> R>(
+    pub(crate) fn with<R, W: FnOnce(&AeadKey) -> R>(
         &self,
         permit: &UsePermit,
         seal_generation: u64,
@@ -64,7 +64,7 @@ impl UnwrappedKeys {
         permit: &UsePermit,
         as_of: u64,
         seal_generation: u64,
-        key: DataKey,
+        key: AeadKey,
     ) -> bool {
         let mut shard = self.shard(permit.key()).write();
         // Check both under the lock, so that a concurrent eviction or seal is either seen here or removes the key.
@@ -75,7 +75,8 @@ impl UnwrappedKeys {
         if shard.keys.len() >= KEYS_PER_SHARD && !shard.keys.contains_key(&permit.key()) {
             shard.keys.clear();
         }
-        let unwrapped = Unwrapped { changed_at: permit.changed_at(), seal_generation, key };
+        let unwrapped =
+            UnwrappedKeyVersion { changed_at: permit.changed_at(), seal_generation, key };
         shard.keys.entry(permit.key()).or_default().insert(permit.version(), unwrapped);
         true
     }
@@ -100,12 +101,13 @@ impl UnwrappedKeys {
     /// Returns the number of cached key versions.
     #[cfg(test)]
     pub(crate) fn len(&self) -> usize {
-        let count =
-            |shard: &RwLock<Shard>| shard.read().keys.values().map(BTreeMap::len).sum::<usize>();
+        let count = |shard: &RwLock<UnwrappedKeyShard>| {
+            shard.read().keys.values().map(BTreeMap::len).sum::<usize>()
+        };
         self.shards.iter().map(count).sum()
     }
 
-    fn shard(&self, key: KeyId) -> &RwLock<Shard> {
+    fn shard(&self, key: KeyId) -> &RwLock<UnwrappedKeyShard> {
         &self.shards[key.spread() % SHARDS]
     }
 }

@@ -1,6 +1,6 @@
 //! Computes which instances and key rings a caller can see: those where a role permits reading the whole or some part.
 
-use conclave_core::access::Held;
+use conclave_core::access::HeldRoles;
 use conclave_core::command::Scope;
 use conclave_core::ids::{InstanceId, RingId};
 use conclave_core::roles::Action;
@@ -20,7 +20,7 @@ pub(crate) struct Visibility {
 
 impl Visibility {
     /// Computes the visibility for `action` from the caller's roles.
-    pub(crate) fn of(held: &Held, action: Action, state: &State<'_>) -> Visibility {
+    pub(crate) fn of(held: &HeldRoles, action: Action, state: &State<'_>) -> Visibility {
         let mut sight = Visibility::default();
         for scope in held.scopes(action) {
             match scope {

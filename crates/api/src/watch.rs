@@ -1,53 +1,53 @@
 //! Monitors cluster health from this node's point of view, and detects cluster-wide alarm conditions.
 
 use crate::backup;
-use crate::gate::Gate;
-use crate::journaled::Journaled;
-use crate::key_use::KeyUse;
-use crate::limits::{LOOK_PAUSE, REPORT_TIMEOUT};
-use crate::lookout::{Findings, Lookout};
+use crate::gate::NodeContext;
+use crate::journaled::JournalWriter;
+use crate::key_use::KeyUseManager;
+use crate::limits::{ALARM_CHECK_INTERVAL, REPORT_TIMEOUT};
+use crate::lookout::{AlarmConditions, AlarmMonitor};
 use crate::render::rfc3339;
-use crate::reports::Reports;
+use crate::reports::MemberReports;
 use conclave_core::alarms::{Alarm, AlarmKind};
 use conclave_core::approvals::roster::has_unsatisfiable_policy;
-use conclave_core::journal::UseJournal;
+use conclave_core::journal::AuditJournal;
 use conclave_core::limits::{HOUR_MS, PROVEN_WITHIN_MS};
-use conclave_core::restore::hold::Waiting;
+use conclave_core::restore::hold::HeldDeletionCounts;
 use conclave_core::state::State;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// How long deliveries to a recipient must fail before the `NoticesStuck` alarm is raised.
-const UNTOLD_MS: u64 = HOUR_MS;
+const DELIVERY_STUCK_MS: u64 = HOUR_MS;
 /// How long a renewal may make no progress before the `RenewalStuck` alarm is raised.
 const STUCK_MS: u64 = 60_000;
 /// How long the approval policy check is cached. It reads all principals, and any client can request a status.
-const POLICIES_CHECKED_MS: u64 = 2_000;
+const POLICY_CHECK_TTL_MS: u64 = 2_000;
 /// Maximum number of failing notification recipients that the alarm counts.
-const UNTOLD_SHOWN: usize = 100;
+const MAX_STUCK_RECIPIENTS_COUNTED: usize = 100;
 /// Maximum number of keys that the unconfirmed-restore alarm counts as having their deletion on hold.
-const HELD_COUNTED: usize = 1_000;
+const MAX_HELD_KEYS_COUNTED: usize = 1_000;
 
 /// Collects member reports and provides status, readiness, metrics and alarms. There is one per node.
-pub(crate) struct Watch {
-    pub(crate) gate: Arc<Gate>,
-    pub(crate) key_use: Arc<KeyUse>,
-    pub(crate) lookout: Lookout,
+pub(crate) struct ClusterHealth {
+    pub(crate) gate: Arc<NodeContext>,
+    pub(crate) key_use: Arc<KeyUseManager>,
+    pub(crate) lookout: AlarmMonitor,
     /// The monotonic time at which the members were last polled, and their reports.
-    last_reports: tokio::sync::Mutex<Option<(u64, Reports)>>,
+    last_reports: tokio::sync::Mutex<Option<(u64, MemberReports)>>,
     /// The data-plane audit logs of all runtimes that serve clients.
-    journals: Mutex<Vec<Arc<dyn UseJournal>>>,
+    journals: Mutex<Vec<Arc<dyn AuditJournal>>>,
     /// The monotonic time of the last approval policy check, and whether any policy had too few approvers.
     policies_checked: Mutex<Option<(u64, bool)>>,
 }
 
-impl Watch {
-    pub(crate) fn new(gate: Arc<Gate>, key_use: Arc<KeyUse>) -> Watch {
-        Watch {
+impl ClusterHealth {
+    pub(crate) fn new(gate: Arc<NodeContext>, key_use: Arc<KeyUseManager>) -> ClusterHealth {
+        ClusterHealth {
             gate,
             key_use,
-            lookout: Lookout::default(),
+            lookout: AlarmMonitor::default(),
             last_reports: tokio::sync::Mutex::default(),
             journals: Mutex::default(),
             policies_checked: Mutex::default(),
@@ -55,11 +55,11 @@ impl Watch {
     }
 
     /// Registers one runtime's data-plane audit log for health checks, and returns a batching writer for it.
-    pub(crate) fn journaled(&self, journal: Arc<dyn UseJournal>) -> Arc<Journaled> {
+    pub(crate) fn journaled(&self, journal: Arc<dyn AuditJournal>) -> Arc<JournalWriter> {
         self.journals.lock().push(journal.clone());
         let refusals = self.gate.config.audit.refusals.clone();
         let (tally, metrics) = (self.gate.tally.clone(), self.gate.metrics.clone());
-        Arc::new(Journaled::new(journal, refusals, tally, metrics))
+        Arc::new(JournalWriter::new(journal, refusals, tally, metrics))
     }
 
     /// Returns whether any data-plane audit log cannot be written.
@@ -68,13 +68,13 @@ impl Watch {
     }
 
     /// Evaluates all alarms from these member reports, and returns them with their node ids.
-    pub(crate) fn look(&self, reports: &Reports) -> Vec<(u32, Alarm)> {
+    pub(crate) fn look(&self, reports: &MemberReports) -> Vec<(u32, Alarm)> {
         self.lookout.look(reports, self.gate.clock.wall_ms(), self.of_cluster(reports))
     }
 
     /// Returns the cluster-wide alarm conditions that follow from the replicated state.
-    fn of_cluster(&self, reports: &Reports) -> Findings {
-        let mut found = Findings::new();
+    fn of_cluster(&self, reports: &MemberReports) -> AlarmConditions {
+        let mut found = AlarmConditions::new();
         if let Some((_, ahead_ms)) = self.time_jump() {
             let hours = ahead_ms / HOUR_MS;
             let text = format!(
@@ -83,8 +83,9 @@ impl Watch {
             let next = "compare the clocks with the real time now, and put them right; if they are, an Administrator says so, and a Manager agrees: `AcceptTime`";
             found.push((AlarmKind::TimeHeld, text, next.to_owned()));
         }
-        let since_ms = self.gate.clock.wall_ms().saturating_sub(UNTOLD_MS);
-        let untold = State(&*self.gate.replica().state()).untold(since_ms, UNTOLD_SHOWN);
+        let since_ms = self.gate.clock.wall_ms().saturating_sub(DELIVERY_STUCK_MS);
+        let untold = State(&*self.gate.replica().state())
+            .failing_deliveries(since_ms, MAX_STUCK_RECIPIENTS_COUNTED);
         if !untold.is_empty() {
             let text =
                 format!("{} recipients could not be told of events for an hour", untold.len());
@@ -106,7 +107,7 @@ impl Watch {
     /// Returns an alarm if an approval policy has too few approvers. It names no policy, since all tenants see alarms.
     fn unsatisfiable_policy(&self) -> Option<(AlarmKind, String, String)> {
         let (mut checked, now_ms) = (self.policies_checked.lock(), self.gate.clock.elapsed_ms());
-        checked.take_if(|(at_ms, _)| now_ms.saturating_sub(*at_ms) >= POLICIES_CHECKED_MS);
+        checked.take_if(|(at_ms, _)| now_ms.saturating_sub(*at_ms) >= POLICY_CHECK_TTL_MS);
         let (_, is_found) = checked.get_or_insert_with(|| {
             let (snapshot, now) = (self.gate.replica().state(), self.gate.local().now);
             (now_ms, has_unsatisfiable_policy(&State(&*snapshot), now.rights_ms()))
@@ -117,9 +118,9 @@ impl Watch {
     }
 
     fn unconfirmed_restore(&self) -> Option<(AlarmKind, String, String)> {
-        let Waiting { keys, instances } =
-            Waiting::of(&State(&*self.gate.replica().state()), HELD_COUNTED)?;
-        let more = if keys == HELD_COUNTED { " or more" } else { "" };
+        let HeldDeletionCounts { keys, instances } =
+            HeldDeletionCounts::of(&State(&*self.gate.replica().state()), MAX_HELD_KEYS_COUNTED)?;
+        let more = if keys == MAX_HELD_KEYS_COUNTED { " or more" } else { "" };
         let text = format!(
             "a restore waits for confirmation, with deletions on hold (destroyed keys: {keys}{more}, closed instances: {instances})"
         );
@@ -174,17 +175,17 @@ impl Watch {
     }
 
     /// Runs the loop that periodically polls the members and evaluates alarms. Never returns.
-    pub(crate) async fn keep_looking(&self) {
+    pub(crate) async fn run_alarm_monitor(&self) {
         loop {
             let reports = self.gate.replica().report_all(None, REPORT_TIMEOUT).await;
             self.look(&reports);
-            tokio::time::sleep(LOOK_PAUSE).await;
+            tokio::time::sleep(ALARM_CHECK_INTERVAL).await;
         }
     }
 
     /// Returns a fresh status report from each member. Concurrent callers share one round of requests, because a status
     /// call is cheap for the client but costs a request to every member.
-    pub(crate) async fn reports(&self, timeout: Duration) -> Reports {
+    pub(crate) async fn reports(&self, timeout: Duration) -> MemberReports {
         let asked_ms = self.gate.clock.elapsed_ms();
         let mut last = self.last_reports.lock().await;
         if let Some((begun_ms, reports)) = &*last

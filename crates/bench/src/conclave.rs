@@ -18,9 +18,9 @@ use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint};
 use uuid::Uuid;
 
 use crate::json::post;
-use crate::load::Subject;
-use crate::plan::Where;
-use crate::target::Target;
+use crate::load::BenchWorkload;
+use crate::plan::NodeSelector;
+use crate::target::TargetCluster;
 
 /// The payload of Encrypt and Echo requests.
 pub(crate) const PAYLOAD: [u8; 64] = [0x61; 64];
@@ -29,7 +29,7 @@ pub(crate) const PAYLOAD: [u8; 64] = [0x61; 64];
 const CONNECTIONS: usize = 4;
 
 /// Number of concurrent CreateKey requests while loading keys.
-const CREATING: usize = 128;
+const CONCURRENT_CREATES: usize = 128;
 
 /// Alias of the benchmark key. The key is left in the cluster and reused by later runs.
 const KEY: &str = "conclave-bench";
@@ -38,7 +38,7 @@ const KEY: &str = "conclave-bench";
 const DEADLINE: Duration = Duration::from_secs(10);
 
 /// The gRPC connections and bearer token for the cluster under test.
-pub struct Wires {
+pub struct ClusterConnections {
     leader: Vec<Channel>,
     follower: Vec<Channel>,
     /// One connection per node. With more, each would carry fewer concurrent calls than in a single-node run.
@@ -46,12 +46,12 @@ pub struct Wires {
     bearer: AsciiMetadataValue,
 }
 
-impl Wires {
+impl ClusterConnections {
     /// Connects to all nodes.
     ///
     /// # Errors
     /// A node is unreachable, or the CA certificate or token file cannot be read.
-    pub async fn open(target: &Target) -> Result<Wires, Error> {
+    pub async fn open(target: &TargetCluster) -> Result<ClusterConnections, Error> {
         let ca = Certificate::from_pem(read(&target.ca_cert)?);
         let bearer = format!("Bearer {}", read(&target.token_file)?.trim());
         let bearer = bearer.parse().map_err(|_| {
@@ -66,29 +66,29 @@ impl Wires {
             all.push(channels[0].clone());
             follower = channels;
         }
-        Ok(Wires { leader, follower, all, bearer })
+        Ok(ClusterConnections { leader, follower, all, bearer })
     }
 
-    fn of(&self, place: Where) -> &[Channel] {
+    fn of(&self, place: NodeSelector) -> &[Channel] {
         match place {
-            Where::Leader => &self.leader,
-            Where::Follower => &self.follower,
-            Where::All => &self.all,
+            NodeSelector::Leader => &self.leader,
+            NodeSelector::Follower => &self.follower,
+            NodeSelector::All => &self.all,
         }
     }
 
     /// Returns whether the cluster has a node of the kind that `place` selects.
-    pub(crate) fn has(&self, place: Where) -> bool {
+    pub(crate) fn has(&self, place: NodeSelector) -> bool {
         !self.of(place).is_empty()
     }
 
     /// Returns whether the cluster serves the Echo RPC that is used as a baseline.
     pub(crate) async fn have_echo(&self) -> bool {
-        let echo = Echo { wires: self, depth: EchoDepth::Bare };
+        let echo = EchoWorkload { wires: self, depth: EchoDepth::Bare };
         echo.call(0).await.is_ok()
     }
 
-    pub(crate) fn channel(&self, place: Where, slot: usize) -> Channel {
+    pub(crate) fn channel(&self, place: NodeSelector, slot: usize) -> Channel {
         let channels = self.of(place);
         channels[slot % channels.len()].clone()
     }
@@ -137,33 +137,33 @@ fn refused(status: &tonic::Status) -> Error {
 }
 
 /// Workload that sends Echo requests to the leader.
-pub(crate) struct Echo<'a> {
-    pub(crate) wires: &'a Wires,
+pub(crate) struct EchoWorkload<'a> {
+    pub(crate) wires: &'a ClusterConnections,
     pub(crate) depth: EchoDepth,
 }
 
-impl Subject for Echo<'_> {
+impl BenchWorkload for EchoWorkload<'_> {
     async fn call(&self, slot: usize) -> Result<(), Error> {
         let message = v1::EchoRequest {
             payload: PAYLOAD.to_vec(),
             depth: self.depth.into(),
             key: KEY.to_owned(),
         };
-        let mut client = BenchClient::new(self.wires.channel(Where::Leader, slot));
+        let mut client = BenchClient::new(self.wires.channel(NodeSelector::Leader, slot));
         let answer = client.echo(self.wires.request(message)).await;
         answer.map(drop).map_err(|status| refused(&status))
     }
 }
 
 /// Workload that sends Encrypt requests over gRPC.
-pub struct Encrypt<'a> {
+pub struct EncryptWorkload<'a> {
     /// Connections to the cluster.
-    pub wires: &'a Wires,
+    pub wires: &'a ClusterConnections,
     /// The node or nodes that receive the requests.
-    pub place: Where,
+    pub place: NodeSelector,
 }
 
-impl Subject for Encrypt<'_> {
+impl BenchWorkload for EncryptWorkload<'_> {
     async fn call(&self, slot: usize) -> Result<(), Error> {
         let message = v1::EncryptRequest {
             key: KEY.to_owned(),
@@ -177,18 +177,18 @@ impl Subject for Encrypt<'_> {
 }
 
 /// Workload that sends Encrypt requests as JSON, as `curl` would, over the same connections as gRPC.
-pub struct EncryptJson<'a> {
+pub struct EncryptJsonWorkload<'a> {
     /// Connections to the cluster.
-    pub wires: &'a Wires,
+    pub wires: &'a ClusterConnections,
 }
 
-impl Subject for EncryptJson<'_> {
+impl BenchWorkload for EncryptJsonWorkload<'_> {
     async fn call(&self, slot: usize) -> Result<(), Error> {
         let plaintext = data_encoding::BASE64.encode(&PAYLOAD);
         let body = format!("{{\"key\":\"{KEY}\",\"plaintext\":\"{plaintext}\"}}");
         let bearer = HeaderValue::from_bytes(self.wires.bearer.as_encoded_bytes());
         let credential = ("authorization", bearer.expect("it was one before"));
-        let channel = self.wires.channel(Where::Leader, slot);
+        let channel = self.wires.channel(NodeSelector::Leader, slot);
         post(channel, "/conclave.v1.Crypto/Encrypt", credential, body).await.map(drop)
     }
 }
@@ -198,7 +198,7 @@ impl Subject for EncryptJson<'_> {
 /// # Errors
 /// A request failed or got no response.
 pub async fn create_keys(
-    wires: &Wires,
+    wires: &ClusterConnections,
     count: u64,
     expires_at: Option<jiff::Timestamp>,
 ) -> Result<Vec<String>, Error> {
@@ -210,51 +210,54 @@ pub async fn create_keys(
             ..v1::CreateKeyRequest::default()
         };
         let slot = usize::try_from(number % 1_024).unwrap_or(0);
-        let mut client = KeysClient::new(wires.channel(Where::Leader, slot));
+        let mut client = KeysClient::new(wires.channel(NodeSelector::Leader, slot));
         let answer = client.create_key(wires.request(request)).await;
         answer.map(|answer| answer.into_inner().key_id).map_err(|status| refused(&status))
     };
-    stream::iter(0..count).map(create).buffer_unordered(CREATING).try_collect().await
+    stream::iter(0..count).map(create).buffer_unordered(CONCURRENT_CREATES).try_collect().await
 }
 
 /// Workload that alternately disables and enables keys, with at most one request in flight per key.
-pub struct Lifecycle<'a> {
-    wires: &'a Wires,
+pub struct KeyToggleWorkload<'a> {
+    wires: &'a ClusterConnections,
     /// The keys with no request in flight, least recently used first.
-    keys: RefCell<VecDeque<Toggled>>,
+    keys: RefCell<VecDeque<ToggledKey>>,
 }
 
-struct Toggled {
+struct ToggledKey {
     id: String,
     enabled: bool,
 }
 
-impl<'a> Lifecycle<'a> {
+impl<'a> KeyToggleWorkload<'a> {
     /// Looks up or creates `count` benchmark keys, and records whether each is enabled.
     pub(crate) async fn prepare(
         client: &Client,
-        wires: &'a Wires,
+        wires: &'a ClusterConnections,
         count: usize,
-    ) -> Result<Lifecycle<'a>, Error> {
+    ) -> Result<KeyToggleWorkload<'a>, Error> {
         let mut keys = VecDeque::new();
         for number in 0..count {
             let key = key(client, &format!("{KEY}-{number}")).await?;
             let enabled = key.state() == v1::KeyState::Enabled;
-            keys.push_back(Toggled { id: key.id, enabled });
+            keys.push_back(ToggledKey { id: key.id, enabled });
         }
-        Ok(Lifecycle { wires, keys: RefCell::new(keys) })
+        Ok(KeyToggleWorkload { wires, keys: RefCell::new(keys) })
     }
 
     /// Creates the workload for existing keys, which must all be enabled.
-    pub fn on(wires: &'a Wires, ids: impl IntoIterator<Item = String>) -> Lifecycle<'a> {
-        let keys = ids.into_iter().map(|id| Toggled { id, enabled: true }).collect();
-        Lifecycle { wires, keys: RefCell::new(keys) }
+    pub fn on(
+        wires: &'a ClusterConnections,
+        ids: impl IntoIterator<Item = String>,
+    ) -> KeyToggleWorkload<'a> {
+        let keys = ids.into_iter().map(|id| ToggledKey { id, enabled: true }).collect();
+        KeyToggleWorkload { wires, keys: RefCell::new(keys) }
     }
 
-    async fn toggle(&self, key: &Toggled, slot: usize) -> Result<(), Error> {
+    async fn toggle(&self, key: &ToggledKey, slot: usize) -> Result<(), Error> {
         let request_id = Uuid::now_v7().to_string();
         let request = self.wires.request(v1::KeyRequest { request_id, key: key.id.clone() });
-        let mut client = KeysClient::new(self.wires.channel(Where::Leader, slot));
+        let mut client = KeysClient::new(self.wires.channel(NodeSelector::Leader, slot));
         let answer = match key.enabled {
             true => client.disable_key(request).await,
             false => client.enable_key(request).await,
@@ -263,7 +266,7 @@ impl<'a> Lifecycle<'a> {
     }
 }
 
-impl Subject for Lifecycle<'_> {
+impl BenchWorkload for KeyToggleWorkload<'_> {
     async fn call(&self, slot: usize) -> Result<(), Error> {
         let rested = self.keys.borrow_mut().pop_front();
         let mut key = rested.ok_or_else(|| {

@@ -4,14 +4,14 @@ use procfs::process::Process;
 use procfs::{CurrentSI, KernelStats, ticks_per_second};
 
 /// Measures the CPU and memory use of a set of processes over an interval.
-pub(crate) struct Meter<'a> {
+pub(crate) struct ResourceMeter<'a> {
     pids: &'a [i32],
-    begun: Option<Reading>,
+    begun: Option<CpuCounters>,
 }
 
 /// The CPU and memory used during a measured interval.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(crate) struct Cost {
+pub(crate) struct ResourceUsage {
     /// Total CPU seconds of all processes, or `None` if they cannot be inspected.
     pub(crate) cpu_s: Option<f64>,
     /// CPU seconds of the busiest process.
@@ -22,30 +22,30 @@ pub(crate) struct Cost {
     pub(crate) idle_percent: Option<f64>,
 }
 
-struct Reading {
+struct CpuCounters {
     /// CPU time used by each process, in clock ticks.
     used: Option<Vec<u64>>,
     idle: u64,
     all: u64,
 }
 
-impl<'a> Meter<'a> {
+impl<'a> ResourceMeter<'a> {
     /// Starts measuring the given processes.
-    pub(crate) fn begin(pids: &'a [i32]) -> Meter<'a> {
-        Meter { pids, begun: Reading::now(pids) }
+    pub(crate) fn begin(pids: &'a [i32]) -> ResourceMeter<'a> {
+        ResourceMeter { pids, begun: CpuCounters::now(pids) }
     }
 
     /// Stops measuring, and returns the resources used since `begin`.
-    pub(crate) fn end(self) -> Cost {
-        let (Some(before), Some(now)) = (self.begun, Reading::now(self.pids)) else {
-            return Cost::default();
+    pub(crate) fn end(self) -> ResourceUsage {
+        let (Some(before), Some(now)) = (self.begun, CpuCounters::now(self.pids)) else {
+            return ResourceUsage::default();
         };
         let seconds = |ticks: u64| ticks as f64 / ticks_per_second() as f64;
         let each: Option<Vec<u64>> = before.used.zip(now.used).map(|(before, now)| {
             now.iter().zip(before).map(|(now, before)| now.saturating_sub(before)).collect()
         });
         let all = now.all.saturating_sub(before.all).max(1);
-        Cost {
+        ResourceUsage {
             cpu_s: each.as_ref().map(|each| seconds(each.iter().sum())),
             most_cpu_s: each.and_then(|each| each.into_iter().max()).map(seconds),
             most_memory: self.pids.iter().filter_map(|pid| memory(*pid)).max(),
@@ -54,15 +54,19 @@ impl<'a> Meter<'a> {
     }
 }
 
-impl Reading {
+impl CpuCounters {
     /// Reads the current CPU counters. Returns `None` if the kernel statistics are unavailable.
-    fn now(pids: &[i32]) -> Option<Reading> {
+    fn now(pids: &[i32]) -> Option<CpuCounters> {
         let machine = KernelStats::current().ok()?.total;
         let idle = machine.idle + machine.iowait.unwrap_or(0);
         let busy = machine.user + machine.nice + machine.system;
         let rest = [machine.irq, machine.softirq, machine.steal].into_iter().flatten().sum::<u64>();
         let used = pids.iter().map(|pid| used(*pid)).collect::<Option<Vec<_>>>();
-        Some(Reading { used: used.filter(|used| !used.is_empty()), idle, all: idle + busy + rest })
+        Some(CpuCounters {
+            used: used.filter(|used| !used.is_empty()),
+            idle,
+            all: idle + busy + rest,
+        })
     }
 }
 
@@ -82,7 +86,7 @@ mod tests {
     #[test]
     fn work_of_this_process_is_seen() {
         let pids = [std::process::id() as i32];
-        let meter = Meter::begin(&pids);
+        let meter = ResourceMeter::begin(&pids);
         let begun = used(pids[0]).unwrap();
         let mut spun = 0_u64;
         while used(pids[0]).unwrap() < begun + 3 {
@@ -97,8 +101,8 @@ mod tests {
 
     #[test]
     fn a_process_that_is_not_there_has_no_figures() {
-        let cost = Meter::begin(&[i32::MAX]).end();
+        let cost = ResourceMeter::begin(&[i32::MAX]).end();
         assert_eq!((cost.cpu_s, cost.most_memory), (None, None));
-        assert_eq!(Meter::begin(&[]).end().cpu_s, None);
+        assert_eq!(ResourceMeter::begin(&[]).end().cpu_s, None);
     }
 }

@@ -19,7 +19,7 @@ use tonic::client::Grpc;
 use tonic::transport::{Channel, Endpoint};
 use tonic_prost::ProstCodec;
 
-use crate::load::Subject;
+use crate::load::BenchWorkload;
 
 /// Name of the etcd executable, as installed by the Debian package `etcd-server`.
 const PROGRAM: &str = "etcd";
@@ -29,20 +29,20 @@ const CONNECTIONS: usize = 4;
 const VALUE: [u8; 256] = [0x61; 256];
 /// How long etcd may take to start and elect a leader on a busy machine.
 const START: Duration = Duration::from_secs(30);
-const ASK_EVERY: Duration = Duration::from_millis(100);
+const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Interval between write attempts while waiting for etcd to fail over.
-const PROBE_EVERY: Duration = Duration::from_millis(10);
+const PROBE_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A running etcd cluster. Dropping it kills its processes and deletes its files.
-pub struct Etcd {
+pub struct EtcdBaseline {
     leader: Vec<Channel>,
     /// Declared before `plan`, so that the processes are killed before their directory is removed.
     nodes: Vec<Child>,
-    plan: Plan,
+    plan: EtcdLaunchConfig,
 }
 
 /// The executable, addresses and data directory with which the etcd nodes are started.
-struct Plan {
+struct EtcdLaunchConfig {
     program: PathBuf,
     clients: Vec<SocketAddr>,
     peers: Vec<SocketAddr>,
@@ -87,19 +87,19 @@ pub(crate) fn found_in_path(program: &str) -> Option<PathBuf> {
     std::env::split_paths(&path).map(|folder| folder.join(program)).find(|file| file.is_file())
 }
 
-impl Etcd {
+impl EtcdBaseline {
     /// Starts three nodes with their data under `disk`, and waits for a leader.
     ///
     /// # Errors
     /// etcd cannot be started, or elects no leader in time.
-    pub async fn start(program: &Path, disk: &Path) -> Result<Etcd, Error> {
+    pub async fn start(program: &Path, disk: &Path) -> Result<EtcdBaseline, Error> {
         let folder = tempfile::Builder::new().prefix("bench-etcd-").tempdir_in(disk);
         let folder = folder.map_err(not_started)?;
         let mut clients = free_addresses(2 * NODES).map_err(not_started)?;
         let peers = clients.split_off(NODES);
-        let plan = Plan { program: program.to_owned(), clients, peers, folder };
+        let plan = EtcdLaunchConfig { program: program.to_owned(), clients, peers, folder };
         let nodes = (0..NODES).map(|number| plan.spawn(number)).collect::<Result<_, _>>()?;
-        let mut etcd = Etcd { leader: Vec::new(), nodes, plan };
+        let mut etcd = EtcdBaseline { leader: Vec::new(), nodes, plan };
         let address = etcd.plan.clients[etcd.leader().await?];
         for _ in 0..CONNECTIONS {
             etcd.leader.push(connect(address).await?);
@@ -111,7 +111,7 @@ impl Etcd {
     ///
     /// # Errors
     /// No write succeeds in time, or the node cannot be restarted.
-    pub async fn pause_after_death(&mut self) -> Result<Duration, Error> {
+    pub async fn measure_failover(&mut self) -> Result<Duration, Error> {
         let dead = self.leader().await?;
         let mut others = Vec::new();
         for number in (0..NODES).filter(|number| *number != dead) {
@@ -120,7 +120,7 @@ impl Etcd {
         self.nodes[dead].kill().await.map_err(not_started)?;
         let begun = Instant::now();
         // A write sent before the election blocks for seconds, so attempts run concurrently.
-        let (mut attempts, mut next) = (FuturesUnordered::new(), interval(PROBE_EVERY));
+        let (mut attempts, mut next) = (FuturesUnordered::new(), interval(PROBE_INTERVAL));
         let mut nodes = others.iter().cycle();
         let stored = async {
             loop {
@@ -145,7 +145,7 @@ impl Etcd {
                         return number;
                     }
                 }
-                sleep(ASK_EVERY).await;
+                sleep(LEADER_POLL_INTERVAL).await;
             }
         };
         let late = |_| failed(format!("it had no leader within {} s", START.as_secs()));
@@ -158,7 +158,7 @@ impl Etcd {
     }
 }
 
-impl Subject for Etcd {
+impl BenchWorkload for EtcdBaseline {
     async fn call(&self, slot: usize) -> Result<(), Error> {
         put(self.leader[slot % self.leader.len()].clone(), slot).await
     }
@@ -197,7 +197,7 @@ async fn put(channel: Channel, slot: usize) -> Result<(), Error> {
     put.await.map(|PutResponse {}| ())
 }
 
-impl Plan {
+impl EtcdLaunchConfig {
     fn spawn(&self, number: usize) -> Result<Child, Error> {
         let name = |number: usize| format!("bench-{number}");
         let url = |address: SocketAddr| format!("http://{address}");

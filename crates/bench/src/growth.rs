@@ -12,20 +12,20 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
-use crate::conclave::{self, Lifecycle, Wires};
-use crate::cpu::Meter;
-use crate::load::{self, Pace, Sample};
-use crate::machine::{self, Machine};
-use crate::plan::Aim;
+use crate::conclave::{self, ClusterConnections, KeyToggleWorkload};
+use crate::cpu::ResourceMeter;
+use crate::load::{self, LoadPacing, LoadSample};
+use crate::machine::{self, MachineInfo};
+use crate::plan::PerformanceTarget;
 use crate::report::median;
-use crate::target::Target;
-use crate::{Options, ROUNDS, fsync};
+use crate::target::TargetCluster;
+use crate::{BenchOptions, ROUNDS, fsync};
 
 /// Number of keys in the baseline ("few") measurement.
 const FEW: u64 = 1_000;
 /// Number of warm-up commands needed to fill the bounded tables (audit records, events). After that each command also
 /// drops old records, as in a production cluster of any size.
-const WORN_AFTER: u64 = 100_000;
+const WARM_UP_COMMANDS: u64 = 100_000;
 /// Number of keys, sampled across all loaded ones, for the measurement that rarely hits a key twice. The other
 /// measurements use 1,000 of them, as many as the baseline has.
 const SPREAD: u64 = 20_000;
@@ -37,18 +37,18 @@ const DUE_AT_ONCE: u64 = 10_000;
 /// An expiry far enough away (ten years) not to be reached during the benchmark.
 const FAR: Duration = Duration::from_secs(10 * 365 * 24 * 3_600);
 /// How often to poll whether a tick has processed the last due key.
-const ASK_EVERY: Duration = Duration::from_millis(20);
+const TICK_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Timeout for ticks to process all due keys, however many keys the cluster has.
-const TICKS_WITHIN: Duration = Duration::from_secs(120);
+const TICKS_TIMEOUT: Duration = Duration::from_secs(120);
 /// Extra p99 latency tolerated during ticks, as an alternative to three times the idle p99: two 4 ms scheduler time
 /// slices plus the time to apply one tick.
-const PATIENCE_US: f64 = 12_000.0;
+const MAX_EXTRA_P99_US: f64 = 12_000.0;
 
 /// The report of the growth benchmark, as `--json` writes it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Growth {
+pub struct GrowthReport {
     /// The machine that the benchmark ran on.
-    pub machine: Machine,
+    pub machine: MachineInfo,
     /// Git commit that the benchmark was built from, or "unknown".
     pub commit: String,
     /// How many keys were loaded.
@@ -56,12 +56,12 @@ pub struct Growth {
     /// Keys created per second while loading them through the normal API.
     pub loaded_per_s: f64,
     /// One row per metric.
-    pub rows: Vec<Grown>,
+    pub rows: Vec<GrowthRow>,
 }
 
 /// One metric of the growth benchmark, measured with few keys and with many.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Grown {
+pub struct GrowthRow {
     /// Name of the metric.
     pub name: String,
     /// Unit of `few` and `many`: "us" or "fsyncs".
@@ -79,10 +79,10 @@ pub struct Grown {
 }
 
 /// The measurements taken at one key count (few or many).
-struct Side {
-    fsync: Option<Sample>,
-    one: Sample,
-    all: Sample,
+struct KeyCountSamples {
+    fsync: Option<LoadSample>,
+    one: LoadSample,
+    all: LoadSample,
     /// CPU time of all nodes per key whose timer fired, in microseconds.
     tick_us: Option<f64>,
 }
@@ -91,11 +91,15 @@ struct Side {
 ///
 /// # Errors
 /// The same as for [`crate::measure`].
-pub async fn run(options: &Options, keys: u64, progress: impl Fn(&str)) -> Result<Growth, Error> {
-    let target = Target::find(options).await?;
+pub async fn run(
+    options: &BenchOptions,
+    keys: u64,
+    progress: impl Fn(&str),
+) -> Result<GrowthReport, Error> {
+    let target = TargetCluster::find(options).await?;
     progress("getting ready");
-    let wires = Wires::open(&target).await?;
-    let bench = Bench { target: &target, wires: &wires, span: options.span };
+    let wires = ClusterConnections::open(&target).await?;
+    let bench = GrowthBench { target: &target, wires: &wires, span: options.span };
     progress("loading a thousand keys");
     let begun = Instant::now();
     let first = bench.load(FEW, after(FAR)).await?;
@@ -123,7 +127,7 @@ pub async fn run(options: &Options, keys: u64, progress: impl Fn(&str)) -> Resul
     let many = bench.side(&lifecycle, loaded_per_s).await?;
     progress("commands to keys all over");
     let others: Vec<String> = spread.into_iter().filter(|id| !some.contains(id)).collect();
-    let all_over = match others.len() > load::MOST_IN_FLIGHT {
+    let all_over = match others.len() > load::MAX_IN_FLIGHT {
         true => Some(bench.busy(&bench.lifecycle(&others), options.span * 3).await?),
         false => None,
     };
@@ -138,43 +142,51 @@ pub async fn run(options: &Options, keys: u64, progress: impl Fn(&str)) -> Resul
     let sides = median(calm).zip(median(disturbed));
     rows.extend(sides.map(|(calm, due)| beside("lifecycle_half_p99_due", calm, due)));
     let commit = machine::commit().to_owned();
-    Ok(Growth { machine: machine::this(), commit, keys, loaded_per_s, rows })
+    Ok(GrowthReport { machine: machine::this(), commit, keys, loaded_per_s, rows })
 }
 
-struct Bench<'a> {
-    target: &'a Target,
-    wires: &'a Wires,
+struct GrowthBench<'a> {
+    target: &'a TargetCluster,
+    wires: &'a ClusterConnections,
     span: Duration,
 }
 
-impl<'a> Bench<'a> {
+impl<'a> GrowthBench<'a> {
     /// Creates keys that expire at `expires_at`.
     async fn load(&self, count: u64, expires_at: Timestamp) -> Result<Vec<String>, Error> {
         conclave::create_keys(self.wires, count, Some(expires_at)).await
     }
 
     /// Builds the disable/enable workload for these keys, shuffled so that consecutive keys are stored far apart.
-    fn lifecycle(&self, ids: &[String]) -> Lifecycle<'a> {
+    fn lifecycle(&self, ids: &[String]) -> KeyToggleWorkload<'a> {
         let mut ids = ids.to_vec();
         // Key ids start with a timestamp and end with random digits, so sorting them reversed shuffles them.
         ids.sort_by_cached_key(|id| id.chars().rev().collect::<String>());
-        Lifecycle::on(self.wires, ids)
+        KeyToggleWorkload::on(self.wires, ids)
     }
 
-    async fn wear(&self, lifecycle: &Lifecycle<'_>) -> Result<(), Error> {
+    async fn wear(&self, lifecycle: &KeyToggleWorkload<'_>) -> Result<(), Error> {
         let mut given = 0;
-        while given < WORN_AFTER {
+        while given < WARM_UP_COMMANDS {
             given += self.busy(lifecycle, self.span).await?.calls;
         }
         Ok(())
     }
 
     /// Measures the workload at the highest rate that 64 concurrent commands reach.
-    async fn busy(&self, lifecycle: &Lifecycle<'_>, span: Duration) -> Result<Sample, Error> {
-        load::measure(lifecycle, Pace::InFlight(IN_FLIGHT), span, &self.target.pids).await
+    async fn busy(
+        &self,
+        lifecycle: &KeyToggleWorkload<'_>,
+        span: Duration,
+    ) -> Result<LoadSample, Error> {
+        load::measure(lifecycle, LoadPacing::InFlight(IN_FLIGHT), span, &self.target.pids).await
     }
 
-    async fn side(&self, lifecycle: &Lifecycle<'_>, loaded_per_s: f64) -> Result<Side, Error> {
+    async fn side(
+        &self,
+        lifecycle: &KeyToggleWorkload<'_>,
+        loaded_per_s: f64,
+    ) -> Result<KeyCountSamples, Error> {
         let (span, pids) = (self.span, &self.target.pids[..]);
         let mut sides = Vec::new();
         let fsync = match &self.target.disk {
@@ -182,11 +194,11 @@ impl<'a> Bench<'a> {
             None => None,
         };
         for in_flight in [1, IN_FLIGHT] {
-            let pace = Pace::InFlight(in_flight);
+            let pace = LoadPacing::InFlight(in_flight);
             sides.push(load::measure(lifecycle, pace, span * 3, pids).await?);
         }
         let tick_us = self.tick(loaded_per_s).await?;
-        Ok(Side { fsync, one: sides[0], all: sides[1], tick_us })
+        Ok(KeyCountSamples { fsync, one: sides[0], all: sides[1], tick_us })
     }
 
     /// Lets many keys expire at once on an idle cluster, and returns the CPU microseconds per key.
@@ -194,7 +206,7 @@ impl<'a> Bench<'a> {
         let due = due_after_loading(loaded_per_s);
         let last = last_of(self.load(DUE_AT_ONCE, due).await?);
         wait_for(due).await;
-        let meter = Meter::begin(&self.target.pids);
+        let meter = ResourceMeter::begin(&self.target.pids);
         self.wait_ticked(&last).await?;
         Ok(meter.end().cpu_s.map(|cpu_s| 1e6 * cpu_s / DUE_AT_ONCE as f64))
     }
@@ -203,11 +215,11 @@ impl<'a> Bench<'a> {
     /// due keys.
     async fn disturbed(
         &self,
-        lifecycle: &Lifecycle<'_>,
-        full: &Sample,
+        lifecycle: &KeyToggleWorkload<'_>,
+        full: &LoadSample,
         loaded_per_s: f64,
     ) -> Result<(f64, f64), Error> {
-        let pace = Pace::Rate(full.rate() / 2.0);
+        let pace = LoadPacing::Rate(full.rate() / 2.0);
         let pids = &self.target.pids[..];
         let calm = load::measure(lifecycle, pace, self.span, pids).await?;
         let due = due_after_loading(loaded_per_s);
@@ -227,11 +239,11 @@ impl<'a> Bench<'a> {
                 if entries.iter().any(|entry| entry.action == "ExpiryReached") {
                     return Ok(());
                 }
-                sleep(ASK_EVERY).await;
+                sleep(TICK_POLL_INTERVAL).await;
             }
         };
-        tokio::time::timeout(TICKS_WITHIN, ticked).await.map_err(|_| {
-            let text = format!("no tick came to key {key} within {} s", TICKS_WITHIN.as_secs());
+        tokio::time::timeout(TICKS_TIMEOUT, ticked).await.map_err(|_| {
+            let text = format!("no tick came to key {key} within {} s", TICKS_TIMEOUT.as_secs());
             Error::new(Reason::DeadlineExceeded, text, "see `conclave status` for the leader")
         })?
     }
@@ -260,12 +272,17 @@ async fn wait_for(moment: Timestamp) {
     sleep(Duration::try_from(left).unwrap_or_default()).await;
 }
 
-fn compare(few: &Side, many: &Side, all_over: Option<&Sample>) -> Vec<Grown> {
-    let cpu = |sample: &Sample| {
+fn compare(
+    few: &KeyCountSamples,
+    many: &KeyCountSamples,
+    all_over: Option<&LoadSample>,
+) -> Vec<GrowthRow> {
+    let cpu = |sample: &LoadSample| {
         sample.cost.cpu_s.filter(|_| sample.calls > 0).map(|s| 1e6 * s / sample.calls as f64)
     };
     // Express the latency as a multiple of the fsync latency measured in the same minute.
-    let in_syncs = |side: &Side| side.fsync.map(|fsync| side.one.median_us / fsync.median_us);
+    let in_syncs =
+        |side: &KeyCountSamples| side.fsync.map(|fsync| side.one.median_us / fsync.median_us);
     let rows = [
         ("lifecycle_64_cpu", "us", cpu(&few.all).zip(cpu(&many.all)), Some(1.3)),
         ("lifecycle_64_cpu_all_over", "us", cpu(&few.all).zip(all_over.and_then(cpu)), None),
@@ -279,17 +296,17 @@ fn compare(few: &Side, many: &Side, all_over: Option<&Sample>) -> Vec<Grown> {
     rows.into_iter().filter_map(row).collect()
 }
 
-fn grown(name: &str, unit: &str, few: f64, many: f64, at_most: Option<f64>) -> Grown {
+fn grown(name: &str, unit: &str, few: f64, many: f64, at_most: Option<f64>) -> GrowthRow {
     let ratio = many / few.max(f64::MIN_POSITIVE);
-    let met = at_most.map(|most| Aim::AtMost(most).is_met(ratio));
-    Grown { name: name.to_owned(), unit: unit.to_owned(), few, many, ratio, at_most, met }
+    let met = at_most.map(|most| PerformanceTarget::AtMost(most).is_met(ratio));
+    GrowthRow { name: name.to_owned(), unit: unit.to_owned(), few, many, ratio, at_most, met }
 }
 
 /// Builds the row for p99 latency during ticks, which may be 3 times or 12 ms higher, whichever is more.
-fn beside(name: &str, calm_us: f64, disturbed_us: f64) -> Grown {
+fn beside(name: &str, calm_us: f64, disturbed_us: f64) -> GrowthRow {
     let row = grown(name, "us", calm_us, disturbed_us, Some(3.0));
-    let met = disturbed_us <= (3.0 * calm_us).max(calm_us + PATIENCE_US);
-    Grown { met: Some(met), ..row }
+    let met = disturbed_us <= (3.0 * calm_us).max(calm_us + MAX_EXTRA_P99_US);
+    GrowthRow { met: Some(met), ..row }
 }
 
 #[cfg(test)]

@@ -42,7 +42,7 @@ pub const ROUNDS: usize = 5;
 
 /// Selects the cluster to benchmark and the measurements to run.
 #[derive(Debug)]
-pub struct Options {
+pub struct BenchOptions {
     /// Node addresses, `HOST:PORT`. The other nodes are discovered from any of them. Not needed with `dev`.
     pub addrs: Vec<String>,
     /// Folder of a development cluster on this machine.
@@ -59,7 +59,7 @@ pub struct Options {
 
 /// The result of a benchmark, in both output formats.
 #[derive(Debug)]
-pub struct Results {
+pub struct BenchResults {
     /// The report with all rounds.
     pub json: Value,
     /// The medians as a table.
@@ -73,18 +73,18 @@ pub struct Results {
 /// # Errors
 /// The cluster is unreachable or denies access, or a call failed during a measurement.
 pub fn measure<'a>(
-    options: &'a Options,
+    options: &'a BenchOptions,
     keys: Option<u64>,
     progress: &'a dyn Fn(&str),
-) -> LocalBoxFuture<'a, Result<Results, Error>> {
+) -> LocalBoxFuture<'a, Result<BenchResults, Error>> {
     Box::pin(async move {
         if let Some(keys) = keys {
             let growth = growth::run(options, keys, progress).await?;
-            return Ok(Results { json: json!(growth), text: text::of_growth(&growth) });
+            return Ok(BenchResults { json: json!(growth), text: text::of_growth(&growth) });
         }
         let measured = plan::chosen(&options.only)?;
-        let target = target::Target::find(options).await?;
+        let target = target::TargetCluster::find(options).await?;
         let report = rounds::run(&target, &measured, options.span, progress).await?;
-        Ok(Results { json: json!(report), text: text::of_report(&report) })
+        Ok(BenchResults { json: json!(report), text: text::of_report(&report) })
     })
 }

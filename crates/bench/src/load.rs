@@ -9,22 +9,22 @@ use futures::stream::{FuturesUnordered, StreamExt};
 use hdrhistogram::Histogram;
 use tokio::time::sleep;
 
-use crate::cpu::{Cost, Meter};
+use crate::cpu::{ResourceMeter, ResourceUsage};
 
 /// Duration of the unmeasured warm-up before each measurement, which opens connections and fills caches.
 const WARM_UP: Duration = Duration::from_millis(250);
 
 /// Maximum concurrent calls in fixed-rate mode. Further calls wait for a free slot, and the wait counts towards their
 /// latency.
-pub const MOST_IN_FLIGHT: usize = 256;
+pub const MAX_IN_FLIGHT: usize = 256;
 
 /// Precision of the latency histogram: three significant digits, for values up to a minute.
 const DIGITS: u8 = 3;
-const LONGEST_NS: u64 = 60_000_000_000;
+const MAX_LATENCY_NS: u64 = 60_000_000_000;
 
 /// The result of one measurement in one round.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub struct Sample {
+pub struct LoadSample {
     /// Number of completed calls.
     pub calls: u64,
     /// Duration of the measurement in seconds.
@@ -35,12 +35,12 @@ pub struct Sample {
     pub p99_us: f64,
     /// Total disk syncs on all nodes during the measurement, if the nodes report them.
     pub syncs: Option<u64>,
-    pub(crate) cost: Cost,
+    pub(crate) cost: ResourceUsage,
 }
 
 /// How the load generator schedules calls.
 #[derive(Clone, Copy, Debug)]
-pub enum Pace {
+pub enum LoadPacing {
     /// Closed loop: keep this many calls in flight.
     InFlight(usize),
     /// Open loop: start this many calls per second, regardless of when earlier calls complete.
@@ -48,7 +48,7 @@ pub enum Pace {
 }
 
 /// A workload that the load generator calls repeatedly. Each slot has at most one call in flight.
-pub trait Subject {
+pub trait BenchWorkload {
     /// Makes one call.
     ///
     /// # Errors
@@ -63,18 +63,18 @@ pub trait Subject {
 
 /// Measures `subject` for `span` after a short warm-up. Stops at the first failed call.
 pub async fn measure(
-    subject: &impl Subject,
-    pace: Pace,
+    subject: &impl BenchWorkload,
+    pace: LoadPacing,
     span: Duration,
     pids: &[i32],
-) -> Result<Sample, Error> {
-    drive(subject, pace, End::After(WARM_UP)).await?;
+) -> Result<LoadSample, Error> {
+    drive(subject, pace, StopCondition::After(WARM_UP)).await?;
     let before = subject.syncs().await;
-    let meter = Meter::begin(pids);
-    let timed = drive(subject, pace, End::After(span)).await?;
+    let meter = ResourceMeter::begin(pids);
+    let timed = drive(subject, pace, StopCondition::After(span)).await?;
     let sample = timed.sample(meter.end());
     let syncs = subject.syncs().await.zip(before).map(|(now, before)| now.saturating_sub(before));
-    Ok(Sample { syncs, ..sample })
+    Ok(LoadSample { syncs, ..sample })
 }
 
 /// Measures `subject` until `work` completes, and returns both results.
@@ -82,36 +82,37 @@ pub async fn measure(
 /// # Errors
 /// A call failed. The first failure stops the measurement.
 pub async fn measure_beside<T>(
-    subject: &impl Subject,
-    pace: Pace,
+    subject: &impl BenchWorkload,
+    pace: LoadPacing,
     work: impl Future<Output = T>,
-) -> Result<(Sample, T), Error> {
+) -> Result<(LoadSample, T), Error> {
     let is_done = Cell::new(false);
     let work = async {
         let result = work.await;
         is_done.set(true);
         Ok(result)
     };
-    let (timed, result) = tokio::try_join!(drive(subject, pace, End::Once(&is_done)), work)?;
-    Ok((timed.sample(Cost::default()), result))
+    let (timed, result) =
+        tokio::try_join!(drive(subject, pace, StopCondition::Once(&is_done)), work)?;
+    Ok((timed.sample(ResourceUsage::default()), result))
 }
 
 /// Measures the resource use of the processes while no calls are made for `span`.
-pub(crate) async fn rest(span: Duration, pids: &[i32]) -> Sample {
-    let meter = Meter::begin(pids);
+pub(crate) async fn rest(span: Duration, pids: &[i32]) -> LoadSample {
+    let meter = ResourceMeter::begin(pids);
     let begun = Instant::now();
     sleep(span).await;
-    Timed::new(begun).sample(meter.end())
+    LatencyRecorder::new(begun).sample(meter.end())
 }
 
 /// Measures repeated calls of `work` for `span`, on a thread that may block.
 pub(crate) async fn measure_blocking(
     mut work: impl FnMut() -> Result<(), Error> + Send + 'static,
     span: Duration,
-) -> Result<Sample, Error> {
-    let meter = Meter::begin(&[]);
+) -> Result<LoadSample, Error> {
+    let meter = ResourceMeter::begin(&[]);
     let timed = tokio::task::spawn_blocking(move || {
-        let timed = Timed::new(Instant::now());
+        let timed = LatencyRecorder::new(Instant::now());
         while timed.begun.elapsed() < span {
             let begun = Instant::now();
             work()?;
@@ -127,17 +128,21 @@ pub(crate) async fn measure_blocking(
 
 /// When the load generator stops: after a duration, or once a flag is set.
 #[derive(Clone, Copy)]
-enum End<'a> {
+enum StopCondition<'a> {
     After(Duration),
     Once(&'a Cell<bool>),
 }
 
-async fn drive(subject: &impl Subject, pace: Pace, end: End<'_>) -> Result<Timed, Error> {
-    let timed = Timed::new(Instant::now());
+async fn drive(
+    subject: &impl BenchWorkload,
+    pace: LoadPacing,
+    end: StopCondition<'_>,
+) -> Result<LatencyRecorder, Error> {
+    let timed = LatencyRecorder::new(Instant::now());
     let started = Cell::new(0_u64);
     let slots = match pace {
-        Pace::InFlight(slots) => slots,
-        Pace::Rate(_) => MOST_IN_FLIGHT,
+        LoadPacing::InFlight(slots) => slots,
+        LoadPacing::Rate(_) => MAX_IN_FLIGHT,
     };
     let mut running: FuturesUnordered<_> = (0..slots)
         .map(|slot| {
@@ -146,14 +151,14 @@ async fn drive(subject: &impl Subject, pace: Pace, end: End<'_>) -> Result<Timed
                 loop {
                     let number = started.replace(started.get() + 1);
                     let due = match pace {
-                        Pace::InFlight(_) => Instant::now(),
-                        Pace::Rate(rate) => {
+                        LoadPacing::InFlight(_) => Instant::now(),
+                        LoadPacing::Rate(rate) => {
                             timed.begun + Duration::from_secs_f64(number as f64 / rate)
                         }
                     };
                     let is_over = match end {
-                        End::After(span) => due >= timed.begun + span,
-                        End::Once(is_done) => is_done.get(),
+                        StopCondition::After(span) => due >= timed.begun + span,
+                        StopCondition::Once(is_done) => is_done.get(),
                     };
                     if is_over {
                         return Ok(());
@@ -185,27 +190,27 @@ async fn wait_for(due: Instant) -> Instant {
     }
 }
 
-struct Timed {
+struct LatencyRecorder {
     begun: Instant,
     latencies: RefCell<Histogram<u64>>,
 }
 
-impl Timed {
-    fn new(begun: Instant) -> Timed {
-        let latencies = Histogram::new_with_bounds(1, LONGEST_NS, DIGITS);
+impl LatencyRecorder {
+    fn new(begun: Instant) -> LatencyRecorder {
+        let latencies = Histogram::new_with_bounds(1, MAX_LATENCY_NS, DIGITS);
         let latencies = RefCell::new(latencies.expect("the bounds are constants that fit"));
-        Timed { begun, latencies }
+        LatencyRecorder { begun, latencies }
     }
 
     fn note(&self, begun: Instant) {
-        let took = u64::try_from(begun.elapsed().as_nanos()).unwrap_or(LONGEST_NS);
+        let took = u64::try_from(begun.elapsed().as_nanos()).unwrap_or(MAX_LATENCY_NS);
         self.latencies.borrow_mut().saturating_record(took.max(1));
     }
 
-    fn sample(&self, cost: Cost) -> Sample {
+    fn sample(&self, cost: ResourceUsage) -> LoadSample {
         let latencies = self.latencies.borrow();
         let micros = |quantile| latencies.value_at_quantile(quantile) as f64 / 1_000.0;
-        Sample {
+        LoadSample {
             calls: latencies.len(),
             seconds: self.begun.elapsed().as_secs_f64(),
             median_us: micros(0.5),
@@ -228,14 +233,14 @@ mod tests {
 
     /// A workload that takes a millisecond per call and tracks its peak concurrency.
     #[derive(Default)]
-    struct Slow {
+    struct SlowWorkload {
         now: Cell<usize>,
         most: Cell<usize>,
         fails_at: Option<u64>,
         calls: Rc<Cell<u64>>,
     }
 
-    impl Subject for Slow {
+    impl BenchWorkload for SlowWorkload {
         async fn call(&self, _: usize) -> Result<(), Error> {
             self.now.set(self.now.get() + 1);
             self.most.set(self.most.get().max(self.now.get()));
@@ -248,11 +253,13 @@ mod tests {
 
     #[tokio::test]
     async fn so_many_calls_are_under_way_and_all_are_counted() {
-        let slow = Slow::default();
+        let slow = SlowWorkload::default();
         let timed =
-            drive(&slow, Pace::InFlight(5), End::After(Duration::from_millis(50))).await.unwrap();
+            drive(&slow, LoadPacing::InFlight(5), StopCondition::After(Duration::from_millis(50)))
+                .await
+                .unwrap();
         assert_eq!(slow.most.get(), 5);
-        let sample = timed.sample(Cost::default());
+        let sample = timed.sample(ResourceUsage::default());
         assert_eq!(sample.calls, slow.calls.get());
         assert!(sample.median_us >= 1_000.0 && sample.p99_us >= sample.median_us, "{sample:?}");
         assert!(sample.seconds >= 0.05, "{sample:?}");
@@ -260,45 +267,56 @@ mod tests {
 
     #[tokio::test]
     async fn at_a_rate_the_number_of_calls_is_known() {
-        let slow = Slow::default();
-        let timed = drive(&slow, Pace::Rate(1_000.0), End::After(Duration::from_millis(100)))
-            .await
-            .unwrap();
-        assert_eq!(timed.sample(Cost::default()).calls, 100);
+        let slow = SlowWorkload::default();
+        let timed = drive(
+            &slow,
+            LoadPacing::Rate(1_000.0),
+            StopCondition::After(Duration::from_millis(100)),
+        )
+        .await
+        .unwrap();
+        assert_eq!(timed.sample(ResourceUsage::default()).calls, 100);
     }
 
     /// A workload that cannot keep up must show as higher latency, not as a lower rate (no coordinated omission).
     #[tokio::test]
     async fn waiting_for_a_free_slot_counts() {
-        struct One(tokio::sync::Mutex<()>);
-        impl Subject for One {
+        struct SerialWorkload(tokio::sync::Mutex<()>);
+        impl BenchWorkload for SerialWorkload {
             async fn call(&self, _: usize) -> Result<(), Error> {
                 let _alone = self.0.lock().await;
                 sleep(Duration::from_millis(2)).await;
                 Ok(())
             }
         }
-        let one = One(tokio::sync::Mutex::default());
-        let timed =
-            drive(&one, Pace::Rate(5_000.0), End::After(Duration::from_millis(100))).await.unwrap();
-        let sample = timed.sample(Cost::default());
+        let one = SerialWorkload(tokio::sync::Mutex::default());
+        let timed = drive(
+            &one,
+            LoadPacing::Rate(5_000.0),
+            StopCondition::After(Duration::from_millis(100)),
+        )
+        .await
+        .unwrap();
+        let sample = timed.sample(ResourceUsage::default());
         assert_eq!(sample.calls, 500);
         assert!(sample.p99_us > 500_000.0, "500 calls of 2 ms one by one: {sample:?}");
     }
 
     #[tokio::test]
     async fn calls_go_on_beside_other_work_and_no_longer() {
-        let slow = Slow::default();
+        let slow = SlowWorkload::default();
         let work = sleep(Duration::from_millis(50));
-        let (sample, ()) = measure_beside(&slow, Pace::InFlight(2), work).await.unwrap();
+        let (sample, ()) = measure_beside(&slow, LoadPacing::InFlight(2), work).await.unwrap();
         assert_eq!(sample.calls, slow.calls.get());
         assert!(sample.calls > 2 && (0.05..5.0).contains(&sample.seconds), "{sample:?}");
     }
 
     #[tokio::test]
     async fn a_failure_ends_it() {
-        let slow = Slow { fails_at: Some(3), ..Slow::default() };
-        let failed = drive(&slow, Pace::InFlight(1), End::After(Duration::from_secs(60))).await;
+        let slow = SlowWorkload { fails_at: Some(3), ..SlowWorkload::default() };
+        let failed =
+            drive(&slow, LoadPacing::InFlight(1), StopCondition::After(Duration::from_secs(60)))
+                .await;
         assert_eq!(failed.err(), Some(no()));
     }
 

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 /// The hardware and kernel of the machine that a benchmark ran on.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Machine {
+pub struct MachineInfo {
     /// CPU model name.
     pub cpu: String,
     /// Number of CPU cores.
@@ -17,12 +17,12 @@ pub struct Machine {
 }
 
 /// Describes the local machine.
-pub(crate) fn this() -> Machine {
+pub(crate) fn this() -> MachineInfo {
     let cpus = CpuInfo::current().ok();
     let model = cpus.as_ref().and_then(|cpus| cpus.model_name(0).map(str::to_owned));
     let system = rustix::system::uname();
     let text = |text: &std::ffi::CStr| text.to_string_lossy().into_owned();
-    Machine {
+    MachineInfo {
         cpu: model.unwrap_or_else(|| std::env::consts::ARCH.to_owned()),
         cores: cpus.map_or(1, |cpus| cpus.num_cores()),
         memory_mib: Meminfo::current().map_or(0, |memory| memory.mem_total >> 20),

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Parser;
-use conclave_bench::{BenchArgs, Options};
+use conclave_bench::{BenchArgs, BenchOptions};
 use conclave_client::{Error, Reason};
 
 /// Measure the performance of a Conclave cluster and compare it with baselines
@@ -55,7 +55,7 @@ async fn main() -> ExitCode {
 }
 
 async fn run(args: Args) -> Result<String, Error> {
-    let options = Options {
+    let options = BenchOptions {
         addrs: args.addr,
         dev: args.bench.dir,
         ca_cert: args.ca_cert,

@@ -2,8 +2,8 @@
 
 use std::fmt::Write;
 
-use crate::plan::{Aim, ROWS};
-use crate::report::{Report, Reported};
+use crate::plan::{PerformanceTarget, ROWS};
+use crate::report::{BenchReport, ReportRow};
 
 /// Marker lines that enclose the generated section of the page.
 const BEGIN: &str = "<!-- measured: begin -->";
@@ -13,7 +13,7 @@ const END: &str = "<!-- measured: end -->";
 ///
 /// # Errors
 /// The page lacks the two marker lines that enclose the section.
-pub fn renewed(page: &str, report: &Report) -> Result<String, String> {
+pub fn renewed(page: &str, report: &BenchReport) -> Result<String, String> {
     let cut = page
         .split_once(BEGIN)
         .and_then(|(before, rest)| rest.split_once(END).map(|(_, after)| (before, after)));
@@ -34,27 +34,27 @@ pub fn figure(value: f64) -> String {
 /// Formats the target of the named row, such as `<= 1.5`. Returns an empty string if the row has none.
 pub fn aim(name: &str) -> String {
     match ROWS.iter().find(|row| row.name == name).and_then(|row| row.aim) {
-        Some(Aim::AtMost(most)) => format!("<= {most}"),
-        Some(Aim::AtLeast(least)) => format!(">= {least}"),
+        Some(PerformanceTarget::AtMost(most)) => format!("<= {most}"),
+        Some(PerformanceTarget::AtLeast(least)) => format!(">= {least}"),
         None => String::new(),
     }
 }
 
 /// Returns whether a row meets its target, or `None` if it has no target or its baseline was not measured.
-pub fn is_met(reported: &Reported) -> Option<bool> {
+pub fn is_met(reported: &ReportRow) -> Option<bool> {
     let row = ROWS.iter().find(|row| row.name == reported.name)?;
     let judged = if row.baseline.is_some() { reported.ratio? } else { reported.value };
     Some(row.aim?.is_met(judged))
 }
 
-fn part(report: &Report) -> String {
+fn part(report: &BenchReport) -> String {
     let mut text = String::new();
     // Writing into a String cannot fail.
     let _ = head(&mut text, report).and_then(|()| rows(&mut text, report));
     text + &chart(report)
 }
 
-fn head(text: &mut String, report: &Report) -> std::fmt::Result {
+fn head(text: &mut String, report: &BenchReport) -> std::fmt::Result {
     let machine = &report.machine;
     writeln!(
         text,
@@ -68,7 +68,7 @@ fn head(text: &mut String, report: &Report) -> std::fmt::Result {
     )
 }
 
-fn rows(text: &mut String, report: &Report) -> std::fmt::Result {
+fn rows(text: &mut String, report: &BenchReport) -> std::fmt::Result {
     writeln!(text, "| row | value | unit | baseline | ratio | aim | CPU µs per call | idle % |")?;
     writeln!(text, "|---|---:|---|---|---:|---|---:|---:|")?;
     let some = |value: Option<f64>| value.map(figure).unwrap_or_default();
@@ -95,7 +95,7 @@ fn rows(text: &mut String, report: &Report) -> std::fmt::Result {
 }
 
 /// Renders a Mermaid bar chart of calls per second, for echo and the rows that use it as their baseline.
-fn chart(report: &Report) -> String {
+fn chart(report: &BenchReport) -> String {
     let bars: Vec<_> = report.rows.iter().filter(|row| row.unit == "1/s").collect();
     let bars: Vec<_> = bars
         .into_iter()
@@ -126,10 +126,10 @@ fn grouped(value: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::machine::Machine;
+    use crate::machine::MachineInfo;
 
-    fn report() -> Report {
-        let row = |name: &str, value: f64, unit: &str, ratio: Option<f64>| Reported {
+    fn report() -> BenchReport {
+        let row = |name: &str, value: f64, unit: &str, ratio: Option<f64>| ReportRow {
             name: name.to_owned(),
             value,
             unit: unit.to_owned(),
@@ -138,8 +138,12 @@ mod tests {
             cpu_us_per_call: Some(12.345),
             idle_percent: None,
         };
-        Report {
-            machine: Machine { cpu: "a processor".to_owned(), cores: 2, ..Machine::default() },
+        BenchReport {
+            machine: MachineInfo {
+                cpu: "a processor".to_owned(),
+                cores: 2,
+                ..MachineInfo::default()
+            },
             commit: "0123456789ab".to_owned(),
             rounds: vec![Vec::new(); 5],
             rows: vec![

@@ -10,17 +10,17 @@ use conclave_proto::v1::EchoDepth;
 pub struct Measurement {
     /// Name of the measurement in the report.
     pub name: &'static str,
-    pub(crate) work: Work,
-    pub(crate) load: Load,
+    pub(crate) work: WorkloadKind,
+    pub(crate) load: LoadLevel,
 }
 
 /// The operation that a measurement repeats.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) enum Work {
+pub(crate) enum WorkloadKind {
     /// Echo of 64 bytes. The depth selects how many stages of an Encrypt request the server also runs.
     Echo(EchoDepth),
     /// Encrypt of 64 bytes.
-    Encrypt(Where),
+    Encrypt(NodeSelector),
     /// Encrypt of 64 bytes as a JSON request to the leader.
     EncryptJson,
     /// Encrypt of 64 bytes by OpenBao.
@@ -41,7 +41,7 @@ pub(crate) enum Work {
 
 /// Selects the node or nodes that receive the requests.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Where {
+pub enum NodeSelector {
     /// The leader.
     Leader,
     /// One of the followers.
@@ -52,7 +52,7 @@ pub enum Where {
 
 /// The load level of a measurement.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) enum Load {
+pub(crate) enum LoadLevel {
     /// Closed loop with this many concurrent calls.
     InFlight(usize),
     /// Open loop at half the rate that the named measurement reached in the same round.
@@ -61,21 +61,21 @@ pub(crate) enum Load {
 
 /// Defines a report row: a metric of one measurement, with an optional baseline and target.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Row {
+pub struct ReportRowSpec {
     /// Name of the row, as shown in the report and accepted by `--only`.
     pub name: &'static str,
     /// Name of the measurement that the row's value comes from.
     pub of: &'static str,
-    pub(crate) figure: Figure,
+    pub(crate) figure: RowMetric,
     /// Name of the baseline measurement, whose value for the same metric the row is compared with.
     pub baseline: Option<&'static str>,
     /// The target stated in `docs/performance.md`. Applies to the ratio if the row has a baseline.
-    pub aim: Option<Aim>,
+    pub aim: Option<PerformanceTarget>,
 }
 
 /// The metric that a report row extracts from a measurement.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) enum Figure {
+pub(crate) enum RowMetric {
     /// Calls per second.
     Rate,
     /// Median latency in microseconds.
@@ -96,19 +96,19 @@ pub(crate) enum Figure {
 
 /// A performance target: an upper or lower bound on a metric.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Aim {
+pub enum PerformanceTarget {
     /// The value must not exceed this bound.
     AtMost(f64),
     /// The value must not fall below this bound.
     AtLeast(f64),
 }
 
-impl Aim {
+impl PerformanceTarget {
     /// Returns whether `figure` meets the target.
     pub fn is_met(self, figure: f64) -> bool {
         match self {
-            Aim::AtMost(most) => figure <= most,
-            Aim::AtLeast(least) => figure >= least,
+            PerformanceTarget::AtMost(most) => figure <= most,
+            PerformanceTarget::AtLeast(least) => figure >= least,
         }
     }
 }
@@ -125,90 +125,90 @@ const FSYNC: &str = "fsync";
 
 /// All measurements in the order that a round runs them. Each is placed close to its baseline.
 pub const MEASUREMENTS: [Measurement; 23] = [
-    measure("idle", Work::Idle, 0),
-    measure("cipher", Work::Cipher, 1),
-    measure(ECHO, Work::Echo(EchoDepth::Bare), 64),
-    measure("echo_authenticated", Work::Echo(EchoDepth::Authenticated), 64),
-    measure("echo_barrier", Work::Echo(EchoDepth::Barrier), 64),
-    measure("echo_permitted", Work::Echo(EchoDepth::Permitted), 64),
-    measure("echo_encrypted", Work::Echo(EchoDepth::Encrypted), 64),
-    measure("echo_audited", Work::Echo(EchoDepth::Audited), 64),
-    measure(ENCRYPT, Work::Encrypt(Where::Leader), 64),
-    measure(JSON, Work::EncryptJson, 64),
-    measure(BAO, Work::BaoEncrypt, 64),
-    measure(BAO_ONE, Work::BaoEncrypt, 1),
-    measure("encrypt_json_1", Work::EncryptJson, 1),
-    measure("encrypt_follower_64", Work::Encrypt(Where::Follower), 64),
-    measure("encrypt_all_64", Work::Encrypt(Where::All), 64),
-    half("echo_half", Work::Echo(EchoDepth::Bare), ENCRYPT),
-    half("encrypt_half", Work::Encrypt(Where::Leader), ENCRYPT),
-    measure(FSYNC, Work::Fsync, 1),
-    measure("lifecycle_1", Work::Lifecycle, 1),
-    measure(ETCD_ONE, Work::EtcdPut, 1),
-    measure("lifecycle_64", Work::Lifecycle, 64),
-    measure(ETCD, Work::EtcdPut, 64),
-    measure(BAO_PUT, Work::BaoPut, 64),
+    measure("idle", WorkloadKind::Idle, 0),
+    measure("cipher", WorkloadKind::Cipher, 1),
+    measure(ECHO, WorkloadKind::Echo(EchoDepth::Bare), 64),
+    measure("echo_authenticated", WorkloadKind::Echo(EchoDepth::Authenticated), 64),
+    measure("echo_barrier", WorkloadKind::Echo(EchoDepth::Barrier), 64),
+    measure("echo_permitted", WorkloadKind::Echo(EchoDepth::Permitted), 64),
+    measure("echo_encrypted", WorkloadKind::Echo(EchoDepth::Encrypted), 64),
+    measure("echo_audited", WorkloadKind::Echo(EchoDepth::Audited), 64),
+    measure(ENCRYPT, WorkloadKind::Encrypt(NodeSelector::Leader), 64),
+    measure(JSON, WorkloadKind::EncryptJson, 64),
+    measure(BAO, WorkloadKind::BaoEncrypt, 64),
+    measure(BAO_ONE, WorkloadKind::BaoEncrypt, 1),
+    measure("encrypt_json_1", WorkloadKind::EncryptJson, 1),
+    measure("encrypt_follower_64", WorkloadKind::Encrypt(NodeSelector::Follower), 64),
+    measure("encrypt_all_64", WorkloadKind::Encrypt(NodeSelector::All), 64),
+    half("echo_half", WorkloadKind::Echo(EchoDepth::Bare), ENCRYPT),
+    half("encrypt_half", WorkloadKind::Encrypt(NodeSelector::Leader), ENCRYPT),
+    measure(FSYNC, WorkloadKind::Fsync, 1),
+    measure("lifecycle_1", WorkloadKind::Lifecycle, 1),
+    measure(ETCD_ONE, WorkloadKind::EtcdPut, 1),
+    measure("lifecycle_64", WorkloadKind::Lifecycle, 64),
+    measure(ETCD, WorkloadKind::EtcdPut, 64),
+    measure(BAO_PUT, WorkloadKind::BaoPut, 64),
 ];
 
 /// All rows of the report.
-pub const ROWS: [Row; 32] = [
-    row("echo", ECHO, Figure::Rate),
-    row("echo_authenticated", "echo_authenticated", Figure::Rate).beside(ECHO),
-    row("echo_barrier", "echo_barrier", Figure::Rate).beside(ECHO),
-    row("echo_permitted", "echo_permitted", Figure::Rate).beside(ECHO),
-    row("echo_encrypted", "echo_encrypted", Figure::Rate).beside(ECHO),
-    row("echo_audited", "echo_audited", Figure::Rate).beside(ECHO),
-    row(ENCRYPT, ENCRYPT, Figure::Rate).beside(ECHO).least(0.7),
-    row("encrypt_leader_64_cpu", ENCRYPT, Figure::Cpu).beside(ECHO).most(1.5),
-    row("encrypt_64_bao", ENCRYPT, Figure::PerCpuSecond).beside(BAO).least(8.0),
-    row("encrypt_json_64_cpu", JSON, Figure::Cpu).beside(ENCRYPT).most(2.0),
-    row("encrypt_json_64_bao", JSON, Figure::PerCpuSecond).beside(BAO).least(1.0),
-    row("encrypt_json_1_bao", "encrypt_json_1", Figure::Median).beside(BAO_ONE).most(1.0),
-    row("encrypt_follower_64", "encrypt_follower_64", Figure::Rate).beside(ECHO),
-    row("encrypt_follower_64_cpu", "encrypt_follower_64", Figure::Cpu).beside(ECHO).most(2.0),
-    row("encrypt_all_64", "encrypt_all_64", Figure::PerCpuSecond).beside(ENCRYPT).least(0.85),
-    row("encrypt_half_p99", "encrypt_half", Figure::P99).beside("echo_half").most(2.0),
-    row("cipher", "cipher", Figure::Rate),
-    row(FSYNC, FSYNC, Figure::Median),
-    row("lifecycle_1", "lifecycle_1", Figure::Median).beside(FSYNC).most(10.0),
-    row("lifecycle_1_etcd", "lifecycle_1", Figure::Median).beside(ETCD_ONE).most(1.1),
-    row("lifecycle_1_p99", "lifecycle_1", Figure::P99).beside(ETCD_ONE),
-    row("lifecycle_1_syncs", "lifecycle_1", Figure::Syncs).beside(ETCD_ONE),
-    row(ETCD_ONE, ETCD_ONE, Figure::Median),
-    row("lifecycle_64", "lifecycle_64", Figure::Rate).beside(ETCD).least(1.0),
-    row("lifecycle_64_median", "lifecycle_64", Figure::Median).beside(ETCD),
-    row("lifecycle_64_p99", "lifecycle_64", Figure::P99).beside(ETCD),
-    row("lifecycle_64_cpu", "lifecycle_64", Figure::Cpu).beside(ETCD).most(1.2),
-    row("lifecycle_64_syncs", "lifecycle_64", Figure::Syncs).beside(ETCD),
-    row("lifecycle_64_bao", "lifecycle_64", Figure::Rate).beside(BAO_PUT).least(4.0),
-    row(ETCD, ETCD, Figure::Rate),
-    row("idle_cpu", "idle", Figure::CpuPercent).most(1.0),
-    row("idle_memory", "idle", Figure::Memory).most(80.0),
+pub const ROWS: [ReportRowSpec; 32] = [
+    row("echo", ECHO, RowMetric::Rate),
+    row("echo_authenticated", "echo_authenticated", RowMetric::Rate).beside(ECHO),
+    row("echo_barrier", "echo_barrier", RowMetric::Rate).beside(ECHO),
+    row("echo_permitted", "echo_permitted", RowMetric::Rate).beside(ECHO),
+    row("echo_encrypted", "echo_encrypted", RowMetric::Rate).beside(ECHO),
+    row("echo_audited", "echo_audited", RowMetric::Rate).beside(ECHO),
+    row(ENCRYPT, ENCRYPT, RowMetric::Rate).beside(ECHO).least(0.7),
+    row("encrypt_leader_64_cpu", ENCRYPT, RowMetric::Cpu).beside(ECHO).most(1.5),
+    row("encrypt_64_bao", ENCRYPT, RowMetric::PerCpuSecond).beside(BAO).least(8.0),
+    row("encrypt_json_64_cpu", JSON, RowMetric::Cpu).beside(ENCRYPT).most(2.0),
+    row("encrypt_json_64_bao", JSON, RowMetric::PerCpuSecond).beside(BAO).least(1.0),
+    row("encrypt_json_1_bao", "encrypt_json_1", RowMetric::Median).beside(BAO_ONE).most(1.0),
+    row("encrypt_follower_64", "encrypt_follower_64", RowMetric::Rate).beside(ECHO),
+    row("encrypt_follower_64_cpu", "encrypt_follower_64", RowMetric::Cpu).beside(ECHO).most(2.0),
+    row("encrypt_all_64", "encrypt_all_64", RowMetric::PerCpuSecond).beside(ENCRYPT).least(0.85),
+    row("encrypt_half_p99", "encrypt_half", RowMetric::P99).beside("echo_half").most(2.0),
+    row("cipher", "cipher", RowMetric::Rate),
+    row(FSYNC, FSYNC, RowMetric::Median),
+    row("lifecycle_1", "lifecycle_1", RowMetric::Median).beside(FSYNC).most(10.0),
+    row("lifecycle_1_etcd", "lifecycle_1", RowMetric::Median).beside(ETCD_ONE).most(1.1),
+    row("lifecycle_1_p99", "lifecycle_1", RowMetric::P99).beside(ETCD_ONE),
+    row("lifecycle_1_syncs", "lifecycle_1", RowMetric::Syncs).beside(ETCD_ONE),
+    row(ETCD_ONE, ETCD_ONE, RowMetric::Median),
+    row("lifecycle_64", "lifecycle_64", RowMetric::Rate).beside(ETCD).least(1.0),
+    row("lifecycle_64_median", "lifecycle_64", RowMetric::Median).beside(ETCD),
+    row("lifecycle_64_p99", "lifecycle_64", RowMetric::P99).beside(ETCD),
+    row("lifecycle_64_cpu", "lifecycle_64", RowMetric::Cpu).beside(ETCD).most(1.2),
+    row("lifecycle_64_syncs", "lifecycle_64", RowMetric::Syncs).beside(ETCD),
+    row("lifecycle_64_bao", "lifecycle_64", RowMetric::Rate).beside(BAO_PUT).least(4.0),
+    row(ETCD, ETCD, RowMetric::Rate),
+    row("idle_cpu", "idle", RowMetric::CpuPercent).most(1.0),
+    row("idle_memory", "idle", RowMetric::Memory).most(80.0),
 ];
 
-const fn measure(name: &'static str, work: Work, in_flight: usize) -> Measurement {
-    Measurement { name, work, load: Load::InFlight(in_flight) }
+const fn measure(name: &'static str, work: WorkloadKind, in_flight: usize) -> Measurement {
+    Measurement { name, work, load: LoadLevel::InFlight(in_flight) }
 }
 
-const fn half(name: &'static str, work: Work, of: &'static str) -> Measurement {
-    Measurement { name, work, load: Load::HalfOf(of) }
+const fn half(name: &'static str, work: WorkloadKind, of: &'static str) -> Measurement {
+    Measurement { name, work, load: LoadLevel::HalfOf(of) }
 }
 
-const fn row(name: &'static str, of: &'static str, figure: Figure) -> Row {
-    Row { name, of, figure, baseline: None, aim: None }
+const fn row(name: &'static str, of: &'static str, figure: RowMetric) -> ReportRowSpec {
+    ReportRowSpec { name, of, figure, baseline: None, aim: None }
 }
 
-impl Row {
-    const fn beside(self, baseline: &'static str) -> Row {
-        Row { baseline: Some(baseline), ..self }
+impl ReportRowSpec {
+    const fn beside(self, baseline: &'static str) -> ReportRowSpec {
+        ReportRowSpec { baseline: Some(baseline), ..self }
     }
 
-    const fn most(self, most: f64) -> Row {
-        Row { aim: Some(Aim::AtMost(most)), ..self }
+    const fn most(self, most: f64) -> ReportRowSpec {
+        ReportRowSpec { aim: Some(PerformanceTarget::AtMost(most)), ..self }
     }
 
-    const fn least(self, least: f64) -> Row {
-        Row { aim: Some(Aim::AtLeast(least)), ..self }
+    const fn least(self, least: f64) -> ReportRowSpec {
+        ReportRowSpec { aim: Some(PerformanceTarget::AtLeast(least)), ..self }
     }
 
     /// Returns the names of the row's own measurement and of its baseline.
@@ -231,9 +231,9 @@ pub(crate) fn chosen(only: &[String]) -> Result<Vec<Measurement>, Error> {
     }
     let wanted =
         ROWS.iter().filter(|row| only.is_empty() || only.iter().any(|name| name == row.name));
-    let mut names: BTreeSet<_> = wanted.flat_map(Row::needs).collect();
+    let mut names: BTreeSet<_> = wanted.flat_map(ReportRowSpec::needs).collect();
     for measurement in &MEASUREMENTS {
-        if let Load::HalfOf(whole) = measurement.load
+        if let LoadLevel::HalfOf(whole) = measurement.load
             && names.contains(measurement.name)
         {
             names.insert(whole);
@@ -258,7 +258,7 @@ mod tests {
         assert_eq!(measured.len(), MEASUREMENTS.len());
         let rows: BTreeSet<_> = ROWS.iter().map(|row| row.name).collect();
         assert_eq!(rows.len(), ROWS.len());
-        assert!(ROWS.iter().flat_map(Row::needs).all(|name| measured.contains(name)));
+        assert!(ROWS.iter().flat_map(ReportRowSpec::needs).all(|name| measured.contains(name)));
         assert_eq!(names(&[]).len(), MEASUREMENTS.len(), "nothing is measured in vain");
     }
 
@@ -266,7 +266,7 @@ mod tests {
     #[test]
     fn a_half_comes_after_its_whole() {
         for (place, measurement) in MEASUREMENTS.iter().enumerate() {
-            if let Load::HalfOf(whole) = measurement.load {
+            if let LoadLevel::HalfOf(whole) = measurement.load {
                 assert!(MEASUREMENTS[..place].iter().any(|earlier| earlier.name == whole));
             }
         }

@@ -4,29 +4,29 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::load::Sample;
-use crate::machine::Machine;
-use crate::plan::{Figure, MEASUREMENTS, ROWS, Row};
+use crate::load::LoadSample;
+use crate::machine::MachineInfo;
+use crate::plan::{MEASUREMENTS, ROWS, ReportRowSpec, RowMetric};
 
 /// The samples of one round, by measurement name.
-pub(crate) type Round = BTreeMap<&'static str, Sample>;
+pub(crate) type RoundSamples = BTreeMap<&'static str, LoadSample>;
 
 /// The benchmark report, as `--json` writes it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Report {
+pub struct BenchReport {
     /// The machine that the benchmark ran on.
-    pub machine: Machine,
+    pub machine: MachineInfo,
     /// Git commit that the benchmark was built from, or "unknown".
     pub commit: String,
     /// The raw measurements of each round.
-    pub rounds: Vec<Vec<Measured>>,
+    pub rounds: Vec<Vec<MeasurementResult>>,
     /// The summary rows, each with the median over all rounds.
-    pub rows: Vec<Reported>,
+    pub rows: Vec<ReportRow>,
 }
 
 /// The result of one measurement in one round.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Measured {
+pub struct MeasurementResult {
     /// Name of the measurement.
     pub name: String,
     /// Number of completed calls.
@@ -51,7 +51,7 @@ pub struct Measured {
 
 /// One summary row of the report: a metric's median over all rounds, compared with its baseline.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Reported {
+pub struct ReportRow {
     /// Name of the row.
     pub name: String,
     /// The metric's median over all rounds.
@@ -68,9 +68,9 @@ pub struct Reported {
     pub idle_percent: Option<f64>,
 }
 
-impl Report {
-    pub(crate) fn new(machine: Machine, commit: &str, rounds: &[Round]) -> Report {
-        Report {
+impl BenchReport {
+    pub(crate) fn new(machine: MachineInfo, commit: &str, rounds: &[RoundSamples]) -> BenchReport {
+        BenchReport {
             machine,
             commit: commit.to_owned(),
             rounds: rounds.iter().map(all_of).collect(),
@@ -79,20 +79,20 @@ impl Report {
     }
 
     /// Returns the summary row with this name.
-    pub fn row(&self, name: &str) -> Option<&Reported> {
+    pub fn row(&self, name: &str) -> Option<&ReportRow> {
         self.rows.iter().find(|row| row.name == name)
     }
 }
 
-fn all_of(round: &Round) -> Vec<Measured> {
+fn all_of(round: &RoundSamples) -> Vec<MeasurementResult> {
     let in_order = MEASUREMENTS.iter().filter_map(|measurement| {
         round.get(measurement.name).map(|sample| measured(measurement.name, sample))
     });
     in_order.collect()
 }
 
-fn measured(name: &str, sample: &Sample) -> Measured {
-    Measured {
+fn measured(name: &str, sample: &LoadSample) -> MeasurementResult {
+    MeasurementResult {
         name: name.to_owned(),
         calls: sample.calls,
         seconds: sample.seconds,
@@ -107,11 +107,12 @@ fn measured(name: &str, sample: &Sample) -> Measured {
 }
 
 /// Summarizes a row over all rounds. Returns `None` if its metric was not measured.
-fn reported(row: &Row, rounds: &[Round]) -> Option<Reported> {
-    let figure = |round: &Round, name: &str| row.figure.of(round.get(name)?);
-    let median_of = |of: &dyn Fn(&Round) -> Option<f64>| median(rounds.iter().filter_map(of));
-    let sample = |round: &Round| round.get(row.of).copied();
-    Some(Reported {
+fn reported(row: &ReportRowSpec, rounds: &[RoundSamples]) -> Option<ReportRow> {
+    let figure = |round: &RoundSamples, name: &str| row.figure.of(round.get(name)?);
+    let median_of =
+        |of: &dyn Fn(&RoundSamples) -> Option<f64>| median(rounds.iter().filter_map(of));
+    let sample = |round: &RoundSamples| round.get(row.of).copied();
+    Some(ReportRow {
         name: row.name.to_owned(),
         value: median_of(&|round| figure(round, row.of))?,
         unit: row.figure.unit().to_owned(),
@@ -120,7 +121,7 @@ fn reported(row: &Row, rounds: &[Round]) -> Option<Reported> {
             let baseline = figure(round, row.baseline?).filter(|baseline| *baseline > 0.0)?;
             Some(figure(round, row.of)? / baseline)
         }),
-        cpu_us_per_call: median_of(&|round| Figure::Cpu.of(&sample(round)?)),
+        cpu_us_per_call: median_of(&|round| RowMetric::Cpu.of(&sample(round)?)),
         idle_percent: median_of(&|round| sample(round)?.cost.idle_percent),
     })
 }
@@ -135,36 +136,36 @@ pub(crate) fn median(values: impl IntoIterator<Item = f64>) -> Option<f64> {
     }
 }
 
-impl Sample {
+impl LoadSample {
     /// Returns the calls per second.
     pub(crate) fn rate(&self) -> f64 {
         self.calls as f64 / self.seconds
     }
 }
 
-impl Figure {
-    fn of(self, sample: &Sample) -> Option<f64> {
+impl RowMetric {
+    fn of(self, sample: &LoadSample) -> Option<f64> {
         let calls = Some(sample.calls as f64).filter(|calls| *calls > 0.0);
         match self {
-            Figure::Rate => Some(sample.rate()),
-            Figure::Median => Some(sample.median_us),
-            Figure::P99 => Some(sample.p99_us),
-            Figure::Cpu => Some(1e6 * sample.cost.cpu_s? / calls?),
-            Figure::PerCpuSecond => Some(calls? / sample.cost.cpu_s.filter(|cpu| *cpu > 0.0)?),
-            Figure::CpuPercent => Some(100.0 * sample.cost.most_cpu_s? / sample.seconds),
-            Figure::Memory => Some(sample.cost.most_memory? as f64 / f64::from(1 << 20)),
-            Figure::Syncs => Some(sample.syncs? as f64 / calls?),
+            RowMetric::Rate => Some(sample.rate()),
+            RowMetric::Median => Some(sample.median_us),
+            RowMetric::P99 => Some(sample.p99_us),
+            RowMetric::Cpu => Some(1e6 * sample.cost.cpu_s? / calls?),
+            RowMetric::PerCpuSecond => Some(calls? / sample.cost.cpu_s.filter(|cpu| *cpu > 0.0)?),
+            RowMetric::CpuPercent => Some(100.0 * sample.cost.most_cpu_s? / sample.seconds),
+            RowMetric::Memory => Some(sample.cost.most_memory? as f64 / f64::from(1 << 20)),
+            RowMetric::Syncs => Some(sample.syncs? as f64 / calls?),
         }
     }
 
     fn unit(self) -> &'static str {
         match self {
-            Figure::Rate => "1/s",
-            Figure::Median | Figure::P99 | Figure::Cpu => "us",
-            Figure::PerCpuSecond => "1/cpu-s",
-            Figure::CpuPercent => "%",
-            Figure::Memory => "MiB",
-            Figure::Syncs => "syncs",
+            RowMetric::Rate => "1/s",
+            RowMetric::Median | RowMetric::P99 | RowMetric::Cpu => "us",
+            RowMetric::PerCpuSecond => "1/cpu-s",
+            RowMetric::CpuPercent => "%",
+            RowMetric::Memory => "MiB",
+            RowMetric::Syncs => "syncs",
         }
     }
 }
@@ -172,23 +173,27 @@ impl Figure {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cpu::Cost;
+    use crate::cpu::ResourceUsage;
 
-    fn sample(calls: u64, median_us: f64, cpu_s: f64) -> Sample {
-        let cost = Cost { cpu_s: Some(cpu_s), idle_percent: Some(25.0), ..Cost::default() };
+    fn sample(calls: u64, median_us: f64, cpu_s: f64) -> LoadSample {
+        let cost = ResourceUsage {
+            cpu_s: Some(cpu_s),
+            idle_percent: Some(25.0),
+            ..ResourceUsage::default()
+        };
         let p99_us = 3.0 * median_us;
-        Sample { calls, seconds: 2.0, median_us, p99_us, syncs: Some(3 * calls), cost }
+        LoadSample { calls, seconds: 2.0, median_us, p99_us, syncs: Some(3 * calls), cost }
     }
 
-    fn report(rounds: &[Round]) -> Report {
-        Report::new(Machine::default(), "0123456789ab", rounds)
+    fn report(rounds: &[RoundSamples]) -> BenchReport {
+        BenchReport::new(MachineInfo::default(), "0123456789ab", rounds)
     }
 
     /// Returns three sample rounds, the second of which ran while the machine was slow.
-    fn rounds() -> Vec<Round> {
+    fn rounds() -> Vec<RoundSamples> {
         let round = |slow: u64| {
             let slower = slow as f64;
-            Round::from([
+            RoundSamples::from([
                 ("echo", sample(40_000 / slow, 1_000.0 * slower, 0.4)),
                 ("encrypt_leader_64", sample(32_000 / slow, 1_250.0 * slower, 0.48)),
                 ("fsync", sample(10_000, 100.0, 0.0)),
@@ -239,7 +244,7 @@ mod tests {
                 "ratio": 0.8, "cpu_us_per_call": 15.0, "idle_percent": 25.0,
             })
         );
-        assert_eq!(serde_json::from_value::<Report>(json).unwrap(), report(&rounds()));
+        assert_eq!(serde_json::from_value::<BenchReport>(json).unwrap(), report(&rounds()));
     }
 
     #[test]

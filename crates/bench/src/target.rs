@@ -6,11 +6,11 @@ use conclave_client::{Client, Error, Reason};
 use conclave_proto::v1::NodeState;
 use serde::Deserialize;
 
-use crate::Options;
+use crate::BenchOptions;
 
 /// The cluster under test: its leader, followers and credentials.
 #[derive(Debug)]
-pub struct Target {
+pub struct TargetCluster {
     pub(crate) leader: String,
     pub(crate) followers: Vec<String>,
     pub(crate) ca_cert: PathBuf,
@@ -25,7 +25,7 @@ pub struct Target {
 
 /// The fields that the benchmark needs from the `dev.json` file written by `conclave dev`.
 #[derive(Deserialize)]
-struct Dev {
+struct DevClusterFile {
     nodes: Vec<DevNode>,
     token_file: PathBuf,
     ca_cert: PathBuf,
@@ -37,24 +37,24 @@ struct DevNode {
     pid: i32,
 }
 
-impl Target {
+impl TargetCluster {
     /// Connects to the cluster and finds its leader and followers.
     ///
     /// # Errors
     /// A required file is missing, or the cluster is unreachable or has no leader.
-    pub async fn find(options: &Options) -> Result<Target, Error> {
+    pub async fn find(options: &BenchOptions) -> Result<TargetCluster, Error> {
         match &options.dev {
             Some(folder) => {
-                let Dev { nodes, token_file, ca_cert } = dev(folder)?;
+                let DevClusterFile { nodes, token_file, ca_cert } = dev(folder)?;
                 let addrs: Vec<_> = nodes.iter().map(|node| node.api.clone()).collect();
                 let pids = nodes.iter().map(|node| node.pid).collect();
-                Target::at(&addrs, ca_cert, token_file, pids, Some(folder.clone())).await
+                TargetCluster::at(&addrs, ca_cert, token_file, pids, Some(folder.clone())).await
             }
             None => {
                 let (ca, token) = (&options.ca_cert, &options.token_file);
                 let ca = needed(ca, "--ca-cert (or --dir of a development cluster)")?;
                 let token = needed(token, "--token-file (or --dir of a development cluster)")?;
-                Target::at(&options.addrs, ca, token, Vec::new(), None).await
+                TargetCluster::at(&options.addrs, ca, token, Vec::new(), None).await
             }
         }
     }
@@ -65,7 +65,7 @@ impl Target {
         token_file: PathBuf,
         pids: Vec<i32>,
         disk: Option<PathBuf>,
-    ) -> Result<Target, Error> {
+    ) -> Result<TargetCluster, Error> {
         let builder = Client::builder().addrs(addrs.iter().map(|addr| addr.trim()));
         let client = builder.ca_cert(&ca_cert).token_file(&token_file).build()?;
         let nodes = client.status(None).await?.nodes;
@@ -78,11 +78,11 @@ impl Target {
             let text = "the cluster has no leader that can be reached";
             Error::new(Reason::NoQuorum, text, "see `conclave status`")
         })?;
-        Ok(Target { leader, followers, ca_cert, token_file, pids, disk, client })
+        Ok(TargetCluster { leader, followers, ca_cert, token_file, pids, disk, client })
     }
 }
 
-fn dev(folder: &Path) -> Result<Dev, Error> {
+fn dev(folder: &Path) -> Result<DevClusterFile, Error> {
     let path = folder.join("dev.json");
     let refused = |why: String| {
         let text = format!("{}: {why}", path.display());

@@ -3,13 +3,13 @@
 use comfy_table::{Table, presets};
 
 use crate::ROUNDS;
-use crate::growth::Growth;
-use crate::machine::Machine;
+use crate::growth::GrowthReport;
+use crate::machine::MachineInfo;
 use crate::page::{aim, figure, is_met};
-use crate::report::Report;
+use crate::report::BenchReport;
 
 /// Formats a benchmark report as a table of medians.
-pub fn of_report(report: &Report) -> String {
+pub fn of_report(report: &BenchReport) -> String {
     let some = |value: Option<f64>| value.map(figure).unwrap_or_default();
     let rows = report.rows.iter().map(|row| {
         [
@@ -29,7 +29,7 @@ pub fn of_report(report: &Report) -> String {
 }
 
 /// Formats a growth report as a table that compares few keys with many.
-pub fn of_growth(growth: &Growth) -> String {
+pub fn of_growth(growth: &GrowthReport) -> String {
     let rows = growth.rows.iter().map(|row| {
         let aim = row.at_most.map_or_else(String::new, |most| format!("<= {most}"));
         [
@@ -46,8 +46,8 @@ pub fn of_growth(growth: &Growth) -> String {
     format!("{head}; {} keys, loaded at {loaded}/s\n\n{table}", growth.keys)
 }
 
-fn head(machine: &Machine, commit: &str) -> String {
-    let Machine { cpu, cores, memory_mib, kernel, .. } = machine;
+fn head(machine: &MachineInfo, commit: &str) -> String {
+    let MachineInfo { cpu, cores, memory_mib, kernel, .. } = machine;
     format!("{cpu}, {cores} cores, {memory_mib} MiB, {kernel}; commit {commit}")
 }
 

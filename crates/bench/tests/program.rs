@@ -4,8 +4,8 @@ use std::fs;
 use std::path::Path;
 use std::process::{Command, Output};
 
-use conclave_harness::dev::Dev;
-use conclave_harness::{Binary, Failure, Result, ensure};
+use conclave_harness::dev::DevClusterProcess;
+use conclave_harness::{BinaryUnderTest, Failure, Result, ensure};
 use serde_json::Value;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_conclave-bench");
@@ -27,8 +27,8 @@ fn a_run_reports_all_rounds_and_compares_within_them() -> Result<()> {
     let work = tempfile::tempdir()?;
     let here = work.path();
     // The `conclave` binary is in the same directory as `conclave-bench`.
-    let binary = Binary::new(Path::new(PROGRAM).with_file_name("conclave"))?;
-    let mut dev = Dev::start(&binary, &here.join("d"))?;
+    let binary = BinaryUnderTest::new(Path::new(PROGRAM).with_file_name("conclave"))?;
+    let mut dev = DevClusterProcess::start(&binary, &here.join("d"))?;
 
     let only = "encrypt_leader_64_cpu,idle_memory";
     let run = ["--dir", "d", "--seconds", "1", "--only", only, "--json", "bench.json"];

@@ -4,7 +4,7 @@
 //! each name with the equivalent command or option.
 
 /// API names, each with the equivalent command or option.
-const WORDS: [(&str, &str); 45] = [
+const CLI_EQUIVALENTS: [(&str, &str); 45] = [
     ("AcceptApprovers", "conclave policy accept SCOPE NAME"),
     ("AcceptTime", "conclave operator accept-time"),
     ("AddCredential", "conclave principal credential add"),
@@ -53,11 +53,11 @@ const WORDS: [(&str, &str); 45] = [
 ];
 
 /// Replaces the API names in advice from a node or the SDK with the equivalent commands and options.
-pub fn worded(advice: &str) -> String {
+pub fn with_cli_names(advice: &str) -> String {
     let mut parts = advice.split('`');
     let mut text = parts.next().unwrap_or_default().to_owned();
     while let Some(name) = parts.next() {
-        match WORDS.iter().find(|(known, _)| *known == name) {
+        match CLI_EQUIVALENTS.iter().find(|(known, _)| *known == name) {
             Some((_, words)) => text.push_str(words),
             None => text.push_str(&format!("`{name}`")),
         }
@@ -78,7 +78,7 @@ mod tests {
             ("delete with `force`, or wait", "delete with --force, or wait"),
             ("`Status`, then `Unheard`", "conclave status, then `Unheard`"),
         ] {
-            assert_eq!(worded(advice), expected);
+            assert_eq!(with_cli_names(advice), expected);
         }
     }
 }

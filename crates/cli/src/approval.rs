@@ -8,14 +8,14 @@ use clap::builder::PossibleValuesParser;
 use clap::{Args, Subcommand};
 use conclave_client::{Client, Error, Reason, v1};
 use conclave_core::codec;
-use conclave_core::command::{Command, Purpose};
+use conclave_core::command::{Command, KeyUsePurpose};
 use serde_json::{Value, json};
 
-use crate::confirm::Question;
+use crate::confirm::ConfirmationPrompt;
 use crate::exit;
-use crate::failure::Failure;
-use crate::globals::Globals;
-use crate::output::{self, Answer, Outcome};
+use crate::failure::CliError;
+use crate::globals::GlobalArgs;
+use crate::output::{self, CliResult, CommandOutput};
 use crate::signing;
 use crate::table;
 use crate::values::{text_json, time_json, time_text};
@@ -26,7 +26,7 @@ const STATES: [&str; 8] =
 
 /// Verbs of `approval`.
 #[derive(Debug, Subcommand)]
-pub enum ApprovalVerb {
+pub enum ApprovalSubcommand {
     /// List the requests for approvals that you may see; those that are over stay for 30 days
     List(ListArgs),
     /// Show a command that waits for approvals
@@ -34,9 +34,9 @@ pub enum ApprovalVerb {
     /// Show a command and approve it after confirmation; it is carried out when enough principals have agreed
     Approve(ApproveArgs),
     /// Reject a command: nobody can approve this request any more
-    Reject(IdArg),
+    Reject(ApprovalIdArg),
     /// Withdraw a request, your own or one that you could have made
-    Withdraw(IdArg),
+    Withdraw(ApprovalIdArg),
     /// Verify signed approvals, without a cluster: enough people whom you trust have signed exactly this command
     Verify(VerifyArgs),
 }
@@ -90,19 +90,20 @@ const USE: &str = "UseKey";
 
 /// What a verb is about.
 #[derive(Debug, Args)]
-pub struct IdArg {
+pub struct ApprovalIdArg {
     /// Id of the approval request
     id: String,
 }
 
-pub(crate) async fn run(verb: ApprovalVerb, globals: &Globals) -> Outcome {
+pub(crate) async fn run(verb: ApprovalSubcommand, globals: &GlobalArgs) -> CliResult {
     let client = || globals.client();
-    let decide = |arg: IdArg| v1::DecideRequest { request_id: globals.request_id(), id: arg.id };
-    let is_approved = matches!(verb, ApprovalVerb::Approve(_));
+    let decide =
+        |arg: ApprovalIdArg| v1::DecideRequest { request_id: globals.request_id(), id: arg.id };
+    let is_approved = matches!(verb, ApprovalSubcommand::Approve(_));
     let answer = match verb {
         // The only verb that works without a cluster.
-        ApprovalVerb::Verify(args) => return bundle::verify(&args.bundle, &args.trust),
-        ApprovalVerb::List(args) => {
+        ApprovalSubcommand::Verify(args) => return bundle::verify(&args.bundle, &args.trust),
+        ApprovalSubcommand::List(args) => {
             let state = args.state.unwrap_or_default();
             let mut found = Vec::new();
             let mut cursor = String::new();
@@ -117,9 +118,9 @@ pub(crate) async fn run(verb: ApprovalVerb, globals: &Globals) -> Outcome {
                 }
             }
             let requests: Vec<Value> = found.iter().map(request_json).collect();
-            return Ok(Answer::new(json!({ "requests": requests }), list_text(&found)));
+            return Ok(CommandOutput::new(json!({ "requests": requests }), list_text(&found)));
         }
-        ApprovalVerb::Show(args) => {
+        ApprovalSubcommand::Show(args) => {
             let answer = client()?.get_approval(&args.id).await?;
             if let (Some(path), Some(approval)) = (&args.ciphertext, &answer.approval) {
                 check_ciphertext(approval, path).await?;
@@ -129,9 +130,9 @@ pub(crate) async fn run(verb: ApprovalVerb, globals: &Globals) -> Outcome {
             }
             answer
         }
-        ApprovalVerb::Approve(args) => approve(args, globals).await?,
-        ApprovalVerb::Reject(arg) => client()?.reject_approval(decide(arg)).await?,
-        ApprovalVerb::Withdraw(arg) => client()?.withdraw_approval(decide(arg)).await?,
+        ApprovalSubcommand::Approve(args) => approve(args, globals).await?,
+        ApprovalSubcommand::Reject(arg) => client()?.reject_approval(decide(arg)).await?,
+        ApprovalSubcommand::Withdraw(arg) => client()?.withdraw_approval(decide(arg)).await?,
     };
     let approval = answer.approval.unwrap_or_default();
     let code = if approval.state == "failed" { exit::REFUSED } else { exit::DONE };
@@ -144,13 +145,13 @@ pub(crate) async fn run(verb: ApprovalVerb, globals: &Globals) -> Outcome {
         "log_index": answer.log_index,
         "replayed": answer.replayed,
     });
-    Ok(Answer::new(json, detailed_text(&approval)).with_code(code))
+    Ok(CommandOutput::new(json, detailed_text(&approval)).with_code(code))
 }
 
 /// Fails unless the approval request is for decrypting the file at `path`.
-async fn check_ciphertext(approval: &v1::Approval, path: &Path) -> Result<(), Failure> {
-    let statement = bundle::statement(approval).ok_or_else(bundle::unsaid)?;
-    let purpose = Purpose::decrypt(&crypto::envelope_of(path).await?);
+async fn check_ciphertext(approval: &v1::Approval, path: &Path) -> Result<(), CliError> {
+    let statement = bundle::statement(approval).ok_or_else(bundle::missing_statement_error)?;
+    let purpose = KeyUsePurpose::decrypt(&crypto::envelope_of(path).await?);
     match codec::decode(&statement.command) {
         Ok(Command::UseKey(command)) if command.purpose == purpose => Ok(()),
         _ => {
@@ -174,10 +175,11 @@ async fn outcome(target: &str, client: &Client) -> Value {
 }
 
 /// Approves a request. On a terminal, first shows the request and asks for confirmation.
-async fn approve(args: ApproveArgs, globals: &Globals) -> Result<v1::ApprovalAnswer, Failure> {
+async fn approve(args: ApproveArgs, globals: &GlobalArgs) -> Result<v1::ApprovalAnswer, CliError> {
     let ApproveArgs { id, sign_key, yes } = args;
     let client = globals.client()?;
-    let question = Question { yes: yes || !output::can_ask(), command: "approval approve" };
+    let question =
+        ConfirmationPrompt { yes: yes || !output::can_prompt(), command: "approval approve" };
     let signature = match sign_key {
         Some(path) => Some(sign(&client, &id, &path, &question).await?),
         None if question.yes => None,
@@ -198,11 +200,11 @@ async fn sign(
     client: &Client,
     id: &str,
     key: &Path,
-    question: &Question<'_>,
-) -> Result<v1::Signature, Failure> {
+    question: &ConfirmationPrompt<'_>,
+) -> Result<v1::Signature, CliError> {
     let pair = signing::private_key(key).await?;
     let approval = client.get_approval(id).await?.approval.unwrap_or_default();
-    let statement = bundle::statement(&approval).ok_or_else(bundle::unsaid)?;
+    let statement = bundle::statement(&approval).ok_or_else(bundle::missing_statement_error)?;
     if id.parse() != Ok(statement.approval.0) {
         let text = format!("the node answers with another request than {id}");
         return Err(Error::new(Reason::ApprovalDenied, text, "do not trust this node").into());
@@ -212,14 +214,14 @@ async fn sign(
             format!("this program cannot read the command of request {id}, so it does not sign it");
         Error::new(Reason::ApprovalDenied, text, "use the release of conclave that the nodes run")
     })?;
-    let command = output::spelled_out(&command);
+    let command = output::escape_hidden_chars(&command);
     question.ask(&format!("{}\nYou sign: {command}", detailed_text(&approval))).await?;
     let signature = pair.sign(&statement.message()).as_ref().to_vec();
-    Ok(v1::Signature { key: signing::public_half(&pair), signature })
+    Ok(v1::Signature { key: signing::public_key_bytes(&pair), signature })
 }
 
 /// Returns the output for a command that needs approval. `None` for other errors, or if the lookup fails.
-pub(crate) async fn waiting(error: &Error, globals: &Globals) -> Option<Answer> {
+pub(crate) async fn waiting(error: &Error, globals: &GlobalArgs) -> Option<CommandOutput> {
     if error.reason != Reason::ApprovalRequired {
         return None;
     }
@@ -227,7 +229,7 @@ pub(crate) async fn waiting(error: &Error, globals: &Globals) -> Option<Answer> 
 }
 
 /// Shows the pending approval request `id` and the command that the next approver must run.
-pub(crate) async fn show_waiting(id: &str, globals: &Globals) -> Outcome {
+pub(crate) async fn show_waiting(id: &str, globals: &GlobalArgs) -> CliResult {
     let approval = globals.client()?.get_approval(id).await?.approval.unwrap_or_default();
     if globals.reason.as_deref().is_some_and(|given| given.trim() != approval.reason) {
         output::warn(
@@ -238,7 +240,7 @@ pub(crate) async fn show_waiting(id: &str, globals: &Globals) -> Outcome {
     let next = next(&approval);
     let json = json!({ "approval_request": request_json(&approval), "next": next });
     let text = format!("{}next: {next}\n", text(&approval));
-    Ok(Answer::new(json, text).with_code(exit::WAITING))
+    Ok(CommandOutput::new(json, text).with_code(exit::WAITING))
 }
 
 fn next(approval: &v1::Approval) -> String {

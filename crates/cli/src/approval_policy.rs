@@ -6,15 +6,15 @@ use clap::{Args, Subcommand};
 use conclave_client::{Client, v1};
 use serde_json::{Value, json};
 
-use crate::confirm::Question;
-use crate::globals::Globals;
-use crate::output::{Answer, Outcome};
+use crate::confirm::ConfirmationPrompt;
+use crate::globals::GlobalArgs;
+use crate::output::{CliResult, CommandOutput};
 use crate::table;
 use crate::values::{parse_seconds, seconds_text, text_json};
 
 /// Verbs of `policy`. SCOPE is cluster, instance:I or key:K, by id or name.
 #[derive(Debug, Subcommand)]
-pub enum PolicyVerb {
+pub enum PolicySubcommand {
     /// List the approval policies of the cluster, its instances and their keys
     List,
     /// Show the approval policy of the cluster, an instance or a key
@@ -70,18 +70,18 @@ pub struct SetArgs {
     yes: bool,
 }
 
-pub(crate) async fn run(verb: PolicyVerb, globals: &Globals) -> Outcome {
+pub(crate) async fn run(verb: PolicySubcommand, globals: &GlobalArgs) -> CliResult {
     let client = globals.client()?;
     let (scope, answer) = match verb {
-        PolicyVerb::List => return list(&client).await,
-        PolicyVerb::Unaccepted(arg) => return acceptance::list(arg, &client).await,
-        PolicyVerb::Accept(args) => return acceptance::accept(args, globals, &client).await,
-        PolicyVerb::Show(arg) => {
+        PolicySubcommand::List => return list(&client).await,
+        PolicySubcommand::Unaccepted(arg) => return acceptance::list(arg, &client).await,
+        PolicySubcommand::Accept(args) => return acceptance::accept(args, globals, &client).await,
+        PolicySubcommand::Show(arg) => {
             let answer = client.get_approval_policy(&arg.scope).await?;
             (arg.scope, answer)
         }
-        PolicyVerb::Set(args) => return set(args, globals, &client).await,
-        PolicyVerb::Remove(ScopeArg { scope }) => {
+        PolicySubcommand::Set(args) => return set(args, globals, &client).await,
+        PolicySubcommand::Remove(ScopeArg { scope }) => {
             let request_id = globals.request_id();
             let request = v1::RemoveApprovalPolicyRequest { request_id, scope: scope.clone() };
             (scope, client.remove_approval_policy(request).await?)
@@ -90,7 +90,7 @@ pub(crate) async fn run(verb: PolicyVerb, globals: &Globals) -> Outcome {
     Ok(shown(&scope, &answer))
 }
 
-async fn list(client: &Client) -> Outcome {
+async fn list(client: &Client) -> CliResult {
     let v1::ListApprovalPoliciesAnswer { mut policies, log_index } =
         client.list_approval_policies().await?;
     let mut request = v1::ListKeyApprovalPoliciesRequest { limit: 1_000, cursor: String::new() };
@@ -112,13 +112,13 @@ async fn list(client: &Client) -> Outcome {
         json
     };
     let json = json!({"policies": policies.iter().map(listed).collect::<Vec<_>>(), "log_index": log_index});
-    Ok(Answer::new(json, list_text(&policies)))
+    Ok(CommandOutput::new(json, list_text(&policies)))
 }
 
-async fn set(args: SetArgs, globals: &Globals, client: &Client) -> Outcome {
+async fn set(args: SetArgs, globals: &GlobalArgs, client: &Client) -> CliResult {
     if args.scope.starts_with("key:") || args.existing_keys {
-        let question = Question { yes: args.yes, command: "policy set" };
-        question.must_be_answerable()?;
+        let question = ConfirmationPrompt { yes: args.yes, command: "policy set" };
+        question.ensure_can_confirm()?;
         question.ask("A key keeps its approval policy for good: nobody can remove it.").await?;
     }
     let request = v1::SetApprovalPolicyRequest {
@@ -149,11 +149,11 @@ async fn set(args: SetArgs, globals: &Globals, client: &Client) -> Outcome {
     }
     let mut json = json(&answer);
     json["uncovered_keys"] = answer.uncovered_keys.into();
-    Ok(Answer::new(json, text))
+    Ok(CommandOutput::new(json, text))
 }
 
-pub(crate) fn shown(scope: &str, answer: &v1::ApprovalPolicyAnswer) -> Answer {
-    Answer::new(json(answer), text(scope, answer))
+pub(crate) fn shown(scope: &str, answer: &v1::ApprovalPolicyAnswer) -> CommandOutput {
+    CommandOutput::new(json(answer), text(scope, answer))
 }
 
 fn json(answer: &v1::ApprovalPolicyAnswer) -> Value {

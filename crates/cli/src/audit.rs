@@ -12,10 +12,10 @@ use prost_types::Timestamp;
 use serde_json::{Value, json};
 
 use crate::exit;
-use crate::failure::Failure;
-use crate::globals::Globals;
-use crate::offline::{Offline, Work};
-use crate::output::{self, Answer, Outcome};
+use crate::failure::CliError;
+use crate::globals::GlobalArgs;
+use crate::offline::{OfflineRunner, OfflineTask};
+use crate::output::{self, CliResult, CommandOutput};
 use crate::table;
 use crate::values::{parse_seconds, parse_time, text_json, time_json, time_text};
 
@@ -24,7 +24,7 @@ const PAGE: usize = 1_000;
 
 /// Verbs of `audit`.
 #[derive(Debug, Subcommand)]
-pub enum AuditVerb {
+pub enum AuditSubcommand {
     /// List what was done or refused, the newest first: changes of the cluster, and uses of keys on all nodes
     List(ListArgs),
     /// Print the newest records, the newest last; with -o json one JSON value on each line
@@ -53,7 +53,7 @@ pub struct VerifyArgs {
 
 /// Which records are wanted.
 #[derive(Debug, Args)]
-struct Filter {
+struct AuditFilterArgs {
     /// Only what this principal did
     #[arg(long, value_name = "NAME")]
     principal: Option<String>,
@@ -65,14 +65,14 @@ struct Filter {
     action: Option<String>,
 }
 
-impl AuditVerb {
+impl AuditSubcommand {
     /// Whether the command runs until it is interrupted (`audit tail --follow`).
-    pub(crate) fn goes_on(&self) -> bool {
-        matches!(self, AuditVerb::Tail(args) if args.follow)
+    pub(crate) fn runs_until_interrupted(&self) -> bool {
+        matches!(self, AuditSubcommand::Tail(args) if args.follow)
     }
 }
 
-impl Filter {
+impl AuditFilterArgs {
     fn request(&self) -> v1::ListAuditRequest {
         let text = |given: &Option<String>| given.clone().unwrap_or_default();
         v1::ListAuditRequest {
@@ -89,9 +89,9 @@ impl Filter {
 pub struct ListArgs {
     /// How far back to look: a duration such as 7d, or a time
     #[arg(long, value_name = "WHEN", value_parser = parse_since, default_value = "7d")]
-    since: Since,
+    since: SinceArg,
     #[command(flatten)]
-    filter: Filter,
+    filter: AuditFilterArgs,
     /// List about so many, and say how far back they reach
     #[arg(long, value_name = "N", default_value_t = 1_000)]
     limit: usize,
@@ -99,25 +99,25 @@ pub struct ListArgs {
 
 /// The start of a time range: an absolute time, or a number of seconds ago.
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Since {
+enum SinceArg {
     Ago(u64),
     At(Timestamp),
 }
 
-fn parse_since(text: &str) -> Result<Since, String> {
+fn parse_since(text: &str) -> Result<SinceArg, String> {
     match parse_time(text) {
-        Ok(time) => Ok(Since::At(time)),
-        Err(_) => parse_seconds(text).map(Since::Ago).map_err(|_| {
+        Ok(time) => Ok(SinceArg::At(time)),
+        Err(_) => parse_seconds(text).map(SinceArg::Ago).map_err(|_| {
             format!("`{text}` is neither: write 7d, or a time like 2026-12-31T00:00:00Z")
         }),
     }
 }
 
-impl Since {
+impl SinceArg {
     fn time(self) -> Timestamp {
         match self {
-            Since::At(time) => time,
-            Since::Ago(seconds) => {
+            SinceArg::At(time) => time,
+            SinceArg::Ago(seconds) => {
                 let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
                 let then = now.as_secs().saturating_sub(seconds);
                 Timestamp { seconds: i64::try_from(then).unwrap_or_default(), nanos: 0 }
@@ -126,18 +126,22 @@ impl Since {
     }
 }
 
-pub(crate) async fn run(verb: AuditVerb, globals: &Globals, offline: Offline) -> Outcome {
+pub(crate) async fn run(
+    verb: AuditSubcommand,
+    globals: &GlobalArgs,
+    offline: OfflineRunner,
+) -> CliResult {
     match verb {
-        AuditVerb::Verify(VerifyArgs { folder, anchors }) => {
+        AuditSubcommand::Verify(VerifyArgs { folder, anchors }) => {
             // Exit code 1 means a broken audit log, so a missing folder is reported as a usage error instead.
-            let done = offline(Work::VerifyAudit { folder, anchors }).await;
-            let (json, text) = done.map_err(|error| Failure::usage(error.message, error.next))?;
+            let done = offline(OfflineTask::VerifyAudit { folder, anchors }).await;
+            let (json, text) = done.map_err(|error| CliError::usage(error.message, error.next))?;
             let code = if json["ok"] == true { exit::DONE } else { exit::REFUSED };
-            Ok(Answer::new(json, text).with_code(code))
+            Ok(CommandOutput::new(json, text).with_code(code))
         }
-        AuditVerb::List(args) => list(args, globals).await,
-        AuditVerb::Tail(args) => tail::run(args, globals).await,
-        AuditVerb::Export(args) => export::run(args, globals).await,
+        AuditSubcommand::List(args) => list(args, globals).await,
+        AuditSubcommand::Tail(args) => tail::run(args, globals).await,
+        AuditSubcommand::Export(args) => export::run(args, globals).await,
     }
 }
 
@@ -146,7 +150,7 @@ fn nodes_text(nodes: &[u32]) -> String {
     nodes.join(", ")
 }
 
-async fn list(args: ListArgs, globals: &Globals) -> Outcome {
+async fn list(args: ListArgs, globals: &GlobalArgs) -> CliResult {
     let client = globals.client()?;
     let from = args.since.time();
     let mut request = v1::ListAuditRequest { from: Some(from), ..args.filter.request() };
@@ -178,7 +182,7 @@ async fn list(args: ListArgs, globals: &Globals) -> Outcome {
         "missing_nodes": missing,
         "damaged_nodes": damaged,
     });
-    Ok(Answer::new(json, text(&records, &back_to, kept_since.as_ref(), &missing)))
+    Ok(CommandOutput::new(json, text(&records, &back_to, kept_since.as_ref(), &missing)))
 }
 
 /// Warns that damaged audit records on `nodes` were omitted from the output.
@@ -298,9 +302,9 @@ mod tests {
 
     #[test]
     fn a_duration_or_a_time_says_how_far_back() {
-        assert_eq!(parse_since("7d"), Ok(Since::Ago(604_800)));
+        assert_eq!(parse_since("7d"), Ok(SinceArg::Ago(604_800)));
         let time = Timestamp { seconds: 1_795_255_200, nanos: 0 };
-        assert_eq!(parse_since("2026-11-21T10:00:00Z"), Ok(Since::At(time)));
+        assert_eq!(parse_since("2026-11-21T10:00:00Z"), Ok(SinceArg::At(time)));
         assert!(parse_since("last week").is_err());
     }
 

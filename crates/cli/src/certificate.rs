@@ -6,7 +6,7 @@ use aws_lc_rs::digest;
 use x509_parser::extensions::GeneralName;
 use x509_parser::pem::Pem;
 
-use crate::failure::Failure;
+use crate::failure::CliError;
 use crate::files;
 
 /// The properties of an X.509 certificate that the CLI commands need.
@@ -22,13 +22,13 @@ pub(crate) struct Certificate {
 }
 
 /// The first certificate in a PEM file.
-pub(crate) fn read(path: &Path) -> Result<Certificate, Failure> {
+pub(crate) fn read(path: &Path) -> Result<Certificate, CliError> {
     let pem = files::read(path)?;
     let first = Pem::iter_from_buffer(&pem).next().and_then(Result::ok);
     let section = first.filter(|section| section.label == "CERTIFICATE");
     let parsed = section.as_ref().and_then(|section| section.parse_x509().ok());
     let (Some(section), Some(parsed)) = (&section, parsed) else {
-        return Err(Failure::usage(
+        return Err(CliError::usage(
             format!("{} does not begin with a certificate in PEM form", path.display()),
             "give the certificate, not its key",
         ));

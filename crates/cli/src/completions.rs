@@ -3,7 +3,7 @@
 use clap::{Args, ValueEnum};
 use clap_complete::{Shell, generate};
 
-use crate::output::Answer;
+use crate::output::CommandOutput;
 
 /// Arguments of `completions`.
 #[derive(Debug, Args)]
@@ -20,14 +20,14 @@ enum KnownShell {
     Fish,
 }
 
-pub(crate) fn run(args: &CompletionsArgs, mut command: clap::Command) -> Answer {
+pub(crate) fn run(args: &CompletionsArgs, mut command: clap::Command) -> CommandOutput {
     let shell = match args.shell {
         KnownShell::Bash => Shell::Bash,
         KnownShell::Zsh => Shell::Zsh,
         KnownShell::Fish => Shell::Fish,
     };
     let script = script(shell, &mut command);
-    Answer::new(serde_json::json!({"completions": script}), script.clone())
+    CommandOutput::new(serde_json::json!({"completions": script}), script.clone())
 }
 
 /// The completion script of `command` for `shell`.

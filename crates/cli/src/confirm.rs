@@ -1,25 +1,25 @@
 //! The confirmation prompt shown before a destructive command.
 
-use crate::failure::Failure;
+use crate::failure::CliError;
 use crate::output;
 use crate::prompt;
 
 /// A confirmation prompt for one command, which `--yes` skips.
-pub(crate) struct Question<'a> {
+pub(crate) struct ConfirmationPrompt<'a> {
     /// `--yes` was given.
     pub(crate) yes: bool,
     /// The command, for example `key disable`.
     pub(crate) command: &'a str,
 }
 
-impl Question<'_> {
+impl ConfirmationPrompt<'_> {
     /// Fails unless `--yes` was given or a terminal is available for the prompt. Call before sending any request.
-    pub(crate) fn must_be_answerable(&self) -> Result<(), Failure> {
-        self.answerable(output::can_ask())
+    pub(crate) fn ensure_can_confirm(&self) -> Result<(), CliError> {
+        self.answerable(output::can_prompt())
     }
 
     /// Shows `impact` and asks the user to confirm, unless `--yes` was given.
-    pub(crate) async fn ask(&self, impact: &str) -> Result<(), Failure> {
+    pub(crate) async fn ask(&self, impact: &str) -> Result<(), CliError> {
         if self.yes {
             return Ok(());
         }
@@ -28,14 +28,14 @@ impl Question<'_> {
         if answer.is_some_and(|answer| answer.trim() == "yes") {
             return Ok(());
         }
-        Err(Failure::usage(format!("{} was not confirmed", self.command), "nothing was done"))
+        Err(CliError::usage(format!("{} was not confirmed", self.command), "nothing was done"))
     }
 
-    fn answerable(&self, terminal: bool) -> Result<(), Failure> {
+    fn answerable(&self, terminal: bool) -> Result<(), CliError> {
         if self.yes || terminal {
             return Ok(());
         }
-        Err(Failure::usage(
+        Err(CliError::usage(
             format!("{} asks for confirmation, and there is no terminal to ask on", self.command),
             format!("add --yes: conclave {} … --yes", self.command),
         ))
@@ -51,7 +51,7 @@ mod tests {
         for (yes, terminal, good) in
             [(true, true, true), (true, false, true), (false, true, true), (false, false, false)]
         {
-            let question = Question { yes, command: "key disable" };
+            let question = ConfirmationPrompt { yes, command: "key disable" };
             let outcome = question.answerable(terminal);
             assert_eq!(outcome.is_ok(), good);
             if let Err(failure) = outcome {

@@ -22,38 +22,38 @@ use std::io::Write;
 
 use conclave_client::{Error, Reason};
 
-use crate::failure::Failure;
-use crate::files::{Existing, OutFile};
+use crate::failure::CliError;
+use crate::files::{OutFile, OverwritePolicy};
 use crate::output;
 
 /// The destination of a command's raw output: a file or stdout.
-enum Target {
+enum OutputTarget {
     File(OutFile),
     Stdout,
 }
 
-impl Target {
+impl OutputTarget {
     /// Opens the output file, if any. Call before the request, so that a bad path fails before there is a result.
-    fn open(path: Option<&std::path::Path>) -> Result<Self, Failure> {
+    fn open(path: Option<&std::path::Path>) -> Result<Self, CliError> {
         Ok(match path {
-            Some(path) => Target::File(OutFile::create(path, Existing::Replace)?),
-            None => Target::Stdout,
+            Some(path) => OutputTarget::File(OutFile::create(path, OverwritePolicy::Replace)?),
+            None => OutputTarget::Stdout,
         })
     }
 
     /// Returns a writer to the destination that can be moved to another thread.
-    fn writer(&self) -> Result<Box<dyn Write + Send>, Failure> {
+    fn writer(&self) -> Result<Box<dyn Write + Send>, CliError> {
         Ok(match self {
-            Target::File(file) => Box::new(file.handle()?),
-            Target::Stdout => Box::new(std::io::stdout()),
+            OutputTarget::File(file) => Box::new(file.handle()?),
+            OutputTarget::Stdout => Box::new(std::io::stdout()),
         })
     }
 
     /// Writes all of `bytes` and finishes.
-    fn put(mut self, bytes: &[u8]) -> Result<(), Failure> {
+    fn put(mut self, bytes: &[u8]) -> Result<(), CliError> {
         match &mut self {
-            Target::File(file) => file.write(bytes)?,
-            Target::Stdout => output::to_stdout(bytes).map_err(|error| {
+            OutputTarget::File(file) => file.write(bytes)?,
+            OutputTarget::Stdout => output::to_stdout(bytes).map_err(|error| {
                 let text = format!("cannot write to stdout: {error}");
                 Error::new(Reason::LocalFile, text, "give a file with --out")
             })?,
@@ -62,9 +62,9 @@ impl Target {
     }
 
     /// Syncs the temporary file and renames it to its final path. Does nothing for stdout.
-    fn finish(self) -> Result<(), Failure> {
-        if let Target::File(file) = self {
-            file.finish(Existing::Replace)?;
+    fn finish(self) -> Result<(), CliError> {
+        if let OutputTarget::File(file) = self {
+            file.finish(OverwritePolicy::Replace)?;
         }
         Ok(())
     }

@@ -8,17 +8,17 @@ use crate::exit;
 
 /// The error of a CLI command, classified as wrong usage or a failed operation.
 #[derive(Debug)]
-pub(crate) enum Failure {
+pub(crate) enum CliError {
     /// Wrong usage or configuration, found before anything was sent.
     Usage(Box<Error>),
     /// An API call or a local file operation failed.
     Call(Box<Error>),
 }
 
-impl Failure {
+impl CliError {
     /// Creates a usage error: `message` says what is wrong, `next` how to correct it.
     pub(crate) fn usage(message: impl Into<String>, next: impl Into<Box<str>>) -> Self {
-        Failure::Usage(Box::new(Error::new(Reason::InvalidArgument, message, next)))
+        CliError::Usage(Box::new(Error::new(Reason::InvalidArgument, message, next)))
     }
 
     /// Creates the error for a failed local file operation; `what` is a participle such as "read" or "written".
@@ -33,20 +33,20 @@ impl Failure {
 
     pub(crate) fn error(&self) -> &Error {
         match self {
-            Failure::Usage(error) | Failure::Call(error) => error,
+            CliError::Usage(error) | CliError::Call(error) => error,
         }
     }
 
     pub(crate) fn exit_code(&self) -> u8 {
         match self {
-            Failure::Usage(_) => exit::USAGE,
-            Failure::Call(error) => exit::of(error),
+            CliError::Usage(_) => exit::USAGE,
+            CliError::Call(error) => exit::of(error),
         }
     }
 }
 
-impl From<Error> for Failure {
+impl From<Error> for CliError {
     fn from(error: Error) -> Self {
-        Failure::Call(Box::new(error))
+        CliError::Call(Box::new(error))
     }
 }

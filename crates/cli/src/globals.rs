@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use conclave_client::{Client, Error, Reason, RequestId};
 
-use crate::failure::Failure;
+use crate::failure::CliError;
 use crate::output;
 use crate::values::parse_duration;
 
@@ -16,7 +16,7 @@ const DEFAULT_ADDR: &str = "127.0.0.1:7400";
 
 /// The form of results.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum Format {
+pub enum OutputFormat {
     /// For people.
     Table,
     /// One JSON value, stable.
@@ -26,7 +26,7 @@ pub enum Format {
 /// Global flags.
 #[derive(Debug, Clone, Args)]
 #[command(next_help_heading = "Global options")]
-pub struct Globals {
+pub struct GlobalArgs {
     /// Addresses of the nodes [default: 127.0.0.1:7400]; with a single address there is no failover
     #[arg(
         long,
@@ -99,7 +99,7 @@ pub struct Globals {
         hide_possible_values = true,
         hide_env_values = true
     )]
-    pub output: Format,
+    pub output: OutputFormat,
 
     /// Retry a change with the request id from its error message; the change runs at most once
     #[arg(long, global = true, value_name = "UUID[@INDEX]", value_parser = parse_request_id)]
@@ -126,10 +126,10 @@ pub struct Globals {
     made: OnceLock<Client>,
 }
 
-impl Globals {
+impl GlobalArgs {
     /// Whether the output format is JSON.
     pub(crate) fn json(&self) -> bool {
-        self.output == Format::Json
+        self.output == OutputFormat::Json
     }
 
     /// Returns the request id (idempotency key) for a mutation. If it is empty, the client generates one.
@@ -151,24 +151,24 @@ impl Globals {
     }
 
     /// Returns the client configured by the global options.
-    pub(crate) fn client(&self) -> Result<Client, Failure> {
+    pub(crate) fn client(&self) -> Result<Client, CliError> {
         let client = self.client_to(self.addrs())?;
         Ok(self.made.get_or_init(|| client).clone())
     }
 
     /// Returns a client that lists keys and resolves names in `instance`.
-    pub(crate) fn client_in(&self, instance: &str) -> Result<Client, Failure> {
-        Globals { instance: Some(instance.to_owned()), ..self.clone() }.client_to(self.addrs())
+    pub(crate) fn client_in(&self, instance: &str) -> Result<Client, CliError> {
+        GlobalArgs { instance: Some(instance.to_owned()), ..self.clone() }.client_to(self.addrs())
     }
 
     /// Returns a separate client for each configured node address.
-    pub(crate) fn client_of_each(&self) -> Result<Vec<Client>, Failure> {
+    pub(crate) fn client_per_node(&self) -> Result<Vec<Client>, CliError> {
         self.addrs().into_iter().map(|addr| self.client_to(vec![addr])).collect()
     }
 
     /// Returns a client without credentials. Custodians need none, and an expired one would get them rejected.
-    pub(crate) fn client_without_login(&self) -> Result<Client, Failure> {
-        self.builder(self.addrs()).build().map_err(|error| Failure::Usage(Box::new(error)))
+    pub(crate) fn client_without_login(&self) -> Result<Client, CliError> {
+        self.builder(self.addrs()).build().map_err(|error| CliError::Usage(Box::new(error)))
     }
 
     fn builder(&self, addrs: Vec<String>) -> conclave_client::ClientBuilder {
@@ -179,7 +179,7 @@ impl Globals {
         }
     }
 
-    fn client_to(&self, addrs: Vec<String>) -> Result<Client, Failure> {
+    fn client_to(&self, addrs: Vec<String>) -> Result<Client, CliError> {
         let mut builder = self.builder(addrs);
         if let Some(path) = given(&self.client_cert) {
             builder = builder.client_cert(path);
@@ -191,7 +191,7 @@ impl Globals {
         if let Some(instance) = self.instance.as_deref().filter(|instance| !instance.is_empty()) {
             builder = builder.instance(instance);
         }
-        if let Some(path) = given(&self.token_file).filter(|_| !self.shows_a_certificate_instead())
+        if let Some(path) = given(&self.token_file).filter(|_| !self.certificate_overrides_token())
         {
             warn_if_others_may_read(path);
             builder = builder.token_file(path);
@@ -201,15 +201,15 @@ impl Globals {
             None => Ok(client),
         });
         client.map_err(|error| match error.reason {
-            Reason::Unauthenticated => Failure::Call(Box::new(error)),
-            _ => Failure::Usage(Box::new(error)),
+            Reason::Unauthenticated => CliError::Call(Box::new(error)),
+            _ => CliError::Usage(Box::new(error)),
         })
     }
 }
 
-impl Globals {
+impl GlobalArgs {
     /// Whether a client certificate given on the command line overrides a token file from the environment.
-    fn shows_a_certificate_instead(&self) -> bool {
+    fn certificate_overrides_token(&self) -> bool {
         let from_environment = |value: &Option<PathBuf>, name| {
             value.as_deref().map(Path::as_os_str) == std::env::var_os(name).as_deref()
         };

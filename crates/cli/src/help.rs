@@ -86,7 +86,7 @@ pub const EXAMPLES: &[&str] = &[
 ];
 
 /// Maximum number of examples in the help of one command.
-const SHOWN: usize = 2;
+const MAX_EXAMPLES: usize = 2;
 
 /// Quick-start instructions, shown below the top-level help.
 const START: &str = "\
@@ -138,5 +138,5 @@ fn examples_of(path: &str) -> impl Iterator<Item = &'static str> {
             example.strip_prefix(path).filter(|rest| rest.is_empty() || rest.starts_with(' '));
         after.is_some_and(|rest| begun.insert(rest.split(' ').nth(1)))
     };
-    EXAMPLES.iter().copied().filter(is_new).take(SHOWN)
+    EXAMPLES.iter().copied().filter(is_new).take(MAX_EXAMPLES)
 }

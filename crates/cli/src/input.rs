@@ -11,7 +11,7 @@ use conclave_formats::limits::MAX_ASSOCIATED_DATA;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use zeroize::Zeroizing;
 
-use crate::failure::Failure;
+use crate::failure::CliError;
 
 /// The input of a command: a file or stdin.
 pub(crate) struct Input {
@@ -23,7 +23,7 @@ pub(crate) struct Input {
 }
 
 /// The result of reading the beginning of an input, up to a size limit.
-pub(crate) enum Start {
+pub(crate) enum InputPrefix {
     /// The entire input, which was within the limit.
     Whole(Zeroizing<Vec<u8>>),
     /// The input exceeds the limit: the bytes read so far, and the unread remainder.
@@ -32,7 +32,7 @@ pub(crate) enum Start {
 
 impl Input {
     /// Opens `path`; stdin if there is none or it is `-`.
-    pub(crate) fn open(path: Option<&Path>) -> Result<Self, Failure> {
+    pub(crate) fn open(path: Option<&Path>) -> Result<Self, CliError> {
         let Some(path) = path.filter(|path| *path != Path::new("-")) else {
             return Ok(Input {
                 source: Box::new(io::stdin()),
@@ -40,11 +40,11 @@ impl Input {
                 length: None,
             });
         };
-        let failed = |error: io::Error| Failure::file(path, "read", &error);
+        let failed = |error: io::Error| CliError::file(path, "read", &error);
         let file = File::open(path).map_err(failed)?;
         let found = file.metadata().map_err(failed)?;
         if found.is_dir() {
-            return Err(Failure::file(path, "read", &"it is a directory"));
+            return Err(CliError::file(path, "read", &"it is a directory"));
         }
         let length = found.is_file().then_some(found.len());
         Ok(Input { source: Box::new(file), name: path.display().to_string(), length })
@@ -56,7 +56,7 @@ impl Input {
     }
 
     /// Reads the whole input if it has at most `limit` bytes; otherwise returns its first bytes and the remainder.
-    pub(crate) async fn start(mut self, limit: usize) -> Result<Start, Failure> {
+    pub(crate) async fn start(mut self, limit: usize) -> Result<InputPrefix, CliError> {
         blocking(move || {
             let mut bytes = Zeroizing::new(Vec::with_capacity(limit + 1));
             let most = limit as u64 + 1;
@@ -65,29 +65,29 @@ impl Input {
                 Error::new(Reason::LocalFile, text, "check the file and try again")
             })?;
             let more = bytes.len() > limit;
-            Ok(if more { Start::Partial(bytes, self) } else { Start::Whole(bytes) })
+            Ok(if more { InputPrefix::Partial(bytes, self) } else { InputPrefix::Whole(bytes) })
         })
         .await
     }
 
     /// Returns a reader that yields the already consumed `bytes` and then the rest of the input. The reader shows
     /// progress on a terminal, and fails once the returned guard is dropped.
-    pub(crate) fn stream(self, bytes: Zeroizing<Vec<u8>>) -> (Stream, Cancel) {
+    pub(crate) fn stream(self, bytes: Zeroizing<Vec<u8>>) -> (InputStream, CancelOnDrop) {
         let cancelled = Arc::new(AtomicBool::new(false));
-        let cancel = Cancel(Arc::clone(&cancelled));
+        let cancel = CancelOnDrop(Arc::clone(&cancelled));
         let source = Box::new(Cursor::new(bytes).chain(self.source));
-        (Stream { source, progress: progress(self.length), cancelled }, cancel)
+        (InputStream { source, progress: progress(self.length), cancelled }, cancel)
     }
 }
 
 /// A cancellable reader over a command's input that updates a progress bar.
-pub(crate) struct Stream {
+pub(crate) struct InputStream {
     source: Box<dyn Read + Send>,
     progress: ProgressBar,
     cancelled: Arc<AtomicBool>,
 }
 
-impl Read for Stream {
+impl Read for InputStream {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         if self.cancelled.load(Ordering::Relaxed) {
             return Err(io::Error::other("the command was interrupted"));
@@ -98,16 +98,16 @@ impl Read for Stream {
     }
 }
 
-impl Drop for Stream {
+impl Drop for InputStream {
     fn drop(&mut self) {
         self.progress.finish_and_clear();
     }
 }
 
-/// A guard that stops the thread reading a [`Stream`] when the command's future is dropped.
-pub(crate) struct Cancel(Arc<AtomicBool>);
+/// A guard that stops the thread reading a [`InputStream`] when the command's future is dropped.
+pub(crate) struct CancelOnDrop(Arc<AtomicBool>);
 
-impl Drop for Cancel {
+impl Drop for CancelOnDrop {
     fn drop(&mut self) {
         self.0.store(true, Ordering::Relaxed);
     }
@@ -126,7 +126,7 @@ pub(crate) struct AadArgs {
 
 impl AadArgs {
     /// Returns the associated data from `--aad` or `--aad-file`; empty if neither was given.
-    pub(crate) fn bytes(&self) -> Result<Vec<u8>, Failure> {
+    pub(crate) fn bytes(&self) -> Result<Vec<u8>, CliError> {
         let bytes = match (&self.aad, &self.aad_file) {
             (Some(text), _) => text.clone().into_bytes(),
             (None, Some(path)) => crate::files::read(path)?,
@@ -150,12 +150,12 @@ impl AadArgs {
 /// Runs blocking work on its own thread. If the returned future is dropped, the thread is left detached.
 pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, Error> + Send + 'static,
-) -> Result<T, Failure> {
+) -> Result<T, CliError> {
     let (send, receive) = tokio::sync::oneshot::channel();
     // The send fails only if the command was cancelled, in which case the result is not needed.
     std::thread::spawn(move || drop(send.send(work())));
     match receive.await {
-        Ok(result) => result.map_err(Failure::from),
+        Ok(result) => result.map_err(CliError::from),
         Err(_) => {
             let reason = Reason::Other("INTERNAL".into());
             Err(Error::new(reason, "a thread of the command has crashed", "report this").into())
@@ -188,11 +188,11 @@ mod tests {
             std::fs::write(&path, content).unwrap();
             let start = Input::open(Some(&path)).unwrap().start(4).await.unwrap();
             match start {
-                Start::Whole(bytes) => {
+                InputPrefix::Whole(bytes) => {
                     assert!(whole);
                     assert_eq!(&bytes[..], content.as_bytes());
                 }
-                Start::Partial(bytes, rest) => {
+                InputPrefix::Partial(bytes, rest) => {
                     assert!(!whole);
                     let (mut stream, _cancel) = rest.stream(bytes);
                     let mut all = String::new();

@@ -6,16 +6,16 @@ use clap::{Args, Subcommand};
 use conclave_client::{Client, v1};
 use serde_json::{Value, json};
 
-use crate::confirm::Question;
-use crate::failure::Failure;
-use crate::globals::Globals;
-use crate::output::{Answer, Outcome};
+use crate::confirm::ConfirmationPrompt;
+use crate::failure::CliError;
+use crate::globals::GlobalArgs;
+use crate::output::{CliResult, CommandOutput};
 use crate::policy::{DeletionPolicyArgs, POLICY_FLAGS, WINDOW_FLAGS};
 use crate::values::{parse_seconds, seconds_text};
 
 /// Verbs of `instance`. An instance is given by name or id.
 #[derive(Debug, Subcommand)]
-pub enum InstanceVerb {
+pub enum InstanceSubcommand {
     /// Create an instance; its deletion policy is that of --preset (default: layered), as changed by
     /// the other flags
     Create(CreateArgs),
@@ -37,7 +37,7 @@ pub enum InstanceVerb {
     Delete(DeleteArgs),
     /// Show or set the deletion floor of the cluster: the minimum of grace period plus restore window for
     /// every deletion policy that is set from then on
-    Floor(FloorArgs),
+    Floor(DeletionFloorArgs),
 }
 
 /// Arguments of `instance create`.
@@ -92,34 +92,34 @@ pub struct DeleteArgs {
 
 /// Arguments of `instance floor`.
 #[derive(Debug, Args)]
-pub struct FloorArgs {
+pub struct DeletionFloorArgs {
     /// New floor, such as 72h or 30d; 0s: no floor
     #[arg(value_parser = parse_seconds)]
     duration: Option<u64>,
 }
 
-pub(crate) async fn run(verb: InstanceVerb, globals: &Globals) -> Outcome {
+pub(crate) async fn run(verb: InstanceSubcommand, globals: &GlobalArgs) -> CliResult {
     let client = globals.client()?;
     let request_id = globals.request_id();
     let answer = match verb {
-        InstanceVerb::List => return list(&client).await,
-        InstanceVerb::Delete(args) => return delete(args, globals, &client).await,
-        InstanceVerb::Floor(args) => return floor(args, globals, &client).await,
-        InstanceVerb::Create(CreateArgs { name, policy }) => {
+        InstanceSubcommand::List => return list(&client).await,
+        InstanceSubcommand::Delete(args) => return delete(args, globals, &client).await,
+        InstanceSubcommand::Floor(args) => return floor(args, globals, &client).await,
+        InstanceSubcommand::Create(CreateArgs { name, policy }) => {
             let policy = policy.change();
             client.create_instance(v1::CreateInstanceRequest { request_id, name, policy }).await?
         }
-        InstanceVerb::Close(args) => close(args, globals, &client).await?,
-        InstanceVerb::Reopen(args) => {
+        InstanceSubcommand::Close(args) => close(args, globals, &client).await?,
+        InstanceSubcommand::Reopen(args) => {
             client.reopen_instance(v1::InstanceRequest { request_id, instance: args.name }).await?
         }
-        InstanceVerb::Show(args) => client.get_instance(&args.name).await?,
-        InstanceVerb::Quota(QuotaArgs { name, keys, calls_per_second }) => {
+        InstanceSubcommand::Show(args) => client.get_instance(&args.name).await?,
+        InstanceSubcommand::Quota(QuotaArgs { name, keys, calls_per_second }) => {
             let instance = name;
             let request = v1::SetQuotaRequest { request_id, instance, keys, calls_per_second };
             client.set_quota(request).await?
         }
-        InstanceVerb::Policy(PolicyArgs { name, policy }) => {
+        InstanceSubcommand::Policy(PolicyArgs { name, policy }) => {
             let (instance, policy) = (name, policy.change());
             client
                 .set_instance_policy(v1::SetInstancePolicyRequest { request_id, instance, policy })
@@ -127,7 +127,7 @@ pub(crate) async fn run(verb: InstanceVerb, globals: &Globals) -> Outcome {
         }
     };
     let json = answer_json(&answer);
-    Ok(Answer::new(json, show::text(&answer.instance.unwrap_or_default())))
+    Ok(CommandOutput::new(json, show::text(&answer.instance.unwrap_or_default())))
 }
 
 pub(crate) fn answer_json(answer: &v1::InstanceAnswer) -> Value {
@@ -140,29 +140,29 @@ pub(crate) fn answer_json(answer: &v1::InstanceAnswer) -> Value {
 }
 
 /// Formats the result of deleting an instance or a key ring; `what` names the kind of object.
-pub(crate) fn deleted_answer(what: &str, answer: &v1::DeletedAnswer) -> Answer {
+pub(crate) fn deleted_answer(what: &str, answer: &v1::DeletedAnswer) -> CommandOutput {
     let json = json!({
         "deleted": {"id": answer.id},
         "log_index": answer.log_index,
         "replayed": answer.replayed,
     });
-    Answer::new(json, format!("{what} {} is deleted", answer.id))
+    CommandOutput::new(json, format!("{what} {} is deleted", answer.id))
 }
 
-async fn list(client: &Client) -> Outcome {
+async fn list(client: &Client) -> CliResult {
     let answer = client.list_instances().await?;
     let instances: Vec<Value> = answer.instances.iter().map(show::json).collect();
     let json = json!({"instances": instances, "log_index": answer.log_index});
-    Ok(Answer::new(json, show::list(&answer.instances)))
+    Ok(CommandOutput::new(json, show::list(&answer.instances)))
 }
 
 async fn close(
     args: DeleteArgs,
-    globals: &Globals,
+    globals: &GlobalArgs,
     client: &Client,
-) -> Result<v1::InstanceAnswer, Failure> {
-    let question = Question { yes: args.yes, command: "instance close" };
-    question.must_be_answerable()?;
+) -> Result<v1::InstanceAnswer, CliError> {
+    let question = ConfirmationPrompt { yes: args.yes, command: "instance close" };
+    question.ensure_can_confirm()?;
     if !args.yes {
         let instance = client.get_instance(&args.name).await?.instance.unwrap_or_default();
         question.ask(&show::close_impact(&instance)).await?;
@@ -171,9 +171,9 @@ async fn close(
     Ok(client.close_instance(request).await?)
 }
 
-async fn delete(args: DeleteArgs, globals: &Globals, client: &Client) -> Outcome {
-    let question = Question { yes: args.yes, command: "instance delete" };
-    question.must_be_answerable()?;
+async fn delete(args: DeleteArgs, globals: &GlobalArgs, client: &Client) -> CliResult {
+    let question = ConfirmationPrompt { yes: args.yes, command: "instance delete" };
+    question.ensure_can_confirm()?;
     if !args.yes {
         let instance = client.get_instance(&args.name).await?.instance.unwrap_or_default();
         question.ask(&show::delete_impact(&instance)).await?;
@@ -182,7 +182,7 @@ async fn delete(args: DeleteArgs, globals: &Globals, client: &Client) -> Outcome
     Ok(deleted_answer("instance", &client.delete_instance(request).await?))
 }
 
-async fn floor(args: FloorArgs, globals: &Globals, client: &Client) -> Outcome {
+async fn floor(args: DeletionFloorArgs, globals: &GlobalArgs, client: &Client) -> CliResult {
     let answer = match args.duration {
         None => client.get_deletion_floor().await?,
         Some(floor_s) => {
@@ -195,5 +195,5 @@ async fn floor(args: FloorArgs, globals: &Globals, client: &Client) -> Outcome {
         "log_index": answer.log_index,
         "replayed": answer.replayed,
     });
-    Ok(Answer::new(json, seconds_text(answer.floor_s)))
+    Ok(CommandOutput::new(json, seconds_text(answer.floor_s)))
 }

@@ -7,13 +7,13 @@ use conclave_client::{Error, Reason, v1};
 use serde_json::{Value, json};
 
 use crate::files;
-use crate::globals::Globals;
-use crate::output::{Answer, Outcome};
+use crate::globals::GlobalArgs;
+use crate::output::{CliResult, CommandOutput};
 use crate::table;
 
 /// Verbs of `issuer`.
 #[derive(Debug, Subcommand)]
-pub enum IssuerVerb {
+pub enum IssuerSubcommand {
     /// Trust the JWTs of an OpenID Connect issuer, or change what must hold for them; a name keeps its URL for good
     Add(AddArgs),
     /// List the trusted issuers
@@ -48,17 +48,17 @@ pub struct NameArg {
     name: String,
 }
 
-pub(crate) async fn run(verb: IssuerVerb, globals: &Globals) -> Outcome {
+pub(crate) async fn run(verb: IssuerSubcommand, globals: &GlobalArgs) -> CliResult {
     let client = globals.client()?;
     let request_id = globals.request_id();
     let answer = match verb {
-        IssuerVerb::List => {
+        IssuerSubcommand::List => {
             let answer = client.list_issuers().await?;
             let issuers: Vec<Value> = answer.issuers.iter().map(issuer_json).collect();
             let json = json!({"issuers": issuers, "log_index": answer.log_index});
-            return Ok(Answer::new(json, list_text(&answer.issuers)));
+            return Ok(CommandOutput::new(json, list_text(&answer.issuers)));
         }
-        IssuerVerb::Add(args) => {
+        IssuerSubcommand::Add(args) => {
             let AddArgs { name, url, jwks_file, audience, algorithm: algorithms } = args;
             let jwks = jwks_file.map(|path| files::read(&path)).transpose()?.unwrap_or_default();
             let jwks = String::from_utf8(jwks).map_err(|_| {
@@ -69,7 +69,7 @@ pub(crate) async fn run(verb: IssuerVerb, globals: &Globals) -> Outcome {
                 v1::AddIssuerRequest { request_id, name, url, audience, algorithms, jwks };
             client.add_issuer(request).await?
         }
-        IssuerVerb::Remove(NameArg { name }) => {
+        IssuerSubcommand::Remove(NameArg { name }) => {
             client.remove_issuer(v1::RemoveIssuerRequest { request_id, name }).await?
         }
     };
@@ -82,7 +82,7 @@ pub(crate) async fn run(verb: IssuerVerb, globals: &Globals) -> Outcome {
         Some(issuer) => list_text(std::slice::from_ref(issuer)),
         None => "the issuer is removed".to_owned(),
     };
-    Ok(Answer::new(json, text))
+    Ok(CommandOutput::new(json, text))
 }
 
 fn issuer_json(issuer: &v1::Issuer) -> Value {

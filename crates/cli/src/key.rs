@@ -22,8 +22,8 @@ use clap::{Args, Subcommand};
 use conclave_client::{Client, v1};
 use serde_json::{Value, json};
 
-use crate::globals::Globals;
-use crate::output::{Answer, Outcome};
+use crate::globals::GlobalArgs;
+use crate::output::{CliResult, CommandOutput};
 
 pub(crate) use impact::impact_json;
 pub(crate) use question::for_approver as question_for_approver;
@@ -31,11 +31,11 @@ pub(crate) use state::{STATES, state_name};
 
 /// Verbs of `key`. KEY is a key id (UUID) or an alias everywhere.
 #[derive(Debug, Subcommand)]
-pub enum KeyVerb {
+pub enum KeySubcommand {
     /// Create a key
     Create(create::CreateArgs),
     /// Get a public key under which to wrap a key that you want to import
-    ImportParams(import::ParamsArgs),
+    ImportParams(import::ImportParamsArgs),
     /// Import a key, or a new version of an imported key
     Import(import::ImportArgs),
     /// Get the bytes of an exportable key
@@ -57,7 +57,7 @@ pub enum KeyVerb {
     /// Enable a disabled key, or all of them
     Enable(enable::EnableArgs),
     /// Disable a key on every node: it neither encrypts nor decrypts
-    Disable(deletion::SureArgs),
+    Disable(deletion::ConfirmedKeyArgs),
     /// Enable a disabled version of a key
     VersionEnable(change::VersionArgs),
     /// Disable one version of a key; the primary version cannot be disabled
@@ -66,7 +66,7 @@ pub enum KeyVerb {
     Update(change::UpdateArgs),
     /// Add or remove aliases of a key
     #[command(subcommand)]
-    Alias(change::AliasVerb),
+    Alias(change::AliasSubcommand),
     /// Change the rotation schedule of a key, lengthen the periods of its deletion policy, or require two people for
     /// its deletion
     Policy(policy::PolicyArgs),
@@ -79,11 +79,11 @@ pub enum KeyVerb {
     /// Cancel the deletion of a key during its grace period
     CancelDeletion(KeyArg),
     /// Destroy a key now and skip the rest of its grace period
-    DeleteNow(deletion::SureArgs),
+    DeleteNow(deletion::ConfirmedKeyArgs),
     /// Restore a destroyed key during its restore window
     Restore(KeyArg),
     /// Permanently remove a destroyed key; only a tombstone is left
-    Purge(deletion::SureArgs),
+    Purge(deletion::ConfirmedKeyArgs),
 }
 
 /// The key that a verb is about.
@@ -93,42 +93,44 @@ pub struct KeyArg {
     key: String,
 }
 
-pub(crate) async fn run(verb: KeyVerb, globals: &Globals) -> Outcome {
+pub(crate) async fn run(verb: KeySubcommand, globals: &GlobalArgs) -> CliResult {
     let client = globals.client()?;
     let request = |arg: KeyArg| v1::KeyRequest { request_id: globals.request_id(), key: arg.key };
     let answer = match verb {
-        KeyVerb::List(args) => return list::run(args, &client).await,
-        KeyVerb::Versions(arg) => return versions(&arg.key, &client).await,
-        KeyVerb::History(arg) => return history::run(&arg.key, &client).await,
-        KeyVerb::Usage(arg) => return usage::run(&arg.key, &client).await,
-        KeyVerb::Impact(arg) => return impact::run(&arg.key, &client).await,
-        KeyVerb::ImportParams(args) => return import::params(args, globals, &client).await,
-        KeyVerb::Import(args) => import::import(args, globals, &client).await?,
-        KeyVerb::Export(args) => return import::export(args, &client).await,
-        KeyVerb::Create(args) => client.create_key(args.request(globals)).await?,
-        KeyVerb::Show(arg) => client.get_key(&arg.key).await?,
-        KeyVerb::Rotate(arg) => client.rotate_key(request(arg)).await?,
-        KeyVerb::Enable(args) => match args.key {
+        KeySubcommand::List(args) => return list::run(args, &client).await,
+        KeySubcommand::Versions(arg) => return versions(&arg.key, &client).await,
+        KeySubcommand::History(arg) => return history::run(&arg.key, &client).await,
+        KeySubcommand::Usage(arg) => return usage::run(&arg.key, &client).await,
+        KeySubcommand::Impact(arg) => return impact::run(&arg.key, &client).await,
+        KeySubcommand::ImportParams(args) => return import::params(args, globals, &client).await,
+        KeySubcommand::Import(args) => import::import(args, globals, &client).await?,
+        KeySubcommand::Export(args) => return import::export(args, &client).await,
+        KeySubcommand::Create(args) => client.create_key(args.request(globals)).await?,
+        KeySubcommand::Show(arg) => client.get_key(&arg.key).await?,
+        KeySubcommand::Rotate(arg) => client.rotate_key(request(arg)).await?,
+        KeySubcommand::Enable(args) => match args.key {
             Some(key) => client.enable_key(request(KeyArg { key })).await?,
             None => return enable::all(args.yes, globals, &client).await,
         },
-        KeyVerb::Disable(args) => deletion::disable(args, globals, &client).await?,
-        KeyVerb::VersionEnable(args) => {
+        KeySubcommand::Disable(args) => deletion::disable(args, globals, &client).await?,
+        KeySubcommand::VersionEnable(args) => {
             client.set_version_enabled(args.request(true, globals)).await?
         }
-        KeyVerb::VersionDisable(args) => {
+        KeySubcommand::VersionDisable(args) => {
             client.set_version_enabled(args.request(false, globals)).await?
         }
-        KeyVerb::Update(args) => client.update_key(args.request(globals)).await?,
-        KeyVerb::Alias(verb) => change::alias(verb, globals, &client).await?,
-        KeyVerb::Policy(args) => return policy::run(args, globals, &client).await,
-        KeyVerb::Register(args) => client.register_resource(args.request(globals)).await?,
-        KeyVerb::Unregister(args) => client.unregister_resource(args.request(globals)).await?,
-        KeyVerb::Delete(args) => deletion::delete(args, globals, &client).await?,
-        KeyVerb::CancelDeletion(arg) => client.cancel_deletion(request(arg)).await?,
-        KeyVerb::DeleteNow(args) => deletion::delete_now(args, globals, &client).await?,
-        KeyVerb::Restore(arg) => client.restore_key(request(arg)).await?,
-        KeyVerb::Purge(args) => deletion::purge(args, globals, &client).await?,
+        KeySubcommand::Update(args) => client.update_key(args.request(globals)).await?,
+        KeySubcommand::Alias(verb) => change::alias(verb, globals, &client).await?,
+        KeySubcommand::Policy(args) => return policy::run(args, globals, &client).await,
+        KeySubcommand::Register(args) => client.register_resource(args.request(globals)).await?,
+        KeySubcommand::Unregister(args) => {
+            client.unregister_resource(args.request(globals)).await?
+        }
+        KeySubcommand::Delete(args) => deletion::delete(args, globals, &client).await?,
+        KeySubcommand::CancelDeletion(arg) => client.cancel_deletion(request(arg)).await?,
+        KeySubcommand::DeleteNow(args) => deletion::delete_now(args, globals, &client).await?,
+        KeySubcommand::Restore(arg) => client.restore_key(request(arg)).await?,
+        KeySubcommand::Purge(args) => deletion::purge(args, globals, &client).await?,
     };
     Ok(answer_of(&answer))
 }
@@ -137,11 +139,11 @@ pub(crate) fn answer_json(answer: &v1::KeyAnswer) -> Value {
     json::answer(answer)
 }
 
-fn answer_of(answer: &v1::KeyAnswer) -> Answer {
-    Answer::new(answer_json(answer), text::answer(answer))
+fn answer_of(answer: &v1::KeyAnswer) -> CommandOutput {
+    CommandOutput::new(answer_json(answer), text::answer(answer))
 }
 
-async fn versions(key: &str, client: &Client) -> Outcome {
+async fn versions(key: &str, client: &Client) -> CliResult {
     let key = client.get_key(key).await?.key.unwrap_or_default();
-    Ok(Answer::new(json!({ "versions": json::versions(&key) }), text::versions(&key)))
+    Ok(CommandOutput::new(json!({ "versions": json::versions(&key) }), text::versions(&key)))
 }

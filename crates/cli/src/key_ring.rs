@@ -4,15 +4,15 @@ use clap::{Args, Subcommand};
 use conclave_client::v1;
 use serde_json::{Value, json};
 
-use crate::globals::Globals;
+use crate::globals::GlobalArgs;
 use crate::instance::deleted_answer;
-use crate::output::{Answer, Outcome};
+use crate::output::{CliResult, CommandOutput};
 use crate::table;
 use crate::values::{text_json, time_json, time_text};
 
 /// Verbs of `key-ring`.
 #[derive(Debug, Subcommand)]
-pub enum KeyRingVerb {
+pub enum KeyRingSubcommand {
     /// Create a key ring
     Create(CreateArgs),
     /// List the key rings
@@ -38,35 +38,35 @@ pub struct DeleteArgs {
     force: bool,
 }
 
-pub(crate) async fn run(verb: KeyRingVerb, globals: &Globals) -> Outcome {
+pub(crate) async fn run(verb: KeyRingSubcommand, globals: &GlobalArgs) -> CliResult {
     let client = globals.client()?;
     let request_id = globals.request_id();
     match verb {
-        KeyRingVerb::Create(args) => {
+        KeyRingSubcommand::Create(args) => {
             let request = v1::KeyRingRequest { request_id, name: args.name };
             Ok(ring_answer(&client.create_key_ring(request).await?))
         }
-        KeyRingVerb::List => {
+        KeyRingSubcommand::List => {
             let answer = client.list_key_rings().await?;
             let rings: Vec<Value> = answer.rings.iter().map(ring_json).collect();
             let json = json!({"rings": rings, "log_index": answer.log_index});
-            Ok(Answer::new(json, list_text(&answer.rings)))
+            Ok(CommandOutput::new(json, list_text(&answer.rings)))
         }
-        KeyRingVerb::Delete(DeleteArgs { name, force }) => {
+        KeyRingSubcommand::Delete(DeleteArgs { name, force }) => {
             let request = v1::DeleteKeyRingRequest { request_id, ring: name, force };
             Ok(deleted_answer("key ring", &client.delete_key_ring(request).await?))
         }
     }
 }
 
-fn ring_answer(answer: &v1::KeyRingAnswer) -> Answer {
+fn ring_answer(answer: &v1::KeyRingAnswer) -> CommandOutput {
     let ring = answer.ring.clone().unwrap_or_default();
     let json = json!({
         "ring": ring_json(&ring),
         "log_index": answer.log_index,
         "replayed": answer.replayed,
     });
-    Answer::new(json, ring_text(&ring))
+    CommandOutput::new(json, ring_text(&ring))
 }
 
 fn ring_json(ring: &v1::KeyRing) -> Value {

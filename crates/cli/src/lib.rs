@@ -47,8 +47,8 @@ mod values;
 mod verb;
 
 pub use audit::record_json;
-pub use globals::{Format, Globals};
+pub use globals::{GlobalArgs, OutputFormat};
 pub use help::{EXAMPLES, parse};
 pub use run::{run, usage_error};
 pub use values::parse_duration;
-pub use verb::Verb;
+pub use verb::CliCommand;

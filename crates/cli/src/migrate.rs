@@ -5,23 +5,23 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use conclave_client::{Error, Reason};
 
-use crate::offline::{Offline, Work};
-use crate::output::{Answer, Outcome};
+use crate::offline::{OfflineRunner, OfflineTask};
+use crate::output::{CliResult, CommandOutput};
 
 /// Verbs of `migrate`.
 #[derive(Debug, Subcommand)]
-pub enum MigrateVerb {
+pub enum MigrateSubcommand {
     /// Convert a data directory of format 1 into the first node of a cluster
     ///
     /// Stop all old nodes and run this with --dry-run on each. Convert the node with the highest term and, within that
     /// term, the highest log index. Then start it, unseal it with the same shares, and let the other nodes join it. The
     /// old directory is only read.
-    Data(DataArgs),
+    Data(MigrateDataArgs),
 }
 
 /// Arguments of `migrate data`.
 #[derive(Debug, Args)]
-pub struct DataArgs {
+pub struct MigrateDataArgs {
     /// The data directory of a stopped node, in format 1
     #[arg(long, value_name = "OLD")]
     from: PathBuf,
@@ -36,12 +36,17 @@ pub struct DataArgs {
     discard_incomplete_write: bool,
 }
 
-pub(crate) async fn run(verb: MigrateVerb, offline: Offline) -> Outcome {
-    let MigrateVerb::Data(DataArgs { from, data_dir, dry_run, discard_incomplete_write }) = verb;
+pub(crate) async fn run(verb: MigrateSubcommand, offline: OfflineRunner) -> CliResult {
+    let MigrateSubcommand::Data(MigrateDataArgs {
+        from,
+        data_dir,
+        dry_run,
+        discard_incomplete_write,
+    }) = verb;
     let data_dir = data_dir.filter(|_| !dry_run);
     let (json, text) =
-        offline(Work::MigrateData { from, data_dir, discard_incomplete_write }).await?;
-    Ok(Answer::new(json, text))
+        offline(OfflineTask::MigrateData { from, data_dir, discard_incomplete_write }).await?;
+    Ok(CommandOutput::new(json, text))
 }
 
 /// Returns the error reported when a migration is interrupted by Ctrl-C or SIGTERM.

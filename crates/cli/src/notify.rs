@@ -8,16 +8,16 @@ use conclave_client::v1::add_subscription_request::To;
 use serde_json::{Value, json};
 
 use crate::exit;
-use crate::failure::Failure;
+use crate::failure::CliError;
 use crate::files;
-use crate::globals::Globals;
-use crate::output::{Answer, Outcome};
+use crate::globals::GlobalArgs;
+use crate::output::{CliResult, CommandOutput};
 use crate::table;
 use crate::values::{text_json, time_json, time_text};
 
 /// Verbs of `notify`.
 #[derive(Debug, Subcommand)]
-pub enum NotifyVerb {
+pub enum NotifySubcommand {
     /// Subscribe a webhook or a mail address to events that you may know yourself
     Add(AddArgs),
     /// List your subscriptions, and how many events wait for each; an Administrator sees all
@@ -55,21 +55,21 @@ pub struct NameArg {
     name: String,
 }
 
-pub(crate) async fn run(verb: NotifyVerb, globals: &Globals) -> Outcome {
+pub(crate) async fn run(verb: NotifySubcommand, globals: &GlobalArgs) -> CliResult {
     let client = globals.client()?;
     let request_id = globals.request_id();
     let answer = match verb {
-        NotifyVerb::List => {
+        NotifySubcommand::List => {
             let answer = client.list_subscriptions().await?;
             let subscriptions: Vec<Value> = answer.subscriptions.iter().map(shown_json).collect();
             let json = json!({"subscriptions": subscriptions, "log_index": answer.log_index});
-            return Ok(Answer::new(json, list_text(&answer.subscriptions)));
+            return Ok(CommandOutput::new(json, list_text(&answer.subscriptions)));
         }
-        NotifyVerb::Test(NameArg { name }) => {
+        NotifySubcommand::Test(NameArg { name }) => {
             return Ok(tested(&name, &client.test_subscription(&name).await?));
         }
-        NotifyVerb::Add(args) => client.add_subscription(request(request_id, args)?).await?,
-        NotifyVerb::Remove(NameArg { name }) => {
+        NotifySubcommand::Add(args) => client.add_subscription(request(request_id, args)?).await?,
+        NotifySubcommand::Remove(NameArg { name }) => {
             client.remove_subscription(v1::RemoveSubscriptionRequest { request_id, name }).await?
         }
     };
@@ -82,10 +82,10 @@ pub(crate) async fn run(verb: NotifyVerb, globals: &Globals) -> Outcome {
         Some(subscription) => list_text(std::slice::from_ref(subscription)),
         None => "the subscription is removed".to_owned(),
     };
-    Ok(Answer::new(json, text))
+    Ok(CommandOutput::new(json, text))
 }
 
-fn request(request_id: String, args: AddArgs) -> Result<v1::AddSubscriptionRequest, Failure> {
+fn request(request_id: String, args: AddArgs) -> Result<v1::AddSubscriptionRequest, CliError> {
     let AddArgs { name, webhook, secret_file, email, events } = args;
     let to = match (webhook, secret_file, email) {
         (Some(url), Some(file), _) => {
@@ -99,13 +99,13 @@ fn request(request_id: String, args: AddArgs) -> Result<v1::AddSubscriptionReque
     Ok(v1::AddSubscriptionRequest { request_id, name, to, events })
 }
 
-fn tested(name: &str, answer: &v1::TestSubscriptionAnswer) -> Answer {
+fn tested(name: &str, answer: &v1::TestSubscriptionAnswer) -> CommandOutput {
     let json = json!({"arrived": answer.why_not.is_empty(), "why_not": text_json(&answer.why_not)});
     match answer.why_not.is_empty() {
-        true => Answer::new(json, format!("the message to {name} has arrived")),
+        true => CommandOutput::new(json, format!("the message to {name} has arrived")),
         false => {
             let text = format!("the message to {name} has not arrived: {}", answer.why_not);
-            Answer::new(json, text).with_code(exit::REFUSED)
+            CommandOutput::new(json, text).with_code(exit::REFUSED)
         }
     }
 }

@@ -13,7 +13,7 @@ use uuid::Uuid;
 
 /// A task that the binary performs for the CLI without contacting a cluster.
 #[derive(Debug)]
-pub enum Work {
+pub enum OfflineTask {
     /// Describe a backup file: which cluster it is from, and when it was made.
     Inspect {
         /// Path of the backup file.
@@ -77,7 +77,7 @@ pub enum Work {
 }
 
 /// The result of an offline task, as JSON and as human-readable text.
-pub type Done = Result<(Value, String), Error>;
+pub type OfflineResult = Result<(Value, String), Error>;
 
 /// The function, supplied by the binary, that runs an offline task.
-pub type Offline = fn(Work) -> Pin<Box<dyn Future<Output = Done>>>;
+pub type OfflineRunner = fn(OfflineTask) -> Pin<Box<dyn Future<Output = OfflineResult>>>;

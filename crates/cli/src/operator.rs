@@ -20,13 +20,13 @@ mod unseal;
 use clap::Subcommand;
 use conclave_client::{Error, Reason};
 
-use crate::globals::Globals;
-use crate::offline::Offline;
-use crate::output::Outcome;
+use crate::globals::GlobalArgs;
+use crate::offline::OfflineRunner;
+use crate::output::CliResult;
 
 /// Verbs of `operator`.
 #[derive(Debug, Subcommand)]
-pub enum OperatorVerb {
+pub enum OperatorSubcommand {
     /// Create the root key and its shares; the first unseal confirms them
     Init(init::InitArgs),
     /// Submit shares of the root key until the cluster is unsealed
@@ -35,21 +35,21 @@ pub enum OperatorVerb {
     Drill(drill::DrillArgs),
     /// Replace the root key and its shares: for other custodians, another threshold, or a lost share
     #[command(subcommand)]
-    Rekey(renew::RekeyVerb),
+    Rekey(renew::RekeySubcommand),
     /// Replace the key that wraps all key material; the shares stay
     #[command(subcommand)]
-    RotateWrappingKey(renew::RotateVerb),
+    RotateWrappingKey(renew::RotateWrappingKeySubcommand),
     /// Let custodians stand in for an Administrator or for approvers who are gone, after a public delay
     #[command(subcommand)]
-    Recover(recover::RecoverVerb),
+    Recover(recover::RecoverSubcommand),
     /// Seal the cluster: every node removes the keys from its memory
     Seal(seal::SealArgs),
     /// Change which nodes take part
     #[command(subcommand)]
-    Members(members::MembersVerb),
+    Members(members::MembersSubcommand),
     /// Save and check backups, and begin a new cluster from one
     #[command(subcommand)]
-    Snapshot(snapshot::SnapshotVerb),
+    Snapshot(snapshot::SnapshotSubcommand),
     /// Begin a new cluster with the only data directory that is left, when most nodes are lost for good
     RecoverQuorum(snapshot::RecoverArgs),
     /// Let each node in --addr look at its machine and at the others, and say what to do
@@ -64,58 +64,64 @@ pub enum OperatorVerb {
     ConfirmRestore(confirm_restore::ConfirmArgs),
 }
 
-pub(crate) async fn run(verb: OperatorVerb, globals: &Globals, offline: Offline) -> Outcome {
+pub(crate) async fn run(
+    verb: OperatorSubcommand,
+    globals: &GlobalArgs,
+    offline: OfflineRunner,
+) -> CliResult {
     match verb {
-        OperatorVerb::Init(args) => init::run(args, globals).await,
-        OperatorVerb::Unseal(args) => unseal::run(&args, globals, offline).await,
-        OperatorVerb::Drill(args) => drill::run(&args, globals, offline).await,
-        OperatorVerb::Rekey(verb) => renew::rekey(verb, globals, offline).await,
-        OperatorVerb::RotateWrappingKey(verb) => renew::rotate(verb, globals, offline).await,
-        OperatorVerb::Recover(verb) => recover::run(verb, globals, offline).await,
-        OperatorVerb::Seal(args) => seal::run(&args, globals).await,
-        OperatorVerb::Members(verb) => members::run(verb, globals).await,
-        OperatorVerb::Snapshot(verb) => snapshot::run(verb, globals, offline).await,
-        OperatorVerb::RecoverQuorum(args) => snapshot::recover_quorum(args, offline).await,
-        OperatorVerb::Diagnose => diagnose::run(globals).await,
-        OperatorVerb::Reload => certificates::reload(globals).await,
-        OperatorVerb::RevokeCertificate(args) => certificates::revoke(&args, globals).await,
-        OperatorVerb::AcceptTime(args) => time::accept(&args, globals).await,
-        OperatorVerb::ConfirmRestore(args) => confirm_restore::run(&args, globals).await,
+        OperatorSubcommand::Init(args) => init::run(args, globals).await,
+        OperatorSubcommand::Unseal(args) => unseal::run(&args, globals, offline).await,
+        OperatorSubcommand::Drill(args) => drill::run(&args, globals, offline).await,
+        OperatorSubcommand::Rekey(verb) => renew::rekey(verb, globals, offline).await,
+        OperatorSubcommand::RotateWrappingKey(verb) => renew::rotate(verb, globals, offline).await,
+        OperatorSubcommand::Recover(verb) => recover::run(verb, globals, offline).await,
+        OperatorSubcommand::Seal(args) => seal::run(&args, globals).await,
+        OperatorSubcommand::Members(verb) => members::run(verb, globals).await,
+        OperatorSubcommand::Snapshot(verb) => snapshot::run(verb, globals, offline).await,
+        OperatorSubcommand::RecoverQuorum(args) => snapshot::recover_quorum(args, offline).await,
+        OperatorSubcommand::Diagnose => diagnose::run(globals).await,
+        OperatorSubcommand::Reload => certificates::reload(globals).await,
+        OperatorSubcommand::RevokeCertificate(args) => certificates::revoke(&args, globals).await,
+        OperatorSubcommand::AcceptTime(args) => time::accept(&args, globals).await,
+        OperatorSubcommand::ConfirmRestore(args) => confirm_restore::run(&args, globals).await,
     }
 }
 
 /// Returns the Ctrl-C error for operator commands that cannot simply be retried with the same request id.
-pub(crate) fn interruption(verb: &OperatorVerb) -> Option<Error> {
+pub(crate) fn interruption(verb: &OperatorSubcommand) -> Option<Error> {
     let (message, next) = match verb {
-        OperatorVerb::Init(_) => (
+        OperatorSubcommand::Init(_) => (
             "interrupted; shares may have been created that nobody has saved",
             "run `conclave operator init` again: it invalidates all earlier shares, unless a \
              first unseal has confirmed them",
         ),
-        OperatorVerb::Unseal(_) => (
+        OperatorSubcommand::Unseal(_) => (
             "interrupted; a share that was already sent may have been counted",
             "check `conclave status`, and give the share again: it is never counted twice",
         ),
-        OperatorVerb::RecoverQuorum(_) => (
+        OperatorSubcommand::RecoverQuorum(_) => (
             "interrupted; the data directory may be half made ready",
             "run `conclave operator recover-quorum` again before the node is started",
         ),
-        OperatorVerb::Rekey(_) | OperatorVerb::RotateWrappingKey(_) | OperatorVerb::Recover(_) => (
+        OperatorSubcommand::Rekey(_)
+        | OperatorSubcommand::RotateWrappingKey(_)
+        | OperatorSubcommand::Recover(_) => (
             "interrupted; what was already sent may have been counted, and the ceremony goes on",
             "`conclave status` says how far it is and what to do; a share is never counted twice",
         ),
-        OperatorVerb::Drill(_) => (
+        OperatorSubcommand::Drill(_) => (
             "interrupted; the drill may not have been counted",
             "run `conclave operator drill` again",
         ),
-        OperatorVerb::Seal(_)
-        | OperatorVerb::Snapshot(_)
-        | OperatorVerb::Members(_)
-        | OperatorVerb::Diagnose
-        | OperatorVerb::Reload
-        | OperatorVerb::RevokeCertificate(_)
-        | OperatorVerb::ConfirmRestore(_)
-        | OperatorVerb::AcceptTime(_) => return None,
+        OperatorSubcommand::Seal(_)
+        | OperatorSubcommand::Snapshot(_)
+        | OperatorSubcommand::Members(_)
+        | OperatorSubcommand::Diagnose
+        | OperatorSubcommand::Reload
+        | OperatorSubcommand::RevokeCertificate(_)
+        | OperatorSubcommand::ConfirmRestore(_)
+        | OperatorSubcommand::AcceptTime(_) => return None,
     };
     Some(Error::new(Reason::Interrupted, message, next))
 }

@@ -6,14 +6,14 @@ use conclave_client::Error;
 use conclave_formats::names::is_hidden;
 use serde_json::{Value, json};
 
-use crate::advice::worded;
+use crate::advice::with_cli_names;
 use crate::exit;
-use crate::failure::Failure;
-use crate::globals::Format;
+use crate::failure::CliError;
+use crate::globals::OutputFormat;
 
 /// The output of a completed command, in JSON and text form, with its exit code.
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub(crate) struct CommandOutput {
     /// The output for `-o json`. `None` if the command has already written its result itself.
     json: Option<Value>,
     /// The human-readable output, including its final newline.
@@ -23,26 +23,26 @@ pub(crate) struct Answer {
 }
 
 /// The result of running a CLI command.
-pub(crate) type Outcome = Result<Answer, Failure>;
+pub(crate) type CliResult = Result<CommandOutput, CliError>;
 
-impl Answer {
+impl CommandOutput {
     /// Creates a successful result from its JSON and human-readable forms.
     pub(crate) fn new(json: Value, text: impl Into<String>) -> Self {
         let mut text = text.into();
         if !text.is_empty() && !text.ends_with('\n') {
             text.push('\n');
         }
-        Answer { json: Some(json), text, code: exit::DONE }
+        CommandOutput { json: Some(json), text, code: exit::DONE }
     }
 
     /// Creates an empty result for a command that has already written its own output.
     pub(crate) fn written() -> Self {
-        Answer { json: None, text: String::new(), code: exit::DONE }
+        CommandOutput { json: None, text: String::new(), code: exit::DONE }
     }
 
     /// Returns the same result with exit code `code` instead of [`exit::DONE`].
     pub(crate) fn with_code(self, code: u8) -> Self {
-        Answer { code, ..self }
+        CommandOutput { code, ..self }
     }
 
     /// The exit code.
@@ -51,10 +51,10 @@ impl Answer {
     }
 
     /// Renders the result in `format` for stdout.
-    pub(crate) fn render(&self, format: Format) -> String {
+    pub(crate) fn render(&self, format: OutputFormat) -> String {
         match (format, &self.json) {
-            (Format::Json, Some(json)) => format!("{json}\n"),
-            _ => lines_spelled_out(&self.text),
+            (OutputFormat::Json, Some(json)) => format!("{json}\n"),
+            _ => escape_hidden_chars_in_lines(&self.text),
         }
     }
 }
@@ -64,7 +64,7 @@ pub(crate) fn error_json(error: &Error) -> Value {
     json!({"error": {
         "reason": error.reason.as_str(),
         "message": error.message,
-        "next": worded(&error.next),
+        "next": with_cli_names(&error.next),
         "code": error.code_name(),
         "metadata": error.metadata,
         "request_id": error.request_id.as_ref().map(|request| request.id.to_string()),
@@ -76,17 +76,17 @@ pub(crate) fn error_json(error: &Error) -> Value {
 pub(crate) fn error_text(error: &Error) -> String {
     let mut text = format!("error[{}]: {}\n", error.reason, error.message);
     if !error.next.is_empty() {
-        text.push_str(&format!("next: {}\n", worded(&error.next)));
+        text.push_str(&format!("next: {}\n", with_cli_names(&error.next)));
     }
     text
 }
 
 /// Prints an error: as JSON on stdout, or as text on stderr.
-pub(crate) fn print_error(error: &Error, format: Format) {
+pub(crate) fn print_error(error: &Error, format: OutputFormat) {
     match format {
         // Ignore write errors: a closed stdout has no reader to report them to.
-        Format::Json => drop(to_stdout(format!("{}\n", error_json(error)).as_bytes())),
-        Format::Table => note_raw(&error_text(error)),
+        OutputFormat::Json => drop(to_stdout(format!("{}\n", error_json(error)).as_bytes())),
+        OutputFormat::Table => note_raw(&error_text(error)),
     }
 }
 
@@ -110,12 +110,12 @@ pub(crate) fn warn(line: &str) {
 /// Prints human-readable text on stderr without appending a newline.
 pub(crate) fn note_raw(text: &str) {
     // A closed stderr must not stop a command.
-    io::stderr().lock().write_all(lines_spelled_out(text).as_bytes()).ok();
+    io::stderr().lock().write_all(escape_hidden_chars_in_lines(text).as_bytes()).ok();
 }
 
 /// Replaces control, invisible and text-reordering characters with Unicode escapes for safe display. Nodes reject such
 /// characters, but a value may predate that check or come from another source.
-pub(crate) fn spelled_out(value: &str) -> String {
+pub(crate) fn escape_hidden_chars(value: &str) -> String {
     let mut text = String::with_capacity(value.len());
     for c in value.chars() {
         match is_hidden(c) {
@@ -126,9 +126,9 @@ pub(crate) fn spelled_out(value: &str) -> String {
     text
 }
 
-/// Like `spelled_out`, but preserves line breaks.
-fn lines_spelled_out(text: &str) -> String {
-    text.split('\n').map(spelled_out).collect::<Vec<_>>().join("\n")
+/// Like `escape_hidden_chars`, but preserves line breaks.
+fn escape_hidden_chars_in_lines(text: &str) -> String {
+    text.split('\n').map(escape_hidden_chars).collect::<Vec<_>>().join("\n")
 }
 
 /// Whether stdout is a terminal. Always false in unit tests, even if they are started from one.
@@ -137,7 +137,7 @@ pub(crate) fn stdout_is_terminal() -> bool {
 }
 
 /// Whether the user can be prompted: both stdin and stderr are terminals. Always false in unit tests.
-pub(crate) fn can_ask() -> bool {
+pub(crate) fn can_prompt() -> bool {
     !cfg!(test) && io::stdin().is_terminal() && io::stderr().is_terminal()
 }
 
@@ -181,18 +181,18 @@ mod tests {
     #[test]
     fn what_hides_in_a_text_is_spelled_out_for_people_and_exact_in_json() {
         let text = "a\u{202e}b\u{1b}[2Jc\td é می‌خواهم";
-        let answer = Answer::new(json!({"text": text}), format!("{text}\nnext"));
+        let answer = CommandOutput::new(json!({"text": text}), format!("{text}\nnext"));
         let shown = "a\\u{202e}b\\u{1b}[2Jc\\u{9}d é می‌خواهم\nnext\n";
-        assert_eq!(answer.render(Format::Table), shown);
-        let back: Value = serde_json::from_str(&answer.render(Format::Json)).unwrap();
+        assert_eq!(answer.render(OutputFormat::Table), shown);
+        let back: Value = serde_json::from_str(&answer.render(OutputFormat::Json)).unwrap();
         assert_eq!(back["text"], text);
     }
 
     #[test]
     fn an_answer_is_one_json_value_or_a_text() {
-        let answer = Answer::new(json!({"a": 1}), "a is 1");
-        assert_eq!(answer.render(Format::Json), "{\"a\":1}\n");
-        assert_eq!(answer.render(Format::Table), "a is 1\n");
-        assert_eq!(Answer::written().render(Format::Json), "");
+        let answer = CommandOutput::new(json!({"a": 1}), "a is 1");
+        assert_eq!(answer.render(OutputFormat::Json), "{\"a\":1}\n");
+        assert_eq!(answer.render(OutputFormat::Table), "a is 1\n");
+        assert_eq!(CommandOutput::written().render(OutputFormat::Json), "");
     }
 }

@@ -3,7 +3,7 @@
 use clap::Args;
 use serde_json::{Value, json};
 
-use crate::output::Answer;
+use crate::output::CommandOutput;
 
 /// The size of a page if only `--cursor` is given.
 const DEFAULT_LIMIT: u32 = 100;
@@ -28,11 +28,16 @@ impl PageArgs {
 }
 
 /// Builds the output of a list command. In JSON the entries are under the key `name`.
-pub(crate) fn answer(name: &str, entries: &[Value], mut text: String, next: Option<u64>) -> Answer {
+pub(crate) fn answer(
+    name: &str,
+    entries: &[Value],
+    mut text: String,
+    next: Option<u64>,
+) -> CommandOutput {
     if let Some(next) = next {
         text.push_str(&format!("there are more {name}; next page: --cursor {next}\n"));
     }
     // The cursor is a JSON string because many parsers round large numbers.
     let next = next.map(|next| next.to_string());
-    Answer::new(json!({ name: entries, "next_cursor": next }), text)
+    CommandOutput::new(json!({ name: entries, "next_cursor": next }), text)
 }

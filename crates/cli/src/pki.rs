@@ -15,21 +15,21 @@ use serde_json::json;
 use zeroize::Zeroizing;
 
 use crate::certificate;
-use crate::failure::Failure;
-use crate::files::{self, Existing, OutFile};
-use crate::output::{Answer, Outcome};
+use crate::failure::CliError;
+use crate::files::{self, OutFile, OverwritePolicy};
+use crate::output::{CliResult, CommandOutput};
 use crate::table;
 use crate::values::{time_json, time_text};
 
 pub use authority::init;
-pub use issue::{Subject, issue};
+pub use issue::{CertificateSubject, issue};
 
 /// Default validity of a certificate, in days.
 pub const DEFAULT_DAYS: u32 = 365;
 
 /// Verbs of `pki`.
 #[derive(Debug, Subcommand)]
-pub enum PkiVerb {
+pub enum PkiSubcommand {
     /// Create the certificate authority of a cluster: ca.pem and ca.key
     Init(InitArgs),
     /// Issue a certificate to a node, an operator or a principal
@@ -86,18 +86,18 @@ pub struct CertFiles {
     pub key: PathBuf,
 }
 
-pub(crate) fn run(verb: PkiVerb) -> Outcome {
+pub(crate) fn run(verb: PkiSubcommand) -> CliResult {
     match verb {
-        PkiVerb::Init(args) => {
+        PkiSubcommand::Init(args) => {
             let files = init(&args.dir, &args.cluster).map_err(failure)?;
             let json = json!({
                 "cluster": args.cluster,
                 "ca_cert": files.cert.display().to_string(),
                 "ca_key": files.key.display().to_string(),
             });
-            Ok(Answer::new(json, text(&files)))
+            Ok(CommandOutput::new(json, text(&files)))
         }
-        PkiVerb::Issue(args) => {
+        PkiSubcommand::Issue(args) => {
             let subject = subject(args.subject, args.hosts)?;
             let files = issue(&args.dir, &subject, args.days).map_err(failure)?;
             let ends_s = certificate::read(&files.cert)?.ends_s;
@@ -108,18 +108,18 @@ pub(crate) fn run(verb: PkiVerb) -> Outcome {
                 "expires_at": time_json(Some(&ends)),
             });
             let expires = ("expires", time_text(Some(&ends)).unwrap_or_default());
-            Ok(Answer::new(json, text(&files) + &table::fields(&[expires])))
+            Ok(CommandOutput::new(json, text(&files) + &table::fields(&[expires])))
         }
     }
 }
 
-fn subject(args: SubjectArgs, hosts: Vec<String>) -> Result<Subject, Failure> {
+fn subject(args: SubjectArgs, hosts: Vec<String>) -> Result<CertificateSubject, CliError> {
     match (args.node, args.operator, args.principal) {
-        (Some(id), _, _) => Ok(Subject::Node { id, hosts }),
-        (_, Some(name), _) => Ok(Subject::Operator(name)),
-        (_, _, Some(name)) => Ok(Subject::Principal(name)),
+        (Some(id), _, _) => Ok(CertificateSubject::Node { id, hosts }),
+        (_, Some(name), _) => Ok(CertificateSubject::Operator(name)),
+        (_, _, Some(name)) => Ok(CertificateSubject::Principal(name)),
         // clap requires one of the three.
-        (None, None, None) => Err(Failure::usage(
+        (None, None, None) => Err(CliError::usage(
             "the certificate needs a holder",
             "give --node N, --operator NAME or --principal NAME",
         )),
@@ -134,10 +134,10 @@ fn text(files: &CertFiles) -> String {
 }
 
 /// Classifies `INVALID_ARGUMENT` as a usage error and any other error as a failed operation.
-fn failure(error: Error) -> Failure {
+fn failure(error: Error) -> CliError {
     match error.reason {
-        Reason::InvalidArgument => Failure::Usage(Box::new(error)),
-        _ => Failure::Call(Box::new(error)),
+        Reason::InvalidArgument => CliError::Usage(Box::new(error)),
+        _ => CliError::Call(Box::new(error)),
     }
 }
 
@@ -150,14 +150,16 @@ fn write_pair(
 ) -> Result<CertFiles, Error> {
     let paths =
         CertFiles { cert: dir.join(format!("{stem}.pem")), key: dir.join(format!("{stem}.key")) };
-    let write = || -> Result<(), Failure> {
+    let write = || -> Result<(), CliError> {
         files::make_private_dir(dir)?;
-        let mut cert_file = OutFile::create(&paths.cert, Existing::Keep)?;
-        let mut key_file = OutFile::create(&paths.key, Existing::Keep)?;
+        let mut cert_file = OutFile::create(&paths.cert, OverwritePolicy::Keep)?;
+        let mut key_file = OutFile::create(&paths.key, OverwritePolicy::Keep)?;
         cert_file.write(cert.as_bytes())?;
         key_file.write(key.as_bytes())?;
-        key_file.finish(Existing::Keep)?;
-        cert_file.finish(Existing::Keep).inspect_err(|_| drop(std::fs::remove_file(&paths.key)))?;
+        key_file.finish(OverwritePolicy::Keep)?;
+        cert_file
+            .finish(OverwritePolicy::Keep)
+            .inspect_err(|_| drop(std::fs::remove_file(&paths.key)))?;
         Ok(())
     };
     write().map_err(|failure| failure.error().clone())?;

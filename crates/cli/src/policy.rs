@@ -5,7 +5,7 @@ mod args;
 use conclave_client::v1;
 use serde_json::{Value, json};
 
-pub(crate) use args::{DeletionPolicyArgs, POLICY_FLAGS, WINDOW_FLAGS, WindowArgs};
+pub(crate) use args::{DeletionPolicyArgs, DeletionWindowArgs, POLICY_FLAGS, WINDOW_FLAGS};
 
 use crate::values::{seconds_text, text_json, yes_no};
 

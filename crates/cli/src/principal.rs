@@ -7,9 +7,9 @@ use conclave_client::v1::add_credential_request::Credential;
 use conclave_client::{Client, Error, v1};
 use serde_json::{Value, json};
 
-use crate::failure::Failure;
-use crate::globals::Globals;
-use crate::output::{Answer, Outcome};
+use crate::failure::CliError;
+use crate::globals::GlobalArgs;
+use crate::output::{CliResult, CommandOutput};
 use crate::signing;
 use crate::table;
 use crate::values::{text_json, time_json, time_text};
@@ -19,7 +19,7 @@ const PAGE: u32 = 1000;
 
 /// Verbs of `principal`. A principal is given by name or id.
 #[derive(Debug, Subcommand)]
-pub enum PrincipalVerb {
+pub enum PrincipalSubcommand {
     /// Create a principal
     Create(CreateArgs),
     /// Change the mail address of a principal
@@ -32,10 +32,10 @@ pub enum PrincipalVerb {
     Disable(NameArg),
     /// Add principals to groups and remove them
     #[command(subcommand)]
-    Group(GroupVerb),
+    Group(GroupSubcommand),
     /// Add what a principal authenticates or signs with, and revoke it
     #[command(subcommand)]
-    Credential(CredentialVerb),
+    Credential(CredentialSubcommand),
 }
 
 /// Arguments of `principal create`.
@@ -70,7 +70,7 @@ pub struct NameArg {
 
 /// Verbs of `principal group`.
 #[derive(Debug, Subcommand)]
-pub enum GroupVerb {
+pub enum GroupSubcommand {
     /// Add a principal to a group
     Add(GroupArgs),
     /// Remove a principal from a group
@@ -79,7 +79,7 @@ pub enum GroupVerb {
 
 /// Verbs of `principal credential`.
 #[derive(Debug, Subcommand)]
-pub enum CredentialVerb {
+pub enum CredentialSubcommand {
     /// Add client certificates, the subject of an issuer, or a key that signs approvals; tokens come from `token create`
     Add(CredentialArgs),
     /// List the credentials of a principal, tokens included
@@ -121,44 +121,44 @@ pub struct GroupArgs {
     name: String,
 }
 
-pub(crate) async fn run(verb: PrincipalVerb, globals: &Globals) -> Outcome {
+pub(crate) async fn run(verb: PrincipalSubcommand, globals: &GlobalArgs) -> CliResult {
     let client = globals.client()?;
     let request_id = globals.request_id();
     let answer = match verb {
-        PrincipalVerb::List => return list(&client).await,
-        PrincipalVerb::Create(args) => {
+        PrincipalSubcommand::List => return list(&client).await,
+        PrincipalSubcommand::Create(args) => {
             let CreateArgs { name, cert_san, email } = args;
             let request = v1::CreatePrincipalRequest { request_id, name, cert_san, email };
             client.create_principal(request).await?
         }
-        PrincipalVerb::Update(UpdateArgs { name, email }) => {
+        PrincipalSubcommand::Update(UpdateArgs { name, email }) => {
             let request = v1::UpdatePrincipalRequest { request_id, principal: name, email };
             client.update_principal(request).await?
         }
-        PrincipalVerb::Show(args) => client.get_principal(&args.name).await?,
-        PrincipalVerb::Disable(args) => {
+        PrincipalSubcommand::Show(args) => client.get_principal(&args.name).await?,
+        PrincipalSubcommand::Disable(args) => {
             client
                 .disable_principal(v1::PrincipalRequest { request_id, principal: args.name })
                 .await?
         }
-        PrincipalVerb::Credential(CredentialVerb::Add(args)) => {
+        PrincipalSubcommand::Credential(CredentialSubcommand::Add(args)) => {
             let request = credential_request(request_id, args)?;
             client.add_credential(request).await?
         }
-        PrincipalVerb::Credential(CredentialVerb::List(args)) => {
+        PrincipalSubcommand::Credential(CredentialSubcommand::List(args)) => {
             let found = client.get_principal(&args.name).await?;
             let credentials = found.principal.unwrap_or_default().credentials;
             let json = credentials.iter().map(credential_json).collect::<Vec<_>>();
             let text = credentials.iter().map(credential_text).collect::<String>();
-            return Ok(Answer::new(json!({ "credentials": json }), text));
+            return Ok(CommandOutput::new(json!({ "credentials": json }), text));
         }
-        PrincipalVerb::Credential(CredentialVerb::Revoke(args)) => {
+        PrincipalSubcommand::Credential(CredentialSubcommand::Revoke(args)) => {
             revoke(&client, request_id, args.credential_id).await?
         }
-        PrincipalVerb::Group(GroupVerb::Add(args)) => {
+        PrincipalSubcommand::Group(GroupSubcommand::Add(args)) => {
             client.add_to_group(group_request(request_id, args)).await?
         }
-        PrincipalVerb::Group(GroupVerb::Remove(args)) => {
+        PrincipalSubcommand::Group(GroupSubcommand::Remove(args)) => {
             client.remove_from_group(group_request(request_id, args)).await?
         }
     };
@@ -168,13 +168,13 @@ pub(crate) async fn run(verb: PrincipalVerb, globals: &Globals) -> Outcome {
         "log_index": answer.log_index,
         "replayed": answer.replayed,
     });
-    Ok(Answer::new(json, principal_text(&principal)))
+    Ok(CommandOutput::new(json, principal_text(&principal)))
 }
 
 fn credential_request(
     request_id: String,
     args: CredentialArgs,
-) -> Result<v1::AddCredentialRequest, Failure> {
+) -> Result<v1::AddCredentialRequest, CliError> {
     let credential = match (args.cert_san, args.jwt_sub, args.signing_key) {
         (Some(uri), ..) => Some(Credential::CertSan(uri)),
         (_, Some(subject), _) => Some(Credential::JwtSubject(subject)),
@@ -205,7 +205,7 @@ fn group_request(request_id: String, args: GroupArgs) -> v1::GroupRequest {
     v1::GroupRequest { request_id, group: args.group, principal: args.name }
 }
 
-async fn list(client: &Client) -> Outcome {
+async fn list(client: &Client) -> CliResult {
     let principals = all(client).await?;
     let rows = principals.iter().map(|principal| {
         let state = if principal.disabled { "disabled" } else { "active" };
@@ -222,7 +222,7 @@ async fn list(client: &Client) -> Outcome {
     let json = json!({
         "principals": principals.iter().map(principal_json).collect::<Vec<_>>(),
     });
-    Ok(Answer::new(json, text))
+    Ok(CommandOutput::new(json, text))
 }
 
 /// Lists all principals, fetching every page.

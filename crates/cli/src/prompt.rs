@@ -6,14 +6,14 @@ use conclave_client::{Error, Reason};
 use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcsetattr};
 use zeroize::Zeroizing;
 
-use crate::failure::Failure;
+use crate::failure::CliError;
 use crate::input::blocking;
 use crate::output;
 
 /// Prints the prompt `question` and reads one line; `None` at the end of input.
-pub(crate) async fn line(question: &str) -> Result<Option<Zeroizing<String>>, Failure> {
+pub(crate) async fn line(question: &str) -> Result<Option<Zeroizing<String>>, CliError> {
     output::note_raw(question);
-    let open = OpenLine;
+    let open = PromptLineGuard;
     let line = blocking(read_line).await;
     std::mem::forget(open);
     line
@@ -21,36 +21,36 @@ pub(crate) async fn line(question: &str) -> Result<Option<Zeroizing<String>>, Fa
 
 /// A guard for a prompt that is awaiting its reply. Dropping it prints a newline, so that output after an interruption
 /// starts on its own line.
-struct OpenLine;
+struct PromptLineGuard;
 
-impl Drop for OpenLine {
+impl Drop for PromptLineGuard {
     fn drop(&mut self) {
         output::note_raw("\n");
     }
 }
 
 /// A guard that keeps terminal echo off until it is dropped, which also happens on Ctrl-C.
-pub(crate) struct Hidden {
+pub(crate) struct NoEchoGuard {
     before: Option<Termios>,
 }
 
-impl Hidden {
+impl NoEchoGuard {
     /// Turns off echo on stdin, which must be a terminal.
-    pub(crate) fn start() -> Result<Self, Failure> {
+    pub(crate) fn start() -> Result<Self, CliError> {
         let failed = |error: rustix::io::Errno| {
             let text = format!("cannot turn off the echo of the terminal: {error}");
-            Failure::from(Error::new(Reason::LocalFile, text, "give the share with --share-file"))
+            CliError::from(Error::new(Reason::LocalFile, text, "give the share with --share-file"))
         };
         let before = tcgetattr(io::stdin()).map_err(failed)?;
         let mut hidden = before.clone();
         hidden.local_modes.remove(LocalModes::ECHO);
         hidden.local_modes.insert(LocalModes::ECHONL);
         tcsetattr(io::stdin(), OptionalActions::Flush, &hidden).map_err(failed)?;
-        Ok(Hidden { before: Some(before) })
+        Ok(NoEchoGuard { before: Some(before) })
     }
 }
 
-impl Drop for Hidden {
+impl Drop for NoEchoGuard {
     fn drop(&mut self) {
         if let Some(before) = self.before.take() {
             // Flush unread input, so that a pasted secret does not reach the shell. If restoring the settings fails,

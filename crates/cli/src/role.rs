@@ -5,8 +5,8 @@ use clap::{Args, Subcommand};
 use conclave_client::v1;
 use serde_json::{Value, json};
 
-use crate::globals::Globals;
-use crate::output::{Answer, Outcome};
+use crate::globals::GlobalArgs;
+use crate::output::{CliResult, CommandOutput};
 use crate::page::{self, PageArgs};
 use crate::table;
 use crate::values::{parse_time, time_json, time_text};
@@ -24,7 +24,7 @@ const ROLES: [&str; 8] = [
 
 /// Verbs of `role`.
 #[derive(Debug, Subcommand)]
-pub enum RoleVerb {
+pub enum RoleSubcommand {
     /// Bind a role to a principal or a group
     Bind(BindArgs),
     /// Remove a role binding
@@ -80,16 +80,16 @@ pub struct CheckArgs {
     key: Option<String>,
 }
 
-pub(crate) async fn run(verb: RoleVerb, globals: &Globals) -> Outcome {
+pub(crate) async fn run(verb: RoleSubcommand, globals: &GlobalArgs) -> CliResult {
     let client = globals.client()?;
     match verb {
-        RoleVerb::Bind(args) => {
+        RoleSubcommand::Bind(args) => {
             Ok(binding_answer(client.bind_role(bind_request(args, globals)).await?))
         }
-        RoleVerb::Unbind(args) => {
+        RoleSubcommand::Unbind(args) => {
             Ok(binding_answer(client.unbind_role(unbind_request(args, globals)).await?))
         }
-        RoleVerb::List(args) => {
+        RoleSubcommand::List(args) => {
             let (bindings, next) = match args.wanted() {
                 Some((limit, cursor)) => {
                     let page = client
@@ -102,7 +102,7 @@ pub(crate) async fn run(verb: RoleVerb, globals: &Globals) -> Outcome {
             let shown: Vec<Value> = bindings.iter().map(binding_json).collect();
             Ok(page::answer("bindings", &shown, bindings_text(&bindings), next))
         }
-        RoleVerb::Check(args) => {
+        RoleSubcommand::Check(args) => {
             let CheckArgs { principal, action, key } = args;
             let key = key.unwrap_or_default();
             let request = v1::CheckRoleRequest { principal, action, key };
@@ -110,12 +110,12 @@ pub(crate) async fn run(verb: RoleVerb, globals: &Globals) -> Outcome {
             let word = if answer.allowed { "allowed" } else { "not allowed" };
             let text = format!("{word}: {}", answer.because);
             let json = json!({"allowed": answer.allowed, "because": answer.because});
-            Ok(Answer::new(json, text))
+            Ok(CommandOutput::new(json, text))
         }
     }
 }
 
-fn bind_request(args: BindArgs, globals: &Globals) -> v1::BindRoleRequest {
+fn bind_request(args: BindArgs, globals: &GlobalArgs) -> v1::BindRoleRequest {
     use v1::bind_role_request::Subject;
     let BindingArgs { role, subject, scope } = args.binding;
     let subject = subject.principal.map(Subject::Principal).or(subject.group.map(Subject::Group));
@@ -128,21 +128,21 @@ fn bind_request(args: BindArgs, globals: &Globals) -> v1::BindRoleRequest {
     }
 }
 
-fn unbind_request(args: BindingArgs, globals: &Globals) -> v1::UnbindRoleRequest {
+fn unbind_request(args: BindingArgs, globals: &GlobalArgs) -> v1::UnbindRoleRequest {
     use v1::unbind_role_request::Subject;
     let BindingArgs { role, subject, scope } = args;
     let subject = subject.principal.map(Subject::Principal).or(subject.group.map(Subject::Group));
     v1::UnbindRoleRequest { request_id: globals.request_id(), role, subject, scope }
 }
 
-fn binding_answer(answer: v1::BindingAnswer) -> Answer {
+fn binding_answer(answer: v1::BindingAnswer) -> CommandOutput {
     let bindings: Vec<v1::Binding> = answer.binding.into_iter().collect();
     let json = json!({
         "bindings": bindings.iter().map(binding_json).collect::<Vec<_>>(),
         "log_index": answer.log_index,
         "replayed": answer.replayed,
     });
-    Answer::new(json, bindings_text(&bindings))
+    CommandOutput::new(json, bindings_text(&bindings))
 }
 
 fn binding_json(binding: &v1::Binding) -> Value {

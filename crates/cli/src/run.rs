@@ -5,10 +5,10 @@ use std::pin::Pin;
 use clap::error::ErrorKind;
 use conclave_client::{Error, Reason, RequestId};
 
-use crate::globals::{Format, Globals};
-use crate::offline::Offline;
-use crate::output::{self, Answer, Outcome};
-use crate::verb::Verb;
+use crate::globals::{GlobalArgs, OutputFormat};
+use crate::offline::OfflineRunner;
+use crate::output::{self, CliResult, CommandOutput};
+use crate::verb::CliCommand;
 use crate::{
     approval, approval_policy, audit, bench, completions, crypto, exit, instance, issuer, key,
     key_ring, migrate, notify, operator, pki, principal, role, status, token,
@@ -23,31 +23,31 @@ use crate::{
 ///
 /// The future is boxed so that the commands are compiled in this crate, not in the one that awaits them.
 pub fn run(
-    verb: Verb,
-    globals: Globals,
+    verb: CliCommand,
+    globals: GlobalArgs,
     command: clap::Command,
-    offline: Offline,
+    offline: OfflineRunner,
 ) -> Pin<Box<dyn Future<Output = u8>>> {
     Box::pin(run_verb(verb, globals, command, offline))
 }
 
 async fn run_verb(
-    verb: Verb,
-    mut globals: Globals,
+    verb: CliCommand,
+    mut globals: GlobalArgs,
     command: clap::Command,
-    offline: Offline,
+    offline: OfflineRunner,
 ) -> u8 {
     // Generate the request id up front, so that the error after an interruption can include it.
     let id = *globals.request_id.get_or_insert_with(RequestId::fresh);
     let of_verb = match &verb {
-        Verb::Operator(verb) => operator::interruption(verb),
-        Verb::Migrate(_) => Some(migrate::interruption()),
+        CliCommand::Operator(verb) => operator::interruption(verb),
+        CliCommand::Migrate(_) => Some(migrate::interruption()),
         _ => None,
     };
-    let goes_on = matches!(&verb, Verb::Audit(verb) if verb.goes_on());
+    let goes_on = matches!(&verb, CliCommand::Audit(verb) if verb.runs_until_interrupted());
     let outcome = tokio::select! {
         outcome = dispatch(verb, &globals, command, offline) => outcome,
-        () = interrupted(), if goes_on => Ok(Answer::written()),
+        () = interrupted(), if goes_on => Ok(CommandOutput::written()),
         () = interrupted() => Err(of_verb.unwrap_or_else(|| interruption(globals.sent(id))).into()),
     };
     let outcome = match outcome {
@@ -67,7 +67,7 @@ pub fn usage_error(error: &clap::Error) -> u8 {
             ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => "no command given".to_owned(),
             _ => error.render().to_string(),
         };
-        output::print_error(&usage_json_error(&text), Format::Json);
+        output::print_error(&usage_json_error(&text), OutputFormat::Json);
     } else {
         // Ignore write errors: a closed stream has no reader to report them to.
         error.print().ok();
@@ -76,41 +76,41 @@ pub fn usage_error(error: &clap::Error) -> u8 {
 }
 
 pub(crate) async fn dispatch(
-    verb: Verb,
-    globals: &Globals,
+    verb: CliCommand,
+    globals: &GlobalArgs,
     command: clap::Command,
-    offline: Offline,
-) -> Outcome {
+    offline: OfflineRunner,
+) -> CliResult {
     match verb {
-        Verb::Status(args) => status::run(&args, globals).await,
-        Verb::Operator(verb) => operator::run(verb, globals, offline).await,
-        Verb::Instance(verb) => instance::run(verb, globals).await,
-        Verb::KeyRing(verb) => key_ring::run(verb, globals).await,
-        Verb::Key(verb) => key::run(verb, globals).await,
-        Verb::Encrypt(args) => crypto::encrypt(args, globals).await,
-        Verb::Decrypt(args) => crypto::decrypt(args, globals).await,
-        Verb::Rewrap(args) => crypto::rewrap(args, globals).await,
-        Verb::DataKey(args) => crypto::data_key(args, globals).await,
-        Verb::Random(args) => crypto::random(args, globals).await,
-        Verb::Principal(verb) => principal::run(verb, globals).await,
-        Verb::Audit(verb) => audit::run(verb, globals, offline).await,
-        Verb::Notify(verb) => notify::run(verb, globals).await,
-        Verb::Issuer(verb) => issuer::run(verb, globals).await,
-        Verb::Token(verb) => token::run(verb, globals).await,
-        Verb::Role(verb) => role::run(verb, globals).await,
-        Verb::Policy(verb) => approval_policy::run(verb, globals).await,
-        Verb::Approval(verb) => approval::run(verb, globals).await,
-        Verb::Pki(verb) => pki::run(verb),
-        Verb::Bench(args) => bench::run(args, globals).await,
-        Verb::Migrate(verb) => migrate::run(verb, offline).await,
-        Verb::Completions(args) => Ok(completions::run(&args, command)),
+        CliCommand::Status(args) => status::run(&args, globals).await,
+        CliCommand::Operator(verb) => operator::run(verb, globals, offline).await,
+        CliCommand::Instance(verb) => instance::run(verb, globals).await,
+        CliCommand::KeyRing(verb) => key_ring::run(verb, globals).await,
+        CliCommand::Key(verb) => key::run(verb, globals).await,
+        CliCommand::Encrypt(args) => crypto::encrypt(args, globals).await,
+        CliCommand::Decrypt(args) => crypto::decrypt(args, globals).await,
+        CliCommand::Rewrap(args) => crypto::rewrap(args, globals).await,
+        CliCommand::DataKey(args) => crypto::data_key(args, globals).await,
+        CliCommand::Random(args) => crypto::random(args, globals).await,
+        CliCommand::Principal(verb) => principal::run(verb, globals).await,
+        CliCommand::Audit(verb) => audit::run(verb, globals, offline).await,
+        CliCommand::Notify(verb) => notify::run(verb, globals).await,
+        CliCommand::Issuer(verb) => issuer::run(verb, globals).await,
+        CliCommand::Token(verb) => token::run(verb, globals).await,
+        CliCommand::Role(verb) => role::run(verb, globals).await,
+        CliCommand::Policy(verb) => approval_policy::run(verb, globals).await,
+        CliCommand::Approval(verb) => approval::run(verb, globals).await,
+        CliCommand::Pki(verb) => pki::run(verb),
+        CliCommand::Bench(args) => bench::run(args, globals).await,
+        CliCommand::Migrate(verb) => migrate::run(verb, offline).await,
+        CliCommand::Completions(args) => Ok(completions::run(&args, command)),
     }
 }
 
-fn finish(outcome: Outcome, format: Format) -> u8 {
+fn finish(outcome: CliResult, format: OutputFormat) -> u8 {
     let failure = match outcome {
         // The command is only waiting for approval, so print to stderr, as for an error: stdout is for results.
-        Ok(answer) if answer.code() == exit::WAITING && format == Format::Table => {
+        Ok(answer) if answer.code() == exit::WAITING && format == OutputFormat::Table => {
             output::note_raw(&answer.render(format));
             return answer.code();
         }

@@ -13,71 +13,71 @@ use std::path::PathBuf;
 
 use clap::{CommandFactory, Parser};
 use conclave_client::RequestId;
-use fake::Fake;
+use fake::FakeGrpcNode;
 use serde_json::Value;
 
-use crate::globals::Globals;
-use crate::verb::Verb;
+use crate::globals::GlobalArgs;
+use crate::verb::CliCommand;
 
 /// The command line as the binary has it, without its own verbs.
 #[derive(Parser)]
 #[command(name = "conclave")]
-struct Line {
+struct ScenarioCli {
     #[command(flatten)]
-    globals: Globals,
+    globals: GlobalArgs,
     #[command(subcommand)]
-    verb: Verb,
+    verb: CliCommand,
 }
 
 /// A test environment: a fake node and a temporary directory for the commands' files.
-struct World {
-    fake: Fake,
+struct CliTestEnv {
+    fake: FakeGrpcNode,
     flags: Vec<String>,
     dir: tempfile::TempDir,
 }
 
 /// The exit code, output and error of one command run by a test.
-struct Ran {
+struct CliRunResult {
     code: u8,
     stdout: String,
     reason: String,
     message: String,
 }
 
-impl Ran {
+impl CliRunResult {
     fn json(&self) -> Value {
         assert_eq!(self.code, 0, "{}: {}", self.reason, self.message);
         serde_json::from_str(&self.stdout).unwrap()
     }
 }
 
-impl World {
-    async fn new() -> World {
+impl CliTestEnv {
+    async fn new() -> CliTestEnv {
         let dir = tempfile::tempdir().unwrap();
-        let (fake, addr) = Fake::serve(&dir.path().join("pki")).await;
+        let (fake, addr) = FakeGrpcNode::serve(&dir.path().join("pki")).await;
         let ca = dir.path().join("pki/ca.pem");
         let flags = ["--addr", &addr.to_string(), "--ca-cert", ca.to_str().unwrap()];
-        World { fake, flags: flags.map(str::to_owned).to_vec(), dir }
+        CliTestEnv { fake, flags: flags.map(str::to_owned).to_vec(), dir }
     }
 
     /// Runs a command line. A word `@name` expands to the path of file `name` in the test directory.
-    async fn run(&self, line: &str) -> Ran {
+    async fn run(&self, line: &str) -> CliRunResult {
         let words = line.split_ascii_whitespace().map(|word| match word.strip_prefix('@') {
             Some(name) => self.path(name).display().to_string(),
             None => word.to_owned(),
         });
         let args = ["conclave".to_owned()].into_iter().chain(self.flags.clone()).chain(words);
-        let Line { globals, verb } =
-            Line::try_parse_from(args).unwrap_or_else(|error| panic!("{line}: {error}"));
+        let ScenarioCli { globals, verb } =
+            ScenarioCli::try_parse_from(args).unwrap_or_else(|error| panic!("{line}: {error}"));
         let format = globals.output;
-        match crate::run::dispatch(verb, &globals, Line::command(), no_files).await {
-            Ok(answer) => Ran {
+        match crate::run::dispatch(verb, &globals, ScenarioCli::command(), no_files).await {
+            Ok(answer) => CliRunResult {
                 code: 0,
                 stdout: answer.render(format),
                 reason: String::new(),
                 message: String::new(),
             },
-            Err(failure) => Ran {
+            Err(failure) => CliRunResult {
                 code: failure.exit_code(),
                 stdout: String::new(),
                 reason: failure.error().reason.to_string(),
@@ -116,7 +116,7 @@ fn pattern(len: usize) -> Vec<u8> {
 
 #[tokio::test]
 async fn nothing_is_asked_if_the_result_could_not_be_kept() {
-    let world = World::new().await;
+    let world = CliTestEnv::new().await;
     world.run("key create orders").await;
     world.write("plain", "x");
     world.write("token", "old");
@@ -145,23 +145,23 @@ async fn nothing_is_asked_if_the_result_could_not_be_kept() {
     assert!(!world.path("w").exists() && !world.path("t").exists());
 }
 
-/// An interruption drops the call and its error, so the request id for a retry must come from `Globals::sent`.
+/// An interruption drops the call and its error, so the request id for a retry must come from `GlobalArgs::sent`.
 #[tokio::test]
 async fn what_is_interrupted_is_repeated_with_what_was_seen_before_it() {
-    let world = World::new().await;
+    let world = CliTestEnv::new().await;
     let id = RequestId::fresh();
     for (verb, seen_index) in [("status", None), ("key create orders", Some(fake::INDEX))] {
         let words = verb.split(' ').map(str::to_owned);
         let args = ["conclave".to_owned()].into_iter().chain(world.flags.clone()).chain(words);
-        let Line { globals, verb } = Line::try_parse_from(args).unwrap();
-        crate::run::dispatch(verb, &globals, Line::command(), no_files).await.ok();
+        let ScenarioCli { globals, verb } = ScenarioCli::try_parse_from(args).unwrap();
+        crate::run::dispatch(verb, &globals, ScenarioCli::command(), no_files).await.ok();
         assert_eq!(globals.sent(id), RequestId { seen_index, ..id });
     }
 }
 
 #[tokio::test]
 async fn nobody_there_is_exit_3_and_wrong_configuration_exit_2() {
-    let world = World::new().await;
+    let world = CliTestEnv::new().await;
     let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
     let ran = world.run(&format!("status --addr {closed}")).await;
     assert_eq!((ran.code, ran.reason.as_str()), (3, "UNREACHABLE"));
@@ -180,7 +180,7 @@ async fn nobody_there_is_exit_3_and_wrong_configuration_exit_2() {
 
 /// An offline task runner that panics: these scenarios only use commands that call a cluster.
 fn no_files(
-    work: crate::offline::Work,
-) -> std::pin::Pin<Box<dyn Future<Output = crate::offline::Done>>> {
+    work: crate::offline::OfflineTask,
+) -> std::pin::Pin<Box<dyn Future<Output = crate::offline::OfflineResult>>> {
     panic!("no scenario works on files: {work:?}")
 }

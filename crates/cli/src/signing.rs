@@ -10,20 +10,20 @@ use ssh_key::{PrivateKey, PublicKey};
 use x509_parser::pem::Pem;
 use zeroize::Zeroizing;
 
-use crate::failure::Failure;
+use crate::failure::CliError;
 use crate::files;
 use crate::output;
-use crate::prompt::{self, Hidden};
+use crate::prompt::{self, NoEchoGuard};
 
 /// The DER `SubjectPublicKeyInfo` prefix that precedes the 32 bytes of an Ed25519 public key (RFC 8410).
 const SPKI: [u8; 12] = [0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00];
 
 /// Reads an Ed25519 public key from an OpenSSH or PEM file.
-pub(crate) fn public_key(path: &Path) -> Result<[u8; 32], Failure> {
+pub(crate) fn public_key(path: &Path) -> Result<[u8; 32], CliError> {
     let content = files::read(path)?;
     let text = String::from_utf8_lossy(&content);
     if text.contains("PRIVATE KEY") {
-        return Err(Failure::usage(
+        return Err(CliError::usage(
             format!("{} holds a private key", path.display()),
             "give the public one; ssh-keygen keeps it in a file with the ending .pub",
         ));
@@ -48,7 +48,7 @@ pub(crate) fn to_openssh(key: &[u8; 32]) -> String {
 }
 
 /// Reads an Ed25519 private key from a file, prompting for the passphrase if the key is encrypted.
-pub(crate) async fn private_key(path: &Path) -> Result<Ed25519KeyPair, Failure> {
+pub(crate) async fn private_key(path: &Path) -> Result<Ed25519KeyPair, CliError> {
     let content = Zeroizing::new(files::read(path)?);
     let pem = Pem::iter_from_buffer(&content).next();
     if let Some(Ok(pem)) = pem
@@ -72,26 +72,26 @@ pub(crate) async fn private_key(path: &Path) -> Result<Ed25519KeyPair, Failure> 
 }
 
 /// Returns the public key of `pair`.
-pub(crate) fn public_half(pair: &Ed25519KeyPair) -> Vec<u8> {
+pub(crate) fn public_key_bytes(pair: &Ed25519KeyPair) -> Vec<u8> {
     pair.public_key().as_ref().to_vec()
 }
 
-async fn ask_for_passphrase(path: &Path) -> Result<Zeroizing<String>, Failure> {
+async fn ask_for_passphrase(path: &Path) -> Result<Zeroizing<String>, CliError> {
     let needed = || {
         let text =
             format!("{} has a passphrase, and there is no terminal to ask on", path.display());
-        Failure::usage(text, "run the command on a terminal, or give a key without a passphrase")
+        CliError::usage(text, "run the command on a terminal, or give a key without a passphrase")
     };
-    if !output::can_ask() {
+    if !output::can_prompt() {
         return Err(needed());
     }
-    let _hidden = Hidden::start()?;
+    let _hidden = NoEchoGuard::start()?;
     let question = format!("Passphrase of {}: ", path.display());
     prompt::line(&question).await?.ok_or_else(needed)
 }
 
-fn no_key(path: &Path) -> Failure {
-    Failure::usage(
+fn no_key(path: &Path) -> CliError {
+    CliError::usage(
         format!("{} holds no Ed25519 key", path.display()),
         "make one: ssh-keygen -t ed25519",
     )
@@ -124,7 +124,7 @@ mod tests {
         let pkcs8 = pem("PRIVATE KEY", pair.to_pkcs8v1().unwrap().as_ref());
         for (name, text) in [("openssh", secret.as_str()), ("pkcs8", &pkcs8)] {
             let path = write(name, text);
-            assert_eq!(public_half(&private_key(&path).await.unwrap()), public, "{name}");
+            assert_eq!(public_key_bytes(&private_key(&path).await.unwrap()), public, "{name}");
             assert!(public_key(&path).unwrap_err().error().message.contains("private"), "{name}");
         }
         let line = openssh.public_key().to_openssh().unwrap();

@@ -7,8 +7,8 @@ mod text;
 use clap::Args;
 
 use crate::exit;
-use crate::globals::Globals;
-use crate::output::{Answer, Outcome};
+use crate::globals::GlobalArgs;
+use crate::output::{CliResult, CommandOutput};
 
 pub(crate) use json::state;
 
@@ -21,9 +21,9 @@ pub struct StatusArgs {
     at_index: Option<u64>,
 }
 
-pub(crate) async fn run(args: &StatusArgs, globals: &Globals) -> Outcome {
+pub(crate) async fn run(args: &StatusArgs, globals: &GlobalArgs) -> CliResult {
     let status = globals.client()?.status(args.at_index).await?;
     let quorum = status.cluster.as_ref().is_some_and(|cluster| cluster.quorum);
     let code = if quorum { exit::DONE } else { exit::UNAVAILABLE };
-    Ok(Answer::new(json::status(&status), text::status(&status)).with_code(code))
+    Ok(CommandOutput::new(json::status(&status), text::status(&status)).with_code(code))
 }

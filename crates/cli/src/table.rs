@@ -2,7 +2,7 @@
 
 use comfy_table::{Table, presets};
 
-use crate::output::spelled_out;
+use crate::output::escape_hidden_chars;
 
 /// Formats a borderless table with a header row.
 pub(crate) fn table<const N: usize>(
@@ -13,7 +13,7 @@ pub(crate) fn table<const N: usize>(
     table.load_style(presets::NOTHING).set_header(header);
     for row in rows {
         // Escape control characters, newlines included, before widths are measured, so values stay in their column.
-        table.add_row(row.map(|cell| spelled_out(&cell)));
+        table.add_row(row.map(|cell| escape_hidden_chars(&cell)));
     }
     for column in table.column_iter_mut() {
         column.set_padding((0, 2));
@@ -25,7 +25,9 @@ pub(crate) fn table<const N: usize>(
 pub(crate) fn fields(fields: &[(&str, String)]) -> String {
     let shown = || fields.iter().filter(|(_, value)| !value.is_empty());
     let width = shown().map(|(name, _)| name.len()).max().unwrap_or(0);
-    shown().map(|(name, value)| format!("{name:width$}  {}\n", spelled_out(value))).collect()
+    shown()
+        .map(|(name, value)| format!("{name:width$}  {}\n", escape_hidden_chars(value)))
+        .collect()
 }
 
 #[cfg(test)]

@@ -10,17 +10,17 @@ use zeroize::Zeroizing;
 
 use crate::approval;
 use crate::certificate;
-use crate::failure::Failure;
-use crate::files::{Existing, OutFile};
-use crate::globals::Globals;
-use crate::output::{self, Answer, Outcome};
+use crate::failure::CliError;
+use crate::files::{OutFile, OverwritePolicy};
+use crate::globals::GlobalArgs;
+use crate::output::{self, CliResult, CommandOutput};
 use crate::page::{self, PageArgs};
 use crate::table;
 use crate::values::{parse_duration, text_json, time_json, time_text};
 
 /// Verbs of `token`.
 #[derive(Debug, Subcommand)]
-pub enum TokenVerb {
+pub enum TokenSubcommand {
     /// Create a token and write it to a file; it is never displayed
     Create(CreateArgs),
     /// Renew the token that you authenticate with: it gets a new secret and a later end, up to one year after it was
@@ -76,12 +76,12 @@ pub struct RevokeArgs {
     token_id: String,
 }
 
-pub(crate) async fn run(verb: TokenVerb, globals: &Globals) -> Outcome {
+pub(crate) async fn run(verb: TokenSubcommand, globals: &GlobalArgs) -> CliResult {
     let client = globals.client()?;
     match verb {
-        TokenVerb::Create(args) => create(args, globals, &client).await,
-        TokenVerb::Renew(args) => renew(args, globals, &client).await,
-        TokenVerb::List(args) => {
+        TokenSubcommand::Create(args) => create(args, globals, &client).await,
+        TokenSubcommand::Renew(args) => renew(args, globals, &client).await,
+        TokenSubcommand::List(args) => {
             let (tokens, next) = match args.page.wanted() {
                 Some((limit, cursor)) => {
                     let principal = args.principal.unwrap_or_default();
@@ -94,7 +94,7 @@ pub(crate) async fn run(verb: TokenVerb, globals: &Globals) -> Outcome {
             let shown: Vec<Value> = tokens.iter().map(|token| token_json(token, None)).collect();
             Ok(page::answer("tokens", &shown, list_text(&tokens), next))
         }
-        TokenVerb::Revoke(args) => {
+        TokenSubcommand::Revoke(args) => {
             let request = v1::RevokeTokenRequest {
                 request_id: globals.request_id(),
                 token_id: args.token_id,
@@ -106,12 +106,12 @@ pub(crate) async fn run(verb: TokenVerb, globals: &Globals) -> Outcome {
     }
 }
 
-async fn create(args: CreateArgs, globals: &Globals, client: &Client) -> Outcome {
+async fn create(args: CreateArgs, globals: &GlobalArgs, client: &Client) -> CliResult {
     let bind_certificate_sha256 = match &args.bind_cert {
         Some(path) => certificate::read(path)?.sha256,
         None => Vec::new(),
     };
-    let mut file = OutFile::create(&args.token_out, Existing::Keep)?;
+    let mut file = OutFile::create(&args.token_out, OverwritePolicy::Keep)?;
     let request = v1::CreateTokenRequest {
         request_id: globals.request_id(),
         principal: args.principal,
@@ -125,11 +125,11 @@ async fn create(args: CreateArgs, globals: &Globals, client: &Client) -> Outcome
         return approval::show_waiting(&answer.approval, globals).await;
     }
     if secret.is_empty() {
-        return Err(shown_before(&token.id));
+        return Err(token_replayed_error(&token.id));
     }
     file.write(secret.as_bytes())?;
     file.write(b"\n")?;
-    let path = file.finish(Existing::Keep)?;
+    let path = file.finish(OverwritePolicy::Keep)?;
     if !answer.approval.is_empty() {
         // Tell the user to keep the file: it is the only copy of the token, which becomes valid once approved.
         output::note(&format!(
@@ -141,9 +141,9 @@ async fn create(args: CreateArgs, globals: &Globals, client: &Client) -> Outcome
     Ok(answer_of(&token, Some(&path), answer.log_index, answer.replayed))
 }
 
-async fn renew(args: RenewArgs, globals: &Globals, client: &Client) -> Outcome {
+async fn renew(args: RenewArgs, globals: &GlobalArgs, client: &Client) -> CliResult {
     let is_own = globals.token_file.as_ref() == Some(&args.token_out);
-    let existing = if is_own { Existing::Replace } else { Existing::Keep };
+    let existing = if is_own { OverwritePolicy::Replace } else { OverwritePolicy::Keep };
     let mut file = OutFile::create(&args.token_out, existing)?;
     let (request_id, ttl_s) = (globals.request_id(), args.ttl.as_secs());
     let answer = client.renew_token(v1::RenewTokenRequest { request_id, ttl_s }).await?;
@@ -161,7 +161,12 @@ async fn renew(args: RenewArgs, globals: &Globals, client: &Client) -> Outcome {
     Ok(answer_of(&token, Some(&path), answer.log_index, answer.replayed))
 }
 
-fn answer_of(token: &v1::Token, file: Option<&Path>, log_index: u64, replayed: bool) -> Answer {
+fn answer_of(
+    token: &v1::Token,
+    file: Option<&Path>,
+    log_index: u64,
+    replayed: bool,
+) -> CommandOutput {
     let json = json!({
         "token": token_json(token, file),
         "log_index": log_index,
@@ -174,7 +179,7 @@ fn answer_of(token: &v1::Token, file: Option<&Path>, log_index: u64, replayed: b
         ("revoked", if token.revoked { "yes" } else { "" }.to_owned()),
         ("file", file.map(|path| path.display().to_string()).unwrap_or_default()),
     ]);
-    Answer::new(json, text)
+    CommandOutput::new(json, text)
 }
 
 fn token_json(token: &v1::Token, file: Option<&Path>) -> Value {
@@ -201,7 +206,7 @@ fn expiry(token: &v1::Token) -> String {
     time_text(token.expires_at.as_ref()).unwrap_or_else(|| "never".to_owned())
 }
 
-fn shown_before(id: &str) -> Failure {
+fn token_replayed_error(id: &str) -> CliError {
     Error::new(
         Reason::AlreadyExists,
         format!("this request already created token {id}, and a token is shown only once"),

@@ -9,21 +9,21 @@ use crate::{
 
 /// A verb and its arguments.
 #[derive(Debug, Subcommand)]
-pub enum Verb {
+pub enum CliCommand {
     /// Show how many node failures the cluster can survive, whether it is sealed, and its nodes
     Status(status::StatusArgs),
     /// Initialise, unseal and seal the cluster
     #[command(subcommand)]
-    Operator(operator::OperatorVerb),
+    Operator(operator::OperatorSubcommand),
     /// Create instances, the administrative boundary around keys, and set their policies
     #[command(subcommand)]
-    Instance(instance::InstanceVerb),
+    Instance(instance::InstanceSubcommand),
     /// Create, list and delete the key rings of an instance
     #[command(subcommand)]
-    KeyRing(key_ring::KeyRingVerb),
+    KeyRing(key_ring::KeyRingSubcommand),
     /// Create keys and manage their lifecycle
     #[command(subcommand)]
-    Key(key::KeyVerb),
+    Key(key::KeySubcommand),
     /// Encrypt a file or stdin under a key
     Encrypt(crypto::EncryptArgs),
     /// Decrypt a file or stdin
@@ -39,36 +39,36 @@ pub enum Verb {
     Random(crypto::RandomArgs),
     /// Create and list principals, and manage their groups
     #[command(subcommand)]
-    Principal(principal::PrincipalVerb),
+    Principal(principal::PrincipalSubcommand),
     /// Trust the JWTs of OpenID Connect issuers
     #[command(subcommand)]
-    Issuer(issuer::IssuerVerb),
+    Issuer(issuer::IssuerSubcommand),
     /// Create, renew, list and revoke tokens
     #[command(subcommand)]
-    Token(token::TokenVerb),
+    Token(token::TokenSubcommand),
     /// Bind roles to principals and groups
     #[command(subcommand)]
-    Role(role::RoleVerb),
+    Role(role::RoleSubcommand),
     /// Require several people to agree before keys are destroyed
     #[command(subcommand)]
-    Policy(approval_policy::PolicyVerb),
+    Policy(approval_policy::PolicySubcommand),
     /// Approve or reject what somebody else has requested
     #[command(subcommand)]
-    Approval(approval::ApprovalVerb),
+    Approval(approval::ApprovalSubcommand),
     /// See who did what
     #[command(subcommand)]
-    Audit(audit::AuditVerb),
+    Audit(audit::AuditSubcommand),
     /// Have people and programs told when something happens
     #[command(subcommand)]
-    Notify(notify::NotifyVerb),
+    Notify(notify::NotifySubcommand),
     /// Create the certificate authority and the certificates of a cluster
     #[command(subcommand)]
-    Pki(pki::PkiVerb),
+    Pki(pki::PkiSubcommand),
     /// Measure the performance of the cluster and compare it with baselines
     Bench(conclave_bench::BenchArgs),
     /// Bring the data of an earlier release into a cluster
     #[command(subcommand)]
-    Migrate(migrate::MigrateVerb),
+    Migrate(migrate::MigrateSubcommand),
     /// Print the completion script for a shell
     Completions(completions::CompletionsArgs),
 }

@@ -16,9 +16,9 @@ use tonic::{Code, Request, Response, Status};
 use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 
 use crate::connection::TransportError;
-use crate::encoded::{AnyAnswer, EncodedCall};
+use crate::encoded::{AnyResponse, EncodedCall};
 use crate::error::Error;
-use crate::node::{Node, Wire};
+use crate::node::{ConnectionHandle, NodeEndpoint};
 use crate::reason::Reason;
 
 /// Request header: the node must have applied at least this log index before it responds.
@@ -31,15 +31,15 @@ const INDEX: &str = "x-conclave-index";
 const HEALTH_CHECK: &str = "/grpc.health.v1.Health/Check";
 /// Maximum margin by which the deadline sent to the node precedes the client's own, so that the node's error (for
 /// example, that it has no quorum) still arrives in time.
-const ANSWER_SLACK: Duration = Duration::from_millis(250);
+const RESPONSE_SLACK: Duration = Duration::from_millis(250);
 
 /// How long to wait for the TLS alert that says why a node rejected the client certificate.
 const REFUSAL_WAIT: Duration = Duration::from_secs(1);
 
 /// The outcome of one attempt of a call at one node.
-pub(crate) enum Attempt {
+pub(crate) enum AttemptOutcome {
     /// The node executed the request and responded.
-    Answered(AnyAnswer),
+    Answered(AnyResponse),
     /// The node rejected the request with an error.
     Refused(Error),
     /// The request was never sent, so it certainly had no effect.
@@ -50,7 +50,7 @@ pub(crate) enum Attempt {
 
 /// The timeouts of one attempt, both measured from its start.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Budget {
+pub(crate) struct AttemptTimeouts {
     /// Time allowed for establishing the connection.
     pub(crate) connection: Duration,
     /// Time allowed for receiving the response; at least `connection`.
@@ -58,7 +58,7 @@ pub(crate) struct Budget {
 }
 
 /// Sends single attempts. Holds the state they share: TLS configuration, headers and the log indexes seen.
-pub(crate) struct Caller {
+pub(crate) struct AttemptSender {
     tls: Arc<ClientConfig>,
     bearer: Option<HeaderValue>,
     instance: Option<HeaderValue>,
@@ -68,14 +68,20 @@ pub(crate) struct Caller {
     first_index: OnceLock<u64>,
 }
 
-impl Caller {
+impl AttemptSender {
     /// Creates a sender that adds the `bearer` and `instance` headers to every request.
     pub(crate) fn new(
         tls: Arc<ClientConfig>,
         bearer: Option<HeaderValue>,
         instance: Option<HeaderValue>,
     ) -> Self {
-        Caller { tls, bearer, instance, index: AtomicU64::new(0), first_index: OnceLock::new() }
+        AttemptSender {
+            tls,
+            bearer,
+            instance,
+            index: AtomicU64::new(0),
+            first_index: OnceLock::new(),
+        }
     }
 
     /// The highest log index seen so far.
@@ -94,13 +100,17 @@ impl Caller {
     }
 
     /// Sends a health check to `node`, only to learn the log index that every response carries.
-    pub(crate) async fn look(&self, node: &Node, budget: Budget) -> Result<(), Error> {
+    pub(crate) async fn look(
+        &self,
+        node: &NodeEndpoint,
+        budget: AttemptTimeouts,
+    ) -> Result<(), Error> {
         // This health check also works on sealed nodes and involves no other node.
         let request = HealthCheckRequest { service: "conclave.v1.Operator".to_owned() };
         let call = EncodedCall::new::<_, HealthCheckResponse>(HEALTH_CHECK, &request);
         match self.attempt(node, &call, 0, budget).await {
-            Attempt::Answered(_) | Attempt::Refused(_) => Ok(()),
-            Attempt::NotSent(error) | Attempt::Lost(error) => Err(error),
+            AttemptOutcome::Answered(_) | AttemptOutcome::Refused(_) => Ok(()),
+            AttemptOutcome::NotSent(error) | AttemptOutcome::Lost(error) => Err(error),
         }
     }
 
@@ -108,23 +118,23 @@ impl Caller {
     /// a reused connection had died, retries immediately on a new connection.
     pub(crate) async fn attempt(
         &self,
-        node: &Node,
+        node: &NodeEndpoint,
         call: &EncodedCall,
         min_index: u64,
-        budget: Budget,
-    ) -> Attempt {
+        budget: AttemptTimeouts,
+    ) -> AttemptOutcome {
         let start = Instant::now();
         let end = start + budget.answer;
         loop {
             let wire = match timeout_at(start + budget.connection, node.wire(&self.tls)).await {
                 Ok(Ok(wire)) => wire,
-                Ok(Err(why)) => return Attempt::NotSent(unreachable(node, &why)),
+                Ok(Err(why)) => return AttemptOutcome::NotSent(unreachable(node, &why)),
                 Err(_) => {
                     let why = format!("no connection within {}", seconds(budget.connection));
-                    return Attempt::NotSent(unreachable(node, &why));
+                    return AttemptOutcome::NotSent(unreachable(node, &why));
                 }
             };
-            let Wire { connection, origin, reused } = wire;
+            let ConnectionHandle { connection, origin, reused } = wire;
             let left = end.saturating_duration_since(Instant::now());
             let message = self.message(call, min_index, left);
             let sent = rpc::unary_encoded(connection, origin, call.path, message);
@@ -132,12 +142,12 @@ impl Caller {
                 Ok(outcome) => outcome,
                 Err(_) => {
                     node.forget().await;
-                    return Attempt::Lost(no_answer(node, budget.answer));
+                    return AttemptOutcome::Lost(no_answer(node, budget.answer));
                 }
             };
             match self.outcome(node, call, outcome) {
-                Attempt::NotSent(_) if reused => node.forget().await,
-                failed @ (Attempt::NotSent(_) | Attempt::Lost(_)) if !reused => {
+                AttemptOutcome::NotSent(_) if reused => node.forget().await,
+                failed @ (AttemptOutcome::NotSent(_) | AttemptOutcome::Lost(_)) if !reused => {
                     return self.explain(node, end, failed).await;
                 }
                 other => return other,
@@ -147,13 +157,18 @@ impl Caller {
 
     /// Checks whether a new connection failed because the node rejects the client certificate. If so, returns a
     /// refusal, since the node processed no request; otherwise returns `failed`.
-    async fn explain(&self, node: &Node, end: Instant, failed: Attempt) -> Attempt {
+    async fn explain(
+        &self,
+        node: &NodeEndpoint,
+        end: Instant,
+        failed: AttemptOutcome,
+    ) -> AttemptOutcome {
         if !self.tls.client_auth_cert_resolver.has_certs() {
             return failed;
         }
         let end = end.min(Instant::now() + REFUSAL_WAIT);
         match timeout_at(end, node.certificate_refusal(&self.tls)).await {
-            Ok(Some(alert)) => Attempt::Refused(certificate_refused(node, &alert)),
+            Ok(Some(alert)) => AttemptOutcome::Refused(certificate_refused(node, &alert)),
             _ => failed,
         }
     }
@@ -165,21 +180,21 @@ impl Caller {
         }
         let mut message = Request::new(call.request.clone());
         *message.metadata_mut() = MetadataMap::from_headers(headers);
-        message.set_timeout(left.saturating_sub(ANSWER_SLACK.min(left / 10)));
+        message.set_timeout(left.saturating_sub(RESPONSE_SLACK.min(left / 10)));
         message
     }
 
     fn outcome(
         &self,
-        node: &Node,
+        node: &NodeEndpoint,
         call: &EncodedCall,
         outcome: Result<Response<Bytes>, Status>,
-    ) -> Attempt {
+    ) -> AttemptOutcome {
         match outcome {
             Ok(answer) => {
                 self.note_index(answer.metadata());
                 match (call.decode)(answer.into_inner()) {
-                    Ok(answer) => Attempt::Answered(answer),
+                    Ok(answer) => AttemptOutcome::Answered(answer),
                     Err(status) => classify(node, &status),
                 }
             }
@@ -212,13 +227,17 @@ impl Caller {
 }
 
 /// Distinguishes a rejection by the node from a transport failure.
-fn classify(node: &Node, status: &Status) -> Attempt {
+fn classify(node: &NodeEndpoint, status: &Status) -> AttemptOutcome {
     if let Some(refusal) = Error::from_refusal(status) {
-        return Attempt::Refused(refusal);
+        return AttemptOutcome::Refused(refusal);
     }
     if let Some(cause) = status.source().and_then(|cause| cause.downcast_ref::<TransportError>()) {
         let error = unreachable(node, &cause.to_string());
-        return if cause.sent { Attempt::Lost(error) } else { Attempt::NotSent(error) };
+        return if cause.sent {
+            AttemptOutcome::Lost(error)
+        } else {
+            AttemptOutcome::NotSent(error)
+        };
     }
     let error = Error::from_bare_status(status, node.addr());
     match status.code() {
@@ -230,12 +249,12 @@ fn classify(node: &Node, status: &Status) -> Attempt {
         | Code::FailedPrecondition
         | Code::ResourceExhausted
         | Code::OutOfRange
-        | Code::Unimplemented => Attempt::Refused(error),
-        _ => Attempt::Lost(error),
+        | Code::Unimplemented => AttemptOutcome::Refused(error),
+        _ => AttemptOutcome::Lost(error),
     }
 }
 
-fn unreachable(node: &Node, why: &str) -> Error {
+fn unreachable(node: &NodeEndpoint, why: &str) -> Error {
     Error::new(
         Reason::Unreachable,
         format!("{} cannot be reached: {why}", node.addr()),
@@ -243,12 +262,12 @@ fn unreachable(node: &Node, why: &str) -> Error {
     )
 }
 
-fn no_answer(node: &Node, waited: Duration) -> Error {
+fn no_answer(node: &NodeEndpoint, waited: Duration) -> Error {
     let text = format!("{} gave no answer within {}", node.addr(), seconds(waited));
     Error::new(Reason::DeadlineExceeded, text, "see which nodes answer: `Status`")
 }
 
-fn certificate_refused(node: &Node, alert: &str) -> Error {
+fn certificate_refused(node: &NodeEndpoint, alert: &str) -> Error {
     Error::new(
         Reason::Unauthenticated,
         format!("{} refused the client certificate: {alert}", node.addr()),

@@ -2,7 +2,7 @@
 
 use conclave_proto::{rpc, v1};
 
-use crate::call::Kind;
+use crate::call::RetryKind;
 use crate::client::Client;
 use crate::error::Error;
 
@@ -17,7 +17,7 @@ impl Client {
         &self,
         request: v1::ListAuditRequest,
     ) -> Result<v1::ListAuditAnswer, Error> {
-        self.call_as::<rpc::ListAudit>(Kind::LongRead, request).await
+        self.call_as::<rpc::ListAudit>(RetryKind::LongRead, request).await
     }
 
     /// Reads audit records in the order they were written. To continue, set `after` to the last response's `next`.
@@ -28,6 +28,6 @@ impl Client {
         &self,
         request: v1::ReadAuditRequest,
     ) -> Result<v1::ReadAuditAnswer, Error> {
-        self.call_as::<rpc::ReadAudit>(Kind::LongRead, request).await
+        self.call_as::<rpc::ReadAudit>(RetryKind::LongRead, request).await
     }
 }

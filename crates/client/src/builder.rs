@@ -3,11 +3,11 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::attempt::Caller;
+use crate::attempt::AttemptSender;
 use crate::client::Client;
 use crate::error::Error;
 use crate::instance_header::instance_header;
-use crate::node::Node;
+use crate::node::NodeEndpoint;
 use crate::reason::Reason;
 use crate::tls::{self, ClientIdentity};
 use crate::token;
@@ -99,8 +99,11 @@ impl ClientBuilder {
         if self.addrs.is_empty() {
             return Err(missing("no address of a node", "addrs"));
         }
-        let nodes =
-            self.addrs.iter().map(|addr| Node::new(addr.trim())).collect::<Result<Vec<_>, _>>()?;
+        let nodes = self
+            .addrs
+            .iter()
+            .map(|addr| NodeEndpoint::new(addr.trim()))
+            .collect::<Result<Vec<_>, _>>()?;
         let Some(ca) = &self.ca_cert else {
             let how = "ca_cert";
             return Err(missing("no CA certificate", how));
@@ -118,7 +121,7 @@ impl ClientBuilder {
         let instance = self.instance.as_deref().map(instance_header).transpose()?;
         let tls = tls::client_config(ca, identity)?;
         let bearer = self.token_file.as_deref().map(token::bearer_from_file).transpose()?;
-        Ok(Client::new(nodes, Caller::new(tls, bearer, instance), self.timeout))
+        Ok(Client::new(nodes, AttemptSender::new(tls, bearer, instance), self.timeout))
     }
 }
 

@@ -6,25 +6,25 @@ use std::time::Duration;
 use conclave_proto::rpc::{Change, Effect, Rpc};
 use tokio::time::{Instant, sleep};
 
-use crate::attempt::{Attempt, Budget};
+use crate::attempt::{AttemptOutcome, AttemptTimeouts};
 use crate::client::Client;
-use crate::encoded::{AnyAnswer, EncodedCall};
+use crate::encoded::{AnyResponse, EncodedCall};
 use crate::error::Error;
-use crate::node::Node;
+use crate::node::NodeEndpoint;
 use crate::reason::Reason;
 use crate::request_id::RequestId;
 
-/// Backoff between rounds over all nodes: starts at `FIRST_PAUSE` and doubles up to `LAST_PAUSE`.
-const FIRST_PAUSE: Duration = Duration::from_millis(50);
-const LAST_PAUSE: Duration = Duration::from_millis(500);
+/// Backoff between rounds over all nodes: starts at `INITIAL_BACKOFF` and doubles up to `MAX_BACKOFF`.
+const INITIAL_BACKOFF: Duration = Duration::from_millis(50);
+const MAX_BACKOFF: Duration = Duration::from_millis(500);
 /// After an unsatisfactory response, how long the other nodes are given to return a better one.
-const BETTER_WITHIN: Duration = Duration::from_secs(2);
+const BETTER_RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// An attempt is not started if less than this remains until the deadline.
 const SHORTEST_ATTEMPT: Duration = Duration::from_millis(5);
 
 /// The retry semantics of a call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum RetryKind {
     /// Has no side effects, so it may be retried any number of times.
     Read,
     /// A read that may wait at the node until the deadline, so one attempt gets all of the remaining time.
@@ -39,17 +39,17 @@ pub(crate) enum Kind {
     Once,
 }
 
-impl Kind {
+impl RetryKind {
     fn request_id(self) -> Option<RequestId> {
         match self {
-            Kind::Mutation { id, .. } => Some(id),
-            Kind::Read | Kind::LongRead | Kind::Once => None,
+            RetryKind::Mutation { id, .. } => Some(id),
+            RetryKind::Read | RetryKind::LongRead | RetryKind::Once => None,
         }
     }
 
     /// Records `index` as the log index seen before the mutation was sent, unless one is already recorded.
     fn saw(&mut self, index: u64) {
-        if let Kind::Mutation { id: RequestId { seen_index: seen @ None, .. }, .. } = self {
+        if let RetryKind::Mutation { id: RequestId { seen_index: seen @ None, .. }, .. } = self {
             *seen = Some(index).filter(|index| *index > 0);
         }
     }
@@ -61,19 +61,19 @@ impl Kind {
 }
 
 /// Prepares a mutation: keeps the caller's request id (idempotency key), or generates one if it is empty.
-pub(crate) fn mutation<M: Change>(mut request: M) -> Result<(Kind, M), Error> {
+pub(crate) fn mutation<M: Change>(mut request: M) -> Result<(RetryKind, M), Error> {
     let text = request.request_id();
     let is_new = text.is_empty();
     let id = if is_new { RequestId::fresh() } else { text.parse()? };
     *text = id.id.to_string();
-    Ok((Kind::Mutation { id, is_new }, request))
+    Ok((RetryKind::Mutation { id, is_new }, request))
 }
 
 impl Client {
     /// Runs a call that has no request id.
     pub(crate) async fn call<R: Rpc>(&self, request: R::Request) -> Result<R::Answer, Error> {
         const { assert!(!matches!(R::EFFECT, Effect::Change), "a change goes through `change`") };
-        let kind = if R::EFFECT == Effect::None { Kind::Read } else { Kind::Once };
+        let kind = if R::EFFECT == Effect::None { RetryKind::Read } else { RetryKind::Once };
         self.call_as::<R>(kind, request).await
     }
 
@@ -88,7 +88,7 @@ impl Client {
 
     pub(crate) async fn call_as<R: Rpc>(
         &self,
-        kind: Kind,
+        kind: RetryKind,
         request: R::Request,
     ) -> Result<R::Answer, Error> {
         self.call_until::<R>(kind, request, |_| true).await
@@ -97,13 +97,13 @@ impl Client {
     /// Like [`Client::call_as`], but after a response that fails `is_good`, briefly tries other nodes for a better one.
     pub(crate) async fn call_until<R: Rpc>(
         &self,
-        kind: Kind,
+        kind: RetryKind,
         request: R::Request,
         is_good: fn(&R::Answer) -> bool,
     ) -> Result<R::Answer, Error> {
         let mut call = EncodedCall::new::<_, R::Answer>(R::PATH, &request);
         call.reason = self.approval_reason();
-        let is_good = move |answer: &AnyAnswer| answer.downcast_ref().is_some_and(is_good);
+        let is_good = move |answer: &AnyResponse| answer.downcast_ref().is_some_and(is_good);
         let answer = self.run(kind, &call, &is_good).await?;
         Ok(*answer.downcast().expect("the call decodes its answer as this type"))
     }
@@ -111,26 +111,26 @@ impl Client {
     /// Runs a call until it succeeds, is rejected or times out. Boxed, so that it is compiled in this crate only.
     fn run<'a>(
         &'a self,
-        kind: Kind,
+        kind: RetryKind,
         call: &'a EncodedCall,
-        is_good: &'a (dyn Fn(&AnyAnswer) -> bool + Sync),
-    ) -> Pin<Box<dyn Future<Output = Result<AnyAnswer, Error>> + Send + 'a>> {
+        is_good: &'a (dyn Fn(&AnyResponse) -> bool + Sync),
+    ) -> Pin<Box<dyn Future<Output = Result<AnyResponse, Error>> + Send + 'a>> {
         Box::pin(self.try_nodes(kind, call, is_good))
     }
 
     async fn try_nodes(
         &self,
-        kind: Kind,
+        kind: RetryKind,
         call: &EncodedCall,
-        is_good: &(dyn Fn(&AnyAnswer) -> bool + Sync),
-    ) -> Result<AnyAnswer, Error> {
+        is_good: &(dyn Fn(&AnyResponse) -> bool + Sync),
+    ) -> Result<AnyResponse, Error> {
         let mut end = Instant::now() + self.timeout();
         let mut poor = None;
         let is_repeat = kind.request_id().is_some_and(|id| id.seen_index.is_some());
         let mut kind = kind;
         kind.saw(self.caller().index());
-        let mut seen = SoFar::default();
-        let mut pause = FIRST_PAUSE;
+        let mut seen = FailedAttempts::default();
+        let mut pause = INITIAL_BACKOFF;
         loop {
             let mut waiting = self.nodes().len();
             for place in self.order() {
@@ -140,27 +140,27 @@ impl Client {
                 }
                 let node = &self.nodes()[place];
                 let is_first = !is_repeat && !seen.may_have_run;
-                let time = Time { end, waiting };
+                let time = CallDeadline { end, waiting };
                 waiting -= 1;
                 match self.ask(node, &mut kind, is_first, call, time).await {
-                    Attempt::Answered(answer) if is_good(&answer) => {
+                    AttemptOutcome::Answered(answer) if is_good(&answer) => {
                         self.prefer(place);
                         return Ok(answer);
                     }
-                    Attempt::Answered(answer) => {
+                    AttemptOutcome::Answered(answer) => {
                         poor.get_or_insert(answer);
-                        end = end.min(Instant::now() + BETTER_WITHIN);
+                        end = end.min(Instant::now() + BETTER_RESPONSE_TIMEOUT);
                     }
-                    Attempt::Refused(_) if poor.is_some() => {}
-                    Attempt::Refused(error) if !is_of_this_node(&error.reason) => {
+                    AttemptOutcome::Refused(_) if poor.is_some() => {}
+                    AttemptOutcome::Refused(error) if !is_node_specific(&error.reason) => {
                         return Err(error.with_request_id(kind.request_id()));
                     }
-                    Attempt::Refused(error) => seen.note(error),
-                    Attempt::NotSent(error) => seen.note(error),
-                    Attempt::Lost(error) => {
+                    AttemptOutcome::Refused(error) => seen.note(error),
+                    AttemptOutcome::NotSent(error) => seen.note(error),
+                    AttemptOutcome::Lost(error) => {
                         seen.may_have_run = true;
                         seen.note(error);
-                        if kind == Kind::Once {
+                        if kind == RetryKind::Once {
                             return Err(seen.verdict(kind));
                         }
                     }
@@ -171,11 +171,11 @@ impl Client {
             }
             let left = end.saturating_duration_since(Instant::now());
             let wait = seen.retry_after.take().unwrap_or(pause).max(pause);
-            if !seen.another_round(self.nodes().len()) || left < wait + SHORTEST_ATTEMPT {
+            if !seen.should_retry_round(self.nodes().len()) || left < wait + SHORTEST_ATTEMPT {
                 return Err(seen.verdict(kind));
             }
             sleep(wait).await;
-            pause = (pause * 2).min(LAST_PAUSE);
+            pause = (pause * 2).min(MAX_BACKOFF);
         }
     }
 
@@ -183,19 +183,19 @@ impl Client {
     /// seen no index yet first fetches one with a health check.
     async fn ask(
         &self,
-        node: &Node,
-        kind: &mut Kind,
+        node: &NodeEndpoint,
+        kind: &mut RetryKind,
         is_first: bool,
         call: &EncodedCall,
-        time: Time,
-    ) -> Attempt {
+        time: CallDeadline,
+    ) -> AttemptOutcome {
         let caller = self.caller();
-        let Kind::Mutation { id: RequestId { id, seen_index }, is_new } = *kind else {
+        let RetryKind::Mutation { id: RequestId { id, seen_index }, is_new } = *kind else {
             return caller.attempt(node, call, caller.index(), time.budget(*kind)).await;
         };
         if is_first && seen_index.is_none() {
             if let Err(error) = caller.look(node, time.budget(*kind)).await {
-                return Attempt::NotSent(error);
+                return AttemptOutcome::NotSent(error);
             }
             kind.saw(caller.index());
         }
@@ -203,10 +203,10 @@ impl Client {
         match caller.attempt(node, call, kind.since(), time.budget(*kind)).await {
             // The client's index is stale: other clients of this principal have sent many mutations since its last
             // response. This request id is new and cannot be a duplicate, so retry with the current index.
-            Attempt::Refused(error)
+            AttemptOutcome::Refused(error)
                 if is_new && is_first && error.reason == Reason::RequestTooOld =>
             {
-                *kind = Kind::Mutation { id: RequestId { id, seen_index: None }, is_new };
+                *kind = RetryKind::Mutation { id: RequestId { id, seen_index: None }, is_new };
                 kind.saw(caller.index());
                 caller.attempt(node, call, kind.since(), time.budget(*kind)).await
             }
@@ -217,28 +217,32 @@ impl Client {
 
 /// The deadline of a call, to be divided among the nodes not yet tried.
 #[derive(Clone, Copy)]
-struct Time {
+struct CallDeadline {
     end: Instant,
     /// Number of nodes still to be tried in this round, including the next one.
     waiting: usize,
 }
 
-impl Time {
+impl CallDeadline {
     /// Returns the next attempt's share of the remaining time, so that an unresponsive node leaves time for the others.
     /// A call that cannot be retried elsewhere, or is meant to wait at the node, gets all of the remaining time once it
     /// is sent.
-    fn budget(self, kind: Kind) -> Budget {
+    fn budget(self, kind: RetryKind) -> AttemptTimeouts {
         let left = self.end.saturating_duration_since(Instant::now());
         let share = left / u32::try_from(self.waiting).unwrap_or(1).max(1);
         match kind {
-            Kind::Read | Kind::Mutation { .. } => Budget { connection: share, answer: share },
-            Kind::LongRead | Kind::Once => Budget { connection: share, answer: left },
+            RetryKind::Read | RetryKind::Mutation { .. } => {
+                AttemptTimeouts { connection: share, answer: share }
+            }
+            RetryKind::LongRead | RetryKind::Once => {
+                AttemptTimeouts { connection: share, answer: left }
+            }
         }
     }
 }
 
 /// Whether the error is specific to the responding node, so that another node might succeed.
-fn is_of_this_node(reason: &Reason) -> bool {
+fn is_node_specific(reason: &Reason) -> bool {
     matches!(
         reason,
         Reason::Sealed
@@ -252,7 +256,7 @@ fn is_of_this_node(reason: &Reason) -> bool {
 
 /// A summary of the failed attempts of a call so far.
 #[derive(Default)]
-struct SoFar {
+struct FailedAttempts {
     /// The most informative error so far, as ranked by `weight`.
     best: Option<Error>,
     /// Some attempt may have taken effect.
@@ -263,7 +267,7 @@ struct SoFar {
     retry_after: Option<Duration>,
 }
 
-impl SoFar {
+impl FailedAttempts {
     fn note(&mut self, error: Error) {
         self.may_have_run |= error.reason == Reason::OutcomeUnknown;
         self.no_quorum |= error.reason == Reason::NoQuorum;
@@ -276,11 +280,11 @@ impl SoFar {
 
     /// Whether another round over all nodes might succeed. A rejection by the only configured node is final, and so is
     /// a round in which all nodes were unreachable or sealed.
-    fn another_round(&self, nodes: usize) -> bool {
+    fn should_retry_round(&self, nodes: usize) -> bool {
         self.may_have_run || (self.no_quorum && nodes > 1)
     }
 
-    fn verdict(self, kind: Kind) -> Error {
+    fn verdict(self, kind: RetryKind) -> Error {
         let last = self.best.unwrap_or_else(|| {
             Error::new(
                 Reason::DeadlineExceeded,
@@ -289,11 +293,11 @@ impl SoFar {
             )
         });
         let error = match kind {
-            Kind::Mutation { id, .. } if self.may_have_run => outcome_unknown(
+            RetryKind::Mutation { id, .. } if self.may_have_run => outcome_unknown(
                 &last,
                 format!("repeat with the same request id: `request_id` {id}; it runs at most once"),
             ),
-            Kind::Once if self.may_have_run => {
+            RetryKind::Once if self.may_have_run => {
                 outcome_unknown(&last, "see what is in force: `Status`".to_owned())
             }
             _ => last,
@@ -329,12 +333,12 @@ mod tests {
     fn an_id_is_made_kept_or_refused() {
         let (kind, made) = mutation(v1::SealRequest::default()).unwrap();
         let id = made.request_id.parse().unwrap();
-        assert_eq!(kind, Kind::Mutation { id, is_new: true });
+        assert_eq!(kind, RetryKind::Mutation { id, is_new: true });
         let id = Uuid::now_v7();
         for (text, seen_index) in [(format!("{id}"), None), (format!("{id}@48213"), Some(48_213))] {
             let (kind, kept) = mutation(v1::SealRequest { request_id: text.clone() }).unwrap();
             let request_id = RequestId { id, seen_index };
-            assert_eq!(kind, Kind::Mutation { id: request_id, is_new: false });
+            assert_eq!(kind, RetryKind::Mutation { id: request_id, is_new: false });
             assert_eq!(kept.request_id, id.to_string());
             assert_eq!(request_id.to_string(), text);
         }

@@ -7,23 +7,23 @@ use std::time::Duration;
 use conclave_formats::approval_reason;
 use http::HeaderValue;
 
-use crate::attempt::Caller;
+use crate::attempt::AttemptSender;
 use crate::builder::ClientBuilder;
 use crate::error::Error;
-use crate::node::Node;
+use crate::node::NodeEndpoint;
 use crate::reason::Reason;
 
 /// A client of one cluster. Clones share connections. The connections are driven by tasks of the
 /// tokio runtime in which they were first used.
 #[derive(Clone)]
 pub struct Client {
-    inner: Arc<Inner>,
+    inner: Arc<ClientState>,
     approval_reason: Option<HeaderValue>,
 }
 
-struct Inner {
-    nodes: Vec<Node>,
-    caller: Caller,
+struct ClientState {
+    nodes: Vec<NodeEndpoint>,
+    caller: AttemptSender,
     timeout: Duration,
     /// Index in `nodes` of the node that last responded successfully; it is tried first.
     preferred: AtomicUsize,
@@ -36,10 +36,10 @@ impl Client {
     }
 
     /// Creates a client. `nodes` must not be empty.
-    pub(crate) fn new(nodes: Vec<Node>, caller: Caller, timeout: Duration) -> Self {
+    pub(crate) fn new(nodes: Vec<NodeEndpoint>, caller: AttemptSender, timeout: Duration) -> Self {
         let preferred = AtomicUsize::new(0);
         Client {
-            inner: Arc::new(Inner { nodes, caller, timeout, preferred }),
+            inner: Arc::new(ClientState { nodes, caller, timeout, preferred }),
             approval_reason: None,
         }
     }
@@ -74,11 +74,11 @@ impl Client {
         self.inner.caller.first_index()
     }
 
-    pub(crate) fn nodes(&self) -> &[Node] {
+    pub(crate) fn nodes(&self) -> &[NodeEndpoint] {
         &self.inner.nodes
     }
 
-    pub(crate) fn caller(&self) -> &Caller {
+    pub(crate) fn caller(&self) -> &AttemptSender {
         &self.inner.caller
     }
 
@@ -100,7 +100,7 @@ impl Client {
 
 impl std::fmt::Debug for Client {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let addrs: Vec<&str> = self.inner.nodes.iter().map(Node::addr).collect();
+        let addrs: Vec<&str> = self.inner.nodes.iter().map(NodeEndpoint::addr).collect();
         f.debug_struct("Client").field("addrs", &addrs).finish_non_exhaustive()
     }
 }

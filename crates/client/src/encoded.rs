@@ -9,7 +9,7 @@ use tonic::Status;
 use tonic::codegen::Bytes;
 
 /// The decoded, type-erased response to an [`EncodedCall`].
-pub(crate) type AnyAnswer = Box<dyn Any + Send>;
+pub(crate) type AnyResponse = Box<dyn Any + Send>;
 
 /// A request, encoded once for all attempts.
 pub(crate) struct EncodedCall {
@@ -17,7 +17,7 @@ pub(crate) struct EncodedCall {
     pub(crate) request: Bytes,
     /// See [`crate::Client::with_approval_reason`].
     pub(crate) reason: Option<HeaderValue>,
-    pub(crate) decode: fn(Bytes) -> Result<AnyAnswer, Status>,
+    pub(crate) decode: fn(Bytes) -> Result<AnyResponse, Status>,
 }
 
 impl EncodedCall {
@@ -27,7 +27,7 @@ impl EncodedCall {
         Q: Message,
         A: Message + Default + 'static,
     {
-        let decode = |bytes| Ok(Box::new(codec::decode::<A>(bytes)?) as AnyAnswer);
+        let decode = |bytes| Ok(Box::new(codec::decode::<A>(bytes)?) as AnyResponse);
         EncodedCall { path, request: request.encode_to_vec().into(), reason: None, decode }
     }
 }

@@ -51,7 +51,7 @@ impl Client {
     /// Sends a test notification to a subscription and returns whether it was delivered.
     ///
     /// # Errors
-    /// `NOT_FOUND`, `RATE_LIMITED`, `SEALED`, or an error common to all calls.
+    /// `NOT_FOUND`, `MAX_RATE_LIMIT_BUCKETS`, `SEALED`, or an error common to all calls.
     pub async fn test_subscription(&self, name: &str) -> Result<v1::TestSubscriptionAnswer, Error> {
         let request = v1::TestSubscriptionRequest { name: name.to_owned() };
         self.call::<rpc::TestSubscription>(request).await

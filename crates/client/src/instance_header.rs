@@ -6,7 +6,7 @@ use crate::error::Error;
 use crate::reason::Reason;
 
 /// Maximum length of an instance id or name in bytes; nodes reject longer ones.
-const MOST_BYTES: usize = 64;
+const MAX_INSTANCE_BYTES: usize = 64;
 
 /// Returns the header value that selects `instance`. Rejects only values that are invalid in a header or as an instance
 /// name; the node checks whether the instance exists.
@@ -21,8 +21,8 @@ pub(crate) fn instance_header(instance: &str) -> Result<HeaderValue, Error> {
     if instance.is_empty() {
         return Err(wrong("is empty"));
     }
-    if instance.len() > MOST_BYTES {
-        return Err(wrong(&format!("has more than {MOST_BYTES} characters")));
+    if instance.len() > MAX_INSTANCE_BYTES {
+        return Err(wrong(&format!("has more than {MAX_INSTANCE_BYTES} characters")));
     }
     if !instance.bytes().all(|byte| byte.is_ascii_graphic()) {
         return Err(wrong("has characters that do not fit into a header"));
@@ -37,7 +37,7 @@ mod tests {
 
     #[test]
     fn ids_and_names_fit_and_nothing_else() {
-        let long = "a".repeat(MOST_BYTES);
+        let long = "a".repeat(MAX_INSTANCE_BYTES);
         for good in ["default", "0b0e1f3c-6a54-4a0e-9d0a-0d3c7a4a2f10", "Wrong_but_sendable", &long]
         {
             assert_eq!(instance_header(good).unwrap(), good, "{good}");

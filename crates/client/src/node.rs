@@ -12,7 +12,7 @@ use crate::error::Error;
 use crate::reason::Reason;
 
 /// A node's API address and the cached connection to it, if any.
-pub(crate) struct Node {
+pub(crate) struct NodeEndpoint {
     addr: String,
     host: String,
     port: u16,
@@ -22,14 +22,14 @@ pub(crate) struct Node {
 }
 
 /// The connection and origin URI needed to send one gRPC call to a node.
-pub(crate) struct Wire {
+pub(crate) struct ConnectionHandle {
     pub(crate) connection: Connection,
     pub(crate) origin: Uri,
     /// Whether the connection was already open before this call.
     pub(crate) reused: bool,
 }
 
-impl Node {
+impl NodeEndpoint {
     /// Parses `addr` as `HOST:PORT`. An IPv6 host must be in brackets.
     pub(crate) fn new(addr: &str) -> Result<Self, Error> {
         Self::parse(addr).ok_or_else(|| {
@@ -49,7 +49,7 @@ impl Node {
             None if host.contains(':') => return None,
             None => host,
         };
-        Some(Node {
+        Some(NodeEndpoint {
             addr: addr.to_owned(),
             host: bare.to_owned(),
             port,
@@ -65,7 +65,7 @@ impl Node {
     }
 
     /// Returns the cached connection, or opens a new one if there is none or it has closed.
-    pub(crate) async fn wire(&self, tls: &Arc<ClientConfig>) -> Result<Wire, String> {
+    pub(crate) async fn wire(&self, tls: &Arc<ClientConfig>) -> Result<ConnectionHandle, String> {
         let mut open = self.open.lock().await;
         let (connection, reused) = match open.as_ref().filter(|open| !open.is_closed()) {
             Some(connection) => (connection.clone(), true),
@@ -75,7 +75,7 @@ impl Node {
                 (open.insert(fresh).clone(), false)
             }
         };
-        Ok(Wire { connection, origin: self.origin.clone(), reused })
+        Ok(ConnectionHandle { connection, origin: self.origin.clone(), reused })
     }
 
     /// Returns the TLS alert with which the node rejects the client certificate, if it does.
@@ -100,13 +100,14 @@ mod tests {
     #[test]
     fn addresses() {
         for good in ["localhost:7400", "10.0.0.1:1", "[::1]:7400", "kms-1.example.org:65535"] {
-            assert!(Node::new(good).is_ok(), "{good}");
+            assert!(NodeEndpoint::new(good).is_ok(), "{good}");
         }
         for bad in ["", "localhost", "localhost:", "localhost:0", "localhost:65536", ":7400"] {
-            assert!(Node::new(bad).is_err(), "{bad}");
+            assert!(NodeEndpoint::new(bad).is_err(), "{bad}");
         }
         for bad in ["::1:7400", "[::1:7400", "http://localhost:7400", "a b:7400", "a/b:7400"] {
-            let error = Node::new(bad).err().unwrap_or_else(|| panic!("{bad} was accepted"));
+            let error =
+                NodeEndpoint::new(bad).err().unwrap_or_else(|| panic!("{bad} was accepted"));
             assert!(error.message.contains("HOST:PORT"), "{}", error.message);
         }
     }

@@ -2,7 +2,7 @@
 
 use conclave_proto::{rpc, v1};
 
-use crate::call::Kind;
+use crate::call::RetryKind;
 use crate::client::Client;
 use crate::error::Error;
 
@@ -23,7 +23,7 @@ impl Client {
     ///
     /// # Errors
     /// `SHARE_DAMAGED`, `SHARE_WRONG`, `SHARE_REPEATED`, `SHARE_OLD_EPOCH`, `SHARE_OTHER_KEYSPACE`, `CEREMONY_EXPIRED`,
-    /// `RATE_LIMITED`; `OUTCOME_UNKNOWN` if the response was lost.
+    /// `MAX_RATE_LIMIT_BUCKETS`; `OUTCOME_UNKNOWN` if the response was lost.
     pub async fn submit_share(&self, share: String) -> Result<v1::SubmitShareAnswer, Error> {
         let request = v1::SubmitShareRequest { share, renewal: String::new() };
         self.call::<rpc::SubmitShare>(request).await
@@ -40,7 +40,7 @@ impl Client {
     /// Proves possession of a share by submitting its signature over a challenge. Needs no credentials.
     ///
     /// # Errors
-    /// `SHARE_WRONG`, `SHARE_OLD_EPOCH`, `RATE_LIMITED`; `CEREMONY_EXPIRED` for an old or another node's challenge.
+    /// `SHARE_WRONG`, `SHARE_OLD_EPOCH`, `MAX_RATE_LIMIT_BUCKETS`; `CEREMONY_EXPIRED` for an old or another node's challenge.
     pub async fn drill(&self, request: v1::DrillRequest) -> Result<v1::DrillAnswer, Error> {
         self.call::<rpc::Drill>(request).await
     }
@@ -200,7 +200,7 @@ impl Client {
         &self,
         request: v1::ReadBackupRequest,
     ) -> Result<v1::ReadBackupAnswer, Error> {
-        self.call_as::<rpc::ReadBackup>(Kind::LongRead, request).await
+        self.call_as::<rpc::ReadBackup>(RetryKind::LongRead, request).await
     }
 
     /// Sets how often each unsealed node creates a backup automatically, and in which folder.
@@ -239,7 +239,7 @@ impl Client {
     /// # Errors
     /// Only the errors common to all calls.
     pub async fn diagnose(&self) -> Result<v1::DiagnoseAnswer, Error> {
-        self.call_as::<rpc::Diagnose>(Kind::LongRead, v1::DiagnoseRequest {}).await
+        self.call_as::<rpc::Diagnose>(RetryKind::LongRead, v1::DiagnoseRequest {}).await
     }
 
     /// Makes the responding node reload its certificate and its trusted CAs.
@@ -257,7 +257,7 @@ impl Client {
     /// # Errors
     /// Only the errors common to all calls.
     pub async fn status(&self, at_index: Option<u64>) -> Result<v1::StatusAnswer, Error> {
-        let kind = if at_index.is_some() { Kind::LongRead } else { Kind::Read };
+        let kind = if at_index.is_some() { RetryKind::LongRead } else { RetryKind::Read };
         let request = v1::StatusRequest { at_index };
         // Prefer a node with a quorum: a partitioned or removed node does not know the state of the others.
         let has_quorum = |answer: &v1::StatusAnswer| {

@@ -17,19 +17,19 @@ const POLICY: HeaderValue = HeaderValue::from_static(
 );
 
 /// An HTTP response to the browser, with the console's security headers.
-pub(crate) struct Answer(Response<Body>);
+pub(crate) struct ConsoleResponse(Response<Body>);
 
-impl Answer {
+impl ConsoleResponse {
     /// Renders a template as an HTML response.
-    pub(crate) fn page(page: &impl Template) -> Answer {
+    pub(crate) fn page(page: &impl Template) -> ConsoleResponse {
         // Writing into a String cannot fail.
         let text = page.render().unwrap_or_default();
-        Answer::new(HTML, Body::new(Full::from(text)))
+        ConsoleResponse::new(HTML, Body::new(Full::from(text)))
     }
 
     /// Returns a redirect (303 See Other) to the URL `to`.
-    pub(crate) fn go(to: String) -> Answer {
-        let mut answer = Answer::new(HTML, Body::empty());
+    pub(crate) fn go(to: String) -> ConsoleResponse {
+        let mut answer = ConsoleResponse::new(HTML, Body::empty());
         *answer.0.status_mut() = StatusCode::SEE_OTHER;
         let to = HeaderValue::try_from(to).unwrap_or(HeaderValue::from_static(crate::visit::ROOT));
         answer.0.headers_mut().insert(LOCATION, to);
@@ -37,8 +37,8 @@ impl Answer {
     }
 
     /// Returns a file download with this file name and content type.
-    pub(crate) fn file(name: &str, kind: &'static str, body: Body) -> Answer {
-        let mut answer = Answer::new(HeaderValue::from_static(kind), body);
+    pub(crate) fn file(name: &str, kind: &'static str, body: Body) -> ConsoleResponse {
+        let mut answer = ConsoleResponse::new(HeaderValue::from_static(kind), body);
         let name = HeaderValue::try_from(format!("attachment; filename=\"{name}\""));
         if let Ok(name) = name {
             answer.0.headers_mut().insert(CONTENT_DISPOSITION, name);
@@ -46,14 +46,14 @@ impl Answer {
         answer
     }
 
-    pub(crate) fn too_long() -> Answer {
+    pub(crate) fn too_long() -> ConsoleResponse {
         let text = "The form is too long. Go back, and shorten the texts in it.";
         let text_plain = HeaderValue::from_static("text/plain; charset=utf-8");
-        Answer::new(text_plain, Body::new(Full::from(text)))
+        ConsoleResponse::new(text_plain, Body::new(Full::from(text)))
             .with_status(StatusCode::PAYLOAD_TOO_LARGE)
     }
 
-    fn new(kind: HeaderValue, body: Body) -> Answer {
+    fn new(kind: HeaderValue, body: Body) -> ConsoleResponse {
         let mut response = Response::new(body);
         let headers = response.headers_mut();
         headers.insert(CONTENT_TYPE, kind);
@@ -64,15 +64,15 @@ impl Answer {
         for name in ["cross-origin-opener-policy", "cross-origin-resource-policy"] {
             headers.insert(HeaderName::from_static(name), HeaderValue::from_static("same-origin"));
         }
-        Answer(response)
+        ConsoleResponse(response)
     }
 
-    pub(crate) fn with_status(mut self, status: StatusCode) -> Answer {
+    pub(crate) fn with_status(mut self, status: StatusCode) -> ConsoleResponse {
         *self.0.status_mut() = status;
         self
     }
 
-    pub(crate) fn with_cookie(mut self, cookie: HeaderValue) -> Answer {
+    pub(crate) fn with_cookie(mut self, cookie: HeaderValue) -> ConsoleResponse {
         self.0.headers_mut().insert(SET_COOKIE, cookie);
         self
     }

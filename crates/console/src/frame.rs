@@ -1,35 +1,44 @@
 //! The layout data shared by all pages: current section, signed-in user, messages and hidden form fields.
 
-use crate::trouble::{Refused, Trouble};
-use crate::visit::Visit;
+use crate::trouble::{ConsoleError, PageError};
+use crate::visit::ConsoleRequest;
 use askama::filters::HtmlSafe;
 use conclave_proto::{rpc, v1};
 use std::collections::BTreeMap;
 use std::fmt;
 use uuid::Uuid;
 
-pub(crate) struct Frame {
+pub(crate) struct PageLayout {
     /// The navigation section that the page belongs to.
     pub(crate) place: &'static str,
     /// The name of the signed-in principal.
     pub(crate) person: String,
     /// The signed-in principal's permissions at cluster scope.
     pub(crate) may: Permissions,
-    pub(crate) said: Option<Said>,
-    pub(crate) refused: Option<Refused>,
-    pub(crate) hidden: Hidden,
+    pub(crate) said: Option<FlashMessage>,
+    pub(crate) refused: Option<PageError>,
+    pub(crate) hidden: HiddenFormFields,
 }
 
-impl Frame {
-    pub(crate) async fn of(visit: &Visit, place: &'static str) -> Result<Frame, Trouble> {
+impl PageLayout {
+    pub(crate) async fn of(
+        visit: &ConsoleRequest,
+        place: &'static str,
+    ) -> Result<PageLayout, ConsoleError> {
         let (person, may, _) = permissions(visit, "cluster").await?;
-        Ok(Frame { place, person, may, said: Said::of(visit), ..Frame::empty(visit) })
+        Ok(PageLayout {
+            place,
+            person,
+            may,
+            said: FlashMessage::of(visit),
+            ..PageLayout::empty(visit)
+        })
     }
 
     /// Returns a layout without user or permissions, for when the caller's identity cannot be determined.
-    pub(crate) fn empty(visit: &Visit) -> Frame {
-        let hidden = Hidden { session: visit.session, request_id: visit.request_id };
-        Frame {
+    pub(crate) fn empty(visit: &ConsoleRequest) -> PageLayout {
+        let hidden = HiddenFormFields { session: visit.session, request_id: visit.request_id };
+        PageLayout {
             place: "",
             person: String::new(),
             may: Permissions::default(),
@@ -56,9 +65,9 @@ impl Permissions {
 
 /// Returns the caller's name, its permissions in `scope` and, for a key, the actions that its state allows.
 pub(crate) async fn permissions(
-    visit: &Visit,
+    visit: &ConsoleRequest,
     scope: &str,
-) -> Result<(String, Permissions, Vec<String>), Trouble> {
+) -> Result<(String, Permissions, Vec<String>), ConsoleError> {
     let request = v1::ListPermissionsRequest { scope: scope.to_owned() };
     let answer = visit.call::<rpc::ListPermissions>(request).await?;
     let each = answer.permissions.into_iter().map(|it| (it.action, it.approvers));
@@ -67,14 +76,14 @@ pub(crate) async fn permissions(
 
 /// The hidden fields of every form: the session id (a CSRF check) and the request id (idempotency key).
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Hidden {
+pub(crate) struct HiddenFormFields {
     session: Option<Uuid>,
     request_id: Uuid,
 }
 
-impl fmt::Display for Hidden {
+impl fmt::Display for HiddenFormFields {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Hidden { session, request_id } = self;
+        let HiddenFormFields { session, request_id } = self;
         write!(f, r#"<input type="hidden" name="request_id" value="{request_id}">"#)?;
         let Some(session) = session else { return Ok(()) };
         write!(f, r#"<input type="hidden" name="session" value="{session}">"#)
@@ -82,16 +91,16 @@ impl fmt::Display for Hidden {
 }
 
 /// Safe without escaping: the only variable output is two UUIDs.
-impl HtmlSafe for Hidden {}
+impl HtmlSafe for HiddenFormFields {}
 
 /// A status message about the previous action. The `said` query parameter selects it, so no state is stored.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Said(&'static str);
+pub(crate) struct FlashMessage(&'static str);
 
-impl Said {
+impl FlashMessage {
     const ALL: [(&'static str, &'static str); 19] = [
         (
-            Said::BEFORE,
+            FlashMessage::BEFORE,
             "This form was sent before, and has changed something only then. This is how it is now.",
         ),
         ("created", "The key was created."),
@@ -119,17 +128,17 @@ impl Said {
 
     /// Returns the message code for the next page: `code`, or `BEFORE` if the request was a replay.
     pub(crate) fn done(code: &'static str, replayed: bool) -> &'static str {
-        if replayed { Said::BEFORE } else { code }
+        if replayed { FlashMessage::BEFORE } else { code }
     }
 
-    pub(crate) fn of(visit: &Visit) -> Option<Said> {
+    pub(crate) fn of(visit: &ConsoleRequest) -> Option<FlashMessage> {
         let code = visit.query("said");
-        let (_, text) = Said::ALL.into_iter().find(|(known, _)| *known == code)?;
-        visit.refused.is_none().then_some(Said(text))
+        let (_, text) = FlashMessage::ALL.into_iter().find(|(known, _)| *known == code)?;
+        visit.refused.is_none().then_some(FlashMessage(text))
     }
 }
 
-impl fmt::Display for Said {
+impl fmt::Display for FlashMessage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.0)
     }

@@ -13,7 +13,7 @@ mod show;
 mod trouble;
 mod visit;
 
-use answer::Answer;
+use answer::ConsoleResponse;
 use conclave_core::seams::{Clock, Entropy};
 use conclave_proto::Services;
 use futures::FutureExt;
@@ -27,15 +27,15 @@ use std::task::{Context, Poll};
 use tonic::body::Body;
 use tonic::codegen::{Bytes, StdError};
 use tower::Service;
-use trouble::Trouble;
-use visit::Visit;
+use trouble::ConsoleError;
+use visit::ConsoleRequest;
 
 /// Maximum size of a form body in bytes. The largest form has a description and a few names.
 const FORM_BYTES: usize = 64 * 1024;
 
 /// How browsers reach the console.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Transport {
+pub enum ConsoleTransport {
     /// Over TLS, like all other API traffic.
     Tls,
     /// On the same machine, without TLS: for development.
@@ -46,7 +46,7 @@ pub enum Transport {
 #[derive(Clone)]
 pub struct Console<S> {
     services: S,
-    transport: Transport,
+    transport: ConsoleTransport,
     clock: Arc<dyn Clock>,
     entropy: Arc<dyn Entropy>,
 }
@@ -55,7 +55,7 @@ impl<S> Console<S> {
     /// Creates a console that wraps the API `services`.
     pub fn new(
         services: S,
-        transport: Transport,
+        transport: ConsoleTransport,
         clock: Arc<dyn Clock>,
         entropy: Arc<dyn Entropy>,
     ) -> Console<S> {
@@ -79,17 +79,17 @@ impl Console<Services> {
         }
         let body = match Limited::new(body, FORM_BYTES).collect().await {
             Ok(body) => body.to_bytes(),
-            Err(_) => return Answer::too_long().into_http(),
+            Err(_) => return ConsoleResponse::too_long().into_http(),
         };
-        let mut visit = Visit::new(self, parts, &body);
+        let mut visit = ConsoleRequest::new(self, parts, &body);
         let answered = pages::answer(&visit).await;
         // If a form submission is rejected, show the form's page again with the error.
         let answered = match answered {
-            Err(Trouble::Refused(refused)) if visit.is_change() => {
+            Err(ConsoleError::Refused(refused)) if visit.is_change() => {
                 visit.refused(refused.clone());
                 let page = pages::answer(&visit).await;
                 let page = page.map(|page| page.with_status(refused.status));
-                page.map_err(|_| Trouble::Refused(refused))
+                page.map_err(|_| ConsoleError::Refused(refused))
             }
             answered => answered,
         };
@@ -119,7 +119,7 @@ where
         let request = request.map(Body::new);
         let path = request.uri().path();
         if is_browser_at_root(&request) {
-            return async { Ok(Answer::go(visit::ROOT.to_owned()).into_http()) }.boxed();
+            return async { Ok(ConsoleResponse::go(visit::ROOT.to_owned()).into_http()) }.boxed();
         }
         let is_ours =
             path.strip_prefix(visit::ROOT).is_some_and(|it| it.is_empty() || it.starts_with('/'));

@@ -13,12 +13,12 @@ mod recent_uses;
 mod upcoming;
 pub(crate) mod waiting;
 
-use crate::answer::Answer;
+use crate::answer::ConsoleResponse;
 use crate::session;
-use crate::trouble::{Refused, Trouble};
-use crate::visit::Visit;
+use crate::trouble::{ConsoleError, PageError};
+use crate::visit::ConsoleRequest;
 
-pub(crate) async fn answer(visit: &Visit) -> Result<Answer, Trouble> {
+pub(crate) async fn answer(visit: &ConsoleRequest) -> Result<ConsoleResponse, ConsoleError> {
     let path: Vec<&str> = visit.path.iter().map(String::as_str).collect();
     if visit.is_change() {
         visit.check_origin()?;
@@ -27,7 +27,7 @@ pub(crate) async fn answer(visit: &Visit) -> Result<Answer, Trouble> {
         (false, ["sign-in"]) => return session::page(visit).await,
         (true, ["sign-in"]) => return session::sign_in(visit).await,
         // A client certificate alone is not enough: any site could make the browser present it (CSRF).
-        _ if visit.session.is_none() => return Err(Trouble::Session),
+        _ if visit.session.is_none() => return Err(ConsoleError::Session),
         (true, _) => visit.check_session()?,
         _ => {}
     }
@@ -52,14 +52,14 @@ pub(crate) async fn answer(visit: &Visit) -> Result<Answer, Trouble> {
         (false, ["cluster"]) => cluster::show(visit).await,
         (false, ["cluster", "seal"]) => cluster::ask(visit).await,
         (true, ["cluster", "seal"]) => cluster::seal(visit).await,
-        _ => Err(Refused::nothing_here().into()),
+        _ => Err(PageError::nothing_here().into()),
     }
 }
 
 /// Maps "forbidden" and "not found" to a default value, so a page omits the parts that the user may not see.
-fn if_permitted<T: Default>(found: Result<T, Trouble>) -> Result<T, Trouble> {
+fn if_permitted<T: Default>(found: Result<T, ConsoleError>) -> Result<T, ConsoleError> {
     match found {
-        Err(Trouble::Refused(refused)) if refused.hides() => Ok(T::default()),
+        Err(ConsoleError::Refused(refused)) if refused.hides() => Ok(T::default()),
         found => found,
     }
 }

@@ -13,18 +13,18 @@ const DAY: u64 = 24 * HOUR;
 
 /// A timestamp rendered in UTC. A script in the page converts it to the user's time zone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Time(jiff::Timestamp);
+pub(crate) struct HtmlTime(jiff::Timestamp);
 
-impl Time {
-    pub(crate) fn of(at: &Timestamp) -> Option<Time> {
-        jiff::Timestamp::new(at.seconds, at.nanos).ok().map(Time)
+impl HtmlTime {
+    pub(crate) fn of(at: &Timestamp) -> Option<HtmlTime> {
+        jiff::Timestamp::new(at.seconds, at.nanos).ok().map(HtmlTime)
     }
 
-    pub(crate) fn ms(at_ms: u64) -> Option<Time> {
+    pub(crate) fn ms(at_ms: u64) -> Option<HtmlTime> {
         i64::try_from(at_ms)
             .ok()
             .and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok())
-            .map(Time)
+            .map(HtmlTime)
     }
 
     /// Formats the time relative to `now_ms`, such as "in 3 days" or "2 hours ago".
@@ -44,7 +44,7 @@ impl Time {
     }
 }
 
-impl fmt::Display for Time {
+impl fmt::Display for HtmlTime {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let at = self.0.to_zoned_datetime(TimeZone::UTC);
         let exact = at.strftime("%Y-%m-%dT%H:%M:%SZ");
@@ -53,10 +53,10 @@ impl fmt::Display for Time {
 }
 
 /// Safe without escaping: the output is fixed markup and digits.
-impl HtmlSafe for Time {}
+impl HtmlSafe for HtmlTime {}
 
-pub(crate) fn time(at: Option<&Timestamp>) -> Option<Time> {
-    at.and_then(Time::of)
+pub(crate) fn time(at: Option<&Timestamp>) -> Option<HtmlTime> {
+    at.and_then(HtmlTime::of)
 }
 
 /// Formats a count with a singular or plural unit: "1 key", "2 keys".
@@ -66,15 +66,15 @@ pub(crate) fn counted(count: u64, unit: &str) -> String {
 
 /// A description from the API, rendered as HTML with its timestamps shown in the user's time zone.
 #[derive(Clone, Debug)]
-pub(crate) struct Described(String);
+pub(crate) struct HtmlDescription(String);
 
-impl Described {
-    pub(crate) fn new(text: &str) -> Described {
-        Described(sentence(text))
+impl HtmlDescription {
+    pub(crate) fn new(text: &str) -> HtmlDescription {
+        HtmlDescription(sentence(text))
     }
 }
 
-impl fmt::Display for Described {
+impl fmt::Display for HtmlDescription {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (at, word) in self.0.split(' ').enumerate() {
             if at > 0 {
@@ -82,7 +82,7 @@ impl fmt::Display for Described {
             }
             let bare = word.trim_end_matches([',', '.', ';', ':']);
             match bare.parse::<jiff::Timestamp>() {
-                Ok(instant) => write!(f, "{}{}", Time(instant), &word[bare.len()..])?,
+                Ok(instant) => write!(f, "{}{}", HtmlTime(instant), &word[bare.len()..])?,
                 Err(_) => {
                     write!(f, "{}", askama::filters::escape(word, Html).map_err(|_| fmt::Error)?)?
                 }
@@ -93,7 +93,7 @@ impl fmt::Display for Described {
 }
 
 /// Safe without further escaping: `fmt` escapes every word.
-impl HtmlSafe for Described {}
+impl HtmlSafe for HtmlDescription {}
 
 fn rough(seconds: u64) -> String {
     match seconds {
@@ -116,20 +116,20 @@ pub(crate) fn span(seconds: u64) -> String {
 
 /// A key state, with its label and explanation for display.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct State(pub(crate) KeyState);
+pub(crate) struct KeyStateLabel(pub(crate) KeyState);
 
-impl State {
+impl KeyStateLabel {
     /// All key states that users can filter by.
-    pub(crate) const ALL: [State; 5] = [
-        State(KeyState::Enabled),
-        State(KeyState::Disabled),
-        State(KeyState::Deactivated),
-        State(KeyState::PendingDeletion),
-        State(KeyState::Destroyed),
+    pub(crate) const ALL: [KeyStateLabel; 5] = [
+        KeyStateLabel(KeyState::Enabled),
+        KeyStateLabel(KeyState::Disabled),
+        KeyStateLabel(KeyState::Deactivated),
+        KeyStateLabel(KeyState::PendingDeletion),
+        KeyStateLabel(KeyState::Destroyed),
     ];
 
-    pub(crate) fn of(key: &Key) -> State {
-        State(key.state())
+    pub(crate) fn of(key: &Key) -> KeyStateLabel {
+        KeyStateLabel(key.state())
     }
 
     /// Returns the state's identifier for URLs and CSS classes.
@@ -161,7 +161,7 @@ impl State {
     }
 }
 
-impl fmt::Display for State {
+impl fmt::Display for KeyStateLabel {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self.0 {
             KeyState::Unspecified => "Unknown",
@@ -200,7 +200,7 @@ mod tests {
             (3 * 86_400, "in 3 days"),
             (-86_400, "1 day ago"),
         ] {
-            let at = Time::ms(NOW.saturating_add_signed(seconds * 1_000)).unwrap();
+            let at = HtmlTime::ms(NOW.saturating_add_signed(seconds * 1_000)).unwrap();
             assert_eq!(at.from(NOW), expected);
         }
     }
@@ -210,7 +210,7 @@ mod tests {
         let text = "delete <b>, destroyed 2030-01-02T03:04:05.678Z at the earliest";
         let time = r#"<time datetime="2030-01-02T03:04:05Z">2030-01-02 03:04 UTC</time>"#;
         let expected = format!("Delete &#60;b&#62;, destroyed {time} at the earliest.");
-        assert_eq!(Described::new(text).to_string(), expected);
+        assert_eq!(HtmlDescription::new(text).to_string(), expected);
     }
 
     #[test]

@@ -1,9 +1,9 @@
 //! Errors that prevent the console from showing a page or making a change.
 
-use crate::answer::Answer;
-use crate::frame::Frame;
+use crate::answer::ConsoleResponse;
+use crate::frame::PageLayout;
 use crate::session;
-use crate::visit::{ROOT, Visit};
+use crate::visit::{ConsoleRequest, ROOT};
 use askama::Template;
 use conclave_formats::Reason;
 use http::StatusCode;
@@ -11,17 +11,17 @@ use std::collections::HashMap;
 use tonic::{Code, Status};
 use tonic_types::{ErrorInfo, StatusExt};
 
-pub(crate) enum Trouble {
+pub(crate) enum ConsoleError {
     /// There is no valid session: none was started, it has expired, or the cluster is sealed or uninitialized.
     Session,
     /// The change requires approval; holds the id of the approval request.
     Waits(String),
-    Refused(Refused),
+    Refused(PageError),
 }
 
 /// An error to show to the user, with its HTTP status.
 #[derive(Clone, Debug)]
-pub(crate) struct Refused {
+pub(crate) struct PageError {
     pub(crate) status: StatusCode,
     pub(crate) message: String,
     /// Advice on what to do next; may be empty.
@@ -30,13 +30,13 @@ pub(crate) struct Refused {
 
 #[derive(Template)]
 #[template(path = "refused.html")]
-struct RefusedPage {
-    frame: Frame,
+struct ErrorPage {
+    frame: PageLayout,
 }
 
-impl Refused {
-    fn new(status: StatusCode, message: &str, next: &str) -> Refused {
-        Refused { status, message: message.to_owned(), next: next.to_owned() }
+impl PageError {
+    fn new(status: StatusCode, message: &str, next: &str) -> PageError {
+        PageError { status, message: message.to_owned(), next: next.to_owned() }
     }
 
     /// Whether the error means that the user may not see the resource (403 or 404), as opposed to an outage.
@@ -44,27 +44,27 @@ impl Refused {
         matches!(self.status, StatusCode::FORBIDDEN | StatusCode::NOT_FOUND)
     }
 
-    pub(crate) fn nothing_here() -> Refused {
-        Refused::new(StatusCode::NOT_FOUND, "There is nothing here, or you may not see it.", "")
+    pub(crate) fn nothing_here() -> PageError {
+        PageError::new(StatusCode::NOT_FOUND, "There is nothing here, or you may not see it.", "")
     }
 
-    pub(crate) fn foreign() -> Refused {
+    pub(crate) fn foreign() -> PageError {
         let message = "This form does not come from a page of this console. Nothing was changed.";
-        Refused::new(StatusCode::FORBIDDEN, message, "Open the page here, and fill it in again.")
+        PageError::new(StatusCode::FORBIDDEN, message, "Open the page here, and fill it in again.")
     }
 
-    pub(crate) fn other_session() -> Refused {
+    pub(crate) fn other_session() -> PageError {
         let message = "This form was made for another session. Nothing was changed.";
-        Refused::new(StatusCode::FORBIDDEN, message, "Check who is signed in, and send it again.")
+        PageError::new(StatusCode::FORBIDDEN, message, "Check who is signed in, and send it again.")
     }
 
-    pub(crate) fn wrong_name(name: &str) -> Refused {
+    pub(crate) fn wrong_name(name: &str) -> PageError {
         let message = format!("The name does not match. Type {name} to confirm.");
-        Refused::new(StatusCode::BAD_REQUEST, &message, "")
+        PageError::new(StatusCode::BAD_REQUEST, &message, "")
     }
 
-    pub(crate) fn field(message: &str) -> Refused {
-        Refused::new(StatusCode::BAD_REQUEST, message, "")
+    pub(crate) fn field(message: &str) -> PageError {
+        PageError::new(StatusCode::BAD_REQUEST, message, "")
     }
 }
 
@@ -72,12 +72,12 @@ fn info(status: &Status) -> ErrorInfo {
     status.get_details_error_info().unwrap_or_else(|| ErrorInfo::new("", "", HashMap::new()))
 }
 
-impl From<&Status> for Refused {
-    fn from(status: &Status) -> Refused {
+impl From<&Status> for PageError {
+    fn from(status: &Status) -> PageError {
         let info = info(status);
         if info.reason == Reason::RequestIdReused.as_str() {
             let message = "This form was sent before with something else in it.";
-            return Refused::new(StatusCode::CONFLICT, message, "Check it, and send it again.");
+            return PageError::new(StatusCode::CONFLICT, message, "Check it, and send it again.");
         }
         let next = info.metadata.get("next").map_or("", String::as_str);
         let http = match status.code() {
@@ -89,43 +89,45 @@ impl From<&Status> for Refused {
             Code::FailedPrecondition | Code::AlreadyExists | Code::Aborted => StatusCode::CONFLICT,
             _ => StatusCode::SERVICE_UNAVAILABLE,
         };
-        Refused::new(http, &sentence(status.message()), &sentence(&in_words(next)))
+        PageError::new(http, &sentence(status.message()), &sentence(&in_words(next)))
     }
 }
 
-impl From<Refused> for Trouble {
-    fn from(refused: Refused) -> Trouble {
-        Trouble::Refused(refused)
+impl From<PageError> for ConsoleError {
+    fn from(refused: PageError) -> ConsoleError {
+        ConsoleError::Refused(refused)
     }
 }
 
-impl From<Status> for Trouble {
-    fn from(status: Status) -> Trouble {
+impl From<Status> for ConsoleError {
+    fn from(status: Status) -> ConsoleError {
         let info = info(&status);
         let is = |reason: Reason| info.reason == reason.as_str();
         let no_session =
             [Reason::Unauthenticated, Reason::TokenExpired, Reason::Sealed, Reason::NotInitialized];
         match info.metadata.get("approval") {
-            Some(approval) if is(Reason::ApprovalRequired) => Trouble::Waits(approval.clone()),
-            _ if no_session.into_iter().any(is) => Trouble::Session,
-            _ => Trouble::Refused(Refused::from(&status)),
+            Some(approval) if is(Reason::ApprovalRequired) => ConsoleError::Waits(approval.clone()),
+            _ if no_session.into_iter().any(is) => ConsoleError::Session,
+            _ => ConsoleError::Refused(PageError::from(&status)),
         }
     }
 }
 
-impl Trouble {
-    pub(crate) async fn into_answer(self, visit: &Visit) -> Answer {
+impl ConsoleError {
+    pub(crate) async fn into_answer(self, visit: &ConsoleRequest) -> ConsoleResponse {
         match self {
-            Trouble::Session => session::missing(visit),
-            Trouble::Waits(id) => Answer::go(format!("{ROOT}/approvals/{id}?said=waits")),
-            Trouble::Refused(refused) => {
+            ConsoleError::Session => session::missing(visit),
+            ConsoleError::Waits(id) => {
+                ConsoleResponse::go(format!("{ROOT}/approvals/{id}?said=waits"))
+            }
+            ConsoleError::Refused(refused) => {
                 let status = refused.status;
-                let frame = match Frame::of(visit, "").await {
+                let frame = match PageLayout::of(visit, "").await {
                     Ok(frame) => frame,
-                    Err(_) => Frame::empty(visit),
+                    Err(_) => PageLayout::empty(visit),
                 };
-                let frame = Frame { refused: Some(refused), said: None, ..frame };
-                Answer::page(&RefusedPage { frame }).with_status(status)
+                let frame = PageLayout { refused: Some(refused), said: None, ..frame };
+                ConsoleResponse::page(&ErrorPage { frame }).with_status(status)
             }
         }
     }

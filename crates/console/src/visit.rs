@@ -1,12 +1,12 @@
 //! Parses browser requests and makes API calls on the user's behalf.
 
 use crate::session;
-use crate::trouble::{Refused, Trouble};
-use crate::{Console, Transport};
+use crate::trouble::{ConsoleError, PageError};
+use crate::{Console, ConsoleTransport};
 use conclave_core::seams::{Clock, random_uuid};
 use conclave_formats::approval_reason;
 use conclave_proto::rpc::{Change, Rpc};
-use conclave_proto::{Caller, Services};
+use conclave_proto::{InProcessClient, Services};
 use http::header::{HOST, ORIGIN};
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, Uri};
@@ -20,36 +20,36 @@ pub(crate) const ROOT: &str = "/console";
 const SITE: &str = "sec-fetch-site";
 
 /// A parsed browser request, with the means to make API calls as its user.
-pub(crate) struct Visit {
+pub(crate) struct ConsoleRequest {
     method: Method,
     /// The path segments after [`ROOT`].
     pub(crate) path: Vec<String>,
     /// The original path and query string of the request.
     pub(crate) address: String,
-    query: Fields,
-    form: Fields,
+    query: UrlEncodedFields,
+    form: UrlEncodedFields,
     /// Makes API calls with the user's session.
-    pub(crate) caller: Caller,
+    pub(crate) caller: InProcessClient,
     /// Makes API calls without the session, authenticated only by the browser's client certificate, if any.
-    pub(crate) without_session: Caller,
+    pub(crate) without_session: InProcessClient,
     /// The id of the session in the request's cookie, if any.
     pub(crate) session: Option<Uuid>,
-    pub(crate) transport: Transport,
+    pub(crate) transport: ConsoleTransport,
     /// Whether the request is same-origin, that is, sent by a page of this console.
     is_from_here: bool,
     /// Whether the request is cross-site, in which case the browser withholds the session cookie.
     pub(crate) is_from_elsewhere: bool,
     /// The error from a rejected form submission, set when the form's page is rendered again.
-    pub(crate) refused: Option<Refused>,
+    pub(crate) refused: Option<PageError>,
     pub(crate) clock: Arc<dyn Clock>,
     /// A new request id (idempotency key), embedded in the forms of the response for the next change.
     pub(crate) request_id: Uuid,
 }
 
-type Fields = BTreeMap<String, String>;
+type UrlEncodedFields = BTreeMap<String, String>;
 
-impl Visit {
-    pub(crate) fn new(console: Console<Services>, parts: Parts, body: &[u8]) -> Visit {
+impl ConsoleRequest {
+    pub(crate) fn new(console: Console<Services>, parts: Parts, body: &[u8]) -> ConsoleRequest {
         let Console { services, transport, clock, entropy } = console;
         let Parts { method, uri, headers, extensions, .. } = parts;
         let path = uri.path().strip_prefix(ROOT).unwrap_or_default();
@@ -60,14 +60,15 @@ impl Visit {
         if let Some(secret) = &secret {
             as_caller.insert(http::header::AUTHORIZATION, session::bearer(secret));
         }
-        let without_session = Caller::new(services.clone(), HeaderMap::new(), extensions.clone());
-        Visit {
+        let without_session =
+            InProcessClient::new(services.clone(), HeaderMap::new(), extensions.clone());
+        ConsoleRequest {
             method,
             path,
             address: uri.path_and_query().map_or(ROOT, |it| it.as_str()).to_owned(),
             query: fields(uri.query().unwrap_or_default().as_bytes()),
             form: fields(body),
-            caller: Caller::new(services, as_caller, extensions),
+            caller: InProcessClient::new(services, as_caller, extensions),
             without_session,
             session,
             transport,
@@ -85,7 +86,7 @@ impl Visit {
     }
 
     /// Turns a rejected `POST` into a `GET`, so that the form's page is shown again with the error.
-    pub(crate) fn refused(&mut self, refused: Refused) {
+    pub(crate) fn refused(&mut self, refused: PageError) {
         self.method = Method::GET;
         self.refused = Some(refused);
     }
@@ -106,18 +107,21 @@ impl Visit {
     }
 
     /// Rejects a form submitted from another origin (CSRF protection).
-    pub(crate) fn check_origin(&self) -> Result<(), Trouble> {
-        if self.is_from_here { Ok(()) } else { Err(Refused::foreign().into()) }
+    pub(crate) fn check_origin(&self) -> Result<(), ConsoleError> {
+        if self.is_from_here { Ok(()) } else { Err(PageError::foreign().into()) }
     }
 
     /// Rejects a form that was rendered for another session: the user now signed in may never have seen it.
-    pub(crate) fn check_session(&self) -> Result<(), Trouble> {
+    pub(crate) fn check_session(&self) -> Result<(), ConsoleError> {
         let made_for = Uuid::try_parse(self.form("session")).ok();
-        if made_for == self.session { Ok(()) } else { Err(Refused::other_session().into()) }
+        if made_for == self.session { Ok(()) } else { Err(PageError::other_session().into()) }
     }
 
     /// Makes a read-only API call as the user.
-    pub(crate) async fn call<R: Rpc>(&self, request: R::Request) -> Result<R::Answer, Trouble> {
+    pub(crate) async fn call<R: Rpc>(
+        &self,
+        request: R::Request,
+    ) -> Result<R::Answer, ConsoleError> {
         Ok(self.caller.call::<R>(request).await?)
     }
 
@@ -126,28 +130,31 @@ impl Visit {
     pub(crate) async fn change<R: Rpc<Request: Change>>(
         &self,
         mut request: R::Request,
-    ) -> Result<R::Answer, Trouble> {
+    ) -> Result<R::Answer, ConsoleError> {
         *request.request_id() = self.form("request_id").to_owned();
         Ok(self.with_reason(&self.caller)?.call::<R>(request).await?)
     }
 
     /// Returns a copy of `caller` that sends the form's `reason` field as the approval reason.
-    pub(crate) fn with_reason(&self, caller: &Caller) -> Result<Caller, Trouble> {
+    pub(crate) fn with_reason(
+        &self,
+        caller: &InProcessClient,
+    ) -> Result<InProcessClient, ConsoleError> {
         let value = approval_reason::encode(self.form("reason"));
         let value =
-            value.map_err(|error| Refused::field(&format!("Nothing was changed: {error}.")))?;
+            value.map_err(|error| PageError::field(&format!("Nothing was changed: {error}.")))?;
         let value = HeaderValue::try_from(value).expect("an encoded reason is printable ASCII");
         Ok(caller.with(approval_reason::HEADER, value))
     }
 
     /// Returns a caller whose calls are scoped to `instance`.
-    pub(crate) fn within(&self, instance: &str) -> Result<Caller, Trouble> {
-        let value = HeaderValue::from_str(instance).map_err(|_| Refused::nothing_here())?;
+    pub(crate) fn within(&self, instance: &str) -> Result<InProcessClient, ConsoleError> {
+        let value = HeaderValue::from_str(instance).map_err(|_| PageError::nothing_here())?;
         Ok(self.caller.with("x-conclave-instance", value))
     }
 }
 
-fn fields(encoded: &[u8]) -> Fields {
+fn fields(encoded: &[u8]) -> UrlEncodedFields {
     form_urlencoded::parse(encoded).into_owned().filter(|(_, value)| !value.is_empty()).collect()
 }
 

@@ -5,7 +5,7 @@ use crate::caller::{Caller, CredentialRef};
 use crate::credentials::Credential;
 use crate::grant::{Scope, Subject};
 use crate::ids::{ApprovalId, InstanceId, KeyId, PrincipalId, RingId, TokenId};
-use crate::model::{BindingRecord, KeyRecord, PrincipalRecord, Session, TokenRecord};
+use crate::model::{BindingRecord, KeyRecord, PrincipalRecord, SessionBinding, TokenRecord};
 use crate::mutants::Mutant;
 use crate::outcome::{ObjectKind, Refusal};
 use crate::roles::{Action, Role};
@@ -13,7 +13,7 @@ use crate::state::State;
 use std::collections::BTreeSet;
 
 /// The lookups that authentication and authorization need. All results come from one consistent state.
-pub trait AccessFacts {
+pub trait AccessLookup {
     /// Looks up a principal by id.
     fn principal(&self, id: PrincipalId) -> Option<PrincipalRecord>;
     /// Looks up an API token by id.
@@ -30,7 +30,7 @@ pub trait AccessFacts {
     fn each_binding(&self, subject: &Subject, see: &mut dyn FnMut(&BindingRecord));
 }
 
-impl AccessFacts for State<'_> {
+impl AccessLookup for State<'_> {
     fn principal(&self, id: PrincipalId) -> Option<PrincipalRecord> {
         State::principal(self, id)
     }
@@ -65,7 +65,7 @@ impl AccessFacts for State<'_> {
 pub struct Authenticated {
     caller: Caller,
     /// The console session, if the caller presented a session token.
-    session: Option<Box<Session>>,
+    session: Option<Box<SessionBinding>>,
     groups: BTreeSet<String>,
 }
 
@@ -199,7 +199,7 @@ impl Authorized {
 /// # Errors
 /// [`Refusal::CredentialInvalid`] or [`Refusal::CredentialExpired`].
 pub fn authenticate(
-    facts: &dyn AccessFacts,
+    facts: &dyn AccessLookup,
     caller: &Caller,
     now_ms: u64,
 ) -> Result<Authenticated, Refusal> {
@@ -225,7 +225,11 @@ pub fn authenticate(
 }
 
 /// Whether a credential that a principal presented earlier is still unrevoked. Expiry is ignored.
-pub(crate) fn still_has(state: &State<'_>, who: PrincipalId, credential: &CredentialRef) -> bool {
+pub(crate) fn is_unrevoked(
+    state: &State<'_>,
+    who: PrincipalId,
+    credential: &CredentialRef,
+) -> bool {
     check_credential(state, who, credential, 0).is_ok()
 }
 
@@ -248,11 +252,11 @@ pub(crate) fn on_behalf(
 
 /// Checks that a credential is valid for `principal`. Returns the session if it is a session token.
 fn check_credential(
-    facts: &dyn AccessFacts,
+    facts: &dyn AccessLookup,
     principal: PrincipalId,
     credential: &CredentialRef,
     now_ms: u64,
-) -> Result<Option<Box<Session>>, Refusal> {
+) -> Result<Option<Box<SessionBinding>>, Refusal> {
     match credential {
         CredentialRef::Token(id) => {
             let token = facts.token(*id).ok_or(Refusal::CredentialInvalid)?;
@@ -287,7 +291,7 @@ fn check_credential(
 }
 
 fn check_owner(
-    facts: &dyn AccessFacts,
+    facts: &dyn AccessLookup,
     principal: PrincipalId,
     credential: &str,
 ) -> Result<(), Refusal> {
@@ -303,7 +307,7 @@ fn check_owner(
 /// # Errors
 /// [`Refusal::PermissionDenied`] or [`Refusal::NotFound`].
 pub fn authorize(
-    facts: &dyn AccessFacts,
+    facts: &dyn AccessLookup,
     who: &Authenticated,
     action: Action,
     on: Resource,
@@ -321,13 +325,13 @@ pub fn authorize(
     if action == Action::Random {
         return Ok(Authorized { action, on, by: None });
     }
-    let mut judgement = Judgement::of(action, on);
+    let mut judgement = PermissionCheck::of(action, on);
     each_role(facts, principal, &who.groups, now_ms, &mut |role, scope| judgement.see(role, scope));
     judgement.verdict()
 }
 
 /// Accumulates a caller's roles and decides whether they permit an action on a resource.
-struct Judgement {
+struct PermissionCheck {
     action: Action,
     on: Resource,
     by: Option<Role>,
@@ -335,9 +339,9 @@ struct Judgement {
     holds_here: bool,
 }
 
-impl Judgement {
-    fn of(action: Action, on: Resource) -> Judgement {
-        Judgement { action, on, by: None, holds_any: false, holds_here: false }
+impl PermissionCheck {
+    fn of(action: Action, on: Resource) -> PermissionCheck {
+        PermissionCheck { action, on, by: None, holds_any: false, holds_here: false }
     }
 
     fn see(&mut self, role: Role, scope: Scope) {
@@ -351,7 +355,7 @@ impl Judgement {
     }
 
     fn verdict(self) -> Result<Authorized, Refusal> {
-        let Judgement { action, on, by, holds_any, holds_here } = self;
+        let PermissionCheck { action, on, by, holds_any, holds_here } = self;
         match by {
             Some(role) => Ok(Authorized { action, on, by: Some(role) }),
             None if holds_here || !holds_any || on == Resource::Cluster => {
@@ -364,7 +368,7 @@ impl Judgement {
 
 /// Calls `see` with each role and scope that a principal holds at `now_ms`, directly or through its groups.
 fn each_role(
-    facts: &dyn AccessFacts,
+    facts: &dyn AccessLookup,
     principal: PrincipalId,
     groups: &BTreeSet<String>,
     now_ms: u64,
@@ -383,26 +387,26 @@ fn each_role(
 
 /// The roles that a principal holds at one moment, directly or through its groups.
 #[derive(Clone, Debug)]
-pub struct Held(BTreeSet<(Role, Scope)>);
+pub struct HeldRoles(BTreeSet<(Role, Scope)>);
 
-impl Held {
+impl HeldRoles {
     /// The roles that `principal` holds at `now_ms`.
     pub fn by(
-        facts: &dyn AccessFacts,
+        facts: &dyn AccessLookup,
         principal: PrincipalId,
         groups: &BTreeSet<String>,
         now_ms: u64,
-    ) -> Held {
+    ) -> HeldRoles {
         let mut held = BTreeSet::new();
         each_role(facts, principal, groups, now_ms, &mut |role, scope| {
             held.insert((role, scope));
         });
-        Held(held)
+        HeldRoles(held)
     }
 
     /// The roles that a caller holds at `now_ms`.
-    pub fn of(facts: &dyn AccessFacts, who: &Authenticated, now_ms: u64) -> Held {
-        Held::by(facts, who.caller.principal(), &who.groups, now_ms)
+    pub fn of(facts: &dyn AccessLookup, who: &Authenticated, now_ms: u64) -> HeldRoles {
+        HeldRoles::by(facts, who.caller.principal(), &who.groups, now_ms)
     }
 
     /// Checks that one of the roles permits `action` on a resource, see [`authorize`].
@@ -410,7 +414,7 @@ impl Held {
     /// # Errors
     /// [`Refusal::PermissionDenied`] or [`Refusal::NotFound`].
     pub fn permit(&self, action: Action, on: Resource) -> Result<Authorized, Refusal> {
-        let mut judgement = Judgement::of(action, on);
+        let mut judgement = PermissionCheck::of(action, on);
         self.0.iter().for_each(|(role, scope)| judgement.see(*role, *scope));
         judgement.verdict()
     }

@@ -2,18 +2,18 @@
 //!
 //! This bypasses the Raft log. It modifies the files of one offline node, and the other nodes receive the result.
 
-use crate::audit::{self, NewRecord};
-use crate::digest::{StateDigest, Tracked};
+use crate::audit::{self, AuditRecordDraft};
+use crate::digest::{DigestTrackingRecords, StateDigest};
 use crate::ids::{PrincipalId, RequestId};
 use crate::member::MembersRecord;
 use crate::model::MachineRecord;
 use crate::records::Records;
 use crate::state::StateMut;
-use crate::step::Step;
+use crate::step::ApplyContext;
 
 /// The parameters for forcing a new cluster from an existing state.
 #[derive(Clone, Copy, Debug)]
-pub struct Anew {
+pub struct ForcedNewCluster {
     /// The action name to use in audit records and key histories.
     pub action: &'static str,
     /// The log index to record for the operation. No real log entry has this index.
@@ -22,7 +22,7 @@ pub struct Anew {
     pub lineage: [u8; 16],
 }
 
-impl Anew {
+impl ForcedNewCluster {
     /// Clears the membership, aborts running ceremonies, seals the cluster and appends an audit record.
     pub fn finish(self, records: &mut dyn Records, digest: &mut StateDigest) {
         self.step(records, digest, |step| {
@@ -39,7 +39,7 @@ impl Anew {
                 step.machine.lineage = seal.lineage;
                 step.state.put_seal(&seal);
             }
-            let draft = NewRecord {
+            let draft = AuditRecordDraft {
                 index: self.index,
                 principal: PrincipalId::NOBODY,
                 action: self.action,
@@ -55,14 +55,14 @@ impl Anew {
         self,
         records: &mut dyn Records,
         digest: &mut StateDigest,
-        work: impl FnOnce(&mut Step<'_, '_>) -> T,
+        work: impl FnOnce(&mut ApplyContext) -> T,
     ) -> T {
         let mut touched = Vec::new();
-        let mut tracked = Tracked::new(records, digest, &mut touched);
+        let mut tracked = DigestTrackingRecords::new(records, digest, &mut touched);
         let mut state = StateMut(&mut tracked);
         let mut machine: MachineRecord = state.read().machine();
         let time = machine.time();
-        let mut step = Step {
+        let mut step = ApplyContext {
             state: &mut state,
             machine: &mut machine,
             index: self.index,

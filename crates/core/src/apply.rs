@@ -1,33 +1,33 @@
 //! The one function that mutates replicated state.
 
 use crate::access::{self, Authenticated, Resource};
-use crate::approvals::{self, ApprovalRecord, ApprovalState, Guarded};
-use crate::audit::{self, NewRecord};
+use crate::approvals::{self, ApprovalRecord, ApprovalState, GuardedCommand};
+use crate::audit::{self, AuditRecordDraft};
 use crate::codec;
 use crate::command::Command;
-use crate::digest::{StateDigest, Touched, Tracked};
+use crate::digest::{DigestTrackingRecords, StateDigest, TouchedRecordKey};
 use crate::entry::{Caller, Entry};
-use crate::facts::Facts;
+use crate::facts::AuditFacts;
 use crate::features;
 use crate::ids::{ApprovalId, PrincipalId};
 use crate::keys;
 use crate::limits;
-use crate::model::HeldTime;
+use crate::model::UnconfirmedClockJump;
 use crate::outcome::{Applied, Effect, ObjectKind, Outcome, Refusal};
 use crate::proof;
 use crate::records::{Records, Table};
 use crate::request_memory;
 use crate::rewrap;
-use crate::rules::{About, GivenBy, Rules};
+use crate::rules::{CommandRules, CommandSpec, RequiredCaller};
 use crate::state::{MEMBERSHIP, StateMut};
-use crate::step::Step;
+use crate::step::ApplyContext;
 use conclave_formats::Reason;
 
 /// The side effects of applying an entry, apart from its outcome.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Changes {
+pub struct TouchedRecords {
     /// The records that were written or removed, in order. A record may appear more than once.
-    pub touched: Vec<Touched>,
+    pub touched: Vec<TouchedRecordKey>,
 }
 
 /// Applies the log entry at `index`.
@@ -43,9 +43,9 @@ pub fn apply(
     digest: &mut StateDigest,
     index: u64,
     entry: &Entry,
-) -> (Applied, Changes) {
-    let mut changes = Changes::default();
-    let mut tracked = Tracked::new(records, digest, &mut changes.touched);
+) -> (Applied, TouchedRecords) {
+    let mut changes = TouchedRecords::default();
+    let mut tracked = DigestTrackingRecords::new(records, digest, &mut changes.touched);
     let mut state = StateMut(&mut tracked);
     let mut machine = state.read().machine();
     let before = machine.time();
@@ -53,14 +53,14 @@ pub fn apply(
     machine.reach(time);
     machine.held = time.ahead_ms.filter(|_| time.is_held()).map(|ahead_ms| {
         let (since_ms, last_ms) = (time.unscaled_ms, before.unscaled_ms);
-        let noticed = HeldTime { since_ms, last_ms, ahead_ms, noted: false };
+        let noticed = UnconfirmedClockJump { since_ms, last_ms, ahead_ms, noted: false };
         match machine.held.unwrap_or(noticed) {
             held if ahead_ms.abs_diff(held.ahead_ms) <= limits::TIME_STEP_MS => held,
             // The offset has changed, so restart the period for which the clocks must agree to be trusted.
-            held => HeldTime { ahead_ms, since_ms, ..held },
+            held => UnconfirmedClockJump { ahead_ms, since_ms, ..held },
         }
     });
-    let mut step = Step {
+    let mut step = ApplyContext {
         state: &mut state,
         machine: &mut machine,
         index,
@@ -73,7 +73,7 @@ pub fn apply(
     };
     let applied = match (proof::check(&step, &entry.proposal), &entry.proposal.caller) {
         (Err(refusal), _) => unproven(&mut step, entry, refusal),
-        (Ok(()), Caller::Cluster) => by_itself(&mut step, entry),
+        (Ok(()), Caller::Cluster) => apply_cluster_command(&mut step, entry),
         (Ok(()), _) => judge(&mut step, entry),
     };
     state.put_machine(&machine);
@@ -86,16 +86,20 @@ pub fn note_membership(
     records: &mut dyn Records,
     digest: &mut StateDigest,
     hash: [u8; 32],
-) -> Changes {
-    let mut changes = Changes::default();
-    Tracked::new(records, digest, &mut changes.touched).put(Table::Meta, MEMBERSHIP, hash.to_vec());
+) -> TouchedRecords {
+    let mut changes = TouchedRecords::default();
+    DigestTrackingRecords::new(records, digest, &mut changes.touched).put(
+        Table::Meta,
+        MEMBERSHIP,
+        hash.to_vec(),
+    );
     changes
 }
 
 /// Audits a command without a valid command signature. The claimed caller is untrusted and is not recorded.
-fn unproven(step: &mut Step<'_, '_>, entry: &Entry, refusal: Refusal) -> Applied {
+fn unproven(step: &mut ApplyContext, entry: &Entry, refusal: Refusal) -> Applied {
     let outcome = Outcome::Refused(refusal);
-    let draft = NewRecord {
+    let draft = AuditRecordDraft {
         principal: PrincipalId::NOBODY,
         key: None,
         ..audited(entry, step.index, &outcome)
@@ -106,7 +110,7 @@ fn unproven(step: &mut Step<'_, '_>, entry: &Entry, refusal: Refusal) -> Applied
 
 /// Applies a command that the cluster issued itself, which needs no credential and no idempotency record. A tick is not
 /// audited, but the timers that it runs are.
-fn by_itself(step: &mut Step<'_, '_>, entry: &Entry) -> Applied {
+fn apply_cluster_command(step: &mut ApplyContext, entry: &Entry) -> Applied {
     let outcome =
         authenticate(step, entry).and_then(|who| execute(step, &who, &entry.proposal.command));
     let outcome = outcome.map_or_else(Outcome::Refused, Outcome::Done);
@@ -116,20 +120,20 @@ fn by_itself(step: &mut Step<'_, '_>, entry: &Entry) -> Applied {
         Outcome::Refused(refusal) => !refusal.is_remembered(),
     };
     if !is_void {
-        write_down(step, entry, &outcome);
+        append_audit_record(step, entry, &outcome);
     }
     Applied { index: step.index, replayed: false, outcome }
 }
 
-fn judge(step: &mut Step<'_, '_>, entry: &Entry) -> Applied {
+fn judge(step: &mut ApplyContext, entry: &Entry) -> Applied {
     let applied = answer(step, entry);
     if !applied.replayed {
-        write_down(step, entry, &applied.outcome);
+        append_audit_record(step, entry, &applied.outcome);
     }
     applied
 }
 
-fn answer(step: &mut Step<'_, '_>, entry: &Entry) -> Applied {
+fn answer(step: &mut ApplyContext, entry: &Entry) -> Applied {
     let (proposal, index) = (&entry.proposal, step.index);
     let refused = |refusal| Applied { index, replayed: false, outcome: Outcome::Refused(refusal) };
     let who = match authenticate(step, entry) {
@@ -156,61 +160,62 @@ fn answer(step: &mut Step<'_, '_>, entry: &Entry) -> Applied {
     Applied { index, replayed: false, outcome }
 }
 
-fn authenticate(step: &Step<'_, '_>, entry: &Entry) -> Result<Authenticated, Refusal> {
+fn authenticate(step: &ApplyContext, entry: &Entry) -> Result<Authenticated, Refusal> {
     access::authenticate(&step.read(), &entry.proposal.caller, step.time.rights_ms())
 }
 
 /// Executes a command if the caller is authorized and any required approvals are present. Every proposed command passes
 /// through here, so its key's due timers always run and its permission is always checked.
 fn execute(
-    step: &mut Step<'_, '_>,
+    step: &mut ApplyContext,
     who: &Authenticated,
     command: &Command,
 ) -> Result<Effect, Refusal> {
     let rules = command.rules();
     // Timers that are due at the time of the entry take effect before the command.
-    step.key = rules.about().acts_on.present_key().and_then(|id| step.settle(id));
+    step.key = rules.about().acts_on.existing_key().and_then(|id| step.settle(id));
     let permitted = permit(step, who, rules);
     if let Some(approval) = wait(step, who, command, &permitted)? {
         return Ok(Effect::Waits { approval });
     }
     permitted?;
     match rules.apply(step, who)? {
-        Effect::Approval { approval, complete: true } => carry_out(step, approval),
+        Effect::Approval { approval, complete: true } => execute_approved(step, approval),
         effect => Ok(effect),
     }
 }
 
 /// If the command needs approvals, creates an approval request for it and returns the request's id.
 fn wait(
-    step: &mut Step<'_, '_>,
+    step: &mut ApplyContext,
     who: &Authenticated,
     command: &Command,
     permitted: &Result<(), Refusal>,
 ) -> Result<Option<ApprovalId>, Refusal> {
     let rules = command.rules();
-    let About { name, given_by: GivenBy::Principal(action), acts_on } = rules.about() else {
+    let CommandSpec { name, given_by: RequiredCaller::Principal(action), acts_on } = rules.about()
+    else {
         return Ok(None);
     };
     let may_ask = match permitted {
         Ok(()) => true,
         Err(_) => {
             let on = Resource::in_scope(acts_on.scope(), step.key.as_ref());
-            approvals::may_ask(&step.read(), who, action, on, step.time.rights_ms()).is_ok()
+            approvals::may_request(&step.read(), who, action, on, step.time.rights_ms()).is_ok()
         }
     };
     if !may_ask {
         return Ok(None);
     }
     let stake = rules.stake(step);
-    let guarded = Guarded { action, scope: acts_on.scope(), stake: &stake };
+    let guarded = GuardedCommand { action, scope: acts_on.scope(), stake: &stake };
     let needs = approvals::needed(step, guarded);
     if needs.is_empty() {
         return Ok(None);
     }
     let encoded = codec::encode(command);
-    let would_work = approvals::rehearse(step, who, rules);
-    if action.is_use() && would_work.is_ok() && approvals::use_up(step, &encoded) {
+    let would_work = approvals::dry_run_command(step, who, rules);
+    if action.is_use() && would_work.is_ok() && approvals::consume_grant(step, &encoded) {
         return Ok(None);
     }
     let asked = would_work.and_then(|()| approvals::ask(step, who, name, guarded, &needs, encoded));
@@ -229,16 +234,16 @@ fn wait(
 
 /// Executes a fully approved command on behalf of its requester, as if it were submitted now. The command gets its own
 /// audit record, before that of the final approval.
-fn carry_out(step: &mut Step<'_, '_>, id: ApprovalId) -> Result<Effect, Refusal> {
+fn execute_approved(step: &mut ApplyContext, id: ApprovalId) -> Result<Effect, Refusal> {
     let record = step.read().approval(id);
     let record = record.ok_or(Refusal::NotFound { what: ObjectKind::Approval })?;
     let command = rewrap::command_of(&step.read(), &record);
     let last = (step.principal, step.request);
     (step.principal, step.request) = (record.requested_by, record.request);
-    let done = carry_out_as(step, &record, command.rules());
+    let done = execute_as_requester(step, &record, command.rules());
     let approved_by = std::mem::take(&mut step.approved_by);
     let refused = done.as_ref().err().map(|refusal| refusal.reason().as_str());
-    let draft = NewRecord {
+    let draft = AuditRecordDraft {
         index: step.index,
         principal: record.requested_by,
         action: &record.name,
@@ -262,19 +267,19 @@ fn carry_out(step: &mut Step<'_, '_>, id: ApprovalId) -> Result<Effect, Refusal>
     Ok(Effect::Approval { approval: id, complete: true })
 }
 
-fn carry_out_as(
-    step: &mut Step<'_, '_>,
+fn execute_as_requester(
+    step: &mut ApplyContext,
     record: &ApprovalRecord,
-    rules: &dyn Rules,
+    rules: &dyn CommandRules,
 ) -> Result<Effect, Refusal> {
     let (by, credential) = (record.requested_by, &record.credential);
-    if !access::still_has(&step.read(), by, credential) {
+    if !access::is_unrevoked(&step.read(), by, credential) {
         return Err(Refusal::CredentialInvalid);
     }
     let who = access::on_behalf(&step.read(), by, record.id, &credential.asserted())?;
-    step.key = rules.about().acts_on.present_key().and_then(|id| step.settle(id));
+    step.key = rules.about().acts_on.existing_key().and_then(|id| step.settle(id));
     let on = Resource::in_scope(record.scope, step.key.as_ref());
-    approvals::may_ask(&step.read(), &who, record.action, on, step.time.rights_ms())?;
+    approvals::may_request(&step.read(), &who, record.action, on, step.time.rights_ms())?;
     if rules.stake(step) != record.stake {
         // The command's privilege impact has changed since the approvers saw it.
         return Err(Refusal::ApprovalOver { state: ApprovalState::Void.name().to_owned() });
@@ -290,44 +295,48 @@ fn carry_out_as(
 }
 
 /// Checks that the caller is authorized to submit this command.
-fn permit(step: &Step<'_, '_>, who: &Authenticated, command: &dyn Rules) -> Result<(), Refusal> {
-    let About { given_by, acts_on, .. } = command.about();
-    if command.gives_credentials() && who.is_in_session() {
+fn permit(
+    step: &ApplyContext,
+    who: &Authenticated,
+    command: &dyn CommandRules,
+) -> Result<(), Refusal> {
+    let CommandSpec { given_by, acts_on, .. } = command.about();
+    if command.issues_credentials() && who.is_in_session() {
         return Err(Refusal::InSession);
     }
     match (given_by, who.caller()) {
-        (GivenBy::Cluster, Caller::Cluster)
-        | (GivenBy::Custodian, Caller::Operator { .. } | Caller::Custodian)
-        | (GivenBy::AnyPrincipal, Caller::Principal { .. }) => Ok(()),
-        (GivenBy::Cluster | GivenBy::Custodian | GivenBy::AnyPrincipal, _)
+        (RequiredCaller::Cluster, Caller::Cluster)
+        | (RequiredCaller::Custodian, Caller::Operator { .. } | Caller::Custodian)
+        | (RequiredCaller::AnyPrincipal, Caller::Principal { .. }) => Ok(()),
+        (RequiredCaller::Cluster | RequiredCaller::Custodian | RequiredCaller::AnyPrincipal, _)
         | (_, Caller::Cluster) => Err(Refusal::WrongCaller),
-        (GivenBy::Principal(action), _) => {
+        (RequiredCaller::Principal(action), _) => {
             let on = Resource::in_scope(acts_on.scope(), step.key.as_ref());
             access::authorize(&step.read(), who, action, on, step.time.rights_ms()).map(|_| ())
         }
     }
 }
 
-fn write_down(step: &mut Step<'_, '_>, entry: &Entry, outcome: &Outcome) {
+fn append_audit_record(step: &mut ApplyContext, entry: &Entry, outcome: &Outcome) {
     let draft = audited(entry, step.index, outcome);
     let about = facts(step, &entry.proposal.command).with_source(entry.proposal.source);
     audit::append_with(step.state, step.machine, draft, None, about);
 }
 
 /// The audit attributes of a command; empty until the feature level at which all members record them.
-fn facts(step: &Step<'_, '_>, command: &Command) -> Facts {
+fn facts(step: &ApplyContext, command: &Command) -> AuditFacts {
     let rules = command.rules();
     if step.machine.feature_level() >= rules.facts_since() {
         rules.facts()
     } else {
-        Facts::default()
+        AuditFacts::default()
     }
 }
 
 /// Builds the audit record for a command and its outcome.
-fn audited<'a>(entry: &'a Entry, index: u64, outcome: &Outcome) -> NewRecord<'a> {
+fn audited<'a>(entry: &'a Entry, index: u64, outcome: &Outcome) -> AuditRecordDraft<'a> {
     let proposal = &entry.proposal;
-    NewRecord {
+    AuditRecordDraft {
         index,
         principal: proposal.caller.principal(),
         action: proposal.command.name(),

@@ -8,7 +8,7 @@
 //! New keys copy that policy and keep it, even if the instance's policy changes later.
 //!
 //! **No single principal can create an approver.** A command that would create one needs the approvals of the policy
-//! itself: that is its [`Stake`]. A policy of an instance or a key cannot delay commands outside its instance, so it
+//! itself: that is its [`PrivilegeImpact`]. A policy of an instance or a key cannot delay commands outside its instance, so it
 //! restricts whose votes count instead: see [`acceptance`].
 
 pub mod acceptance;
@@ -24,17 +24,17 @@ mod stake;
 pub mod statement;
 mod votes;
 
-pub use needs::{Need, Source, approvers};
+pub use needs::{ApprovalNeed, ApprovalPolicySource, approvers};
 pub use record::{Approval, ApprovalRecord, ApprovalState};
-pub(crate) use rehearsal::rehearse;
-pub use stake::Stake;
+pub(crate) use rehearsal::dry_run_command;
+pub use stake::PrivilegeImpact;
 pub use votes::awaits;
 pub(crate) use votes::{
-    awaits_requester, check_approver, check_requester, check_signature, is_agreed,
+    awaits_requester, check_approver, check_requester, check_signature, has_enough_approvals,
 };
 
-use crate::access::{self, AccessFacts, Authenticated, Held, Resource};
-use crate::canonical::Canonical;
+use crate::access::{self, AccessLookup, Authenticated, HeldRoles, Resource};
+use crate::canonical::CanonicalHasher;
 use crate::codec;
 use crate::features;
 use crate::grant::Scope;
@@ -42,23 +42,23 @@ use crate::ids::ApprovalId;
 use crate::limits;
 use crate::model::{EventKind, KeyRecord};
 use crate::mutants::Mutant;
-use crate::outcome::{Bounded, ObjectKind, Refusal};
+use crate::outcome::{LimitKind, ObjectKind, Refusal};
 use crate::records::Table;
 use crate::roles::Action;
 use crate::state::State;
-use crate::step::Step;
+use crate::step::ApplyContext;
 use needs::{in_force, key_of, needs};
-use policy::Quorum;
+use policy::ApprovalQuorum;
 
 /// The feature level that introduced approvals.
 pub(crate) const SINCE: u32 = 2;
 
 /// The properties of a command that determine which approvals it needs.
 #[derive(Clone, Copy)]
-pub(crate) struct Guarded<'a> {
+pub(crate) struct GuardedCommand<'a> {
     pub(crate) action: Action,
     pub(crate) scope: Scope,
-    pub(crate) stake: &'a Stake,
+    pub(crate) stake: &'a PrivilegeImpact,
 }
 
 impl ApprovalRecord {
@@ -79,12 +79,12 @@ impl ApprovalRecord {
         now_ms < self.expires_at_ms && self.state_at(state, now_ms) == ApprovalState::Open
     }
 
-    fn guarded(&self) -> Guarded<'_> {
-        Guarded { action: self.action, scope: self.scope, stake: &self.stake }
+    fn guarded(&self) -> GuardedCommand<'_> {
+        GuardedCommand { action: self.action, scope: self.scope, stake: &self.stake }
     }
 
     /// The policies that the request must currently satisfy.
-    pub fn needs(&self, state: &State<'_>) -> Vec<Need> {
+    pub fn needs(&self, state: &State<'_>) -> Vec<ApprovalNeed> {
         needs(state, self.guarded())
     }
 }
@@ -92,7 +92,7 @@ impl ApprovalRecord {
 /// Hashes the preconditions of a request: its key's state and retention, the applicable policies, and when its instance
 /// last closed or reopened. Rotations, labels and key usage do not affect the hash.
 fn basis(state: &State<'_>, scope: Scope) -> [u8; 32] {
-    let mut form = Canonical::new("conclave approval basis v1");
+    let mut form = CanonicalHasher::new("conclave approval basis v1");
     let key = key_of(state, scope);
     if let Some(key) = &key {
         form.number(key.state as u64);
@@ -113,24 +113,24 @@ fn basis(state: &State<'_>, scope: Scope) -> [u8; 32] {
 }
 
 /// Returns the policies that the command must satisfy before it executes; empty if it needs no approval.
-pub(crate) fn needed(step: &Step<'_, '_>, guarded: Guarded<'_>) -> Vec<Need> {
+pub(crate) fn needed(step: &ApplyContext, guarded: GuardedCommand<'_>) -> Vec<ApprovalNeed> {
     // Members of older releases would execute the command directly, and the replicas would diverge.
     let is_known = step.machine.feature_level() >= SINCE;
     let is_free = |key: &KeyRecord| key.approvals.is_none();
     // Fast path for nearly all commands: it needs no further reads.
     let is_plain = step.machine.approvals.is_none()
-        && *guarded.stake == Stake::Nothing
+        && *guarded.stake == PrivilegeImpact::Nothing
         && step.key.as_ref().is_some_and(is_free);
     if is_known && !is_plain { needs(&step.read(), guarded) } else { Vec::new() }
 }
 
 /// Creates an approval request and returns its id. Reuses the principal's open request for the same command.
 pub(crate) fn ask(
-    step: &mut Step<'_, '_>,
+    step: &mut ApplyContext,
     who: &Authenticated,
     name: &str,
-    guarded: Guarded<'_>,
-    needs: &[Need],
+    guarded: GuardedCommand<'_>,
+    needs: &[ApprovalNeed],
     command: Vec<u8>,
 ) -> Result<ApprovalId, Refusal> {
     // Only principals can request approvals; the other kinds of caller have their own commands.
@@ -147,7 +147,7 @@ pub(crate) fn ask(
             |found: &&ApprovalRecord| found.state_at(&state, step.time.approvals_ms()).is_over();
         let oldest = before.iter().find(is_over).cloned();
         let limit = limits::APPROVALS_PER_PRINCIPAL as u64;
-        let oldest = oldest.ok_or(Refusal::Limit { what: Bounded::Approvals, limit })?;
+        let oldest = oldest.ok_or(Refusal::Limit { what: LimitKind::Approvals, limit })?;
         step.state.delete_approval(&oldest);
     }
     let life_ms = needs.iter().map(|need| need.policy.life_ms).min().unwrap_or_default();
@@ -162,7 +162,7 @@ pub(crate) fn ask(
         request: step.request,
         requested_at_ms: step.now_ms,
         requested_index: step.index,
-        quorum: needs.iter().map(|need| need.policy.quorum).max().unwrap_or(Quorum::TWO),
+        quorum: needs.iter().map(|need| need.policy.quorum).max().unwrap_or(ApprovalQuorum::TWO),
         expires_at_ms: step.time.approvals_ms().saturating_add(life_ms),
         approvals: Vec::new(),
         basis: basis(&step.read(), guarded.scope),
@@ -181,8 +181,8 @@ pub(crate) fn ask(
 }
 
 /// Derives a request id. An entry creates at most one. The id starts with the time, so the oldest sort first.
-fn new_id(step: &Step<'_, '_>) -> ApprovalId {
-    let mut form = Canonical::new("conclave approval id v1");
+fn new_id(step: &ApplyContext) -> ApprovalId {
+    let mut form = CanonicalHasher::new("conclave approval id v1");
     let hash = form.number(step.index).bytes(step.request.bytes()).finish();
     let mut rest = [0; 10];
     rest.copy_from_slice(&hash[..10]);
@@ -190,13 +190,13 @@ fn new_id(step: &Step<'_, '_>) -> ApprovalId {
 }
 
 /// Consumes the caller's granted request for exactly this command, if one exists and its votes are still valid.
-pub(crate) fn use_up(step: &mut Step<'_, '_>, command: &[u8]) -> bool {
+pub(crate) fn consume_grant(step: &mut ApplyContext, command: &[u8]) -> bool {
     let state = step.read();
     let is_granted = |record: &ApprovalRecord| {
         record.command == command
             && record.state_at(&state, step.time.approvals_ms()) == ApprovalState::Granted
-            && access::still_has(&state, record.requested_by, &record.credential)
-            && is_agreed(step, record)
+            && access::is_unrevoked(&state, record.requested_by, &record.credential)
+            && has_enough_approvals(step, record)
     };
     let granted = state.approvals_of(step.principal).into_iter().find(is_granted);
     let Some(record) = granted else { return false };
@@ -209,7 +209,7 @@ pub(crate) fn use_up(step: &mut Step<'_, '_>, command: &[u8]) -> bool {
 
 /// Looks up an approval request, which must still be open or granted and be visible to the caller.
 pub(crate) fn open(
-    step: &mut Step<'_, '_>,
+    step: &mut ApplyContext,
     who: &Authenticated,
     id: ApprovalId,
 ) -> Result<ApprovalRecord, Refusal> {
@@ -220,7 +220,7 @@ pub(crate) fn open(
         step.settle(key);
     }
     let state = step.read();
-    if !is_seen(&state, who, &record, step.time.rights_ms()) {
+    if !is_visible_to(&state, who, &record, step.time.rights_ms()) {
         return Err(missing());
     }
     match record.state_at(&state, step.time.approvals_ms()) {
@@ -231,22 +231,22 @@ pub(crate) fn open(
 }
 
 /// Whether the caller may see a request: as its requester, with a role on its target, or as a possible approver.
-pub fn is_seen(
+pub fn is_visible_to(
     state: &State<'_>,
     who: &Authenticated,
     record: &ApprovalRecord,
     now_ms: u64,
 ) -> bool {
-    let held = Held::of(state, who, now_ms);
+    let held = HeldRoles::of(state, who, now_ms);
     let on = |scope: Scope| held.on(Resource::of_scope(state, scope));
-    let approves = |need: Need| on(need.place).any(|role| need.policy.is_approver(role));
+    let approves = |need: ApprovalNeed| on(need.place).any(|role| need.policy.is_approver(role));
     who.caller().principal() == record.requested_by
         || on(record.scope).next().is_some()
         || record.needs(state).into_iter().any(approves)
 }
 
 /// Moves a request to the granted state or a final state. A finished request is deleted after a retention period.
-pub(crate) fn end(step: &mut Step<'_, '_>, mut record: ApprovalRecord, state: ApprovalState) {
+pub(crate) fn end(step: &mut ApplyContext, mut record: ApprovalRecord, state: ApprovalState) {
     // If the request made cluster time jump, count from the new time, or its record could be deleted at once.
     let ends_after_jump = step.machine.feature_level() >= features::LATE_ENDS;
     let now_ms = if ends_after_jump { step.machine.cluster_time_ms } else { step.now_ms };
@@ -256,7 +256,7 @@ pub(crate) fn end(step: &mut Step<'_, '_>, mut record: ApprovalRecord, state: Ap
 }
 
 /// Expires or deletes a bounded number of approval requests that are due. Returns how many.
-pub(crate) fn lapse(step: &mut Step<'_, '_>) -> u32 {
+pub(crate) fn lapse(step: &mut ApplyContext) -> u32 {
     let due = step.read().due(Table::ApprovalEnds, step.now_ms, limits::APPROVALS_PER_TICK);
     let mut lapsed = 0;
     for (_, id) in due {
@@ -278,8 +278,8 @@ pub(crate) fn lapse(step: &mut Step<'_, '_>) -> u32 {
 ///
 /// # Errors
 /// As [`access::authorize`].
-pub fn may_ask(
-    facts: &dyn AccessFacts,
+pub fn may_request(
+    facts: &dyn AccessLookup,
     who: &Authenticated,
     action: Action,
     on: Resource,

@@ -1,13 +1,13 @@
 //! The control-plane audit log: a hash chain with one record per applied command, including refused ones. Every replica
 //! computes the same chain. Records refer to keys by id only and never contain payloads.
 
-use crate::canonical::Canonical;
-use crate::codec::Stored;
-use crate::facts::Facts;
+use crate::canonical::CanonicalHasher;
+use crate::codec::Encodable;
+use crate::facts::AuditFacts;
 use crate::features::AUDIT_FILES;
 use crate::ids::{KeyId, PrincipalId, RequestId};
 use crate::limits;
-use crate::model::{KeptAudit, MachineRecord};
+use crate::model::{AuditRetention, MachineRecord};
 use crate::mutants::Mutant;
 use crate::records::Table;
 use crate::state::StateMut;
@@ -48,26 +48,26 @@ pub struct AuditRecord {
     pub request: RequestId,
     /// The chain heads of data-plane audit logs. Anchoring them here makes earlier records tamper-evident.
     #[n(9)]
-    pub journals: Option<Vec<JournalEnd>>,
+    pub journals: Option<Vec<JournalHead>>,
     /// Further attributes of the command; `None` if it has none or an older release wrote the record.
     #[n(10)]
-    pub about: Option<Facts>,
+    pub about: Option<AuditFacts>,
 }
 
 /// How much audit data a node has durably written to its own files.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub struct AuditFiles {
+pub struct AuditFileProgress {
     /// The files contain all control-plane audit records before this sequence number.
     #[n(0)]
     pub changes: u64,
     /// The durable heads of the node's data-plane audit logs.
     #[n(1)]
-    pub journals: Vec<JournalEnd>,
+    pub journals: Vec<JournalHead>,
 }
 
 /// The durable head of one worker thread's data-plane audit log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct JournalEnd {
+pub struct JournalHead {
     /// The id of the member that writes the log.
     #[n(0)]
     pub member: u64,
@@ -85,12 +85,12 @@ pub struct JournalEnd {
     pub link: [u8; 16],
 }
 
-impl Stored for AuditRecord {}
+impl Encodable for AuditRecord {}
 
 impl AuditRecord {
     /// The hash that the next record carries as `prev`.
     pub fn hash(&self) -> [u8; 32] {
-        let mut form = Canonical::new("conclave audit record v1");
+        let mut form = CanonicalHasher::new("conclave audit record v1");
         form.number(self.seq);
         if !Mutant::UnchainedAudit.active() {
             form.bytes(&self.prev);
@@ -118,7 +118,7 @@ impl AuditRecord {
 }
 
 /// The content of a new audit record, without its position in the hash chain.
-pub(crate) struct NewRecord<'a> {
+pub(crate) struct AuditRecordDraft<'a> {
     pub(crate) index: u64,
     pub(crate) principal: PrincipalId,
     pub(crate) action: &'a str,
@@ -128,17 +128,21 @@ pub(crate) struct NewRecord<'a> {
 }
 
 /// Appends an audit record, and prunes old records from the replicated state.
-pub(crate) fn append(state: &mut StateMut<'_>, machine: &mut MachineRecord, draft: NewRecord<'_>) {
-    append_with(state, machine, draft, None, Facts::default());
+pub(crate) fn append(
+    state: &mut StateMut<'_>,
+    machine: &mut MachineRecord,
+    draft: AuditRecordDraft<'_>,
+) {
+    append_with(state, machine, draft, None, AuditFacts::default());
 }
 
 /// Like `append`, but also records data-plane audit log heads or further attributes of the command.
 pub(crate) fn append_with(
     state: &mut StateMut<'_>,
     machine: &mut MachineRecord,
-    draft: NewRecord<'_>,
-    journals: Option<Vec<JournalEnd>>,
-    about: Facts,
+    draft: AuditRecordDraft<'_>,
+    journals: Option<Vec<JournalHead>>,
+    about: AuditFacts,
 ) {
     // Members of older releases do not store the attributes.
     let is_kept = machine.feature_level() >= AUDIT_FILES && !about.0.is_empty();
@@ -178,8 +182,8 @@ pub(crate) fn append_with(
 }
 
 /// Notes that members have written the audit records before `floor` to files, so the state may prune them.
-pub(crate) fn kept_elsewhere(machine: &mut MachineRecord, floor: u64) {
+pub(crate) fn note_archived(machine: &mut MachineRecord, floor: u64) {
     let first = machine.audit_begins();
-    let kept = machine.kept_audit.get_or_insert(KeptAudit { first, floor: first });
+    let kept = machine.kept_audit.get_or_insert(AuditRetention { first, floor: first });
     kept.floor = kept.floor.max(floor.min(machine.next_audit));
 }

@@ -5,8 +5,8 @@
 //! private command key requires the shares, and a node that is unsealed on a restored state checks that the public and
 //! private command keys match.
 
-use crate::canonical::Canonical;
-use crate::codec::{self, Stored};
+use crate::canonical::CanonicalHasher;
+use crate::codec::{self, Encodable};
 use aws_lc_rs::signature::{ED25519, UnparsedPublicKey};
 use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
@@ -16,11 +16,11 @@ use uuid::Uuid;
 pub const MAGIC: &[u8; 8] = b"CNCLBACK";
 
 /// An upper bound on the size of a header, in bytes.
-const LONGEST_HEADER: usize = 64 * 1024;
+const MAX_BACKUP_HEADER_BYTES: usize = 64 * 1024;
 
 /// The signed header of a backup, which identifies the cluster and the state that follows.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Header {
+pub struct BackupHeader {
     /// The id of the cluster.
     #[cbor(n(0), with = "crate::codec::uuid")]
     pub cluster: Uuid,
@@ -59,11 +59,11 @@ pub struct Header {
     pub state_bytes: u64,
 }
 
-impl Stored for Header {}
+impl Encodable for BackupHeader {}
 
 /// An error in reading the header or an incremental point of a backup.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum HeaderError {
+pub enum BackupFormatError {
     /// The magic bytes do not match.
     #[error("it does not begin like a backup")]
     NoBackup,
@@ -78,14 +78,14 @@ pub enum HeaderError {
     PointDamaged,
 }
 
-impl Header {
+impl BackupHeader {
     /// The bytes that the header's signature covers.
     pub fn message(&self) -> Vec<u8> {
         message(&[], &codec::encode(self))
     }
 
     /// Serializes everything that precedes the state: magic bytes, length, header and signature.
-    pub fn sealed(&self, signature: &Signature) -> Vec<u8> {
+    pub fn sealed(&self, signature: &BackupSignature) -> Vec<u8> {
         let header = codec::encode(self);
         let length = u32::try_from(header.len()).unwrap_or(u32::MAX);
         [MAGIC, &length.to_le_bytes()[..], &header, signature].concat()
@@ -94,30 +94,30 @@ impl Header {
     /// Reads and verifies a header, and returns it with its signature. `take(n)` supplies the next `n` bytes.
     ///
     /// # Errors
-    /// A [`HeaderError`], or an error from `take`.
-    pub fn read<E: From<HeaderError>>(
+    /// A [`BackupFormatError`], or an error from `take`.
+    pub fn read<E: From<BackupFormatError>>(
         mut take: impl FnMut(usize) -> Result<Vec<u8>, E>,
-    ) -> Result<(Header, Signature), E> {
+    ) -> Result<(BackupHeader, BackupSignature), E> {
         let head = take(MAGIC.len() + 4)?;
         let (magic, length) = head.split_at(MAGIC.len());
         let length = length.try_into().map_or(u32::MAX, u32::from_le_bytes) as usize;
         if magic != MAGIC {
-            return Err(HeaderError::NoBackup.into());
+            return Err(BackupFormatError::NoBackup.into());
         }
-        if length > LONGEST_HEADER {
-            return Err(HeaderError::Damaged.into());
+        if length > MAX_BACKUP_HEADER_BYTES {
+            return Err(BackupFormatError::Damaged.into());
         }
         let (bytes, signature) = (take(length)?, take(SIGNATURE)?);
-        let header: Header = codec::decode(&bytes).map_err(HeaderError::from)?;
+        let header: BackupHeader = codec::decode(&bytes).map_err(BackupFormatError::from)?;
         match signed(&header.command_key, &[], &bytes, &signature) {
             Some(signature) => Ok((header, signature)),
-            None => Err(HeaderError::Damaged.into()),
+            None => Err(BackupFormatError::Damaged.into()),
         }
     }
 }
 
 /// An Ed25519 signature.
-pub type Signature = [u8; SIGNATURE];
+pub type BackupSignature = [u8; SIGNATURE];
 const SIGNATURE: usize = 64;
 
 /// The size of a point's prefix: its length, followed by the same length with all bits inverted. The copy distinguishes
@@ -126,7 +126,7 @@ const POINT_HEAD: usize = 8;
 
 /// An increment of a backup: the log entries since the previous point, or since the snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Point {
+pub struct BackupIncrement {
     /// When the point was written, by the node's clock, in milliseconds since the Unix epoch.
     #[n(0)]
     pub at_ms: u64,
@@ -138,9 +138,9 @@ pub struct Point {
     pub entries: Vec<ByteVec>,
 }
 
-impl Stored for Point {}
+impl Encodable for BackupIncrement {}
 
-impl Point {
+impl BackupIncrement {
     /// The log index of the point's last entry.
     pub fn last(&self) -> u64 {
         (self.first + self.entries.len() as u64).saturating_sub(1)
@@ -150,9 +150,9 @@ impl Point {
     /// signature, or `None` if `sign` cannot sign.
     pub fn sealed(
         &self,
-        before: &Signature,
-        sign: impl FnOnce(&[u8]) -> Option<Signature>,
-    ) -> Option<(Vec<u8>, Signature)> {
+        before: &BackupSignature,
+        sign: impl FnOnce(&[u8]) -> Option<BackupSignature>,
+    ) -> Option<(Vec<u8>, BackupSignature)> {
         let point = codec::encode(self);
         let signature = sign(&message(before, &point))?;
         let length = u32::try_from(point.len()).ok()?;
@@ -164,33 +164,34 @@ impl Point {
     /// `before`. Returns `None` at the end of the file, or if a crash truncated the last point.
     ///
     /// # Errors
-    /// A [`HeaderError`], or an error from `take`.
-    pub fn read<E: From<HeaderError>>(
+    /// A [`BackupFormatError`], or an error from `take`.
+    pub fn read<E: From<BackupFormatError>>(
         key: &[u8; 32],
-        before: &Signature,
+        before: &BackupSignature,
         left: u64,
         mut take: impl FnMut(usize) -> Result<Vec<u8>, E>,
-    ) -> Result<Option<(Point, Signature)>, E> {
+    ) -> Result<Option<(BackupIncrement, BackupSignature)>, E> {
         if left < POINT_HEAD as u64 {
             return Ok(None);
         }
         let head = take(POINT_HEAD)?;
         let (length, turned) = head.split_at(POINT_HEAD / 2);
         if length.iter().zip(turned).any(|(byte, turned)| *byte != !*turned) {
-            return Err(HeaderError::PointDamaged.into());
+            return Err(BackupFormatError::PointDamaged.into());
         }
         let length = length.try_into().map_or(u32::MAX, u32::from_le_bytes) as usize;
         if left < (POINT_HEAD + length + SIGNATURE) as u64 {
             return Ok(None);
         }
         let (bytes, signature) = (take(length)?, take(SIGNATURE)?);
-        let signature = signed(key, before, &bytes, &signature).ok_or(HeaderError::PointDamaged)?;
-        Ok(Some((codec::decode(&bytes).map_err(HeaderError::from)?, signature)))
+        let signature =
+            signed(key, before, &bytes, &signature).ok_or(BackupFormatError::PointDamaged)?;
+        Ok(Some((codec::decode(&bytes).map_err(BackupFormatError::from)?, signature)))
     }
 }
 
 /// An upper bound on the size of a point, and thus on the bytes that an interrupted write can leave.
-pub const LONGEST_TAIL: u64 = 64 << 20;
+pub const MAX_TAIL_BYTES: u64 = 64 << 20;
 /// The disk sector size: a write of one sector is atomic.
 const SECTOR: usize = 512;
 /// Trailing zeros that indicate an incomplete write: a signature is very unlikely to end in them.
@@ -198,7 +199,7 @@ const UNWRITTEN: [u8; 4] = [0; 4];
 
 /// Whether `tail`, the unreadable rest of a file from `offset` on, is what an interrupted write left after the point
 /// signed with `before`. Otherwise a point that was completely written has been damaged.
-pub fn is_torn_tail(key: &[u8; 32], before: &Signature, offset: u64, tail: &[u8]) -> bool {
+pub fn is_torn_tail(key: &[u8; 32], before: &BackupSignature, offset: u64, tail: &[u8]) -> bool {
     let frame = |at: usize, length: u32| {
         let end = (at + POINT_HEAD + SIGNATURE).checked_add(length as usize)?;
         tail.get(at..end).filter(|_| length > 0)
@@ -233,7 +234,12 @@ pub fn is_torn_tail(key: &[u8; 32], before: &Signature, offset: u64, tail: &[u8]
 }
 
 /// Verifies the signature over `bytes`, chained to `before`, and returns it if it is valid.
-fn signed(key: &[u8; 32], before: &[u8], bytes: &[u8], signature: &[u8]) -> Option<Signature> {
+fn signed(
+    key: &[u8; 32],
+    before: &[u8],
+    bytes: &[u8],
+    signature: &[u8],
+) -> Option<BackupSignature> {
     let key = UnparsedPublicKey::new(&ED25519, key);
     key.verify(&message(before, bytes), signature).ok()?;
     signature.try_into().ok()
@@ -241,7 +247,7 @@ fn signed(key: &[u8; 32], before: &[u8], bytes: &[u8], signature: &[u8]) -> Opti
 
 /// The bytes to sign for one part of a backup. They cover the previous signature, so no part can be dropped.
 fn message(before: &[u8], part: &[u8]) -> Vec<u8> {
-    let hash = Canonical::new("conclave backup v1").bytes(before).bytes(part).finish();
+    let hash = CanonicalHasher::new("conclave backup v1").bytes(before).bytes(part).finish();
     [b"conclave backup v1\n", &hash[..]].concat()
 }
 
@@ -251,14 +257,14 @@ mod tests {
     use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
 
     /// Reads all points and returns the first log index of each.
-    fn read(key: &Ed25519KeyPair, mut bytes: &[u8]) -> Result<Vec<u64>, HeaderError> {
+    fn read(key: &Ed25519KeyPair, mut bytes: &[u8]) -> Result<Vec<u64>, BackupFormatError> {
         let (public, mut before) = (key.public_key().as_ref().try_into().unwrap(), [7; SIGNATURE]);
         let mut found = Vec::new();
         while let Some((point, signature)) =
-            Point::read(&public, &before, bytes.len() as u64, |count| {
+            BackupIncrement::read(&public, &before, bytes.len() as u64, |count| {
                 let (taken, rest) = bytes.split_at(count);
                 bytes = rest;
-                Ok::<_, HeaderError>(taken.to_vec())
+                Ok::<_, BackupFormatError>(taken.to_vec())
             })?
         {
             found.push(point.first);
@@ -274,7 +280,7 @@ mod tests {
         let (mut all, mut before, mut ends) = (Vec::new(), [7; SIGNATURE], Vec::new());
         for first in [5, 7] {
             let entries = vec![ByteVec::from(vec![1]), ByteVec::from(vec![2])];
-            let point = Point { at_ms: 0, first, entries };
+            let point = BackupIncrement { at_ms: 0, first, entries };
             let (bytes, signature) = point.sealed(&before, sign).unwrap();
             all.extend(bytes);
             ends.push(all.len());
@@ -296,7 +302,8 @@ mod tests {
     fn a_torn_tail_is_told_from_damage() {
         let key = Ed25519KeyPair::from_seed_unchecked(&[1; 32]).unwrap();
         let sign = |message: &[u8]| key.sign(message).as_ref().try_into().ok();
-        let point = Point { at_ms: 0, first: 5, entries: vec![ByteVec::from(vec![9; 2_000])] };
+        let point =
+            BackupIncrement { at_ms: 0, first: 5, entries: vec![ByteVec::from(vec![9; 2_000])] };
         let (whole, signature) = point.sealed(&[7; SIGNATURE], sign).unwrap();
         let (next, _) = point.sealed(&signature, sign).unwrap();
         let public = key.public_key().as_ref().try_into().unwrap();

@@ -4,14 +4,14 @@ use crate::features;
 use crate::grant::{Grant, Scope};
 use crate::limits;
 use crate::model::BindingRecord;
-use crate::outcome::{Bounded, Refusal};
+use crate::outcome::{LimitKind, Refusal};
 use crate::records::Table;
-use crate::step::Step;
+use crate::step::ApplyContext;
 use uuid::Uuid;
 
 /// Refuses a new binding that would exceed a bound. Only bindings in the same instance count, so that no tenant can
 /// prevent a binding elsewhere.
-pub(crate) fn check_room(step: &Step<'_, '_>, grant: &Grant) -> Result<(), Refusal> {
+pub(crate) fn check_room(step: &ApplyContext, grant: &Grant) -> Result<(), Refusal> {
     let state = step.read();
     if state.binding(grant).is_some() {
         return Ok(());
@@ -21,18 +21,18 @@ pub(crate) fn check_room(step: &Step<'_, '_>, grant: &Grant) -> Result<(), Refus
         // The cluster scope needs no bound: a subject can hold each role there only once.
         let Some(instance) = state.instance_containing(grant.scope) else { return Ok(()) };
         let in_instance = usize::try_from(state.bindings_in(instance)).unwrap_or(usize::MAX);
-        Bounded::InstanceBindings
+        LimitKind::InstanceBindings
             .check(in_instance.saturating_add(1), limits::BINDINGS_PER_INSTANCE)?;
         // Skip the per-binding lookups below the bound, where they cannot change the result.
         if of_subject.len() >= limits::BINDINGS_PER_SUBJECT {
             of_subject.retain(|other| state.binding_counts_in(&other.grant) == Some(instance));
         }
     }
-    Bounded::Bindings.check(of_subject.len() + 1, limits::BINDINGS_PER_SUBJECT)
+    LimitKind::Bindings.check(of_subject.len() + 1, limits::BINDINGS_PER_SUBJECT)
 }
 
 /// Schedules the removal of the bindings on an instance, key ring or key that this step removes.
-pub(crate) fn orphan(step: &mut Step<'_, '_>, object: Uuid) {
+pub(crate) fn orphan(step: &mut ApplyContext, object: Uuid) {
     if !step.read().grants_on(object, 1).is_empty() {
         let end_ms = step.time.unscaled_ms.saturating_add(limits::ORPHANED_BINDING_MS);
         step.state.move_instant(Table::BindingEnds, object, None, Some(end_ms));
@@ -40,7 +40,7 @@ pub(crate) fn orphan(step: &mut Step<'_, '_>, object: Uuid) {
 }
 
 /// Removes a bounded number of orphaned bindings whose retention period has passed, and returns how many.
-pub(crate) fn remove_orphans(step: &mut Step<'_, '_>) -> u32 {
+pub(crate) fn remove_orphans(step: &mut ApplyContext) -> u32 {
     let mut left = limits::BINDINGS_PER_TICK;
     for (at_ms, object) in step.read().due(Table::BindingEnds, step.time.unscaled_ms, left) {
         let state = step.read();
@@ -59,7 +59,7 @@ pub(crate) fn remove_orphans(step: &mut Step<'_, '_>) -> u32 {
 
 /// Builds the index when the cluster reaches [`features::TENANT_BOUNDS`], and removes the orphans that older releases
 /// kept. An instance that is above its bound keeps all other bindings.
-pub(crate) fn build_index(step: &mut Step<'_, '_>) {
+pub(crate) fn build_index(step: &mut ApplyContext) {
     for BindingRecord { grant, .. } in step.read().bindings(usize::MAX) {
         match step.read().instance_containing(grant.scope) {
             Some(instance) => step.state.index_binding(instance, &grant),

@@ -33,7 +33,7 @@ pub enum Caller {
     Cluster,
 }
 
-impl crate::codec::Stored for Caller {}
+impl crate::codec::Encodable for Caller {}
 
 impl Caller {
     /// The principal id used in the idempotency table and the audit log.

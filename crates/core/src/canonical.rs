@@ -3,27 +3,27 @@
 
 /// The size of the input buffer. Most inputs are short, and hashing each part separately would cost as much as a full
 /// block per part.
-const GATHERED: usize = 512;
+const HASH_BUFFER_BYTES: usize = 512;
 
 /// A BLAKE3 hasher that buffers small inputs and hashes them at once.
 #[derive(Debug)]
-pub struct Gathered {
-    gathered: [u8; GATHERED],
+pub struct BufferedHasher {
+    gathered: [u8; HASH_BUFFER_BYTES],
     len: usize,
     /// Hashes input that overflows the buffer. Boxed, because a hasher occupies 2 KiB and is rarely needed.
     before: Option<Box<blake3::Hasher>>,
 }
 
-impl Default for Gathered {
-    fn default() -> Gathered {
-        Gathered { gathered: [0; GATHERED], len: 0, before: None }
+impl Default for BufferedHasher {
+    fn default() -> BufferedHasher {
+        BufferedHasher { gathered: [0; HASH_BUFFER_BYTES], len: 0, before: None }
     }
 }
 
-impl Gathered {
+impl BufferedHasher {
     /// Adds a part.
     #[inline(always)]
-    pub fn add(&mut self, bytes: &[u8]) -> &mut Gathered {
+    pub fn add(&mut self, bytes: &[u8]) -> &mut BufferedHasher {
         if let Some(room) = self.gathered[self.len..].get_mut(..bytes.len()) {
             room.copy_from_slice(bytes);
             self.len += bytes.len();
@@ -34,7 +34,7 @@ impl Gathered {
 
     #[cold]
     #[inline(never)]
-    fn overflow(&mut self, bytes: &[u8]) -> &mut Gathered {
+    fn overflow(&mut self, bytes: &[u8]) -> &mut BufferedHasher {
         let hasher = self.before.get_or_insert_default();
         hasher.update(&self.gathered[..self.len]).update(bytes);
         self.len = 0;
@@ -53,13 +53,13 @@ impl Gathered {
 
 /// A BLAKE3 hasher over a canonical encoding: a domain separator and length-prefixed fields.
 #[derive(Debug)]
-pub struct Canonical(Gathered);
+pub struct CanonicalHasher(BufferedHasher);
 
-impl Canonical {
+impl CanonicalHasher {
     /// Starts a hash. `domain` separates hashes that serve different purposes.
     #[inline]
     pub fn new(domain: &str) -> Self {
-        let mut form = Canonical(Gathered::default());
+        let mut form = CanonicalHasher(BufferedHasher::default());
         form.bytes(domain.as_bytes());
         form
     }
@@ -107,7 +107,8 @@ mod tests {
     #[test]
     fn short_and_long_forms_are_hashed_alike() {
         for lengths in [[0, 1], [100, 380], [100, 600], [600, 3], [480, 480]] {
-            let (mut form, mut all) = (Canonical::new("x"), vec![0, 0, 0, 0, 0, 0, 0, 1, b'x']);
+            let (mut form, mut all) =
+                (CanonicalHasher::new("x"), vec![0, 0, 0, 0, 0, 0, 0, 1, b'x']);
             for len in lengths {
                 let field = vec![7; len];
                 form.bytes(&field);

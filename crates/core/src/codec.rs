@@ -8,12 +8,12 @@
 use minicbor::{Decode, Decoder, Encode, Encoder};
 
 /// A top-level type that is stored or sent with its own version byte.
-pub trait Stored: Encode<()> + for<'b> Decode<'b, ()> {
+pub trait Encodable: Encode<()> + for<'b> Decode<'b, ()> {
     /// The encoding version. Raise it for any change that older releases would misread.
     const VERSION: u8 = 1;
 }
 
-impl Stored for u64 {}
+impl Encodable for u64 {}
 
 /// Why bytes could not be decoded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -38,7 +38,7 @@ pub enum DecodeError {
 const USUAL_BYTES: usize = 256;
 
 /// Encodes a value with its version.
-pub fn encode<T: Stored>(value: &T) -> Vec<u8> {
+pub fn encode<T: Encodable>(value: &T) -> Vec<u8> {
     // Preallocate: growing the vector would cost more than encoding the record.
     let mut bytes = Vec::with_capacity(USUAL_BYTES);
     bytes.push(T::VERSION);
@@ -47,15 +47,15 @@ pub fn encode<T: Stored>(value: &T) -> Vec<u8> {
 
 /// Appends a value without its version.
 pub fn append(value: &impl Encode<()>, bytes: Vec<u8>) -> Vec<u8> {
-    let mut bytes = Appending(bytes);
+    let mut bytes = InlineVecWriter(bytes);
     minicbor::encode(value, &mut bytes).expect("encoding to memory of plain data cannot fail");
     bytes.0
 }
 
 /// An inlinable CBOR writer. The library's `Vec` writer is not inlined, and most writes are one or two bytes.
-struct Appending(Vec<u8>);
+struct InlineVecWriter(Vec<u8>);
 
-impl minicbor::encode::Write for Appending {
+impl minicbor::encode::Write for InlineVecWriter {
     type Error = std::convert::Infallible;
 
     #[inline]
@@ -69,7 +69,7 @@ impl minicbor::encode::Write for Appending {
 ///
 /// # Errors
 /// See [`DecodeError`].
-pub fn decode<T: Stored>(bytes: &[u8]) -> Result<T, DecodeError> {
+pub fn decode<T: Encodable>(bytes: &[u8]) -> Result<T, DecodeError> {
     let body = body::<T>(bytes)?;
     let damaged = |error: minicbor::decode::Error| DecodeError::Damaged(error.to_string());
     let mut decoder = Decoder::new(body);
@@ -103,7 +103,7 @@ pub(crate) use decoded_here;
 ///
 /// # Errors
 /// [`DecodeError::Version`].
-pub fn body<T: Stored>(bytes: &[u8]) -> Result<&[u8], DecodeError> {
+pub fn body<T: Encodable>(bytes: &[u8]) -> Result<&[u8], DecodeError> {
     match bytes.split_first() {
         Some((version, body)) if *version == T::VERSION => Ok(body),
         first => {
@@ -113,12 +113,12 @@ pub fn body<T: Stored>(bytes: &[u8]) -> Result<&[u8], DecodeError> {
     }
 }
 
-type Encoded<W> = Result<(), minicbor::encode::Error<<W as minicbor::encode::Write>::Error>>;
-type Decoded<T> = Result<T, minicbor::decode::Error>;
+type EncodeResult<W> = Result<(), minicbor::encode::Error<<W as minicbor::encode::Write>::Error>>;
+type DecodeResult<T> = Result<T, minicbor::decode::Error>;
 
 /// Encodes a UUID as 16 bytes.
 pub mod uuid {
-    use super::{Decoded, Decoder, Encoded, Encoder};
+    use super::{DecodeResult, Decoder, EncodeResult, Encoder};
     use ::uuid::Uuid;
     use minicbor::encode::Write;
 
@@ -126,7 +126,7 @@ pub mod uuid {
     ///
     /// # Errors
     /// The writer fails.
-    pub fn encode<C, W: Write>(id: &Uuid, to: &mut Encoder<W>, _: &mut C) -> Encoded<W> {
+    pub fn encode<C, W: Write>(id: &Uuid, to: &mut Encoder<W>, _: &mut C) -> EncodeResult<W> {
         to.bytes(id.as_bytes())?;
         Ok(())
     }
@@ -135,14 +135,14 @@ pub mod uuid {
     ///
     /// # Errors
     /// The input is not a 16-byte string.
-    pub fn decode<C>(from: &mut Decoder<'_>, _: &mut C) -> Decoded<Uuid> {
+    pub fn decode<C>(from: &mut Decoder<'_>, _: &mut C) -> DecodeResult<Uuid> {
         Uuid::from_slice(from.bytes()?).map_err(minicbor::decode::Error::custom)
     }
 }
 
 /// Encodes an optional UUID as 16 bytes or null.
 pub mod optional_uuid {
-    use super::{Decoded, Decoder, Encoded, Encoder};
+    use super::{DecodeResult, Decoder, EncodeResult, Encoder};
     use ::uuid::Uuid;
     use minicbor::data::Type;
     use minicbor::encode::Write;
@@ -151,7 +151,11 @@ pub mod optional_uuid {
     ///
     /// # Errors
     /// The writer fails.
-    pub fn encode<C, W: Write>(id: &Option<Uuid>, to: &mut Encoder<W>, ctx: &mut C) -> Encoded<W> {
+    pub fn encode<C, W: Write>(
+        id: &Option<Uuid>,
+        to: &mut Encoder<W>,
+        ctx: &mut C,
+    ) -> EncodeResult<W> {
         match id {
             Some(id) => super::uuid::encode(id, to, ctx),
             None => to.null().map(|_| ()),
@@ -162,7 +166,7 @@ pub mod optional_uuid {
     ///
     /// # Errors
     /// The input is neither null nor a 16-byte string.
-    pub fn decode<C>(from: &mut Decoder<'_>, ctx: &mut C) -> Decoded<Option<Uuid>> {
+    pub fn decode<C>(from: &mut Decoder<'_>, ctx: &mut C) -> DecodeResult<Option<Uuid>> {
         if from.datatype()? == Type::Null {
             return from.null().map(|()| None);
         }
@@ -177,7 +181,7 @@ pub mod optional_uuid {
 
 /// Encodes a key algorithm as its stable number.
 pub mod algorithm {
-    use super::{Decoded, Decoder, Encoded, Encoder};
+    use super::{DecodeResult, Decoder, EncodeResult, Encoder};
     use conclave_formats::Algorithm;
     use minicbor::encode::Write;
 
@@ -189,7 +193,7 @@ pub mod algorithm {
         algorithm: &Algorithm,
         to: &mut Encoder<W>,
         _: &mut C,
-    ) -> Encoded<W> {
+    ) -> EncodeResult<W> {
         to.u8(algorithm.number()).map(|_| ())
     }
 
@@ -197,7 +201,7 @@ pub mod algorithm {
     ///
     /// # Errors
     /// The number is not that of a known algorithm.
-    pub fn decode<C>(from: &mut Decoder<'_>, _: &mut C) -> Decoded<Algorithm> {
+    pub fn decode<C>(from: &mut Decoder<'_>, _: &mut C) -> DecodeResult<Algorithm> {
         let number = from.u8()?;
         Algorithm::from_number(number)
             .ok_or_else(|| minicbor::decode::Error::message(format!("no algorithm {number}")))
@@ -206,7 +210,7 @@ pub mod algorithm {
 
 /// Encodes a list of 32-byte values.
 pub mod hashes {
-    use super::{Decoded, Decoder, Encoded, Encoder};
+    use super::{DecodeResult, Decoder, EncodeResult, Encoder};
     use minicbor::bytes::ByteArray;
     use minicbor::encode::Write;
 
@@ -214,7 +218,11 @@ pub mod hashes {
     ///
     /// # Errors
     /// The writer fails.
-    pub fn encode<C, W: Write>(hashes: &[[u8; 32]], to: &mut Encoder<W>, _: &mut C) -> Encoded<W> {
+    pub fn encode<C, W: Write>(
+        hashes: &[[u8; 32]],
+        to: &mut Encoder<W>,
+        _: &mut C,
+    ) -> EncodeResult<W> {
         to.array(hashes.len() as u64)?;
         for hash in hashes {
             to.bytes(hash)?;
@@ -226,7 +234,7 @@ pub mod hashes {
     ///
     /// # Errors
     /// The input is not an array of 32-byte strings.
-    pub fn decode<C>(from: &mut Decoder<'_>, _: &mut C) -> Decoded<Vec<[u8; 32]>> {
+    pub fn decode<C>(from: &mut Decoder<'_>, _: &mut C) -> DecodeResult<Vec<[u8; 32]>> {
         from.array_iter::<ByteArray<32>>()?.map(|hash| hash.map(Into::into)).collect()
     }
 }

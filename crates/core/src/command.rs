@@ -83,11 +83,11 @@ mod update_key;
 mod use_key;
 mod withdraw_approval;
 
-use crate::codec::{Stored, decoded_here};
+use crate::codec::{Encodable, decoded_here};
 pub use crate::grant::{Grant, Scope, Subject};
 use crate::ids::KeyId;
 use crate::roles::Action;
-use crate::rules::{ActsOn, GivenBy, Rules};
+use crate::rules::{CommandRules, CommandTarget, RequiredCaller};
 pub use crate::wrapped::{WrappedMaterial, WrappedWrappingKey};
 pub use conclave_formats::Algorithm;
 use minicbor::{Decode, Encode};
@@ -107,7 +107,7 @@ macro_rules! commands {
         }
 
         impl Command {
-            pub(crate) fn rules(&self) -> &dyn Rules {
+            pub(crate) fn rules(&self) -> &dyn CommandRules {
                 match self {
                     $(Command::$name(command) => command,)*
                 }
@@ -208,7 +208,7 @@ commands! {
     80 = note_backup::NoteBackup since 12,
 }
 
-impl Stored for Command {}
+impl Encodable for Command {}
 
 decoded_here!(decode -> Command);
 
@@ -221,16 +221,18 @@ impl Command {
     /// The action that the caller's roles must permit; `None` for commands that are not authorized by role.
     pub fn action(&self) -> Option<Action> {
         match self.rules().about().given_by {
-            GivenBy::Principal(action) => Some(action),
-            GivenBy::AnyPrincipal | GivenBy::Custodian | GivenBy::Cluster => None,
+            RequiredCaller::Principal(action) => Some(action),
+            RequiredCaller::AnyPrincipal | RequiredCaller::Custodian | RequiredCaller::Cluster => {
+                None
+            }
         }
     }
 
     /// The key that the command acts on, if any.
     pub fn key(&self) -> Option<KeyId> {
         match self.rules().about().acts_on {
-            ActsOn::Key(key) | ActsOn::NewKey(key, _) => Some(key),
-            ActsOn::Place(_) | ActsOn::Approval(_) => None,
+            CommandTarget::Key(key) | CommandTarget::NewKey(key, _) => Some(key),
+            CommandTarget::Place(_) | CommandTarget::Approval(_) => None,
         }
     }
 }

@@ -3,7 +3,7 @@
 //! Each record contributes BLAKE3(table, key, value); contributions are added modulo 2^256, so that
 //! a change costs one subtraction and one addition and the order of changes does not matter.
 
-use crate::canonical::Canonical;
+use crate::canonical::CanonicalHasher;
 use crate::records::{Record, Records, RecordsRead, Table};
 use minicbor::{Decode, Encode};
 use std::fmt;
@@ -70,7 +70,7 @@ impl fmt::Display for StateDigest {
 }
 
 fn contribution(table: Table, key: &[u8], value: &[u8]) -> [u64; 4] {
-    let hash = Canonical::new("conclave state digest v1")
+    let hash = CanonicalHasher::new("conclave state digest v1")
         .number(u64::from(table.number()))
         .bytes(key)
         .bytes(value)
@@ -83,27 +83,27 @@ fn contribution(table: Table, key: &[u8], value: &[u8]) -> [u64; 4] {
 }
 
 /// A wrapper around records that updates the state digest and collects the keys of changed records.
-pub struct Tracked<'a> {
+pub struct DigestTrackingRecords<'a> {
     records: &'a mut dyn Records,
     digest: &'a mut StateDigest,
-    touched: &'a mut Vec<Touched>,
+    touched: &'a mut Vec<TouchedRecordKey>,
 }
 
 /// Identifies a record that an entry changed, so that caches can evict it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Touched {
+pub struct TouchedRecordKey {
     /// Table of the record.
     pub table: Table,
     /// Key of the record.
     pub key: Vec<u8>,
 }
 
-impl<'a> Tracked<'a> {
+impl<'a> DigestTrackingRecords<'a> {
     /// Wraps the records of one entry.
     pub fn new(
         records: &'a mut dyn Records,
         digest: &'a mut StateDigest,
-        touched: &'a mut Vec<Touched>,
+        touched: &'a mut Vec<TouchedRecordKey>,
     ) -> Self {
         Self { records, digest, touched }
     }
@@ -112,11 +112,11 @@ impl<'a> Tracked<'a> {
         if let Some(old) = self.records.replace(table, key, new) {
             self.digest.subtract(table, key, &old);
         }
-        self.touched.push(Touched { table, key: key.to_vec() });
+        self.touched.push(TouchedRecordKey { table, key: key.to_vec() });
     }
 }
 
-impl RecordsRead for Tracked<'_> {
+impl RecordsRead for DigestTrackingRecords<'_> {
     fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
         self.records.get(table, key)
     }
@@ -132,7 +132,7 @@ impl RecordsRead for Tracked<'_> {
     }
 }
 
-impl Records for Tracked<'_> {
+impl Records for DigestTrackingRecords<'_> {
     fn put(&mut self, table: Table, key: &[u8], value: Vec<u8>) {
         self.digest.add(table, key, &value);
         self.change(table, key, Some(value));
@@ -140,7 +140,7 @@ impl Records for Tracked<'_> {
 
     fn insert(&mut self, table: Table, key: &[u8], value: Vec<u8>) {
         debug_assert!(self.records.get(table, key).is_none(), "{table:?} {key:02x?} is there");
-        self.touched.push(Touched { table, key: key.to_vec() });
+        self.touched.push(TouchedRecordKey { table, key: key.to_vec() });
         self.digest.add(table, key, &value);
         self.records.insert(table, key, value);
     }

@@ -3,9 +3,9 @@
 pub use crate::caller::{Caller, CredentialRef};
 use crate::command::Command;
 use crate::ids::RequestId;
-use crate::proof::Proof;
-use crate::request_memory::Asked;
-pub use crate::stamp::{Stamp, reached_by_majority};
+use crate::proof::CommandSignature;
+use crate::request_memory::RequestFingerprint;
+pub use crate::stamp::{EntryTime, reached_by_majority};
 use minicbor::{Decode, Encode};
 use std::net::IpAddr;
 
@@ -14,7 +14,7 @@ use std::net::IpAddr;
 pub struct Entry {
     /// The timestamp that the leader assigned.
     #[n(0)]
-    pub stamp: Stamp,
+    pub stamp: EntryTime,
     /// The command and its caller.
     #[n(1)]
     pub proposal: Proposal,
@@ -42,7 +42,7 @@ pub struct Proposal {
     pub command: Command,
     /// An unsealed member's signature over the proposal. Absent below feature level 4.
     #[n(5)]
-    pub proof: Option<Proof>,
+    pub proof: Option<CommandSignature>,
     /// The caller's address, for the audit chain. Absent below [`crate::features::AUDIT_SOURCES`].
     #[n(6)]
     pub source: Option<IpAddr>,
@@ -53,8 +53,8 @@ pub struct Proposal {
 
 impl Proposal {
     /// The fields that the idempotency table uses to recognize a retry.
-    pub(crate) fn asked(&self) -> Asked {
-        Asked {
+    pub(crate) fn asked(&self) -> RequestFingerprint {
+        RequestFingerprint {
             principal: self.caller.principal(),
             request: self.request,
             digest: self.request_digest,

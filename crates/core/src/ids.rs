@@ -1,6 +1,6 @@
 //! Identifiers. They are generated outside of `core` and arrive inside commands.
 
-use crate::codec::Stored;
+use crate::codec::Encodable;
 use minicbor::{Decode, Encode};
 use std::fmt;
 use uuid::Uuid;
@@ -12,7 +12,7 @@ macro_rules! uuid_id {
 #[cbor(transparent)]
         pub struct $name(#[cbor(n(0), with = "crate::codec::uuid")] pub Uuid);
 
-        impl Stored for $name {}
+        impl Encodable for $name {}
 
         impl $name {
             /// The 16 bytes under which records of this id are stored.

@@ -1,24 +1,24 @@
 //! Helpers shared by the commands on instances and key rings.
 
 use crate::approvals::policy::ApprovalPolicy;
-use crate::audit::{self, NewRecord};
+use crate::audit::{self, AuditRecordDraft};
 use crate::bindings;
 use crate::features;
 use crate::ids::{InstanceId, KeyId, PrincipalId, RequestId};
 use crate::keys;
 use crate::lifecycle::{DeletionPolicy, KeyState};
 use crate::limits;
-use crate::model::{Closing, InstanceRecord, KeyRecord, RingRecord, Tombstone};
-use crate::outcome::{Bounded, ObjectKind, Refusal};
+use crate::model::{InstanceClosure, InstanceRecord, KeyRecord, RingRecord, Tombstone};
+use crate::outcome::{LimitKind, ObjectKind, Refusal};
 use crate::seal;
 use crate::state::StateMut;
-use crate::step::Step;
+use crate::step::ApplyContext;
 
 /// The name of the instance that init creates, and of the key ring that every instance has.
 pub const DEFAULT: &str = "default";
 
 /// Creates the instance `default` during initialization.
-pub(crate) fn create_default(step: &mut Step<'_, '_>, id: InstanceId, by: PrincipalId) {
+pub(crate) fn create_default(step: &mut ApplyContext, id: InstanceId, by: PrincipalId) {
     add(step.state, step.now_ms, id, DEFAULT, DeletionPolicy::default(), by);
 }
 
@@ -56,7 +56,7 @@ pub(crate) fn add(
 }
 
 /// Runs the keys' due timers and returns the keys that still exist; `None` if any of them is not destroyed.
-pub(crate) fn all_destroyed(step: &mut Step<'_, '_>, ids: Vec<KeyId>) -> Option<Vec<KeyRecord>> {
+pub(crate) fn all_destroyed(step: &mut ApplyContext, ids: Vec<KeyId>) -> Option<Vec<KeyRecord>> {
     let mut keys = Vec::with_capacity(ids.len());
     for id in ids {
         // Skip a key that a due timer has just purged.
@@ -67,28 +67,28 @@ pub(crate) fn all_destroyed(step: &mut Step<'_, '_>, ids: Vec<KeyId>) -> Option<
     Some(keys)
 }
 
-pub(crate) fn find(step: &Step<'_, '_>, id: InstanceId) -> Result<InstanceRecord, Refusal> {
+pub(crate) fn find(step: &ApplyContext, id: InstanceId) -> Result<InstanceRecord, Refusal> {
     seal::confirmed(step.state)?;
     step.read().instance(id).ok_or(Refusal::NotFound { what: ObjectKind::Instance })
 }
 
 /// Looks up an instance, and refuses if it is closing.
-pub(crate) fn find_open(step: &Step<'_, '_>, id: InstanceId) -> Result<InstanceRecord, Refusal> {
+pub(crate) fn find_open(step: &ApplyContext, id: InstanceId) -> Result<InstanceRecord, Refusal> {
     let instance = find(step, id)?;
     is_open(instance.closing)?;
     Ok(instance)
 }
 
 /// Refuses any operation in an instance that is closing.
-pub(crate) fn is_open(closing: Option<Closing>) -> Result<(), Refusal> {
+pub(crate) fn is_open(closing: Option<InstanceClosure>) -> Result<(), Refusal> {
     match closing {
-        Some(Closing { ends_at_ms, .. }) => Err(Refusal::InstanceClosing { ends_at_ms }),
+        Some(InstanceClosure { ends_at_ms, .. }) => Err(Refusal::InstanceClosing { ends_at_ms }),
         None => Ok(()),
     }
 }
 
 /// Refuses one more key if the instance has reached its bound on keys or on tombstones.
-pub(crate) fn has_room(step: &Step<'_, '_>, instance: &InstanceRecord) -> Result<(), Refusal> {
+pub(crate) fn has_room(step: &ApplyContext, instance: &InstanceRecord) -> Result<(), Refusal> {
     let quota = instance.quota.map(|quota| quota.keys).filter(|keys| *keys > 0);
     let is_bounded = step.machine.feature_level() >= features::TENANT_BOUNDS;
     let Some(most) = quota.or(is_bounded.then_some(limits::KEYS_PER_INSTANCE)) else {
@@ -96,17 +96,17 @@ pub(crate) fn has_room(step: &Step<'_, '_>, instance: &InstanceRecord) -> Result
     };
     let counts = step.read().counts(instance.id);
     if counts.keys.iter().sum::<u64>() >= most {
-        return Err(Refusal::Limit { what: Bounded::Keys, limit: most });
+        return Err(Refusal::Limit { what: LimitKind::Keys, limit: most });
     }
     let limit = most.max(limits::KEYS_PER_INSTANCE).saturating_mul(limits::TOMBSTONES_PER_KEY);
     match counts.purged.unwrap_or_default() >= limit {
-        true => Err(Refusal::Limit { what: Bounded::Tombstones, limit }),
+        true => Err(Refusal::Limit { what: LimitKind::Tombstones, limit }),
         false => Ok(()),
     }
 }
 
 /// Refuses to change a key of a closing instance. Skips the lookup in the usual case that no instance is closing.
-pub(crate) fn check_open(step: &Step<'_, '_>, id: InstanceId) -> Result<(), Refusal> {
+pub(crate) fn check_open(step: &ApplyContext, id: InstanceId) -> Result<(), Refusal> {
     match step.machine.closing {
         None | Some(0) => Ok(()),
         Some(_) => is_open(step.read().instance(id).and_then(|instance| instance.closing)),
@@ -114,7 +114,7 @@ pub(crate) fn check_open(step: &Step<'_, '_>, id: InstanceId) -> Result<(), Refu
 }
 
 /// Removes an empty instance and leaves a tombstone, so that its id is never reused.
-pub(crate) fn remove(step: &mut Step<'_, '_>, instance: &InstanceRecord) {
+pub(crate) fn remove(step: &mut ApplyContext, instance: &InstanceRecord) {
     for ring in step.read().rings(instance.id) {
         step.state.delete_ring(&ring);
         // The default ring has the id of the instance, so this covers the bindings on the instance.
@@ -131,7 +131,7 @@ pub(crate) fn remove(step: &mut Step<'_, '_>, instance: &InstanceRecord) {
 }
 
 /// Purges a bounded number of a closed instance's keys, then the instance once empty. Returns the key count.
-pub(crate) fn purge_closed(step: &mut Step<'_, '_>) -> u32 {
+pub(crate) fn purge_closed(step: &mut ApplyContext) -> u32 {
     if step.machine.closing.unwrap_or_default() == 0 {
         return 0;
     }
@@ -146,7 +146,7 @@ pub(crate) fn purge_closed(step: &mut Step<'_, '_>) -> u32 {
         }
         if let Some(key) = step.read().key(id) {
             records += keys::records_of(&key);
-            let draft = NewRecord {
+            let draft = AuditRecordDraft {
                 index: step.index,
                 principal: PrincipalId::NOBODY,
                 action: "PurgeClosed",
@@ -167,15 +167,15 @@ pub(crate) fn purge_closed(step: &mut Step<'_, '_>) -> u32 {
 }
 
 /// Until when an instance can be reopened if its window starts now.
-pub(crate) fn reopen_until_ms(step: &Step<'_, '_>) -> u64 {
+pub(crate) fn reopen_until_ms(step: &ApplyContext) -> u64 {
     step.now_ms.saturating_add(limits::REOPEN_MS.max(step.machine.deletion_floor_ms))
 }
 
 /// Marks an instance as closing or open, and updates the count of closing instances.
 pub(crate) fn set_closing(
-    step: &mut Step<'_, '_>,
+    step: &mut ApplyContext,
     instance: &InstanceRecord,
-    closing: Option<Closing>,
+    closing: Option<InstanceClosure>,
 ) {
     let others = step.machine.closing.unwrap_or_default();
     let others = others.saturating_sub(u32::from(instance.closing.is_some()));
@@ -185,7 +185,7 @@ pub(crate) fn set_closing(
 }
 
 /// Records in the instance that one of its keys has this policy, until the cluster has the index of key policies.
-pub(crate) fn note_approvals(step: &mut Step<'_, '_>, id: InstanceId, policy: &ApprovalPolicy) {
+pub(crate) fn note_approvals(step: &mut ApplyContext, id: InstanceId, policy: &ApprovalPolicy) {
     let level = step.machine.feature_level();
     if level >= features::ACCEPTED_APPROVERS {
         return;

@@ -1,6 +1,6 @@
 //! Trusted issuers of the JWTs that authenticate principals.
 
-use crate::codec::Stored;
+use crate::codec::Encodable;
 use minicbor::{Decode, Encode};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -32,7 +32,7 @@ pub struct IssuerRecord {
     pub changed_at: Option<u64>,
 }
 
-impl Stored for IssuerRecord {}
+impl Encodable for IssuerRecord {}
 
 /// A JWT signature algorithm. Only asymmetric ones are supported, so a verifier cannot forge tokens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]

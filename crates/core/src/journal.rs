@@ -16,9 +16,10 @@ use minicbor::{Decode, Encode};
 use std::borrow::Cow;
 
 pub use crate::operation::Operation;
-pub use details::Details;
+pub use details::OptionalAuditFields;
 pub use frame::{
-    Frame, FrameError, LEAST_FRAME_BYTES, MOST_FRAME_BYTES, append_frame, parse_frame, read_frame,
+    JournalFrame, JournalFrameError, MAX_JOURNAL_FRAME_BYTES, MIN_JOURNAL_FRAME_BYTES,
+    append_frame, parse_frame, read_frame,
 };
 
 /// The size of a chain hash (link), in bytes.
@@ -30,7 +31,7 @@ const LINK_KEY: &[u8; 32] = b"conclave journal of uses link v1";
 /// The outcome of an audited operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
-pub enum Verdict {
+pub enum AuditOutcome {
     /// The operation succeeded. The caller received the response, or it was about to be sent.
     #[n(1)]
     Ok,
@@ -44,7 +45,7 @@ pub enum Verdict {
 
 /// The audit record of one data-plane operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Use {
+pub struct JournalRecord {
     /// The node's wall clock when the operation ended, in milliseconds since the Unix epoch.
     pub at_ms: u64,
     /// The log index of the state against which the operation was authorized.
@@ -58,7 +59,7 @@ pub struct Use {
     /// The key version, if the request got as far as resolving it.
     pub version: Option<u32>,
     /// The outcome of the operation.
-    pub verdict: Verdict,
+    pub verdict: AuditOutcome,
     /// The reason for a refusal or failure; `None` on success.
     pub reason: Option<Cow<'static, str>>,
     /// The caller's request id, if it gave one.
@@ -67,31 +68,31 @@ pub struct Use {
     /// key, random bytes).
     pub bytes: u64,
     /// Fields that only some records have.
-    pub details: Details,
+    pub details: OptionalAuditFields,
 }
 
 /// The position at which an audit hash chain continues.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Position {
+pub struct HashChainPosition {
     /// The sequence number of the next record.
     pub next_seq: u64,
     /// The chain hash of the last record.
     pub head: [u8; LINK_BYTES],
 }
 
-impl Position {
+impl HashChainPosition {
     /// Before the first record of a chain.
-    pub const START: Position = Position { next_seq: 0, head: [0; LINK_BYTES] };
+    pub const START: HashChainPosition = HashChainPosition { next_seq: 0, head: [0; LINK_BYTES] };
 }
 
 /// Writes the data-plane audit log of one worker runtime of a node.
-pub trait UseJournal: Send + Sync + 'static {
+pub trait AuditJournal: Send + Sync + 'static {
     /// Appends all of these records, or none, in one write. On return the operating system has them, so only a machine
     /// crash can lose them.
     ///
     /// # Errors
     /// The file cannot be written. The results of these operations must then not be returned to callers.
-    fn append(&self, uses: &[Use]) -> Result<(), JournalBlocked>;
+    fn append(&self, uses: &[JournalRecord]) -> Result<(), JournalBlocked>;
 
     /// Whether the last attempt to write has failed.
     fn is_blocked(&self) -> bool;
@@ -112,51 +113,52 @@ pub fn link(chained: &[u8]) -> [u8; LINK_BYTES] {
 }
 
 /// Separates the RPC name from the reason code in the reason field of a refused call.
-const AFTER_NAME: &str = ": ";
+const REASON_SEPARATOR: &str = ": ";
 
-impl Use {
+impl JournalRecord {
     /// Creates the record for a backup or snapshot of the state at log index `index`, with its size in bytes.
-    pub fn of_copy(operation: Operation, at_ms: u64, index: u64, bytes: u64) -> Use {
-        Use {
+    pub fn of_copy(operation: Operation, at_ms: u64, index: u64, bytes: u64) -> JournalRecord {
+        JournalRecord {
             at_ms,
             index,
             principal: PrincipalId::NOBODY,
             operation,
             key: None,
             version: None,
-            verdict: Verdict::Ok,
+            verdict: AuditOutcome::Ok,
             reason: None,
             request: None,
             bytes,
-            details: Details::default(),
+            details: OptionalAuditFields::default(),
         }
     }
 
     /// Builds the reason field for a refused call from the RPC name and the reason code.
     pub fn reason_of(call: &str, why: &str) -> String {
-        [call, why].join(AFTER_NAME)
+        [call, why].join(REASON_SEPARATOR)
     }
 
     /// Returns the name of the operation or refused RPC, and the reason if it did not succeed.
     pub fn names(&self) -> (&str, Option<&str>) {
         let reason = self.reason.as_deref();
-        match (self.operation, reason.and_then(|reason| reason.split_once(AFTER_NAME))) {
+        match (self.operation, reason.and_then(|reason| reason.split_once(REASON_SEPARATOR))) {
             (Operation::Call, Some((call, why))) => (call, Some(why)),
             _ => (self.operation.as_str(), reason),
         }
     }
 }
 
-impl Verdict {
+impl AuditOutcome {
     /// All verdicts.
-    pub const ALL: [Verdict; 3] = [Verdict::Ok, Verdict::Refused, Verdict::Failed];
+    pub const ALL: [AuditOutcome; 3] =
+        [AuditOutcome::Ok, AuditOutcome::Refused, AuditOutcome::Failed];
 
     /// The verdict's name in displayed audit records.
     pub const fn as_str(self) -> &'static str {
         match self {
-            Verdict::Ok => "ok",
-            Verdict::Refused => "refused",
-            Verdict::Failed => "failed",
+            AuditOutcome::Ok => "ok",
+            AuditOutcome::Refused => "refused",
+            AuditOutcome::Failed => "failed",
         }
     }
 }

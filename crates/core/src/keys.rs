@@ -10,13 +10,13 @@ pub(crate) use store::{move_to, put, remove};
 
 use crate::approvals::policy::ApprovalPolicy;
 use crate::instances;
-use crate::lifecycle::{self, Denied, KeyAction, Next};
+use crate::lifecycle::{self, KeyAction, TransitionError, TransitionTarget};
 use crate::limits;
 use crate::model::{EventKind, KeyRecord};
 use crate::mutants::Mutant;
-use crate::outcome::{Bounded, Effect, ObjectKind, Refusal};
-use crate::rules::{GivenBy, Rules};
-use crate::step::Step;
+use crate::outcome::{Effect, LimitKind, ObjectKind, Refusal};
+use crate::rules::{CommandRules, RequiredCaller};
+use crate::step::ApplyContext;
 use crate::timers;
 use crate::wrapped::WrappedMaterial;
 use conclave_formats::Reason;
@@ -25,14 +25,14 @@ use std::collections::BTreeMap;
 /// Runs a command on its key. `work` must finish all checks before it writes, and returns the key's next state. A
 /// refusal only adds an entry to the key's history.
 pub(crate) fn on_key(
-    step: &mut Step<'_, '_>,
-    command: &dyn Rules,
-    work: impl FnOnce(&mut Step<'_, '_>, &mut KeyRecord) -> Result<Next, Refusal>,
+    step: &mut ApplyContext,
+    command: &dyn CommandRules,
+    work: impl FnOnce(&mut ApplyContext, &mut KeyRecord) -> Result<TransitionTarget, Refusal>,
 ) -> Result<Effect, Refusal> {
     let before = step.key.take().ok_or(Refusal::NotFound { what: ObjectKind::Key })?;
     let mut after = before.clone();
     // Allow automatic rotations in a closing instance: they are harmless, and a refused one would be retried forever.
-    let is_free = command.about().given_by == GivenBy::Cluster;
+    let is_free = command.about().given_by == RequiredCaller::Cluster;
     let open = if is_free { Ok(()) } else { instances::check_open(step, before.instance) };
     let next = match open.and_then(|()| work(step, &mut after)) {
         Ok(next) => next,
@@ -43,7 +43,7 @@ pub(crate) fn on_key(
             return Err(refusal);
         }
     };
-    if next == Next::Purged {
+    if next == TransitionTarget::Purged {
         store::remove(step, &before, step.now_ms);
         return Ok(Effect::Purged { key: before.id });
     }
@@ -53,7 +53,7 @@ pub(crate) fn on_key(
 
 /// Sets a key's approval policy as part of a command on its instance.
 pub(crate) fn set_approval_policy(
-    step: &mut Step<'_, '_>,
+    step: &mut ApplyContext,
     key: &KeyRecord,
     policy: ApprovalPolicy,
 ) {
@@ -62,14 +62,14 @@ pub(crate) fn set_approval_policy(
 
 /// Writes a key that a command has changed, with an entry in its history.
 pub(crate) fn changed(
-    step: &mut Step<'_, '_>,
+    step: &mut ApplyContext,
     before: &KeyRecord,
     mut after: KeyRecord,
     name: &str,
 ) -> Effect {
     after.revision += 1;
     after.changed_at = step.index;
-    after.updated_at_ms = step.says_when();
+    after.updated_at_ms = step.modification_time_ms();
     let rests_on =
         |key: &KeyRecord| (key.state, key.registrations, key.protecting, key.approvals.clone());
     if rests_on(before) != rests_on(&after) {
@@ -85,7 +85,7 @@ pub(crate) fn changed(
 
 /// Stores a new key with its first version, history entry, indexes and creation event.
 pub(crate) fn add(
-    step: &mut Step<'_, '_>,
+    step: &mut ApplyContext,
     mut key: KeyRecord,
     command: &str,
     material: &WrappedMaterial,
@@ -101,13 +101,13 @@ pub(crate) fn add(
 }
 
 /// Records a refused command and the reason in the key's history.
-pub(crate) fn note_refusal(step: &mut Step<'_, '_>, before: KeyRecord, name: &str, why: Reason) {
+pub(crate) fn note_refusal(step: &mut ApplyContext, before: KeyRecord, name: &str, why: Reason) {
     note_unchanged(step, before, name, Some(why));
 }
 
 /// Adds a history entry for a command that leaves the key unchanged.
 pub(crate) fn note_unchanged(
-    step: &mut Step<'_, '_>,
+    step: &mut ApplyContext,
     before: KeyRecord,
     name: &str,
     refused: Option<Reason>,
@@ -122,13 +122,17 @@ pub(crate) fn note_unchanged(
 }
 
 /// Looks up the key's next state in the lifecycle table, or refuses the action.
-pub(crate) fn decide(key: &KeyRecord, action: KeyAction, now_ms: u64) -> Result<Next, Refusal> {
+pub(crate) fn decide(
+    key: &KeyRecord,
+    action: KeyAction,
+    now_ms: u64,
+) -> Result<TransitionTarget, Refusal> {
     let at = key.situation(now_ms);
     lifecycle::transition(&key.policy, at, action).map_err(|denied| match denied {
-        Denied::State => {
+        TransitionError::State => {
             Refusal::KeyState { state: key.state, action, allowed: key.allowed(now_ms) }
         }
-        Denied::Expired => Refusal::Expired,
+        TransitionError::Expired => Refusal::Expired,
     })
 }
 
@@ -158,12 +162,12 @@ pub(crate) fn check_texts(
     description: &str,
     labels: &BTreeMap<String, String>,
 ) -> Result<(), Refusal> {
-    Bounded::NameBytes.check(alias.map_or(0, str::len), limits::NAME_BYTES)?;
-    Bounded::DescriptionBytes.check(description.len(), limits::DESCRIPTION_BYTES)?;
-    Bounded::Labels.check(labels.len(), limits::LABELS_PER_KEY)?;
+    LimitKind::NameBytes.check(alias.map_or(0, str::len), limits::NAME_BYTES)?;
+    LimitKind::DescriptionBytes.check(description.len(), limits::DESCRIPTION_BYTES)?;
+    LimitKind::Labels.check(labels.len(), limits::LABELS_PER_KEY)?;
     for (name, value) in labels {
-        Bounded::LabelNameBytes.check(name.len(), limits::LABEL_NAME_BYTES)?;
-        Bounded::LabelValueBytes.check(value.len(), limits::LABEL_VALUE_BYTES)?;
+        LimitKind::LabelNameBytes.check(name.len(), limits::LABEL_NAME_BYTES)?;
+        LimitKind::LabelValueBytes.check(value.len(), limits::LABEL_VALUE_BYTES)?;
     }
     Ok(())
 }

@@ -5,10 +5,12 @@ mod allowed;
 mod policy;
 
 pub use allowed::Allowed;
-pub use policy::{DeletionPolicy, PolicyChange, PolicyProblem, Preset, RestoreTo};
+pub use policy::{
+    DeletionPolicy, DeletionPolicyChange, DeletionPolicyError, DeletionPreset, RestoredKeyState,
+};
 
 #[cfg(debug_assertions)]
-use crate::mutants::{self, TableCell};
+use crate::mutants::{self, LifecycleTableCell};
 use minicbor::{Decode, Encode};
 use std::fmt;
 
@@ -161,7 +163,7 @@ impl fmt::Display for KeyAction {
 /// A time-triggered change to a key. Timers that are due at the same instant run in declaration order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
-pub enum Timer {
+pub enum KeyTimer {
     /// The expiry date is reached.
     #[n(0)]
     ExpiryReached,
@@ -176,23 +178,27 @@ pub enum Timer {
     AutoPurge,
 }
 
-impl Timer {
+impl KeyTimer {
     /// All timers.
-    pub const ALL: [Timer; 4] =
-        [Timer::ExpiryReached, Timer::GraceOver, Timer::RestoreWindowOver, Timer::AutoPurge];
+    pub const ALL: [KeyTimer; 4] = [
+        KeyTimer::ExpiryReached,
+        KeyTimer::GraceOver,
+        KeyTimer::RestoreWindowOver,
+        KeyTimer::AutoPurge,
+    ];
 
     /// The timer's name in audit records and key histories.
     pub const fn name(self) -> &'static str {
         match self {
-            Timer::ExpiryReached => "ExpiryReached",
-            Timer::GraceOver => "GraceOver",
-            Timer::RestoreWindowOver => "RestoreWindowOver",
-            Timer::AutoPurge => "AutoPurge",
+            KeyTimer::ExpiryReached => "ExpiryReached",
+            KeyTimer::GraceOver => "GraceOver",
+            KeyTimer::RestoreWindowOver => "RestoreWindowOver",
+            KeyTimer::AutoPurge => "AutoPurge",
         }
     }
 }
 
-impl fmt::Display for Timer {
+impl fmt::Display for KeyTimer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(self.name())
     }
@@ -200,7 +206,7 @@ impl fmt::Display for Timer {
 
 /// The properties of a key, other than its policy, that determine a lifecycle transition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Situation {
+pub struct LifecycleStatus {
     /// The state.
     pub state: KeyState,
     /// Whether the expiry date is reached.
@@ -211,7 +217,7 @@ pub struct Situation {
 
 /// The result of an allowed lifecycle transition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Next {
+pub enum TransitionTarget {
     /// The key moves to this state, which may be its current one.
     State(KeyState),
     /// The key is purged, leaving only a tombstone.
@@ -220,7 +226,7 @@ pub enum Next {
 
 /// Why the lifecycle table refuses an action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Denied {
+pub enum TransitionError {
     /// The key's state, or its policy in this state, does not allow the action.
     State,
     /// The key has expired and therefore cannot be restored.
@@ -230,21 +236,29 @@ pub enum Denied {
 /// The lifecycle table: returns the result of `action` for a key with this policy and status.
 ///
 /// # Errors
-/// [`Denied`].
+/// [`TransitionError`].
 pub fn transition(
     policy: &DeletionPolicy,
-    at: Situation,
+    at: LifecycleStatus,
     action: KeyAction,
-) -> Result<Next, Denied> {
+) -> Result<TransitionTarget, TransitionError> {
     let cell = table(policy, at, action);
     #[cfg(debug_assertions)]
-    if mutants::is_flipped(TableCell::Action(at.state, action)) {
-        return if cell.is_ok() { Err(Denied::State) } else { Ok(Next::State(at.state)) };
+    if mutants::is_flipped(LifecycleTableCell::Action(at.state, action)) {
+        return if cell.is_ok() {
+            Err(TransitionError::State)
+        } else {
+            Ok(TransitionTarget::State(at.state))
+        };
     }
     cell
 }
 
-fn table(policy: &DeletionPolicy, at: Situation, action: KeyAction) -> Result<Next, Denied> {
+fn table(
+    policy: &DeletionPolicy,
+    at: LifecycleStatus,
+    action: KeyAction,
+) -> Result<TransitionTarget, TransitionError> {
     use KeyAction as A;
     use KeyState::{Deactivated, Destroyed, Disabled, Enabled, PendingDeletion};
     let next = match (at.state, action) {
@@ -265,57 +279,67 @@ fn table(policy: &DeletionPolicy, at: Situation, action: KeyAction) -> Result<Ne
         (PendingDeletion, A::ScheduledRotation) if policy.rotate_while_pending => PendingDeletion,
         (PendingDeletion, A::CancelDeletion) => back_from_deletion(at),
         (PendingDeletion, A::DeleteNow) if policy.delete_now => return Ok(destroyed(policy)),
-        (Destroyed, A::Restore) if policy.restore_window_ms == 0 => return Err(Denied::State),
-        (Destroyed, A::Restore) if at.expired => return Err(Denied::Expired),
+        (Destroyed, A::Restore) if policy.restore_window_ms == 0 => {
+            return Err(TransitionError::State);
+        }
+        (Destroyed, A::Restore) if at.expired => return Err(TransitionError::Expired),
         (Destroyed, A::Restore) => match (policy.restore_to, at.asked_from) {
-            (RestoreTo::AskedFrom, Disabled) => Disabled,
+            (RestoredKeyState::AskedFrom, Disabled) => Disabled,
             _ => Enabled,
         },
-        (Destroyed, A::Purge) => return Ok(Next::Purged),
-        _ => return Err(Denied::State),
+        (Destroyed, A::Purge) => return Ok(TransitionTarget::Purged),
+        _ => return Err(TransitionError::State),
     };
-    Ok(Next::State(next))
+    Ok(TransitionTarget::State(next))
 }
 
 /// Returns the transition that a timer causes, if any. At the end of the restore window the state is unchanged, but the
 /// material is erased.
-pub fn on_timer(policy: &DeletionPolicy, at: Situation, timer: Timer) -> Option<Next> {
+pub fn on_timer(
+    policy: &DeletionPolicy,
+    at: LifecycleStatus,
+    timer: KeyTimer,
+) -> Option<TransitionTarget> {
     #[cfg(debug_assertions)]
-    if mutants::is_flipped(TableCell::Timer(at.state, timer)) {
+    if mutants::is_flipped(LifecycleTableCell::Timer(at.state, timer)) {
         return None;
     }
     match (at.state, timer) {
-        (KeyState::Enabled, Timer::ExpiryReached) => Some(Next::State(KeyState::Deactivated)),
-        (KeyState::PendingDeletion, Timer::GraceOver) => Some(destroyed(policy)),
-        (KeyState::Destroyed, Timer::RestoreWindowOver) => Some(Next::State(KeyState::Destroyed)),
-        (KeyState::Destroyed, Timer::AutoPurge) => Some(Next::Purged),
+        (KeyState::Enabled, KeyTimer::ExpiryReached) => {
+            Some(TransitionTarget::State(KeyState::Deactivated))
+        }
+        (KeyState::PendingDeletion, KeyTimer::GraceOver) => Some(destroyed(policy)),
+        (KeyState::Destroyed, KeyTimer::RestoreWindowOver) => {
+            Some(TransitionTarget::State(KeyState::Destroyed))
+        }
+        (KeyState::Destroyed, KeyTimer::AutoPurge) => Some(TransitionTarget::Purged),
         _ => None,
     }
 }
 
 /// The state of a key whose deletion is cancelled, or blocked by a retention when the grace period ends.
-pub fn back_from_deletion(at: Situation) -> KeyState {
+pub fn back_from_deletion(at: LifecycleStatus) -> KeyState {
     if at.expired { KeyState::Deactivated } else { KeyState::Disabled }
 }
 
 /// The state after a deletion request. Stages with a duration of zero are skipped.
-fn after_request(policy: &DeletionPolicy) -> Next {
+fn after_request(policy: &DeletionPolicy) -> TransitionTarget {
     match policy.grace_ms {
         0 => destroyed(policy),
-        _ => Next::State(KeyState::PendingDeletion),
+        _ => TransitionTarget::State(KeyState::PendingDeletion),
     }
 }
 
-fn destroyed(policy: &DeletionPolicy) -> Next {
+fn destroyed(policy: &DeletionPolicy) -> TransitionTarget {
     match policy.auto_purge_ms {
-        0 => Next::Purged,
-        _ => Next::State(KeyState::Destroyed),
+        0 => TransitionTarget::Purged,
+        _ => TransitionTarget::State(KeyState::Destroyed),
     }
 }
 
 /// The actions that are currently allowed. The result is stored in refusals and must be the same on all members, so it
 /// omits actions that older releases do not know.
-pub fn allowed(policy: &DeletionPolicy, at: Situation) -> Allowed {
+pub fn allowed(policy: &DeletionPolicy, at: LifecycleStatus) -> Allowed {
     let known = KeyAction::ALL.into_iter().filter(|action| *action <= KeyAction::Read);
     known.filter(|action| transition(policy, at, *action).is_ok()).collect()
 }

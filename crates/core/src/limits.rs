@@ -37,7 +37,7 @@ pub const RINGS_PER_INSTANCE: u32 = 1_000;
 /// Maximum keys that one log entry may move or purge when a key ring or an instance is deleted.
 pub const KEYS_PER_BULK: usize = 256;
 /// Maximum duration in a deletion policy: ten years. A longer one indicates a wrong unit.
-pub const LONGEST_WINDOW_MS: u64 = 3_650 * 24 * 3_600 * 1_000;
+pub const MAX_WINDOW_MS: u64 = 3_650 * 24 * 3_600 * 1_000;
 /// The shortest and the longest period of a rotation schedule: 1 and 730 days.
 pub const ROTATION_MS: std::ops::RangeInclusive<u64> =
     24 * 3_600 * 1_000..=730 * 24 * 3_600 * 1_000;
@@ -54,7 +54,7 @@ pub const HISTORY_PER_PURGE: usize = 32;
 pub const EVENTS: u64 = 10_000;
 /// A recipient's queue position is saved after it skips this many irrelevant events, well before its old position drops
 /// out of the queue.
-pub const EVENTS_PASSED: u64 = EVENTS / 10;
+pub const SKIPPED_EVENTS_PER_CHECKPOINT: u64 = EVENTS / 10;
 /// How long delivery of an event to an unreachable recipient is retried.
 pub const EVENT_KEPT_MS: u64 = 7 * DAY_MS;
 /// How long before a key's expiry the warning is sent. Keys with a short lifetime get less notice.
@@ -72,13 +72,13 @@ pub const MAIL_BYTES: usize = texts::MAX_MAIL;
 /// Maximum size of a webhook URL, in bytes.
 pub const URL_BYTES: usize = 2_048;
 /// Maximum active alarms that one command reports for notification: enough for every kind on every node.
-pub const ALARMS_TOLD: usize = 256;
+pub const ALARMS_PER_ENTRY: usize = 256;
 /// Maximum recipients whose delivery progress one log entry records.
-pub const PLACES_PER_ENTRY: usize = 1_000;
+pub const DELIVERIES_PER_ENTRY: usize = 1_000;
 /// Maximum old usage records deleted on a key's first use of a day: twice as many as one day can add.
 pub const USAGE_PER_DAY: usize = 2 * VERSIONS_PER_KEY as usize;
 /// Maximum size of a stored error message from an external system, in bytes.
-pub const WHY_BYTES: usize = 500;
+pub const ERROR_MESSAGE_BYTES: usize = 500;
 /// The number of days for which key usage statistics are kept.
 pub const USAGE_DAYS: u32 = 90;
 /// Maximum principals counted separately in the usage of one key version on one day.
@@ -108,12 +108,12 @@ pub const TOKENS_PER_PRINCIPAL: usize = 1_000;
 /// Maximum non-token credentials per principal: a certificate, a signing key and a login for each device.
 pub const CREDENTIALS_PER_PRINCIPAL: usize = 32;
 /// Maximum nodes waiting to join. Adding more at once would amount to a different cluster.
-pub const MEMBERS_COMING: usize = 8;
+pub const JOINING_MEMBERS: usize = 8;
 /// For how many log entries a withdrawn membership change may still take effect. The leader rereads the desired
 /// membership before each step, and fewer entries than this are ever in flight.
-pub const PAST_WISH_ENTRIES: u64 = 10_000;
+pub const PAST_MEMBERSHIP_CHANGE_ENTRIES: u64 = 10_000;
 /// Maximum distinct past membership changes to remember. No more can end between two steps of the leader.
-pub const PAST_WISHES: usize = 64;
+pub const PAST_MEMBERSHIP_CHANGES: usize = 64;
 /// Maximum revoked certificates that have not expired yet.
 pub const REVOKED_CERTIFICATES: usize = 1_000;
 /// The lifetime of a join token, which is created on the day that the machine is set up.
@@ -149,9 +149,9 @@ pub const TOKENS_PER_TICK: usize = 256;
 /// Maximum stored approval requests per principal. At the limit, the oldest finished one is deleted.
 pub const APPROVALS_PER_PRINCIPAL: usize = 100;
 /// Maximum principals scanned for approvers when an approval policy is set.
-pub const PRINCIPALS_LOOKED_AT: usize = 10_000;
+pub const PRINCIPALS_SCANNED: usize = 10_000;
 /// The page size for scanning principals in search of approvers.
-pub const PRINCIPALS_PER_LOOK: usize = 100;
+pub const PRINCIPALS_PER_SCAN_PAGE: usize = 100;
 /// Maximum entitlements that one command accepts: approvers must be able to review them all.
 pub const ENTITLEMENTS_PER_COMMAND: usize = 100;
 /// How long a finished approval request is kept for later review.
@@ -161,16 +161,16 @@ pub const APPROVALS_PER_TICK: usize = 64;
 /// The allowed lifetime of an approval request: from one hour to 90 days.
 pub const APPROVAL_LIFE_MS: std::ops::RangeInclusive<u64> = 3_600 * 1_000..=90 * 24 * 3_600 * 1_000;
 /// How long the idempotency table keeps a request. Clients are not expected to retry for more than a day.
-pub const REQUEST_MEMORY_MS: u64 = 24 * 3_600 * 1_000;
+pub const IDEMPOTENCY_RETENTION_MS: u64 = 24 * 3_600 * 1_000;
 /// Maximum idempotency records per principal: over one change per second for a whole day. Further requests evict the
 /// same principal's oldest records, never those of another principal.
 pub const REQUESTS_PER_PRINCIPAL: u64 = 100_000;
 /// Maximum idempotency records of all principals, about 200 MB. Above this, each principal keeps only its newest
-/// [`REQUESTS_ALWAYS`].
+/// [`MIN_REQUESTS_PER_PRINCIPAL`].
 pub const REQUESTS: u64 = 1_000_000;
 /// The idempotency records that a principal keeps even when the table is full: enough for all requests that its clients
 /// can have in flight.
-pub const REQUESTS_ALWAYS: u64 = 1_000;
+pub const MIN_REQUESTS_PER_PRINCIPAL: u64 = 1_000;
 /// Maximum idempotency records evicted by one command, so that a backlog does not slow down any log entry.
 pub const REQUESTS_DROPPED_PER_ENTRY: usize = 8;
 /// Maximum idempotency records evicted by one tick.
@@ -180,7 +180,7 @@ pub const FOLDER_BYTES: usize = 4_096;
 /// The number of recent audit records kept in the replicated state.
 pub const AUDIT_RECORDS: u64 = 100_000;
 /// How long a command signature is valid: the command must be applied within this time.
-pub const PROOF_MS: u64 = 10 * 60 * 1_000;
+pub const COMMAND_SIGNATURE_MS: u64 = 10 * 60 * 1_000;
 /// The lifetime of an unseal ceremony. It allows time to wake up custodians.
 pub const CEREMONY_MS: u64 = 3_600 * 1_000;
 /// How long a challenge is valid: the share must sign it and the proof must be applied within this time.

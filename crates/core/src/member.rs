@@ -1,11 +1,11 @@
 //! Cluster members, the desired membership, join tokens and revoked certificates.
 
-use crate::canonical::Canonical;
-use crate::codec::Stored;
+use crate::canonical::CanonicalHasher;
+use crate::codec::Encodable;
 use crate::command::ReadmitMember;
 use crate::ids::MemberId;
 use crate::limits;
-use crate::outcome::{Bounded, NotReadmitted, Refusal};
+use crate::outcome::{LimitKind, ReadmissionRefusal, Refusal};
 use minicbor::{Decode, Encode};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -47,7 +47,7 @@ pub struct MembersRecord {
     pub successor: Option<u64>,
     /// The outstanding join tokens.
     #[n(3)]
-    pub invited: Vec<Invitation>,
+    pub invited: Vec<JoinInvitation>,
     /// The ids of removed nodes. They can never rejoin, because their certificates may be in anyone's hands.
     #[n(4)]
     pub removed: BTreeSet<u32>,
@@ -56,18 +56,18 @@ pub struct MembersRecord {
     pub revoked: Vec<RevokedCertificate>,
     /// Peer-assisted unseals after restarts, by the id of the member that received the wrapping keys.
     #[n(6)]
-    pub readmitted: BTreeMap<u64, Readmissions>,
+    pub readmitted: BTreeMap<u64, ReadmissionHistory>,
     /// Recently completed or withdrawn membership changes, newest last; `None` if there are none. A leader may have
     /// started a change before it was withdrawn.
     #[n(7)]
-    pub lately: Option<Vec<PastWish>>,
+    pub lately: Option<Vec<PastMembershipChange>>,
 }
 
-impl Stored for MembersRecord {}
+impl Encodable for MembersRecord {}
 
 /// A desired membership change that was completed or replaced by another.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct PastWish {
+pub struct PastMembershipChange {
     /// The member that the change concerned.
     #[n(0)]
     pub member: Member,
@@ -81,7 +81,7 @@ pub struct PastWish {
 
 /// An outstanding join token for a new node.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Invitation {
+pub struct JoinInvitation {
     /// The id of the node that may join.
     #[n(0)]
     pub node_id: u32,
@@ -107,7 +107,7 @@ pub struct RevokedCertificate {
 
 /// A member's recent readmissions (peer-assisted unseals), for rate limiting and replay protection.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub struct Readmissions {
+pub struct ReadmissionHistory {
     /// The member's start count at its latest readmission.
     #[n(0)]
     pub start: u64,
@@ -119,16 +119,16 @@ pub struct Readmissions {
     pub at_ms: Vec<u64>,
 }
 
-impl PastWish {
+impl PastMembershipChange {
     /// Whether a leader that was still acting on this change could have written the entry at `index`.
     fn is_recent(&self, index: u64) -> bool {
-        index <= self.until.saturating_add(limits::PAST_WISH_ENTRIES)
+        index <= self.until.saturating_add(limits::PAST_MEMBERSHIP_CHANGE_ENTRIES)
     }
 }
 
 /// Hashes the secret of a join token. The cluster stores only this hash.
 pub fn token_hash(secret: &[u8; 32]) -> [u8; 32] {
-    Canonical::new("conclave join token v1").bytes(secret).finish()
+    CanonicalHasher::new("conclave join token v1").bytes(secret).finish()
 }
 
 impl MembersRecord {
@@ -158,45 +158,45 @@ impl MembersRecord {
 
     /// The members that a Raft membership change at log index `index` may add or promote: those currently desired, and
     /// those desired until recently.
-    pub fn comes_by(&self, index: u64) -> impl Iterator<Item = &Member> {
-        let lately = self.lately_by(index, false);
+    pub fn allowed_joins_at(&self, index: u64) -> impl Iterator<Item = &Member> {
+        let lately = self.recent_changes_at(index, false);
         self.coming.iter().chain(lately).filter(|it| !self.removed.contains(&it.node_id))
     }
 
     /// Whether a Raft membership change at log index `index` may remove the members with this node id.
-    pub fn leaves_by(&self, index: u64, node_id: u32) -> bool {
-        let mut wished = self.leaving.iter().chain(self.lately_by(index, true));
+    pub fn allows_removal_at(&self, index: u64, node_id: u32) -> bool {
+        let mut wished = self.leaving.iter().chain(self.recent_changes_at(index, true));
         self.removed.contains(&node_id) || wished.any(|it| it.node_id == node_id)
     }
 
-    fn lately_by(&self, index: u64, leaves: bool) -> impl Iterator<Item = &Member> {
+    fn recent_changes_at(&self, index: u64, leaves: bool) -> impl Iterator<Item = &Member> {
         let lately = self.lately.iter().flatten();
         lately.filter(move |it| it.leaves == leaves && it.is_recent(index)).map(|it| &it.member)
     }
 
     /// Moves all pending changes for this node to the recent changes, as of the entry at `index`.
-    pub(crate) fn forget_wishes(&mut self, member: &Member, index: u64) {
+    pub(crate) fn retire_pending_changes(&mut self, member: &Member, index: u64) {
         let is_it = |wished: &mut Member| wished.node_id == member.node_id;
-        let past = |leaves| move |member| PastWish { member, leaves, until: index };
+        let past = |leaves| move |member| PastMembershipChange { member, leaves, until: index };
         let came = self.coming.extract_if(.., is_it).map(past(false));
         let left = self.leaving.extract_if(.., is_it).map(past(true));
-        let ended: Vec<PastWish> = came.chain(left).collect();
+        let ended: Vec<PastMembershipChange> = came.chain(left).collect();
         self.successor.take_if(|wished| *wished == member.member);
         let mut lately = self.lately.take().unwrap_or_default();
-        let is_repeated = |old: &PastWish| {
+        let is_repeated = |old: &PastMembershipChange| {
             ended.iter().any(|new| (&new.member, new.leaves) == (&old.member, old.leaves))
         };
         lately.retain(|old| old.is_recent(index) && !is_repeated(old));
         lately.extend(ended);
-        lately.drain(..lately.len().saturating_sub(limits::PAST_WISHES));
+        lately.drain(..lately.len().saturating_sub(limits::PAST_MEMBERSHIP_CHANGES));
         self.lately = Some(lately).filter(|all| !all.is_empty());
     }
 
     /// Records a desired join or promotion as of the entry at `index`, replacing the node's pending changes.
     pub(crate) fn awaits(&mut self, member: Member, index: u64) -> Result<(), Refusal> {
         self.check_number(member.node_id)?;
-        self.forget_wishes(&member, index);
-        Bounded::MembersComing.check(self.coming.len() + 1, limits::MEMBERS_COMING)?;
+        self.retire_pending_changes(&member, index);
+        LimitKind::MembersComing.check(self.coming.len() + 1, limits::JOINING_MEMBERS)?;
         self.coming.push(member);
         Ok(())
     }
@@ -216,11 +216,11 @@ impl MembersRecord {
             return Ok(());
         }
         if known.start >= start {
-            return Err(Refusal::NotReadmitted { why: NotReadmitted::OldStart });
+            return Err(Refusal::NotReadmitted { why: ReadmissionRefusal::OldStart });
         }
         known.at_ms.retain(is_recent);
         if known.at_ms.len() >= per_day as usize {
-            return Err(Refusal::NotReadmitted { why: NotReadmitted::TooOften });
+            return Err(Refusal::NotReadmitted { why: ReadmissionRefusal::TooOften });
         }
         known.at_ms.push(now_ms);
         (known.start, known.key) = (start, key);

@@ -11,20 +11,25 @@ mod renewal;
 mod seal;
 mod usage;
 
-pub use access::{BindingRecord, FormerSecret, PrincipalRecord, Session, TokenRecord};
+pub use access::{BindingRecord, FormerSecret, PrincipalRecord, SessionBinding, TokenRecord};
 pub use instances::{
-    Closing, Counts, ImportParams, InstanceRecord, PolicySweep, Quota, Retrievals, RingRecord,
+    ImportParams, InstanceClosure, InstanceRecord, KeyStateCounts, PolicySweep, Quota,
+    RetrievalLimit, RingRecord,
 };
 pub use keys::{
-    Deletion, Hold, KeyRecord, Origin, RegistrationRecord, Rotation, UsageLimit, VersionRecord,
+    Deletion, DeletionTimerHold, KeyRecord, MaterialOrigin, RegistrationRecord, Rotation,
+    UsageLimit, VersionRecord,
 };
-pub use machine::{BackupSchedule, HeldTime, KeptAudit, MachineRecord, MemoryRecord};
+pub use machine::{
+    AuditRetention, BackupSchedule, IdempotencySummary, MachineRecord, UnconfirmedClockJump,
+};
 pub use notices::{
-    DeliveryRecord, Destination, Failing, StandingAlarm, SubscriptionRecord, ToldAlarm, ToldAlarms,
+    DeliveryRecord, NotificationDestination, NotifiedAlarm, NotifiedAlarms, OngoingDeliveryFailure,
+    StandingAlarm, SubscriptionRecord,
 };
-pub use past::{EventKind, EventRecord, HistoryRecord, RecoveryNews, Tombstone};
+pub use past::{EventKind, EventRecord, HistoryRecord, RecoveryProgress, Tombstone};
 pub use recovery::{Recovery, RecoveryGoal};
-pub use renewal::{NewShares, NextEpoch, NextWrappingKey, Renewal, Rewrap, Stage};
-pub use seal::{CeremonyRecord, Drills, SealRecord};
+pub use renewal::{NextEpoch, NextWrappingKey, RekeyParams, Renewal, RenewalPhase, RewrapState};
+pub use seal::{CeremonyRecord, SealRecord, ShareDrillRecord};
 pub(crate) use usage::HOURS;
-pub use usage::{LastUse, Report, ReportsRecord, UsageRecord, Used, hour_of};
+pub use usage::{LastUse, OperationCount, UsageRecord, UsageReportId, UsageReportsRecord, hour_of};

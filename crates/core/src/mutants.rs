@@ -304,15 +304,15 @@ mod selection {
 
     /// Runs `f` with a mutant switched on for this thread: for tests of single functions.
     pub fn with<T>(mutant: Mutant, f: impl FnOnce() -> T) -> T {
-        let _off_at_the_end = SwitchOff;
+        let _off_at_the_end = MutantResetGuard;
         THREAD.set(Some(mutant));
         f()
     }
 
     /// A guard that disables the thread's mutant on drop, even if the test panics.
-    struct SwitchOff;
+    struct MutantResetGuard;
 
-    impl Drop for SwitchOff {
+    impl Drop for MutantResetGuard {
         fn drop(&mut self) {
             THREAD.set(None);
         }
@@ -327,7 +327,7 @@ mod selection {
 pub use selection::with;
 
 #[cfg(debug_assertions)]
-pub use table::{TableCell, with_flipped};
+pub use table::{LifecycleTableCell, with_flipped};
 
 #[cfg(debug_assertions)]
 pub(crate) use table::is_flipped;
@@ -336,39 +336,39 @@ pub(crate) use table::is_flipped;
 /// changing the state, and a timer has no effect.
 #[cfg(debug_assertions)]
 mod table {
-    use crate::lifecycle::{KeyAction, KeyState, Timer};
+    use crate::lifecycle::{KeyAction, KeyState, KeyTimer};
     use std::cell::Cell;
 
     /// A cell of the lifecycle table.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-    pub enum TableCell {
+    pub enum LifecycleTableCell {
         /// The result of an action in a state.
         Action(KeyState, KeyAction),
         /// The result of a timer in a state.
-        Timer(KeyState, Timer),
+        Timer(KeyState, KeyTimer),
     }
 
     thread_local! {
-        static FLIPPED: Cell<Option<TableCell>> = const { Cell::new(None) };
+        static FLIPPED: Cell<Option<LifecycleTableCell>> = const { Cell::new(None) };
     }
 
     /// Runs `f` with the result of one lifecycle table cell inverted for this thread.
-    pub fn with_flipped<T>(cell: TableCell, f: impl FnOnce() -> T) -> T {
-        let _back_at_the_end = FlipBack;
+    pub fn with_flipped<T>(cell: LifecycleTableCell, f: impl FnOnce() -> T) -> T {
+        let _back_at_the_end = FlippedCellGuard;
         FLIPPED.set(Some(cell));
         f()
     }
 
     /// A guard that restores the inverted table cell on drop, even if the test panics.
-    struct FlipBack;
+    struct FlippedCellGuard;
 
-    impl Drop for FlipBack {
+    impl Drop for FlippedCellGuard {
         fn drop(&mut self) {
             FLIPPED.set(None);
         }
     }
 
-    pub(crate) fn is_flipped(cell: TableCell) -> bool {
+    pub(crate) fn is_flipped(cell: LifecycleTableCell) -> bool {
         FLIPPED.get() == Some(cell)
     }
 }

@@ -3,16 +3,16 @@
 //! All events are in one queue, in which each recipient has its own position. An unreachable recipient therefore delays
 //! no other recipient and needs no extra storage.
 
-use crate::access::{Held, Resource};
+use crate::access::{HeldRoles, Resource};
 use crate::approvals;
 use crate::ids::{PrincipalId, RecipientId};
 use crate::limits;
 use crate::model::{
-    Destination, EventKind, EventRecord, PrincipalRecord, StandingAlarm, SubscriptionRecord,
-    ToldAlarm, ToldAlarms,
+    EventKind, EventRecord, NotificationDestination, NotifiedAlarm, NotifiedAlarms,
+    PrincipalRecord, StandingAlarm, SubscriptionRecord,
 };
 use crate::roles::Action;
-use crate::stamp::Stamp;
+use crate::stamp::EntryTime;
 use crate::state::State;
 use crate::topic::Topic;
 use std::collections::BTreeSet;
@@ -42,69 +42,74 @@ impl EventKind {
 
 /// A notification recipient: a subscription, or a principal with a mail address.
 #[derive(Clone, Debug)]
-pub struct Recipient {
+pub struct NotificationRecipient {
     /// The id of the subscription, or of the principal that has an address.
     pub id: RecipientId,
     /// The display name of the subscription or principal.
     pub name: String,
     /// The webhook or mail address that receives the notifications.
-    pub to: Destination,
+    pub to: NotificationDestination,
     topics: BTreeSet<Topic>,
     owner: PrincipalRecord,
-    held: Held,
+    held: HeldRoles,
 }
 
 /// Whether `owner` holds a stored role. Roles from JWT groups do not count: they are known only during a request.
-pub fn has_own_role(state: &State<'_>, owner: PrincipalId, now: Stamp) -> bool {
-    let held = |it: PrincipalRecord| Held::by(state, owner, &it.groups, now.rights_ms());
+pub fn has_own_role(state: &State<'_>, owner: PrincipalId, now: EntryTime) -> bool {
+    let held = |it: PrincipalRecord| HeldRoles::by(state, owner, &it.groups, now.rights_ms());
     state.principal(owner).is_some_and(|it| !held(it).is_empty())
 }
 
 /// Whether a stored role of `owner`, in any scope, permits notifications on `topic`.
-pub fn may_know_of(state: &State<'_>, owner: PrincipalId, topic: Topic, now: Stamp) -> bool {
-    let held = |it: PrincipalRecord| Held::by(state, owner, &it.groups, now.rights_ms());
+pub fn may_know_of(state: &State<'_>, owner: PrincipalId, topic: Topic, now: EntryTime) -> bool {
+    let held = |it: PrincipalRecord| HeldRoles::by(state, owner, &it.groups, now.rights_ms());
     let Some(held) = state.principal(owner).map(held) else { return false };
     // Approval topics list no action: eligibility to approve is checked for each request.
-    let told_to = topic.told_to();
+    let told_to = topic.required_actions();
     told_to.is_empty() || told_to.iter().any(|action| held.scopes(*action).next().is_some())
 }
 
-impl Recipient {
+impl NotificationRecipient {
     /// Returns all recipients, with their owners' roles as of `now`.
-    pub fn all(state: &State<'_>, now: Stamp) -> Vec<Recipient> {
+    pub fn all(state: &State<'_>, now: EntryTime) -> Vec<NotificationRecipient> {
         let subscriptions = state.subscriptions();
-        let subscribed = subscriptions.into_iter().filter_map(|it| Recipient::of(state, it, now));
+        let subscribed =
+            subscriptions.into_iter().filter_map(|it| NotificationRecipient::of(state, it, now));
         let principals = state.principals(None, usize::MAX);
         let addressed = principals.into_iter().filter_map(|owner| {
-            let to = Destination::Mail(owner.mail.clone()?);
+            let to = NotificationDestination::Mail(owner.mail.clone()?);
             let (id, name) = (RecipientId(owner.id.0), owner.name.clone());
-            Some(Recipient::new(state, (id, name), to, BTreeSet::new(), owner, now))
+            Some(NotificationRecipient::new(state, (id, name), to, BTreeSet::new(), owner, now))
         });
         subscribed.chain(addressed).collect()
     }
 
     /// Returns the recipient for a subscription; `None` if its owner no longer exists.
-    pub fn of(state: &State<'_>, record: SubscriptionRecord, now: Stamp) -> Option<Recipient> {
+    pub fn of(
+        state: &State<'_>,
+        record: SubscriptionRecord,
+        now: EntryTime,
+    ) -> Option<NotificationRecipient> {
         let owner = state.principal(record.owner)?;
         let SubscriptionRecord { id, name, to, topics, .. } = record;
-        Some(Recipient::new(state, (id, name), to, topics, owner, now))
+        Some(NotificationRecipient::new(state, (id, name), to, topics, owner, now))
     }
 
     fn new(
         state: &State<'_>,
         (id, name): (RecipientId, String),
-        to: Destination,
+        to: NotificationDestination,
         topics: BTreeSet<Topic>,
         owner: PrincipalRecord,
-        now: Stamp,
-    ) -> Recipient {
-        let held = Held::by(state, owner.id, &owner.groups, now.rights_ms());
-        Recipient { id, name, to, topics, owner, held }
+        now: EntryTime,
+    ) -> NotificationRecipient {
+        let held = HeldRoles::by(state, owner.id, &owner.groups, now.rights_ms());
+        NotificationRecipient { id, name, to, topics, owner, held }
     }
 
     /// Whether the recipient is a mail address rather than a webhook.
-    pub fn is_told_by_mail(&self) -> bool {
-        matches!(self.to, Destination::Mail(_))
+    pub fn is_mail_recipient(&self) -> bool {
+        matches!(self.to, NotificationDestination::Mail(_))
     }
 
     /// The principal that owns the recipient.
@@ -124,13 +129,13 @@ impl Recipient {
     }
 
     /// Whether the recipient should be notified of `event`.
-    pub fn is_told(&self, state: &State<'_>, event: &EventRecord, now: Stamp) -> bool {
+    pub fn should_notify(&self, state: &State<'_>, event: &EventRecord, now: EntryTime) -> bool {
         let topic = event.kind.topic();
         let wants = self.topics.is_empty() || self.topics.contains(&topic);
         (wants || topic == Topic::Recovery) && self.has_rights() && self.may_know(state, event, now)
     }
 
-    fn may_know(&self, state: &State<'_>, event: &EventRecord, now: Stamp) -> bool {
+    fn may_know(&self, state: &State<'_>, event: &EventRecord, now: EntryTime) -> bool {
         if let EventKind::ApprovalWaits { approval } = event.kind {
             let waiting = state.approval(approval);
             return waiting.is_some_and(|it| approvals::awaits(state, &self.owner, &it, now));
@@ -143,36 +148,36 @@ impl Recipient {
             _ => Resource::Cluster,
         };
         let permits = |action: &Action| self.held.permit(*action, on).is_ok();
-        event.kind.topic().told_to().iter().any(permits)
+        event.kind.topic().required_actions().iter().any(permits)
     }
 }
 
 /// The alarms that were raised or cleared since recipients were last notified.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct AlarmNews {
+pub struct AlarmChanges {
     /// Newly raised alarms.
     pub raised: Vec<StandingAlarm>,
     /// Newly cleared alarms.
     pub over: Vec<StandingAlarm>,
 }
 
-impl ToldAlarms {
+impl NotifiedAlarms {
     /// Compares the active alarms with those already notified. A flapping alarm is reported at most once an hour.
-    pub fn news(&self, standing: &[StandingAlarm], now_ms: u64) -> AlarmNews {
+    pub fn news(&self, standing: &[StandingAlarm], now_ms: u64) -> AlarmChanges {
         let is_new = |alarm: &&StandingAlarm| {
             self.0.get(alarm).is_none_or(|told| told.over && told.is_old(now_ms))
         };
         let over = self.0.iter().filter(|(alarm, told)| !told.over && !standing.contains(alarm));
-        AlarmNews {
+        AlarmChanges {
             raised: standing.iter().filter(is_new).cloned().collect(),
             over: over.map(|(alarm, _)| alarm.clone()).collect(),
         }
     }
 
-    pub(crate) fn tell(&mut self, news: &AlarmNews, now_ms: u64) {
+    pub(crate) fn tell(&mut self, news: &AlarmChanges, now_ms: u64) {
         self.0.retain(|_, told| !(told.over && told.is_old(now_ms)));
         for alarm in &news.raised {
-            self.0.insert(alarm.clone(), ToldAlarm { at_ms: now_ms, over: false });
+            self.0.insert(alarm.clone(), NotifiedAlarm { at_ms: now_ms, over: false });
         }
         for alarm in &news.over {
             if let Some(told) = self.0.get_mut(alarm) {
@@ -182,14 +187,14 @@ impl ToldAlarms {
     }
 }
 
-impl AlarmNews {
+impl AlarmChanges {
     /// Whether no alarm was raised or cleared.
     pub fn is_empty(&self) -> bool {
         self.raised.is_empty() && self.over.is_empty()
     }
 }
 
-impl ToldAlarm {
+impl NotifiedAlarm {
     fn is_old(self, now_ms: u64) -> bool {
         now_ms >= self.at_ms.saturating_add(limits::HOUR_MS)
     }

@@ -25,7 +25,7 @@ pub enum Operation {
     #[n(6)]
     ExportKey = 6,
     /// Any other call that a node refused. The reason begins with the name of the call, see
-    /// [`crate::journal::Use::names`].
+    /// [`crate::journal::JournalRecord::names`].
     #[n(7)]
     Call = 7,
     /// A caller downloaded a backup.

@@ -5,8 +5,8 @@ mod refusal;
 mod words;
 
 pub use ceremony::CeremonyProblem;
-pub use refusal::{Refusal, one_or_other};
-pub use words::{Bounded, KindProblem, NotReadmitted, ObjectKind, VersionProblem};
+pub use refusal::{Refusal, join_with_or};
+pub use words::{KeyKindProblem, LimitKind, ObjectKind, ReadmissionRefusal, VersionProblem};
 
 use crate::codec::decoded_here;
 use crate::grant::Scope;
@@ -266,11 +266,11 @@ pub enum Effect {
 
 impl Outcome {
     /// Whether this outcome holds for all attempts with the same request id, not only for this attempt. See
-    /// [`Refusal::speaks_for_earlier_attempts`].
-    pub fn speaks_for_earlier_attempts(&self) -> bool {
+    /// [`Refusal::covers_earlier_attempts`].
+    pub fn covers_earlier_attempts(&self) -> bool {
         match self {
             Outcome::Done(_) => true,
-            Outcome::Refused(refusal) => refusal.speaks_for_earlier_attempts(),
+            Outcome::Refused(refusal) => refusal.covers_earlier_attempts(),
         }
     }
 }

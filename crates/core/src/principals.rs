@@ -7,14 +7,14 @@ use crate::mutants::Mutant;
 use crate::outcome::{ObjectKind, Refusal};
 use crate::records::Table;
 use crate::state::StateMut;
-use crate::step::Step;
+use crate::step::ApplyContext;
 
 pub(crate) fn find(state: &StateMut<'_>, id: PrincipalId) -> Result<PrincipalRecord, Refusal> {
     state.read().principal(id).ok_or(Refusal::NotFound { what: ObjectKind::Principal })
 }
 
 /// Marks expired tokens and deletes long-expired ones, up to a bound. Returns how many were processed.
-pub(crate) fn end_tokens(step: &mut Step<'_, '_>) -> u32 {
+pub(crate) fn end_tokens(step: &mut ApplyContext) -> u32 {
     if Mutant::DeadTokensCount.active() {
         return 0;
     }

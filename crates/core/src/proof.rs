@@ -5,15 +5,15 @@
 //! One signature covers a batch of proposals: it signs the root of a Merkle tree, and each proposal carries its path to
 //! the root.
 
-use crate::canonical::Canonical;
-use crate::codec::{self, Stored};
+use crate::canonical::CanonicalHasher;
+use crate::codec::{self, Encodable};
 use crate::command::Command;
 use crate::entry::{Caller, Proposal};
 use crate::limits;
 use crate::mutants::Mutant;
 use crate::outcome::Refusal;
-use crate::rules::GivenBy;
-use crate::step::Step;
+use crate::rules::RequiredCaller;
+use crate::step::ApplyContext;
 use crate::wrapped::WrappedMaterial;
 use aws_lc_rs::signature::{ED25519, UnparsedPublicKey};
 use minicbor::{Decode, Encode};
@@ -40,7 +40,7 @@ impl CommandKey {
 
 /// A proposal's command signature, with the Merkle path from the proposal to the signed root.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Proof {
+pub struct CommandSignature {
     /// When the batch was signed, in unscaled cluster time (unaffected by the development clock rate).
     #[n(0)]
     pub at_ms: u64,
@@ -58,7 +58,7 @@ pub struct Proof {
     pub signature: [u8; 64],
 }
 
-impl Proof {
+impl CommandSignature {
     /// Computes the Merkle root from `leaf` and the path; `None` if the path does not fit the leaf's position.
     fn root(&self, leaf: [u8; 32]) -> Option<[u8; 32]> {
         let (mut hash, mut place, mut of) = (leaf, self.place, self.of);
@@ -78,7 +78,7 @@ impl Proof {
 pub fn digest(proposal: &Proposal) -> [u8; 32] {
     let Proposal { caller, request, request_digest, seen_index, command, proof: _, source, reason } =
         proposal;
-    let mut form = Canonical::new("conclave proposal v1");
+    let mut form = CanonicalHasher::new("conclave proposal v1");
     form.bytes(&codec::encode(caller))
         .bytes(request.bytes())
         .bytes(request_digest)
@@ -111,12 +111,12 @@ pub fn tree(digests: &[[u8; 32]]) -> ([u8; 32], Vec<Vec<[u8; 32]>>) {
 }
 
 fn pair(left: [u8; 32], right: [u8; 32]) -> [u8; 32] {
-    Canonical::new("conclave pair v1").bytes(&left).bytes(&right).finish()
+    CanonicalHasher::new("conclave pair v1").bytes(&left).bytes(&right).finish()
 }
 
 /// The bytes to sign for a batch: a domain separation prefix and a hash of the time, root and lineage.
 pub fn message(lineage: Option<&[u8; 16]>, at_ms: u64, root: &[u8; 32]) -> Vec<u8> {
-    let mut form = Canonical::new("conclave commands v1");
+    let mut form = CanonicalHasher::new("conclave commands v1");
     form.number(at_ms).bytes(root);
     if let Some(lineage) = lineage {
         form.bytes(lineage);
@@ -129,17 +129,19 @@ impl Proposal {
     pub fn needs_proof(&self) -> bool {
         let is_of_a_principal = matches!(self.caller, Caller::Principal { .. });
         match self.command.rules().about().given_by {
-            GivenBy::Principal(_) | GivenBy::AnyPrincipal => true,
+            RequiredCaller::Principal(_) | RequiredCaller::AnyPrincipal => true,
             // Ticks need no signature, because timers must also run in a sealed cluster.
-            GivenBy::Cluster => is_of_a_principal || !matches!(self.command, Command::Tick(_)),
+            RequiredCaller::Cluster => {
+                is_of_a_principal || !matches!(self.command, Command::Tick(_))
+            }
             // Custodian commands are signed by shares instead.
-            GivenBy::Custodian => is_of_a_principal,
+            RequiredCaller::Custodian => is_of_a_principal,
         }
     }
 }
 
 /// Verifies a proposal's command signature, and that it has one if required.
-pub(crate) fn check(step: &Step<'_, '_>, proposal: &Proposal) -> Result<(), Refusal> {
+pub(crate) fn check(step: &ApplyContext, proposal: &Proposal) -> Result<(), Refusal> {
     let Some(key) = step.machine.command_key else { return Ok(()) };
     let is_free = || !proposal.needs_proof() || Mutant::ProofsOptional.active();
     let Some(proof) = &proposal.proof else {
@@ -154,7 +156,7 @@ pub(crate) fn check(step: &Step<'_, '_>, proposal: &Proposal) -> Result<(), Refu
         return Err(Refusal::NotProven);
     }
     // Signatures expire, so a command cannot be delayed, or replayed after its idempotency record is evicted.
-    let is_old = step.time.unscaled_ms > proof.at_ms.saturating_add(limits::PROOF_MS);
+    let is_old = step.time.unscaled_ms > proof.at_ms.saturating_add(limits::COMMAND_SIGNATURE_MS);
     if is_old && !Mutant::OldProofsCount.active() { Err(Refusal::NotProven) } else { Ok(()) }
 }
 
@@ -174,7 +176,7 @@ fn is_signed(key: &[u8; 32], message: &[u8], signature: &[u8; 64]) -> bool {
     is_good
 }
 
-impl Stored for CommandKey {}
+impl Encodable for CommandKey {}
 
 #[cfg(test)]
 mod tests {
@@ -187,18 +189,22 @@ mod tests {
             let (root, paths) = tree(&leaves);
             for (place, path) in (0..).zip(paths) {
                 let signature = [0; 64];
-                let proof = Proof { at_ms: 1, place, of: count, path, signature };
+                let proof = CommandSignature { at_ms: 1, place, of: count, path, signature };
                 assert_eq!(proof.root(leaves[place as usize]), Some(root), "{place} of {count}");
                 let others = (0..count).filter(|other| *other != place);
                 for other in others {
-                    let elsewhere = Proof { place: other, ..proof.clone() };
+                    let elsewhere = CommandSignature { place: other, ..proof.clone() };
                     assert_ne!(elsewhere.root(leaves[place as usize]), Some(root));
                 }
-                let long = Proof { path: [&proof.path[..], &[[7; 32]]].concat(), ..proof.clone() };
+                let long = CommandSignature {
+                    path: [&proof.path[..], &[[7; 32]]].concat(),
+                    ..proof.clone()
+                };
                 assert_eq!(long.root(leaves[place as usize]), None);
             }
         }
-        let none = Proof { at_ms: 1, place: 0, of: 0, path: Vec::new(), signature: [0; 64] };
+        let none =
+            CommandSignature { at_ms: 1, place: 0, of: 0, path: Vec::new(), signature: [0; 64] };
         assert_eq!(none.root([1; 32]), Some([1; 32]), "one alone");
     }
 }

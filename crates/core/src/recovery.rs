@@ -4,15 +4,15 @@ use crate::approvals::{ApprovalRecord, ApprovalState};
 use crate::features;
 use crate::ids::{ApprovalId, CeremonyId};
 use crate::limits;
-use crate::model::{EventKind, Recovery, RecoveryGoal, RecoveryNews, SealRecord};
+use crate::model::{EventKind, Recovery, RecoveryGoal, RecoveryProgress, SealRecord};
 use crate::outcome::{CeremonyProblem, ObjectKind, Refusal};
 use crate::seal;
-use crate::step::Step;
+use crate::step::ApplyContext;
 use std::collections::BTreeSet;
 
 /// Starts a recovery signed by share `index`. Each share can start one, so no custodian can block the others.
 pub(crate) fn start(
-    step: &mut Step<'_, '_>,
+    step: &mut ApplyContext,
     seal: &mut SealRecord,
     goal: RecoveryGoal,
     index: u8,
@@ -41,7 +41,7 @@ pub(crate) fn start(
 
 /// Adds a share's vote for a recovery. Reaching the threshold starts the public delay.
 pub(crate) fn sign(
-    step: &mut Step<'_, '_>,
+    step: &mut ApplyContext,
     seal: &mut SealRecord,
     id: CeremonyId,
     index: u8,
@@ -70,14 +70,17 @@ pub(crate) fn sign(
         let due_at_ms = step.now_ms.saturating_add(limits::RECOVERY_DELAY_MS);
         recovery.due_at_ms = Some(due_at_ms);
         seal.recoveries = Some(vec![recovery.clone()]);
-        step.announce(None, EventKind::Recovery { goal, news: RecoveryNews::Begun { due_at_ms } });
+        step.announce(
+            None,
+            EventKind::Recovery { goal, news: RecoveryProgress::Begun { due_at_ms } },
+        );
     }
     Ok(())
 }
 
 /// Adds a share's vote against a recovery. Reaching the threshold stops the recovery.
 pub(crate) fn object(
-    step: &mut Step<'_, '_>,
+    step: &mut ApplyContext,
     seal: &mut SealRecord,
     id: CeremonyId,
     index: u8,
@@ -91,12 +94,12 @@ pub(crate) fn object(
 
 /// Stops the recoveries that match `which`, and raises an event if the start of one had been announced.
 pub(crate) fn stop(
-    step: &mut Step<'_, '_>,
+    step: &mut ApplyContext,
     seal: &mut SealRecord,
     which: impl Fn(&Recovery) -> bool,
 ) {
     if let Some((Recovery { goal, .. }, _)) = seal.delayed_recovery().filter(|(it, _)| which(it)) {
-        step.announce(None, EventKind::Recovery { goal: *goal, news: RecoveryNews::Stopped });
+        step.announce(None, EventKind::Recovery { goal: *goal, news: RecoveryProgress::Stopped });
     }
     for recovery in seal.recoveries.iter().flatten().filter(|it| which(it)) {
         if let RecoveryGoal::Approval(id) = recovery.goal
@@ -111,14 +114,14 @@ pub(crate) fn stop(
 }
 
 /// Keeps an approval request open for `held_ms` from now, so that its expiry cannot prevent a recovery.
-pub(crate) fn hold(step: &mut Step<'_, '_>, mut request: ApprovalRecord, held_ms: u64) {
+pub(crate) fn hold(step: &mut ApplyContext, mut request: ApprovalRecord, held_ms: u64) {
     if holds_requests(step) {
         request.held_until_ms = Some(step.time.approvals_ms().saturating_add(held_ms));
         step.state.put_approval(&request);
     }
 }
 
-fn holds_requests(step: &Step<'_, '_>) -> bool {
+fn holds_requests(step: &ApplyContext) -> bool {
     step.machine.feature_level() >= features::ACCEPTED_APPROVERS
 }
 
@@ -134,7 +137,7 @@ pub(crate) fn find(
 }
 
 /// Looks up an approval request that is still waiting for approvals.
-pub(crate) fn open_request(step: &Step<'_, '_>, id: ApprovalId) -> Result<ApprovalRecord, Refusal> {
+pub(crate) fn open_request(step: &ApplyContext, id: ApprovalId) -> Result<ApprovalRecord, Refusal> {
     let state = step.read();
     let request = state.approval(id).ok_or(Refusal::NotFound { what: ObjectKind::Approval })?;
     match request.state_at(&state, step.time.approvals_ms()) {

@@ -1,12 +1,12 @@
-//! Helpers shared by the commands of a renewal (rekey or wrapping-key rotation). [`Stage`] lists the stages.
+//! Helpers shared by the commands of a renewal (rekey or wrapping-key rotation). [`RenewalPhase`] lists the stages.
 
-use crate::audit::{self, NewRecord};
-use crate::facts::Facts;
+use crate::audit::{self, AuditRecordDraft};
+use crate::facts::AuditFacts;
 use crate::ids::CeremonyId;
-use crate::model::{Drills, EventKind, Renewal, SealRecord, Stage};
+use crate::model::{EventKind, Renewal, RenewalPhase, SealRecord, ShareDrillRecord};
 use crate::outcome::{CeremonyProblem, Refusal};
 use crate::recovery;
-use crate::step::Step;
+use crate::step::ApplyContext;
 
 impl SealRecord {
     /// Returns the renewal with this id if it is still waiting for custodians.
@@ -36,7 +36,7 @@ impl SealRecord {
     }
 
     /// Moves the renewal to `stage` and records the time of this progress.
-    pub(crate) fn enter(&mut self, stage: Stage, now_ms: u64) {
+    pub(crate) fn enter(&mut self, stage: RenewalPhase, now_ms: u64) {
         if let Some(renewal) = &mut self.renewal {
             (renewal.stage, renewal.moved_ms) = (stage, now_ms);
         }
@@ -44,9 +44,12 @@ impl SealRecord {
 }
 
 /// Replaces the old shares with the rekey's new ones. One record changes, so a crash leaves exactly one set valid.
-pub(crate) fn switch(step: &mut Step<'_, '_>, seal: &mut SealRecord) -> Result<(), Refusal> {
-    let Some(Renewal { shares: Some(plan), stage: Stage::Proving { epoch, key, proven }, .. }) =
-        seal.renewal.clone()
+pub(crate) fn switch(step: &mut ApplyContext, seal: &mut SealRecord) -> Result<(), Refusal> {
+    let Some(Renewal {
+        shares: Some(plan),
+        stage: RenewalPhase::Proving { epoch, key, proven },
+        ..
+    }) = seal.renewal.clone()
     else {
         return Err(CeremonyProblem::TooFewProofs.into());
     };
@@ -59,15 +62,21 @@ pub(crate) fn switch(step: &mut Step<'_, '_>, seal: &mut SealRecord) -> Result<(
     seal.wrapping_keys = epoch.wrapping_keys;
     seal.last_proven_ms =
         (1..=plan.shares).map(|at| proven.contains(&at).then_some(now_ms)).collect();
-    seal.drills = Some(Drills::since(now_ms));
+    seal.drills = Some(ShareDrillRecord::since(now_ms));
     // Abort the ceremonies and recoveries that the old shares started.
     seal.ceremony = None;
     recovery::stop(step, seal, |_| true);
-    seal.enter(Stage::Distributing(key), now_ms);
+    seal.enter(RenewalPhase::Distributing(key), now_ms);
     step.announce(None, EventKind::Rekey { epoch: Some(seal.epoch) });
     let (index, principal, request) = (step.index, step.principal, step.request);
-    let draft =
-        NewRecord { index, principal, action: "SwitchShares", key: None, refused: None, request };
-    audit::append_with(step.state, step.machine, draft, None, Facts::one("epoch", seal.epoch));
+    let draft = AuditRecordDraft {
+        index,
+        principal,
+        action: "SwitchShares",
+        key: None,
+        refused: None,
+        request,
+    };
+    audit::append_with(step.state, step.machine, draft, None, AuditFacts::one("epoch", seal.epoch));
     Ok(())
 }

@@ -2,9 +2,9 @@
 //! them together.
 
 use crate::alarms::{Alarm, AlarmKind};
-use crate::audit::AuditFiles;
-use crate::digest::Touched;
-use crate::entry::{Proposal, Stamp};
+use crate::audit::AuditFileProgress;
+use crate::digest::TouchedRecordKey;
+use crate::entry::{EntryTime, Proposal};
 use crate::ids::MemberId;
 pub use crate::member::Member;
 use crate::outcome::Applied;
@@ -35,7 +35,7 @@ pub trait Replica: Send + Sync + 'static {
 
     /// This node's local estimate of cluster time. Decisions based on it must be checked again with the time of a read
     /// barrier or log entry.
-    fn time(&self) -> Stamp;
+    fn time(&self) -> EntryTime;
 
     /// The newest applied state. Short-lived: drop it within the request.
     fn state(&self) -> Box<dyn StateRead>;
@@ -61,7 +61,7 @@ pub trait Replica: Send + Sync + 'static {
     ) -> BoxFuture<'_, Vec<(Member, Result<NodeReport, Unavailable>)>>;
 
     /// Writes a snapshot of the newest state without blocking other work. In-memory replicas do not support this.
-    fn copy_state(&self) -> BoxFuture<'_, std::io::Result<Arc<dyn StateCopy>>> {
+    fn copy_state(&self) -> BoxFuture<'_, std::io::Result<Arc<dyn StateSnapshotFile>>> {
         Box::pin(async { Err(std::io::ErrorKind::Unsupported.into()) })
     }
 
@@ -71,11 +71,11 @@ pub trait Replica: Send + Sync + 'static {
         &self,
         _index: u64,
         _max_bytes: usize,
-    ) -> BoxFuture<'_, Option<Vec<LogBytes>>> {
+    ) -> BoxFuture<'_, Option<Vec<EncodedLogEntry>>> {
         Box::pin(async { None })
     }
 
-    /// Sends a seal protocol message to another member, and returns the response of its [`PeerSeal`].
+    /// Sends a seal protocol message to another member, and returns the response of its [`PeerSealHandler`].
     fn send_seal_message(
         &self,
         to: MemberId,
@@ -85,10 +85,10 @@ pub trait Replica: Send + Sync + 'static {
 }
 
 /// A log index and the encoded entry at that index.
-pub type LogBytes = (u64, Arc<[u8]>);
+pub type EncodedLogEntry = (u64, Arc<[u8]>);
 
 /// A snapshot of one applied state, in a temporary file that is deleted on drop.
-pub trait StateCopy: Send + Sync {
+pub trait StateSnapshotFile: Send + Sync {
     /// The index of the last log entry in the snapshot.
     fn index(&self) -> u64;
 
@@ -113,9 +113,9 @@ pub trait StateRead: RecordsRead + Send + Sync {
 
 /// Notifies caches of state changes. The applier calls it in log order, **before** it publishes the applied index to
 /// read barriers.
-pub trait Observer: Send + Sync + 'static {
+pub trait ApplyObserver: Send + Sync + 'static {
     /// Entries up to `index` were applied; `records` is the state after them.
-    fn applied(&self, records: &dyn RecordsRead, index: u64, touched: &[Touched]);
+    fn applied(&self, records: &dyn RecordsRead, index: u64, touched: &[TouchedRecordKey]);
 
     /// A snapshot replaced the state, so all cached data is stale. Also called once at startup.
     fn installed(&self, records: &dyn RecordsRead, index: u64);
@@ -125,9 +125,9 @@ pub trait Observer: Send + Sync + 'static {
 }
 
 /// The node's seal logic as the Raft layer uses it: handles peers' seal messages and signs proposals.
-pub trait PeerSeal: Send + Sync + 'static {
+pub trait PeerSealHandler: Send + Sync + 'static {
     /// Handles a seal protocol message from a member whose certificate was verified.
-    fn answer(&self, from: Started, message: Vec<u8>) -> BoxFuture<'_, Vec<u8>>;
+    fn answer(&self, from: MemberIncarnation, message: Vec<u8>) -> BoxFuture<'_, Vec<u8>>;
 
     /// Whether this node is sealed and therefore cannot use keys.
     fn is_sealed(&self) -> bool;
@@ -142,7 +142,7 @@ pub trait PeerSeal: Send + Sync + 'static {
 
 /// One incarnation of a member: its id and how often it has started on its data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Started {
+pub struct MemberIncarnation {
     /// The member id.
     pub member: MemberId,
     /// The start count, including the current start; 1 for the first.
@@ -157,7 +157,7 @@ pub struct Barrier {
     pub index: u64,
     /// The leader's time when it issued the read index.
     #[n(1)]
-    pub time: Stamp,
+    pub time: EntryTime,
 }
 
 /// A node's Raft role.
@@ -227,10 +227,10 @@ pub struct NodeReport {
     pub certificate_over_ms: Option<u64>,
     /// The node's view of cluster time; `None` below feature level 3.
     #[n(14)]
-    pub time: Option<KnownTime>,
+    pub time: Option<ClusterTimeReport>,
     /// How far the node has written its audit files; `None` below feature level 7.
     #[n(15)]
-    pub audit: Option<AuditFiles>,
+    pub audit: Option<AuditFileProgress>,
 }
 
 impl NodeReport {
@@ -242,10 +242,10 @@ impl NodeReport {
 
 /// A node's view of cluster time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct KnownTime {
+pub struct ClusterTimeReport {
     /// The latest cluster time that the node knows.
     #[n(0)]
-    pub latest: Stamp,
+    pub latest: EntryTime,
     /// The latest cluster time that the node knew when its machine booted, in milliseconds since the Unix epoch. The
     /// machine could not measure its downtime after that.
     #[n(1)]

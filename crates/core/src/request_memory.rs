@@ -1,20 +1,20 @@
 //! The idempotency table: requests with the same id have one effect and one response, even across leader changes,
 //! snapshots and restarts.
 
-use crate::codec::Stored;
+use crate::codec::Encodable;
 use crate::ids::{PrincipalId, RequestId};
 use crate::limits;
-use crate::model::{MachineRecord, MemoryRecord};
+use crate::model::{IdempotencySummary, MachineRecord};
 use crate::mutants::Mutant;
 use crate::outcome::{Applied, Outcome, Refusal};
 use crate::records::Table;
 use crate::state::{State, StateMut};
-use crate::step::Step;
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// The stored outcome of a request, which is returned to retries.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-struct Remembered {
+struct IdempotencyRecord {
     #[cbor(n(0), with = "minicbor::bytes")]
     digest: [u8; 32],
     #[n(1)]
@@ -25,16 +25,16 @@ struct Remembered {
     outcome: Outcome,
 }
 
-impl Stored for Remembered {}
+impl Encodable for IdempotencyRecord {}
 
 /// Returns the stored response to the request with this id and body digest, if there is one.
-pub fn first_answer(
+pub fn stored_response(
     state: &State<'_>,
     principal: PrincipalId,
     request: RequestId,
     digest: [u8; 32],
 ) -> Option<Applied> {
-    let first: Remembered = state.read(Table::Requests, &memory_key(principal, request))?;
+    let first: IdempotencyRecord = state.read(Table::Requests, &memory_key(principal, request))?;
     let outcome = first.outcome;
     (first.digest == digest).then_some(Applied { index: first.index, replayed: true, outcome })
 }
@@ -59,18 +59,18 @@ pub struct UsedRequestId {
 pub fn mark_used(state: &mut StateMut<'_>, used: &UsedRequestId) {
     let UsedRequestId { principal, request, digest, index, at_ms } = *used;
     let outcome = Outcome::Refused(Refusal::RequestIdReused);
-    let remembered = Remembered { digest, index, at_ms, outcome };
+    let remembered = IdempotencyRecord { digest, index, at_ms, outcome };
     state.insert(Table::Requests, &memory_key(principal, request), &remembered);
     state.add_to_order(principal, index, request);
     let before = state.read().memory(principal);
     let oldest_ms = if before.requests == 0 { at_ms } else { before.oldest_ms };
-    let memory = MemoryRecord { requests: before.requests + 1, oldest_ms, ..before };
-    state.put_memory(principal, &before, &memory);
+    let memory = IdempotencySummary { requests: before.requests + 1, oldest_ms, ..before };
+    state.put_idempotency_summary(principal, &before, &memory);
 }
 
 /// The fields by which the idempotency table recognizes a retried request.
 #[derive(Clone, Copy)]
-pub(crate) struct Asked {
+pub(crate) struct RequestFingerprint {
     pub(crate) principal: PrincipalId,
     pub(crate) request: RequestId,
     /// The digest of the request body, which a retry must match.
@@ -80,13 +80,16 @@ pub(crate) struct Asked {
 }
 
 /// Looks up a request. Returns its stored response, a refusal, or `None` if the request is new.
-pub(crate) fn recall(state: &StateMut<'_>, asked: Asked) -> Option<Result<Applied, Refusal>> {
+pub(crate) fn recall(
+    state: &StateMut<'_>,
+    asked: RequestFingerprint,
+) -> Option<Result<Applied, Refusal>> {
     if Mutant::ForgetRequests.active() {
         return None;
     }
     let principal = asked.principal;
     let key = memory_key(principal, asked.request);
-    let found: Option<Remembered> = state.read().read(Table::Requests, &key);
+    let found: Option<IdempotencyRecord> = state.read().read(Table::Requests, &key);
     match found {
         Some(first) if first.digest != asked.digest => Some(Err(Refusal::RequestIdReused)),
         Some(first) => {
@@ -102,9 +105,9 @@ pub(crate) fn recall(state: &StateMut<'_>, asked: Asked) -> Option<Result<Applie
 }
 
 /// Stores a request's outcome, and evicts a bounded number of the same principal's old or excess records.
-pub(crate) fn remember(step: &mut Step<'_, '_>, asked: Asked, outcome: &Outcome) {
-    let Asked { principal, request, digest, .. } = asked;
-    let remembered = Remembered {
+pub(crate) fn remember(step: &mut ApplyContext, asked: RequestFingerprint, outcome: &Outcome) {
+    let RequestFingerprint { principal, request, digest, .. } = asked;
+    let remembered = IdempotencyRecord {
         digest,
         index: step.index,
         at_ms: step.time.unscaled_ms,
@@ -124,11 +127,11 @@ pub(crate) fn remember(step: &mut Step<'_, '_>, asked: Asked, outcome: &Outcome)
     memory.requests += 1;
     step.machine.remembered += 1;
     forget(step, principal, &mut memory, limits::REQUESTS_DROPPED_PER_ENTRY);
-    step.state.put_memory(principal, &before, &memory);
+    step.state.put_idempotency_summary(principal, &before, &memory);
 }
 
 /// Evicts a bounded number of expired idempotency records of idle principals. Returns the number of principals processed.
-pub(crate) fn forget_old(step: &mut Step<'_, '_>) -> u32 {
+pub(crate) fn forget_old(step: &mut ApplyContext) -> u32 {
     let mut left = limits::REQUESTS_DROPPED_PER_TICK;
     let mut principals = 0;
     for (_, id) in step.read().due(Table::MemoryEnds, step.time.unscaled_ms, left) {
@@ -139,7 +142,7 @@ pub(crate) fn forget_old(step: &mut Step<'_, '_>) -> u32 {
         let before = step.read().memory(principal);
         let mut memory = before;
         left -= forget(step, principal, &mut memory, left);
-        step.state.put_memory(principal, &before, &memory);
+        step.state.put_idempotency_summary(principal, &before, &memory);
         principals += 1;
     }
     principals
@@ -148,15 +151,16 @@ pub(crate) fn forget_old(step: &mut Step<'_, '_>) -> u32 {
 /// Evicts up to `most` of a principal's oldest records, and returns how many. Reads nothing unless a record has expired
 /// or the principal is over its limit.
 fn forget(
-    step: &mut Step<'_, '_>,
+    step: &mut ApplyContext,
     principal: PrincipalId,
-    memory: &mut MemoryRecord,
+    memory: &mut IdempotencySummary,
     most: usize,
 ) -> usize {
     for forgotten in 0..most {
         let are_too_many = memory.requests > room(step.machine);
-        let is_too_old =
-            |at_ms: u64| step.time.unscaled_ms >= at_ms.saturating_add(limits::REQUEST_MEMORY_MS);
+        let is_too_old = |at_ms: u64| {
+            step.time.unscaled_ms >= at_ms.saturating_add(limits::IDEMPOTENCY_RETENTION_MS)
+        };
         if !are_too_many && !is_too_old(memory.oldest_ms) {
             return forgotten;
         }
@@ -165,7 +169,7 @@ fn forget(
             return forgotten;
         };
         let key = memory_key(principal, request);
-        let found: Option<Remembered> = step.read().read(Table::Requests, &key);
+        let found: Option<IdempotencyRecord> = step.read().read(Table::Requests, &key);
         memory.oldest_ms = found.map_or(0, |found| found.at_ms);
         if !are_too_many && !is_too_old(memory.oldest_ms) {
             return forgotten;
@@ -180,10 +184,10 @@ fn forget(
 }
 
 /// The current per-principal limit on idempotency records. Load from other principals never lowers it below
-/// [`limits::REQUESTS_ALWAYS`].
+/// [`limits::MIN_REQUESTS_PER_PRINCIPAL`].
 fn room(machine: &MachineRecord) -> u64 {
     match machine.remembered > limits::REQUESTS {
-        true => limits::REQUESTS_ALWAYS,
+        true => limits::MIN_REQUESTS_PER_PRINCIPAL,
         false => limits::REQUESTS_PER_PRINCIPAL,
     }
 }

@@ -16,29 +16,29 @@ mod merge;
 mod report;
 pub mod rule;
 
-pub use report::Report;
+pub use report::RestoreReport;
 
-use crate::anew::Anew;
+use crate::anew::ForcedNewCluster;
 use crate::approvals::{self, ApprovalRecord, ApprovalState};
 use crate::command::raise_level;
 use crate::digest::StateDigest;
 use crate::features;
 use crate::records::{Records, Table};
 use crate::state::{State, decode_record};
-use crate::step::Step;
-use ledger::Ledgers;
-use merge::Merge;
+use crate::step::ApplyContext;
+use ledger::LedgerSet;
+use merge::RestoreContext;
 use std::ops::Bound;
 
 /// Records per transaction.
 const PAGE: usize = 1_000;
 
 /// Restores one record, given its key and value.
-type Pass = fn(&mut Step<'_, '_>, &mut Merge<'_>, &[u8], &[u8]);
+type RestorePass = fn(&mut ApplyContext, &mut RestoreContext, &[u8], &[u8]);
 
 /// The order matters: roles decide who is an Administrator and which rings grant access, and a ring or an instance can
 /// be removed only after its keys.
-const PASSES: [(Table, Pass); 10] = [
+const PASSES: [(Table, RestorePass); 10] = [
     (Table::Bindings, access::binding),
     (Table::Issuers, access::issuer),
     (Table::Principals, access::principal),
@@ -53,17 +53,17 @@ const PASSES: [(Table, Pass); 10] = [
 
 /// What a restore assumes about keys for the period that no ledger (revocation log) covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Unknown {
+pub enum LedgerGapPolicy {
     /// No key changed.
     Unchanged,
     /// Any key may have been disabled or rotated.
     DisableKeys,
 }
 
-/// A restore in progress. Call [`Restore::advance`] until it returns `false`, then [`Anew::finish`].
+/// A restore in progress. Call [`Restore::advance`] until it returns `false`, then [`ForcedNewCluster::finish`].
 pub struct Restore<'a> {
-    anew: Anew,
-    merge: Merge<'a>,
+    anew: ForcedNewCluster,
+    merge: RestoreContext<'a>,
     /// Position in [`PASSES`]; `None` before the first step.
     pass: Option<usize>,
     after: Option<Vec<u8>>,
@@ -71,8 +71,18 @@ pub struct Restore<'a> {
 
 impl<'a> Restore<'a> {
     /// Prepares the restore of `state`, using the later changes that `ledgers` recorded.
-    pub fn new(anew: Anew, state: &State<'_>, ledgers: &'a Ledgers, unknown: Unknown) -> Self {
-        let merge = Merge::new(anew.action, state, ledgers, unknown == Unknown::DisableKeys);
+    pub fn new(
+        anew: ForcedNewCluster,
+        state: &State<'_>,
+        ledgers: &'a LedgerSet,
+        unknown: LedgerGapPolicy,
+    ) -> Self {
+        let merge = RestoreContext::new(
+            anew.action,
+            state,
+            ledgers,
+            unknown == LedgerGapPolicy::DisableKeys,
+        );
         Restore { anew, merge, pass: None, after: None }
     }
 
@@ -86,11 +96,11 @@ impl<'a> Restore<'a> {
     }
 
     /// Returns a summary of the changes that the restore made.
-    pub fn report(self) -> Report {
+    pub fn report(self) -> RestoreReport {
         self.merge.report
     }
 
-    fn begin(&mut self, step: &mut Step<'_, '_>) {
+    fn begin(&mut self, step: &mut ApplyContext) {
         // Keep releases without restore holds from opening the result. No old members remain, so this is safe.
         raise_level(step, features::RESTORE_HOLDS);
         step.machine.releases_holds = None;
@@ -98,7 +108,7 @@ impl<'a> Restore<'a> {
         self.pass = Some(0);
     }
 
-    fn page(&mut self, step: &mut Step<'_, '_>, pass: usize) {
+    fn page(&mut self, step: &mut ApplyContext, pass: usize) {
         let Some((table, restore)) = PASSES.get(pass) else { return };
         let from = self.after.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
         let mut page = step.state.0.range(*table, from, Bound::Unbounded, PAGE);
@@ -117,7 +127,7 @@ impl<'a> Restore<'a> {
 }
 
 /// Voids an open or granted approval request, which may since have been rejected, withdrawn or used.
-fn void_request(step: &mut Step<'_, '_>, merge: &mut Merge<'_>, _: &[u8], value: &[u8]) {
+fn void_request(step: &mut ApplyContext, merge: &mut RestoreContext, _: &[u8], value: &[u8]) {
     let request: ApprovalRecord = decode_record(value);
     if !request.state.is_over() {
         approvals::end(step, request, ApprovalState::Void);

@@ -5,19 +5,19 @@ use crate::approvals::ApprovalRecord;
 use crate::command::Command;
 use crate::ids::{ImportId, InstanceId, KeyId, RecipientId};
 use crate::limits;
-use crate::model::{Destination, ImportParams, SubscriptionRecord, VersionRecord};
+use crate::model::{ImportParams, NotificationDestination, SubscriptionRecord, VersionRecord};
 use crate::mutants::Mutant;
 use crate::records::Table;
 use crate::state::{State, decode_record, key_id_of};
-use crate::step::Step;
+use crate::step::ApplyContext;
 use crate::wrapped::WrappedMaterial;
-pub use crate::wrapped::{Cursor, Holders};
+pub use crate::wrapped::{RewrapCursor, WrappedRecordKind};
 use conclave_formats::Algorithm;
 use std::ops::Bound;
 
 /// The object that a wrapped secret is cryptographically bound to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Place {
+pub enum SecretBinding {
     /// A key version.
     Version(KeyId, u32, Algorithm),
     /// A set of import parameters of an instance.
@@ -27,13 +27,13 @@ pub enum Place {
 }
 
 /// A record that may hold a wrapped secret.
-pub struct Holder {
+pub struct RewrapCandidate {
     /// The record's key in its table.
     pub key: Vec<u8>,
-    record: Record,
+    record: SecretBearingRecord,
 }
 
-enum Record {
+enum SecretBearingRecord {
     Approval(Box<ApprovalRecord>),
     Subscription(SubscriptionRecord),
     Import(ImportParams),
@@ -41,41 +41,62 @@ enum Record {
 }
 
 /// Returns the page of records after `cursor`, and the cursor for the next page; `None` after the last page.
-pub fn page(state: &State<'_>, cursor: &Cursor) -> (Vec<Holder>, Option<Cursor>) {
-    let (table, then, read): (_, _, fn(&[u8]) -> Record) = match cursor.among {
-        Holders::Approvals => (Table::Approvals, Some(Holders::Subscriptions), |it| {
-            Record::Approval(Box::new(decode_record(it)))
-        }),
-        Holders::Subscriptions => (Table::Subscriptions, Some(Holders::ImportParams), |it| {
-            Record::Subscription(decode_record(it))
-        }),
-        Holders::ImportParams => {
-            (Table::ImportParams, Some(Holders::Versions), |it| Record::Import(decode_record(it)))
+pub fn page(
+    state: &State<'_>,
+    cursor: &RewrapCursor,
+) -> (Vec<RewrapCandidate>, Option<RewrapCursor>) {
+    let (table, then, read): (_, _, fn(&[u8]) -> SecretBearingRecord) = match cursor.among {
+        WrappedRecordKind::Approvals => {
+            (Table::Approvals, Some(WrappedRecordKind::Subscriptions), |it| {
+                SecretBearingRecord::Approval(Box::new(decode_record(it)))
+            })
         }
-        Holders::Versions => (Table::Versions, None, |it| Record::Version(decode_record(it))),
+        WrappedRecordKind::Subscriptions => {
+            (Table::Subscriptions, Some(WrappedRecordKind::ImportParams), |it| {
+                SecretBearingRecord::Subscription(decode_record(it))
+            })
+        }
+        WrappedRecordKind::ImportParams => {
+            (Table::ImportParams, Some(WrappedRecordKind::Versions), |it| {
+                SecretBearingRecord::Import(decode_record(it))
+            })
+        }
+        WrappedRecordKind::Versions => {
+            (Table::Versions, None, |it| SecretBearingRecord::Version(decode_record(it)))
+        }
     };
     let most = limits::REWRAPPED_PER_ENTRY;
     let found = state.0.range(table, Bound::Excluded(&cursor.after), Bound::Unbounded, most);
     let next = match found.get(most - 1).filter(|_| !Mutant::RewrapsOnePage.active()) {
-        Some((last, _)) => Some(Cursor { among: cursor.among, after: last.clone() }),
-        None => then.map(|among| Cursor { among, after: Vec::new() }),
+        Some((last, _)) => Some(RewrapCursor { among: cursor.among, after: last.clone() }),
+        None => then.map(|among| RewrapCursor { among, after: Vec::new() }),
     };
-    (found.into_iter().map(|(key, value)| Holder { key, record: read(&value) }).collect(), next)
+    (
+        found
+            .into_iter()
+            .map(|(key, value)| RewrapCandidate { key, record: read(&value) })
+            .collect(),
+        next,
+    )
 }
 
-impl Holder {
+impl RewrapCandidate {
     /// Returns the record's secret if it is still needed and wrapped under a key older than `generation`.
-    pub fn stale(&self, state: &State<'_>, generation: u32) -> Option<(Place, WrappedMaterial)> {
+    pub fn stale(
+        &self,
+        state: &State<'_>,
+        generation: u32,
+    ) -> Option<(SecretBinding, WrappedMaterial)> {
         let secret = match &self.record {
-            Record::Approval(request) => in_request(state, request),
-            Record::Subscription(it) => {
-                Some((Place::Webhook(it.id), it.to.clone().wrapped_mut()?.clone()))
+            SecretBearingRecord::Approval(request) => in_request(state, request),
+            SecretBearingRecord::Subscription(it) => {
+                Some((SecretBinding::Webhook(it.id), it.to.clone().wrapped_mut()?.clone()))
             }
-            Record::Import(params) => {
+            SecretBearingRecord::Import(params) => {
                 let instance = InstanceId(key_id_of(&self.key)?.0);
-                Some((Place::Import(instance, params.id), params.private.clone()))
+                Some((SecretBinding::Import(instance, params.id), params.private.clone()))
             }
-            Record::Version(it) => {
+            SecretBearingRecord::Version(it) => {
                 Some((version(state, key_id_of(&self.key)?, it.version)?, it.material.clone()?))
             }
         };
@@ -83,25 +104,25 @@ impl Holder {
     }
 
     /// Stores the record with its secret replaced by `wrapped`, the same secret under another wrapping key.
-    pub(crate) fn put(self, step: &mut Step<'_, '_>, wrapped: WrappedMaterial) {
+    pub(crate) fn put(self, step: &mut ApplyContext, wrapped: WrappedMaterial) {
         match self.record {
-            Record::Approval(request) => {
+            SecretBearingRecord::Approval(request) => {
                 step.state.put_approval(&ApprovalRecord { rewrapped: Some(wrapped), ..*request });
             }
-            Record::Subscription(mut subscription) => {
+            SecretBearingRecord::Subscription(mut subscription) => {
                 if let Some(old) = subscription.to.wrapped_mut() {
                     *old = wrapped;
                 }
                 step.state.put_subscription(&subscription);
             }
-            Record::Import(params) => {
+            SecretBearingRecord::Import(params) => {
                 step.state.put(
                     Table::ImportParams,
                     &self.key,
                     &ImportParams { private: wrapped, ..params },
                 );
             }
-            Record::Version(version) => {
+            SecretBearingRecord::Version(version) => {
                 let (material, changed_at) = (Some(wrapped), step.index);
                 step.state.put(
                     Table::Versions,
@@ -117,7 +138,7 @@ impl Holder {
 pub(crate) fn in_request(
     state: &State<'_>,
     request: &ApprovalRecord,
-) -> Option<(Place, WrappedMaterial)> {
+) -> Option<(SecretBinding, WrappedMaterial)> {
     if request.state.is_over() {
         return None;
     }
@@ -139,25 +160,29 @@ pub(crate) fn command_of(state: &State<'_>, request: &ApprovalRecord) -> Command
 fn in_command<'a>(
     state: &State<'_>,
     command: &'a mut Command,
-) -> Option<(Place, &'a mut WrappedMaterial)> {
+) -> Option<(SecretBinding, &'a mut WrappedMaterial)> {
     Some(match command {
-        Command::CreateKey(it) => (Place::Version(it.key, 1, it.algorithm), &mut it.material),
+        Command::CreateKey(it) => {
+            (SecretBinding::Version(it.key, 1, it.algorithm), &mut it.material)
+        }
         Command::RotateKey(it) => (version(state, it.key, it.version)?, &mut it.material),
-        Command::CreateImportParams(it) => (Place::Import(it.instance, it.id), &mut it.private),
-        Command::AddSubscription(it) => (Place::Webhook(it.id), it.to.wrapped_mut()?),
+        Command::CreateImportParams(it) => {
+            (SecretBinding::Import(it.instance, it.id), &mut it.private)
+        }
+        Command::AddSubscription(it) => (SecretBinding::Webhook(it.id), it.to.wrapped_mut()?),
         _ => return None,
     })
 }
 
-fn version(state: &State<'_>, key: KeyId, version: u32) -> Option<Place> {
-    Some(Place::Version(key, version, state.key(key)?.algorithm))
+fn version(state: &State<'_>, key: KeyId, version: u32) -> Option<SecretBinding> {
+    Some(SecretBinding::Version(key, version, state.key(key)?.algorithm))
 }
 
-impl Destination {
+impl NotificationDestination {
     fn wrapped_mut(&mut self) -> Option<&mut WrappedMaterial> {
         match self {
-            Destination::Webhook { wrapped, .. } => Some(wrapped),
-            Destination::Mail(_) => None,
+            NotificationDestination::Webhook { wrapped, .. } => Some(wrapped),
+            NotificationDestination::Mail(_) => None,
         }
     }
 }

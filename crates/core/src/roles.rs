@@ -119,7 +119,7 @@ impl Role {
     }
 
     /// Whether the role is meaningful only at cluster scope, and not on an instance, key ring or key.
-    pub fn is_for_the_cluster_only(self) -> bool {
+    pub fn is_cluster_only(self) -> bool {
         matches!(self, Role::Operator | Role::Administrator)
     }
 

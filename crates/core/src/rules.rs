@@ -1,26 +1,26 @@
 //! The trait that every command implements: its metadata and its effect on the state.
 
 use crate::access::Authenticated;
-use crate::approvals::Stake;
-use crate::facts::Facts;
+use crate::approvals::PrivilegeImpact;
+use crate::facts::AuditFacts;
 use crate::grant::Scope;
 use crate::ids::{ApprovalId, KeyId};
 use crate::outcome::{Effect, Refusal};
 use crate::roles::Action;
-use crate::step::Step;
+use crate::step::ApplyContext;
 
 /// The interface through which the state machine authorizes, audits and applies a command.
-pub(crate) trait Rules {
+pub(crate) trait CommandRules {
     /// Returns the command's name, its permitted callers and its target.
-    fn about(&self) -> About;
+    fn about(&self) -> CommandSpec;
 
     /// Returns the command's privilege impact, which can require approvals even if no policy covers its action.
-    fn stake(&self, _: &Step<'_, '_>) -> Stake {
-        Stake::Nothing
+    fn stake(&self, _: &ApplyContext) -> PrivilegeImpact {
+        PrivilegeImpact::Nothing
     }
 
     /// Whether the command issues a credential. Sessions may not, or a stolen session would yield lasting access.
-    fn gives_credentials(&self) -> bool {
+    fn issues_credentials(&self) -> bool {
         false
     }
 
@@ -30,8 +30,8 @@ pub(crate) trait Rules {
     }
 
     /// Returns the details for the command's audit record. They never include descriptions, labels or secrets.
-    fn facts(&self) -> Facts {
-        Facts::default()
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::default()
     }
 
     /// Returns the feature level from which audit records include `facts`. All members must write the same record.
@@ -44,43 +44,59 @@ pub(crate) trait Rules {
     ///
     /// # Errors
     /// Returns a refusal, which is the same on every replica.
-    fn apply(&self, step: &mut Step<'_, '_>, who: &Authenticated) -> Result<Effect, Refusal>;
+    fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal>;
 }
 
 /// The metadata of a command that is needed before applying it: name, permitted callers and target.
-pub(crate) struct About {
+pub(crate) struct CommandSpec {
     /// The command's name in audit records and key histories.
     pub(crate) name: &'static str,
-    pub(crate) given_by: GivenBy,
+    pub(crate) given_by: RequiredCaller,
     /// The resource on which the caller's permission is checked.
-    pub(crate) acts_on: ActsOn,
+    pub(crate) acts_on: CommandTarget,
 }
 
-impl About {
+impl CommandSpec {
     /// Describes a command that a principal submits on a key.
-    pub(crate) fn of_key(name: &'static str, action: Action, key: KeyId) -> About {
-        About { name, given_by: GivenBy::Principal(action), acts_on: ActsOn::Key(key) }
+    pub(crate) fn of_key(name: &'static str, action: Action, key: KeyId) -> CommandSpec {
+        CommandSpec {
+            name,
+            given_by: RequiredCaller::Principal(action),
+            acts_on: CommandTarget::Key(key),
+        }
     }
 
     /// Describes a command that custodians authorize with their shares.
-    pub(crate) fn of_custodian(name: &'static str) -> About {
-        About { name, given_by: GivenBy::Custodian, acts_on: ActsOn::Place(Scope::Cluster) }
+    pub(crate) fn of_custodian(name: &'static str) -> CommandSpec {
+        CommandSpec {
+            name,
+            given_by: RequiredCaller::Custodian,
+            acts_on: CommandTarget::Place(Scope::Cluster),
+        }
     }
 
     /// Describes a command that the cluster proposes itself and that targets no key.
-    pub(crate) fn of_cluster(name: &'static str) -> About {
-        About { name, given_by: GivenBy::Cluster, acts_on: ActsOn::Place(Scope::Cluster) }
+    pub(crate) fn of_cluster(name: &'static str) -> CommandSpec {
+        CommandSpec {
+            name,
+            given_by: RequiredCaller::Cluster,
+            acts_on: CommandTarget::Place(Scope::Cluster),
+        }
     }
 
     /// Describes a command that a principal submits on the scope `place`.
-    pub(crate) fn of_place(name: &'static str, action: Action, place: Scope) -> About {
-        About { name, given_by: GivenBy::Principal(action), acts_on: ActsOn::Place(place) }
+    pub(crate) fn of_place(name: &'static str, action: Action, place: Scope) -> CommandSpec {
+        CommandSpec {
+            name,
+            given_by: RequiredCaller::Principal(action),
+            acts_on: CommandTarget::Place(place),
+        }
     }
 }
 
 /// The kind of caller that may submit a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum GivenBy {
+pub(crate) enum RequiredCaller {
     /// A principal with a role that permits this action.
     Principal(Action),
     /// Any principal. The command performs its own authorization.
@@ -93,7 +109,7 @@ pub(crate) enum GivenBy {
 
 /// The target of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ActsOn {
+pub(crate) enum CommandTarget {
     /// An existing key. Its due timers run before the command is checked.
     Key(KeyId),
     /// A key that the command creates in the given scope.
@@ -104,21 +120,23 @@ pub(crate) enum ActsOn {
     Approval(ApprovalId),
 }
 
-impl ActsOn {
+impl CommandTarget {
     /// Returns the existing key whose due timers must run before the command, if there is one.
-    pub(crate) fn present_key(self) -> Option<KeyId> {
+    pub(crate) fn existing_key(self) -> Option<KeyId> {
         match self {
-            ActsOn::Key(key) | ActsOn::Place(Scope::Key(key)) => Some(key),
-            ActsOn::NewKey(..) | ActsOn::Place(_) | ActsOn::Approval(_) => None,
+            CommandTarget::Key(key) | CommandTarget::Place(Scope::Key(key)) => Some(key),
+            CommandTarget::NewKey(..) | CommandTarget::Place(_) | CommandTarget::Approval(_) => {
+                None
+            }
         }
     }
 
     /// Returns the scope in which the command acts.
     pub(crate) fn scope(self) -> Scope {
         match self {
-            ActsOn::Key(id) => Scope::Key(id),
-            ActsOn::NewKey(_, place) | ActsOn::Place(place) => place,
-            ActsOn::Approval(_) => Scope::Cluster,
+            CommandTarget::Key(id) => Scope::Key(id),
+            CommandTarget::NewKey(_, place) | CommandTarget::Place(place) => place,
+            CommandTarget::Approval(_) => Scope::Cluster,
         }
     }
 }

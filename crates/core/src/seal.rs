@@ -1,15 +1,15 @@
 //! Helpers common to the seal commands. Shares never reach the state machine; their signatures are verified against the
 //! share commitments.
 
-use crate::canonical::Canonical;
+use crate::canonical::CanonicalHasher;
 use crate::features;
 use crate::ids::CeremonyId;
 use crate::limits;
 use crate::model::SealRecord;
 use crate::mutants::Mutant;
-use crate::outcome::{Bounded, Refusal};
+use crate::outcome::{LimitKind, Refusal};
 use crate::state::StateMut;
-use crate::step::Step;
+use crate::step::ApplyContext;
 use aws_lc_rs::signature::{ED25519, UnparsedPublicKey};
 use minicbor::bytes::ByteArray;
 use std::collections::BTreeSet;
@@ -38,13 +38,13 @@ pub(crate) fn current(state: &StateMut<'_>, epoch: u32) -> Result<SealRecord, Re
 }
 
 /// Whether ceremony commands must carry share signatures, which requires that all members can verify them.
-pub(crate) fn is_signed(step: &Step<'_, '_>, seal: &SealRecord) -> bool {
+pub(crate) fn is_signed(step: &ApplyContext, seal: &SealRecord) -> bool {
     seal.command_key.is_some() || step.machine.feature_level() >= features::PROOFS
 }
 
 /// Returns the common prefix of all messages that shares sign in a ceremony.
-pub(crate) fn signed(words: &str, seal: &SealRecord, ceremony: CeremonyId) -> Canonical {
-    let mut form = Canonical::new(words);
+pub(crate) fn signed(words: &str, seal: &SealRecord, ceremony: CeremonyId) -> CanonicalHasher {
+    let mut form = CanonicalHasher::new(words);
     form.bytes(seal.keyspace.bytes()).number(seal.epoch.into()).number(seal.generation);
     form.bytes(ceremony.bytes());
     form
@@ -104,11 +104,11 @@ pub(crate) fn count(accepted: &mut BTreeSet<u8>, index: u8, needed: u8) -> Resul
 /// Validates the share count and threshold, so that unsealing is possible but needs at least one share.
 pub(crate) fn check_plan(shares: usize, threshold: u8) -> Result<(), Refusal> {
     if shares == 0 {
-        return Err(Refusal::Limit { what: Bounded::Shares, limit: limits::SHARES as u64 });
+        return Err(Refusal::Limit { what: LimitKind::Shares, limit: limits::SHARES as u64 });
     }
-    Bounded::Shares.check(shares, limits::SHARES)?;
+    LimitKind::Shares.check(shares, limits::SHARES)?;
     if threshold == 0 {
-        return Err(Refusal::Limit { what: Bounded::Threshold, limit: shares as u64 });
+        return Err(Refusal::Limit { what: LimitKind::Threshold, limit: shares as u64 });
     }
-    Bounded::Threshold.check(usize::from(threshold), shares)
+    LimitKind::Threshold.check(usize::from(threshold), shares)
 }

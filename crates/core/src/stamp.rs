@@ -6,7 +6,7 @@ use minicbor::{Decode, Encode};
 /// The timestamp of a log entry, set by the leader just before it appends the entry. The state machine never lets time
 /// go backwards.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Stamp {
+pub struct EntryTime {
     /// Cluster time, which drives key lifecycles, in milliseconds since the Unix epoch.
     #[n(0)]
     pub at_ms: u64,
@@ -23,16 +23,16 @@ pub struct Stamp {
     pub ahead_ms: Option<u64>,
 }
 
-impl Stamp {
+impl EntryTime {
     /// Returns a timestamp whose cluster time and unscaled time are both `at_ms`.
-    pub const fn at(at_ms: u64) -> Stamp {
-        Stamp { at_ms, unscaled_ms: at_ms, rate: 1, ahead_ms: None }
+    pub const fn at(at_ms: u64) -> EntryTime {
+        EntryTime { at_ms, unscaled_ms: at_ms, rate: 1, ahead_ms: None }
     }
 
     /// Returns the later value of each of the two times, keeping the rate and the wall clock reading of `self`.
     #[must_use]
-    pub fn max(self, other: Stamp) -> Stamp {
-        let later = Stamp {
+    pub fn max(self, other: EntryTime) -> EntryTime {
+        let later = EntryTime {
             at_ms: self.at_ms.max(other.at_ms),
             unscaled_ms: self.unscaled_ms.max(other.unscaled_ms),
             rate: self.rate,
@@ -43,9 +43,9 @@ impl Stamp {
 
     /// Returns this timestamp with `ahead_ms` set for a majority wall clock reading of `wall_ms`.
     #[must_use]
-    pub fn seen_at(self, wall_ms: u64) -> Stamp {
+    pub fn seen_at(self, wall_ms: u64) -> EntryTime {
         let ahead_ms = wall_ms.checked_sub(self.unscaled_ms).filter(|ahead_ms| *ahead_ms > 0);
-        Stamp { ahead_ms, ..self }
+        EntryTime { ahead_ms, ..self }
     }
 
     /// Returns the time for expiring credentials and roles: the later of unscaled time and the majority's wall clock.
@@ -67,20 +67,20 @@ impl Stamp {
 
     /// Returns this timestamp moved forward by `ms` of unscaled time, with the same wall clock reading.
     #[must_use]
-    pub fn skip(self, ms: u64) -> Stamp {
+    pub fn skip(self, ms: u64) -> EntryTime {
         let wall_ms = self.rights_ms();
         self.later(self.unscaled_ms.saturating_add(ms), self.rate).seen_at(wall_ms)
     }
 
     /// Advances unscaled time to `unscaled_ms`, and cluster time by the same amount multiplied by `rate`.
     #[must_use]
-    pub fn later(self, unscaled_ms: u64, rate: u32) -> Stamp {
+    pub fn later(self, unscaled_ms: u64, rate: u32) -> EntryTime {
         if self.unscaled_ms == 0 {
             // This is the first timestamp, so both clocks start at the same value.
-            return Stamp { rate, ..Stamp::at(unscaled_ms) };
+            return EntryTime { rate, ..EntryTime::at(unscaled_ms) };
         }
         let passed = unscaled_ms.saturating_sub(self.unscaled_ms);
-        Stamp {
+        EntryTime {
             at_ms: self.at_ms.saturating_add(passed.saturating_mul(u64::from(rate))),
             unscaled_ms: self.unscaled_ms.max(unscaled_ms),
             rate,
@@ -99,9 +99,9 @@ pub fn reached_by_majority<T: Ord + Copy>(
     clocks.into_iter().rev().nth(voters / 2)
 }
 
-impl Default for Stamp {
+impl Default for EntryTime {
     fn default() -> Self {
-        Stamp::at(0)
+        EntryTime::at(0)
     }
 }
 

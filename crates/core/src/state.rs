@@ -12,19 +12,19 @@ pub use places::{alias_of, key_id_of, version_key};
 use crate::approvals::policy::ApprovalPolicy;
 use crate::approvals::record::ApprovalRecord;
 use crate::audit::AuditRecord;
-use crate::codec::{self, Stored};
+use crate::codec::{self, Encodable};
 use crate::ids::{
     ApprovalId, ImportId, InstanceId, KeyId, PrincipalId, RequestId, RingId, TokenId,
 };
 use crate::issuers::IssuerRecord;
 use crate::member::MembersRecord;
 use crate::model::{
-    Counts, EventRecord, HistoryRecord, ImportParams, InstanceRecord, KeyRecord, MachineRecord,
-    MemoryRecord, PrincipalRecord, RegistrationRecord, RingRecord, SealRecord, TokenRecord,
-    Tombstone, VersionRecord,
+    EventRecord, HistoryRecord, IdempotencySummary, ImportParams, InstanceRecord, KeyRecord,
+    KeyStateCounts, MachineRecord, PrincipalRecord, RegistrationRecord, RingRecord, SealRecord,
+    TokenRecord, Tombstone, VersionRecord,
 };
 use crate::records::{Records, RecordsRead, Table};
-use crate::stamp::Stamp;
+use crate::stamp::EntryTime;
 use crate::timers::HELD;
 use places::{instant_key, instant_of, name_key, numbered_key, pair_key, resource_key};
 use std::ops::Bound;
@@ -152,7 +152,7 @@ impl State<'_> {
     }
 
     /// How many keys and versions an instance has in each state.
-    pub fn counts(&self, id: InstanceId) -> Counts {
+    pub fn counts(&self, id: InstanceId) -> KeyStateCounts {
         self.read(Table::InstanceCounts, id.bytes()).unwrap_or_default()
     }
 
@@ -209,7 +209,7 @@ impl State<'_> {
     }
 
     /// Returns the table keys of up to `limit` history and usage records of a key, oldest first in each table.
-    pub(crate) fn past_of(&self, key: KeyId, limit: usize) -> Vec<(Table, Vec<u8>)> {
+    pub(crate) fn history_and_usage_keys(&self, key: KeyId, limit: usize) -> Vec<(Table, Vec<u8>)> {
         let (from, to) = (numbered_key(key.bytes(), 0), numbered_key(key.bytes(), u64::MAX));
         let (from, to) = (Bound::Included(&from[..]), Bound::Included(&to[..]));
         let mut found = Vec::new();
@@ -243,7 +243,7 @@ impl State<'_> {
     }
 
     /// Whether a `Tick` command at time `now` would have work to do.
-    pub fn has_due(&self, now: Stamp) -> bool {
+    pub fn has_due(&self, now: EntryTime) -> bool {
         let is_due = |table, now_ms| !self.due(table, now_ms, 1).is_empty();
         is_due(Table::Deadlines, now.at_ms)
             || is_due(Table::TokenEnds, now.unscaled_ms)
@@ -334,11 +334,11 @@ impl State<'_> {
 
     /// Returns the JWT issuer with this name, unless it was removed.
     pub fn issuer(&self, name: &str) -> Option<IssuerRecord> {
-        self.issuer_ever(name).filter(|issuer| !issuer.removed)
+        self.issuer_including_removed(name).filter(|issuer| !issuer.removed)
     }
 
     /// Returns the JWT issuer with this name, even if it was removed.
-    pub(crate) fn issuer_ever(&self, name: &str) -> Option<IssuerRecord> {
+    pub(crate) fn issuer_including_removed(&self, name: &str) -> Option<IssuerRecord> {
         self.read(Table::Issuers, name.as_bytes())
     }
 
@@ -360,7 +360,7 @@ impl State<'_> {
     }
 
     /// Returns the summary of a principal's entries in the idempotency table.
-    pub fn memory(&self, principal: PrincipalId) -> MemoryRecord {
+    pub fn memory(&self, principal: PrincipalId) -> IdempotencySummary {
         self.read(Table::Memories, principal.bytes()).unwrap_or_default()
     }
 
@@ -405,11 +405,11 @@ impl State<'_> {
         found.iter().filter_map(|(key, _)| self.approval(id(key)?)).collect()
     }
 
-    pub(crate) fn read<T: Stored>(&self, table: Table, key: &[u8]) -> Option<T> {
+    pub(crate) fn read<T: Encodable>(&self, table: Table, key: &[u8]) -> Option<T> {
         self.0.get(table, key).map(|bytes| decode_record(&bytes))
     }
 
-    fn page<T: Stored>(
+    fn page<T: Encodable>(
         &self,
         table: Table,
         from: Bound<&[u8]>,
@@ -469,7 +469,7 @@ impl StateMut<'_> {
     }
 
     /// Writes how many keys and versions an instance has in each state.
-    pub fn put_counts(&mut self, instance: InstanceId, counts: &Counts) {
+    pub fn put_counts(&mut self, instance: InstanceId, counts: &KeyStateCounts) {
         self.put(Table::InstanceCounts, instance.bytes(), counts);
     }
 
@@ -616,11 +616,11 @@ impl StateMut<'_> {
     }
 
     /// Replaces a principal's idempotency table summary, `before`, with `memory`, and updates the expiry index.
-    pub(crate) fn put_memory(
+    pub(crate) fn put_idempotency_summary(
         &mut self,
         principal: PrincipalId,
-        before: &MemoryRecord,
-        memory: &MemoryRecord,
+        before: &IdempotencySummary,
+        memory: &IdempotencySummary,
     ) {
         self.move_instant(Table::MemoryEnds, principal.0, before.next_ms(), memory.next_ms());
         self.put(Table::Memories, principal.bytes(), memory);
@@ -641,14 +641,14 @@ impl StateMut<'_> {
     pub fn put_approval(&mut self, record: &ApprovalRecord) {
         self.move_approval(record, Some(record.next_ms()));
         self.put(Table::Approvals, record.id.bytes(), record);
-        self.0.put(Table::ApprovalsOf, &asked_key(record), Vec::new());
+        self.0.put(Table::ApprovalsOf, &requester_index_key(record), Vec::new());
     }
 
     /// Removes an approval request and its index entries.
     pub fn delete_approval(&mut self, record: &ApprovalRecord) {
         self.move_approval(record, None);
         self.0.delete(Table::Approvals, record.id.bytes());
-        self.0.delete(Table::ApprovalsOf, &asked_key(record));
+        self.0.delete(Table::ApprovalsOf, &requester_index_key(record));
     }
 
     fn move_approval(&mut self, record: &ApprovalRecord, after: Option<u64>) {
@@ -656,22 +656,22 @@ impl StateMut<'_> {
         self.move_instant(Table::ApprovalEnds, record.id.0, before, after);
     }
 
-    pub(crate) fn put<T: Stored>(&mut self, table: Table, key: &[u8], value: &T) {
+    pub(crate) fn put<T: Encodable>(&mut self, table: Table, key: &[u8], value: &T) {
         self.0.put(table, key, codec::encode(value));
     }
 
     /// Writes a new record. The caller guarantees that `key` is not in the table yet.
-    pub(crate) fn insert<T: Stored>(&mut self, table: Table, key: &[u8], value: &T) {
+    pub(crate) fn insert<T: Encodable>(&mut self, table: Table, key: &[u8], value: &T) {
         self.0.insert(table, key, codec::encode(value));
     }
 }
 
-fn asked_key(record: &ApprovalRecord) -> [u8; 32] {
+fn requester_index_key(record: &ApprovalRecord) -> [u8; 32] {
     pair_key(record.requested_by.bytes(), record.id.bytes())
 }
 
 /// Decodes a record that this code wrote.
-pub(crate) fn decode_record<T: Stored>(bytes: &[u8]) -> T {
+pub(crate) fn decode_record<T: Encodable>(bytes: &[u8]) -> T {
     codec::decode(bytes).expect("storage checks every record, and only this code writes them")
 }
 

@@ -6,18 +6,18 @@ use crate::ids::{PrincipalId, RequestId};
 use crate::limits;
 use crate::model::{EventKind, EventRecord, HistoryRecord, KeyRecord, MachineRecord};
 use crate::outcome::Refusal;
-use crate::stamp::Stamp;
+use crate::stamp::EntryTime;
 use crate::state::{State, StateMut};
 
 /// The context for applying one log entry: the state, the entry's index and time, and the caller.
-pub(crate) struct Step<'s, 'r> {
+pub(crate) struct ApplyContext<'s, 'r> {
     pub(crate) state: &'s mut StateMut<'r>,
     pub(crate) machine: &'s mut MachineRecord,
     pub(crate) index: u64,
     /// Cluster time, which drives key lifecycles.
     pub(crate) now_ms: u64,
     /// The full timestamp. Credentials, role bindings and requests expire by clocks other than `now_ms`.
-    pub(crate) time: Stamp,
+    pub(crate) time: EntryTime,
     pub(crate) principal: PrincipalId,
     pub(crate) request: RequestId,
     /// The command's target key, with all timers that are due by this entry's time applied.
@@ -26,7 +26,7 @@ pub(crate) struct Step<'s, 'r> {
     pub(crate) approved_by: Vec<PrincipalId>,
 }
 
-impl Step<'_, '_> {
+impl ApplyContext<'_, '_> {
     pub(crate) fn read(&self) -> State<'_> {
         self.state.read()
     }
@@ -37,18 +37,18 @@ impl Step<'_, '_> {
     }
 
     /// Returns the modification time to store in a changed key, or `None` at feature levels that predate the field.
-    pub(crate) fn says_when(&self) -> Option<u64> {
+    pub(crate) fn modification_time_ms(&self) -> Option<u64> {
         (self.machine.feature_level() >= features::IMPORTS).then_some(self.now_ms)
     }
 
     /// Returns the expiry time of a credential or role that starts now. Refuses while a clock jump is unconfirmed.
-    pub(crate) fn end_of_right(&self, life_ms: u64) -> Result<u64, Refusal> {
-        self.can_count()?;
+    pub(crate) fn access_expiry_ms(&self, life_ms: u64) -> Result<u64, Refusal> {
+        self.check_clock_confirmed()?;
         Ok(self.time.rights_ms().saturating_add(life_ms))
     }
 
     /// Refuses to start a time period during an unconfirmed clock jump, because confirming the jump would expire it.
-    pub(crate) fn can_count(&self) -> Result<(), Refusal> {
+    pub(crate) fn check_clock_confirmed(&self) -> Result<(), Refusal> {
         if self.time.is_held() { Err(Refusal::TimeHeld) } else { Ok(()) }
     }
 

@@ -4,7 +4,7 @@
 //! A timer takes effect at its deadline, however late it is processed, and subsequent periods count from that deadline.
 //! A key's state therefore depends only on the commands and their times, not on when the key was read.
 
-use crate::lifecycle::{self, KeyAction, KeyState, Next, Timer};
+use crate::lifecycle::{self, KeyAction, KeyState, KeyTimer, TransitionTarget};
 use crate::limits;
 use crate::model::{Deletion, KeyRecord};
 use crate::mutants::Mutant;
@@ -14,73 +14,75 @@ pub const HELD: u64 = u64::MAX;
 
 /// The result of running one key timer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Fired {
+pub struct FiredTimer {
     /// The timer that fired.
-    pub timer: Timer,
+    pub timer: KeyTimer,
     /// The timer's deadline, in milliseconds since the Unix epoch.
     pub at_ms: u64,
     /// The key's state before the timer fired.
     pub from: KeyState,
     /// The resulting lifecycle transition.
-    pub next: Next,
+    pub next: TransitionTarget,
     /// Whether the deletion was cancelled because a registered resource protects the key.
     pub held: bool,
 }
 
 /// Returns the key's next timer and the first instant at which it is due. Destructive timers fire strictly after their
 /// deadline, so a cancel or restore at the deadline itself still succeeds.
-pub fn next(key: &KeyRecord) -> Option<(u64, Timer)> {
-    let timers = Timer::ALL.into_iter();
+pub fn next(key: &KeyRecord) -> Option<(u64, KeyTimer)> {
+    let timers = KeyTimer::ALL.into_iter();
     timers.filter_map(|timer| Some((instant(key, timer)?, timer))).min()
 }
 
-fn instant(key: &KeyRecord, timer: Timer) -> Option<u64> {
+fn instant(key: &KeyRecord, timer: KeyTimer) -> Option<u64> {
     lifecycle::on_timer(&key.policy, key.situation(0), timer)?;
     if key.is_held() {
         return Some(HELD);
     }
     let boundary = boundary(key, timer)?;
-    let strictly_after = u64::from(timer != Timer::ExpiryReached);
+    let strictly_after = u64::from(timer != KeyTimer::ExpiryReached);
     // A deadline that overflows `u64` is never reached.
     boundary.checked_add(strictly_after).filter(|_| !Mutant::TimersSleep.active())
 }
 
-fn boundary(key: &KeyRecord, timer: Timer) -> Option<u64> {
+fn boundary(key: &KeyRecord, timer: KeyTimer) -> Option<u64> {
     let policy = &key.policy;
     let deletion = key.deletion.as_ref();
     let destroyed = deletion.and_then(Deletion::windows_from_ms);
     match timer {
-        Timer::ExpiryReached => key.expires_at_ms,
-        Timer::GraceOver => deletion?.requested_at_ms.checked_add(policy.grace_ms),
-        Timer::RestoreWindowOver if deletion?.erased => None,
-        Timer::RestoreWindowOver => destroyed?.checked_add(policy.restore_window_ms),
-        Timer::AutoPurge => destroyed?.checked_add(policy.auto_purge_ms),
+        KeyTimer::ExpiryReached => key.expires_at_ms,
+        KeyTimer::GraceOver => deletion?.requested_at_ms.checked_add(policy.grace_ms),
+        KeyTimer::RestoreWindowOver if deletion?.erased => None,
+        KeyTimer::RestoreWindowOver => destroyed?.checked_add(policy.restore_window_ms),
+        KeyTimer::AutoPurge => destroyed?.checked_add(policy.auto_purge_ms),
     }
 }
 
 /// Runs the key's next timer if it is due by `now_ms`. If the timer purges the key, the caller must discard the record.
-pub fn run_next(key: &mut KeyRecord, now_ms: u64) -> Option<Fired> {
+pub fn run_next(key: &mut KeyRecord, now_ms: u64) -> Option<FiredTimer> {
     let (_, timer) = next(key).filter(|(instant, _)| *instant <= now_ms)?;
     let at_ms = boundary(key, timer)?;
     Some(fire(key, timer, at_ms))
 }
 
-fn fire(key: &mut KeyRecord, timer: Timer, at_ms: u64) -> Fired {
+fn fire(key: &mut KeyRecord, timer: KeyTimer, at_ms: u64) -> FiredTimer {
     let (from, at) = (key.state, key.situation(at_ms));
-    let held = timer == Timer::GraceOver && is_protected(key);
+    let held = timer == KeyTimer::GraceOver && is_protected(key);
     let next = match held {
-        true => Next::State(lifecycle::back_from_deletion(at)),
-        false => lifecycle::on_timer(&key.policy, at, timer).unwrap_or(Next::State(from)),
+        true => TransitionTarget::State(lifecycle::back_from_deletion(at)),
+        false => {
+            lifecycle::on_timer(&key.policy, at, timer).unwrap_or(TransitionTarget::State(from))
+        }
     };
     match timer {
-        Timer::RestoreWindowOver => {
+        KeyTimer::RestoreWindowOver => {
             if let Some(deletion) = &mut key.deletion {
                 deletion.erased = true;
             }
         }
         _ => enter(key, next, at_ms),
     }
-    Fired { timer, at_ms, from, next, held }
+    FiredTimer { timer, at_ms, from, next, held }
 }
 
 /// Whether registered resources block the key's deletion; checked again before the key is destroyed. Retentions always
@@ -91,8 +93,8 @@ pub fn is_protected(key: &KeyRecord) -> bool {
 }
 
 /// Applies a transition from the lifecycle table to the key record.
-pub(crate) fn enter(key: &mut KeyRecord, next: Next, at_ms: u64) {
-    let Next::State(state) = next else { return };
+pub(crate) fn enter(key: &mut KeyRecord, next: TransitionTarget, at_ms: u64) {
+    let TransitionTarget::State(state) = next else { return };
     key.state = state;
     match state {
         KeyState::PendingDeletion => {}
@@ -113,7 +115,7 @@ pub(crate) fn enter(key: &mut KeyRecord, next: Next, at_ms: u64) {
 pub fn as_of(key: &KeyRecord, now_ms: u64) -> Option<KeyRecord> {
     let mut key = key.clone();
     while let Some(fired) = run_next(&mut key, now_ms) {
-        if fired.next == Next::Purged {
+        if fired.next == TransitionTarget::Purged {
             return None;
         }
     }
@@ -136,7 +138,7 @@ pub fn rotation_due_ms(key: &KeyRecord) -> Option<u64> {
 /// Returns when to send the key's expiry warning: after 90% of its lifetime, but at most two weeks before expiry.
 /// Returns `None` if the key does not expire or the warning was already raised.
 pub fn warning_ms(key: &KeyRecord) -> Option<u64> {
-    let (expires_at_ms, _) = next(key).filter(|(_, timer)| *timer == Timer::ExpiryReached)?;
+    let (expires_at_ms, _) = next(key).filter(|(_, timer)| *timer == KeyTimer::ExpiryReached)?;
     if key.told_end_ms == Some(expires_at_ms) {
         return None;
     }

@@ -115,7 +115,7 @@ impl Topic {
     }
 
     /// Returns the actions of which a principal must be permitted at least one to be notified about this topic.
-    pub(crate) fn told_to(self) -> &'static [Action] {
+    pub(crate) fn required_actions(self) -> &'static [Action] {
         match self {
             Topic::StateChanged | Topic::VersionDisabled | Topic::MaterialErased => {
                 &[Action::GetKey, Action::GetHistory, Action::PurgeKey]

@@ -4,10 +4,10 @@ use crate::access::{Authorized, Resource};
 use crate::approvals::policy::ApprovalPolicy;
 use crate::ids::KeyId;
 use crate::instances;
-use crate::lifecycle::{self, KeyAction, KeyState, Situation};
-use crate::model::{Closing, KeyRecord, VersionRecord};
+use crate::lifecycle::{self, KeyAction, KeyState, LifecycleStatus};
+use crate::model::{InstanceClosure, KeyRecord, VersionRecord};
 use crate::mutants::Mutant;
-use crate::outcome::{Effect, KindProblem, Refusal};
+use crate::outcome::{Effect, KeyKindProblem, Refusal};
 use crate::roles::Action;
 
 /// Proof that a caller may use one key version for one operation, according to one view of the state. The store of
@@ -38,28 +38,30 @@ impl UsePermit {
 
 /// Proof that a key operation needs no approvals, or has received all the approvals that it needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Consent {
+pub struct ApprovalClearance {
     key: KeyId,
     action: Action,
 }
 
-impl Consent {
+impl ApprovalClearance {
     /// Returns the proof if neither the cluster's approval policy nor the key's covers `action`.
     pub fn free(
         of_cluster: Option<&ApprovalPolicy>,
         key: &KeyRecord,
         action: Action,
-    ) -> Option<Consent> {
+    ) -> Option<ApprovalClearance> {
         let mut policies = of_cluster.into_iter().chain(&key.approvals);
         let is_guarded = policies.any(|policy| policy.covers(action));
         let is_free = !is_guarded || Mutant::NobodyIsAsked.active();
-        is_free.then_some(Consent { key: key.id, action })
+        is_free.then_some(ApprovalClearance { key: key.id, action })
     }
 
     /// Returns the proof if `effect` grants an approved use. The state machine grants each approved use only once.
-    pub fn given(effect: &Effect) -> Option<Consent> {
+    pub fn given(effect: &Effect) -> Option<ApprovalClearance> {
         match effect {
-            Effect::MayUse { key, action } => Some(Consent { key: *key, action: *action }),
+            Effect::MayUse { key, action } => {
+                Some(ApprovalClearance { key: *key, action: *action })
+            }
             _ => None,
         }
     }
@@ -75,14 +77,16 @@ impl Consent {
 /// [`Refusal::VersionDisabled`].
 pub fn permit_use(
     authorized: Authorized,
-    consent: Consent,
+    consent: ApprovalClearance,
     key: &KeyRecord,
     version: &VersionRecord,
-    closing: Option<Closing>,
+    closing: Option<InstanceClosure>,
     now_ms: u64,
 ) -> Result<UsePermit, Refusal> {
     let action = authorized.action();
-    if authorized.on() != Resource::of_key(key) || consent != (Consent { key: key.id, action }) {
+    if authorized.on() != Resource::of_key(key)
+        || consent != (ApprovalClearance { key: key.id, action })
+    {
         return Err(Refusal::PermissionDenied { action });
     }
     check_key(key, closing, action, now_ms)?;
@@ -96,7 +100,7 @@ pub fn permit_use(
 /// Checks that the key's state and kind allow `action`, and that its instance is not closing.
 pub(crate) fn check_key(
     key: &KeyRecord,
-    closing: Option<Closing>,
+    closing: Option<InstanceClosure>,
     action: Action,
     now_ms: u64,
 ) -> Result<(), Refusal> {
@@ -110,12 +114,12 @@ pub(crate) fn check_key(
     };
     let at = key.situation(now_ms);
     let state = if Mutant::IgnoreDisabled.active() { KeyState::Enabled } else { at.state };
-    if lifecycle::transition(&key.policy, Situation { state, ..at }, action).is_err() {
+    if lifecycle::transition(&key.policy, LifecycleStatus { state, ..at }, action).is_err() {
         return Err(Refusal::KeyState { state, action, allowed: key.allowed(now_ms) });
     }
     let problem = match action {
-        KeyAction::Export => (!key.origin().exportable).then_some(KindProblem::NotExportable),
-        _ => (!key.algorithm.is_cipher()).then_some(KindProblem::Secret),
+        KeyAction::Export => (!key.origin().exportable).then_some(KeyKindProblem::NotExportable),
+        _ => (!key.algorithm.is_cipher()).then_some(KeyKindProblem::Secret),
     };
     problem.map_or(Ok(()), |problem| Err(Refusal::KeyKind { problem }))?;
     instances::is_open(closing)

@@ -1,16 +1,16 @@
 //! An immutable snapshot of the small global state: access control and the seal. The applier replaces it before
 //! publishing an applied index, so request handlers can read it without a lock.
 
-use crate::access::AccessFacts;
+use crate::access::AccessLookup;
 use crate::approvals::policy::ApprovalPolicy;
-use crate::digest::Touched;
+use crate::digest::TouchedRecordKey;
 use crate::grant::Subject;
 use crate::ids::{InstanceId, PrincipalId, TokenId};
 use crate::issuers::IssuerRecord;
 use crate::member::MembersRecord;
 use crate::model::{BindingRecord, InstanceRecord, PrincipalRecord, SealRecord, TokenRecord};
 use crate::records::{RecordsRead, Table};
-use crate::stamp::Stamp;
+use crate::stamp::EntryTime;
 use crate::state::{self, State};
 use rpds::RedBlackTreeMapSync;
 use std::ops::Bound;
@@ -18,57 +18,62 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 /// A persistent map: cloning is cheap, and modifying a clone copies only one path of the tree.
-type Map<K, V> = RedBlackTreeMapSync<K, V>;
+type PersistentMap<K, V> = RedBlackTreeMapSync<K, V>;
 
 /// Principals, tokens, bindings, instances and seal as of one applied index.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct View {
+pub struct StateView {
     index: u64,
-    time: Stamp,
+    time: EntryTime,
     feature_level: u32,
     seal: Option<Arc<SealRecord>>,
     approvals: Option<Arc<ApprovalPolicy>>,
     members: Arc<MembersRecord>,
-    access: Arc<Access>,
-    instances: Arc<Instances>,
+    access: Arc<AccessIndex>,
+    instances: Arc<InstanceIndex>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Instances {
-    by_id: Map<InstanceId, Arc<InstanceRecord>>,
-    names: Map<String, InstanceId>,
+struct InstanceIndex {
+    by_id: PersistentMap<InstanceId, Arc<InstanceRecord>>,
+    names: PersistentMap<String, InstanceId>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Access {
-    principals: Map<PrincipalId, Arc<PrincipalRecord>>,
-    names: Map<String, PrincipalId>,
-    credentials: Map<String, PrincipalId>,
-    issuers: Map<String, Arc<IssuerRecord>>,
-    tokens: Map<TokenId, Arc<TokenRecord>>,
-    bindings: Map<Subject, Vec<BindingRecord>>,
+struct AccessIndex {
+    principals: PersistentMap<PrincipalId, Arc<PrincipalRecord>>,
+    names: PersistentMap<String, PrincipalId>,
+    credentials: PersistentMap<String, PrincipalId>,
+    issuers: PersistentMap<String, Arc<IssuerRecord>>,
+    tokens: PersistentMap<TokenId, Arc<TokenRecord>>,
+    bindings: PersistentMap<Subject, Vec<BindingRecord>>,
 }
 
-impl View {
+impl StateView {
     /// Builds the view from all records, as of log index `index`.
-    pub fn load(records: &dyn RecordsRead, index: u64) -> View {
+    pub fn load(records: &dyn RecordsRead, index: u64) -> StateView {
         let state = State(records);
         let machine = state.machine();
-        View {
+        StateView {
             index,
             time: machine.time(),
             feature_level: machine.feature_level(),
             approvals: machine.approvals.map(Arc::new),
             seal: state.seal().map(Arc::new),
             members: Arc::new(state.members()),
-            access: Arc::new(Access::load(&state)),
-            instances: Arc::new(Instances::load(&state)),
+            access: Arc::new(AccessIndex::load(&state)),
+            instances: Arc::new(InstanceIndex::load(&state)),
         }
     }
 
     /// Returns the view after applying the entries up to `index`, which modified the `touched` records.
     #[must_use]
-    pub fn advance(&self, records: &dyn RecordsRead, index: u64, touched: &[Touched]) -> View {
+    pub fn advance(
+        &self,
+        records: &dyn RecordsRead,
+        index: u64,
+        touched: &[TouchedRecordKey],
+    ) -> StateView {
         let state = State(records);
         let mut next = self.clone();
         next.index = index;
@@ -77,7 +82,7 @@ impl View {
         next.feature_level = machine.feature_level();
         next.approvals = machine.approvals.map(Arc::new);
         // Only modified records are read, so the cost does not depend on the size of the state.
-        for Touched { table, key } in touched {
+        for TouchedRecordKey { table, key } in touched {
             match table {
                 Table::Meta if key == state::SEAL => next.seal = state.seal().map(Arc::new),
                 Table::Meta if key == state::MEMBERS => next.members = Arc::new(state.members()),
@@ -102,7 +107,7 @@ impl View {
     }
 
     /// The time of the newest entry in the view.
-    pub fn time(&self) -> Stamp {
+    pub fn time(&self) -> EntryTime {
         self.time
     }
 
@@ -162,7 +167,7 @@ impl View {
     }
 }
 
-impl AccessFacts for View {
+impl AccessLookup for StateView {
     fn principal(&self, id: PrincipalId) -> Option<PrincipalRecord> {
         self.access.principals.get(&id).map(|record| record.as_ref().clone())
     }
@@ -192,9 +197,9 @@ impl AccessFacts for View {
     }
 }
 
-impl Access {
-    fn load(state: &State<'_>) -> Access {
-        let mut access = Access::default();
+impl AccessIndex {
+    fn load(state: &State<'_>) -> AccessIndex {
+        let mut access = AccessIndex::default();
         for record in state.principals(None, usize::MAX) {
             access.names.insert_mut(record.name.clone(), record.id);
             for credential in record.credentials() {
@@ -239,7 +244,7 @@ impl Access {
                 set(&mut self.tokens, id, state.token(id).map(Arc::new));
             }
             Table::Bindings => {
-                let subject = state::subject_of(key).expect(OURS);
+                let subject = state::subject_of(key).expect(VALID_TABLE_KEY);
                 let bindings = state.bindings_of(&subject);
                 set(&mut self.bindings, subject, Some(bindings).filter(|found| !found.is_empty()));
             }
@@ -248,9 +253,9 @@ impl Access {
     }
 }
 
-impl Instances {
-    fn load(state: &State<'_>) -> Instances {
-        let mut instances = Instances::default();
+impl InstanceIndex {
+    fn load(state: &State<'_>) -> InstanceIndex {
+        let mut instances = InstanceIndex::default();
         for record in state.instances() {
             instances.names.insert_mut(record.name.clone(), record.id);
             instances.by_id.insert_mut(record.id, Arc::new(record));
@@ -274,17 +279,17 @@ impl Instances {
     }
 }
 
-const OURS: &str = "only the typed state writes keys of records";
+const VALID_TABLE_KEY: &str = "only the typed state writes keys of records";
 
 fn id_of(key: &[u8]) -> Uuid {
-    Uuid::from_slice(key).expect(OURS)
+    Uuid::from_slice(key).expect(VALID_TABLE_KEY)
 }
 
 fn text_of(key: &[u8]) -> &str {
-    std::str::from_utf8(key).expect(OURS)
+    std::str::from_utf8(key).expect(VALID_TABLE_KEY)
 }
 
-fn set<K: Ord, V>(map: &mut Map<K, V>, key: K, value: Option<V>) {
+fn set<K: Ord, V>(map: &mut PersistentMap<K, V>, key: K, value: Option<V>) {
     match value {
         Some(value) => map.insert_mut(key, value),
         None => drop(map.remove_mut(&key)),

@@ -34,7 +34,7 @@ impl fmt::Debug for WrappedMaterial {
 /// The kinds of records that contain wrapped secrets, in the order in which they are rewrapped.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
-pub enum Holders {
+pub enum WrappedRecordKind {
     /// Open approval requests. They are rewrapped first because they cannot be approved until then.
     #[default]
     #[n(0)]
@@ -52,10 +52,10 @@ pub enum Holders {
 
 /// The position of a rewrap among the records that contain wrapped secrets.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub struct Cursor {
+pub struct RewrapCursor {
     /// The kind of record that is being rewrapped.
     #[n(0)]
-    pub among: Holders,
+    pub among: WrappedRecordKind,
     /// The table key after which the rewrap continues. Empty to start at the first record.
     #[cbor(n(1), with = "minicbor::bytes")]
     pub after: Vec<u8>,

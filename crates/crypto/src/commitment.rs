@@ -7,7 +7,7 @@ use subtle::ConstantTimeEq;
 use uuid::Uuid;
 use zeroize::Zeroizing;
 
-use crate::canonical::Canonical;
+use crate::canonical::CanonicalFields;
 use crate::kdf;
 use crate::node_key::SIGNATURE_LEN;
 use crate::share::Share;
@@ -52,7 +52,7 @@ pub fn sign(keyspace_id: Uuid, epoch: u32, share: &Share, message: &[u8]) -> [u8
 }
 
 fn proof_key(keyspace_id: Uuid, epoch: u32, share: &Share) -> Ed25519KeyPair {
-    let context = Canonical::new("conclave/share-proof-key/v1")
+    let context = CanonicalFields::new("conclave/share-proof-key/v1")
         .uuid(keyspace_id)
         .u32(epoch)
         .u8(share.index())

@@ -12,14 +12,14 @@ use conclave_formats::limits::{MAX_ASSOCIATED_DATA, MAX_PLAINTEXT, NONCE_LEN, TA
 use uuid::Uuid;
 use zeroize::Zeroizing;
 
-use crate::canonical::Canonical;
+use crate::canonical::CanonicalFields;
 use crate::hierarchy::KeyMaterial;
 use crate::kdf;
 
 const AES_256_LEN: usize = 32;
 
 /// An AEAD key for one key version, ready for use. aws-lc zeroizes the key on drop.
-pub struct DataKey {
+pub struct AeadKey {
     algorithm: Algorithm,
     cipher: LessSafeKey,
 }
@@ -51,9 +51,9 @@ pub enum EncryptError {
 )]
 pub struct DecryptError;
 
-impl DataKey {
+impl AeadKey {
     /// Prepares key material for use. Returns `None` if its algorithm is not a cipher.
-    pub fn new(material: &KeyMaterial) -> Option<DataKey> {
+    pub fn new(material: &KeyMaterial) -> Option<AeadKey> {
         let algorithm = material.algorithm();
         let suite = match algorithm {
             Algorithm::Aes256GcmSiv => &AES_256_GCM_SIV,
@@ -65,14 +65,14 @@ impl DataKey {
             AES_256_LEN => given,
             // Expand an imported 128- or 192-bit AES key to 256 bits. Its strength does not change.
             _ => {
-                let context = Canonical::new("conclave/aes-256-gcm-siv/v1").finish();
+                let context = CanonicalFields::new("conclave/aes-256-gcm-siv/v1").finish();
                 kdf::derive("conclave/short-aes-key/v1", given, &context, &mut expanded[..]);
                 &expanded[..]
             }
         };
         let key = conclave_formats::wiping_stack(|| UnboundKey::new(suite, key))
             .expect("it has the length that the cipher takes");
-        Some(DataKey { algorithm, cipher: LessSafeKey::new(key) })
+        Some(AeadKey { algorithm, cipher: LessSafeKey::new(key) })
     }
 
     /// Encrypts with a fresh random nonce and returns the encoded envelope.
@@ -131,14 +131,14 @@ impl DataKey {
     }
 }
 
-impl std::fmt::Debug for DataKey {
+impl std::fmt::Debug for AeadKey {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("DataKey").field("algorithm", &self.algorithm).finish_non_exhaustive()
     }
 }
 
 fn bind(header: &[u8], associated_data: &[u8]) -> Vec<u8> {
-    Canonical::new("conclave/ciphertext/v1").bytes(header).bytes(associated_data).finish()
+    CanonicalFields::new("conclave/ciphertext/v1").bytes(header).bytes(associated_data).finish()
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ use crate::share::Share;
 
 /// A new root key with its shares and the public values that the replicated state stores for them.
 #[derive(Debug)]
-pub struct Dealing {
+pub struct SplitRootKey {
     /// The root key; drop it as soon as the wrapping key is wrapped.
     pub root: RootKey,
     /// The shares in the order of their indexes; each goes to one custodian.
@@ -61,7 +61,7 @@ impl DealtShare {
 }
 
 /// Generates a root key and splits it into shares for this keyspace and epoch.
-pub fn deal(entropy: &dyn Entropy, keyspace_id: Uuid, epoch: u32, plan: SharePlan) -> Dealing {
+pub fn deal(entropy: &dyn Entropy, keyspace_id: Uuid, epoch: u32, plan: SharePlan) -> SplitRootKey {
     let root = RootKey::generate(entropy);
     let secret = SecretBytes::copy_from(root.expose());
     let shares: Vec<DealtShare> = split(entropy, plan, &secret)
@@ -71,7 +71,7 @@ pub fn deal(entropy: &dyn Entropy, keyspace_id: Uuid, epoch: u32, plan: SharePla
     let commitments =
         shares.iter().map(|dealt| commitment(keyspace_id, epoch, &dealt.share)).collect();
     let check_value = root.check_value(keyspace_id, epoch);
-    Dealing { root, shares, commitments, check_value }
+    SplitRootKey { root, shares, commitments, check_value }
 }
 
 /// Reconstructs the root key of this keyspace and epoch from shares, and verifies its check value.

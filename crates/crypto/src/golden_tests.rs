@@ -7,9 +7,9 @@ use conclave_formats::ciphertext::Envelope;
 use uuid::Uuid;
 
 use crate::commitment::commitment;
-use crate::data_plane::DataKey;
+use crate::data_plane::AeadKey;
 use crate::dealing::deal;
-use crate::handover::{HandoverContext, HandoverKey, Purpose};
+use crate::handover::{HandoverContext, HandoverKey, HandoverPurpose};
 use crate::node_key::NodeKey;
 use crate::shamir::SharePlan;
 use crate::share::Share;
@@ -33,7 +33,7 @@ fn wrapping_is_golden() {
     };
     let wrapped_key = root.wrap_wrapping_key(&wrapping_context, &wrapping).unwrap();
     let wrapped_material = wrap_material(&wrapping, &material_context, &material).unwrap();
-    let mut seen = Vectors::default();
+    let mut seen = GoldenVectors::default();
     seen.text("keyspace-id", &KEYSPACE.to_string());
     seen.text("key-id", &KEY.to_string());
     seen.text("epoch, generation, version, algorithm", "1, 2, 3, 1");
@@ -52,7 +52,7 @@ fn wrapping_is_golden() {
 fn dealing_is_golden() {
     let plan = SharePlan::new(3, 2).unwrap();
     let dealing = deal(&FixedEntropy::counting(), KEYSPACE, 1, plan);
-    let mut seen = Vectors::default();
+    let mut seen = GoldenVectors::default();
     seen.text("keyspace-id", &KEYSPACE.to_string());
     seen.text("entropy", "00 01 02 and so on: 32 bytes of root key, then one coefficient a byte");
     seen.bytes("root-key", dealing.root.expose());
@@ -68,11 +68,11 @@ fn dealing_is_golden() {
 
 #[test]
 fn encryption_is_golden() {
-    let key = DataKey::new(&material()).expect("an AES key");
+    let key = AeadKey::new(&material()).expect("an AES key");
     let entropy = FixedEntropy::counting();
     let envelope = key.encrypt(&entropy, KEY, 3, b"attack at dawn", b"invoice 7").unwrap();
     let decoded = Envelope::decode(&envelope).unwrap();
-    let mut seen = Vectors::default();
+    let mut seen = GoldenVectors::default();
     seen.bytes("key-material", material().expose());
     seen.text("key-id", &KEY.to_string());
     seen.text("version", "3");
@@ -88,7 +88,7 @@ fn tokens_and_signatures_are_golden() {
     let entropy = FixedEntropy::counting();
     let token = token::issue(&entropy);
     let node = NodeKey::generate(&FixedEntropy::counting());
-    let mut seen = Vectors::default();
+    let mut seen = GoldenVectors::default();
     seen.text("token-id", &token.token_id().to_string());
     seen.bytes("stored-hash", &token::hash(&token));
     seen.bytes("node-key-seed", &node.to_stored().expose()[..32]);
@@ -111,7 +111,7 @@ fn a_recorded_handover_opens() {
     let receiver = HandoverKey::generate(&FixedEntropy::new(&field("private-key")));
     assert_eq!(receiver.public_key()[..], field("public-key"));
     let context = HandoverContext {
-        purpose: Purpose::WrappingKeys,
+        purpose: HandoverPurpose::WrappingKeys,
         keyspace_id: KEYSPACE,
         ceremony_id: KEY,
         member_id: 7,
@@ -138,9 +138,9 @@ fn material() -> KeyMaterial {
 
 /// Test vectors as lines of `name: value`.
 #[derive(Default)]
-struct Vectors(String);
+struct GoldenVectors(String);
 
-impl Vectors {
+impl GoldenVectors {
     fn text(&mut self, name: &str, value: &str) {
         writeln!(self.0, "{}", format!("{name}: {value}").trim_end()).unwrap();
     }

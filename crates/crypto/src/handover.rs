@@ -10,7 +10,7 @@ use rustls::crypto::hpke::{EncapsulatedSecret, Hpke, HpkePrivateKey, HpkePublicK
 use uuid::Uuid;
 use zeroize::Zeroizing;
 
-use crate::canonical::Canonical;
+use crate::canonical::CanonicalFields;
 use crate::node_key::{self, NodeKey, SIGNATURE_LEN};
 use crate::secret::SecretBytes;
 
@@ -25,7 +25,7 @@ const OFFER_DOMAIN: &str = "conclave/handover-offer/v1";
 /// The kind of secret in a hand-over. A message encrypted for one purpose cannot be decrypted for another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
-pub enum Purpose {
+pub enum HandoverPurpose {
     /// The wrapping keys, sent to a sealed member at the end of an unseal.
     WrappingKeys = 1,
     /// A share, sent to the member that collects the shares of a ceremony.
@@ -42,7 +42,7 @@ pub enum Purpose {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HandoverContext {
     /// The kind of secret that is transferred.
-    pub purpose: Purpose,
+    pub purpose: HandoverPurpose,
     /// The keyspace.
     pub keyspace_id: Uuid,
     /// The ceremony.
@@ -180,8 +180,8 @@ impl HandoverContext {
         self.fields(OFFER_DOMAIN).bytes(public_key).finish()
     }
 
-    fn fields(&self, label: &str) -> Canonical {
-        Canonical::new(label)
+    fn fields(&self, label: &str) -> CanonicalFields {
+        CanonicalFields::new(label)
             .u8(self.purpose as u8)
             .uuid(self.keyspace_id)
             .uuid(self.ceremony_id)

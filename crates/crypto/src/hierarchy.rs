@@ -6,7 +6,7 @@ use conclave_formats::limits::ROOT_KEY_LEN;
 use subtle::ConstantTimeEq;
 use uuid::Uuid;
 
-use crate::canonical::Canonical;
+use crate::canonical::CanonicalFields;
 use crate::kdf;
 use crate::secret::SecretBytes;
 
@@ -56,7 +56,7 @@ impl RootKey {
 
     /// Returns the key check value, which verifies a reconstructed root key and reveals nothing else about it.
     pub fn check_value(&self, keyspace_id: Uuid, epoch: u32) -> [u8; CHECK_VALUE_LEN] {
-        let context = Canonical::new("conclave/root-key/check-value/v1")
+        let context = CanonicalFields::new("conclave/root-key/check-value/v1")
             .uuid(keyspace_id)
             .u32(epoch)
             .finish();

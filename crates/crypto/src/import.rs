@@ -13,9 +13,9 @@ use conclave_formats::wiping_stack;
 use subtle::ConstantTimeEq;
 use uuid::Uuid;
 
-use crate::canonical::Canonical;
+use crate::canonical::CanonicalFields;
 use crate::secret::SecretBytes;
-use crate::wrap::{SecretPlace, WrapError};
+use crate::wrap::{WrapContext, WrapError};
 
 /// Length of an RSA-4096 ciphertext, in bytes.
 const RSA_BYTES: usize = 512;
@@ -24,7 +24,7 @@ const KWP_OVERHEAD: usize = 15;
 
 /// The scheme with which a client wraps material for import.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Scheme {
+pub enum ImportWrapScheme {
     /// RSA-OAEP with SHA-256.
     RsaOaep,
     /// An AES-256 key encrypted with RSA-OAEP and SHA-256, followed by the material wrapped under it (RFC 5649).
@@ -45,66 +45,70 @@ pub struct ImportContext {
 /// Unwrapping failed: the material is corrupt, or was wrapped with another public key or scheme.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the wrapped key does not open")]
-pub struct NotWrapped;
+pub struct ImportUnwrapError;
 
 /// An RSA private key that unwraps imported key material.
-pub struct Unwrapper(OaepPrivateDecryptingKey);
+pub struct ImportUnwrapper(OaepPrivateDecryptingKey);
 
 /// An RSA-4096 key pair for key imports, with both keys in DER.
-pub struct Pair {
+pub struct ImportKeyPair {
     /// The public key as a SubjectPublicKeyInfo.
     pub public: Vec<u8>,
     /// The private key in PKCS #8 format.
     pub private: SecretBytes,
 }
 
-impl Pair {
+impl ImportKeyPair {
     /// Generates a key pair, which takes about a second.
-    pub fn generate() -> Result<Pair, Unspecified> {
+    pub fn generate() -> Result<ImportKeyPair, Unspecified> {
         wiping_stack(|| {
             let pair = PrivateDecryptingKey::generate(KeySize::Rsa4096)?;
             let public = pair.public_key().as_der()?.as_ref().to_vec();
-            Ok(Pair { public, private: SecretBytes::copy_from(pair.as_der()?.as_ref()) })
+            Ok(ImportKeyPair { public, private: SecretBytes::copy_from(pair.as_der()?.as_ref()) })
         })
     }
 }
 
-impl Unwrapper {
+impl ImportUnwrapper {
     /// Loads a private key in PKCS #8 format.
-    pub fn new(private: &SecretBytes) -> Result<Unwrapper, WrapError> {
+    pub fn new(private: &SecretBytes) -> Result<ImportUnwrapper, WrapError> {
         let key = wiping_stack(|| PrivateDecryptingKey::from_pkcs8(private.expose()));
         let key = key.map_err(|_| WrapError::NotAuthentic)?;
-        OaepPrivateDecryptingKey::new(key).map(Unwrapper).map_err(|_| WrapError::NotAuthentic)
+        OaepPrivateDecryptingKey::new(key).map(ImportUnwrapper).map_err(|_| WrapError::NotAuthentic)
     }
 
     /// Unwraps key material that a client wrapped with `scheme`.
-    pub fn unwrap(&self, scheme: Scheme, wrapped: &[u8]) -> Result<SecretBytes, NotWrapped> {
+    pub fn unwrap(
+        &self,
+        scheme: ImportWrapScheme,
+        wrapped: &[u8],
+    ) -> Result<SecretBytes, ImportUnwrapError> {
         wiping_stack(|| match scheme {
-            Scheme::RsaOaep => self.decrypt(wrapped),
-            Scheme::AesKwp => {
-                let (key, rest) = wrapped.split_at_checked(RSA_BYTES).ok_or(NotWrapped)?;
+            ImportWrapScheme::RsaOaep => self.decrypt(wrapped),
+            ImportWrapScheme::AesKwp => {
+                let (key, rest) = wrapped.split_at_checked(RSA_BYTES).ok_or(ImportUnwrapError)?;
                 if rest.len() > MAX_SECRET + KWP_OVERHEAD {
-                    return Err(NotWrapped);
+                    return Err(ImportUnwrapError);
                 }
                 let key = self.decrypt(key)?;
-                let key = AesKek::new(&AES_256, key.expose()).map_err(|_| NotWrapped)?;
+                let key = AesKek::new(&AES_256, key.expose()).map_err(|_| ImportUnwrapError)?;
                 let mut opened = SecretBytes::zeroed(rest.len());
                 let opened = key.unwrap_with_padding(rest, opened.expose_mut());
-                opened.map(|bytes| SecretBytes::copy_from(bytes)).map_err(|_| NotWrapped)
+                opened.map(|bytes| SecretBytes::copy_from(bytes)).map_err(|_| ImportUnwrapError)
             }
         })
     }
 
-    fn decrypt(&self, wrapped: &[u8]) -> Result<SecretBytes, NotWrapped> {
+    fn decrypt(&self, wrapped: &[u8]) -> Result<SecretBytes, ImportUnwrapError> {
         let mut opened = SecretBytes::zeroed(self.0.min_output_size());
         let opened = self.0.decrypt(&OAEP_SHA256_MGF1SHA256, wrapped, opened.expose_mut(), None);
-        opened.map(|bytes| SecretBytes::copy_from(bytes)).map_err(|_| NotWrapped)
+        opened.map(|bytes| SecretBytes::copy_from(bytes)).map_err(|_| ImportUnwrapError)
     }
 }
 
-impl SecretPlace for ImportContext {
+impl WrapContext for ImportContext {
     fn encode(&self, generation: u32) -> Vec<u8> {
-        Canonical::new("conclave/wrapped-import-key/v1")
+        CanonicalFields::new("conclave/wrapped-import-key/v1")
             .uuid(self.keyspace_id)
             .uuid(self.instance)
             .uuid(self.id)
@@ -153,13 +157,13 @@ mod tests {
         let wrapping = WrappingKey::generate(&SeededEntropy::new(1), 1);
         let [keyspace_id, instance, id] = [1, 2, 3].map(Uuid::from_u128);
         let context = ImportContext { keyspace_id, instance, id };
-        let Pair { public, private } = Pair::generate().unwrap();
+        let ImportKeyPair { public, private } = ImportKeyPair::generate().unwrap();
         let sealed = context.seal(&wrapping, &private);
-        let key = Unwrapper::new(&context.open(&wrapping, &sealed).unwrap()).unwrap();
+        let key = ImportUnwrapper::new(&context.open(&wrapping, &sealed).unwrap()).unwrap();
 
         let material = [7; 32];
         let wrapped = encrypt(&public, &material);
-        assert_eq!(key.unwrap(Scheme::RsaOaep, &wrapped).unwrap().expose(), material);
+        assert_eq!(key.unwrap(ImportWrapScheme::RsaOaep, &wrapped).unwrap().expose(), material);
 
         for length in [1, 16, 7_500] {
             let long = vec![9; length];
@@ -167,14 +171,14 @@ mod tests {
             let mut inner = vec![0; long.len() + KWP_OVERHEAD];
             let inner = kek.wrap_with_padding(&long, &mut inner).unwrap();
             let both = [&wrapped[..], inner].concat();
-            assert_eq!(key.unwrap(Scheme::AesKwp, &both).unwrap().expose(), long);
-            assert!(key.unwrap(Scheme::RsaOaep, &both).is_err());
+            assert_eq!(key.unwrap(ImportWrapScheme::AesKwp, &both).unwrap().expose(), long);
+            assert!(key.unwrap(ImportWrapScheme::RsaOaep, &both).is_err());
             let damaged = [&both[..both.len() - 1], &[!both[both.len() - 1]]].concat();
-            assert!(key.unwrap(Scheme::AesKwp, &damaged).is_err());
+            assert!(key.unwrap(ImportWrapScheme::AesKwp, &damaged).is_err());
         }
         for nonsense in [&b""[..], &wrapped[1..], &[0; RSA_BYTES]] {
-            assert!(key.unwrap(Scheme::RsaOaep, nonsense).is_err());
-            assert!(key.unwrap(Scheme::AesKwp, nonsense).is_err());
+            assert!(key.unwrap(ImportWrapScheme::RsaOaep, nonsense).is_err());
+            assert!(key.unwrap(ImportWrapScheme::AesKwp, nonsense).is_err());
         }
 
         let elsewhere = ImportContext { instance: Uuid::from_u128(9), ..context };

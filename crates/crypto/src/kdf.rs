@@ -8,15 +8,15 @@ pub(crate) fn derive(label: &str, secret: &[u8], context: &[u8], output: &mut [u
     wiping_stack(|| {
         Salt::new(HKDF_SHA256, label.as_bytes())
             .extract(secret)
-            .expand(&[context], Length(output.len()))
+            .expand(&[context], HkdfOutputLength(output.len()))
             .and_then(|okm| okm.fill(output))
     })
     .expect("HKDF-SHA256 gives up to 8160 bytes, we ask for 64 at most");
 }
 
-struct Length(usize);
+struct HkdfOutputLength(usize);
 
-impl KeyType for Length {
+impl KeyType for HkdfOutputLength {
     fn len(&self) -> usize {
         self.0
     }

@@ -2,20 +2,20 @@
 
 use conclave_core::command::{WrappedMaterial, WrappedWrappingKey};
 use conclave_core::model::NextWrappingKey;
-use conclave_core::rewrap::Place;
+use conclave_core::rewrap::SecretBinding;
 use conclave_core::seams::Entropy;
 use uuid::Uuid;
 
-use crate::canonical::Canonical;
+use crate::canonical::CanonicalFields;
 use crate::command_key::{self, CommandSigner};
 use crate::hierarchy::{RootKey, WrappingKey};
 use crate::import::ImportContext;
 use crate::secret::SecretBytes;
 use crate::webhook::WebhookContext;
-use crate::wrap::{MaterialContext, SecretPlace, WrapError, WrappingKeyContext};
+use crate::wrap::{MaterialContext, WrapContext, WrapError, WrappingKeyContext};
 
 /// A root key with the keyspace and epoch that its wrapped keys are bound to.
-pub struct Root {
+pub struct EpochRootKey {
     /// The root key.
     pub key: RootKey,
     /// The keyspace that the root key belongs to.
@@ -24,7 +24,7 @@ pub struct Root {
     pub epoch: u32,
 }
 
-impl Root {
+impl EpochRootKey {
     /// Wraps a wrapping key for storage in the replicated state.
     pub fn wrap(&self, key: &WrappingKey) -> WrappedWrappingKey {
         let generation = key.generation();
@@ -61,12 +61,12 @@ impl Root {
 /// Unwraps `secret` with `old` and wraps it with `new`.
 pub fn rewrap(
     keyspace_id: Uuid,
-    place: Place,
+    place: SecretBinding,
     secret: &WrappedMaterial,
     old: &WrappingKey,
     new: &WrappingKey,
 ) -> Result<WrappedMaterial, WrapError> {
-    let place = Kept(keyspace_id, place);
+    let place = StoredSecretContext(keyspace_id, place);
     let moved = place.seal(new, &place.open(old, secret)?);
     // Verify the result, because it replaces the only copy on every node.
     place.open(new, &moved).map(|_| moved)
@@ -75,7 +75,9 @@ pub fn rewrap(
 /// Wraps the next wrapping key under the current one for another member, so a sealed member cannot use it. The result
 /// is sent only inside a hand-over and never stored, because the old shares could otherwise recover the key.
 pub fn pack(keyspace_id: Uuid, present: &WrappingKey, next: &WrappingKey) -> Vec<u8> {
-    Passed(keyspace_id).seal(present, &SecretBytes::copy_from(next.expose())).wrapped
+    NextWrappingKeyContext(keyspace_id)
+        .seal(present, &SecretBytes::copy_from(next.expose()))
+        .wrapped
 }
 
 /// Unwraps the output of `pack`, and verifies that it is the key that `expected` describes.
@@ -86,34 +88,36 @@ pub fn unpack(
     expected: &NextWrappingKey,
 ) -> Result<WrappingKey, WrapError> {
     let packed = WrappedMaterial { generation: present.generation(), wrapped: packed.to_vec() };
-    let bytes = Passed(keyspace_id).open(present, &packed)?;
+    let bytes = NextWrappingKeyContext(keyspace_id).open(present, &packed)?;
     let key = WrappingKey::from_secret(expected.wrapped.generation, bytes)
         .map_err(|_| WrapError::NotAuthentic)?;
     CommandSigner::unwrap(&expected.command_key, keyspace_id, &key).map(|_| key)
 }
 
-struct Kept(Uuid, Place);
+struct StoredSecretContext(Uuid, SecretBinding);
 
-impl SecretPlace for Kept {
+impl WrapContext for StoredSecretContext {
     fn encode(&self, generation: u32) -> Vec<u8> {
         let keyspace_id = self.0;
         match self.1 {
-            Place::Version(key, version, algorithm) => {
+            SecretBinding::Version(key, version, algorithm) => {
                 MaterialContext { keyspace_id, key_id: key.0, version, algorithm, generation }
                     .encode()
             }
-            Place::Import(instance, id) => {
+            SecretBinding::Import(instance, id) => {
                 ImportContext { keyspace_id, instance: instance.0, id: id.0 }.encode(generation)
             }
-            Place::Webhook(id) => WebhookContext { keyspace_id, id: id.0 }.encode(generation),
+            SecretBinding::Webhook(id) => {
+                WebhookContext { keyspace_id, id: id.0 }.encode(generation)
+            }
         }
     }
 }
 
-struct Passed(Uuid);
+struct NextWrappingKeyContext(Uuid);
 
-impl SecretPlace for Passed {
+impl WrapContext for NextWrappingKeyContext {
     fn encode(&self, generation: u32) -> Vec<u8> {
-        Canonical::new("conclave/next-wrapping-key/v1").uuid(self.0).u32(generation).finish()
+        CanonicalFields::new("conclave/next-wrapping-key/v1").uuid(self.0).u32(generation).finish()
     }
 }

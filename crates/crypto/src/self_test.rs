@@ -43,9 +43,9 @@ pub fn entropy_source() -> &'static str {
 }
 
 /// A known-answer test. Returns `Some(true)` if it passes.
-type Test = fn() -> Option<bool>;
+type KnownAnswerTest = fn() -> Option<bool>;
 
-const TESTS: [(&str, Test); 7] = [
+const TESTS: [(&str, KnownAnswerTest); 7] = [
     ("AES-256-SIV", aes_siv),
     ("AES-256-GCM-SIV", aes_gcm_siv),
     ("SHA-256", sha256),

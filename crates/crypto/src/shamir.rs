@@ -16,7 +16,7 @@ pub struct SharePlan {
 
 /// An invalid combination of share count and threshold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum PlanError {
+pub enum SharePlanError {
     /// The number of shares is zero.
     #[error("there must be 1 to 255 shares")]
     NoShares,
@@ -61,20 +61,20 @@ pub enum CombineError {
 
 impl SharePlan {
     /// Creates a plan that satisfies `2 <= threshold <= shares`.
-    pub fn new(shares: u8, threshold: u8) -> Result<SharePlan, PlanError> {
+    pub fn new(shares: u8, threshold: u8) -> Result<SharePlan, SharePlanError> {
         match SharePlan::allowing_single_share(shares, threshold)? {
-            SharePlan { threshold: 1, .. } => Err(PlanError::SingleShare),
+            SharePlan { threshold: 1, .. } => Err(SharePlanError::SingleShare),
             plan => Ok(plan),
         }
     }
 
     /// Creates a plan that may have threshold 1, in which case each share alone reveals the whole key.
-    pub fn allowing_single_share(shares: u8, threshold: u8) -> Result<SharePlan, PlanError> {
+    pub fn allowing_single_share(shares: u8, threshold: u8) -> Result<SharePlan, SharePlanError> {
         if shares == 0 {
-            return Err(PlanError::NoShares);
+            return Err(SharePlanError::NoShares);
         }
         if !(1..=shares).contains(&threshold) {
-            return Err(PlanError::Threshold { threshold, shares });
+            return Err(SharePlanError::Threshold { threshold, shares });
         }
         Ok(SharePlan { shares, threshold })
     }

@@ -1,4 +1,8 @@
 //! Encrypting a share to its custodian's age key, so that nobody at the terminal sees it.
+#![allow(
+    deprecated,
+    reason = "age prefers post-quantum recipients, but custodians have X25519 keys"
+)]
 
 use age::x25519::Recipient;
 use conclave_formats::share_text::ShareText;

@@ -30,17 +30,17 @@ pub fn hash(token: &Token) -> [u8; TOKEN_HASH_LEN] {
 
 /// The id and secret hash of a token that a client has presented. Does not contain the secret.
 #[derive(Clone, Copy)]
-pub struct Shown {
+pub struct PresentedTokenHash {
     /// The id under which the cluster stores the token.
     pub token_id: Uuid,
     /// The SHA-256 of the token's secret; see [`hash`].
     pub hash: [u8; TOKEN_HASH_LEN],
 }
 
-impl Shown {
+impl PresentedTokenHash {
     /// Extracts the id and secret hash that are needed to authenticate `token`.
-    pub fn of(token: &Token) -> Shown {
-        Shown { token_id: token.token_id(), hash: hash(token) }
+    pub fn of(token: &Token) -> PresentedTokenHash {
+        PresentedTokenHash { token_id: token.token_id(), hash: hash(token) }
     }
 
     /// Compares the token's hash with `stored_hash` in constant time.
@@ -60,10 +60,10 @@ mod tests {
         let (token, other) = (issue(&entropy), issue(&entropy));
         assert_ne!(token.token_id(), other.token_id());
         let stored = hash(&token);
-        assert!(Shown::of(&token).matches(&stored));
-        assert!(!Shown::of(&other).matches(&stored));
-        assert!(!Shown::of(&token).matches(&stored[..31]));
+        assert!(PresentedTokenHash::of(&token).matches(&stored));
+        assert!(!PresentedTokenHash::of(&other).matches(&stored));
+        assert!(!PresentedTokenHash::of(&token).matches(&stored[..31]));
         let read = Token::parse(&token.encode()).unwrap();
-        assert!(Shown::of(&read).matches(&stored));
+        assert!(PresentedTokenHash::of(&read).matches(&stored));
     }
 }

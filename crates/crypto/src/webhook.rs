@@ -4,9 +4,9 @@ use aws_lc_rs::hmac::{self, HMAC_SHA256};
 use conclave_formats::wiping_stack;
 use uuid::Uuid;
 
-use crate::canonical::Canonical;
+use crate::canonical::CanonicalFields;
 use crate::secret::SecretBytes;
-use crate::wrap::SecretPlace;
+use crate::wrap::WrapContext;
 
 /// The allowed lengths of a webhook signing secret, in bytes.
 pub const SECRET_BYTES: std::ops::RangeInclusive<usize> = 24..=64;
@@ -20,9 +20,9 @@ pub struct WebhookContext {
     pub id: Uuid,
 }
 
-impl SecretPlace for WebhookContext {
+impl WrapContext for WebhookContext {
     fn encode(&self, generation: u32) -> Vec<u8> {
-        Canonical::new("conclave/wrapped-webhook/v1")
+        CanonicalFields::new("conclave/wrapped-webhook/v1")
             .uuid(self.keyspace_id)
             .uuid(self.id)
             .u32(generation)

@@ -12,7 +12,7 @@ use conclave_formats::{Algorithm, wiping_stack};
 use uuid::Uuid;
 use zeroize::Zeroizing;
 
-use crate::canonical::Canonical;
+use crate::canonical::CanonicalFields;
 use crate::hierarchy::{KeyMaterial, RootKey, WrappingKey};
 use crate::kdf;
 use crate::secret::SecretBytes;
@@ -102,7 +102,7 @@ pub fn unwrap_material(
 }
 
 /// The storage location of a wrapped secret, which is bound to the ciphertext as associated data.
-pub trait SecretPlace {
+pub trait WrapContext {
     /// Returns the associated data for this location and wrapping key generation.
     fn encode(&self, generation: u32) -> Vec<u8>;
 
@@ -144,20 +144,20 @@ impl RootKey {
         WrappingKey::from_secret(context.generation, bytes).map_err(|_| WrapError::NotAuthentic)
     }
 
-    fn cipher(&self) -> Cipher<'_> {
-        Cipher { label: "conclave/root-key/v1", secret: self.expose() }
+    fn cipher(&self) -> SivCipher<'_> {
+        SivCipher { label: "conclave/root-key/v1", secret: self.expose() }
     }
 }
 
 impl WrappingKey {
-    pub(crate) fn cipher(&self) -> Cipher<'_> {
-        Cipher { label: "conclave/wrapping-key/v1", secret: self.expose() }
+    pub(crate) fn cipher(&self) -> SivCipher<'_> {
+        SivCipher { label: "conclave/wrapping-key/v1", secret: self.expose() }
     }
 }
 
 impl MaterialContext {
     pub(crate) fn encode(&self) -> Vec<u8> {
-        Canonical::new("conclave/wrapped-key-material/v1")
+        CanonicalFields::new("conclave/wrapped-key-material/v1")
             .uuid(self.keyspace_id)
             .uuid(self.key_id)
             .u32(self.version)
@@ -169,7 +169,7 @@ impl MaterialContext {
 
 impl WrappingKeyContext {
     fn encode(&self) -> Vec<u8> {
-        Canonical::new("conclave/wrapped-wrapping-key/v1")
+        CanonicalFields::new("conclave/wrapped-wrapping-key/v1")
             .uuid(self.keyspace_id)
             .u32(self.epoch)
             .u32(self.generation)
@@ -179,7 +179,10 @@ impl WrappingKeyContext {
 
 /// Returns the associated data for wrapping the private command key.
 pub(crate) fn command_key_context(keyspace_id: Uuid, generation: u32) -> Vec<u8> {
-    Canonical::new("conclave/wrapped-command-key/v1").uuid(keyspace_id).u32(generation).finish()
+    CanonicalFields::new("conclave/wrapped-command-key/v1")
+        .uuid(keyspace_id)
+        .u32(generation)
+        .finish()
 }
 
 fn check_generation(key: &WrappingKey, context: u32) -> Result<(), WrapError> {
@@ -188,12 +191,12 @@ fn check_generation(key: &WrappingKey, context: u32) -> Result<(), WrapError> {
 }
 
 /// AES-256-SIV under a key that is derived from a secret. The key exists only during a call.
-pub(crate) struct Cipher<'a> {
+pub(crate) struct SivCipher<'a> {
     label: &'static str,
     secret: &'a [u8],
 }
 
-impl Cipher<'_> {
+impl SivCipher<'_> {
     /// Encrypts `plain`, and returns the synthetic IV followed by the ciphertext.
     pub(crate) fn seal(&self, context: &[u8], plain: &[u8]) -> Vec<u8> {
         self.with(|siv| siv.encrypt([context], plain))
@@ -210,7 +213,7 @@ impl Cipher<'_> {
     }
 
     fn with<T>(&self, work: impl FnOnce(&mut Aes256Siv) -> T) -> T {
-        let context = Canonical::new("conclave/aes-256-siv/v1").finish();
+        let context = CanonicalFields::new("conclave/aes-256-siv/v1").finish();
         wiping_stack(|| {
             let mut key = Zeroizing::new([0u8; 64]);
             kdf::derive(self.label, self.secret, &context, &mut key[..]);

@@ -46,7 +46,7 @@ pub(crate) fn from_symbols(symbols: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
 
 /// An error from decoding base32.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Unreadable {
+pub(crate) enum Base32Error {
     /// A character outside the alphabet.
     Character,
     /// The length is not valid for base32, or the trailing bits after the last whole byte are not zero.
@@ -54,7 +54,7 @@ pub(crate) enum Unreadable {
 }
 
 /// Decodes a base32 string of either case, eight characters at a time.
-pub(crate) fn from_text(text: &[u8]) -> Result<Zeroizing<Vec<u8>>, Unreadable> {
+pub(crate) fn from_text(text: &[u8]) -> Result<Zeroizing<Vec<u8>>, Base32Error> {
     let mut bytes = Zeroizing::new(Vec::with_capacity(text.len() * 5 / 8));
     let mut values = Zeroizing::new([0u8; 8]);
     let (mut foreign, mut rest) = (0u8, 0u64);
@@ -72,10 +72,10 @@ pub(crate) fn from_text(text: &[u8]) -> Result<Zeroizing<Vec<u8>>, Unreadable> {
         rest |= joined & ((1u64 << (40 - 8 * whole)) - 1);
     }
     if foreign != 0 {
-        return Err(Unreadable::Character);
+        return Err(Base32Error::Character);
     }
     let is_whole = chars_for(bytes.len()) == text.len();
-    if is_whole && rest == 0 { Ok(bytes) } else { Err(Unreadable::Rest) }
+    if is_whole && rest == 0 { Ok(bytes) } else { Err(Base32Error::Rest) }
 }
 
 /// The upper-case character of a symbol (0 to 31).
@@ -152,12 +152,12 @@ mod tests {
         for (text, wrong) in [
             ("AAAAAAAA", None),
             ("AA", None),
-            ("aA77", Some(Unreadable::Rest)),
-            ("AB", Some(Unreadable::Rest)),
-            ("A", Some(Unreadable::Rest)),
-            ("AAA", Some(Unreadable::Rest)),
-            ("AAAAAAAA1A", Some(Unreadable::Character)),
-            ("A=AAAAAA", Some(Unreadable::Character)),
+            ("aA77", Some(Base32Error::Rest)),
+            ("AB", Some(Base32Error::Rest)),
+            ("A", Some(Base32Error::Rest)),
+            ("AAA", Some(Base32Error::Rest)),
+            ("AAAAAAAA1A", Some(Base32Error::Character)),
+            ("A=AAAAAA", Some(Base32Error::Character)),
         ] {
             assert_eq!(from_text(text.as_bytes()).err(), wrong, "{text}");
         }

@@ -121,7 +121,7 @@ pub fn resource(name: &str) -> Result<(), NameError> {
     if !(1..=MAX_RESOURCE).contains(&name.len()) {
         return Err(NameError::Resource);
     }
-    all_seen(name)
+    check_no_hidden_chars(name)
 }
 
 /// Checks a description.
@@ -129,7 +129,7 @@ pub fn description(text: &str) -> Result<(), NameError> {
     if text.chars().count() > MAX_DESCRIPTION {
         return Err(NameError::Description);
     }
-    all_seen(text)
+    check_no_hidden_chars(text)
 }
 
 /// Checks all labels of a key.
@@ -152,10 +152,10 @@ pub fn label(key: &str, value: &str) -> Result<(), NameError> {
     if value.chars().count() > MAX_LABEL_VALUE {
         return Err(NameError::LabelValue);
     }
-    all_seen(value)
+    check_no_hidden_chars(value)
 }
 
-fn all_seen(text: &str) -> Result<(), NameError> {
+fn check_no_hidden_chars(text: &str) -> Result<(), NameError> {
     text.chars().find(|c| is_hidden(*c)).map_or(Ok(()), |c| Err(NameError::Hidden(c)))
 }
 

@@ -1,7 +1,7 @@
 //! "Did you mean" suggestions for mistyped names.
 
 /// The longest name that gets a suggestion. Longer input is unlikely to be a typo and is slow to compare.
-const LONGEST: usize = 200;
+const MAX_SUGGESTED_NAME_LEN: usize = 200;
 
 /// Returns the known name that `name` probably meant: one within a few typos, or one with the same last component in
 /// another dotted section.
@@ -13,7 +13,7 @@ pub fn nearest<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
         whole.min(tail)
     };
     let most = 1 + last(name).chars().count() / 4;
-    if name.len() > LONGEST {
+    if name.len() > MAX_SUGGESTED_NAME_LEN {
         return None;
     }
     let best = known.iter().min_by_key(|candidate| {

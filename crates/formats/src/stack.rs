@@ -2,12 +2,12 @@
 //! reach the heap in the padding of moved values.
 
 /// Bytes of stack to zeroize: more than any hash, cipher or key agreement uses, as the `memory` test checks.
-const WIPED: usize = 32 * 1024;
+const WIPED_STACK_BYTES: usize = 32 * 1024;
 
 /// Runs `work`, which handles a secret, and then zeroizes the stack that it used.
 pub fn wiping_stack<T>(work: impl FnOnce() -> T) -> T {
     let done = in_its_own_frame(work);
-    zeroize::zeroize_stack::<WIPED>();
+    zeroize::zeroize_stack::<WIPED_STACK_BYTES>();
     done
 }
 

@@ -102,9 +102,9 @@ mod tests {
     }
 
     /// A reader that returns only a few bytes per call, as pipes do.
-    struct Trickle<'a>(&'a [u8], usize);
+    struct ShortReader<'a>(&'a [u8], usize);
 
-    impl Read for Trickle<'_> {
+    impl Read for ShortReader<'_> {
         fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
             let count = buffer.len().min(self.1).min(self.0.len());
             buffer[..count].copy_from_slice(&self.0[..count]);
@@ -124,7 +124,7 @@ mod tests {
     #[test]
     fn plain_bytes_are_cut_at_the_chunk_size() {
         let cut = |len: usize| {
-            lengths(Chunks::plain(&header(1024), Trickle(&vec![1; len], 100))).unwrap()
+            lengths(Chunks::plain(&header(1024), ShortReader(&vec![1; len], 100))).unwrap()
         };
         assert_eq!(cut(0), [(0, true, 0)]);
         assert_eq!(cut(1), [(0, true, 1)]);
@@ -153,13 +153,13 @@ mod tests {
 
     #[test]
     fn a_failing_reader_is_reported() {
-        struct Broken;
-        impl Read for Broken {
+        struct FailingReader;
+        impl Read for FailingReader {
             fn read(&mut self, _: &mut [u8]) -> io::Result<usize> {
                 Err(io::Error::other("gone"))
             }
         }
-        let mut chunks = Chunks::plain(&header(1024), Broken);
+        let mut chunks = Chunks::plain(&header(1024), FailingReader);
         assert!(matches!(chunks.next_chunk(), Err(StreamError::Read(_))));
     }
 
@@ -167,7 +167,7 @@ mod tests {
         #[test]
         fn joined_chunks_are_the_input(len in 0usize..5000, step in 1usize..2000) {
             let data: Vec<u8> = (0..len).map(|i| i as u8).collect();
-            let mut chunks = Chunks::plain(&header(1024), Trickle(&data, step));
+            let mut chunks = Chunks::plain(&header(1024), ShortReader(&data, step));
             let mut joined = Vec::new();
             let mut ended = false;
             while let Some(chunk) = chunks.next_chunk().unwrap() {

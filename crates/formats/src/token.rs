@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 use uuid::Uuid;
 use zeroize::Zeroizing;
 
-use crate::base32::{self, Unreadable};
+use crate::base32::{self, Base32Error};
 
 /// First characters of a token.
 pub const PREFIX: &str = "cnclv_";
@@ -83,8 +83,8 @@ impl Token {
             return Err(TokenError::Length { found: body.chars().count() });
         }
         let content = base32::from_text(body.as_bytes()).map_err(|wrong| match wrong {
-            Unreadable::Character => TokenError::Character,
-            Unreadable::Rest => TokenError::Check,
+            Base32Error::Character => TokenError::Character,
+            Base32Error::Rest => TokenError::Check,
         })?;
         let (signed, check) = content.split_at(ID_LEN + SECRET_LEN);
         if check != digest(signed) {

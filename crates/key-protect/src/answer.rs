@@ -16,36 +16,36 @@ pub(crate) const REGISTRATION: &str = "application/vnd.ibm.kms.registration+json
 pub(crate) const ACTION: &str = "application/vnd.ibm.kms.key_action+json";
 pub(crate) const IMPORT_TOKEN: &str = "application/vnd.ibm.kms.import_token+json";
 
-pub(crate) struct Answer {
+pub(crate) struct RestResponse {
     pub(crate) status: StatusCode,
     kind: &'static str,
     body: Option<Value>,
     total: Option<usize>,
 }
 
-impl Answer {
-    pub(crate) fn new(status: StatusCode, kind: &'static str, body: Value) -> Answer {
-        Answer { status, kind, body: Some(body), total: None }
+impl RestResponse {
+    pub(crate) fn new(status: StatusCode, kind: &'static str, body: Value) -> RestResponse {
+        RestResponse { status, kind, body: Some(body), total: None }
     }
 
     /// Returns a response without a body.
-    pub(crate) fn nothing(status: StatusCode) -> Answer {
-        Answer { status, kind: KEY, body: None, total: None }
+    pub(crate) fn nothing(status: StatusCode) -> RestResponse {
+        RestResponse { status, kind: KEY, body: None, total: None }
     }
 
     /// Returns a response that carries only a count, in the `key-total` header.
-    pub(crate) fn count(total: usize) -> Answer {
-        Answer { total: Some(total), ..Answer::nothing(StatusCode::OK) }
+    pub(crate) fn count(total: usize) -> RestResponse {
+        RestResponse { total: Some(total), ..RestResponse::nothing(StatusCode::OK) }
     }
 
     /// Returns a response with a single resource wrapped in a collection.
-    pub(crate) fn one(status: StatusCode, kind: &'static str, resource: Value) -> Answer {
-        Answer::new(status, kind, collection(kind, &[resource], None))
+    pub(crate) fn one(status: StatusCode, kind: &'static str, resource: Value) -> RestResponse {
+        RestResponse::new(status, kind, collection(kind, &[resource], None))
     }
 
     /// Returns a response with a collection of resources. `of` is the total across all pages, if requested.
-    pub(crate) fn all(kind: &'static str, resources: &[Value], of: Option<usize>) -> Answer {
-        Answer::new(StatusCode::OK, kind, collection(kind, resources, of))
+    pub(crate) fn all(kind: &'static str, resources: &[Value], of: Option<usize>) -> RestResponse {
+        RestResponse::new(StatusCode::OK, kind, collection(kind, resources, of))
     }
 
     pub(crate) fn into_http(self, correlation: Option<HeaderValue>) -> Response<Body> {

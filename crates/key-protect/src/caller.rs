@@ -8,15 +8,15 @@ use tonic::Status;
 
 /// Makes Conclave API calls as the client, generating a request id for each mutation.
 #[derive(Clone)]
-pub(crate) struct Caller {
-    pub(crate) caller: conclave_proto::Caller,
+pub(crate) struct KeyProtectCaller {
+    pub(crate) caller: conclave_proto::InProcessClient,
     pub(crate) entropy: Arc<dyn Entropy>,
 }
 
-impl Caller {
+impl KeyProtectCaller {
     /// Returns a copy of this caller that authenticates with `credential`.
-    pub(crate) fn showing(&self, credential: HeaderValue) -> Caller {
-        Caller { caller: self.caller.showing(credential), ..self.clone() }
+    pub(crate) fn showing(&self, credential: HeaderValue) -> KeyProtectCaller {
+        KeyProtectCaller { caller: self.caller.showing(credential), ..self.clone() }
     }
 
     /// Makes a call that needs no request id.

@@ -1,11 +1,11 @@
 //! Key endpoints: create, read, list, update, delete, restore and purge.
 
-use crate::answer::{Answer, KEY, VERSION};
-use crate::asked::{Asked, MOST, Object};
+use crate::answer::{KEY, RestResponse, VERSION};
+use crate::asked::{JsonObject, MAX_PAGE_SIZE, RestRequest};
 use crate::list;
 use crate::policies::{self, KeyPolicies};
-use crate::refused::Refused;
-use crate::show::{self, Authorized};
+use crate::refused::RestError;
+use crate::show::{self, DeletionAuthorization};
 use conclave_proto::rpc;
 use conclave_proto::v1::{self, import_key_request::Material};
 use http::StatusCode;
@@ -15,12 +15,15 @@ use std::collections::BTreeMap;
 
 const PAGE: usize = 200;
 /// Page size for Conclave's `ListKeys` calls.
-const STEP: u32 = 200;
+const LIST_KEYS_PAGE_SIZE: u32 = 200;
 
-pub(crate) async fn create(asked: &Asked, overrides: bool) -> Result<Answer, Refused> {
+pub(crate) async fn create(
+    asked: &RestRequest,
+    overrides: bool,
+) -> Result<RestResponse, RestError> {
     let new = asked.resource()?;
     check_instance(asked).await?;
-    let name = new.text("name")?.ok_or_else(|| Refused::field("name", "a name is needed"))?;
+    let name = new.text("name")?.ok_or_else(|| RestError::field("name", "a name is needed"))?;
     let is_secret = new.flag("extractable")?.unwrap_or(true);
     let policies = if overrides { KeyPolicies::read(&new)? } else { KeyPolicies::default() };
     let mut labels = BTreeMap::from([(show::NAME.to_owned(), name.to_owned())]);
@@ -31,7 +34,7 @@ pub(crate) async fn create(asked: &Asked, overrides: bool) -> Result<Answer, Ref
     let expires_at = match new.text("expirationDate")? {
         None => None,
         Some(text) => {
-            let wrong = |_| Refused::field("expirationDate", "a date and a time are needed");
+            let wrong = |_| RestError::field("expirationDate", "a date and a time are needed");
             Some(text.parse::<Timestamp>().map_err(wrong)?)
         }
     };
@@ -43,7 +46,7 @@ pub(crate) async fn create(asked: &Asked, overrides: bool) -> Result<Answer, Ref
     let made = match imported(&new)? {
         Some(_) if policies.rotate_every_s.is_some_and(|seconds| seconds > 0) => {
             let sentence = "a key with a payload of its own does not rotate by itself";
-            return Err(Refused::field("rotation", sentence));
+            return Err(RestError::field("rotation", sentence));
         }
         Some(material) => {
             let request = v1::ImportKeyRequest {
@@ -78,7 +81,7 @@ pub(crate) async fn create(asked: &Asked, overrides: bool) -> Result<Answer, Ref
         key = asked.caller.change::<rpc::AddAlias>(request).await?.key.unwrap_or_default();
     }
     if policies.dual_auth == Some(true) {
-        policies::need_two(asked, format!("key:{}", key.id)).await?;
+        policies::require_dual_auth(asked, format!("key:{}", key.id)).await?;
         key = asked.key(&key.id).await?;
     }
     let shown = match asked.header("prefer") {
@@ -86,44 +89,44 @@ pub(crate) async fn create(asked: &Asked, overrides: bool) -> Result<Answer, Ref
         Some(_) => full(asked, &key).await?,
         None => show::short(&key),
     };
-    Ok(Answer::one(StatusCode::CREATED, KEY, shown))
+    Ok(RestResponse::one(StatusCode::CREATED, KEY, shown))
 }
 
 /// Rejects an instance with a deletion grace period, because in Key Protect deletion destroys a key immediately.
-async fn check_instance(asked: &Asked) -> Result<(), Refused> {
+async fn check_instance(asked: &RestRequest) -> Result<(), RestError> {
     let instance = asked.header("bluemix-instance").unwrap_or_default().to_owned();
     let found = asked.caller.call::<rpc::GetInstance>(v1::GetInstanceRequest { instance }).await?;
     let policy = found.instance.and_then(|instance| instance.deletion_policy);
     if policy.is_some_and(|policy| policy.grace_s > 0) {
         let sentence = "its keys would not be deleted as in Key Protect; create an instance with --preset soft-delete";
-        return Err(Refused::header("Bluemix-Instance", sentence));
+        return Err(RestError::header("Bluemix-Instance", sentence));
     }
     Ok(())
 }
 
 /// Returns the full JSON representation of a key, including its dual-authorization status.
-pub(crate) async fn full(asked: &Asked, key: &v1::Key) -> Result<Value, Refused> {
+pub(crate) async fn full(asked: &RestRequest, key: &v1::Key) -> Result<Value, RestError> {
     let authorized = if key.dual_auth { authorized(asked).await? } else { Vec::new() };
     Ok(show::full(key, &authorized, asked.clock.wall_ms()))
 }
 
 /// Returns the keys whose deletion has its first authorization and is waiting for the second.
-async fn authorized(asked: &Asked) -> Result<Vec<Authorized>, Refused> {
+async fn authorized(asked: &RestRequest) -> Result<Vec<DeletionAuthorization>, RestError> {
     let open = policies::open_deletions(asked).await?.into_iter();
     let of_key = |approval: v1::Approval| {
         let key = approval.target.strip_prefix("key:")?.to_owned();
-        Some(Authorized { key, until: approval.expires_at })
+        Some(DeletionAuthorization { key, until: approval.expires_at })
     };
     Ok(open.filter_map(of_key).collect())
 }
 
-pub(crate) async fn metadata(asked: &Asked, key: &str) -> Result<Answer, Refused> {
+pub(crate) async fn metadata(asked: &RestRequest, key: &str) -> Result<RestResponse, RestError> {
     let key = asked.key(key).await?;
-    Ok(Answer::one(StatusCode::OK, KEY, full(asked, &key).await?))
+    Ok(RestResponse::one(StatusCode::OK, KEY, full(asked, &key).await?))
 }
 
 /// Returns a key, including its payload (the key material) if it is exportable and active or deactivated.
-pub(crate) async fn get(asked: &Asked, key: &str) -> Result<Answer, Refused> {
+pub(crate) async fn get(asked: &RestRequest, key: &str) -> Result<RestResponse, RestError> {
     let key = asked.key(key).await?;
     let mut shown = full(asked, &key).await?;
     if key.exportable && matches!(show::state(&key), 1 | 3) {
@@ -131,15 +134,15 @@ pub(crate) async fn get(asked: &Asked, key: &str) -> Result<Answer, Refused> {
         let exported = asked.caller.call::<rpc::ExportKey>(request).await?;
         shown["payload"] = data_encoding::BASE64.encode(&exported.material).into();
     }
-    Ok(Answer::one(StatusCode::OK, KEY, shown))
+    Ok(RestResponse::one(StatusCode::OK, KEY, shown))
 }
 
 /// Passes pages of the instance's keys in Key Protect `states` to `see`, in id order, until it returns `false`.
 pub(crate) async fn each(
-    asked: &Asked,
+    asked: &RestRequest,
     states: &[u8],
     mut see: impl FnMut(Vec<v1::Key>) -> bool,
-) -> Result<(), Refused> {
+) -> Result<(), RestError> {
     use v1::KeyState as K;
     let states = states.iter().flat_map(|state| match state {
         1 => vec![K::Enabled],
@@ -150,7 +153,7 @@ pub(crate) async fn each(
     });
     let mut request = v1::ListKeysRequest {
         states: states.map(Into::into).collect(),
-        limit: STEP,
+        limit: LIST_KEYS_PAGE_SIZE,
         ring: asked.ring().unwrap_or_default().to_owned(),
         ..Default::default()
     };
@@ -166,19 +169,19 @@ pub(crate) async fn each(
     }
 }
 
-pub(crate) async fn count(asked: &Asked) -> Result<Answer, Refused> {
-    let wanted = list::Wanted::read(asked)?;
+pub(crate) async fn count(asked: &RestRequest) -> Result<RestResponse, RestError> {
+    let wanted = list::KeyListQuery::read(asked)?;
     let mut total = 0;
     each(asked, &wanted.states, |keys| {
         total += keys.iter().filter(|key| wanted.finds(key)).count();
         true
     })
     .await?;
-    Ok(Answer::count(total))
+    Ok(RestResponse::count(total))
 }
 
-pub(crate) async fn list(asked: &Asked) -> Result<Answer, Refused> {
-    let wanted = list::Wanted::read(asked)?;
+pub(crate) async fn list(asked: &RestRequest) -> Result<RestResponse, RestError> {
+    let wanted = list::KeyListQuery::read(asked)?;
     let mut page = asked.page(PAGE)?;
     if wanted.is_ordered() {
         page = page.of(ordered(asked, &wanted).await?);
@@ -193,60 +196,64 @@ pub(crate) async fn list(asked: &Asked) -> Result<Answer, Refused> {
     let authorized = if is_dual { authorized(asked).await? } else { Vec::new() };
     let now_ms = asked.clock.wall_ms();
     let shown: Vec<_> = page.items.iter().map(|key| show::full(key, &authorized, now_ms)).collect();
-    Ok(Answer::all(KEY, &shown, page.total()))
+    Ok(RestResponse::all(KEY, &shown, page.total()))
 }
 
 /// Returns the matching keys in the requested order. Sorting needs all of them in memory, so the count is capped.
-async fn ordered(asked: &Asked, wanted: &list::Wanted) -> Result<Vec<v1::Key>, Refused> {
+async fn ordered(
+    asked: &RestRequest,
+    wanted: &list::KeyListQuery,
+) -> Result<Vec<v1::Key>, RestError> {
     let mut found = Vec::new();
     each(asked, &wanted.states, |keys| {
         found.extend(keys.into_iter().filter(|key| wanted.finds(key)));
-        found.len() <= MOST
+        found.len() <= MAX_PAGE_SIZE
     })
     .await?;
-    if found.len() > MOST {
+    if found.len() > MAX_PAGE_SIZE {
         let message =
-            format!("There are more than {MOST} keys: ask for fewer by state or key ring");
-        return Err(Refused::bad("KEY_SEARCH_TOO_BROAD", &message));
+            format!("There are more than {MAX_PAGE_SIZE} keys: ask for fewer by state or key ring");
+        return Err(RestError::bad("KEY_SEARCH_TOO_BROAD", &message));
     }
     wanted.order(&mut found);
     Ok(found)
 }
 
-pub(crate) async fn change(asked: &Asked, key: &str) -> Result<Answer, Refused> {
+pub(crate) async fn change(asked: &RestRequest, key: &str) -> Result<RestResponse, RestError> {
     let change = asked.object()?;
     let ring = change.text("keyRingID")?;
-    let ring = ring.ok_or_else(|| Refused::field("keyRingID", "say to which key ring it goes"))?;
+    let ring =
+        ring.ok_or_else(|| RestError::field("keyRingID", "say to which key ring it goes"))?;
     let key = asked.key(key).await?.id;
     let request = v1::UpdateKeyRequest { key, ring: ring.to_owned(), ..Default::default() };
     let changed = asked.caller.change::<rpc::UpdateKey>(request).await?.key.unwrap_or_default();
-    Ok(Answer::one(StatusCode::OK, KEY, full(asked, &changed).await?))
+    Ok(RestResponse::one(StatusCode::OK, KEY, full(asked, &changed).await?))
 }
 
 /// Responds to a delete or purge: with the key for `Prefer: return=representation`, otherwise with no content.
-async fn gone(asked: &Asked, key: Option<&v1::Key>) -> Result<Answer, Refused> {
+async fn gone(asked: &RestRequest, key: Option<&v1::Key>) -> Result<RestResponse, RestError> {
     match (asked.header("prefer"), key) {
         (Some("return=representation"), Some(key)) => {
-            Ok(Answer::one(StatusCode::OK, KEY, full(asked, key).await?))
+            Ok(RestResponse::one(StatusCode::OK, KEY, full(asked, key).await?))
         }
-        _ => Ok(Answer::nothing(StatusCode::NO_CONTENT)),
+        _ => Ok(RestResponse::nothing(StatusCode::NO_CONTENT)),
     }
 }
 
-pub(crate) async fn delete(asked: &Asked, key: &str) -> Result<Answer, Refused> {
+pub(crate) async fn delete(asked: &RestRequest, key: &str) -> Result<RestResponse, RestError> {
     let force = asked.is_set("force")?;
     let key = asked.key(key).await?;
     if key.deletion_policy.as_ref().is_some_and(|policy| policy.grace_s > 0) {
         let message = "the key has a grace period, which Key Protect does not know; delete it with `conclave key delete`";
-        return Err(Refused::conflict("KEY_ACTION_INVALID_STATE_ERR", message));
+        return Err(RestError::conflict("KEY_ACTION_INVALID_STATE_ERR", message));
     }
     if key.dual_auth && show::state(&key) != 5 {
         // Check registrations here: the first authorizer may have set `force`, but this caller has not.
         if !force && !key.registrations.is_empty() {
             let message = "the key protects resources";
-            return Err(Refused::conflict("PROTECTED_RESOURCE_ERR", message));
+            return Err(RestError::conflict("PROTECTED_RESOURCE_ERR", message));
         }
-        policies::agree_to_deletion(asked, &key.id).await?;
+        policies::approve_deletion(asked, &key.id).await?;
         return gone(asked, Some(&asked.key(&key.id).await?)).await;
     }
     let request = v1::DeleteKeyRequest { key: key.id, force, ..Default::default() };
@@ -254,13 +261,13 @@ pub(crate) async fn delete(asked: &Asked, key: &str) -> Result<Answer, Refused> 
     gone(asked, deleted.key.as_ref()).await
 }
 
-pub(crate) async fn restore(asked: &Asked, key: &str) -> Result<Answer, Refused> {
+pub(crate) async fn restore(asked: &RestRequest, key: &str) -> Result<RestResponse, RestError> {
     let request = v1::KeyRequest { key: key.to_owned(), ..Default::default() };
     let restored = asked.caller.change::<rpc::RestoreKey>(request).await?.key.unwrap_or_default();
-    Ok(Answer::one(StatusCode::CREATED, KEY, full(asked, &restored).await?))
+    Ok(RestResponse::one(StatusCode::CREATED, KEY, full(asked, &restored).await?))
 }
 
-pub(crate) async fn purge(asked: &Asked, key: &str) -> Result<Answer, Refused> {
+pub(crate) async fn purge(asked: &RestRequest, key: &str) -> Result<RestResponse, RestError> {
     // A caller with only the purge permission cannot read the key, so tolerate a failed read.
     let before = asked.key(key).await.ok();
     let request = v1::KeyRequest { key: key.to_owned(), ..Default::default() };
@@ -268,18 +275,18 @@ pub(crate) async fn purge(asked: &Asked, key: &str) -> Result<Answer, Refused> {
     gone(asked, before.as_ref()).await
 }
 
-pub(crate) async fn versions(asked: &Asked, key: &str) -> Result<Answer, Refused> {
+pub(crate) async fn versions(asked: &RestRequest, key: &str) -> Result<RestResponse, RestError> {
     let key = asked.key(key).await?;
     if !asked.is_set("allKeyStates")? {
         show::must_be_active(&key)?;
     }
     let newest_first = key.versions.iter().rev();
     let page = asked.page(PAGE)?.of(newest_first.map(|it| show::version(&key, it.version)));
-    Ok(Answer::all(VERSION, &page.items, page.total()))
+    Ok(RestResponse::all(VERSION, &page.items, page.total()))
 }
 
 /// Extracts the key material to import, plain or wrapped. `None` if the request has no payload.
-pub(crate) fn imported(new: &Object) -> Result<Option<Material>, Refused> {
+pub(crate) fn imported(new: &JsonObject) -> Result<Option<Material>, RestError> {
     let Some(payload) = new.bytes("payload")? else { return Ok(None) };
     let Some(nonce) = new.bytes("encryptedNonce")? else {
         return Ok(Some(Material::Plain(payload)));
@@ -287,7 +294,7 @@ pub(crate) fn imported(new: &Object) -> Result<Option<Material>, Refused> {
     match new.text("encryptionAlgorithm")? {
         None | Some("RSAES_OAEP_SHA_256") => {}
         Some(_) => {
-            return Err(Refused::field("encryptionAlgorithm", "RSAES_OAEP_SHA_256 is needed"));
+            return Err(RestError::field("encryptionAlgorithm", "RSAES_OAEP_SHA_256 is needed"));
         }
     }
     Ok(Some(Material::Wrapped(v1::WrappedMaterial {

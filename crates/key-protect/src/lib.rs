@@ -15,8 +15,8 @@ mod refused;
 mod show;
 mod use_keys;
 
-use answer::Answer;
-use asked::Asked;
+use answer::RestResponse;
+use asked::RestRequest;
 use conclave_core::seams::{Clock, Entropy};
 use conclave_formats::limits::MAX_MESSAGE;
 use conclave_proto::Services;
@@ -26,7 +26,7 @@ use http::header::CONTENT_TYPE;
 use http::request::Parts;
 use http::{HeaderValue, Method, Request, Response};
 use http_body_util::{BodyExt, Limited};
-use refused::Refused;
+use refused::RestError;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -72,13 +72,16 @@ impl KeyProtect<Services> {
         }
     }
 
-    async fn answered(self, mut parts: Parts, body: Body) -> Result<Answer, Refused> {
+    async fn answered(self, mut parts: Parts, body: Body) -> Result<RestResponse, RestError> {
         login::unpack(&mut parts.headers);
         if !parts.headers.contains_key(INSTANCE) && !login::PATHS.contains(&parts.uri.path()) {
-            return Err(Refused::header("Bluemix-Instance", "say which instance: its id or name"));
+            return Err(RestError::header(
+                "Bluemix-Instance",
+                "say which instance: its id or name",
+            ));
         }
         let body = Limited::new(body, MAX_MESSAGE).collect().await?.to_bytes();
-        route(&Asked::read(self, parts, body)).await
+        route(&RestRequest::read(self, parts, body)).await
     }
 }
 
@@ -113,7 +116,7 @@ where
 }
 
 /// Dispatches a request to its handler by method and path.
-async fn route(asked: &Asked) -> Result<Answer, Refused> {
+async fn route(asked: &RestRequest) -> Result<RestResponse, RestError> {
     let path: Vec<&str> = asked.path.iter().map(String::as_str).collect();
     let method = asked.method.as_str();
     // If the request names a key ring, a key in any other ring is reported as not found.
@@ -123,7 +126,7 @@ async fn route(asked: &Asked) -> Result<Answer, Refused> {
     {
         match asked.key(key).await {
             Ok(found) if found.ring == ring => {}
-            Ok(_) => return Err(Refused::no_key()),
+            Ok(_) => return Err(RestError::no_key()),
             // A caller with only the purge permission cannot read the key, so tolerate a failed read.
             Err(_) if path.last() == Some(&"purge") => {}
             Err(refused) => return Err(refused),
@@ -163,11 +166,11 @@ async fn route(asked: &Asked) -> Result<Answer, Refused> {
         ("DELETE", ["key_rings", ring]) => places::remove_ring(asked, ring).await,
         ("POST", ["import_token"]) => places::make_import_token(asked).await,
         ("GET", ["import_token"]) => places::import_token(asked).await,
-        (_, ["kmip_adapters", ..]) => Err(Refused::absent("KMIP adapters")),
+        (_, ["kmip_adapters", ..]) => Err(RestError::absent("KMIP adapters")),
         (_, ["instance", "allowed_ip_port"]) => {
-            Err(Refused::absent("a port for allowed addresses"))
+            Err(RestError::absent("a port for allowed addresses"))
         }
-        _ => Err(Refused::no_such_path(method)),
+        _ => Err(RestError::no_such_path(method)),
     }
 }
 

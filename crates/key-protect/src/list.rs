@@ -1,7 +1,7 @@
 //! Filtering, searching and sorting for the key list endpoint.
 
-use crate::asked::Asked;
-use crate::refused::Refused;
+use crate::asked::RestRequest;
+use crate::refused::RestError;
 use crate::show::{self, millis, name, state};
 use conclave_proto::v1;
 use prost_types::Timestamp;
@@ -13,16 +13,16 @@ const LIVE: [u8; 3] = [1, 2, 3];
 
 /// The filters, search and sort order of a key list request.
 #[derive(Debug, Default)]
-pub(crate) struct Wanted {
+pub(crate) struct KeyListQuery {
     pub(crate) states: Vec<u8>,
-    tests: Vec<Test>,
-    search: Option<Search>,
-    sort: Vec<(bool, Property)>,
+    tests: Vec<KeyPropertyFilter>,
+    search: Option<KeySearch>,
+    sort: Vec<(bool, KeyProperty)>,
 }
 
 /// A key property that lists can be sorted or filtered by.
 #[derive(Clone, Copy, Debug)]
-enum Property {
+enum KeyProperty {
     Id,
     State,
     Extractable,
@@ -31,14 +31,14 @@ enum Property {
 }
 
 #[derive(Clone, Debug)]
-enum Test {
+enum KeyPropertyFilter {
     Extractable(bool),
     /// Compares a date property with a time in milliseconds. `None` matches keys that lack the date.
-    Date(fn(&v1::Key) -> Option<&Timestamp>, Option<(Compare, u64)>),
+    Date(fn(&v1::Key) -> Option<&Timestamp>, Option<(DateComparison, u64)>),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Compare {
+enum DateComparison {
     Is,
     Lt,
     Lte,
@@ -47,7 +47,7 @@ enum Compare {
 }
 
 #[derive(Debug, Default)]
-struct Search {
+struct KeySearch {
     text: String,
     not: bool,
     exact: bool,
@@ -55,37 +55,37 @@ struct Search {
     in_name: bool,
 }
 
-impl Property {
-    fn named(name: &str) -> Option<Property> {
+impl KeyProperty {
+    fn named(name: &str) -> Option<KeyProperty> {
         Some(match name {
-            "id" => Property::Id,
-            "state" => Property::State,
-            "extractable" => Property::Extractable,
-            "imported" => Property::Imported,
-            "creationDate" => Property::Date(|key| key.created_at.as_ref()),
-            "lastUpdateDate" => Property::Date(show::updated_at),
-            "lastRotateDate" => Property::Date(show::rotated_at),
-            "expirationDate" => Property::Date(|key| key.expires_at.as_ref()),
-            "deletionDate" => Property::Date(|key| key.deletion.as_ref()?.destroyed_at.as_ref()),
+            "id" => KeyProperty::Id,
+            "state" => KeyProperty::State,
+            "extractable" => KeyProperty::Extractable,
+            "imported" => KeyProperty::Imported,
+            "creationDate" => KeyProperty::Date(|key| key.created_at.as_ref()),
+            "lastUpdateDate" => KeyProperty::Date(show::updated_at),
+            "lastRotateDate" => KeyProperty::Date(show::rotated_at),
+            "expirationDate" => KeyProperty::Date(|key| key.expires_at.as_ref()),
+            "deletionDate" => KeyProperty::Date(|key| key.deletion.as_ref()?.destroyed_at.as_ref()),
             _ => return None,
         })
     }
 
     fn compare(self, a: &v1::Key, b: &v1::Key) -> Ordering {
         match self {
-            Property::Id => a.id.cmp(&b.id),
-            Property::State => state(a).cmp(&state(b)),
-            Property::Extractable => a.exportable.cmp(&b.exportable),
-            Property::Imported => a.origin.cmp(&b.origin),
-            Property::Date(of) => of(a).map(millis).cmp(&of(b).map(millis)),
+            KeyProperty::Id => a.id.cmp(&b.id),
+            KeyProperty::State => state(a).cmp(&state(b)),
+            KeyProperty::Extractable => a.exportable.cmp(&b.exportable),
+            KeyProperty::Imported => a.origin.cmp(&b.origin),
+            KeyProperty::Date(of) => of(a).map(millis).cmp(&of(b).map(millis)),
         }
     }
 }
 
-impl Wanted {
-    pub(crate) fn read(asked: &Asked) -> Result<Wanted, Refused> {
+impl KeyListQuery {
+    pub(crate) fn read(asked: &RestRequest) -> Result<KeyListQuery, RestError> {
         let of = |name| asked.query(name);
-        Wanted::parse(of("state"), of("extractable"), of("filter"), of("search"), of("sort"))
+        KeyListQuery::parse(of("state"), of("extractable"), of("filter"), of("search"), of("sort"))
     }
 
     fn parse(
@@ -94,10 +94,10 @@ impl Wanted {
         filter: Option<&str>,
         search: Option<&str>,
         sort: Option<&str>,
-    ) -> Result<Wanted, Refused> {
-        let mut wanted = Wanted::default();
+    ) -> Result<KeyListQuery, RestError> {
+        let mut wanted = KeyListQuery::default();
         let clauses = filter.unwrap_or_default().split_whitespace().map(|clause| {
-            let wrong = || Refused::query("filter", "name=value is needed, separated by blanks");
+            let wrong = || RestError::query("filter", "name=value is needed, separated by blanks");
             clause.split_once('=').ok_or_else(wrong)
         });
         let given = [("state", states), ("extractable", extractable)].into_iter();
@@ -106,30 +106,30 @@ impl Wanted {
         for clause in given.chain(clauses) {
             let (name, value) = clause?;
             if matches!(name, "state" | "extractable") && !once.insert(name) {
-                return Err(Refused::query(name, "it is given twice"));
+                return Err(RestError::query(name, "it is given twice"));
             }
             wanted.add(name, value)?;
         }
         if wanted.states.is_empty() {
             wanted.states = LIVE.to_vec();
         }
-        wanted.search = search.map(Search::parse);
+        wanted.search = search.map(KeySearch::parse);
         let mut sorted = BTreeSet::new();
         for name in sort.unwrap_or_default().split(',').filter(|name| !name.is_empty()) {
             let (down, name) = name.strip_prefix('-').map_or((false, name), |name| (true, name));
             if !sorted.insert(name) {
-                return Err(Refused::query("sort", &format!("{name:?} is given twice")));
+                return Err(RestError::query("sort", &format!("{name:?} is given twice")));
             }
-            let property = Property::named(name);
-            let wrong = || Refused::query("sort", &format!("keys are not sorted by {name:?}"));
+            let property = KeyProperty::named(name);
+            let wrong = || RestError::query("sort", &format!("keys are not sorted by {name:?}"));
             wanted.sort.push((down, property.ok_or_else(wrong)?));
         }
         Ok(wanted)
     }
 
-    fn add(&mut self, name: &str, value: &str) -> Result<(), Refused> {
-        let wrong = |sentence: &str| Refused::query(name, sentence);
-        match (name, Property::named(name)) {
+    fn add(&mut self, name: &str, value: &str) -> Result<(), RestError> {
+        let wrong = |sentence: &str| RestError::query(name, sentence);
+        match (name, KeyProperty::named(name)) {
             ("state", _) => {
                 for number in value.split(',') {
                     let number = number.parse().ok().filter(|number| *number <= 5 && *number != 4);
@@ -138,26 +138,28 @@ impl Wanted {
             }
             ("extractable", _) => {
                 let value = value.parse().map_err(|_| wrong("true or false is needed"))?;
-                self.tests.push(Test::Extractable(value));
+                self.tests.push(KeyPropertyFilter::Extractable(value));
             }
-            (_, Some(Property::Date(of))) if value == "none" => {
-                self.tests.push(Test::Date(of, None))
+            (_, Some(KeyProperty::Date(of))) if value == "none" => {
+                self.tests.push(KeyPropertyFilter::Date(of, None))
             }
-            (_, Some(Property::Date(of))) => {
+            (_, Some(KeyProperty::Date(of))) => {
                 let names = [
-                    ("lt:", Compare::Lt),
-                    ("lte:", Compare::Lte),
-                    ("gt:", Compare::Gt),
-                    ("gte:", Compare::Gte),
+                    ("lt:", DateComparison::Lt),
+                    ("lte:", DateComparison::Lte),
+                    ("gt:", DateComparison::Gt),
+                    ("gte:", DateComparison::Gte),
                 ];
                 let found =
                     names.iter().find_map(|(prefix, it)| Some((*it, value.strip_prefix(prefix)?)));
-                let (compare, date) = found.unwrap_or((Compare::Is, value));
+                let (compare, date) = found.unwrap_or((DateComparison::Is, value));
                 let date: Result<Timestamp, _> = date.trim_matches('"').parse();
                 let date = date.map_err(|_| wrong("a date in quotes is needed"))?;
-                self.tests.push(Test::Date(of, Some((compare, millis(&date)))));
+                self.tests.push(KeyPropertyFilter::Date(of, Some((compare, millis(&date)))));
             }
-            _ => return Err(Refused::query("filter", &format!("there is no property {name:?}"))),
+            _ => {
+                return Err(RestError::query("filter", &format!("there is no property {name:?}")));
+            }
         }
         Ok(())
     }
@@ -188,28 +190,28 @@ impl Wanted {
     }
 }
 
-impl Test {
+impl KeyPropertyFilter {
     fn passes(&self, key: &v1::Key) -> bool {
         match self {
-            Test::Extractable(wanted) => key.exportable == *wanted,
-            Test::Date(of, None) => of(key).is_none(),
-            Test::Date(of, Some((compare, than))) => {
+            KeyPropertyFilter::Extractable(wanted) => key.exportable == *wanted,
+            KeyPropertyFilter::Date(of, None) => of(key).is_none(),
+            KeyPropertyFilter::Date(of, Some((compare, than))) => {
                 of(key).map(millis).is_some_and(|date| match compare {
-                    Compare::Is => date == *than,
-                    Compare::Lt => date < *than,
-                    Compare::Lte => date <= *than,
-                    Compare::Gt => date > *than,
-                    Compare::Gte => date >= *than,
+                    DateComparison::Is => date == *than,
+                    DateComparison::Lt => date < *than,
+                    DateComparison::Lte => date <= *than,
+                    DateComparison::Gt => date > *than,
+                    DateComparison::Gte => date >= *than,
                 })
             }
         }
     }
 }
 
-impl Search {
+impl KeySearch {
     /// Parses a search: prefixes in any order, then the search string. Ignores the trailing comma one client adds.
-    fn parse(given: &str) -> Search {
-        let (mut search, mut rest) = (Search::default(), given.trim_end_matches(','));
+    fn parse(given: &str) -> KeySearch {
+        let (mut search, mut rest) = (KeySearch::default(), given.trim_end_matches(','));
         loop {
             rest = match rest.split_once(':') {
                 Some(("not", after)) => {
@@ -300,7 +302,7 @@ mod tests {
             ("", Some("name:alias-a"), None, ""),
         ];
         for (filter, search, sort, expected) in cases {
-            let wanted = Wanted::parse(None, None, Some(filter), search, sort).unwrap();
+            let wanted = KeyListQuery::parse(None, None, Some(filter), search, sort).unwrap();
             let mut found: Vec<_> = keys().into_iter().filter(|key| wanted.finds(key)).collect();
             wanted.order(&mut found);
             let found: String = found.into_iter().map(|key| key.id).collect();
@@ -310,7 +312,8 @@ mod tests {
 
     #[test]
     fn queries_that_mean_nothing_are_refused() {
-        let parse = |states, filter, sort| Wanted::parse(states, None, Some(filter), None, sort);
+        let parse =
+            |states, filter, sort| KeyListQuery::parse(states, None, Some(filter), None, sort);
         assert_eq!(parse(None, "", None).unwrap().states, LIVE);
         assert_eq!(parse(Some("1,5"), "", None).unwrap().states, [1, 5]);
         for (states, filter, sort) in [

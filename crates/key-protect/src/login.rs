@@ -1,9 +1,9 @@
 //! Exchanges an API key (a Conclave token) for the JWT that clients send with each request. The JWT embeds the token,
 //! so any node can check it without stored state, and it becomes invalid with the token.
 
-use crate::answer::Answer;
-use crate::asked::Asked;
-use crate::refused::Refused;
+use crate::answer::RestResponse;
+use crate::asked::RestRequest;
+use crate::refused::RestError;
 use conclave_proto::{rpc, v1};
 use data_encoding::BASE64URL_NOPAD;
 use http::header::AUTHORIZATION;
@@ -14,16 +14,16 @@ use tonic::Code;
 /// The endpoints at which clients exchange an API key for an access token.
 pub(crate) const PATHS: [&str; 2] = ["/identity/token", "/oidc/token"];
 /// The JWT's stated lifetime in seconds, after which clients log in again. The embedded token may last longer.
-const LIFE_S: u64 = 3_600;
+const JWT_LIFETIME_S: u64 = 3_600;
 /// Maximum length of a token in bytes; a longer one would not fit into the request headers.
-const LONGEST: usize = 4_096;
+const MAX_TOKEN_BYTES: usize = 4_096;
 /// The JWT claim that holds the Conclave token.
 const CLAIM: &str = "conclave";
 
-pub(crate) async fn login(asked: &Asked) -> Result<Answer, Refused> {
+pub(crate) async fn login(asked: &RestRequest) -> Result<RestResponse, RestError> {
     let mut form = form_urlencoded::parse(&asked.body);
     let token = form.find(|(name, _)| name == "apikey").map(|(_, token)| token.into_owned());
-    let token = token.filter(|it| (1..=LONGEST).contains(&it.len())).ok_or_else(unknown)?;
+    let token = token.filter(|it| (1..=MAX_TOKEN_BYTES).contains(&it.len())).ok_or_else(unknown)?;
     let header = HeaderValue::try_from(format!("Bearer {token}")).map_err(|_| unknown())?;
     // Validate the token with a call that every principal is allowed to make.
     let request = v1::ListApprovalsRequest { limit: 1, ..Default::default() };
@@ -36,7 +36,7 @@ pub(crate) async fn login(asked: &Asked) -> Result<Answer, Refused> {
         "iss": "conclave",
         "sub": "conclave",
         "iat": now_s,
-        "exp": now_s + LIFE_S,
+        "exp": now_s + JWT_LIFETIME_S,
         CLAIM: token,
     });
     let part = |value: Value| BASE64URL_NOPAD.encode(value.to_string().as_bytes());
@@ -47,15 +47,15 @@ pub(crate) async fn login(asked: &Asked) -> Result<Answer, Refused> {
         "access_token": jwt,
         "refresh_token": "not_supported",
         "token_type": "Bearer",
-        "expires_in": LIFE_S,
-        "expiration": now_s + LIFE_S,
+        "expires_in": JWT_LIFETIME_S,
+        "expiration": now_s + JWT_LIFETIME_S,
         "scope": "ibm openid",
     });
-    Ok(Answer::new(StatusCode::OK, "application/json", body))
+    Ok(RestResponse::new(StatusCode::OK, "application/json", body))
 }
 
-fn unknown() -> Refused {
-    Refused::bad(
+fn unknown() -> RestError {
+    RestError::bad(
         "BXNIM0415E",
         "Provided API key could not be found. Give a valid Conclave token as the API key",
     )

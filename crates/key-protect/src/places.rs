@@ -1,9 +1,9 @@
 //! Endpoints for aliases, key rings, registrations and import tokens.
 
-use crate::answer::{ALIAS, Answer, IMPORT_TOKEN, REGISTRATION, RING};
-use crate::asked::Asked;
+use crate::answer::{ALIAS, IMPORT_TOKEN, REGISTRATION, RING, RestResponse};
+use crate::asked::RestRequest;
 use crate::keys::each;
-use crate::refused::Refused;
+use crate::refused::RestError;
 use crate::show::{date, version};
 use conclave_proto::{rpc, v1};
 use data_encoding::BASE64;
@@ -15,7 +15,11 @@ const PAGE: usize = 200;
 /// Default page size for key rings: the number of rings that a Key Protect instance can have.
 const RINGS: usize = 51;
 
-pub(crate) async fn add_alias(asked: &Asked, key: &str, alias: &str) -> Result<Answer, Refused> {
+pub(crate) async fn add_alias(
+    asked: &RestRequest,
+    key: &str,
+    alias: &str,
+) -> Result<RestResponse, RestError> {
     let (key, alias) = (key.to_owned(), alias.to_owned());
     let request = v1::AliasRequest { key, alias: alias.clone(), ..Default::default() };
     let changed = asked.caller.change::<rpc::AddAlias>(request).await?.key.unwrap_or_default();
@@ -25,17 +29,21 @@ pub(crate) async fn add_alias(asked: &Asked, key: &str, alias: &str) -> Result<A
         "createdBy": changed.created_by,
         "creationDate": date(changed.updated_at.as_ref()),
     });
-    Ok(Answer::one(StatusCode::CREATED, ALIAS, shown))
+    Ok(RestResponse::one(StatusCode::CREATED, ALIAS, shown))
 }
 
-pub(crate) async fn remove_alias(asked: &Asked, key: &str, alias: &str) -> Result<Answer, Refused> {
+pub(crate) async fn remove_alias(
+    asked: &RestRequest,
+    key: &str,
+    alias: &str,
+) -> Result<RestResponse, RestError> {
     let request =
         v1::AliasRequest { key: key.to_owned(), alias: alias.to_owned(), ..Default::default() };
     asked.caller.change::<rpc::RemoveAlias>(request).await?;
-    Ok(Answer::nothing(StatusCode::NO_CONTENT))
+    Ok(RestResponse::nothing(StatusCode::NO_CONTENT))
 }
 
-pub(crate) async fn rings(asked: &Asked) -> Result<Answer, Refused> {
+pub(crate) async fn rings(asked: &RestRequest) -> Result<RestResponse, RestError> {
     let all =
         asked.caller.call::<rpc::ListKeyRings>(v1::ListKeyRingsRequest::default()).await?.rings;
     let shown = all.iter().map(|ring| match ring.name.as_str() {
@@ -47,24 +55,30 @@ pub(crate) async fn rings(asked: &Asked) -> Result<Answer, Refused> {
         }),
     });
     let page = asked.page(RINGS)?.of(shown);
-    Ok(Answer::all(RING, &page.items, page.total()))
+    Ok(RestResponse::all(RING, &page.items, page.total()))
 }
 
-pub(crate) async fn add_ring(asked: &Asked, ring: &str) -> Result<Answer, Refused> {
+pub(crate) async fn add_ring(asked: &RestRequest, ring: &str) -> Result<RestResponse, RestError> {
     let request = v1::KeyRingRequest { name: ring.to_owned(), ..Default::default() };
     asked.caller.change::<rpc::CreateKeyRing>(request).await?;
-    Ok(Answer::nothing(StatusCode::CREATED))
+    Ok(RestResponse::nothing(StatusCode::CREATED))
 }
 
-pub(crate) async fn remove_ring(asked: &Asked, ring: &str) -> Result<Answer, Refused> {
+pub(crate) async fn remove_ring(
+    asked: &RestRequest,
+    ring: &str,
+) -> Result<RestResponse, RestError> {
     let force = asked.is_set("force")?;
     let request = v1::DeleteKeyRingRequest { ring: ring.to_owned(), force, ..Default::default() };
     asked.caller.change::<rpc::DeleteKeyRing>(request).await?;
-    Ok(Answer::nothing(StatusCode::NO_CONTENT))
+    Ok(RestResponse::nothing(StatusCode::NO_CONTENT))
 }
 
 /// Lists the resource registrations of `key`, or of all keys in the instance if it is `None`.
-pub(crate) async fn registrations(asked: &Asked, key: Option<&str>) -> Result<Answer, Refused> {
+pub(crate) async fn registrations(
+    asked: &RestRequest,
+    key: Option<&str>,
+) -> Result<RestResponse, RestError> {
     let preventing = asked.query("preventKeyDeletion").is_some();
     let preventing = preventing.then(|| asked.is_set("preventKeyDeletion")).transpose()?;
     let resource = asked.query("urlEncodedResourceCRNQuery");
@@ -84,7 +98,7 @@ pub(crate) async fn registrations(asked: &Asked, key: Option<&str>) -> Result<An
         Some(key) => drop(see(vec![asked.key(key).await?])),
         None => each(asked, &[1, 2, 3, 5], see).await?,
     }
-    Ok(Answer::all(REGISTRATION, &page.items, page.total()))
+    Ok(RestResponse::all(REGISTRATION, &page.items, page.total()))
 }
 
 /// Whether `text` matches `pattern`, in which `*` matches any string.
@@ -112,7 +126,7 @@ fn registration(key: &v1::Key, registration: &v1::Registration) -> Value {
     })
 }
 
-pub(crate) async fn make_import_token(asked: &Asked) -> Result<Answer, Refused> {
+pub(crate) async fn make_import_token(asked: &RestRequest) -> Result<RestResponse, RestError> {
     let wanted = asked.object()?;
     let most = wanted.number("maxAllowedRetrievals")?.unwrap_or(1);
     let request = v1::CreateImportParamsRequest {
@@ -121,15 +135,15 @@ pub(crate) async fn make_import_token(asked: &Asked) -> Result<Answer, Refused> 
         ..Default::default()
     };
     let made = asked.caller.change::<rpc::CreateImportParams>(request).await?;
-    Ok(Answer::new(StatusCode::OK, IMPORT_TOKEN, token(&made)))
+    Ok(RestResponse::new(StatusCode::OK, IMPORT_TOKEN, token(&made)))
 }
 
-pub(crate) async fn import_token(asked: &Asked) -> Result<Answer, Refused> {
+pub(crate) async fn import_token(asked: &RestRequest) -> Result<RestResponse, RestError> {
     let request = v1::GetImportParamsRequest::default();
     let found = asked.caller.change::<rpc::GetImportParams>(request).await;
-    let found = found.map_err(|status| match Refused::from(status) {
+    let found = found.map_err(|status| match RestError::from(status) {
         missing if missing.code == "KEY_NOT_FOUND_ERR" => {
-            Refused::conflict("IMPORT_TOKEN_EXPIRED_ERR", "The import token has expired")
+            RestError::conflict("IMPORT_TOKEN_EXPIRED_ERR", "The import token has expired")
         }
         other => other,
     })?;
@@ -140,7 +154,7 @@ pub(crate) async fn import_token(asked: &Asked) -> Result<Answer, Refused> {
     let mut shown = token(&found);
     shown["payload"] = BASE64.encode(pem.as_bytes()).into();
     shown["nonce"] = BASE64.encode(&found.nonce).into();
-    Ok(Answer::new(StatusCode::OK, IMPORT_TOKEN, shown))
+    Ok(RestResponse::new(StatusCode::OK, IMPORT_TOKEN, shown))
 }
 
 fn token(params: &v1::ImportParamsAnswer) -> Value {

@@ -1,9 +1,9 @@
 //! Key and instance policy endpoints. Dual-authorization deletion is implemented with Conclave approvals.
 
 use crate::INSTANCE;
-use crate::answer::{Answer, POLICY};
-use crate::asked::{Asked, Object};
-use crate::refused::Refused;
+use crate::answer::{POLICY, RestResponse};
+use crate::asked::{JsonObject, RestRequest};
+use crate::refused::RestError;
 use crate::show;
 use conclave_proto::{rpc, v1};
 use http::StatusCode;
@@ -25,12 +25,12 @@ pub(crate) struct KeyPolicies {
 }
 
 impl KeyPolicies {
-    pub(crate) fn read(given: &Object) -> Result<KeyPolicies, Refused> {
+    pub(crate) fn read(given: &JsonObject) -> Result<KeyPolicies, RestError> {
         let mut read = KeyPolicies::default();
         if let Some(rotation) = given.object("rotation")? {
             let months = rotation.number("interval_month")?;
             let sentence = "must be: an integer between 1 and 12 (inclusive)";
-            let wrong = || Refused::field("interval_month", sentence);
+            let wrong = || RestError::field("interval_month", sentence);
             read.rotate_every_s = Some(match (rotation.flag("enabled")?, months) {
                 (Some(false), _) => 0,
                 (_, Some(months)) if MONTHS.contains(&months) => months * MONTH_S,
@@ -44,9 +44,9 @@ impl KeyPolicies {
     }
 }
 
-pub(crate) async fn of_key(asked: &Asked, key: &str) -> Result<Answer, Refused> {
+pub(crate) async fn of_key(asked: &RestRequest, key: &str) -> Result<RestResponse, RestError> {
     let key = asked.key(key).await?;
-    Ok(Answer::all(POLICY, &rows(&key, asked.query("policy"), false), None))
+    Ok(RestResponse::all(POLICY, &rows(&key, asked.query("policy"), false), None))
 }
 
 /// Returns a key's policies as JSON, limited to `only` if given. With `all`, disabled policies are included.
@@ -77,17 +77,17 @@ fn rows(key: &v1::Key, only: Option<&str>, all: bool) -> Vec<Value> {
     rows
 }
 
-pub(crate) async fn set_for_key(asked: &Asked, key: &str) -> Result<Answer, Refused> {
+pub(crate) async fn set_for_key(asked: &RestRequest, key: &str) -> Result<RestResponse, RestError> {
     let resources = asked.resources()?;
     let only = asked.query("policy");
     if let (Some(only), [resource]) = (only, &resources[..])
         && resource.get(only).is_none()
     {
         let message = "the body has another policy than the query";
-        return Err(Refused::bad("BODY_QUERY_PARAM_MISMATCH_ERR", message));
+        return Err(RestError::bad("BODY_QUERY_PARAM_MISMATCH_ERR", message));
     }
     if resources.is_empty() || only.is_some() && resources.len() > 1 {
-        return Err(Refused::bad("NUM_COLLECTION_RESOURCE_ERR", "one policy is needed"));
+        return Err(RestError::bad("NUM_COLLECTION_RESOURCE_ERR", "one policy is needed"));
     }
     let key = asked.key(key).await?;
     for resource in &resources {
@@ -101,10 +101,12 @@ pub(crate) async fn set_for_key(asked: &Asked, key: &str) -> Result<Answer, Refu
             asked.caller.change::<rpc::SetKeyPolicy>(request).await?;
         }
         match dual_auth {
-            Some(true) if !key.dual_auth => need_two(asked, format!("key:{}", key.id)).await?,
+            Some(true) if !key.dual_auth => {
+                require_dual_auth(asked, format!("key:{}", key.id)).await?
+            }
             Some(false) if key.dual_auth => {
                 let message = "dual authorization of a key cannot be taken back";
-                return Err(Refused::conflict("DUAL_AUTH_PERMANENT_ERR", message));
+                return Err(RestError::conflict("DUAL_AUTH_PERMANENT_ERR", message));
             }
             _ => {}
         }
@@ -115,22 +117,24 @@ pub(crate) async fn set_for_key(asked: &Asked, key: &str) -> Result<Answer, Refu
         row.get(name).is_some() && resources.iter().any(|resource| resource.get(name).is_some())
     };
     shown.retain(|row| KINDS.iter().any(|name| is_named(row, name)));
-    Ok(Answer::all(POLICY, &shown, None))
+    Ok(RestResponse::all(POLICY, &shown, None))
 }
 
 /// Sets the `dual-delete` approval policy on `scope`, so that deleting a key requires two principals.
-pub(crate) async fn need_two(asked: &Asked, scope: String) -> Result<(), Refused> {
+pub(crate) async fn require_dual_auth(asked: &RestRequest, scope: String) -> Result<(), RestError> {
     let preset = DUAL.to_owned();
     let request = v1::SetApprovalPolicyRequest { scope, preset, ..Default::default() };
     asked.caller.change::<rpc::SetApprovalPolicy>(request).await?;
     Ok(())
 }
 
-fn scope_of_instance(asked: &Asked) -> String {
+fn scope_of_instance(asked: &RestRequest) -> String {
     format!("instance:{}", asked.header(INSTANCE).unwrap_or_default())
 }
 
-async fn approvals_of_instance(asked: &Asked) -> Result<Option<v1::ApprovalPolicy>, Refused> {
+async fn approvals_of_instance(
+    asked: &RestRequest,
+) -> Result<Option<v1::ApprovalPolicy>, RestError> {
     let request = v1::GetApprovalPolicyRequest { scope: scope_of_instance(asked) };
     Ok(asked.caller.call::<rpc::GetApprovalPolicy>(request).await?.policy)
 }
@@ -140,7 +144,7 @@ fn is_dual(policy: &v1::ApprovalPolicy) -> bool {
     !policy.preset.is_empty() || policy.actions.iter().any(|action| action == "DeleteKey")
 }
 
-pub(crate) async fn of_instance(asked: &Asked) -> Result<Answer, Refused> {
+pub(crate) async fn of_instance(asked: &RestRequest) -> Result<RestResponse, RestError> {
     let only = asked.query("policy");
     let mut rows = Vec::new();
     let row = |name: &str, data: Value| json!({ "policy_type": name, "policy_data": data });
@@ -153,15 +157,15 @@ pub(crate) async fn of_instance(asked: &Asked) -> Result<Answer, Refused> {
         let attributes = json!({ "allowed_network": "public-and-private" });
         rows.push(row("allowedNetwork", json!({ "enabled": true, "attributes": attributes })));
     }
-    Ok(Answer::all(POLICY, &rows, None))
+    Ok(RestResponse::all(POLICY, &rows, None))
 }
 
-pub(crate) async fn set_for_instance(asked: &Asked) -> Result<Answer, Refused> {
+pub(crate) async fn set_for_instance(asked: &RestRequest) -> Result<RestResponse, RestError> {
     let mut wanted = Vec::new();
     for resource in asked.resources()? {
         let kind = resource.text("policy_type")?.unwrap_or_default().to_owned();
         let data = resource.object("policy_data")?;
-        let data = data.ok_or_else(|| Refused::field("policy_data", "it is missing"))?;
+        let data = data.ok_or_else(|| RestError::field("policy_data", "it is missing"))?;
         let enabled = data.flag("enabled")?.unwrap_or_default();
         let attributes = data.object("attributes")?;
         let network = match &attributes {
@@ -177,32 +181,32 @@ pub(crate) async fn set_for_instance(asked: &Asked) -> Result<Answer, Refused> {
                     let sentence = format!(
                         "Conclave does not enforce {kind} as asked for, so it is not stored"
                     );
-                    return Err(Refused::field("policy_type", &sentence));
+                    return Err(RestError::field("policy_type", &sentence));
                 }
             }
-            _ => return Err(Refused::field("policy_type", "there is no such policy")),
+            _ => return Err(RestError::field("policy_type", "there is no such policy")),
         }
     }
     for enabled in wanted {
         let scope = scope_of_instance(asked);
         match approvals_of_instance(asked).await? {
             known if enabled == known.as_ref().is_some_and(is_dual) => {}
-            None => need_two(asked, scope).await?,
+            None => require_dual_auth(asked, scope).await?,
             Some(policy) if policy.preset == DUAL => {
                 let request = v1::RemoveApprovalPolicyRequest { scope, ..Default::default() };
                 asked.caller.change::<rpc::RemoveApprovalPolicy>(request).await?;
             }
             Some(_) => {
                 let sentence = "the instance has an approval policy that says more; change it with `conclave policy set`";
-                return Err(Refused::field("policy_type", sentence));
+                return Err(RestError::field("policy_type", sentence));
             }
         }
     }
-    Ok(Answer::nothing(StatusCode::NO_CONTENT))
+    Ok(RestResponse::nothing(StatusCode::NO_CONTENT))
 }
 
 /// Lists the open approval requests for key deletions.
-pub(crate) async fn open_deletions(asked: &Asked) -> Result<Vec<v1::Approval>, Refused> {
+pub(crate) async fn open_deletions(asked: &RestRequest) -> Result<Vec<v1::Approval>, RestError> {
     let mut request =
         v1::ListApprovalsRequest { state: "open".into(), limit: 1_000, ..Default::default() };
     let mut found = Vec::new();
@@ -216,34 +220,37 @@ pub(crate) async fn open_deletions(asked: &Asked) -> Result<Vec<v1::Approval>, R
     }
 }
 
-async fn deletions_of(asked: &Asked, key: &str) -> Result<Vec<v1::Approval>, Refused> {
+async fn deletions_of(asked: &RestRequest, key: &str) -> Result<Vec<v1::Approval>, RestError> {
     let target = format!("key:{key}");
     let open = open_deletions(asked).await?.into_iter();
     Ok(open.filter(|approval| approval.target == target).collect())
 }
 
-async fn dual_key(asked: &Asked, key: &str) -> Result<v1::Key, Refused> {
+async fn dual_key(asked: &RestRequest, key: &str) -> Result<v1::Key, RestError> {
     let key = asked.key(key).await?;
     show::must_be_active(&key)?;
     if !key.dual_auth {
         let message = "The key does not need dual authorization to be deleted";
-        return Err(Refused::conflict("NOT_DUAL_AUTH_ERR", message));
+        return Err(RestError::conflict("NOT_DUAL_AUTH_ERR", message));
     }
     Ok(key)
 }
 
 /// Gives the first of two deletion authorizations. Dual authorization is permanent, so this never deletes the key.
-pub(crate) async fn ask_for_deletion(asked: &Asked, key: &str) -> Result<(), Refused> {
+pub(crate) async fn set_key_for_deletion(asked: &RestRequest, key: &str) -> Result<(), RestError> {
     let key = dual_key(asked, key).await?.id;
     let request = v1::DeleteKeyRequest { key, ..Default::default() };
-    match asked.caller.change::<rpc::DeleteKey>(request).await.map_err(Refused::from) {
+    match asked.caller.change::<rpc::DeleteKey>(request).await.map_err(RestError::from) {
         Err(waits) if waits.code == "AUTHORIZATIONS_NOT_MET" => Ok(()),
         answered => answered.map(drop),
     }
 }
 
 /// Cancels a key's pending deletion requests: withdraws each one if the caller may, and otherwise rejects it.
-pub(crate) async fn take_back_deletion(asked: &Asked, key: &str) -> Result<(), Refused> {
+pub(crate) async fn unset_key_for_deletion(
+    asked: &RestRequest,
+    key: &str,
+) -> Result<(), RestError> {
     let key = dual_key(asked, key).await?.id;
     for approval in deletions_of(asked, &key).await? {
         let request = v1::DecideRequest { id: approval.id, ..Default::default() };
@@ -255,16 +262,16 @@ pub(crate) async fn take_back_deletion(asked: &Asked, key: &str) -> Result<(), R
 }
 
 /// Gives the second of two deletion authorizations by approving the pending request, which deletes the key.
-pub(crate) async fn agree_to_deletion(asked: &Asked, key: &str) -> Result<(), Refused> {
+pub(crate) async fn approve_deletion(asked: &RestRequest, key: &str) -> Result<(), RestError> {
     let message = "1 prior authorization(s) are required for deletion: Key could not be deleted";
-    let mut refused = Refused::conflict("AUTHORIZATIONS_NOT_MET", message);
+    let mut refused = RestError::conflict("AUTHORIZATIONS_NOT_MET", message);
     for approval in deletions_of(asked, key).await? {
         let request = v1::ApproveRequest { id: approval.id, ..Default::default() };
         match asked.caller.change::<rpc::Approve>(request).await {
             Ok(answer) => match answer.approval.unwrap_or_default() {
                 done if done.state == "executed" => return Ok(()),
                 failed if failed.state == "failed" => {
-                    refused = Refused::because(&failed.failure);
+                    refused = RestError::because(&failed.failure);
                 }
                 _ => {}
             },

@@ -1,6 +1,6 @@
 //! Error responses with Key Protect's error codes.
 
-use crate::answer::{Answer, collection};
+use crate::answer::{RestResponse, collection};
 use conclave_formats::Reason;
 use conclave_formats::limits::MAX_MESSAGE;
 use http::{HeaderValue, Response, StatusCode};
@@ -16,7 +16,7 @@ const ERROR: &str = "application/vnd.ibm.kms.error+json";
 
 /// An error to return to the client, with its HTTP status and Key Protect error code.
 #[derive(Debug)]
-pub(crate) struct Refused {
+pub(crate) struct RestError {
     status: StatusCode,
     /// The Key Protect error code. Empty for access errors, whose cause is not disclosed.
     pub(crate) code: String,
@@ -27,63 +27,63 @@ pub(crate) struct Refused {
     target: Option<(&'static str, String)>,
 }
 
-impl Refused {
-    pub(crate) fn new(status: StatusCode, code: &str, message: impl Into<String>) -> Refused {
+impl RestError {
+    pub(crate) fn new(status: StatusCode, code: &str, message: impl Into<String>) -> RestError {
         let (code, message) = (code.to_owned(), message.into());
-        Refused { status, code, message, next: String::new(), target: None }
+        RestError { status, code, message, next: String::new(), target: None }
     }
 
-    pub(crate) fn bad(code: &str, message: &str) -> Refused {
-        Refused::new(StatusCode::BAD_REQUEST, code, message)
+    pub(crate) fn bad(code: &str, message: &str) -> RestError {
+        RestError::new(StatusCode::BAD_REQUEST, code, message)
     }
 
-    pub(crate) fn conflict(code: &str, message: &str) -> Refused {
-        Refused::new(StatusCode::CONFLICT, code, message)
+    pub(crate) fn conflict(code: &str, message: &str) -> RestError {
+        RestError::new(StatusCode::CONFLICT, code, message)
     }
 
-    pub(crate) fn field(name: &str, sentence: &str) -> Refused {
+    pub(crate) fn field(name: &str, sentence: &str) -> RestError {
         let message = format!("The field `{name}` is invalid: {sentence}");
         let target = Some(("field", name.to_owned()));
-        Refused { target, ..Refused::bad("INVALID_FIELD_ERR", &message) }
+        RestError { target, ..RestError::bad("INVALID_FIELD_ERR", &message) }
     }
 
-    pub(crate) fn query(name: &str, sentence: &str) -> Refused {
+    pub(crate) fn query(name: &str, sentence: &str) -> RestError {
         let message = format!("The query_param '{name}' is invalid: {sentence}");
         let target = Some(("query_param", name.to_owned()));
-        Refused { target, ..Refused::bad("INVALID_QUERY_PARAM_ERR", &message) }
+        RestError { target, ..RestError::bad("INVALID_QUERY_PARAM_ERR", &message) }
     }
 
-    pub(crate) fn header(name: &str, sentence: &str) -> Refused {
+    pub(crate) fn header(name: &str, sentence: &str) -> RestError {
         let target = Some(("header", name.to_owned()));
         let message = format!("The header `{name}` is missing or invalid: {sentence}");
-        Refused { target, ..Refused::bad("INVALID_HEADER_ERR", &message) }
+        RestError { target, ..RestError::bad("INVALID_HEADER_ERR", &message) }
     }
 
-    pub(crate) fn no_key() -> Refused {
-        Refused::new(StatusCode::NOT_FOUND, "KEY_NOT_FOUND_ERR", "key does not exist")
+    pub(crate) fn no_key() -> RestError {
+        RestError::new(StatusCode::NOT_FOUND, "KEY_NOT_FOUND_ERR", "key does not exist")
     }
 
-    pub(crate) fn gone() -> Refused {
-        Refused::new(StatusCode::GONE, "KEY_DELETED_ERR", "key is deleted")
+    pub(crate) fn gone() -> RestError {
+        RestError::new(StatusCode::GONE, "KEY_DELETED_ERR", "key is deleted")
     }
 
     /// Creates the error for the Conclave reason with this name, such as `KEY_STATE`.
-    pub(crate) fn because(name: &str) -> Refused {
+    pub(crate) fn because(name: &str) -> RestError {
         let reason = Reason::ALL.iter().find(|reason| reason.as_str() == name);
         let known = reason.map(|reason| of_reason(*reason, &HashMap::new()));
         let (status, code) = known.unwrap_or((StatusCode::CONFLICT, "REQUEST_ERR"));
-        Refused::new(status, code, format!("Conclave has refused it: {name}"))
+        RestError::new(status, code, format!("Conclave has refused it: {name}"))
     }
 
     /// Creates the error for a Key Protect feature that Conclave does not implement.
-    pub(crate) fn absent(what: &str) -> Refused {
+    pub(crate) fn absent(what: &str) -> RestError {
         let message = format!("Conclave does not have {what}; see docs/key-protect.md");
-        Refused::new(StatusCode::NOT_IMPLEMENTED, "NOT_IMPLEMENTED_ERR", message)
+        RestError::new(StatusCode::NOT_IMPLEMENTED, "NOT_IMPLEMENTED_ERR", message)
     }
 
-    pub(crate) fn no_such_path(method: &str) -> Refused {
+    pub(crate) fn no_such_path(method: &str) -> RestError {
         let message = format!("there is nothing at this path for {method}");
-        Refused::new(StatusCode::NOT_FOUND, "PATH_NOT_FOUND_ERR", message)
+        RestError::new(StatusCode::NOT_FOUND, "PATH_NOT_FOUND_ERR", message)
     }
 
     /// Builds the HTTP error response. `about` summarizes the operation that failed.
@@ -107,13 +107,13 @@ impl Refused {
             }
         };
         let body = collection(ERROR, &[resource], None);
-        Answer::new(self.status, ERROR, body).into_http(correlation)
+        RestResponse::new(self.status, ERROR, body).into_http(correlation)
     }
 }
 
 /// Converts a failure to read the request body.
-impl From<StdError> for Refused {
-    fn from(error: StdError) -> Refused {
+impl From<StdError> for RestError {
+    fn from(error: StdError) -> RestError {
         if error.is::<LengthLimitError>() {
             return too_long();
         }
@@ -122,8 +122,8 @@ impl From<StdError> for Refused {
 }
 
 /// Converts an error from Conclave's gRPC services.
-impl From<Status> for Refused {
-    fn from(status: Status) -> Refused {
+impl From<Status> for RestError {
+    fn from(status: Status) -> RestError {
         let info = status.get_details_error_info();
         let reason = |info: &ErrorInfo| Reason::ALL.iter().find(|it| it.as_str() == info.reason);
         let known = info.and_then(|info| Some((reason(&info)?, info)));
@@ -136,7 +136,7 @@ impl From<Status> for Refused {
                 Code::OutOfRange => return too_long(),
                 _ => StatusCode::INTERNAL_SERVER_ERROR,
             };
-            return Refused::new(code, "REQUEST_ERR", status.message());
+            return RestError::new(code, "REQUEST_ERR", status.message());
         };
         let (http, code) = of_reason(*reason, &info.metadata);
         if code.is_empty() {
@@ -152,18 +152,18 @@ impl From<Status> for Refused {
             }
             _ => status.message(),
         };
-        Refused { next, target, ..Refused::new(http, code, message) }
+        RestError { next, target, ..RestError::new(http, code, message) }
     }
 }
 
-fn too_long() -> Refused {
+fn too_long() -> RestError {
     let message = format!("the body has more than {MAX_MESSAGE} bytes");
-    Refused::new(StatusCode::PAYLOAD_TOO_LARGE, "BAD_BODY_ERR", message)
+    RestError::new(StatusCode::PAYLOAD_TOO_LARGE, "BAD_BODY_ERR", message)
 }
 
-fn denied() -> Refused {
+fn denied() -> RestError {
     let message = "The user does not have access to the specified resource";
-    Refused::new(StatusCode::UNAUTHORIZED, "", message)
+    RestError::new(StatusCode::UNAUTHORIZED, "", message)
 }
 
 /// Maps a Conclave reason to an HTTP status and Key Protect code. An empty code hides the cause from the client.

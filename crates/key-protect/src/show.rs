@@ -1,7 +1,7 @@
 //! Converts Conclave keys to Key Protect's JSON representation.
 
 use crate::answer::KEY;
-use crate::refused::Refused;
+use crate::refused::RestError;
 use conclave_proto::v1;
 use prost_types::Timestamp;
 use serde_json::{Value, json};
@@ -12,7 +12,7 @@ pub(crate) const NAME: &str = "name";
 pub(crate) const TAGS: &str = "tags";
 
 /// A first authorization to delete a key, with its expiry time.
-pub(crate) struct Authorized {
+pub(crate) struct DeletionAuthorization {
     pub(crate) key: String,
     pub(crate) until: Option<Timestamp>,
 }
@@ -28,13 +28,13 @@ pub(crate) fn state(key: &v1::Key) -> u8 {
     }
 }
 
-pub(crate) fn must_be_active(key: &v1::Key) -> Result<(), Refused> {
+pub(crate) fn must_be_active(key: &v1::Key) -> Result<(), RestError> {
     match state(key) {
         1 => Ok(()),
-        5 => Err(Refused::gone()),
+        5 => Err(RestError::gone()),
         _ => {
             let message = "Key is not in active state";
-            Err(Refused::conflict("KEY_ACTION_INVALID_STATE_ERR", message))
+            Err(RestError::conflict("KEY_ACTION_INVALID_STATE_ERR", message))
         }
     }
 }
@@ -100,7 +100,7 @@ pub(crate) fn short(key: &v1::Key) -> Value {
 }
 
 /// Returns the full JSON representation of a key.
-pub(crate) fn full(key: &v1::Key, authorized: &[Authorized], now_ms: u64) -> Value {
+pub(crate) fn full(key: &v1::Key, authorized: &[DeletionAuthorization], now_ms: u64) -> Value {
     let mut shown = short(key);
     shown["creationDate"] = date(key.created_at.as_ref());
     shown["createdBy"] = key.created_by.as_str().into();
@@ -131,7 +131,7 @@ pub(crate) fn full(key: &v1::Key, authorized: &[Authorized], now_ms: u64) -> Val
     shown
 }
 
-fn dual_auth(key: &v1::Key, authorized: &[Authorized]) -> Value {
+fn dual_auth(key: &v1::Key, authorized: &[DeletionAuthorization]) -> Value {
     if !key.dual_auth {
         return json!({ "enabled": false });
     }

@@ -1,10 +1,10 @@
 //! Key action endpoints: wrap, unwrap, rewrap, rotate, disable, enable, and authorize deletion.
 
-use crate::answer::{ACTION, Answer};
-use crate::asked::{Asked, Object};
+use crate::answer::{ACTION, RestResponse};
+use crate::asked::{JsonObject, RestRequest};
 use crate::keys::imported;
 use crate::policies;
-use crate::refused::Refused;
+use crate::refused::RestError;
 use crate::show::{self, version_id};
 use conclave_proto::{rpc, v1};
 use data_encoding::BASE64;
@@ -14,7 +14,11 @@ use tonic_types::StatusExt;
 
 const DATA_KEY: u32 = 32;
 
-pub(crate) async fn act(asked: &Asked, key: &str, action: &str) -> Result<Answer, Refused> {
+pub(crate) async fn act(
+    asked: &RestRequest,
+    key: &str,
+    action: &str,
+) -> Result<RestResponse, RestError> {
     let request = || v1::KeyRequest { key: key.to_owned(), ..Default::default() };
     match action {
         "wrap" => return wrap(asked, key).await,
@@ -23,20 +27,22 @@ pub(crate) async fn act(asked: &Asked, key: &str, action: &str) -> Result<Answer
         "rotate" => rotate(asked, key).await?,
         "disable" => drop(asked.caller.change::<rpc::DisableKey>(request()).await?),
         "enable" => drop(asked.caller.change::<rpc::EnableKey>(request()).await?),
-        "setKeyForDeletion" => policies::ask_for_deletion(asked, key).await?,
-        "unsetKeyForDeletion" => policies::take_back_deletion(asked, key).await?,
+        "setKeyForDeletion" => policies::set_key_for_deletion(asked, key).await?,
+        "unsetKeyForDeletion" => policies::unset_key_for_deletion(asked, key).await?,
         // In Key Protect, `sync` notifies dependent services of the key's state. Here it is a no-op.
         "sync" => {
             if show::state(&asked.key(key).await?) == 5 {
-                return Err(Refused::gone());
+                return Err(RestError::gone());
             }
         }
-        other => return Err(Refused::query("action", &format!("there is no action {other:?}"))),
+        other => {
+            return Err(RestError::query("action", &format!("there is no action {other:?}")));
+        }
     }
-    Ok(Answer::nothing(StatusCode::NO_CONTENT))
+    Ok(RestResponse::nothing(StatusCode::NO_CONTENT))
 }
 
-async fn rotate(asked: &Asked, key: &str) -> Result<(), Refused> {
+async fn rotate(asked: &RestRequest, key: &str) -> Result<(), RestError> {
     match imported(&asked.object()?)? {
         Some(material) => {
             let (into, material) = (key.to_owned(), Some(material));
@@ -51,7 +57,7 @@ async fn rotate(asked: &Asked, key: &str) -> Result<(), Refused> {
     Ok(())
 }
 
-async fn wrap(asked: &Asked, key: &str) -> Result<Answer, Refused> {
+async fn wrap(asked: &RestRequest, key: &str) -> Result<RestResponse, RestError> {
     let body = asked.object()?;
     let (key, associated_data) = (key.to_owned(), associated_data(&body)?);
     let shown = match body.bytes("plaintext")?.filter(|plaintext| !plaintext.is_empty()) {
@@ -68,14 +74,14 @@ async fn wrap(asked: &Asked, key: &str) -> Result<Answer, Refused> {
             shown
         }
     };
-    Ok(Answer::new(StatusCode::OK, ACTION, shown))
+    Ok(RestResponse::new(StatusCode::OK, ACTION, shown))
 }
 
 fn wrapped(ciphertext: &[u8], key: &str, version: u32) -> Value {
     json!({ "ciphertext": BASE64.encode(ciphertext), "keyVersion": { "id": version_id(key, version) } })
 }
 
-async fn unwrap(asked: &Asked, key: &str) -> Result<Answer, Refused> {
+async fn unwrap(asked: &RestRequest, key: &str) -> Result<RestResponse, RestError> {
     let (ciphertext, associated_data) = given(asked)?;
     let request = v1::DecryptRequest {
         ciphertext: ciphertext.clone(),
@@ -105,35 +111,35 @@ async fn unwrap(asked: &Asked, key: &str) -> Result<Answer, Refused> {
             }
         }
     }
-    Ok(Answer::new(StatusCode::OK, ACTION, shown))
+    Ok(RestResponse::new(StatusCode::OK, ACTION, shown))
 }
 
-async fn rewrap(asked: &Asked, key: &str) -> Result<Answer, Refused> {
+async fn rewrap(asked: &RestRequest, key: &str) -> Result<RestResponse, RestError> {
     let (ciphertext, associated_data) = given(asked)?;
     let request = v1::RewrapRequest { ciphertext, associated_data, key: key.to_owned() };
     let made = asked.caller.call::<rpc::Rewrap>(request).await?;
     let mut shown = wrapped(&made.ciphertext, &made.key_id, made.from_version);
     shown["rewrappedKeyVersion"] = json!({ "id": version_id(&made.key_id, made.version) });
-    Ok(Answer::new(StatusCode::OK, ACTION, shown))
+    Ok(RestResponse::new(StatusCode::OK, ACTION, shown))
 }
 
 /// Returns the ciphertext and the associated data from the request body.
-fn given(asked: &Asked) -> Result<(Vec<u8>, Vec<u8>), Refused> {
+fn given(asked: &RestRequest) -> Result<(Vec<u8>, Vec<u8>), RestError> {
     if asked.body.is_empty() {
-        return Err(Refused::bad("NO_BODY_ERR", "a body with a ciphertext is needed"));
+        return Err(RestError::bad("NO_BODY_ERR", "a body with a ciphertext is needed"));
     }
     let body = asked.object()?;
     let ciphertext = body.bytes("ciphertext")?;
-    let ciphertext = ciphertext.ok_or_else(|| Refused::field("ciphertext", "it is missing"))?;
+    let ciphertext = ciphertext.ok_or_else(|| RestError::field("ciphertext", "it is missing"))?;
     Ok((ciphertext, associated_data(&body)?))
 }
 
 /// Encodes the `aad` strings with a length prefix each, so that their boundaries are unambiguous.
-fn associated_data(body: &Object) -> Result<Vec<u8>, Refused> {
+fn associated_data(body: &JsonObject) -> Result<Vec<u8>, RestError> {
     let mut bytes = Vec::new();
     for text in body.texts("aad")? {
         let length = u8::try_from(text.len());
-        let length = length.map_err(|_| Refused::field("aad", "each has at most 255 bytes"))?;
+        let length = length.map_err(|_| RestError::field("aad", "each has at most 255 bytes"))?;
         bytes.push(length);
         bytes.extend_from_slice(text.as_bytes());
     }

@@ -19,34 +19,34 @@ pub type Services = BoxCloneSyncService<Request<Body>, Response<Body>, Infallibl
 
 /// An in-process gRPC client that forwards a request's credential, instance and connection info with each call.
 #[derive(Clone)]
-pub struct Caller {
+pub struct InProcessClient {
     services: Services,
     headers: HeaderMap,
     extensions: Extensions,
 }
 
-impl fmt::Debug for Caller {
+impl fmt::Debug for InProcessClient {
     /// Omits all fields, because the headers contain credentials.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Caller")
     }
 }
 
-impl Caller {
+impl InProcessClient {
     /// Creates a client that adds `headers` and the connection info in `extensions` to every call.
-    pub fn new(services: Services, headers: HeaderMap, extensions: Extensions) -> Caller {
-        Caller { services, headers, extensions }
+    pub fn new(services: Services, headers: HeaderMap, extensions: Extensions) -> InProcessClient {
+        InProcessClient { services, headers, extensions }
     }
 
     /// Returns a copy that authenticates with `credential`.
     #[must_use]
-    pub fn showing(&self, credential: HeaderValue) -> Caller {
+    pub fn showing(&self, credential: HeaderValue) -> InProcessClient {
         self.with(AUTHORIZATION.as_str(), credential)
     }
 
     /// Returns a copy with the header `name` set to `value`.
     #[must_use]
-    pub fn with(&self, name: &'static str, value: HeaderValue) -> Caller {
+    pub fn with(&self, name: &'static str, value: HeaderValue) -> InProcessClient {
         let mut caller = self.clone();
         caller.headers.insert(name, value);
         caller
@@ -68,7 +68,7 @@ impl Caller {
     }
 }
 
-impl Service<Request<Body>> for Caller {
+impl Service<Request<Body>> for InProcessClient {
     type Response = Response<Body>;
     type Error = Infallible;
     type Future = <Services as Service<Request<Body>>>::Future;

@@ -12,7 +12,7 @@ use tonic_prost::ProstCodec;
 /// zeroizing that much would take longer than reading the message.
 const BUFFER_BYTES: usize = 512;
 /// The number of buffered bytes at which a stream's messages are flushed. This is tonic's default.
-const TOGETHER_BYTES: usize = 32 * 1024;
+const YIELD_THRESHOLD_BYTES: usize = 32 * 1024;
 
 /// [`ProstCodec`] with smaller buffers.
 #[derive(Clone, Debug)]
@@ -69,15 +69,15 @@ impl Payload for Bytes {
 
 /// One codec for all calls: it sends `P` and receives bytes. tonic's client and server are generic over the codec, so
 /// with this one they are compiled once instead of once for each call.
-pub(crate) struct Untyped<P>(PhantomData<fn(P)>);
+pub(crate) struct UntypedCodec<P>(PhantomData<fn(P)>);
 
-impl<P> Untyped<P> {
+impl<P> UntypedCodec<P> {
     pub(crate) fn new() -> Self {
-        Untyped(PhantomData)
+        UntypedCodec(PhantomData)
     }
 }
 
-impl<P: Payload> Codec for Untyped<P> {
+impl<P: Payload> Codec for UntypedCodec<P> {
     type Encode = P;
     type Decode = Bytes;
     type Encoder = Self;
@@ -92,7 +92,7 @@ impl<P: Payload> Codec for Untyped<P> {
     }
 }
 
-impl<P: Payload> Encoder for Untyped<P> {
+impl<P: Payload> Encoder for UntypedCodec<P> {
     type Item = P;
     type Error = Status;
 
@@ -105,7 +105,7 @@ impl<P: Payload> Encoder for Untyped<P> {
     }
 }
 
-impl<P> Decoder for Untyped<P> {
+impl<P> Decoder for UntypedCodec<P> {
     type Item = Bytes;
     type Error = Status;
 
@@ -119,5 +119,5 @@ impl<P> Decoder for Untyped<P> {
 }
 
 fn buffers() -> BufferSettings {
-    BufferSettings::new(BUFFER_BYTES, TOGETHER_BYTES)
+    BufferSettings::new(BUFFER_BYTES, YIELD_THRESHOLD_BYTES)
 }

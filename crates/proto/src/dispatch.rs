@@ -5,7 +5,7 @@
 //! the request and the encoding of the answer are specific to a call. Handlers implement the generated service traits
 //! either way.
 
-use crate::codec::{self, Payload, Untyped};
+use crate::codec::{self, Payload, UntypedCodec};
 use prost::Message;
 use prost::encoding::{DecodeContext, decode_key, skip_field};
 use std::convert::Infallible;
@@ -33,13 +33,13 @@ pub trait Handlers: Send + Sync + Sized + 'static {
 }
 
 /// A function that decodes one RPC's request and handles it.
-pub type Handler<H> = fn(Arc<H>, Request<Bytes>) -> Answering;
+pub type Handler<H> = fn(Arc<H>, Request<Bytes>) -> HandlerFuture;
 
 /// The future that a handler returns.
-pub type Answering = BoxFuture<Response<Answer>, Status>;
+pub type HandlerFuture = BoxFuture<Response<ErasedResponse>, Status>;
 
 /// A type-erased response message.
-pub struct Answer(Box<dyn Encode>);
+pub struct ErasedResponse(Box<dyn Encode>);
 
 /// A gRPC service that dispatches unary calls to the handlers `H`.
 pub struct Server<H> {
@@ -78,17 +78,17 @@ impl<H: Handlers> tower::Service<http::Request<Body>> for Server<H> {
             return Box::pin(std::future::ready(Ok(Status::unimplemented("").into_http())));
         };
         let handlers = self.handlers.clone();
-        let call = Call(Box::new(move |request| handler(handlers.clone(), request)));
+        let call = BoundHandler(Box::new(move |request| handler(handlers.clone(), request)));
         serve(call, request, self.max_request_bytes)
     }
 }
 
 /// A handler bound to the service instance that it runs on.
-struct Call(Box<dyn Fn(Request<Bytes>) -> Answering + Send>);
+struct BoundHandler(Box<dyn Fn(Request<Bytes>) -> HandlerFuture + Send>);
 
-impl UnaryService<Bytes> for Call {
-    type Response = Answer;
-    type Future = Answering;
+impl UnaryService<Bytes> for BoundHandler {
+    type Response = ErasedResponse;
+    type Future = HandlerFuture;
 
     fn call(&mut self, request: Request<Bytes>) -> Self::Future {
         (self.0)(request)
@@ -96,12 +96,12 @@ impl UnaryService<Bytes> for Call {
 }
 
 fn serve(
-    call: Call,
+    call: BoundHandler,
     request: http::Request<Body>,
     max_request_bytes: usize,
 ) -> BoxFuture<http::Response<Body>, Infallible> {
     Box::pin(async move {
-        let mut grpc = Grpc::new(Untyped::new()).max_decoding_message_size(max_request_bytes);
+        let mut grpc = Grpc::new(UntypedCodec::new()).max_decoding_message_size(max_request_bytes);
         Ok(grpc.unary(call, request).await)
     })
 }
@@ -140,8 +140,8 @@ pub fn too_many_items() -> String {
 }
 
 /// Erases the type of a response message. For [`dispatch!`](crate::dispatch!).
-pub fn untyped<M: Message + 'static>(response: Response<M>) -> Response<Answer> {
-    response.map(|message| Answer(Box::new(message)))
+pub fn untyped<M: Message + 'static>(response: Response<M>) -> Response<ErasedResponse> {
+    response.map(|message| ErasedResponse(Box::new(message)))
 }
 
 /// [`Message::encode`] for trait objects.
@@ -155,7 +155,7 @@ impl<M: Message> Encode for M {
     }
 }
 
-impl Payload for Answer {
+impl Payload for ErasedResponse {
     fn write(self, to: &mut EncodeBuf<'_>) -> Result<(), Status> {
         self.0.encode_to(to).map_err(|error| Status::internal(error.to_string()))
     }

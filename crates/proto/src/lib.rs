@@ -27,9 +27,9 @@ pub mod rpc;
 mod whole;
 
 #[cfg(feature = "server")]
-pub use caller::{Caller, Services};
+pub use caller::{InProcessClient, Services};
 #[cfg(feature = "server")]
-pub use whole::{Ledger, Unit, Whole};
+pub use whole::{BufferedBody, BufferingUnit, MemoryBudget};
 
 /// Encoded file descriptors of the public packages, for the reflection service.
 #[cfg(feature = "server")]

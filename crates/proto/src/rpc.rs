@@ -8,7 +8,7 @@ use tonic::codegen::http::uri::PathAndQuery;
 use tonic::codegen::{Bytes, StdError};
 use tonic::{Request, Response};
 
-use crate::codec::{self, Untyped};
+use crate::codec::{self, UntypedCodec};
 
 /// A unary RPC of the public API.
 pub trait Rpc {
@@ -88,7 +88,7 @@ where
         let error: StdError = error.into();
         tonic::Status::unknown(format!("the connection is not ready: {error}"))
     })?;
-    client.unary(request, PathAndQuery::from_static(path), Untyped::new()).await
+    client.unary(request, PathAndQuery::from_static(path), UntypedCodec::new()).await
 }
 
 include!("../generated/calls.rs");

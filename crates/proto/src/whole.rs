@@ -20,7 +20,7 @@ const HEADER: usize = 5;
 const SMALL: usize = 4_096;
 
 /// A memory budget that is charged for the buffered bytes of incomplete messages.
-pub trait Ledger {
+pub trait MemoryBudget {
     /// Charges `bytes` more bytes to the budget.
     ///
     /// # Errors
@@ -32,7 +32,7 @@ pub trait Ledger {
 }
 
 /// An unlimited budget.
-impl Ledger for () {
+impl MemoryBudget for () {
     fn hold(&self, _: usize) -> Result<(), Status> {
         Ok(())
     }
@@ -40,7 +40,7 @@ impl Ledger for () {
     fn release(&self, _: usize) {}
 }
 
-impl<L: Ledger> Ledger for Arc<L> {
+impl<L: MemoryBudget> MemoryBudget for Arc<L> {
     fn hold(&self, bytes: usize) -> Result<(), Status> {
         (**self).hold(bytes)
     }
@@ -52,7 +52,7 @@ impl<L: Ledger> Ledger for Arc<L> {
 
 /// The unit that must arrive completely before it is released to the reader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Unit {
+pub enum BufferingUnit {
     /// The whole gRPC request, because tonic would hold on to the message of a request that never ends.
     Request,
     /// Each gRPC message, for streams in which the client waits for a response before it continues.
@@ -62,19 +62,19 @@ pub enum Unit {
 }
 
 /// A request body that yields data only when a whole message or request has arrived.
-pub struct Whole<B, L: Ledger> {
+pub struct BufferedBody<B, L: MemoryBudget> {
     body: B,
-    unit: Unit,
+    unit: BufferingUnit,
     ledger: L,
     /// The maximum message size to buffer. A longer message's prefix is passed on, so that tonic rejects it.
     longest: usize,
-    /// The timeout for receiving the request or, with `Unit::Message`, the first message and each partial one.
+    /// The timeout for receiving the request or, with `BufferingUnit::Message`, the first message and each partial one.
     patience: Duration,
     waiting: Option<Pin<Box<Sleep>>>,
-    place: Place,
+    place: FramingPosition,
     /// The number of bytes received of a body without gRPC framing.
     plain: usize,
-    held: Held,
+    held: PendingChunks,
     /// Chunks of complete messages, ready to be yielded.
     ready: VecDeque<Bytes>,
     ended: bool,
@@ -82,7 +82,7 @@ pub struct Whole<B, L: Ledger> {
 
 /// The parser's position within the gRPC framing of a body.
 #[derive(Default)]
-struct Place {
+struct FramingPosition {
     header: [u8; HEADER],
     /// The number of bytes of the current message's prefix that have arrived.
     known: usize,
@@ -96,7 +96,7 @@ struct Place {
 
 /// Bytes that have arrived but are not yet released to the reader.
 #[derive(Default)]
-struct Held {
+struct PendingChunks {
     pieces: VecDeque<Bytes>,
     small: Vec<u8>,
     /// Chunks received during the current poll. They are not charged yet, because the rest usually follows at once.
@@ -104,19 +104,25 @@ struct Held {
     paid: usize,
 }
 
-impl<B, L: Ledger> Whole<B, L> {
+impl<B, L: MemoryBudget> BufferedBody<B, L> {
     /// Wraps `body`. A message may have at most `longest` bytes, and each `unit` must arrive within `patience`.
-    pub fn new(body: B, unit: Unit, ledger: L, longest: usize, patience: Duration) -> Whole<B, L> {
-        Whole {
+    pub fn new(
+        body: B,
+        unit: BufferingUnit,
+        ledger: L,
+        longest: usize,
+        patience: Duration,
+    ) -> BufferedBody<B, L> {
+        BufferedBody {
             body,
             unit,
             ledger,
             longest,
             patience,
             waiting: None,
-            place: Place::default(),
+            place: FramingPosition::default(),
             plain: 0,
-            held: Held::default(),
+            held: PendingChunks::default(),
             ready: VecDeque::new(),
             ended: false,
         }
@@ -124,17 +130,17 @@ impl<B, L: Ledger> Whole<B, L> {
 
     /// Buffers a received chunk, and returns data that can be released immediately.
     fn take(&mut self, mut piece: Bytes) -> Option<Bytes> {
-        if self.unit == Unit::Body {
+        if self.unit == BufferingUnit::Body {
             self.plain += piece.len();
             self.held.fresh.push_back(piece);
             return None;
         }
         let mut whole = self.place.advance(&piece, self.longest);
-        if self.unit == Unit::Request && !self.place.too_long {
+        if self.unit == BufferingUnit::Request && !self.place.too_long {
             whole = 0;
         }
         if whole > 0 {
-            self.hand_on();
+            self.release_buffered();
             if whole == piece.len() && self.ready.is_empty() {
                 return Some(piece);
             }
@@ -146,14 +152,14 @@ impl<B, L: Ledger> Whole<B, L> {
         self.ready.pop_front()
     }
 
-    fn hand_on(&mut self) {
+    fn release_buffered(&mut self) {
         self.waiting = None;
         self.ledger.release(self.held.paid);
         self.held.end(&mut self.ready);
     }
 }
 
-impl Place {
+impl FramingPosition {
     /// Advances the parser over `bytes`, and returns how many of them belong to messages that are now complete.
     fn advance(&mut self, bytes: &[u8], longest: usize) -> usize {
         let (mut at, mut whole) = (0, 0);
@@ -192,9 +198,9 @@ impl Place {
     }
 }
 
-impl Held {
+impl PendingChunks {
     /// Charges the budget for the chunks that stay buffered beyond the current poll.
-    fn stay(&mut self, ledger: &impl Ledger) -> Result<(), Status> {
+    fn stay(&mut self, ledger: &impl MemoryBudget) -> Result<(), Status> {
         let bytes = self.fresh.iter().map(Bytes::len).sum();
         if bytes > 0 {
             ledger.hold(bytes)?;
@@ -232,11 +238,11 @@ impl Held {
     }
 }
 
-impl<B, L> Body for Whole<B, L>
+impl<B, L> Body for BufferedBody<B, L>
 where
     B: Body<Data = Bytes> + Unpin,
     B::Error: Into<StdError>,
-    L: Ledger + Unpin,
+    L: MemoryBudget + Unpin,
 {
     type Data = Bytes;
     type Error = Status;
@@ -256,7 +262,9 @@ where
             let frame = match Pin::new(&mut this.body).poll_frame(context) {
                 Poll::Ready(frame) => frame,
                 // There is no timeout between two messages.
-                Poll::Pending if this.unit == Unit::Message && this.place.is_after_one() => {
+                Poll::Pending
+                    if this.unit == BufferingUnit::Message && this.place.is_after_one() =>
+                {
                     return Poll::Pending;
                 }
                 Poll::Pending => {
@@ -278,7 +286,7 @@ where
                     return Poll::Ready(Some(Err(too_long(this.longest))));
                 }
             } else if this.place.is_between() || this.place.too_long {
-                this.hand_on();
+                this.release_buffered();
                 this.ended = true;
             } else {
                 return Poll::Ready(Some(Err(cut_off())));
@@ -292,7 +300,7 @@ where
     }
 }
 
-impl<B, L: Ledger> Drop for Whole<B, L> {
+impl<B, L: MemoryBudget> Drop for BufferedBody<B, L> {
     fn drop(&mut self) {
         self.ledger.release(self.held.paid);
     }

@@ -31,7 +31,7 @@ const PROTOS: [&str; 10] = [
 const GENERATED: &str = "crates/proto/generated";
 
 /// A generated file: its path from the repository root, and its contents.
-type Output = (String, Vec<u8>);
+type GeneratedFile = (String, Vec<u8>);
 
 fn main() -> ExitCode {
     match run() {
@@ -66,7 +66,7 @@ fn run() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-fn generate(protos: &Path) -> Result<Vec<Output>, Box<dyn Error>> {
+fn generate(protos: &Path) -> Result<Vec<GeneratedFile>, Box<dyn Error>> {
     // The Debug form of this error has the file and the line.
     let descriptors = protox::compile(PROTOS, [protos]).map_err(|error| format!("{error:?}"))?;
     let public: Vec<_> = descriptors.file.iter().filter(|file| is_public(file)).cloned().collect();

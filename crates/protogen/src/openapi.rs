@@ -19,7 +19,7 @@ pub fn describe(files: &[FileDescriptorProto], version: &str) -> Value {
     let mut paths = Map::new();
     let (mut schemas, mut tags) = (Map::new(), Vec::new());
     for file in files.iter().filter(|file| file.package() == "conclave.v1") {
-        let comments = Comments::of(file);
+        let comments = ProtoComments::of(file);
         for (at, service) in (0..).zip(&file.service) {
             let mut tag = json!({ "name": service.name() });
             if let Some(comment) = comments.at(&[SERVICES, at]) {
@@ -129,7 +129,7 @@ fn refusal() -> Value {
     })
 }
 
-fn object(message: &DescriptorProto, comments: &Comments, at: i32) -> Value {
+fn object(message: &DescriptorProto, comments: &ProtoComments, at: i32) -> Value {
     let entries: BTreeMap<&str, &DescriptorProto> =
         message.nested_type.iter().map(|entry| (entry.name(), entry)).collect();
     let mut properties = Map::new();
@@ -147,7 +147,7 @@ fn object(message: &DescriptorProto, comments: &Comments, at: i32) -> Value {
     object
 }
 
-fn choice(list: &EnumDescriptorProto, comments: &Comments, at: i32) -> Value {
+fn choice(list: &EnumDescriptorProto, comments: &ProtoComments, at: i32) -> Value {
     let names: Vec<&str> = list.value.iter().map(|value| value.name()).collect();
     let told = (0..).zip(&list.value).filter_map(|(part, value)| {
         let comment = comments.at(&[ENUMS, at, PARTS, part])?;
@@ -210,17 +210,17 @@ fn last(full: &str) -> &str {
 }
 
 /// The leading comments of a `.proto` file, by source location path.
-struct Comments(BTreeMap<Vec<i32>, String>);
+struct ProtoComments(BTreeMap<Vec<i32>, String>);
 
-impl Comments {
-    fn of(file: &FileDescriptorProto) -> Comments {
+impl ProtoComments {
+    fn of(file: &FileDescriptorProto) -> ProtoComments {
         let places = file.source_code_info.iter().flat_map(|info| &info.location);
         let told = places.filter_map(|place| {
             let lines = place.leading_comments().lines().map(str::trim);
             let text = lines.collect::<Vec<_>>().join("\n").trim().to_owned();
             (!text.is_empty()).then(|| (place.path.clone(), text))
         });
-        Comments(told.collect())
+        ProtoComments(told.collect())
     }
 
     fn at(&self, place: &[i32]) -> Option<&str> {

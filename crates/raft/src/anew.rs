@@ -2,23 +2,23 @@
 //! offline; on startup the node finds no members in its state and becomes the first one.
 
 use crate::bulk::BulkRecords;
-use crate::config::{RaftConfig, Seams};
+use crate::config::{RaftConfig, RaftDependencies};
 use crate::log_store;
 use crate::machine::{APPLIED, AppliedMeta, Applier, ApplierParts, membership_hash, read_applied};
 use crate::open::StartError;
 use crate::time::newest_time;
 use crate::types::{LogId, Membership, io_error};
-use conclave_core::anew::Anew;
-use conclave_core::digest::{StateDigest, Touched};
+use conclave_core::anew::ForcedNewCluster;
+use conclave_core::digest::{StateDigest, TouchedRecordKey};
 use conclave_core::records::RecordsRead;
-use conclave_core::replica::{LogBytes, Observer};
-use conclave_core::restore::ledger::Ledgers;
-use conclave_core::restore::{Report, Restore, Unknown};
+use conclave_core::replica::{ApplyObserver, EncodedLogEntry};
+use conclave_core::restore::ledger::LedgerSet;
+use conclave_core::restore::{LedgerGapPolicy, Restore, RestoreReport};
 use conclave_core::state::State;
 use conclave_core::{apply, codec, features};
 use conclave_storage::{
-    Disk, FatalHook, LogFile, LogOptions, Priority, ReadTxn, SnapshotError, SnapshotReader,
-    Spawner, StateFile,
+    Disk, FatalHook, LogFile, LogOptions, ReadTxn, SnapshotError, SnapshotReader, Spawner,
+    StateFile, ThreadPriority,
 };
 use openraft::vote::leader_id_std::CommittedLeaderId;
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,12 +26,12 @@ use std::io;
 use std::sync::Arc;
 
 /// Number of log entries replayed per batch.
-const TOGETHER: usize = 1_000;
+const REPLAY_BATCH_ENTRIES: usize = 1_000;
 /// Maximum number of changed records held in memory before the state file is synced.
-const UNSYNCED: usize = 50_000;
+const MAX_UNSYNCED_RECORDS: usize = 50_000;
 
 /// The state file and Raft log of a stopped node, opened for a restore.
-pub struct Files {
+pub struct OfflineNodeFiles {
     state: StateFile,
     log: LogFile,
     spawner: Arc<dyn Spawner>,
@@ -40,22 +40,22 @@ pub struct Files {
 
 /// The result of a restore: the new cluster's starting index and the restore report.
 #[derive(Clone, Debug)]
-pub struct Begun {
+pub struct NewClusterStart {
     /// Log index of the first entry that belongs to the new cluster.
     pub index: u64,
     /// Summary of the changes that the restore made.
-    pub report: Report,
+    pub report: RestoreReport,
 }
 
 /// An observer that does nothing: the state has no readers during a restore.
-struct Nobody;
+struct NoopRestoreObserver;
 
-impl Observer for Nobody {
-    fn applied(&self, _: &dyn RecordsRead, _: u64, _: &[Touched]) {}
+impl ApplyObserver for NoopRestoreObserver {
+    fn applied(&self, _: &dyn RecordsRead, _: u64, _: &[TouchedRecordKey]) {}
     fn installed(&self, _: &dyn RecordsRead, _: u64) {}
 }
 
-impl Files {
+impl OfflineNodeFiles {
     /// Opens the state file and the Raft log, creating them if they do not exist.
     ///
     /// # Errors
@@ -65,14 +65,14 @@ impl Files {
         clock: Arc<dyn conclave_core::seams::Clock>,
         spawner: Arc<dyn Spawner>,
         fatal: FatalHook,
-    ) -> Result<Files, StartError> {
+    ) -> Result<OfflineNodeFiles, StartError> {
         let log = LogFile::open(disk.clone(), &*spawner, fatal.clone(), LogOptions::default())?;
         let state = StateFile::open(disk, clock, fatal.clone())?;
         let (needed, supported) =
             (State(&state.read()).machine().feature_level(), features::SUPPORTED);
         match needed > supported {
             true => Err(StartError::NewerCluster { needed, supported }),
-            false => Ok(Files { state, log, spawner, fatal }),
+            false => Ok(OfflineNodeFiles { state, log, spawner, fatal }),
         }
     }
 
@@ -111,7 +111,7 @@ impl Files {
     ///
     /// # Errors
     /// The state is empty or requires a higher feature level, or an entry cannot be read or written.
-    pub async fn go_on(&self, entries: Vec<LogBytes>) -> io::Result<()> {
+    pub async fn go_on(&self, entries: Vec<EncodedLogEntry>) -> io::Result<()> {
         let (needed, supported) =
             (State(&self.state.read()).machine().feature_level(), features::SUPPORTED);
         if needed > supported {
@@ -134,16 +134,16 @@ impl Files {
         let parts = ApplierParts {
             state: self.state.clone(),
             log: self.log.clone(),
-            observer: Arc::new(Nobody),
+            observer: Arc::new(NoopRestoreObserver),
             spawner: self.spawner.clone(),
             fatal: self.fatal.clone(),
             feature_level: features::SUPPORTED,
         };
         let (applier, handle, ..) = Applier::open(parts)?;
-        self.spawner.spawn("state", Priority::Normal, Box::pin(applier.run()))?;
+        self.spawner.spawn("state", ThreadPriority::Normal, Box::pin(applier.run()))?;
         let mut next = applied.map_or(0, |index| index + 1);
         loop {
-            let entries = self.log.read(next..next + TOGETHER as u64, usize::MAX).await;
+            let entries = self.log.read(next..next + REPLAY_BATCH_ENTRIES as u64, usize::MAX).await;
             let Some((last, _)) = entries.last() else { break };
             next = last + 1;
             let decoded = entries.iter().map(|(_, bytes)| log_store::decode_entry(bytes));
@@ -161,28 +161,28 @@ impl Files {
         self,
         action: &'static str,
         lineage: [u8; 16],
-        ledgers: &Ledgers,
-        unknown: Unknown,
-    ) -> io::Result<Begun> {
+        ledgers: &LedgerSet,
+        unknown: LedgerGapPolicy,
+    ) -> io::Result<NewClusterStart> {
         let mut meta = read_applied(&self.state.read())?;
         let last = meta.last.max(log_store::last_log_id(&self.log)?);
         let vote = log_store::stored_vote(&self.log)?;
         let term =
             vote.map_or(0, |vote| vote.leader_id.term).max(last.map_or(0, |id| id.leader_id.term));
         let index = last.map_or(0, |id| id.index) + 1;
-        let anew = Anew { action, index, lineage };
+        let anew = ForcedNewCluster { action, index, lineage };
         let mut restore = Restore::new(anew, &State(&self.state.read()), ledgers, unknown);
         let mut has_more = true;
         while has_more {
             let mut records = self.state.begin();
             has_more = restore.advance(&mut records, &mut meta.digest);
             records.commit(&[(APPLIED, codec::encode(&meta))]);
-            if self.state.unsynced_records() > UNSYNCED {
+            if self.state.unsynced_records() > MAX_UNSYNCED_RECORDS {
                 self.state.sync();
             }
         }
         self.finish(anew, term, meta).await?;
-        Ok(Begun { index, report: restore.report() })
+        Ok(NewClusterStart { index, report: restore.report() })
     }
 
     /// Returns a writer for bulk-loading an empty state. Finish the writer before calling any other method.
@@ -190,7 +190,7 @@ impl Files {
         BulkRecords::new(self.state.clone())
     }
 
-    /// Like [`Files::begin`], but for a state loaded through [`Files::bulk_records`] that is complete up to entry
+    /// Like [`OfflineNodeFiles::begin`], but for a state loaded through [`OfflineNodeFiles::bulk_records`] that is complete up to entry
     /// `last_index` of `term`. Keys are left unchanged.
     ///
     /// # Errors
@@ -204,11 +204,16 @@ impl Files {
     ) -> io::Result<()> {
         let digest = StateDigest::of(&self.state.read());
         let meta = AppliedMeta { digest, ..AppliedMeta::default() };
-        self.finish(Anew { action, index: last_index + 1, lineage }, term, meta).await
+        self.finish(ForcedNewCluster { action, index: last_index + 1, lineage }, term, meta).await
     }
 
     /// Removes all members, and restarts the log after the index of `anew`.
-    async fn finish(self, anew: Anew, term: u64, mut meta: AppliedMeta) -> io::Result<()> {
+    async fn finish(
+        self,
+        anew: ForcedNewCluster,
+        term: u64,
+        mut meta: AppliedMeta,
+    ) -> io::Result<()> {
         let id = LogId::new(CommittedLeaderId { term }, anew.index);
         let mut records = self.state.begin();
         anew.finish(&mut records, &mut meta.digest);
@@ -221,10 +226,10 @@ impl Files {
 }
 
 /// After a restore, makes this node the only member of a state that has none. Returns the cluster id.
-pub(crate) fn become_the_first(
+pub(crate) fn become_first_member(
     state: &StateFile,
     config: &RaftConfig,
-    seams: &Seams,
+    seams: &RaftDependencies,
 ) -> io::Result<Option<uuid::Uuid>> {
     let meta = read_applied(&state.read())?;
     if !config.begins_anew {

@@ -6,8 +6,8 @@
 //!
 //! Each thread sends its own rounds, because waking another thread costs more than a round.
 
-use crate::lanes::{Lane, Lanes};
-use crate::node::Inner;
+use crate::lanes::{PerThreadSlots, ThreadSlot};
+use crate::node::RaftNodeState;
 use conclave_core::mutants::Mutant;
 use conclave_core::replica::{Barrier, Unavailable};
 use std::sync::Arc;
@@ -16,22 +16,22 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 
 /// How often a round that is waiting for the applier checks whether all its readers have given up.
-const LOOK_EVERY: Duration = Duration::from_secs(10);
+const ABANDONED_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Delivers the read point to a waiting reader. Dropping the sender signals that the node is stopping.
-type Waiter = oneshot::Sender<Barrier>;
+type BarrierWaiter = oneshot::Sender<Barrier>;
 
 /// Per-thread queues of readers waiting for the next read barrier round.
 #[derive(Default)]
-pub(crate) struct Readers(Lanes<Option<Vec<Waiter>>>);
+pub(crate) struct BarrierQueues(PerThreadSlots<Option<Vec<BarrierWaiter>>>);
 
 /// One thread's readers waiting for its next round. The slot holds `None` while no task is sending rounds.
-struct Filling {
-    lane: Lane<Option<Vec<Waiter>>>,
+struct PendingReadBatch {
+    lane: ThreadSlot<Option<Vec<BarrierWaiter>>>,
     has_ended: bool,
 }
 
-impl Inner {
+impl RaftNodeState {
     /// Joins the next read barrier round that has not been sent yet, and waits for its result.
     pub(crate) async fn next_round(self: &Arc<Self>) -> Result<Barrier, Unavailable> {
         let (waiter, waiting) = oneshot::channel();
@@ -44,16 +44,16 @@ impl Inner {
         };
         if is_first {
             // Use a separate task, so that cancelling this reader does not strand the others.
-            let filling = Filling { lane: lane.clone(), has_ended: false };
+            let filling = PendingReadBatch { lane: lane.clone(), has_ended: false };
             tokio::spawn(send_rounds(self.clone(), filling));
         }
         waiting.await.map_err(|_| Unavailable::Stopping)
     }
 }
 
-impl Filling {
+impl PendingReadBatch {
     /// Moves the queued readers to `batch`. If `batch` is still empty, the next reader must start a new task.
-    fn close(&mut self, batch: &mut Vec<Waiter>) {
+    fn close(&mut self, batch: &mut Vec<BarrierWaiter>) {
         let mut waiters = self.lane.lock();
         batch.append(waiters.get_or_insert_default());
         if batch.is_empty() {
@@ -62,7 +62,7 @@ impl Filling {
     }
 }
 
-impl Drop for Filling {
+impl Drop for PendingReadBatch {
     /// Frees the slot if the task is dropped with its runtime, because another thread may share the slot.
     fn drop(&mut self) {
         if !self.has_ended {
@@ -72,7 +72,7 @@ impl Drop for Filling {
 }
 
 /// Sends ReadIndex rounds while readers are waiting: one round is in flight while the next batch fills.
-async fn send_rounds(node: Arc<Inner>, mut filling: Filling) {
+async fn send_rounds(node: Arc<RaftNodeState>, mut filling: PendingReadBatch) {
     let mut batch = Vec::new();
     while !node.is_stopping() {
         filling.close(&mut batch);
@@ -106,10 +106,14 @@ async fn send_rounds(node: Arc<Inner>, mut filling: Filling) {
 
 /// Wakes a batch of readers once this node has applied the read index. Also returns when all readers have given up,
 /// because a malicious leader can return an index that is never reached.
-async fn release(applied: impl Future<Output = bool>, barrier: Barrier, mut batch: Vec<Waiter>) {
+async fn release(
+    applied: impl Future<Output = bool>,
+    barrier: Barrier,
+    mut batch: Vec<BarrierWaiter>,
+) {
     let mut applied = std::pin::pin!(applied);
     while !batch.is_empty() {
-        match tokio::time::timeout(LOOK_EVERY, &mut applied).await {
+        match tokio::time::timeout(ABANDONED_CHECK_INTERVAL, &mut applied).await {
             Ok(true) => return tell(batch, barrier),
             Ok(false) => return,
             Err(_) => batch.retain(|waiter| !waiter.is_closed()),
@@ -117,7 +121,7 @@ async fn release(applied: impl Future<Output = bool>, barrier: Barrier, mut batc
     }
 }
 
-fn tell(batch: impl IntoIterator<Item = Waiter>, barrier: Barrier) {
+fn tell(batch: impl IntoIterator<Item = BarrierWaiter>, barrier: Barrier) {
     for waiter in batch {
         // A waiter may have given up.
         let _ = waiter.send(barrier);
@@ -127,25 +131,28 @@ fn tell(batch: impl IntoIterator<Item = Waiter>, barrier: Barrier) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use conclave_core::entry::Stamp;
+    use conclave_core::entry::EntryTime;
     use tokio::time::timeout;
 
     #[tokio::test(start_paused = true)]
     async fn a_round_for_an_index_that_never_comes_ends_with_its_last_reader() {
         let (waiter, reader) = oneshot::channel();
-        let barrier = Barrier { index: u64::MAX, time: Stamp::default() };
+        let barrier = Barrier { index: u64::MAX, time: EntryTime::default() };
         let batch = vec![waiter];
         let mut round = std::pin::pin!(release(std::future::pending(), barrier, batch));
-        assert!(timeout(3 * LOOK_EVERY, &mut round).await.is_err(), "the reader still waits");
+        assert!(
+            timeout(3 * ABANDONED_CHECK_INTERVAL, &mut round).await.is_err(),
+            "the reader still waits"
+        );
         drop(reader);
-        assert!(timeout(2 * LOOK_EVERY, round).await.is_ok());
+        assert!(timeout(2 * ABANDONED_CHECK_INTERVAL, round).await.is_ok());
     }
 
     #[test]
     fn a_task_that_is_dropped_leaves_its_lane_to_the_next_one() {
-        let (lane, (waiter, mut reader)) = (Lane::default(), oneshot::channel());
+        let (lane, (waiter, mut reader)) = (ThreadSlot::default(), oneshot::channel());
         *lane.lock() = Some(vec![waiter]);
-        drop(Filling { lane: lane.clone(), has_ended: false });
+        drop(PendingReadBatch { lane: lane.clone(), has_ended: false });
         assert_eq!(reader.try_recv(), Err(oneshot::error::TryRecvError::Closed));
         assert!(lane.lock().is_none());
     }

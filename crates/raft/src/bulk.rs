@@ -8,7 +8,7 @@ use std::ops::Bound;
 const CHANGES_PER_SYNC: usize = 50_000;
 
 /// Records that are committed in batches, so that memory does not grow with the state. The state is not valid until
-/// [`crate::anew::Files::begin_converted`] has run.
+/// [`crate::anew::OfflineNodeFiles::begin_converted`] has run.
 pub struct BulkRecords {
     state: StateFile,
     /// `None` only while one transaction replaces another.

@@ -1,14 +1,14 @@
 //! Maintains this member's control-plane audit log files: copies records from the state machine and fetches missing
 //! ones from peers. The state machine drops old records once enough members have them (see `Anchors`).
 
-use crate::node::Inner;
-use crate::wire::{Answer, Request};
+use crate::node::RaftNodeState;
+use crate::wire::{PeerRequest, PeerResponse};
 use conclave_core::alarms::AlarmKind;
 use conclave_core::audit::AuditRecord;
 use conclave_core::replica::Member;
 use conclave_core::state::State;
-use conclave_storage::journal::Broken;
-use conclave_storage::{Gap, Priority, Seen};
+use conclave_storage::journal::AuditVerifyError;
+use conclave_storage::{AuditGap, AuditScrubState, ThreadPriority};
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
@@ -17,17 +17,17 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
 /// How often new audit records are copied from the state machine to the files, in one batch.
-const COPY_EVERY: Duration = Duration::from_secs(1);
+const COPY_INTERVAL: Duration = Duration::from_secs(1);
 /// If the audit files stay ahead of the state this long, they are from a diverged history and are set aside.
-const CATCHES_UP: Duration = Duration::from_secs(60);
+const DIVERGENCE_TIMEOUT: Duration = Duration::from_secs(60);
 /// How often the audit files are checked for modification or deletion.
-const LOOK_EVERY: Duration = Duration::from_secs(30);
+const FILE_CHECK_INTERVAL: Duration = Duration::from_secs(30);
 /// Minimum duration of the tampering alarm: a deleted file may be refetched at once, but operators must know.
-const ALARM_LASTS: Duration = Duration::from_secs(600);
+const MIN_ALARM_DURATION: Duration = Duration::from_secs(600);
 /// Delay before retrying a gap in the audit log that no peer could fill.
-const ASK_AGAIN: Duration = Duration::from_secs(3_600);
+const GAP_RETRY_DELAY: Duration = Duration::from_secs(3_600);
 /// Timeout for fetching audit records from a peer.
-const ANSWERS_WITHIN: Duration = Duration::from_secs(20);
+const FETCH_TIMEOUT: Duration = Duration::from_secs(20);
 /// Number of audit records copied or fetched per batch.
 const PAGE: u64 = 1_000;
 /// Maximum number of fetched audit records written to one file.
@@ -35,20 +35,20 @@ const FILE: usize = 50_000;
 
 /// State of the audit file check: the files seen so far, and when tampering was last detected.
 #[derive(Default)]
-struct Found {
-    seen: Seen,
+struct AuditFileCheckState {
+    seen: AuditScrubState,
     changed: Option<Instant>,
 }
 
 /// Copies control-plane audit records from the state machine to files until the member stops.
-pub(crate) async fn keep_copying(inner: Arc<Inner>) {
+pub(crate) async fn run_audit_copier(inner: Arc<RaftNodeState>) {
     let mut ahead: Option<Instant> = None;
     while !inner.is_stopping() {
-        sleep(COPY_EVERY).await;
+        sleep(COPY_INTERVAL).await;
         let (files, next) = (&inner.seams.audit, inner.applier.newest().next_audit());
         // After a restart the files are ahead of the state until the log has been replayed.
         ahead = ahead.or(Some(Instant::now())).filter(|_| files.changes.next() > next);
-        let copied = if ahead.is_some_and(|since| since.elapsed() >= CATCHES_UP) {
+        let copied = if ahead.is_some_and(|since| since.elapsed() >= DIVERGENCE_TIMEOUT) {
             let changes = files.changes.clone();
             inner.on_disk(move || changes.end_before(next)).await
         } else if files.changes.next() < next || files.uses.is_held_up() {
@@ -58,32 +58,32 @@ pub(crate) async fn keep_copying(inner: Arc<Inner>) {
             Some(Ok(()))
         };
         let Some(copied) = copied else { continue };
-        files.uses.hold_up(copied.is_err());
-        inner.tell_blocked(copied.err());
+        files.uses.set_suspended(copied.is_err());
+        inner.update_audit_blocked_alarm(copied.err());
     }
 }
 
 /// Detects missing or modified audit files and refetches their records, until the member stops.
-pub(crate) async fn keep_whole(inner: Arc<Inner>) {
-    let (mut found, mut nowhere, mut is_checked) = (Found::default(), None, false);
+pub(crate) async fn run_audit_repair(inner: Arc<RaftNodeState>) {
+    let (mut found, mut nowhere, mut is_checked) = (AuditFileCheckState::default(), None, false);
     let backlog = inner.backlog();
     while !inner.is_stopping() {
         // Wait for the first records to be copied: the files start out empty.
-        sleep(2 * COPY_EVERY).await;
-        inner.look_at_files(&mut found).await;
+        sleep(2 * COPY_INTERVAL).await;
+        inner.check_audit_files(&mut found).await;
         inner.fill_gaps(&mut nowhere).await;
         // Verify once, but not before there are records to verify against, and not while catching up.
-        if !is_checked && inner.seams.audit.changes.next() > 0 && !backlog.goes_first() {
+        if !is_checked && inner.seams.audit.changes.next() > 0 && !backlog.should_postpone_check() {
             is_checked = true;
             if found.changed.is_none() {
                 inner.check_once(&mut found).await;
             }
         }
-        sleep(LOOK_EVERY).await;
+        sleep(FILE_CHECK_INTERVAL).await;
     }
 }
 
-impl Inner {
+impl RaftNodeState {
     /// Runs blocking disk I/O on a background thread. Returns `None` if no thread can be spawned.
     async fn on_disk<T: Send + 'static>(
         &self,
@@ -94,7 +94,7 @@ impl Inner {
             // The receiver is gone if the member is stopping.
             let _ = done.send(work());
         });
-        self.seams.spawner.spawn("audit-files", Priority::Background, work).ok()?;
+        self.seams.spawner.spawn("audit-files", ThreadPriority::Background, work).ok()?;
         end.await.ok()
     }
 
@@ -116,13 +116,13 @@ impl Inner {
             drop(newest);
             let Some(first) = records.first() else { return Ok(()) };
             // On a hash chain mismatch the newest file is set aside, and the state's records replace it.
-            if files.goes_on_with(first)? {
+            if files.check_continuation(first)? {
                 files.append(&records)?;
             }
         }
     }
 
-    fn tell_blocked(&self, error: Option<io::Error>) {
+    fn update_audit_blocked_alarm(&self, error: Option<io::Error>) {
         let why = error.map(|error| error.to_string());
         let of_uses = self.seams.audit.uses.is_blocked().then(|| "see its log".to_owned());
         match why.or(of_uses) {
@@ -136,17 +136,20 @@ impl Inner {
     }
 
     /// Verifies the audit hash chains after startup: the files may have been modified while the node was down.
-    async fn check_once(&self, found: &mut Found) {
+    async fn check_once(&self, found: &mut AuditFileCheckState) {
         let files = self.seams.audit.clone();
-        if let Some(Err(broken @ Broken::Chain { .. })) = self.on_disk(move || files.verify()).await
+        if let Some(Err(broken @ AuditVerifyError::Chain { .. })) =
+            self.on_disk(move || files.verify()).await
         {
             found.changed = Some(Instant::now());
-            self.tell_changed(&format!("the audit records of the node are not whole: {broken}"));
+            self.raise_audit_changed_alarm(&format!(
+                "the audit records of the node are not whole: {broken}"
+            ));
         }
     }
 
     /// Checks the audit files for tampering, and deletes those past the retention period.
-    async fn look_at_files(&self, found: &mut Found) {
+    async fn check_audit_files(&self, found: &mut AuditFileCheckState) {
         let (files, mut seen) = (self.seams.audit.clone(), std::mem::take(&mut found.seen));
         let since_ms = self.changes_kept_since_ms();
         let looked = self.on_disk(move || {
@@ -159,11 +162,11 @@ impl Inner {
             Ok(changed) if !changed.is_empty() => {
                 found.changed = Some(Instant::now());
                 let names = changed.join(", ");
-                self.tell_changed(&format!(
+                self.raise_audit_changed_alarm(&format!(
                     "files of audit records are gone or have changed: {names}"
                 ));
             }
-            Ok(_) if found.changed.is_none_or(|at| at.elapsed() >= ALARM_LASTS) => {
+            Ok(_) if found.changed.is_none_or(|at| at.elapsed() >= MIN_ALARM_DURATION) => {
                 self.seams.alarms.clear(AlarmKind::AuditChanged);
             }
             Ok(_) => {}
@@ -171,17 +174,18 @@ impl Inner {
         }
     }
 
-    fn tell_changed(&self, text: &str) {
+    fn raise_audit_changed_alarm(&self, text: &str) {
         let next = "find out who can write there, or whether the machine has crashed; `conclave audit verify` shows what is lost, \
                     in a copy of the folder `audit`. This alarm ends after ten minutes";
         self.raise(AlarmKind::AuditChanged, text.to_owned(), next);
     }
 
     /// Fills gaps in the audit files with records from the state machine or from a peer.
-    async fn fill_gaps(&self, nowhere: &mut Option<(Gap, Instant)>) {
+    async fn fill_gaps(&self, nowhere: &mut Option<(AuditGap, Instant)>) {
         let files = &self.seams.audit.changes;
         while let Some(gap) = files.gap(self.changes_kept_since_ms()) {
-            let is_nowhere = |(what, at): &(Gap, Instant)| *what == gap && at.elapsed() < ASK_AGAIN;
+            let is_nowhere =
+                |(what, at): &(AuditGap, Instant)| *what == gap && at.elapsed() < GAP_RETRY_DELAY;
             if self.is_stopping() || nowhere.as_ref().is_some_and(is_nowhere) {
                 return;
             }
@@ -211,7 +215,7 @@ impl Inner {
     }
 
     /// Fetches the last page of a gap from the local state or, failing that, from the first peer that has it.
-    async fn end_of_gap(&self, gap: &Gap) -> Option<Vec<AuditRecord>> {
+    async fn end_of_gap(&self, gap: &AuditGap) -> Option<Vec<AuditRecord>> {
         let from = gap.records.end.saturating_sub(PAGE).max(gap.records.start);
         let are_good = |records: &mut Vec<AuditRecord>| {
             records.retain(|record| record.seq < gap.records.end);
@@ -235,8 +239,8 @@ impl Inner {
     async fn changes_of(&self, member: &Member, wanted: Range<u64>) -> Vec<AuditRecord> {
         let (mut records, mut next) = (Vec::new(), wanted.start);
         while next < wanted.end {
-            let asked = self.ask(member, Request::Changes(next), ANSWERS_WITHIN).await;
-            let Ok(Answer::Changes(more)) = asked else { break };
+            let asked = self.ask(member, PeerRequest::Changes(next), FETCH_TIMEOUT).await;
+            let Ok(PeerResponse::Changes(more)) = asked else { break };
             let Some(last) = more.last().filter(|last| last.seq >= next) else { break };
             next = last.seq + 1;
             records.extend(more.into_iter().filter(|record| record.seq < wanted.end));

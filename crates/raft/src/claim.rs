@@ -8,7 +8,7 @@
 //! - A membership change clears the cache before the entry is sent to any peer.
 
 use crate::types::{LogId, Membership, TypeConfig};
-use crate::wire::Leadership;
+use crate::wire::LeaderTerm;
 use conclave_core::mutants::Mutant;
 use openraft::{RaftState, ServerState};
 use parking_lot::{Mutex, MutexGuard};
@@ -17,14 +17,14 @@ use std::sync::Arc;
 
 /// A leader's own, not yet confirmed, view of its term, the commit index and the membership.
 #[derive(Clone)]
-pub(crate) struct Claim {
-    pub(crate) leadership: Leadership,
+pub(crate) struct LeaderState {
+    pub(crate) leadership: LeaderTerm,
     /// Every write acknowledged so far has a log index at or below this one.
     pub(crate) index: u64,
     pub(crate) membership: Arc<Membership>,
 }
 
-impl Claim {
+impl LeaderState {
     /// Returns whether `confirmed` is a majority of the voters (of both voter sets during joint consensus).
     pub(crate) fn is_majority(&self, confirmed: &BTreeSet<u64>) -> bool {
         let configs = self.membership.membership().get_joint_config();
@@ -34,18 +34,18 @@ impl Claim {
 
 /// Thread-safe cache of this member's leader state: term, commit index and membership.
 #[derive(Clone, Default)]
-pub struct KeptClaim(Arc<Mutex<Option<Claim>>>);
+pub struct LeaderStateCache(Arc<Mutex<Option<LeaderState>>>);
 
-impl KeptClaim {
+impl LeaderStateCache {
     /// Returns the cached leader state, or `None` if the Raft task must be queried.
-    pub(crate) fn get(&self) -> Option<Claim> {
+    pub(crate) fn get(&self) -> Option<LeaderState> {
         self.lock().clone()
     }
 
     /// Refreshes the cache from openraft's state; returns `None` if this member is not the leader. Must run in the Raft
     /// task, so that no vote, commit or membership change comes between reading and caching.
-    pub(crate) fn renew(&self, state: &RaftState<TypeConfig>, own: u64) -> Option<Claim> {
-        let leadership = Leadership::of(state.vote_ref());
+    pub(crate) fn renew(&self, state: &RaftState<TypeConfig>, own: u64) -> Option<LeaderState> {
+        let leadership = LeaderTerm::of(state.vote_ref());
         // A leader that crashed and restarted still has its vote, but must not resume leading: entries it acknowledged
         // may be missing from its own log. openraft marks that vote as uncommitted because `enable_leader_restore` is
         // off.
@@ -59,7 +59,7 @@ impl KeptClaim {
         // the last log index instead and do not cache it.
         let index = own.or_else(|| state.log_ids.last())?.index;
         let membership = state.membership_state.effective().clone();
-        let claim = Claim { leadership, index, membership };
+        let claim = LeaderState { leadership, index, membership };
         *self.lock() = own.map(|_| claim.clone());
         Some(claim)
     }
@@ -80,7 +80,7 @@ impl KeptClaim {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Option<Claim>> {
+    fn lock(&self) -> MutexGuard<'_, Option<LeaderState>> {
         self.0.lock()
     }
 }

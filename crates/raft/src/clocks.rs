@@ -2,13 +2,13 @@
 //! large forward clock jump is accepted.
 
 use crate::RaftNode;
-use crate::anchors::Anchors;
-use crate::node::Inner;
+use crate::anchors::AuditAnchorWriter;
+use crate::node::RaftNodeState;
 use conclave_core::alarms::{AlarmKind, CLOCK_DIFFERENCE};
 use conclave_core::command::{Command, SettleTime};
 use conclave_core::entry::reached_by_majority;
 use conclave_core::limits::TIME_STEP_MS;
-use conclave_core::model::HeldTime;
+use conclave_core::model::UnconfirmedClockJump;
 use conclave_core::mutants::Mutant;
 use conclave_core::replica::{Member, NodeReport};
 use futures::StreamExt;
@@ -21,24 +21,24 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// How often the leader polls the voters' clocks.
-pub(crate) const LEADER_ASKS: Duration = Duration::from_secs(1);
+pub(crate) const LEADER_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How often a non-leader polls the voters' clocks, since it may become leader at any moment.
-const OTHERS_ASK: Duration = Duration::from_secs(60);
-/// How often to check whether a clock poll is due. `FIRST_LOOKS` applies until a majority has responded once.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
-const FIRST_LOOKS: Duration = Duration::from_millis(100);
+const FOLLOWER_POLL_INTERVAL: Duration = Duration::from_secs(60);
+/// How often to check whether a clock poll is due. `STARTUP_CHECK_INTERVAL` applies until a majority has responded once.
+const POLL_CHECK_INTERVAL: Duration = Duration::from_millis(250);
+const STARTUP_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// Polls in a row that must show a fitter voter before a leadership transfer: nodes are unsealed one by one.
-const ANSWERS_UNTIL_HAND_ON: u32 = 5;
+const POLLS_BEFORE_TRANSFER: u32 = 5;
 
 /// Upper bound assumed for the time until a leader's entry is stored in a member's log.
-const WRITTEN_WITHIN_MS: u64 = 10_000;
+const MAX_REPLICATION_DELAY_MS: u64 = 10_000;
 /// Maximum delay before noted cluster time is persisted on an idle cluster, which has no log write to carry it.
-const NOTED_WITHIN: Duration = Duration::from_secs(30 * 60);
+const TIME_FLUSH_INTERVAL: Duration = Duration::from_secs(30 * 60);
 
-impl Inner {
+impl RaftNodeState {
     /// Polls all voters' clocks, and returns the results if a majority responded. A reading is dated at its arrival,
     /// and an unresponsive voter counts as not having reached any time.
-    pub(crate) async fn ask_clocks(&self) -> Option<Answers> {
+    pub(crate) async fn poll_clocks(&self) -> Option<ClockPoll> {
         let known = self.server(|now| now.membership_config.clone())?;
         let configs = known.membership().get_joint_config();
         let votes = |member: &Member| configs.iter().any(|all| all.contains(&member.member));
@@ -69,12 +69,12 @@ impl Inner {
             reached_by_majority(shown, voters.len()).unwrap_or_default()
         });
         self.time.committed_by_most(by_most.min().unwrap_or_default());
-        Some(Answers { configs: configs.clone(), clocks, reports, ahead_ms: ahead_ms? })
+        Some(ClockPoll { configs: configs.clone(), clocks, reports, ahead_ms: ahead_ms? })
     }
 }
 
 /// The result of one poll of the voters' clocks and status reports.
-pub(crate) struct Answers {
+pub(crate) struct ClockPoll {
     configs: Vec<BTreeSet<u64>>,
     /// Per voter, the offset in milliseconds of its wall clock from this member's monotonic clock.
     clocks: BTreeMap<u64, i128>,
@@ -83,10 +83,10 @@ pub(crate) struct Answers {
     ahead_ms: i128,
 }
 
-impl Answers {
+impl ClockPoll {
     /// Adopts the latest cluster time known to any voter, unless a majority of wall clocks has not reached it. One
     /// voter may have kept counting while the others were powered off.
-    fn learn(&self, inner: &Inner) {
+    fn learn(&self, inner: &RaftNodeState) {
         let Some(observed_ms) = inner.time.wall_ms(inner.seams.clock.elapsed_ms()) else {
             return;
         };
@@ -98,13 +98,13 @@ impl Answers {
     }
 
     /// Returns whether a majority of voters booted during the clock jump, so that they could not measure the gap.
-    fn were_off(&self, held: HeldTime) -> bool {
+    fn were_off(&self, held: UnconfirmedClockJump) -> bool {
         let was_off = |voter: &&u64| {
             let time = self.reports.get(voter).and_then(|report| report.time);
             let started_ms = time.map_or(0, |time| time.started_after_ms);
             // Reboots after the jump do not count, or an attacker could reboot machines to get wrong clocks accepted.
             // The margin allows for the last entry not having reached the voter's disk.
-            started_ms.saturating_add(WRITTEN_WITHIN_MS) >= held.last_ms
+            started_ms.saturating_add(MAX_REPLICATION_DELAY_MS) >= held.last_ms
                 && started_ms < held.since_ms
                 && held.since_ms - started_ms <= TIME_STEP_MS
         };
@@ -150,20 +150,21 @@ fn reached(own: u64, clocks: &BTreeMap<u64, i128>, configs: &[BTreeSet<u64>]) ->
 }
 
 /// Polls the voters' clocks until the member stops. On the leader, also proposes audit anchors.
-pub(crate) async fn keep_time(inner: Arc<Inner>) {
+pub(crate) async fn run_clock_poller(inner: Arc<RaftNodeState>) {
     let mut asked: Option<Instant> = None;
-    let (mut better, mut noted, mut anchors) = (0, Instant::now(), Anchors::default());
+    let (mut better, mut noted, mut anchors) = (0, Instant::now(), AuditAnchorWriter::default());
     while !inner.is_stopping() {
         let leads = inner.server(|now| now.state == ServerState::Leader) == Some(true);
         let is_in_doubt = inner.time.is_in_doubt();
-        let every = if leads || is_in_doubt { LEADER_ASKS } else { OTHERS_ASK };
+        let every =
+            if leads || is_in_doubt { LEADER_POLL_INTERVAL } else { FOLLOWER_POLL_INTERVAL };
         if asked.is_none_or(|asked| asked.elapsed() >= every)
-            && let Some(answers) = inner.ask_clocks().await
+            && let Some(answers) = inner.poll_clocks().await
         {
             asked = Some(Instant::now());
             answers.learn(&inner);
             inner.time.note(&inner.log, &*inner.seams.clock);
-            if noted.elapsed() >= NOTED_WITHIN {
+            if noted.elapsed() >= TIME_FLUSH_INTERVAL {
                 noted = Instant::now();
                 // Ignore the error: a log write failure already stops the node.
                 let _ = inner.log.write_meta(Vec::new()).await;
@@ -176,29 +177,34 @@ pub(crate) async fn keep_time(inner: Arc<Inner>) {
                 inner.settle(&answers).await;
                 anchors.write(&inner, &answers.configs, &answers.reports).await;
                 better = if is_worse { better + 1 } else { 0 };
-                if better >= ANSWERS_UNTIL_HAND_ON {
+                if better >= POLLS_BEFORE_TRANSFER {
                     better = 0;
                     tracing::warn!(
                         "another node leads from now on: this one is sealed, or its clock is wrong"
                     );
                     let (node, patience) =
                         (RaftNode { inner: inner.clone() }, inner.config.election);
-                    tokio::spawn(async move { node.hand_on(&unfit, patience).await });
+                    tokio::spawn(async move { node.release_buffered(&unfit, patience).await });
                 }
             }
         }
-        tokio::time::sleep(if asked.is_some() { LOOK_EVERY } else { FIRST_LOOKS }).await;
+        tokio::time::sleep(if asked.is_some() {
+            POLL_CHECK_INTERVAL
+        } else {
+            STARTUP_CHECK_INTERVAL
+        })
+        .await;
     }
 }
 
-impl Inner {
+impl RaftNodeState {
     /// On the leader, accepts a forward clock jump once the clocks have agreed long enough, if most voters were off.
-    async fn settle(&self, answers: &Answers) {
+    async fn settle(&self, answers: &ClockPoll) {
         let held = self.applier.newest().held();
         let (Some(held), Some(now)) = (held, self.now()) else { return };
         let settled_ms = u64::try_from(self.config.settle.as_millis()).unwrap_or(u64::MAX);
         if now.unscaled_ms >= held.since_ms.saturating_add(settled_ms) && answers.were_off(held) {
-            self.propose_own(Command::SettleTime(SettleTime)).await;
+            self.propose_internal(Command::SettleTime(SettleTime)).await;
         }
     }
 }
@@ -207,9 +213,9 @@ impl Inner {
 mod tests {
     use super::*;
     use conclave_core::alarms::Alarm;
-    use conclave_core::entry::Stamp;
+    use conclave_core::entry::EntryTime;
     use conclave_core::mutants;
-    use conclave_core::replica::{KnownTime, NodeRole};
+    use conclave_core::replica::{ClusterTimeReport, NodeRole};
 
     #[test]
     fn each_majority_has_to_have_reached_a_time() {
@@ -238,10 +244,10 @@ mod tests {
 
     /// A voter's response: whether it is sealed, its clock error, its disk alarm, and the cluster time at which its
     /// machine booted.
-    type Voter = (bool, i128, Option<AlarmKind>, u64);
+    type VoterFixture = (bool, i128, Option<AlarmKind>, u64);
 
-    fn answers(voters: &[(u64, Voter)]) -> Answers {
-        let report = |(sealed, _, disk, started_after_ms): Voter| {
+    fn answers(voters: &[(u64, VoterFixture)]) -> ClockPoll {
+        let report = |(sealed, _, disk, started_after_ms): VoterFixture| {
             let alarm =
                 |kind| Alarm { kind, since_ms: 0, text: String::new(), next: String::new() };
             NodeReport {
@@ -249,11 +255,11 @@ mod tests {
                 term: 1,
                 sealed,
                 alarms: disk.map(alarm).into_iter().collect(),
-                time: Some(KnownTime { latest: Stamp::at(0), started_after_ms }),
+                time: Some(ClusterTimeReport { latest: EntryTime::at(0), started_after_ms }),
                 ..NodeReport::default()
             }
         };
-        Answers {
+        ClockPoll {
             configs: vec![BTreeSet::from([1, 2, 3])],
             clocks: voters.iter().map(|(id, (_, wrong, ..))| (*id, 7 + wrong)).collect(),
             reports: voters.iter().map(|(id, voter)| (*id, report(*voter))).collect(),
@@ -277,7 +283,8 @@ mod tests {
 
     #[test]
     fn most_machines_have_to_have_been_off_since_the_last_entry() {
-        let held = HeldTime { since_ms: 20_090, last_ms: 20_080, ahead_ms: 10, noted: true };
+        let held =
+            UnconfirmedClockJump { since_ms: 20_090, last_ms: 20_080, ahead_ms: 10, noted: true };
         let since = |started: &[u64]| {
             let voters = (1..).zip(started.iter().map(|ms| (false, 0, None, *ms)));
             answers(&voters.collect::<Vec<_>>()).were_off(held)

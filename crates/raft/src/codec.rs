@@ -4,10 +4,10 @@
 #![allow(missing_docs, reason = "a form has the fields of the type that it names")]
 
 use crate::types::{
-    AppendRequest, AppendResponse, LogEntry, LogId, Membership, Payload, SnapshotMeta,
-    StreamResult, TypeConfig, Vote,
+    AppendRequest, AppendResponse, AppendStreamResult, LogEntry, LogId, LogPayload, Membership,
+    SnapshotMeta, TypeConfig, Vote,
 };
-use conclave_core::codec::{self, DecodeError, Stored};
+use conclave_core::codec::{self, DecodeError, Encodable};
 use conclave_core::replica::Member;
 use minicbor::encode::Write;
 use minicbor::{Decode, Decoder, Encode, Encoder};
@@ -19,31 +19,31 @@ use openraft::raft::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 
-type Decoded<T> = Result<T, minicbor::decode::Error>;
+type DecodeResult<T> = Result<T, minicbor::decode::Error>;
 
 /// An openraft type that is serialized by converting it to and from its mirror type `Form`.
-pub trait Foreign: Sized {
+pub trait OpenraftCodec: Sized {
     type Form: Encode<()> + for<'b> Decode<'b, ()>;
     fn form(&self) -> Self::Form;
-    fn from_form(form: Self::Form) -> Decoded<Self>;
+    fn from_form(form: Self::Form) -> DecodeResult<Self>;
 }
 
 /// [`codec::encode`] for an openraft type.
-pub fn encode<T: Foreign<Form: Stored>>(value: &T) -> Vec<u8> {
+pub fn encode<T: OpenraftCodec<Form: Encodable>>(value: &T) -> Vec<u8> {
     codec::encode(&value.form())
 }
 
 /// [`codec::decode`] for an openraft type.
-pub fn decode<T: Foreign<Form: Stored>>(bytes: &[u8]) -> Result<T, DecodeError> {
+pub fn decode<T: OpenraftCodec<Form: Encodable>>(bytes: &[u8]) -> Result<T, DecodeError> {
     let form = codec::decode(bytes)?;
     T::from_form(form).map_err(|error| DecodeError::Damaged(error.to_string()))
 }
 
 /// minicbor field codec (`with = "..."`) for fields that have an openraft type.
 pub mod foreign {
-    use super::{Decode, Decoder, Encode, Encoder, Foreign, Write};
+    use super::{Decode, Decoder, Encode, Encoder, OpenraftCodec, Write};
 
-    pub fn encode<C, T: Foreign, W: Write>(
+    pub fn encode<C, T: OpenraftCodec, W: Write>(
         value: &T,
         to: &mut Encoder<W>,
         _: &mut C,
@@ -51,7 +51,7 @@ pub mod foreign {
         value.form().encode(to, &mut ())
     }
 
-    pub fn decode<C, T: Foreign>(
+    pub fn decode<C, T: OpenraftCodec>(
         from: &mut Decoder<'_>,
         _: &mut C,
     ) -> Result<T, minicbor::decode::Error> {
@@ -87,14 +87,14 @@ mod whole {
     }
 }
 
-impl<T: Foreign> Foreign for Option<T> {
+impl<T: OpenraftCodec> OpenraftCodec for Option<T> {
     type Form = Option<T::Form>;
 
     fn form(&self) -> Self::Form {
         self.as_ref().map(T::form)
     }
 
-    fn from_form(form: Self::Form) -> Decoded<Self> {
+    fn from_form(form: Self::Form) -> DecodeResult<Self> {
         form.map(T::from_form).transpose()
     }
 }
@@ -110,9 +110,9 @@ pub struct VoteForm {
     pub committed: bool,
 }
 
-impl Stored for VoteForm {}
+impl Encodable for VoteForm {}
 
-impl Foreign for Vote {
+impl OpenraftCodec for Vote {
     type Form = VoteForm;
 
     fn form(&self) -> VoteForm {
@@ -120,7 +120,7 @@ impl Foreign for Vote {
         VoteForm { term, voted_for, committed: self.committed }
     }
 
-    fn from_form(form: VoteForm) -> Decoded<Vote> {
+    fn from_form(form: VoteForm) -> DecodeResult<Vote> {
         let leader_id = LeaderId { term: form.term, voted_for: form.voted_for };
         Ok(Vote { leader_id, committed: form.committed })
     }
@@ -135,43 +135,43 @@ pub struct LogIdForm {
     index: u64,
 }
 
-impl Stored for LogIdForm {}
+impl Encodable for LogIdForm {}
 
-impl Foreign for LogId {
+impl OpenraftCodec for LogId {
     type Form = LogIdForm;
 
     fn form(&self) -> LogIdForm {
         LogIdForm { term: self.leader_id.term, index: self.index }
     }
 
-    fn from_form(form: LogIdForm) -> Decoded<LogId> {
+    fn from_form(form: LogIdForm) -> DecodeResult<LogId> {
         Ok(LogId { leader_id: form.term.into(), index: form.index })
     }
 }
 
-type Configuration = openraft::Membership<u64, Member>;
+type MembershipConfig = openraft::Membership<u64, Member>;
 
 /// Serialized form of a membership: one voter set (two during joint consensus) and all members.
 #[derive(Encode, Decode)]
-pub struct ConfigurationForm {
+pub struct MembershipConfigForm {
     #[n(0)]
     voters: Vec<BTreeSet<u64>>,
     #[n(1)]
     members: BTreeMap<u64, Member>,
 }
 
-impl Foreign for Configuration {
-    type Form = ConfigurationForm;
+impl OpenraftCodec for MembershipConfig {
+    type Form = MembershipConfigForm;
 
-    fn form(&self) -> ConfigurationForm {
-        ConfigurationForm {
+    fn form(&self) -> MembershipConfigForm {
+        MembershipConfigForm {
             voters: self.get_joint_config().clone(),
             members: self.nodes().map(|(id, member)| (*id, member.clone())).collect(),
         }
     }
 
-    fn from_form(form: ConfigurationForm) -> Decoded<Configuration> {
-        Configuration::new(form.voters, form.members).map_err(minicbor::decode::Error::custom)
+    fn from_form(form: MembershipConfigForm) -> DecodeResult<MembershipConfig> {
+        MembershipConfig::new(form.voters, form.members).map_err(minicbor::decode::Error::custom)
     }
 }
 
@@ -181,18 +181,18 @@ pub struct MembershipForm {
     #[n(0)]
     set_by: Option<LogIdForm>,
     #[n(1)]
-    membership: ConfigurationForm,
+    membership: MembershipConfigForm,
 }
 
-impl Foreign for Membership {
+impl OpenraftCodec for Membership {
     type Form = MembershipForm;
 
     fn form(&self) -> MembershipForm {
         MembershipForm { set_by: self.log_id().form(), membership: self.membership().form() }
     }
 
-    fn from_form(form: MembershipForm) -> Decoded<Membership> {
-        let membership = Foreign::from_form(form.membership)?;
+    fn from_form(form: MembershipForm) -> DecodeResult<Membership> {
+        let membership = OpenraftCodec::from_form(form.membership)?;
         Ok(Membership::new(Option::from_form(form.set_by)?, membership))
     }
 }
@@ -206,17 +206,17 @@ pub struct SnapshotMetaForm {
     membership: MembershipForm,
 }
 
-impl Foreign for SnapshotMeta {
+impl OpenraftCodec for SnapshotMeta {
     type Form = SnapshotMetaForm;
 
     fn form(&self) -> SnapshotMetaForm {
         SnapshotMetaForm { last: self.last_log_id.form(), membership: self.last_membership.form() }
     }
 
-    fn from_form(form: SnapshotMetaForm) -> Decoded<SnapshotMeta> {
+    fn from_form(form: SnapshotMetaForm) -> DecodeResult<SnapshotMeta> {
         Ok(SnapshotMeta {
             last_log_id: Option::from_form(form.last)?,
-            last_membership: Foreign::from_form(form.membership)?,
+            last_membership: OpenraftCodec::from_form(form.membership)?,
         })
     }
 }
@@ -236,14 +236,14 @@ enum PayloadForm {
     #[n(0)]
     Blank,
     #[n(1)]
-    Normal(#[n(0)] Payload),
+    Normal(#[n(0)] LogPayload),
     #[n(2)]
-    Membership(#[n(0)] ConfigurationForm),
+    Membership(#[n(0)] MembershipConfigForm),
 }
 
-impl Stored for EntryForm {}
+impl Encodable for EntryForm {}
 
-impl Foreign for LogEntry {
+impl OpenraftCodec for LogEntry {
     type Form = EntryForm;
 
     fn form(&self) -> EntryForm {
@@ -255,19 +255,21 @@ impl Foreign for LogEntry {
         EntryForm { id: self.log_id.form(), payload }
     }
 
-    fn from_form(form: EntryForm) -> Decoded<LogEntry> {
+    fn from_form(form: EntryForm) -> DecodeResult<LogEntry> {
         let payload = match form.payload {
             PayloadForm::Blank => EntryPayload::Blank,
             PayloadForm::Normal(payload) => EntryPayload::Normal(payload),
-            PayloadForm::Membership(form) => EntryPayload::Membership(Foreign::from_form(form)?),
+            PayloadForm::Membership(form) => {
+                EntryPayload::Membership(OpenraftCodec::from_form(form)?)
+            }
         };
-        Ok(LogEntry { log_id: Foreign::from_form(form.id)?, payload })
+        Ok(LogEntry { log_id: OpenraftCodec::from_form(form.id)?, payload })
     }
 }
 
 /// Serialized form of [`AppendRequest`]. The vote must be first: [`crate::wire::leadership`] reads only that.
 #[derive(Encode, Decode)]
-pub struct AppendForm {
+pub struct AppendRequestForm {
     #[n(0)]
     vote: VoteForm,
     #[n(1)]
@@ -278,33 +280,37 @@ pub struct AppendForm {
     committed: Option<LogIdForm>,
 }
 
-impl Stored for AppendForm {}
+impl Encodable for AppendRequestForm {}
 
-impl Foreign for AppendRequest {
-    type Form = AppendForm;
+impl OpenraftCodec for AppendRequest {
+    type Form = AppendRequestForm;
 
-    fn form(&self) -> AppendForm {
-        AppendForm {
+    fn form(&self) -> AppendRequestForm {
+        AppendRequestForm {
             vote: self.vote.form(),
             follows: self.prev_log_id.form(),
-            entries: self.entries.iter().map(Foreign::form).collect(),
+            entries: self.entries.iter().map(OpenraftCodec::form).collect(),
             committed: self.leader_commit.form(),
         }
     }
 
-    fn from_form(form: AppendForm) -> Decoded<AppendRequest> {
+    fn from_form(form: AppendRequestForm) -> DecodeResult<AppendRequest> {
         Ok(AppendRequest {
-            vote: Foreign::from_form(form.vote)?,
+            vote: OpenraftCodec::from_form(form.vote)?,
             prev_log_id: Option::from_form(form.follows)?,
-            entries: form.entries.into_iter().map(Foreign::from_form).collect::<Result<_, _>>()?,
+            entries: form
+                .entries
+                .into_iter()
+                .map(OpenraftCodec::from_form)
+                .collect::<Result<_, _>>()?,
             leader_commit: Option::from_form(form.committed)?,
         })
     }
 }
 
-/// Serialized form of both [`AppendResponse`] and [`StreamResult`].
+/// Serialized form of both [`AppendResponse`] and [`AppendStreamResult`].
 #[derive(Encode, Decode)]
-pub enum AppendedForm {
+pub enum AppendResponseForm {
     #[n(0)]
     UpTo(#[n(0)] Option<LogIdForm>),
     #[n(1)]
@@ -315,52 +321,56 @@ pub enum AppendedForm {
     All,
 }
 
-impl Stored for AppendedForm {}
+impl Encodable for AppendResponseForm {}
 
-impl Foreign for AppendResponse {
-    type Form = AppendedForm;
+impl OpenraftCodec for AppendResponse {
+    type Form = AppendResponseForm;
 
-    fn form(&self) -> AppendedForm {
+    fn form(&self) -> AppendResponseForm {
         match self {
-            AppendResponse::Success => AppendedForm::All,
-            AppendResponse::PartialSuccess(last) => AppendedForm::UpTo(last.form()),
-            AppendResponse::Conflict => AppendedForm::Conflict(None),
-            AppendResponse::HigherVote(vote) => AppendedForm::HigherVote(vote.form()),
+            AppendResponse::Success => AppendResponseForm::All,
+            AppendResponse::PartialSuccess(last) => AppendResponseForm::UpTo(last.form()),
+            AppendResponse::Conflict => AppendResponseForm::Conflict(None),
+            AppendResponse::HigherVote(vote) => AppendResponseForm::HigherVote(vote.form()),
         }
     }
 
-    fn from_form(form: AppendedForm) -> Decoded<AppendResponse> {
+    fn from_form(form: AppendResponseForm) -> DecodeResult<AppendResponse> {
         Ok(match form {
-            AppendedForm::All => AppendResponse::Success,
-            AppendedForm::UpTo(last) => AppendResponse::PartialSuccess(Option::from_form(last)?),
-            AppendedForm::Conflict(_) => AppendResponse::Conflict,
-            AppendedForm::HigherVote(vote) => AppendResponse::HigherVote(Foreign::from_form(vote)?),
+            AppendResponseForm::All => AppendResponse::Success,
+            AppendResponseForm::UpTo(last) => {
+                AppendResponse::PartialSuccess(Option::from_form(last)?)
+            }
+            AppendResponseForm::Conflict(_) => AppendResponse::Conflict,
+            AppendResponseForm::HigherVote(vote) => {
+                AppendResponse::HigherVote(OpenraftCodec::from_form(vote)?)
+            }
         })
     }
 }
 
-impl Foreign for StreamResult {
-    type Form = AppendedForm;
+impl OpenraftCodec for AppendStreamResult {
+    type Form = AppendResponseForm;
 
-    fn form(&self) -> AppendedForm {
+    fn form(&self) -> AppendResponseForm {
         match self {
-            Ok(last) => AppendedForm::UpTo(last.form()),
-            Err(StreamAppendError::Conflict(at)) => AppendedForm::Conflict(Some(at.form())),
-            Err(StreamAppendError::HigherVote(vote)) => AppendedForm::HigherVote(vote.form()),
+            Ok(last) => AppendResponseForm::UpTo(last.form()),
+            Err(StreamAppendError::Conflict(at)) => AppendResponseForm::Conflict(Some(at.form())),
+            Err(StreamAppendError::HigherVote(vote)) => AppendResponseForm::HigherVote(vote.form()),
         }
     }
 
-    fn from_form(form: AppendedForm) -> Decoded<StreamResult> {
+    fn from_form(form: AppendResponseForm) -> DecodeResult<AppendStreamResult> {
         Ok(match form {
-            AppendedForm::UpTo(last) => Ok(Option::from_form(last)?),
-            AppendedForm::Conflict(Some(at)) => {
-                Err(StreamAppendError::Conflict(Foreign::from_form(at)?))
+            AppendResponseForm::UpTo(last) => Ok(Option::from_form(last)?),
+            AppendResponseForm::Conflict(Some(at)) => {
+                Err(StreamAppendError::Conflict(OpenraftCodec::from_form(at)?))
             }
-            AppendedForm::HigherVote(vote) => {
-                Err(StreamAppendError::HigherVote(Foreign::from_form(vote)?))
+            AppendResponseForm::HigherVote(vote) => {
+                Err(StreamAppendError::HigherVote(OpenraftCodec::from_form(vote)?))
             }
             // These variants are only sent in response to non-streaming appends.
-            AppendedForm::All | AppendedForm::Conflict(None) => Ok(None),
+            AppendResponseForm::All | AppendResponseForm::Conflict(None) => Ok(None),
         })
     }
 }
@@ -376,7 +386,7 @@ pub struct VoteRequestForm {
     by_transfer: bool,
 }
 
-impl Foreign for VoteRequest<TypeConfig> {
+impl OpenraftCodec for VoteRequest<TypeConfig> {
     type Form = VoteRequestForm;
 
     fn form(&self) -> VoteRequestForm {
@@ -387,9 +397,9 @@ impl Foreign for VoteRequest<TypeConfig> {
         }
     }
 
-    fn from_form(form: VoteRequestForm) -> Decoded<Self> {
+    fn from_form(form: VoteRequestForm) -> DecodeResult<Self> {
         Ok(VoteRequest {
-            vote: Foreign::from_form(form.vote)?,
+            vote: OpenraftCodec::from_form(form.vote)?,
             last_log_id: Option::from_form(form.last)?,
             leadership_transfer: form.by_transfer,
         })
@@ -407,7 +417,7 @@ pub struct VoteResponseForm {
     last: Option<LogIdForm>,
 }
 
-impl Foreign for VoteResponse<TypeConfig> {
+impl OpenraftCodec for VoteResponse<TypeConfig> {
     type Form = VoteResponseForm;
 
     fn form(&self) -> VoteResponseForm {
@@ -418,9 +428,9 @@ impl Foreign for VoteResponse<TypeConfig> {
         }
     }
 
-    fn from_form(form: VoteResponseForm) -> Decoded<Self> {
+    fn from_form(form: VoteResponseForm) -> DecodeResult<Self> {
         Ok(VoteResponse {
-            vote: Foreign::from_form(form.vote)?,
+            vote: OpenraftCodec::from_form(form.vote)?,
             vote_granted: form.granted,
             last_log_id: Option::from_form(form.last)?,
         })
@@ -429,7 +439,7 @@ impl Foreign for VoteResponse<TypeConfig> {
 
 /// Serialized form of [`TransferLeaderRequest`].
 #[derive(Encode, Decode)]
-pub struct TransferForm {
+pub struct TransferRequestForm {
     #[n(0)]
     from: VoteForm,
     #[n(1)]
@@ -438,26 +448,26 @@ pub struct TransferForm {
     last: Option<LogIdForm>,
 }
 
-impl Foreign for TransferLeaderRequest<TypeConfig> {
-    type Form = TransferForm;
+impl OpenraftCodec for TransferLeaderRequest<TypeConfig> {
+    type Form = TransferRequestForm;
 
-    fn form(&self) -> TransferForm {
-        TransferForm {
+    fn form(&self) -> TransferRequestForm {
+        TransferRequestForm {
             from: self.from_leader().form(),
             to: *self.to_node_id(),
-            last: self.last_log_id().map(Foreign::form),
+            last: self.last_log_id().map(OpenraftCodec::form),
         }
     }
 
-    fn from_form(form: TransferForm) -> Decoded<Self> {
-        let from = Foreign::from_form(form.from)?;
+    fn from_form(form: TransferRequestForm) -> DecodeResult<Self> {
+        let from = OpenraftCodec::from_form(form.from)?;
         Ok(TransferLeaderRequest::new(from, form.to, Option::from_form(form.last)?))
     }
 }
 
 /// Serialized form of the reason why a leadership transfer was rejected. Success is encoded as `None`.
 #[derive(Encode, Decode)]
-pub enum NotTakenForm {
+pub enum TransferErrorForm {
     #[n(0)]
     VoteChanged {
         #[n(0)]
@@ -474,28 +484,33 @@ pub enum NotTakenForm {
     },
 }
 
-impl Foreign for Result<(), TransferLeaderError<TypeConfig>> {
-    type Form = Option<NotTakenForm>;
+impl OpenraftCodec for Result<(), TransferLeaderError<TypeConfig>> {
+    type Form = Option<TransferErrorForm>;
 
     fn form(&self) -> Self::Form {
         self.as_ref().err().map(|error| match error {
             TransferLeaderError::VoteChanged { expected, actual } => {
-                NotTakenForm::VoteChanged { expected: expected.form(), actual: actual.form() }
+                TransferErrorForm::VoteChanged { expected: expected.form(), actual: actual.form() }
             }
             TransferLeaderError::LogNotFlushed { expected, actual } => {
-                NotTakenForm::LogNotFlushed { expected: expected.form(), actual: actual.form() }
+                TransferErrorForm::LogNotFlushed {
+                    expected: expected.form(),
+                    actual: actual.form(),
+                }
             }
         })
     }
 
-    fn from_form(form: Self::Form) -> Decoded<Self> {
+    fn from_form(form: Self::Form) -> DecodeResult<Self> {
         let Some(error) = form else { return Ok(Ok(())) };
         Ok(Err(match error {
-            NotTakenForm::VoteChanged { expected, actual } => TransferLeaderError::VoteChanged {
-                expected: Foreign::from_form(expected)?,
-                actual: Foreign::from_form(actual)?,
-            },
-            NotTakenForm::LogNotFlushed { expected, actual } => {
+            TransferErrorForm::VoteChanged { expected, actual } => {
+                TransferLeaderError::VoteChanged {
+                    expected: OpenraftCodec::from_form(expected)?,
+                    actual: OpenraftCodec::from_form(actual)?,
+                }
+            }
+            TransferErrorForm::LogNotFlushed { expected, actual } => {
                 TransferLeaderError::LogNotFlushed {
                     expected: Option::from_form(expected)?,
                     actual: Option::from_form(actual)?,
@@ -505,15 +520,15 @@ impl Foreign for Result<(), TransferLeaderError<TypeConfig>> {
     }
 }
 
-impl Foreign for SnapshotResponse<TypeConfig> {
+impl OpenraftCodec for SnapshotResponse<TypeConfig> {
     type Form = VoteForm;
 
     fn form(&self) -> VoteForm {
         self.vote.form()
     }
 
-    fn from_form(form: VoteForm) -> Decoded<Self> {
-        Ok(SnapshotResponse { vote: Foreign::from_form(form)? })
+    fn from_form(form: VoteForm) -> DecodeResult<Self> {
+        Ok(SnapshotResponse { vote: OpenraftCodec::from_form(form)? })
     }
 }
 

@@ -11,16 +11,16 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
 /// Commit notifications are not delayed for this long after a follower's request; covers a forwarded write.
-const WANTED_FOR: Duration = Duration::from_millis(100);
+const NO_DELAY_PERIOD: Duration = Duration::from_millis(100);
 
 /// Holds the deadline until which commit notifications are sent to followers without delay.
 #[derive(Clone, Default)]
-pub(crate) struct CommitNews(watch::Sender<Option<Instant>>);
+pub(crate) struct CommitNotifier(watch::Sender<Option<Instant>>);
 
-impl CommitNews {
+impl CommitNotifier {
     /// Suspends the delay: a follower has requested a read index or forwarded a command, and must apply it soon.
     pub(crate) fn is_wanted(&self) {
-        self.0.send_replace(Some(Instant::now() + WANTED_FOR));
+        self.0.send_replace(Some(Instant::now() + NO_DELAY_PERIOD));
     }
 
     /// Delays append requests without entries. A later request, whose commit index is no lower, replaces them.
@@ -65,20 +65,20 @@ mod tests {
 
     /// An event on the leader in a test scenario.
     #[derive(Clone, Copy)]
-    enum Event {
+    enum LeaderEvent {
         Commit(u64),
         Entries,
         Question,
         End,
     }
-    use Event::{Commit, End, Entries, Question};
+    use LeaderEvent::{Commit, End, Entries, Question};
 
     /// Every scenario starts with this commit, which is sent without delay.
-    const FIRST: (u64, Event) = (0, Commit(1));
+    const FIRST: (u64, LeaderEvent) = (0, Commit(1));
 
     /// Plays events at the given times (ms). Returns each request's send time and the commit index it carried.
-    async fn sent(events: &'static [(u64, Event)]) -> Vec<(u128, u64)> {
-        let (news, begun) = (CommitNews::default(), Instant::now());
+    async fn sent(events: &'static [(u64, LeaderEvent)]) -> Vec<(u128, u64)> {
+        let (news, begun) = (CommitNotifier::default(), Instant::now());
         let (library, requests) = tokio::sync::mpsc::unbounded_channel();
         let requests = tokio_stream::wrappers::UnboundedReceiverStream::new(requests);
         let sent = news.clone().with_entries(requests);

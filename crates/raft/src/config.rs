@@ -2,9 +2,9 @@
 
 use crate::wire::JoinSecret;
 use conclave_core::alarms::Alarms;
-use conclave_core::replica::{Member, Observer, PeerSeal};
+use conclave_core::replica::{ApplyObserver, Member, PeerSealHandler};
 use conclave_core::seams::Clock;
-use conclave_storage::{AllAuditFiles, Disk, FatalHook, LogOptions, Spawner};
+use conclave_storage::{AuditLogFiles, Disk, FatalHook, LogOptions, Spawner};
 use openraft::{Config, SnapshotPolicy};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -94,7 +94,7 @@ pub struct InitialMember {
 
 /// The dependencies injected into a Raft member: disk, threads, clock and hooks into the rest of the node.
 #[derive(Clone)]
-pub struct Seams {
+pub struct RaftDependencies {
     /// The data directory.
     pub disk: Arc<dyn Disk>,
     /// Spawns the threads that write to disk.
@@ -104,15 +104,15 @@ pub struct Seams {
     /// Source of wall-clock and monotonic time.
     pub clock: Arc<dyn Clock>,
     /// Notified of every change to the state, so that caches can be updated.
-    pub observer: Arc<dyn Observer>,
+    pub observer: Arc<dyn ApplyObserver>,
     /// Handles seal protocol messages from peers, signs commands and checks for revoked certificates.
-    pub seal: Arc<dyn PeerSeal>,
+    pub seal: Arc<dyn PeerSealHandler>,
     /// The node's active alarms.
     pub alarms: Arc<Alarms>,
     /// When the node's certificate expires, in milliseconds since the Unix epoch; 0: not known.
     pub certificate_over_ms: Arc<AtomicU64>,
     /// The node's audit log files.
-    pub audit: AllAuditFiles,
+    pub audit: AuditLogFiles,
     /// Called once, when the cluster id becomes known. Must persist the id before returning.
     pub on_cluster_id: Arc<dyn Fn(Uuid) -> std::io::Result<()> + Send + Sync>,
 }

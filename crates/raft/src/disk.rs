@@ -8,7 +8,7 @@
 
 use crate::RaftNode;
 use crate::machine::Raft;
-use crate::node::Inner;
+use crate::node::RaftNodeState;
 use conclave_core::alarms::AlarmKind;
 use futures::future::join_all;
 use openraft::ServerState;
@@ -19,13 +19,13 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// Number of disk checks per election timeout.
-const LOOKS: u32 = 10;
+const CHECKS_PER_ELECTION_TIMEOUT: u32 = 10;
 /// The process exits if a disk write has been hanging for this long.
-const GIVEN_UP: Duration = Duration::from_secs(30);
+const MAX_DISK_HANG: Duration = Duration::from_secs(30);
 /// How long a peer has to report that its disk is healthy.
-const ANSWER: Duration = Duration::from_millis(200);
+const PEER_REPORT_TIMEOUT: Duration = Duration::from_millis(200);
 
-impl Inner {
+impl RaftNodeState {
     /// Returns whether this member cannot serve requests: its disk hangs, and it is the leader or knows no leader.
     pub(crate) fn is_stuck(&self) -> bool {
         let leads = || self.leader().is_none_or(|(leader, _)| leader == self.member_id().0);
@@ -33,13 +33,13 @@ impl Inner {
     }
 
     /// Returns whether this member may accept proposals: its disk is neither hung nor full.
-    pub(crate) fn takes_proposals(&self) -> bool {
+    pub(crate) fn accepts_proposals(&self) -> bool {
         !self.disk_hangs.load(Ordering::Relaxed) && !self.disk_full.load(Ordering::Relaxed)
     }
 
     /// Returns whether a majority of voters, not counting this member, have healthy disks. If not, exiting would not
     /// help the cluster, and the node would have to be unsealed again.
-    async fn others_go_on(&self) -> bool {
+    async fn peers_have_healthy_quorum(&self) -> bool {
         let (unfit, members) = (self.unfit().await, self.members());
         let voters = members.iter().filter(|member| member.voter);
         let fit = voters.clone().filter(|member| !unfit.contains(&member.member)).count();
@@ -52,7 +52,7 @@ impl Inner {
             self.members().into_iter().filter(|member| member.member != self.member_id().0);
         let asked = others.map(async |member| {
             let asked = self.report_of(&member, None, Duration::ZERO);
-            let report = tokio::time::timeout(ANSWER, asked).await.ok()?.ok()?;
+            let report = tokio::time::timeout(PEER_REPORT_TIMEOUT, asked).await.ok()?.ok()?;
             let is_bad = |kind| matches!(kind, AlarmKind::DiskHangs | AlarmKind::DiskFull);
             (!report.alarms.iter().any(|alarm| is_bad(alarm.kind))).then_some(member.member)
         });
@@ -62,32 +62,37 @@ impl Inner {
 }
 
 /// Watches the writes to the log until the member stops.
-pub(crate) async fn watch_disk(inner: Arc<Inner>, raft: Raft) {
+pub(crate) async fn watch_disk(inner: Arc<RaftNodeState>, raft: Raft) {
     let patience = inner.config.election;
     let (mut tried, mut looks): (Option<Instant>, u32) = (None, 0);
     while !inner.is_stopping() {
-        tokio::time::sleep(patience / LOOKS).await;
-        let busy = inner.log.commit_under_way().unwrap_or_default();
+        tokio::time::sleep(patience / CHECKS_PER_ELECTION_TIMEOUT).await;
+        let busy = inner.log.current_commit_duration().unwrap_or_default();
         let hangs = busy >= patience;
         if inner.disk_hangs.swap(hangs, Ordering::Relaxed) != hangs {
             changed(&inner, hangs);
         }
         let leads = inner.server(|now| now.state) == Some(ServerState::Leader);
         if leads
-            && !inner.takes_proposals()
+            && !inner.accepts_proposals()
             && tried.is_none_or(|tried| tried.elapsed() >= patience)
         {
             tried = Some(Instant::now());
             let node = RaftNode { inner: inner.clone() };
-            tokio::spawn(async move { node.hand_on(&node.inner.unfit().await, patience).await });
+            tokio::spawn(async move {
+                node.release_buffered(&node.inner.unfit().await, patience).await
+            });
         }
         // Stop heartbeats so that the leader lease expires and the followers elect a new leader. Proposals are already
         // refused, since their appends would act as heartbeats.
         raft.runtime_config().heartbeat(busy < 2 * patience);
         // Count checks rather than elapsed time, so that time spent suspended does not count as a hang.
         looks = if hangs { looks + 1 } else { 0 };
-        let is_given_up = patience / LOOKS * looks >= GIVEN_UP;
-        if is_given_up && !inner.disk_full.load(Ordering::Relaxed) && inner.others_go_on().await {
+        let is_given_up = patience / CHECKS_PER_ELECTION_TIMEOUT * looks >= MAX_DISK_HANG;
+        if is_given_up
+            && !inner.disk_full.load(Ordering::Relaxed)
+            && inner.peers_have_healthy_quorum().await
+        {
             inner.seams.fatal.raise(
                 "DISK_HANGS: the disk has not finished a write for 30 seconds. The node ends; nothing \
                  acknowledged is lost. Check the disk of the data directory, then start the node again",
@@ -96,7 +101,7 @@ pub(crate) async fn watch_disk(inner: Arc<Inner>, raft: Raft) {
     }
 }
 
-fn changed(inner: &Inner, hangs: bool) {
+fn changed(inner: &RaftNodeState, hangs: bool) {
     if !hangs {
         tracing::info!("the disk writes again");
         return inner.seams.alarms.clear(AlarmKind::DiskHangs);

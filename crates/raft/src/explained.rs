@@ -2,8 +2,8 @@
 //! replicated state. The leader merely carries out what operators requested; see [`crate::members`].
 
 use crate::machine::Raft;
-use crate::node::Inner;
-use crate::transport::NotAdmitted;
+use crate::node::RaftNodeState;
+use crate::transport::PeerRejection;
 use crate::types::{AppendRequest, AppendResponse, LogEntry, LogId};
 use conclave_core::member::MembersRecord;
 use conclave_core::mutants::Mutant;
@@ -14,20 +14,20 @@ use std::time::Duration;
 
 /// How long to wait for the committed entries before a membership change to be applied. After that the request fails
 /// and the leader retries.
-const APPLIES_WITHIN: Duration = Duration::from_secs(1);
+const APPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
 type Membership = openraft::Membership<u64, Member>;
 
-impl Inner {
+impl RaftNodeState {
     /// Appends the entries before each membership change and validates the change against the resulting state (a leader
     /// changes the membership only after applying the request for it). Returns the entries still to be appended or, if
     /// appending those before a change fails, that prefix.
-    pub(crate) async fn take_to_changes(
+    pub(crate) async fn validate_membership_changes(
         &self,
         raft: &Raft,
         leader: u32,
         mut append: AppendRequest,
-    ) -> Result<AppendRequest, NotAdmitted> {
+    ) -> Result<AppendRequest, PeerRejection> {
         let mut judged = 0;
         while let Some(at) = append.entries.iter().skip(judged).position(changes_members) {
             if Mutant::AnyMembershipCounts.active() {
@@ -52,21 +52,21 @@ impl Inner {
         raft: &Raft,
         leader: u32,
         append: &AppendRequest,
-    ) -> Result<(), NotAdmitted> {
+    ) -> Result<(), PeerRejection> {
         let Some(LogEntry { log_id, payload: EntryPayload::Membership(after) }) =
             append.entries.first()
         else {
             return Ok(());
         };
         let Some(before) = membership_before(raft, *log_id).await? else { return Ok(()) };
-        let change = Change { before: &before, after, index: log_id.index };
+        let change = ProposedMembershipChange { before: &before, after, index: log_id.index };
         if change.is_explained(&self.wishes()) {
             return Ok(());
         }
         let committed = append.leader_commit.min(append.prev_log_id).map_or(0, |id| id.index);
-        let applied = tokio::time::timeout(APPLIES_WITHIN, self.wait_applied(committed)).await;
+        let applied = tokio::time::timeout(APPLY_TIMEOUT, self.wait_applied(committed)).await;
         if applied != Ok(true) {
-            return Err(NotAdmitted("the node has not applied what was wished yet".to_owned()));
+            return Err(PeerRejection("the node has not applied what was wished yet".to_owned()));
         }
         if change.is_explained(&self.wishes()) {
             return Ok(());
@@ -75,7 +75,7 @@ impl Inner {
             leader,
             "leads, and tries to change the members, though nobody has asked for that",
         );
-        Err(NotAdmitted("nobody has wished this change of the membership".to_owned()))
+        Err(PeerRejection("nobody has wished this change of the membership".to_owned()))
     }
 }
 
@@ -90,7 +90,10 @@ pub(crate) fn last_of(append: &AppendRequest) -> Option<LogId> {
 }
 
 /// Returns the membership in effect before entry `change`, or `None` if the log already has that entry.
-async fn membership_before(raft: &Raft, change: LogId) -> Result<Option<Membership>, NotAdmitted> {
+async fn membership_before(
+    raft: &Raft,
+    change: LogId,
+) -> Result<Option<Membership>, PeerRejection> {
     let look = move |state: &openraft::RaftState<crate::types::TypeConfig>| {
         let (committed, newest) =
             (state.membership_state.committed(), state.membership_state.effective());
@@ -107,18 +110,18 @@ async fn membership_before(raft: &Raft, change: LogId) -> Result<Option<Membersh
         Some(before.membership().clone())
     };
     let looked = raft.with_raft_state(look).await;
-    looked.map_err(|error| NotAdmitted(error.to_string()))
+    looked.map_err(|error| PeerRejection(error.to_string()))
 }
 
 /// A membership change proposed by a leader, to be validated against the desired membership.
-pub(crate) struct Change<'a> {
+pub(crate) struct ProposedMembershipChange<'a> {
     pub(crate) before: &'a Membership,
     pub(crate) after: &'a Membership,
     /// Log index of the membership entry.
     pub(crate) index: u64,
 }
 
-impl Change<'_> {
+impl ProposedMembershipChange<'_> {
     /// Returns whether the change does nothing beyond what the desired membership calls for.
     pub(crate) fn is_explained(&self, wishes: &MembersRecord) -> bool {
         if self.before.nodes().next().is_none() {
@@ -130,13 +133,15 @@ impl Change<'_> {
             ([first, last], [voters]) if voters == last => {
                 let (came, went) = self.nodes();
                 let went: BTreeSet<u64> = went.iter().map(|node| node.member).collect();
-                came.is_empty() && went.is_subset(&(first - last)) && self.stay_as_they_are()
+                came.is_empty()
+                    && went.is_subset(&(first - last))
+                    && self.remaining_members_unchanged()
             }
             // Entering joint consensus.
             ([before], [same, after]) if before == same => {
-                self.nodes_are_explained(wishes) && self.voters_are_explained(wishes, before, after)
+                self.nodes_match_desired(wishes) && self.voters_match_desired(wishes, before, after)
             }
-            (before, after) => before == after && self.nodes_are_explained(wishes),
+            (before, after) => before == after && self.nodes_match_desired(wishes),
         }
     }
 
@@ -149,29 +154,31 @@ impl Change<'_> {
     }
 
     /// Returns whether every remaining member keeps its addresses, key and node id.
-    fn stay_as_they_are(&self) -> bool {
+    fn remaining_members_unchanged(&self) -> bool {
         let is_as_before =
             |(id, node): (&u64, &Member)| self.before.get_node(id).is_none_or(|it| it == node);
         self.after.nodes().all(is_as_before)
     }
 
-    fn nodes_are_explained(&self, wishes: &MembersRecord) -> bool {
+    fn nodes_match_desired(&self, wishes: &MembersRecord) -> bool {
         let (came, went) = self.nodes();
         let is_wished = |node: &&Member| {
             let learner = |of: &Member| Member { voter: false, ..of.clone() };
-            wishes.comes_by(self.index).any(|wished| learner(wished) == learner(node))
+            wishes.allowed_joins_at(self.index).any(|wished| learner(wished) == learner(node))
         };
         // A node that rejoins under a new member id drops its old id, or the new one if its old data returns.
         let is_replaced = |node: &Member| {
             let stays = self.after.nodes().any(|(_, other)| other.node_id == node.node_id);
-            stays && wishes.comes_by(self.index).any(|wished| wished.node_id == node.node_id)
+            stays
+                && wishes.allowed_joins_at(self.index).any(|wished| wished.node_id == node.node_id)
         };
-        let may_go =
-            |node: &&Member| wishes.leaves_by(self.index, node.node_id) || is_replaced(node);
-        self.stay_as_they_are() && came.iter().all(is_wished) && went.iter().all(may_go)
+        let may_go = |node: &&Member| {
+            wishes.allows_removal_at(self.index, node.node_id) || is_replaced(node)
+        };
+        self.remaining_members_unchanged() && came.iter().all(is_wished) && went.iter().all(may_go)
     }
 
-    fn voters_are_explained(
+    fn voters_match_desired(
         &self,
         wishes: &MembersRecord,
         before: &BTreeSet<u64>,
@@ -184,11 +191,12 @@ impl Change<'_> {
         let may_vote = |id: &u64| {
             let had_a_vote = of_node(before, node_of(id)) > 0;
             let is_it = |wished: &Member| wished.member == *id && (wished.voter || had_a_vote);
-            of_node(after, node_of(id)) == 1 && wishes.comes_by(self.index).any(is_it)
+            of_node(after, node_of(id)) == 1 && wishes.allowed_joins_at(self.index).any(is_it)
         };
         let may_go = |id: &u64| {
             let has_another = of_node(after, node_of(id)) > 0;
-            has_another || node_of(id).is_some_and(|node| wishes.leaves_by(self.index, node))
+            has_another
+                || node_of(id).is_some_and(|node| wishes.allows_removal_at(self.index, node))
         };
         after.difference(before).all(may_vote) && before.difference(after).all(may_go)
     }
@@ -197,8 +205,8 @@ impl Change<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use conclave_core::limits::PAST_WISH_ENTRIES;
-    use conclave_core::member::PastWish;
+    use conclave_core::limits::PAST_MEMBERSHIP_CHANGE_ENTRIES;
+    use conclave_core::member::PastMembershipChange;
 
     /// Builds a member whose node id is `id / 10`, so members 30 and 31 are both node 3.
     fn member(id: u64) -> Member {
@@ -229,13 +237,13 @@ mod tests {
         wishes
     }
 
-    fn is_explained(wishes: &MembersRecord, before: &str, after: &str) -> bool {
+    fn matches_desired_membership(wishes: &MembersRecord, before: &str, after: &str) -> bool {
         let (before, after) = (&membership(before), &membership(after));
-        Change { before, after, index: 7 }.is_explained(wishes)
+        ProposedMembershipChange { before, after, index: 7 }.is_explained(wishes)
     }
 
     /// Valid changes, each as (desired membership, membership before, membership after).
-    const EXPLAINED: &[(&str, &str, &str)] = &[
+    const VALID_CHANGES: &[(&str, &str, &str)] = &[
         ("", "", "10 20 30"),
         // A node that lost its data replaces its old member id with a new one.
         ("+31", "10 20 30", "10 20 30 + 31"),
@@ -255,7 +263,7 @@ mod tests {
         ("-30", "10 20 31", "10 20 31 / 10 20"),
     ];
 
-    const UNEXPLAINED: &[(&str, &str, &str)] = &[
+    const INVALID_CHANGES: &[(&str, &str, &str)] = &[
         ("", "10 20 30", "10 20 30 + 40"),
         ("", "10 20 30 + 40", "10 20 30 / 10 20 30 40"),
         ("", "10 20 30", "10 20 30 / 10 30"),
@@ -282,11 +290,17 @@ mod tests {
 
     #[test]
     fn only_what_was_wished_explains_a_change() {
-        for (wished, before, after) in EXPLAINED {
-            assert!(is_explained(&wishes(wished), before, after), "{wished}: {before} -> {after}");
+        for (wished, before, after) in VALID_CHANGES {
+            assert!(
+                matches_desired_membership(&wishes(wished), before, after),
+                "{wished}: {before} -> {after}"
+            );
         }
-        for (wished, before, after) in UNEXPLAINED {
-            assert!(!is_explained(&wishes(wished), before, after), "{wished}: {before} -> {after}");
+        for (wished, before, after) in INVALID_CHANGES {
+            assert!(
+                !matches_desired_membership(&wishes(wished), before, after),
+                "{wished}: {before} -> {after}"
+            );
         }
     }
 
@@ -299,7 +313,7 @@ mod tests {
         });
         let nodes: std::collections::BTreeMap<_, _> = nodes.collect();
         let after = Membership::new(before.get_joint_config().clone(), nodes).unwrap();
-        let change = Change { before: &before, after: &after, index: 7 };
+        let change = ProposedMembershipChange { before: &before, after: &after, index: 7 };
         assert!(!change.is_explained(&wishes("+20 -20")));
     }
 
@@ -307,14 +321,18 @@ mod tests {
     #[test]
     fn a_wish_that_was_taken_back_explains_a_change_for_a_while() {
         let until = |until| {
-            let past = |id, leaves| PastWish { member: member(id), leaves, until };
+            let past = |id, leaves| PastMembershipChange { member: member(id), leaves, until };
             let lately = Some(vec![past(40, false), past(30, true)]);
             MembersRecord { lately, ..MembersRecord::default() }
         };
         let (before, after) = (membership("10 20 30"), membership("10 20 30 + 40"));
         let joint = membership("10 20 30 / 10 20");
         for after in [after, joint] {
-            let change = Change { before: &before, after: &after, index: PAST_WISH_ENTRIES + 5 };
+            let change = ProposedMembershipChange {
+                before: &before,
+                after: &after,
+                index: PAST_MEMBERSHIP_CHANGE_ENTRIES + 5,
+            };
             assert!(change.is_explained(&until(5)));
             assert!(!change.is_explained(&until(4)));
         }
@@ -324,7 +342,7 @@ mod tests {
     fn a_number_that_was_removed_does_not_come_back() {
         let mut wishes = wishes("+40");
         wishes.removed.insert(4);
-        assert!(!is_explained(&wishes, "10 20 30", "10 20 30 + 40"));
-        assert!(is_explained(&wishes, "10 20 30 + 40", "10 20 30"));
+        assert!(!matches_desired_membership(&wishes, "10 20 30", "10 20 30 + 40"));
+        assert!(matches_desired_membership(&wishes, "10 20 30 + 40", "10 20 30"));
     }
 }

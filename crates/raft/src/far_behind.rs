@@ -5,24 +5,24 @@
 //! because the cluster is idle or needs this member for its quorum.
 
 use crate::explained::last_of;
-use crate::network::ENTRIES_ON_THEIR_WAY;
+use crate::network::MAX_ENTRIES_IN_FLIGHT;
 use crate::types::AppendRequest;
 use futures::{Stream, StreamExt, stream};
 use std::time::Duration;
 use tokio::time::Instant;
 
 /// Target time to reduce the lag by one entry: 4,000 per second, or the whole retained log in about a minute.
-const GAINS_ONE_IN: Duration = Duration::from_micros(250);
+const CATCH_UP_TIME_PER_ENTRY: Duration = Duration::from_micros(250);
 /// Pause allowed per newly committed entry, so that there is almost no throttling under light load.
-const FOR_EACH_COMMIT: Duration = Duration::from_millis(3);
+const PAUSE_PER_COMMIT: Duration = Duration::from_millis(3);
 /// Maximum pause between requests, which bounds the stall if the member becomes necessary for a quorum.
-const LONGEST: Duration = Duration::from_millis(100);
+const MAX_CATCH_UP_PAUSE: Duration = Duration::from_millis(100);
 
 /// Inserts pauses between the append requests to a member that is far behind.
-pub(crate) fn gently(
+pub(crate) fn throttle_catch_up(
     requests: impl Stream<Item = AppendRequest> + Send + 'static,
 ) -> impl Stream<Item = AppendRequest> + Send + 'static {
-    let state = (requests.boxed(), Progress::default(), Duration::ZERO);
+    let state = (requests.boxed(), CatchUpProgress::default(), Duration::ZERO);
     stream::unfold(state, |(mut requests, mut progress, pause)| async move {
         if !pause.is_zero() {
             tokio::time::sleep(pause).await;
@@ -34,27 +34,27 @@ pub(crate) fn gently(
 }
 
 #[derive(Default)]
-struct Progress {
+struct CatchUpProgress {
     /// The commit index of the last request.
     committed: u64,
     /// When the member began to catch up, and its lag in entries at that time.
     begun: Option<(Instant, u64)>,
 }
 
-impl Progress {
+impl CatchUpProgress {
     fn pause_after(&mut self, request: &AppendRequest) -> Duration {
         let committed = request.leader_commit.map_or(0, |id| id.index);
         let commits = committed.saturating_sub(std::mem::replace(&mut self.committed, committed));
         let behind = committed.saturating_sub(last_of(request).map_or(0, |id| id.index));
-        if behind <= ENTRIES_ON_THEIR_WAY as u64 {
+        if behind <= MAX_ENTRIES_IN_FLIGHT as u64 {
             self.begun = None;
             return Duration::ZERO;
         }
         let (begun, at_first) = *self.begun.get_or_insert((Instant::now(), behind));
         let times = |each: Duration, count| each * u32::try_from(count).unwrap_or(u32::MAX);
-        let early =
-            times(GAINS_ONE_IN, at_first.saturating_sub(behind)).saturating_sub(begun.elapsed());
-        early.min(times(FOR_EACH_COMMIT, commits)).min(LONGEST)
+        let early = times(CATCH_UP_TIME_PER_ENTRY, at_first.saturating_sub(behind))
+            .saturating_sub(begun.elapsed());
+        early.min(times(PAUSE_PER_COMMIT, commits)).min(MAX_CATCH_UP_PAUSE)
     }
 }
 
@@ -76,7 +76,7 @@ mod tests {
             let request = AppendRequest { vote, prev_log_id: None, entries, leader_commit };
             (sent < committed).then_some((request, sent + 250))
         });
-        gently(requests).count().await;
+        throttle_catch_up(requests).count().await;
         begun.elapsed().as_secs()
     }
 

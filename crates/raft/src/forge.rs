@@ -3,15 +3,15 @@
 //! A forged payload is an ordinary log entry, which this member replicates as the legitimate Raft leader.
 
 use crate::node::RaftNode;
-use crate::types::{Payload, Runtime};
+use crate::types::{LogPayload, SeededRuntime};
 
 impl RaftNode {
     /// Appends `payload` to the log without any validation. Does nothing if this member is not the leader.
-    pub async fn forge(&self, payload: Payload) {
+    pub async fn forge(&self, payload: LogPayload) {
         if let Some(raft) = self.inner.consensus() {
             let written = raft.client_write_ff(payload, None);
             // Ignore the error: if Raft has stopped, this member is not the leader.
-            let _ = Runtime::scope(self.inner.next_seed(), written).await;
+            let _ = SeededRuntime::scope(self.inner.next_seed(), written).await;
         }
     }
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// The transfer request is resent if the successor has not become leader within this time.
-const AGAIN: Duration = Duration::from_millis(500);
+const TRANSFER_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 impl RaftNode {
     /// Transfers leadership and waits up to `timeout` for another member to take over. Returns the new leader's node
@@ -15,12 +15,16 @@ impl RaftNode {
     ///
     /// Meant for a member that is stopping. Once the transfer starts, this member accepts no proposals, and forwards
     /// its own clients' to the successor. If the successor does not take over, the cost is one election timeout.
-    pub async fn hand_on_leadership(&self, timeout: Duration) -> Option<u32> {
-        self.hand_on(&BTreeSet::new(), timeout).await
+    pub async fn transfer_leadership_away(&self, timeout: Duration) -> Option<u32> {
+        self.release_buffered(&BTreeSet::new(), timeout).await
     }
 
-    /// Like [`RaftNode::hand_on_leadership`], but never picks a member in `unfit` as the successor.
-    pub(crate) async fn hand_on(&self, unfit: &BTreeSet<u64>, timeout: Duration) -> Option<u32> {
+    /// Like [`RaftNode::transfer_leadership_away`], but never picks a member in `unfit` as the successor.
+    pub(crate) async fn release_buffered(
+        &self,
+        unfit: &BTreeSet<u64>,
+        timeout: Duration,
+    ) -> Option<u32> {
         let inner = &self.inner;
         let raft = inner.raft.get()?;
         let own = inner.member_id().0;
@@ -29,7 +33,7 @@ impl RaftNode {
             // Retry, because the transfer request may be lost.
             while raft.trigger().transfer_leader(successor).await.is_ok() {
                 let other = inner.leader_other_than(own);
-                if tokio::time::timeout(AGAIN, other).await.is_ok() {
+                if tokio::time::timeout(TRANSFER_RETRY_INTERVAL, other).await.is_ok() {
                     return Some(());
                 }
             }

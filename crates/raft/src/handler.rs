@@ -2,22 +2,22 @@
 
 use crate::codec;
 use crate::explained::last_of;
-use crate::leadership::Word;
-use crate::log_store::{can_be, stored_vote};
+use crate::leadership::VoterConfirmation;
+use crate::log_store::{is_plausible_term, stored_vote};
 use crate::machine::Raft;
 use crate::machine::SnapshotData;
-use crate::node::Inner;
-use crate::transport::{Handler, NotAdmitted, Shown};
-use crate::types::{AppendRequest, AppendResponse, Runtime, Vote};
+use crate::node::RaftNodeState;
+use crate::transport::{PeerCertIdentity, PeerHandler, PeerRejection};
+use crate::types::{AppendRequest, AppendResponse, SeededRuntime, Vote};
 use crate::wire::{
-    Answer, Header, HelloAnswer, Introduction, PROTOCOL, Proposed, Request, SnapshotAnswer,
-    SnapshotHead,
+    HelloResponse, InstallSnapshotResponse, PROTOCOL, PeerHeader, PeerIntroduction, PeerRequest,
+    PeerResponse, ProposalOutcome, SnapshotHead,
 };
 use conclave_core::command::Command;
 use conclave_core::entry::{Caller, Proposal};
 use conclave_core::ids::MemberId;
 use conclave_core::member::token_hash;
-use conclave_core::replica::{BoxFuture, Member, Started};
+use conclave_core::replica::{BoxFuture, Member, MemberIncarnation};
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use openraft::storage::Snapshot;
@@ -32,13 +32,13 @@ use tokio_stream::wrappers::ReceiverStream;
 const FORWARDED_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Maximum time that a status report request waits for the requested index to be applied.
-const REPORT_WAITS: Duration = Duration::from_secs(60);
+const MAX_REPORT_WAIT: Duration = Duration::from_secs(60);
 
 /// Maximum responses per append stream that may be queued for sending.
-const ANSWERS_WAITING: usize = 64;
+const MAX_QUEUED_RESPONSES: usize = 64;
 
 /// Longest address of a node, in bytes: a DNS name with a port.
-const LONGEST_ADDRESS: usize = 300;
+const MAX_ADDRESS_BYTES: usize = 300;
 
 /// Error message for requests that arrive before Raft has started or after shutdown has begun.
 const STARTING: &str = "the member is starting or stopping";
@@ -48,14 +48,18 @@ pub(crate) const UNKNOWN_STATE: &str =
     "other voters have not come to this state, or have another one";
 
 /// Handles the requests that a member receives from its peers.
-pub struct PeerSide(pub crate::RaftNode);
+pub struct PeerRequestHandler(pub crate::RaftNode);
 
-impl Handler for PeerSide {
-    fn refuses(&self, shown: &Shown) -> bool {
+impl PeerHandler for PeerRequestHandler {
+    fn refuses(&self, shown: &PeerCertIdentity) -> bool {
         self.0.inner.seams.seal.refuses(shown.node_id, &shown.key_sha256)
     }
 
-    fn call(&self, from: Header, request: Request) -> BoxFuture<'_, Result<Answer, NotAdmitted>> {
+    fn call(
+        &self,
+        from: PeerHeader,
+        request: PeerRequest,
+    ) -> BoxFuture<'_, Result<PeerResponse, PeerRejection>> {
         Box::pin(async move {
             let inner = &self.0.inner;
             inner.admit(&from, inner.needed_for(&from, &request))?;
@@ -65,13 +69,13 @@ impl Handler for PeerSide {
 
     fn append(
         &self,
-        from: Header,
+        from: PeerHeader,
         requests: BoxStream<'static, Vec<u8>>,
-    ) -> Result<BoxStream<'static, Result<Vec<u8>, NotAdmitted>>, NotAdmitted> {
+    ) -> Result<BoxStream<'static, Result<Vec<u8>, PeerRejection>>, PeerRejection> {
         let inner = &self.0.inner;
-        inner.admit(&from, Standing::Node)?;
-        let raft = inner.consensus().ok_or_else(|| NotAdmitted(STARTING.to_owned()))?;
-        let (answered, answers) = mpsc::channel(ANSWERS_WAITING);
+        inner.admit(&from, PeerAuthLevel::Node)?;
+        let raft = inner.consensus().ok_or_else(|| PeerRejection(STARTING.to_owned()))?;
+        let (answered, answers) = mpsc::channel(MAX_QUEUED_RESPONSES);
         let (this, sender) = (inner.clone(), from.member);
         inner.append_streams.fetch_add(1, Ordering::Relaxed);
         inner.leader_start.store(from.incarnation, Ordering::Relaxed);
@@ -81,55 +85,55 @@ impl Handler for PeerSide {
             answering.await;
             // Heartbeats use short-lived streams besides the one for entries, so act only when the last closes.
             if this.append_streams.fetch_sub(1, Ordering::Relaxed) == 1 {
-                this.lost_streams_from(sender).await;
+                this.on_append_streams_closed(sender).await;
             }
         };
         // openraft takes its random numbers from the seed of the calling task.
-        tokio::spawn(Runtime::scope(inner.next_seed(), work));
+        tokio::spawn(SeededRuntime::scope(inner.next_seed(), work));
         Ok(ReceiverStream::new(answers).boxed())
     }
 
     fn snapshot(
         &self,
-        from: Header,
+        from: PeerHeader,
         head: SnapshotHead,
-        mut chunks: BoxStream<'static, Result<Vec<u8>, NotAdmitted>>,
-    ) -> BoxFuture<'_, Result<SnapshotAnswer, NotAdmitted>> {
+        mut chunks: BoxStream<'static, Result<Vec<u8>, PeerRejection>>,
+    ) -> BoxFuture<'_, Result<InstallSnapshotResponse, PeerRejection>> {
         Box::pin(async move {
             let inner = &self.0.inner;
-            inner.admit(&from, Standing::Node)?;
-            let failed = |error: &dyn std::fmt::Display| NotAdmitted(error.to_string());
+            inner.admit(&from, PeerAuthLevel::Node)?;
+            let failed = |error: &dyn std::fmt::Display| PeerRejection(error.to_string());
             let Some(raft) = inner.consensus() else {
                 let taken = inner.take_state(from.node_id, &head, chunks).await;
                 return Err(taken.map_or_else(|error| failed(&error), |()| failed(&STARTING)));
             };
-            inner.believes(&from, &head.vote, true)?;
+            inner.check_sender_vote(&from, &head.vote, true)?;
             let given = stored_vote(&inner.log).map_err(|e| failed(&e))?;
             if let Some(newer) = given.filter(|given| head.vote < *given) {
                 // Reject a stale leader now; openraft would do so only after the whole snapshot was processed.
-                return Ok(SnapshotAnswer { vote: newer });
+                return Ok(InstallSnapshotResponse { vote: newer });
             }
             let receiver = inner.machine.snapshots().receive().map_err(|e| failed(&e))?;
             while let Some(chunk) = chunks.next().await {
                 if inner.disk_full.load(Ordering::Relaxed) {
-                    return Err(NotAdmitted("the disk is full".to_owned()));
+                    return Err(PeerRejection("the disk is full".to_owned()));
                 }
                 receiver.write(chunk?).await.map_err(|e| failed(&e))?;
             }
             let arrived = receiver.finish().await.map_err(|e| failed(&e))?;
             if arrived.meta != head.meta {
-                return Err(NotAdmitted(
+                return Err(PeerRejection(
                     "the snapshot is not the one it was said to be".to_owned(),
                 ));
             }
             if !inner.is_known(&arrived, from.node_id).await {
                 inner.suspects(from.node_id, "has sent a state that is not that of the cluster");
-                return Err(NotAdmitted(UNKNOWN_STATE.to_owned()));
+                return Err(PeerRejection(UNKNOWN_STATE.to_owned()));
             }
             inner.committed().check_last(&head.vote, head.meta.last_log_id)?;
             let index = head.meta.last_log_id.map(|id| id.index);
             let snapshot = Snapshot { meta: head.meta, snapshot: SnapshotData::New(arrived.state) };
-            inner.takes_state_of(from.node_id, index).await.map_err(|e| failed(&e))?;
+            inner.mark_snapshot_unconfirmed(from.node_id, index).await.map_err(|e| failed(&e))?;
             raft.install_full_snapshot(head.vote, snapshot).await.map_err(|e| failed(&e))
         })
     }
@@ -137,7 +141,7 @@ impl Handler for PeerSide {
 
 /// The level of authorization that a peer needs for a request.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Standing {
+enum PeerAuthLevel {
     /// Any peer whose certificate names a node of this cluster.
     Stranger,
     /// A known node, under any member id. While this member has no leader, any node that presents the cluster id also
@@ -148,7 +152,7 @@ enum Standing {
     Member,
 }
 
-impl Inner {
+impl RaftNodeState {
     /// Returns whether this member is the leader or has an open append stream from a leader.
     pub(crate) fn is_led(&self) -> bool {
         let leads = self.leader().is_some_and(|(leader, _)| leader == self.member_id().0);
@@ -164,28 +168,28 @@ impl Inner {
 
     /// Returns the authorization level that a request needs. A node certificate is enough for `Hello` and, between the
     /// initial members during bootstrap, for `Report`.
-    fn needed_for(&self, from: &Header, request: &Request) -> Standing {
+    fn needed_for(&self, from: &PeerHeader, request: &PeerRequest) -> PeerAuthLevel {
         match request {
-            Request::Hello(_) => Standing::Stranger,
-            Request::Report(..) => {
+            PeerRequest::Hello(_) => PeerAuthLevel::Stranger,
+            PeerRequest::Report(..) => {
                 let forming = from.cluster_id.is_none() || self.cluster_id.load().is_none();
                 if forming && self.knows_node(from.node_id) {
-                    Standing::Stranger
+                    PeerAuthLevel::Stranger
                 } else {
-                    Standing::Node
+                    PeerAuthLevel::Node
                 }
             }
-            Request::Append(_)
-            | Request::Vote(_)
-            | Request::PreVote(_)
-            | Request::TransferLeader(_) => Standing::Node,
-            _ => Standing::Member,
+            PeerRequest::Append(_)
+            | PeerRequest::Vote(_)
+            | PeerRequest::PreVote(_)
+            | PeerRequest::TransferLeader(_) => PeerAuthLevel::Node,
+            _ => PeerAuthLevel::Member,
         }
     }
 
     /// Checks the header's protocol version, cluster and addressee, and that the caller has the `needed` level.
-    fn admit(&self, from: &Header, needed: Standing) -> Result<(), NotAdmitted> {
-        let refuse = |why: String| Err(NotAdmitted(why));
+    fn admit(&self, from: &PeerHeader, needed: PeerAuthLevel) -> Result<(), PeerRejection> {
+        let refuse = |why: String| Err(PeerRejection(why));
         if from.protocol != PROTOCOL {
             return refuse(format!("protocol {} is not spoken here", from.protocol));
         }
@@ -195,7 +199,7 @@ impl Inner {
         if from.to.is_some_and(|to| to != self.member_id().0) {
             return refuse(format!("this is member {}", self.member_id()));
         }
-        if needed == Standing::Stranger {
+        if needed == PeerAuthLevel::Stranger {
             return Ok(());
         }
         if from.cluster_id.is_none()
@@ -207,7 +211,7 @@ impl Inner {
             return refuse("a newer start of this member was seen".to_owned());
         }
         let is_heard =
-            || needed == Standing::Node && (self.knows_node(from.node_id) || !self.is_led());
+            || needed == PeerAuthLevel::Node && (self.knows_node(from.node_id) || !self.is_led());
         if !self.is_member(from) && !is_heard() {
             return refuse(format!("member {:016x} is not in the cluster", from.member));
         }
@@ -215,7 +219,7 @@ impl Inner {
     }
 
     /// Returns whether the caller is in the membership or, during bootstrap, has introduced itself with this id.
-    fn is_member(&self, from: &Header) -> bool {
+    fn is_member(&self, from: &PeerHeader) -> bool {
         let Ok(stored) = self.membership() else {
             return false;
         };
@@ -231,16 +235,16 @@ impl Inner {
     }
 
     /// Returns whether a newer incarnation of the calling member has been seen.
-    fn is_outdated(&self, from: &Header) -> bool {
+    fn is_outdated(&self, from: &PeerHeader) -> bool {
         let seen = self.witness.of(from.member);
         seen.is_some_and(|seen| seen.outdates(from.incarnation, from.start))
     }
 
     /// Records a node's member id for use until there is a membership. Its latest introduction wins.
-    pub(crate) fn introduce_first(&self, node_id: u32, member: u64) -> Result<(), NotAdmitted> {
+    pub(crate) fn introduce_first(&self, node_id: u32, member: u64) -> Result<(), PeerRejection> {
         let mut introduced = self.introduced.lock();
         if introduced.iter().any(|(node, other)| *other == member && *node != node_id) {
-            return Err(NotAdmitted(format!(
+            return Err(PeerRejection(format!(
                 "member {member:016x} has come as another node; a data directory was copied"
             )));
         }
@@ -253,58 +257,61 @@ impl Inner {
 
     async fn answer(
         self: &Arc<Self>,
-        from: Header,
-        request: Request,
-    ) -> Result<Answer, NotAdmitted> {
-        let failed = |error: &dyn std::fmt::Display| NotAdmitted(error.to_string());
+        from: PeerHeader,
+        request: PeerRequest,
+    ) -> Result<PeerResponse, PeerRejection> {
+        let failed = |error: &dyn std::fmt::Display| PeerRejection(error.to_string());
         match request {
-            Request::Hello(introduction) => self.hello(from, introduction).await,
-            Request::Report(at_index, wait_ms) => {
-                let wait = Duration::from_millis(wait_ms).min(REPORT_WAITS);
+            PeerRequest::Hello(introduction) => self.hello(from, introduction).await,
+            PeerRequest::Report(at_index, wait_ms) => {
+                let wait = Duration::from_millis(wait_ms).min(MAX_REPORT_WAIT);
                 let report = self.report(at_index, wait).await;
-                Ok(Answer::Report(Box::new(report)))
+                Ok(PeerResponse::Report(Box::new(report)))
             }
-            Request::Seal(message) => {
-                let from = Started { member: MemberId(from.member), start: from.incarnation };
-                Ok(Answer::Seal(self.seams.seal.answer(from, message).await))
+            PeerRequest::Seal(message) => {
+                let from =
+                    MemberIncarnation { member: MemberId(from.member), start: from.incarnation };
+                Ok(PeerResponse::Seal(self.seams.seal.answer(from, message).await))
             }
-            Request::Changes(from) => {
+            PeerRequest::Changes(from) => {
                 let read = self.read_changes(from).await;
-                read.map(Answer::Changes).map_err(|error| failed(&error))
+                read.map(PeerResponse::Changes).map_err(|error| failed(&error))
             }
-            Request::ReadIndex(newest) => {
+            PeerRequest::ReadIndex(newest) => {
                 self.commit_news.is_wanted();
-                let word = Word { voter: from.member, newest };
+                let word = VoterConfirmation { voter: from.member, newest };
                 Ok(match self.read_index_here(Some(word)).await {
-                    Some(barrier) => Answer::ReadIndex(barrier),
-                    None => Answer::NotNow("this member does not lead".to_owned()),
+                    Some(barrier) => PeerResponse::ReadIndex(barrier),
+                    None => PeerResponse::NotNow("this member does not lead".to_owned()),
                 })
             }
-            Request::Confirm(leadership) if leadership.leader != from.member => {
-                Err(NotAdmitted("a member asks for its own leadership only".to_owned()))
+            PeerRequest::Confirm(leadership) if leadership.leader != from.member => {
+                Err(PeerRejection("a member asks for its own leadership only".to_owned()))
             }
-            Request::Confirm(_) if self.consensus().is_none() => {
-                Ok(Answer::NotNow(STARTING.to_owned()))
+            PeerRequest::Confirm(_) if self.consensus().is_none() => {
+                Ok(PeerResponse::NotNow(STARTING.to_owned()))
             }
-            Request::Confirm(leadership) => Ok(Answer::Confirmed(self.confirms(leadership))),
-            Request::Propose(proposal) if !is_for_others(&proposal) => {
-                Err(NotAdmitted("only the leader itself proposes this".to_owned()))
+            PeerRequest::Confirm(leadership) => {
+                Ok(PeerResponse::Confirmed(self.confirms(leadership)))
             }
-            Request::Propose(proposal) => {
+            PeerRequest::Propose(proposal) if !may_be_forwarded(&proposal) => {
+                Err(PeerRejection("only the leader itself proposes this".to_owned()))
+            }
+            PeerRequest::Propose(proposal) => {
                 self.commit_news.is_wanted();
                 let deadline = Instant::now() + FORWARDED_TIMEOUT;
                 let proposed = match self.leader() {
                     Some((leader, _)) if leader == self.member_id().0 => {
                         self.propose_here(*proposal, deadline).await
                     }
-                    _ => Proposed::NotEntered,
+                    _ => ProposalOutcome::NotEntered,
                 };
-                Ok(Answer::Proposed(proposed))
+                Ok(PeerResponse::Proposed(proposed))
             }
-            Request::SendState => {
+            PeerRequest::SendState => {
                 // Send one snapshot at a time: each needs a copy of the state on disk.
                 let Ok(turn) = self.sends_state.clone().try_lock_owned() else {
-                    return Ok(Answer::NotNow("this member is sending its state".to_owned()));
+                    return Ok(PeerResponse::NotNow("this member is sending its state".to_owned()));
                 };
                 let this = self.clone();
                 tokio::spawn(async move {
@@ -313,25 +320,25 @@ impl Inner {
                         tracing::info!(node = from.node_id, %error, "the state did not arrive");
                     }
                 });
-                Ok(Answer::Confirmed(true))
+                Ok(PeerResponse::Confirmed(true))
             }
-            Request::Append(_)
-            | Request::Vote(_)
-            | Request::PreVote(_)
-            | Request::TransferLeader(_) => {
+            PeerRequest::Append(_)
+            | PeerRequest::Vote(_)
+            | PeerRequest::PreVote(_)
+            | PeerRequest::TransferLeader(_) => {
                 let Some(raft) = self.consensus() else {
-                    return Ok(Answer::NotNow(STARTING.to_owned()));
+                    return Ok(PeerResponse::NotNow(STARTING.to_owned()));
                 };
-                self.speaks_for_itself(&from, &request)?;
+                self.check_request_vote(&from, &request)?;
                 let answer = async {
                     match request {
-                        Request::Append(append) => self.append_once(raft, &from, append).await,
+                        PeerRequest::Append(append) => self.append_once(raft, &from, append).await,
                         _ => consensus(raft, request).await.map_err(|error| failed(&error)),
                     }
                 };
                 tokio::select! {
                     biased;
-                    () = self.stops() => Ok(Answer::NotNow(STARTING.to_owned())),
+                    () = self.stops() => Ok(PeerResponse::NotNow(STARTING.to_owned())),
                     answer = answer => answer,
                 }
             }
@@ -342,45 +349,47 @@ impl Inner {
     async fn check_append(
         &self,
         raft: &Raft,
-        from: &Header,
+        from: &PeerHeader,
         append: AppendRequest,
-    ) -> Result<AppendRequest, NotAdmitted> {
+    ) -> Result<AppendRequest, PeerRejection> {
         self.committed().check_entries(&append)?;
         let committed = append.leader_commit.map_or(0, |id| id.index);
         self.heard_commit.store(committed, Ordering::Relaxed);
-        if !self.have_come(&append.entries).await {
+        if !self.timestamps_are_past(&append.entries).await {
             return Err(self.refuse_time(from));
         }
-        self.take_to_changes(raft, from.node_id, append).await
+        self.validate_membership_changes(raft, from.node_id, append).await
     }
 
     /// Handles a non-streaming append request.
     async fn append_once(
         &self,
         raft: &Raft,
-        from: &Header,
+        from: &PeerHeader,
         append: AppendRequest,
-    ) -> Result<Answer, NotAdmitted> {
+    ) -> Result<PeerResponse, PeerRejection> {
         let asked = last_of(&append);
         let append = self.check_append(raft, from, append).await?;
         let taken = last_of(&append);
         let answer = raft.append_entries(append).await;
-        Ok(Answer::Append(match answer.map_err(|error| NotAdmitted(error.to_string()))? {
-            AppendResponse::Success if taken != asked => AppendResponse::PartialSuccess(taken),
-            answer => answer,
-        }))
+        Ok(PeerResponse::Append(
+            match answer.map_err(|error| PeerRejection(error.to_string()))? {
+                AppendResponse::Success if taken != asked => AppendResponse::PartialSuccess(taken),
+                answer => answer,
+            },
+        ))
     }
 
     async fn hello(
         self: &Arc<Self>,
-        from: Header,
-        introduction: Introduction,
-    ) -> Result<Answer, NotAdmitted> {
-        let Introduction { member, knowledge, secret, anew } = introduction;
+        from: PeerHeader,
+        introduction: PeerIntroduction,
+    ) -> Result<PeerResponse, PeerRejection> {
+        let PeerIntroduction { member, knowledge, secret, anew } = introduction;
         if member.member != from.member || member.node_id != from.node_id {
-            return Err(NotAdmitted("the introduction is of another member".to_owned()));
+            return Err(PeerRejection("the introduction is of another member".to_owned()));
         }
-        let failed = |error: std::io::Error| NotAdmitted(error.to_string());
+        let failed = |error: std::io::Error| PeerRejection(error.to_string());
         let membership = self.membership().map_err(failed)?;
         let known = membership.membership().get_node(&from.member);
         let has_members = membership.membership().nodes().next().is_some();
@@ -388,13 +397,13 @@ impl Inner {
         let own = self.cluster_id.load().as_deref().copied();
         let is_of_this_cluster = own.is_some() && from.cluster_id == own;
         if !self.knows_node(id) && !is_of_this_cluster {
-            return Err(NotAdmitted(format!(
+            return Err(PeerRejection(format!(
                 "node {id} is not among the members. A new node needs a join token that was not used: conclave operator \
                  members add {id} --token-out FILE; then restart it"
             )));
         }
-        if member.peer.len().max(member.api.len()) > LONGEST_ADDRESS {
-            return Err(NotAdmitted("an address is too long".to_owned()));
+        if member.peer.len().max(member.api.len()) > MAX_ADDRESS_BYTES {
+            return Err(PeerRejection("an address is too long".to_owned()));
         }
         if is_of_this_cluster {
             self.meets(&member);
@@ -404,7 +413,7 @@ impl Inner {
         }
         // A node may use only its own member id, or it could make peers reject another member's restart.
         if known.is_some_and(|known| known.node_id != id) {
-            return Err(NotAdmitted(format!("member {:016x} is not node {id}", from.member)));
+            return Err(PeerRejection(format!("member {:016x} is not node {id}", from.member)));
         }
         if let (Some(_), Some(anew)) = (known, anew) {
             self.applicants.heard(&Member { member: anew, ..member }, None);
@@ -427,7 +436,7 @@ impl Inner {
                 tokio::spawn(async move { this.succeed(gone).await });
             }
         }
-        Ok(Answer::Hello(Box::new(HelloAnswer {
+        Ok(PeerResponse::Hello(Box::new(HelloResponse {
             member: self.config.member.clone(),
             cluster_id: self.cluster_id.load().as_deref().copied(),
             has_members,
@@ -440,7 +449,7 @@ impl Inner {
 
 /// Returns whether a follower may forward this proposal. Internal commands are reserved for the leader, except those
 /// that need unsealed keys or information that only one member has.
-fn is_for_others(proposal: &Proposal) -> bool {
+fn may_be_forwarded(proposal: &Proposal) -> bool {
     let is_of_one_member = matches!(
         proposal.command,
         Command::ScheduledRotation(_)
@@ -455,36 +464,45 @@ fn is_for_others(proposal: &Proposal) -> bool {
     proposal.caller != Caller::Cluster || is_of_one_member
 }
 
-impl Inner {
+impl RaftNodeState {
     /// Flags a leader whose timestamps are in the future as suspect, and returns the error for its request.
-    fn refuse_time(&self, from: &Header) -> NotAdmitted {
+    fn refuse_time(&self, from: &PeerHeader) -> PeerRejection {
         let why = "leads, but its time is ahead of the clocks of most nodes";
         self.suspects(from.node_id, why);
-        NotAdmitted("the time of the leader has not come".to_owned())
+        PeerRejection("the time of the leader has not come".to_owned())
     }
 
     /// Checks that a Raft request carries a valid vote for the sender itself, not for another member.
-    fn speaks_for_itself(&self, from: &Header, request: &Request) -> Result<(), NotAdmitted> {
+    fn check_request_vote(
+        &self,
+        from: &PeerHeader,
+        request: &PeerRequest,
+    ) -> Result<(), PeerRejection> {
         let (vote, leads) = match request {
-            Request::Append(request) => (&request.vote, true),
-            Request::Vote(request) | Request::PreVote(request) => (&request.vote, false),
-            Request::TransferLeader(request) => (request.from_leader(), true),
+            PeerRequest::Append(request) => (&request.vote, true),
+            PeerRequest::Vote(request) | PeerRequest::PreVote(request) => (&request.vote, false),
+            PeerRequest::TransferLeader(request) => (request.from_leader(), true),
             _ => return Ok(()),
         };
-        self.believes(from, vote, leads)
+        self.check_sender_vote(from, vote, leads)
     }
 
     /// Checks that `vote` names the sender, has a plausible term, and is committed exactly if the sender `leads`.
-    fn believes(&self, from: &Header, vote: &Vote, leads: bool) -> Result<(), NotAdmitted> {
+    fn check_sender_vote(
+        &self,
+        from: &PeerHeader,
+        vote: &Vote,
+        leads: bool,
+    ) -> Result<(), PeerRejection> {
         if vote.committed != leads {
-            return Err(NotAdmitted("leaders append, and candidates ask for votes".to_owned()));
+            return Err(PeerRejection("leaders append, and candidates ask for votes".to_owned()));
         }
         if vote.leader_id.voted_for != from.member {
-            return Err(NotAdmitted("the message carries the vote of another member".to_owned()));
+            return Err(PeerRejection("the message carries the vote of another member".to_owned()));
         }
         let own = self.server(|now| now.vote.leader_id.term).unwrap_or_default();
-        if !can_be(own, vote) {
-            return Err(NotAdmitted("there was no such term".to_owned()));
+        if !is_plausible_term(own, vote) {
+            return Err(PeerRejection("there was no such term".to_owned()));
         }
         Ok(())
     }
@@ -493,18 +511,18 @@ impl Inner {
 /// Passes append requests to Raft until one is invalid, the leader closes the stream, this member stops, or the
 /// response receiver is dropped. The leader then opens a new stream.
 async fn answer_appends(
-    inner: Arc<Inner>,
+    inner: Arc<RaftNodeState>,
     raft: Raft,
-    from: Arc<Header>,
+    from: Arc<PeerHeader>,
     requests: BoxStream<'static, Vec<u8>>,
-    answered: mpsc::Sender<Result<Vec<u8>, NotAdmitted>>,
+    answered: mpsc::Sender<Result<Vec<u8>, PeerRejection>>,
 ) {
     let (stopping, consensus) = (inner.clone(), raft.clone());
     let requests = requests.map(|bytes| codec::decode::<AppendRequest>(&bytes)).scan(
         (),
         move |(), request| {
             let is_believed = |request: &AppendRequest| {
-                !inner.is_stopping() && inner.believes(&from, &request.vote, true).is_ok()
+                !inner.is_stopping() && inner.check_sender_vote(&from, &request.vote, true).is_ok()
             };
             let known = request.inspect_err(|error| {
                 inner.suspects(
@@ -522,7 +540,7 @@ async fn answer_appends(
     while let Some(answer) = answers.next().await {
         let answer = match answer {
             Ok(answer) => Ok(codec::encode(&answer)),
-            Err(fatal) => Err(NotAdmitted(fatal.to_string())),
+            Err(fatal) => Err(PeerRejection(fatal.to_string())),
         };
         if answered.send(answer).await.is_err() {
             return;
@@ -531,17 +549,19 @@ async fn answer_appends(
 }
 
 /// Passes a vote, pre-vote or leadership transfer request to openraft.
-async fn consensus(raft: &Raft, request: Request) -> Result<Answer, String> {
+async fn consensus(raft: &Raft, request: PeerRequest) -> Result<PeerResponse, String> {
     let text = |error: &dyn std::fmt::Display| error.to_string();
     match request {
-        Request::Vote(request) => raft.vote(request).await.map(Answer::Vote).map_err(|e| text(&e)),
-        Request::PreVote(request) => {
-            raft.pre_vote(request).await.map(Answer::Vote).map_err(|e| text(&e))
+        PeerRequest::Vote(request) => {
+            raft.vote(request).await.map(PeerResponse::Vote).map_err(|e| text(&e))
         }
-        Request::TransferLeader(request) => raft
+        PeerRequest::PreVote(request) => {
+            raft.pre_vote(request).await.map(PeerResponse::Vote).map_err(|e| text(&e))
+        }
+        PeerRequest::TransferLeader(request) => raft
             .handle_transfer_leader(request)
             .await
-            .map(Answer::TransferLeader)
+            .map(PeerResponse::TransferLeader)
             .map_err(|e| text(&e)),
         other => Err(format!("not a message of consensus: {other:?}")),
     }

@@ -1,10 +1,10 @@
 //! The leader's side of ReadIndex: returns the commit index once a majority has confirmed the leadership.
 //!
-//! The leader reads its term, commit index and membership atomically from its [`Claim`], then asks the other voters to
+//! The leader reads its term, commit index and membership atomically from its [`LeaderState`], then asks the other voters to
 //! confirm that they have granted no vote that supersedes its leadership.
 //!
 //! *Why this is safe.* A new leader needs votes from a majority, which overlaps the confirming majority in at least one
-//! voter. That voter had not yet voted when it confirmed, which was after the round began: [`crate::promise::Promise`]
+//! voter. That voter had not yet voted when it confirmed, which was after the round began: [`crate::promise::LastVote`]
 //! is updated before a vote is persisted, and so before it is granted. Any write that a new leader acknowledges
 //! therefore comes after the round began, and the round's reads need not see it. Writes acknowledged by this leader and
 //! its predecessors lie at or below its commit index once an entry of its own term is committed, and until then at or
@@ -14,13 +14,13 @@
 //! *Why not openraft's ReadIndex.* That sends each follower a heartbeat on a separate stream, through the Raft task on
 //! both sides; see `docs/adr/0019-barrier-rounds.md`.
 
-use crate::claim::Claim;
+use crate::claim::LeaderState;
 use crate::network::target_of;
-use crate::node::Inner;
+use crate::node::RaftNodeState;
 use crate::propose::ROUND_TIMEOUT;
-use crate::wire::{Answer, Leadership, Proposed, Request};
+use crate::wire::{LeaderTerm, PeerRequest, PeerResponse, ProposalOutcome};
 use conclave_core::command::{Command, Tick};
-use conclave_core::entry::Stamp;
+use conclave_core::entry::EntryTime;
 use conclave_core::mutants::Mutant;
 use conclave_core::replica::Barrier;
 use futures::StreamExt;
@@ -30,22 +30,22 @@ use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 /// If the first voters have not confirmed the leadership within this time, all other voters are contacted too.
-const PATIENCE: Duration = Duration::from_millis(10);
+const CONFIRM_FANOUT_DELAY: Duration = Duration::from_millis(10);
 
 /// How long a read barrier waits for a `Tick` command (which fires due key timers) to be applied.
-const TICKED_WITHIN: Duration = Duration::from_millis(200);
+const TICK_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// The latest vote that a voter had granted when it sent its ReadIndex request. It serves as that voter's confirmation
 /// of the leadership.
-pub(crate) struct Word {
+pub(crate) struct VoterConfirmation {
     pub(crate) voter: u64,
-    pub(crate) newest: Option<Leadership>,
+    pub(crate) newest: Option<LeaderTerm>,
 }
 
-impl Inner {
+impl RaftNodeState {
     /// On the leader, returns a fresh read index, or `None` if a majority does not confirm the leadership. `word` is
     /// the requesting voter's latest vote, which saves a confirmation request to that voter.
-    pub(crate) async fn read_index_here(&self, word: Option<Word>) -> Option<Barrier> {
+    pub(crate) async fn read_index_here(&self, word: Option<VoterConfirmation>) -> Option<Barrier> {
         let claim = self.claim().await?;
         let mut confirmed = BTreeSet::from([claim.leadership.leader]);
         confirmed
@@ -60,7 +60,7 @@ impl Inner {
         self.told(claim.index).await
     }
 
-    async fn claim(&self) -> Option<Claim> {
+    async fn claim(&self) -> Option<LeaderState> {
         let raft = self.consensus()?;
         if let Some(claim) = self.claim.get() {
             return Some(claim);
@@ -77,21 +77,21 @@ impl Inner {
             return Some(Barrier { index, time });
         }
         // Boxed: few rounds get here, and this large future would otherwise enlarge every round's future.
-        let ticked = Box::pin(self.propose_own(Command::Tick(Tick)));
-        match tokio::time::timeout(TICKED_WITHIN, ticked).await {
-            Ok(Proposed::Applied(ticked)) => Some(Barrier { index: ticked.index, time }),
+        let ticked = Box::pin(self.propose_internal(Command::Tick(Tick)));
+        match tokio::time::timeout(TICK_TIMEOUT, ticked).await {
+            Ok(ProposalOutcome::Applied(ticked)) => Some(Barrier { index: ticked.index, time }),
             // The tick failed (a full disk, say): use the last entry's time, so the timers have not fired yet.
-            _ => Some(Barrier { index, time: Stamp { at_ms: newest.time().at_ms, ..time } }),
+            _ => Some(Barrier { index, time: EntryTime { at_ms: newest.time().at_ms, ..time } }),
         }
     }
 
     /// Requests confirmations until they form a majority with `confirmed`. Starts with only as many voters as needed,
     /// preferring those that confirmed last time, and adds the rest if these are slow or refuse.
-    async fn confirm(&self, claim: &Claim, mut confirmed: BTreeSet<u64>) -> bool {
+    async fn confirm(&self, claim: &LeaderState, mut confirmed: BTreeSet<u64>) -> bool {
         let mut left = self.in_turn(claim, &confirmed);
         let mut hopes = confirmed.clone();
         let mut asked = FuturesUnordered::new();
-        let mut patience = std::pin::pin!(tokio::time::sleep(PATIENCE));
+        let mut patience = std::pin::pin!(tokio::time::sleep(CONFIRM_FANOUT_DELAY));
         let mut is_patient = true;
         loop {
             while !(is_patient && claim.is_majority(&hopes))
@@ -121,7 +121,7 @@ impl Inner {
     }
 
     /// Returns the voters that have not confirmed yet, starting with those that confirmed in the last round.
-    fn in_turn(&self, claim: &Claim, confirmed: &BTreeSet<u64>) -> VecDeque<u64> {
+    fn in_turn(&self, claim: &LeaderState, confirmed: &BTreeSet<u64>) -> VecDeque<u64> {
         let last = lock(&self.confirmers).clone();
         let voters: BTreeSet<u64> = claim.membership.membership().voter_ids().collect();
         let (first, others): (Vec<u64>, Vec<u64>) =
@@ -129,24 +129,24 @@ impl Inner {
         first.into_iter().chain(others).collect()
     }
 
-    async fn ask_to_confirm(&self, claim: &Claim, voter: u64) -> (u64, bool) {
+    async fn ask_to_confirm(&self, claim: &LeaderState, voter: u64) -> (u64, bool) {
         let node = claim.membership.membership().get_node(&voter);
         let (Some(node), Some(transport)) = (node, self.transport()) else {
             return (voter, false);
         };
-        let request = Request::Confirm(claim.leadership);
+        let request = PeerRequest::Confirm(claim.leadership);
         let answer = transport.call(target_of(voter, node), request, ROUND_TIMEOUT).await;
-        (voter, matches!(answer, Ok(Answer::Confirmed(true))))
+        (voter, matches!(answer, Ok(PeerResponse::Confirmed(true))))
     }
 
     /// Returns whether this member can confirm `leadership`: it has granted no vote that supersedes it.
-    pub(crate) fn confirms(&self, leadership: Leadership) -> bool {
+    pub(crate) fn confirms(&self, leadership: LeaderTerm) -> bool {
         stands(leadership, self.promise.newest())
     }
 }
 
 /// Returns whether `leadership` is still valid for a voter whose latest vote is `newest`.
-fn stands(leadership: Leadership, newest: Option<Leadership>) -> bool {
+fn stands(leadership: LeaderTerm, newest: Option<LeaderTerm>) -> bool {
     Mutant::ConfirmBlindly.active() || !leadership.is_surpassed(newest)
 }
 
@@ -160,7 +160,7 @@ mod tests {
 
     #[test]
     fn only_a_vote_for_another_in_the_same_term_or_later_surpasses() {
-        let claim = Leadership { term: 5, leader: 1 };
+        let claim = LeaderTerm { term: 5, leader: 1 };
         for (newest, surpassed) in [
             (None, false),
             (Some((4, 1)), false),
@@ -170,7 +170,7 @@ mod tests {
             (Some((6, 1)), true),
             (Some((6, 2)), true),
         ] {
-            let newest = newest.map(|(term, leader)| Leadership { term, leader });
+            let newest = newest.map(|(term, leader)| LeaderTerm { term, leader });
             assert_eq!(claim.is_surpassed(newest), surpassed, "{newest:?}");
         }
     }

@@ -56,8 +56,8 @@ pub mod wire;
 mod witness;
 pub mod written;
 
-pub use config::{ClockRate, InitialMember, LOG_KEPT, RaftConfig, Seams};
-pub use handler::PeerSide;
+pub use config::{ClockRate, InitialMember, LOG_KEPT, RaftConfig, RaftDependencies};
+pub use handler::PeerRequestHandler;
 pub use node::RaftNode;
 pub use open::StartError;
 pub use start::RunningNode;

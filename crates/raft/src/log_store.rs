@@ -1,14 +1,14 @@
 //! The Raft log and vote on [`LogFile`]: one ordered queue for votes, entries, truncation and purge.
 
-use crate::claim::KeptClaim;
-use crate::codec::{self, Foreign};
+use crate::claim::LeaderStateCache;
+use crate::codec::{self, OpenraftCodec};
 use crate::config::BYTES_PER_APPEND;
 use crate::explained::changes_members;
 use crate::join::DISPUTES;
-use crate::machine::StateSync;
-use crate::promise::Promise;
+use crate::machine::ApplierHandle;
+use crate::promise::LastVote;
 use crate::types::{LogEntry, LogId, TypeConfig, Vote, io_error};
-use conclave_core::codec::Stored;
+use conclave_core::codec::Encodable;
 use conclave_storage::{LogFile, MetaKey};
 use openraft::EntryPayload;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
@@ -27,15 +27,15 @@ const PURGED: MetaKey = MetaKey::new("purged");
 #[derive(Clone)]
 pub struct LogStore {
     log: LogFile,
-    recent: Arc<Mutex<Recent>>,
-    state: StateSync,
-    promise: Promise,
-    claim: KeptClaim,
+    recent: Arc<Mutex<RecentEntryCache>>,
+    state: ApplierHandle,
+    promise: LastVote,
+    claim: LeaderStateCache,
 }
 
 /// Cache of the most recently appended entries, so that replication and apply need not decode them again.
 #[derive(Default)]
-struct Recent {
+struct RecentEntryCache {
     /// Entries with consecutive indexes, oldest first.
     entries: VecDeque<LogEntry>,
     bytes: usize,
@@ -45,14 +45,14 @@ struct Recent {
 const RECENT_ENTRIES: usize = 1_024;
 const RECENT_BYTES: usize = 4 * 1024 * 1024;
 
-impl Recent {
+impl RecentEntryCache {
     fn append(&mut self, entry: &LogEntry) {
         let index = entry.log_id.index;
         if self.entries.back().is_some_and(|last| last.log_id.index >= index) {
             self.truncate(index);
         }
         if self.entries.back().is_some_and(|last| last.log_id.index + 1 != index) {
-            *self = Recent::default();
+            *self = RecentEntryCache::default();
         }
         self.bytes += size_of_entry(entry);
         self.entries.push_back(entry.clone());
@@ -103,11 +103,16 @@ fn size_of_entry(entry: &LogEntry) -> usize {
 impl LogStore {
     /// Wraps a log file. `state` is checked for durability before a purge, `promise` is updated before each vote is
     /// granted, and `claim` is updated on every vote, commit and membership change.
-    pub fn new(log: LogFile, state: StateSync, promise: Promise, claim: KeptClaim) -> Self {
+    pub fn new(
+        log: LogFile,
+        state: ApplierHandle,
+        promise: LastVote,
+        claim: LeaderStateCache,
+    ) -> Self {
         Self { log, recent: Arc::default(), state, promise, claim }
     }
 
-    fn recent(&self) -> MutexGuard<'_, Recent> {
+    fn recent(&self) -> MutexGuard<'_, RecentEntryCache> {
         self.recent.lock()
     }
 }
@@ -124,11 +129,11 @@ pub(crate) fn noted_commit(log: &LogFile) -> io::Result<Option<LogId>> {
 
 /// Maximum number of terms that a peer may be ahead. Elections take about a second, so a member does not miss this many
 /// in practice. Accepting a term near `u64::MAX` would make all further elections impossible.
-const TERMS_AHEAD: u64 = 1_000_000;
+const MAX_TERMS_AHEAD: u64 = 1_000_000;
 
 /// Returns whether the term of `vote` is plausible for a member whose current term is `own_term`.
-pub(crate) fn can_be(own_term: u64, vote: &Vote) -> bool {
-    vote.leader_id.term <= own_term.saturating_add(TERMS_AHEAD)
+pub(crate) fn is_plausible_term(own_term: u64, vote: &Vote) -> bool {
+    vote.leader_id.term <= own_term.saturating_add(MAX_TERMS_AHEAD)
 }
 
 /// The last log id in the log, purged ones included.
@@ -307,7 +312,7 @@ fn purge(log: &LogFile, last: LogId) {
     }
 }
 
-fn meta<T: Foreign<Form: Stored>>(log: &LogFile, key: MetaKey) -> io::Result<Option<T>> {
+fn meta<T: OpenraftCodec<Form: Encodable>>(log: &LogFile, key: MetaKey) -> io::Result<Option<T>> {
     log.meta(key).map(|bytes| codec::decode(&bytes).map_err(io_error)).transpose()
 }
 
@@ -320,15 +325,15 @@ mod tests {
     use super::*;
     use openraft::testing::blank_ent;
 
-    fn indexes(recent: &Recent, start: u64, end: u64, bytes: usize) -> Option<Vec<u64>> {
+    fn indexes(recent: &RecentEntryCache, start: u64, end: u64, bytes: usize) -> Option<Vec<u64>> {
         let entries = recent.read(start, Some(end), bytes)?;
         Some(entries.iter().map(|entry| entry.log_id.index).collect())
     }
 
     #[test]
     fn the_newest_entries_follow_the_log() {
-        let mut recent = Recent::default();
-        let append = |recent: &mut Recent, range: std::ops::Range<u64>| {
+        let mut recent = RecentEntryCache::default();
+        let append = |recent: &mut RecentEntryCache, range: std::ops::Range<u64>| {
             range.for_each(|index| recent.append(&blank_ent::<TypeConfig>(1, 1, index)));
         };
         append(&mut recent, 5..10);

@@ -2,11 +2,11 @@
 //! leader takes one step at a time, each derived from the current membership, so a new leader can resume.
 
 use crate::machine::Raft;
-use crate::node::{Inner, RaftNode};
+use crate::node::{RaftNode, RaftNodeState};
 use crate::types::{Metrics, TypeConfig};
 use conclave_core::command::{AdmitMember, Command, MemberChange, SettleMember};
-use conclave_core::limits::MEMBERS_COMING;
-use conclave_core::member::{Invitation, MembersRecord};
+use conclave_core::limits::JOINING_MEMBERS;
+use conclave_core::member::{JoinInvitation, MembersRecord};
 use conclave_core::replica::Member;
 use conclave_core::state::State;
 use futures::future::join_all;
@@ -18,22 +18,22 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// How often the leader checks for pending membership changes.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+const RECONCILE_INTERVAL: Duration = Duration::from_millis(250);
 /// Maximum lag in entries at which a member may be promoted to voter: it catches up within an election.
-const NEARLY_ALL: u64 = 1_000;
+const MAX_PROMOTION_LAG: u64 = 1_000;
 /// A node that wants to join introduces itself several times a second. After this long it is considered gone.
-const HEARD_WITHIN: Duration = Duration::from_secs(3);
+const APPLICANT_TTL: Duration = Duration::from_secs(3);
 /// Timeout for a member's status report, and for applying the log before a membership change.
-const ANSWERS_WITHIN: Duration = Duration::from_secs(1);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum applicants remembered per node id. More than one already indicates a conflict.
-const KEPT: usize = 4;
+const MAX_APPLICANTS_PER_NODE: usize = 4;
 
 /// How long a successor has to take over.
-const HANDED_ON_WITHIN: Duration = Duration::from_secs(2);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The leader's next step towards a requested membership change.
 #[derive(Debug, PartialEq, Eq)]
-enum Step {
+enum MembershipStep {
     /// Wait for a member to catch up or to become reachable again.
     Wait,
     Change(ChangeMembers<u64, Member>),
@@ -44,16 +44,16 @@ enum Step {
 }
 
 /// The leader's current view of the membership, replication progress and reachable members.
-struct Now {
+struct MembershipView {
     metrics: Metrics,
     /// Ids of the current and joining members that responded to a status request.
     answering: BTreeSet<u64>,
 }
 
 /// While this member is the leader, reconciles the membership with the desired one. Runs until the member stops.
-pub(crate) async fn keep_members(inner: Arc<Inner>, raft: Raft) {
+pub(crate) async fn reconcile_membership(inner: Arc<RaftNodeState>, raft: Raft) {
     while !inner.is_stopping() {
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(RECONCILE_INTERVAL).await;
         if inner.server(|now| now.state == ServerState::Leader) != Some(true) {
             continue;
         }
@@ -63,16 +63,16 @@ pub(crate) async fn keep_members(inner: Arc<Inner>, raft: Raft) {
             continue;
         }
         let answering = answering(&inner, &wishes).await;
-        let has_gone = inner.let_leave(&raft, &wishes, &answering).await;
+        let has_gone = inner.advance_removal(&raft, &wishes, &answering).await;
         if let Some(successor) = wishes.successor.filter(|_| !has_gone)
             && let Some(now) = inner.stands(&answering, |of| of.successor == Some(successor)).await
         {
-            inner.let_lead(&raft, &now, successor).await;
+            inner.transfer_to_successor(&raft, &now, successor).await;
         }
         for coming in &wishes.coming {
             let is_wished = |of: &MembersRecord| of.coming.contains(coming);
             let Some(now) = inner.stands(&answering, is_wished).await else { continue };
-            let step = now.towards_coming(coming);
+            let step = now.next_join_step(coming);
             let was_to = coming.voter.then_some(MemberChange::Voter);
             inner.carry_out(&raft, &now, step, coming, was_to).await;
         }
@@ -81,18 +81,18 @@ pub(crate) async fn keep_members(inner: Arc<Inner>, raft: Raft) {
 
 /// Probes current and joining members, and returns the ids of those that respond and are not rolled back. A last-seen
 /// time would not do, because a node can rejoin under a new member id within seconds.
-async fn answering(inner: &Inner, wishes: &MembersRecord) -> BTreeSet<u64> {
+async fn answering(inner: &RaftNodeState, wishes: &MembersRecord) -> BTreeSet<u64> {
     let mut all: BTreeMap<u64, Member> =
         inner.members().into_iter().map(|member| (member.member, member)).collect();
     all.extend(wishes.coming.iter().map(|member| (member.member, member.clone())));
     let asked = all.into_values().map(|member| async move {
-        let report = inner.report_of(&member, None, ANSWERS_WITHIN).await.ok()?;
+        let report = inner.report_of(&member, None, PROBE_TIMEOUT).await.ok()?;
         (!report.has_old_data()).then_some(member.member)
     });
     join_all(asked).await.into_iter().flatten().collect()
 }
 
-impl Inner {
+impl RaftNodeState {
     /// Returns the desired membership from the latest applied state.
     pub(crate) fn wishes(&self) -> MembersRecord {
         State(self.applier.newest().records()).members()
@@ -101,9 +101,9 @@ impl Inner {
     /// Proposes the admission of each node that has presented a valid join token.
     async fn admit_invited(&self, wishes: &MembersRecord) {
         let Some(now) = self.now() else { return };
-        let is_good = |invited: &&Invitation| {
+        let is_good = |invited: &&JoinInvitation| {
             // Skip admissions that the state machine would reject, to avoid proposing them repeatedly.
-            let has_room = wishes.coming.len() < MEMBERS_COMING;
+            let has_room = wishes.coming.len() < JOINING_MEMBERS;
             invited.until_ms > now.rights_ms()
                 && has_room
                 && !wishes.removed.contains(&invited.node_id)
@@ -111,7 +111,7 @@ impl Inner {
         for invited in wishes.invited.iter().filter(is_good) {
             let hash = invited.hash;
             if let Some(member) = self.applicants.with_token(invited.node_id, hash) {
-                self.propose_own(Command::AdmitMember(AdmitMember { member, hash })).await;
+                self.propose_internal(Command::AdmitMember(AdmitMember { member, hash })).await;
             }
         }
     }
@@ -122,16 +122,16 @@ impl Inner {
         &self,
         answering: &BTreeSet<u64>,
         is_wished: impl Fn(&MembersRecord) -> bool,
-    ) -> Option<Now> {
+    ) -> Option<MembershipView> {
         let metrics = self.metrics()?;
         let applied = self.wait_applied(metrics.last_log_index?);
-        let is_applied = tokio::time::timeout(ANSWERS_WITHIN, applied).await == Ok(true);
+        let is_applied = tokio::time::timeout(PROBE_TIMEOUT, applied).await == Ok(true);
         let stands = is_applied && is_wished(&self.wishes());
-        stands.then(|| Now { metrics, answering: answering.clone() })
+        stands.then(|| MembershipView { metrics, answering: answering.clone() })
     }
 
     /// Takes the next removal step for the first leaving node that can proceed. Returns false if none can.
-    async fn let_leave(
+    async fn advance_removal(
         self: &Arc<Self>,
         raft: &Raft,
         wishes: &MembersRecord,
@@ -140,8 +140,8 @@ impl Inner {
         for leaving in &wishes.leaving {
             let is_wished = |of: &MembersRecord| of.leaving.contains(leaving);
             let Some(now) = self.stands(answering, is_wished).await else { continue };
-            let step = now.towards_leaving(leaving);
-            if step != Step::Wait {
+            let step = now.next_removal_step(leaving);
+            if step != MembershipStep::Wait {
                 self.carry_out(raft, &now, step, leaving, Some(MemberChange::Removed)).await;
                 return true;
             }
@@ -152,28 +152,29 @@ impl Inner {
     async fn carry_out(
         self: &Arc<Self>,
         raft: &Raft,
-        now: &Now,
-        step: Step,
+        now: &MembershipView,
+        step: MembershipStep,
         wished: &Member,
         was_to: Option<MemberChange>,
     ) {
         let (member, node) = (wished.member, wished.node_id);
         match step {
-            Step::Wait => {}
-            Step::Change(change) => {
-                let changed = raft.change_membership_if(change, false, now.still_is()).await;
+            MembershipStep::Wait => {}
+            MembershipStep::Change(change) => {
+                let changed =
+                    raft.change_membership_if(change, false, now.change_preconditions()).await;
                 if let Err(error) = changed {
                     // Another change is in progress, or leadership was lost. The next check retries.
                     tracing::info!(node, %error, "the membership could not be changed; the leader tries again");
                 }
             }
-            Step::HandOn => {
+            MembershipStep::HandOn => {
                 let this = RaftNode { inner: self.clone() };
-                this.hand_on_leadership(HANDED_ON_WITHIN).await;
+                this.transfer_leadership_away(TRANSFER_TIMEOUT).await;
             }
-            Step::Settle => {
+            MembershipStep::Settle => {
                 let settle = SettleMember { member, was_to };
-                self.propose_own(Command::SettleMember(settle)).await;
+                self.propose_internal(Command::SettleMember(settle)).await;
                 tracing::info!(node, "the change of the membership is finished, or was dropped");
             }
         }
@@ -181,23 +182,23 @@ impl Inner {
 
     /// Transfers leadership to `successor`. Drops the request if the successor is unreachable, lagging or not a voter,
     /// because the cluster commits nothing while it has no leader.
-    async fn let_lead(&self, raft: &Raft, now: &Now, successor: u64) {
+    async fn transfer_to_successor(&self, raft: &Raft, now: &MembershipView, successor: u64) {
         let can = now.voters().contains(&successor)
             && now.answering.contains(&successor)
-            && now.has_nearly_all(successor);
+            && now.is_nearly_caught_up(successor);
         if successor == self.member_id().0 || !can {
             let was_to = Some(MemberChange::Leader);
             let settle = SettleMember { member: successor, was_to };
-            self.propose_own(Command::SettleMember(settle)).await;
+            self.propose_internal(Command::SettleMember(settle)).await;
         } else if let Err(error) = raft.trigger().transfer_leader(successor).await {
             tracing::info!(%error, "leadership could not be handed on; this node tries again");
         }
     }
 }
 
-impl Now {
+impl MembershipView {
     /// Returns the preconditions for a membership change: the leader's term and the membership are unchanged.
-    fn still_is(&self) -> [Precondition<TypeConfig>; 2] {
+    fn change_preconditions(&self) -> [Precondition<TypeConfig>; 2] {
         let committed_leader_id = self.metrics.vote.leader_id.term.into();
         let last_membership_log_id = *self.metrics.membership_config.log_id();
         [
@@ -215,9 +216,9 @@ impl Now {
     }
 
     /// Returns the step that leaves joint consensus, if a previous leader failed halfway through a change.
-    fn unfinished(&self) -> Option<Step> {
+    fn unfinished(&self) -> Option<MembershipStep> {
         let is_joint = self.membership().get_joint_config().len() > 1;
-        is_joint.then(|| Step::Change(ChangeMembers::ReplaceAllVoters(self.voters())))
+        is_joint.then(|| MembershipStep::Change(ChangeMembers::ReplaceAllVoters(self.voters())))
     }
 
     /// Returns whether the reachable members form a majority of `voters`.
@@ -225,13 +226,13 @@ impl Now {
         voters.intersection(&self.answering).count() * 2 > voters.len()
     }
 
-    fn has_nearly_all(&self, member: u64) -> bool {
+    fn is_nearly_caught_up(&self, member: u64) -> bool {
         let replicated = self.metrics.replication.as_ref().and_then(|all| *all.get(&member)?);
         let has = replicated.map_or(0, |log_id| log_id.index);
-        self.metrics.last_log_index.is_some_and(|last| has + NEARLY_ALL >= last && has > 0)
+        self.metrics.last_log_index.is_some_and(|last| has + MAX_PROMOTION_LAG >= last && has > 0)
     }
 
-    fn towards_coming(&self, coming: &Member) -> Step {
+    fn next_join_step(&self, coming: &Member) -> MembershipStep {
         if let Some(unfinished) = self.unfinished() {
             return unfinished;
         }
@@ -246,35 +247,37 @@ impl Now {
         if !is_here && !before.is_disjoint(&self.answering) {
             // The node is back under its old member id and the new id is unreachable, so cancel the replacement.
             return match is_known {
-                true => Step::Change(ChangeMembers::RemoveNodes([coming.member].into())),
-                false => Step::Settle,
+                true => MembershipStep::Change(ChangeMembers::RemoveNodes([coming.member].into())),
+                false => MembershipStep::Settle,
             };
         }
         if !is_known {
             let learner = Member { voter: false, ..coming.clone() };
-            return Step::Change(ChangeMembers::AddNodes([(coming.member, learner)].into()));
+            return MembershipStep::Change(ChangeMembers::AddNodes(
+                [(coming.member, learner)].into(),
+            ));
         }
         let had_a_vote = !before.is_disjoint(&voters);
         if voters.contains(&coming.member) || !had_a_vote && !coming.voter {
             return match before.is_empty() {
-                true => Step::Settle,
-                false => Step::Change(ChangeMembers::RemoveNodes(before)),
+                true => MembershipStep::Settle,
+                false => MembershipStep::Change(ChangeMembers::RemoveNodes(before)),
             };
         }
         // Promote the member, replacing the node's old id as voter, once it has nearly caught up. It must be reachable,
         // or the promotion would weaken the quorum.
-        match is_here && self.has_nearly_all(coming.member) {
+        match is_here && self.is_nearly_caught_up(coming.member) {
             true => {
                 let mut wanted: BTreeSet<u64> = voters.difference(&before).copied().collect();
                 wanted.insert(coming.member);
-                Step::Change(ChangeMembers::ReplaceAllVoters(wanted))
+                MembershipStep::Change(ChangeMembers::ReplaceAllVoters(wanted))
             }
-            false => Step::Wait,
+            false => MembershipStep::Wait,
         }
     }
 
     /// Returns the next step to remove a node. Covers all its member ids: it may have rejoined under a new one.
-    fn towards_leaving(&self, leaving: &Member) -> Step {
+    fn next_removal_step(&self, leaving: &Member) -> MembershipStep {
         if let Some(unfinished) = self.unfinished() {
             return unfinished;
         }
@@ -282,44 +285,44 @@ impl Now {
         let gone: BTreeSet<u64> =
             self.membership().nodes().filter(is_it).map(|(id, _)| *id).collect();
         if gone.is_empty() {
-            return Step::Settle;
+            return MembershipStep::Settle;
         }
         let voters = self.voters();
         let left: BTreeSet<u64> = voters.difference(&gone).copied().collect();
         if left.len() == voters.len() {
-            return Step::Change(ChangeMembers::RemoveNodes(gone));
+            return MembershipStep::Change(ChangeMembers::RemoveNodes(gone));
         }
         if left.is_empty() || !self.is_quorum_of(&left) {
-            return Step::Wait;
+            return MembershipStep::Wait;
         }
         match gone.contains(&self.metrics.id) {
-            true => Step::HandOn,
-            false => Step::Change(ChangeMembers::ReplaceAllVoters(left)),
+            true => MembershipStep::HandOn,
+            false => MembershipStep::Change(ChangeMembers::ReplaceAllVoters(left)),
         }
     }
 }
 
 /// The non-members that have asked to join the cluster, by node id.
 #[derive(Debug, Default)]
-pub(crate) struct Applicants(parking_lot::Mutex<BTreeMap<u32, Vec<Applicant>>>);
+pub(crate) struct JoinApplicants(parking_lot::Mutex<BTreeMap<u32, Vec<JoinApplicant>>>);
 
 #[derive(Debug)]
-struct Applicant {
+struct JoinApplicant {
     member: Member,
     /// Hash of the join token that the applicant presented.
     token_hash: Option<[u8; 32]>,
     heard: Instant,
 }
 
-impl Applicants {
+impl JoinApplicants {
     /// Records a node's request to join. Applicants that share a member id but differ otherwise are kept apart.
     pub(crate) fn heard(&self, member: &Member, token_hash: Option<[u8; 32]>) {
         let mut all = self.0.lock();
         let of_node = all.entry(member.node_id).or_default();
-        of_node.retain(|known| known.member != *member && known.heard.elapsed() < HEARD_WITHIN);
-        of_node.truncate(KEPT - 1);
+        of_node.retain(|known| known.member != *member && known.heard.elapsed() < APPLICANT_TTL);
+        of_node.truncate(MAX_APPLICANTS_PER_NODE - 1);
         let (member, heard) = (member.clone(), Instant::now());
-        of_node.push(Applicant { member, token_hash, heard });
+        of_node.push(JoinApplicant { member, token_hash, heard });
     }
 
     /// Returns the applicant for `node_id` that presented the join token with this hash.
@@ -333,7 +336,7 @@ impl Applicants {
     pub(crate) fn of(&self, node_id: u32) -> Vec<Member> {
         let all = self.0.lock();
         let recent = all.get(&node_id).into_iter().flatten();
-        recent.filter(|it| it.heard.elapsed() < HEARD_WITHIN).map(|it| it.member.clone()).collect()
+        recent.filter(|it| it.heard.elapsed() < APPLICANT_TTL).map(|it| it.member.clone()).collect()
     }
 }
 
@@ -362,22 +365,22 @@ mod tests {
         metrics
     }
 
-    type Case<'a> = (&'a [&'a [u64]], &'a [(u64, u32)], Option<u64>, &'a [u64], Step);
+    type Case<'a> = (&'a [&'a [u64]], &'a [(u64, u32)], Option<u64>, &'a [u64], MembershipStep);
 
-    fn check(cases: &[Case<'_>], step: impl Fn(&Now) -> Step) {
+    fn check(cases: &[Case<'_>], step: impl Fn(&MembershipView) -> MembershipStep) {
         for (number, (voters, nodes, has, heard, expected)) in cases.iter().enumerate() {
             let metrics = metrics(voters, nodes, *has);
-            let now = Now { metrics, answering: heard.iter().copied().collect() };
+            let now = MembershipView { metrics, answering: heard.iter().copied().collect() };
             assert_eq!(step(&now), *expected, "case {number}");
         }
     }
 
-    fn votes(voters: &[u64]) -> Step {
-        Step::Change(ChangeMembers::ReplaceAllVoters(voters.iter().copied().collect()))
+    fn votes(voters: &[u64]) -> MembershipStep {
+        MembershipStep::Change(ChangeMembers::ReplaceAllVoters(voters.iter().copied().collect()))
     }
 
-    fn forgets(member: u64) -> Step {
-        Step::Change(ChangeMembers::RemoveNodes([member].into()))
+    fn forgets(member: u64) -> MembershipStep {
+        MembershipStep::Change(ChangeMembers::RemoveNodes([member].into()))
     }
 
     #[test]
@@ -385,25 +388,26 @@ mod tests {
         let coming = member(31, 3);
         let (before, both) = ([(1, 1), (2, 2), (30, 3)], [(1, 1), (2, 2), (30, 3), (31, 3)]);
         let after = [(1, 1), (2, 2), (31, 3)];
-        let learns = || Step::Change(ChangeMembers::AddNodes([(31, coming.clone())].into()));
+        let learns =
+            || MembershipStep::Change(ChangeMembers::AddNodes([(31, coming.clone())].into()));
         let cases: [Case<'_>; 12] = [
             (&[&[1, 2, 30]], &before, None, &[2], learns()),
-            (&[&[1, 2, 30]], &both, None, &[2, 31], Step::Wait),
-            (&[&[1, 2, 30]], &both, Some(3_999), &[2, 31], Step::Wait),
+            (&[&[1, 2, 30]], &both, None, &[2, 31], MembershipStep::Wait),
+            (&[&[1, 2, 30]], &both, Some(3_999), &[2, 31], MembershipStep::Wait),
             (&[&[1, 2, 30]], &both, Some(4_000), &[2, 31], votes(&[1, 2, 31])),
             // The new member 31 disappears; then the node's old disk (member 30) is put back.
-            (&[&[1, 2, 30]], &both, Some(4_000), &[2], Step::Wait),
+            (&[&[1, 2, 30]], &both, Some(4_000), &[2], MembershipStep::Wait),
             (&[&[1, 2, 30]], &both, Some(4_000), &[2, 30], forgets(31)),
-            (&[&[1, 2, 30]], &before, None, &[2, 30], Step::Settle),
+            (&[&[1, 2, 30]], &before, None, &[2, 30], MembershipStep::Settle),
             // The previous leader died during joint consensus.
             (&[&[1, 2, 30], &[1, 2, 31]], &both, Some(5_000), &[2], votes(&[1, 2, 31])),
-            (&[&[1, 2, 31]], &after, Some(5_000), &[2, 31], Step::Settle),
+            (&[&[1, 2, 31]], &after, Some(5_000), &[2, 31], MembershipStep::Settle),
             // The replaced member was a learner, so its replacement stays a learner.
             (&[&[1, 2]], &both, Some(5_000), &[2, 31], forgets(30)),
-            (&[&[1, 2]], &after, None, &[2], Step::Settle),
+            (&[&[1, 2]], &after, None, &[2], MembershipStep::Settle),
             (&[&[1, 2]], &[(1, 1), (2, 2)], None, &[2], learns()),
         ];
-        check(&cases, |now| now.towards_coming(&coming));
+        check(&cases, |now| now.next_join_step(&coming));
     }
 
     #[test]
@@ -411,12 +415,12 @@ mod tests {
         let promoted = Member { voter: true, ..member(31, 3) };
         let nodes = [(1, 1), (2, 2), (31, 3)];
         let cases: [Case<'_>; 4] = [
-            (&[&[1, 2]], &nodes, Some(3_999), &[2, 31], Step::Wait),
-            (&[&[1, 2]], &nodes, Some(4_000), &[2], Step::Wait),
+            (&[&[1, 2]], &nodes, Some(3_999), &[2, 31], MembershipStep::Wait),
+            (&[&[1, 2]], &nodes, Some(4_000), &[2], MembershipStep::Wait),
             (&[&[1, 2]], &nodes, Some(4_000), &[2, 31], votes(&[1, 2, 31])),
-            (&[&[1, 2, 31]], &nodes, Some(5_000), &[2], Step::Settle),
+            (&[&[1, 2, 31]], &nodes, Some(5_000), &[2], MembershipStep::Settle),
         ];
-        check(&cases, |now| now.towards_coming(&promoted));
+        check(&cases, |now| now.next_join_step(&promoted));
     }
 
     /// Member 1 is the leader in all cases.
@@ -426,24 +430,24 @@ mod tests {
         let all: &[&[u64]] = &[&[1, 2, 31]];
         let cases: [Case<'_>; 6] = [
             (all, &nodes, None, &[1, 2, 31], votes(&[1, 2])),
-            (all, &nodes, None, &[1, 31], Step::Wait),
+            (all, &nodes, None, &[1, 31], MembershipStep::Wait),
             (all, &nodes, None, &[1, 2], votes(&[1, 2])),
             (&[&[1, 2, 31], &[1, 2]], &nodes, None, &[1, 2], votes(&[1, 2])),
             (&[&[1, 2]], &nodes, None, &[1, 2], forgets(31)),
-            (&[&[1, 2]], &[(1, 1), (2, 2)], None, &[1, 2], Step::Settle),
+            (&[&[1, 2]], &[(1, 1), (2, 2)], None, &[1, 2], MembershipStep::Settle),
         ];
-        check(&cases, |now| now.towards_leaving(&member(31, 3)));
+        check(&cases, |now| now.next_removal_step(&member(31, 3)));
         // Removal was requested for member 30, and the node has since rejoined as member 31.
         let again: [Case<'_>; 2] = [
             (all, &nodes, None, &[1, 2, 31], votes(&[1, 2])),
-            (all, &nodes, None, &[1, 31], Step::Wait),
+            (all, &nodes, None, &[1, 31], MembershipStep::Wait),
         ];
-        check(&again, |now| now.towards_leaving(&member(30, 3)));
+        check(&again, |now| now.next_removal_step(&member(30, 3)));
         let leader: [Case<'_>; 3] = [
-            (all, &nodes, None, &[1, 2, 31], Step::HandOn),
-            (all, &nodes, None, &[1, 2], Step::Wait),
-            (&[&[1]], &[(1, 1)], None, &[1], Step::Wait),
+            (all, &nodes, None, &[1, 2, 31], MembershipStep::HandOn),
+            (all, &nodes, None, &[1, 2], MembershipStep::Wait),
+            (&[&[1]], &[(1, 1)], None, &[1], MembershipStep::Wait),
         ];
-        check(&leader, |now| now.towards_leaving(&member(1, 1)));
+        check(&leader, |now| now.next_removal_step(&member(1, 1)));
     }
 }

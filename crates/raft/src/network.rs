@@ -1,17 +1,17 @@
-//! Implements openraft's network traits on top of a [`Transport`].
+//! Implements openraft's network traits on top of a [`PeerTransport`].
 
-use crate::claim::KeptClaim;
+use crate::claim::LeaderStateCache;
 use crate::codec;
-use crate::commit_news::CommitNews;
+use crate::commit_news::CommitNotifier;
 use crate::explained::changes_members;
-use crate::far_behind::gently;
-use crate::log_store::{can_be, noted_commit, stored_vote};
-use crate::machine::{SnapshotData, Snapshots};
+use crate::far_behind::throttle_catch_up;
+use crate::log_store::{is_plausible_term, noted_commit, stored_vote};
+use crate::machine::{SnapshotData, SnapshotTransfers};
 use crate::snapshot_audit::SnapshotAudit;
-use crate::transport::{Target, Transport, TransportError};
-use crate::types::{AppendRequest, AppendResponse, StreamResult, TypeConfig, Vote};
-use crate::wire::{Answer, Request, SnapshotHead};
-use crate::witness::Witness;
+use crate::transport::{PeerTarget, PeerTransport, TransportError};
+use crate::types::{AppendRequest, AppendResponse, AppendStreamResult, TypeConfig, Vote};
+use crate::wire::{PeerRequest, PeerResponse, SnapshotHead};
+use crate::witness::RollbackDetector;
 use conclave_core::replica::Member;
 use conclave_storage::LogFile;
 use futures::stream::BoxStream;
@@ -38,10 +38,10 @@ const SNAPSHOT_PAUSE: Duration = Duration::from_secs(1);
 
 /// Minimum timeout for an append request. openraft's own (three quarters of a heartbeat interval) is too short for a
 /// busy machine, and a retry costs more than waiting. This is still shorter than any sensible election timeout.
-const APPEND_PATIENCE: Duration = Duration::from_secs(1);
+const MIN_APPEND_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Maximum unacknowledged entries in flight to one peer: four full append requests.
-pub(crate) const ENTRIES_ON_THEIR_WAY: usize = 1_024;
+pub(crate) const MAX_ENTRIES_IN_FLIGHT: usize = 1_024;
 
 /// After a request with at least this many entries, which is slow to encode, the sender yields to other tasks.
 const MANY_ENTRIES: usize = 64;
@@ -53,43 +53,43 @@ type RpcError = RPCError<TypeConfig>;
 
 /// openraft's network factory: creates a client for each peer.
 #[derive(Clone)]
-pub struct Network {
-    pub(crate) transport: Arc<dyn Transport>,
-    pub(crate) witness: Arc<Witness>,
-    pub(crate) snapshots: Snapshots,
+pub struct RaftClientFactory {
+    pub(crate) transport: Arc<dyn PeerTransport>,
+    pub(crate) witness: Arc<RollbackDetector>,
+    pub(crate) snapshots: SnapshotTransfers,
     pub(crate) log: LogFile,
-    pub(crate) claim: KeptClaim,
-    pub(crate) commit_news: CommitNews,
+    pub(crate) claim: LeaderStateCache,
+    pub(crate) commit_news: CommitNotifier,
     pub(crate) audit: SnapshotAudit,
 }
 
-impl RaftNetworkFactory<TypeConfig> for Network {
-    type Network = Connection;
+impl RaftNetworkFactory<TypeConfig> for RaftClientFactory {
+    type Network = RaftPeerClient;
 
-    async fn new_client(&mut self, target: u64, node: &Member) -> Connection {
-        Connection { target: target_of(target, node), network: self.clone() }
+    async fn new_client(&mut self, target: u64, node: &Member) -> RaftPeerClient {
+        RaftPeerClient { target: target_of(target, node), network: self.clone() }
     }
 }
 
 /// Builds the transport target (node id, member id and peer address) for a member.
-pub(crate) fn target_of(member: u64, node: &Member) -> Target {
-    Target { node_id: node.node_id, member: Some(member), address: node.peer.clone() }
+pub(crate) fn target_of(member: u64, node: &Member) -> PeerTarget {
+    PeerTarget { node_id: node.node_id, member: Some(member), address: node.peer.clone() }
 }
 
 /// The client through which openraft sends RPCs to one peer.
-pub struct Connection {
-    target: Target,
-    network: Network,
+pub struct RaftPeerClient {
+    target: PeerTarget,
+    network: RaftClientFactory,
 }
 
-impl Connection {
+impl RaftPeerClient {
     async fn send_snapshot(
         &self,
         vote: Vote,
         snapshot: SnapshotOf<TypeConfig, SnapshotData>,
     ) -> Result<SnapshotResponse<TypeConfig>, TransportError> {
         // Probe the peer first, to avoid writing a snapshot for one that is unreachable.
-        let asked = Request::Report(None, 0);
+        let asked = PeerRequest::Report(None, 0);
         self.network.transport.call(self.target.clone(), asked, SNAPSHOT_IDLE).await?;
         let head = SnapshotHead { vote, meta: snapshot.meta };
         let prepared = self.network.snapshots.prepare(snapshot.snapshot).await;
@@ -110,7 +110,7 @@ impl Connection {
     /// after applying the command that requested it. A restarted leader would otherwise send no commit index until a
     /// majority had its first entry, which comes after the change.
     fn with_commit(&self) -> impl Fn(AppendRequest) -> AppendRequest + Send + 'static {
-        let Network { log, snapshots, claim, .. } = self.network.clone();
+        let RaftClientFactory { log, snapshots, claim, .. } = self.network.clone();
         move |mut request| {
             if request.entries.iter().any(changes_members) {
                 // Ignore errors: an unreadable log or state stops the node elsewhere.
@@ -123,16 +123,20 @@ impl Connection {
         }
     }
 
-    async fn ask(&self, request: Request, option: &RPCOption) -> Result<Answer, RpcError> {
+    async fn ask(
+        &self,
+        request: PeerRequest,
+        option: &RPCOption,
+    ) -> Result<PeerResponse, RpcError> {
         match self.network.transport.call(self.target.clone(), request, option.soft_ttl()).await {
-            Ok(Answer::NotNow(why)) => Err(unreachable(why)),
+            Ok(PeerResponse::NotNow(why)) => Err(unreachable(why)),
             Ok(answer) => Ok(answer),
             Err(error) => Err(unreachable(error)),
         }
     }
 }
 
-impl RaftNetworkV2<TypeConfig> for Connection {
+impl RaftNetworkV2<TypeConfig> for RaftPeerClient {
     type SnapshotData = SnapshotData;
 
     async fn append_entries(
@@ -140,16 +144,16 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         rpc: AppendRequest,
         option: RPCOption,
     ) -> Result<AppendResponse, RpcError> {
-        let patience = RPCOption::new(option.hard_ttl().max(APPEND_PATIENCE));
+        let patience = RPCOption::new(option.hard_ttl().max(MIN_APPEND_TIMEOUT));
         let rpc = self.with_commit()(rpc);
-        match self.ask(Request::Append(rpc), &patience).await? {
-            Answer::Append(AppendResponse::HigherVote(vote))
+        match self.ask(PeerRequest::Append(rpc), &patience).await? {
+            PeerResponse::Append(AppendResponse::HigherVote(vote))
                 if !is_possible(&self.network.log, &vote) =>
             {
                 Err(unreachable("there was no such term"))
             }
-            Answer::Append(answer) => Ok(answer),
-            other => Err(misfit(&other)),
+            PeerResponse::Append(answer) => Ok(answer),
+            other => Err(unexpected_response(&other)),
         }
     }
 
@@ -159,14 +163,14 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         option: RPCOption,
     ) -> openraft::base::BoxFuture<
         's,
-        Result<openraft::base::BoxStream<'s, Result<StreamResult, RpcError>>, RpcError>,
+        Result<openraft::base::BoxStream<'s, Result<AppendStreamResult, RpcError>>, RpcError>,
     >
     where
         S: Stream<Item = AppendRequest> + Send + Unpin + 'static,
     {
         // openraft backs off inside its request stream, so take the first request before anything can fail. Otherwise a
         // peer that is down would be retried in a tight loop.
-        let Network { transport, log, commit_news, .. } = self.network.clone();
+        let RaftClientFactory { transport, log, commit_news, .. } = self.network.clone();
         let (target, own, with_commit) = (self.target.clone(), log.clone(), self.with_commit());
         let opened = async move {
             let Some(first) = input.next().await else {
@@ -177,10 +181,10 @@ impl RaftNetworkV2<TypeConfig> for Connection {
             let (listening, given_up) = oneshot::channel::<()>();
             let requests = futures::stream::once(std::future::ready(first)).chain(input);
             let requests = requests.take_while(unless_stale(log)).map(with_commit);
-            let requests = commit_news.with_entries(gently(requests));
-            let answered = Arc::<Window>::default();
-            let encoded = as_there_is_room(requests, answered.clone(), given_up);
-            let patience = option.soft_ttl().max(APPEND_PATIENCE);
+            let requests = commit_news.with_entries(throttle_catch_up(requests));
+            let answered = Arc::<ReplicationWindow>::default();
+            let encoded = encode_within_window(requests, answered.clone(), given_up);
+            let patience = option.soft_ttl().max(MIN_APPEND_TIMEOUT);
             let answers = transport.append(target, encoded, patience).await;
             let answers = answers.map_err(unreachable)?.map(move |answer| {
                 let _ = &listening;
@@ -198,14 +202,14 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RpcError> {
-        match self.ask(Request::Vote(rpc), &option).await? {
-            Answer::Vote(answer) if is_possible(&self.network.log, &answer.vote) => {
+        match self.ask(PeerRequest::Vote(rpc), &option).await? {
+            PeerResponse::Vote(answer) if is_possible(&self.network.log, &answer.vote) => {
                 if let Some(member) = self.target.member {
                     self.network.witness.saw_vote(member, &answer.vote);
                 }
                 Ok(answer)
             }
-            other => Err(misfit(&other)),
+            other => Err(unexpected_response(&other)),
         }
     }
 
@@ -214,9 +218,9 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RpcError> {
-        match self.ask(Request::PreVote(rpc), &option).await? {
-            Answer::Vote(answer) => Ok(answer),
-            other => Err(misfit(&other)),
+        match self.ask(PeerRequest::PreVote(rpc), &option).await? {
+            PeerResponse::Vote(answer) => Ok(answer),
+            other => Err(unexpected_response(&other)),
         }
     }
 
@@ -252,17 +256,17 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         request: TransferLeaderRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RpcError> {
-        match self.ask(Request::TransferLeader(request), &option).await? {
-            Answer::TransferLeader(answer) => Ok(answer),
-            other => Err(misfit(&other)),
+        match self.ask(PeerRequest::TransferLeader(request), &option).await? {
+            PeerResponse::TransferLeader(answer) => Ok(answer),
+            other => Err(unexpected_response(&other)),
         }
     }
 }
 
 /// Encodes append requests as the flow-control window allows, until `given_up` resolves.
-fn as_there_is_room(
+fn encode_within_window(
     requests: impl Stream<Item = AppendRequest> + Send + 'static,
-    window: Arc<Window>,
+    window: Arc<ReplicationWindow>,
     given_up: oneshot::Receiver<()>,
 ) -> BoxStream<'static, Vec<u8>> {
     let encoded = requests.then(move |request| {
@@ -278,21 +282,21 @@ fn as_there_is_room(
 
 /// Flow-control window that limits the entries in flight to a peer. Without it, a leader would spend all its time
 /// encoding entries for a lagging peer, and the others would miss its heartbeats.
-struct Window {
+struct ReplicationWindow {
     room: Semaphore,
     /// Number of entries in each unacknowledged request, oldest first.
     sent: Mutex<VecDeque<usize>>,
 }
 
-impl Default for Window {
-    fn default() -> Window {
-        Window { room: Semaphore::new(ENTRIES_ON_THEIR_WAY), sent: Mutex::default() }
+impl Default for ReplicationWindow {
+    fn default() -> ReplicationWindow {
+        ReplicationWindow { room: Semaphore::new(MAX_ENTRIES_IN_FLIGHT), sent: Mutex::default() }
     }
 }
 
-impl Window {
+impl ReplicationWindow {
     async fn enter(&self, entries: usize) {
-        let entries = entries.min(ENTRIES_ON_THEIR_WAY);
+        let entries = entries.min(MAX_ENTRIES_IN_FLIGHT);
         // The semaphore is never closed, so acquiring cannot fail.
         if let Ok(taken) = self.room.acquire_many(entries as u32).await {
             taken.forget();
@@ -327,7 +331,7 @@ fn unless_stale(log: LogFile) -> impl FnMut(&AppendRequest) -> Ready<bool> {
 fn append_answer(
     answer: Result<Vec<u8>, TransportError>,
     log: &LogFile,
-) -> Result<StreamResult, RpcError> {
+) -> Result<AppendStreamResult, RpcError> {
     let answer = codec::decode(&answer.map_err(unreachable)?).map_err(unreachable)?;
     match &answer {
         Err(StreamAppendError::HigherVote(vote)) if !is_possible(log, vote) => {
@@ -339,7 +343,8 @@ fn append_answer(
 
 /// Returns whether the term of `vote` is plausible, compared with this member's stored term.
 fn is_possible(log: &LogFile, vote: &Vote) -> bool {
-    stored_vote(log).is_ok_and(|own| can_be(own.map_or(0, |own| own.leader_id.term), vote))
+    stored_vote(log)
+        .is_ok_and(|own| is_plausible_term(own.map_or(0, |own| own.leader_id.term), vote))
 }
 
 /// Wraps an error as `Unreachable`, which makes openraft back off before the next attempt.
@@ -347,7 +352,7 @@ fn unreachable(error: impl ToString) -> RpcError {
     RPCError::Unreachable(Unreachable::from_string(error))
 }
 
-fn misfit(answer: &Answer) -> RpcError {
+fn unexpected_response(answer: &PeerResponse) -> RpcError {
     let error = TransportError::Lost(format!("the answer does not fit the question: {answer:?}"));
     unreachable(error)
 }
@@ -359,7 +364,7 @@ mod tests {
 
     #[tokio::test]
     async fn no_more_is_sent_than_a_member_answers() {
-        let window = Window::default();
+        let window = ReplicationWindow::default();
         for _ in 0..4 {
             window.enter(256).await;
         }
@@ -377,7 +382,7 @@ mod tests {
         let request = AppendRequest { vote, prev_log_id: None, entries, leader_commit: None };
         let (listening, given_up) = oneshot::channel();
         let requests = futures::stream::repeat(request);
-        let mut sent = as_there_is_room(requests, Arc::default(), given_up);
+        let mut sent = encode_within_window(requests, Arc::default(), given_up);
         for _ in 0..4 {
             assert!(sent.next().await.is_some());
         }

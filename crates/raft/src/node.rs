@@ -1,23 +1,23 @@
 //! A Raft member: the openraft instance, its storage, its peers, and the handle that the API layer uses.
 
-use crate::barrier::Readers;
-use crate::claim::KeptClaim;
-use crate::commit_news::CommitNews;
-use crate::config::{RaftConfig, Seams};
-use crate::confirm::Unconfirmed;
-use crate::groups::Groups;
-use crate::join::Disputes;
+use crate::barrier::BarrierQueues;
+use crate::claim::LeaderStateCache;
+use crate::commit_news::CommitNotifier;
+use crate::config::{RaftConfig, RaftDependencies};
+use crate::confirm::SnapshotConfirmation;
+use crate::groups::ProposalBatcher;
+use crate::join::RollbackDisputes;
 use crate::machine::Raft;
-use crate::machine::{Backlog, Digests, Machine, StateSync};
-use crate::members::Applicants;
-use crate::network::ENTRIES_ON_THEIR_WAY;
-use crate::promise::Promise;
-use crate::suspicion::Suspicion;
+use crate::machine::{ApplierHandle, ApplyBacklog, StateDigestHistory, StateMachineAdapter};
+use crate::members::JoinApplicants;
+use crate::network::MAX_ENTRIES_IN_FLIGHT;
+use crate::promise::LastVote;
+use crate::suspicion::LastPeerMisbehaviour;
 use crate::time::ClusterTime;
-use crate::transport::Transport;
+use crate::transport::PeerTransport;
 use crate::types::{Metrics, ServerMetrics, io_error};
-use crate::wire::{Header, PROTOCOL};
-use crate::witness::Witness;
+use crate::wire::{PROTOCOL, PeerHeader};
+use crate::witness::RollbackDetector;
 use arc_swap::ArcSwapOption;
 use conclave_core::ids::MemberId;
 use conclave_core::replica::{Barrier, Member, Unavailable};
@@ -34,33 +34,33 @@ use uuid::Uuid;
 /// Handle to a Raft member. Cheap to clone; all clones refer to the same member.
 #[derive(Clone)]
 pub struct RaftNode {
-    pub(crate) inner: Arc<Inner>,
+    pub(crate) inner: Arc<RaftNodeState>,
 }
 
-pub(crate) struct Inner {
+pub(crate) struct RaftNodeState {
     pub(crate) config: RaftConfig,
-    pub(crate) seams: Seams,
+    pub(crate) seams: RaftDependencies,
     pub(crate) log: LogFile,
     pub(crate) state: StateFile,
-    pub(crate) machine: Machine,
-    pub(crate) applier: StateSync,
+    pub(crate) machine: StateMachineAdapter,
+    pub(crate) applier: ApplierHandle,
     pub(crate) applied: watch::Receiver<Option<u64>>,
-    pub(crate) digests: Arc<Digests>,
-    pub(crate) witness: Arc<Witness>,
-    pub(crate) disputes: Disputes,
-    pub(crate) promise: Promise,
-    pub(crate) claim: KeptClaim,
-    pub(crate) commit_news: CommitNews,
+    pub(crate) digests: Arc<StateDigestHistory>,
+    pub(crate) witness: Arc<RollbackDetector>,
+    pub(crate) disputes: RollbackDisputes,
+    pub(crate) promise: LastVote,
+    pub(crate) claim: LeaderStateCache,
+    pub(crate) commit_news: CommitNotifier,
     /// The voters that confirmed this member's leadership in the last read barrier round.
     pub(crate) confirmers: parking_lot::Mutex<std::collections::BTreeSet<u64>>,
     pub(crate) incarnation: u64,
     pub(crate) cluster_id: ArcSwapOption<Uuid>,
-    pub(crate) transport: OnceLock<Arc<dyn Transport>>,
+    pub(crate) transport: OnceLock<Arc<dyn PeerTransport>>,
     /// The openraft instance, set once the startup handshake has succeeded.
     pub(crate) raft: OnceLock<Raft>,
     /// The member id with which each node last introduced itself, by node id. Used only until there is a membership.
     pub(crate) introduced: parking_lot::Mutex<std::collections::BTreeMap<u32, u64>>,
-    pub(crate) applicants: Applicants,
+    pub(crate) applicants: JoinApplicants,
     /// Peer addresses learned from introductions and their responses, by node id.
     pub(crate) met: parking_lot::Mutex<std::collections::BTreeMap<u32, String>>,
     /// The last logged reason why each node rejected this member's introduction, by node id.
@@ -79,8 +79,8 @@ pub(crate) struct Inner {
     pub(crate) time: ClusterTime,
     /// Whether another voter is fit to lead while this one is not (sealed, skewed clock or unhealthy disk).
     pub(crate) is_worse: AtomicBool,
-    pub(crate) readers: Readers,
-    pub(crate) groups: Groups,
+    pub(crate) readers: BarrierQueues,
+    pub(crate) groups: ProposalBatcher,
     /// Whether the disk is full. If so, this member accepts no proposals.
     pub(crate) disk_full: AtomicBool,
     /// Number of open inbound append streams.
@@ -91,8 +91,8 @@ pub(crate) struct Inner {
     pub(crate) states_arriving: AtomicU64,
     /// Incarnation number of the leader that opened the most recent inbound append stream.
     pub(crate) leader_start: AtomicU64,
-    pub(crate) suspicion: Suspicion,
-    pub(crate) unconfirmed: Unconfirmed,
+    pub(crate) suspicion: LastPeerMisbehaviour,
+    pub(crate) unconfirmed: SnapshotConfirmation,
     /// Whether a log write has been hanging for at least an election timeout.
     pub(crate) disk_hangs: AtomicBool,
     pub(crate) stopping: AtomicBool,
@@ -101,9 +101,9 @@ pub(crate) struct Inner {
 
 impl RaftNode {
     /// Builds the header that identifies this member in a request to member `to`.
-    pub fn header(&self, to: Option<u64>) -> Header {
+    pub fn header(&self, to: Option<u64>) -> PeerHeader {
         let config = &self.inner.config;
-        Header {
+        PeerHeader {
             protocol: PROTOCOL,
             cluster_name: config.cluster_name.clone(),
             cluster_id: self.inner.cluster_id.load().as_deref().copied(),
@@ -164,7 +164,7 @@ impl RaftNode {
     }
 }
 
-impl Inner {
+impl RaftNodeState {
     pub(crate) fn member_id(&self) -> MemberId {
         MemberId(self.config.member.member)
     }
@@ -194,7 +194,7 @@ impl Inner {
         self.raft.get().filter(|_| !self.is_stopping())
     }
 
-    pub(crate) fn transport(&self) -> Option<&Arc<dyn Transport>> {
+    pub(crate) fn transport(&self) -> Option<&Arc<dyn PeerTransport>> {
         self.transport.get()
     }
 
@@ -227,14 +227,14 @@ impl Inner {
             return true;
         }
         // Cap the index: a peer can send one that is never reached, which would disable apply batching forever.
-        let soon = self.log.last_index().unwrap_or(0).saturating_add(ENTRIES_ON_THEIR_WAY as u64);
+        let soon = self.log.last_index().unwrap_or(0).saturating_add(MAX_ENTRIES_IN_FLIGHT as u64);
         self.applier.is_wanted(index.min(soon));
         let mut applied = self.applied.clone();
         applied.wait_for(|reached| *reached >= Some(index)).await.is_ok()
     }
 
-    pub(crate) fn backlog(&self) -> Backlog {
-        Backlog::new(self.log.clone(), self.applied.clone(), self.heard_commit.clone())
+    pub(crate) fn backlog(&self) -> ApplyBacklog {
+        ApplyBacklog::new(self.log.clone(), self.applied.clone(), self.heard_commit.clone())
     }
 
     /// Waits until a linearizable read is safe, by joining the next ReadIndex round.
@@ -265,7 +265,7 @@ impl Inner {
                 Err(Unavailable::CatchingUp)
             }
             Err(_) => {
-                self.is_left_waiting(leader, begun);
+                self.report_unresponsive_leader(leader, begun);
                 Err(Unavailable::NoQuorum)
             }
         }

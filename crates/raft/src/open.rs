@@ -1,30 +1,30 @@
 //! Opens a data directory and starts the Raft member.
 
-use crate::anew::become_the_first;
-use crate::barrier::Readers;
-use crate::changes::{keep_copying, keep_whole};
-use crate::claim::KeptClaim;
-use crate::clocks::keep_time;
-use crate::commit_news::CommitNews;
-use crate::config::{ClockRate, RaftConfig, Seams};
-use crate::confirm::Unconfirmed;
-use crate::groups::Groups;
-use crate::join::{self, Disputes};
+use crate::anew::become_first_member;
+use crate::barrier::BarrierQueues;
+use crate::changes::{run_audit_copier, run_audit_repair};
+use crate::claim::LeaderStateCache;
+use crate::clocks::run_clock_poller;
+use crate::commit_news::CommitNotifier;
+use crate::config::{ClockRate, RaftConfig, RaftDependencies};
+use crate::confirm::SnapshotConfirmation;
+use crate::groups::ProposalBatcher;
+use crate::join::{self, RollbackDisputes};
 use crate::log_store::{LogStore, stored_vote};
 use crate::machine::Raft;
-use crate::machine::{Applier, ApplierParts, Machine, read_applied};
-use crate::members::Applicants;
-use crate::network::Network;
-use crate::node::{Inner, RaftNode};
-use crate::promise::Promise;
-use crate::suspicion::Suspicion;
+use crate::machine::{Applier, ApplierParts, StateMachineAdapter, read_applied};
+use crate::members::JoinApplicants;
+use crate::network::RaftClientFactory;
+use crate::node::{RaftNode, RaftNodeState};
+use crate::promise::LastVote;
+use crate::suspicion::LastPeerMisbehaviour;
 use crate::time::{ClusterTime, newest_time};
-use crate::transport::Transport;
-use crate::types::{Runtime, io_error};
-use crate::witness::Witness;
+use crate::transport::PeerTransport;
+use crate::types::{SeededRuntime, io_error};
+use crate::witness::RollbackDetector;
 use arc_swap::ArcSwapOption;
 use conclave_core::state::State;
-use conclave_storage::{LogFile, LogOptions, OpenError, Priority, SnapshotStore, StateFile};
+use conclave_storage::{LogFile, LogOptions, OpenError, SnapshotStore, StateFile, ThreadPriority};
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, OnceLock};
@@ -68,7 +68,7 @@ impl RaftNode {
     ///
     /// # Errors
     /// See [`StartError`].
-    pub async fn open(config: RaftConfig, seams: Seams) -> Result<RaftNode, StartError> {
+    pub async fn open(config: RaftConfig, seams: RaftDependencies) -> Result<RaftNode, StartError> {
         let (disk, fatal) = (seams.disk.clone(), seams.fatal.clone());
         let options = LogOptions { salt: config.seed, ..config.log };
         let log = LogFile::open(disk, &*seams.spawner, fatal, options)?;
@@ -81,12 +81,12 @@ impl RaftNode {
         if needed > supported {
             return Err(StartError::NewerCluster { needed, supported });
         }
-        let cluster_id = become_the_first(&state, &config, &seams)?;
+        let cluster_id = become_first_member(&state, &config, &seams)?;
         let applied = read_applied(&state.read())?.last.map(|id| id.index);
         let newest_ms = newest_time(&log, applied, machine.unscaled_ms).await;
         let time = ClusterTime::open(&log, &*seams.clock, newest_ms, &machine)?;
         let snapshots = SnapshotStore::open(seams.disk.clone())?;
-        let incarnation = join::raise_incarnation(&log).await?;
+        let incarnation = join::increment_incarnation(&log).await?;
         let parts = ApplierParts {
             state: state.clone(),
             log: log.clone(),
@@ -96,13 +96,19 @@ impl RaftNode {
             feature_level: config.feature_level,
         };
         let (task, applier, applied, digests) = Applier::open(parts)?;
-        seams.spawner.spawn("state", Priority::Normal, Box::pin(task.run()))?;
+        seams.spawner.spawn("state", ThreadPriority::Normal, Box::pin(task.run()))?;
         let spawner = seams.spawner.clone();
-        let machine = Machine::new(state.clone(), applier.clone(), snapshots, spawner, log.clone());
-        let witness = Arc::new(Witness::open(log.clone())?);
-        let disputes = Disputes::open(log.clone())?;
-        let promise = Promise::of(stored_vote(&log)?.as_ref());
-        let inner = Arc::new(Inner {
+        let machine = StateMachineAdapter::new(
+            state.clone(),
+            applier.clone(),
+            snapshots,
+            spawner,
+            log.clone(),
+        );
+        let witness = Arc::new(RollbackDetector::open(log.clone())?);
+        let disputes = RollbackDisputes::open(log.clone())?;
+        let promise = LastVote::of(stored_vote(&log)?.as_ref());
+        let inner = Arc::new(RaftNodeState {
             cluster_id: ArcSwapOption::from_pointee(cluster_id),
             config,
             seams,
@@ -115,14 +121,14 @@ impl RaftNode {
             witness,
             disputes,
             promise,
-            claim: KeptClaim::default(),
-            commit_news: CommitNews::default(),
+            claim: LeaderStateCache::default(),
+            commit_news: CommitNotifier::default(),
             confirmers: parking_lot::Mutex::default(),
             incarnation,
             transport: OnceLock::new(),
             raft: OnceLock::new(),
             introduced: parking_lot::Mutex::default(),
-            applicants: Applicants::default(),
+            applicants: JoinApplicants::default(),
             met: parking_lot::Mutex::default(),
             refusals: parking_lot::Mutex::default(),
             asked_for_state: tokio::sync::Mutex::default(),
@@ -134,33 +140,33 @@ impl RaftNode {
             seeds: AtomicU64::new(0),
             time,
             is_worse: AtomicBool::new(false),
-            readers: Readers::default(),
-            groups: Groups::default(),
+            readers: BarrierQueues::default(),
+            groups: ProposalBatcher::default(),
             disk_full: AtomicBool::new(false),
             append_streams: AtomicU64::new(0),
             heard_commit: Arc::default(),
             states_arriving: AtomicU64::new(0),
             leader_start: AtomicU64::new(0),
-            suspicion: Suspicion::default(),
-            unconfirmed: Unconfirmed::default(),
+            suspicion: LastPeerMisbehaviour::default(),
+            unconfirmed: SnapshotConfirmation::default(),
             disk_hangs: AtomicBool::new(false),
             stopping: AtomicBool::new(false),
             stopped: Notify::new(),
         });
-        inner.goes_on_confirming()?;
+        inner.resume_snapshot_confirmation()?;
         Ok(RaftNode { inner })
     }
 
     /// Starts the member in the background: it introduces itself to its peers and starts Raft once enough of them have
     /// responded. If it cannot join, the fatal hook stops the process.
-    pub fn run(&self, transport: Arc<dyn Transport>) {
+    pub fn run(&self, transport: Arc<dyn PeerTransport>) {
         let inner = self.inner.clone();
         if inner.transport.set(transport).is_err() {
             return;
         }
-        tokio::spawn(keep_time(inner.clone()));
-        tokio::spawn(keep_copying(inner.clone()));
-        tokio::spawn(keep_whole(inner.clone()));
+        tokio::spawn(run_clock_poller(inner.clone()));
+        tokio::spawn(run_audit_copier(inner.clone()));
+        tokio::spawn(run_audit_repair(inner.clone()));
         tokio::spawn(async move {
             if let Err(error) = join::join(&inner).await
                 && !inner.is_stopping()
@@ -172,28 +178,32 @@ impl RaftNode {
 }
 
 /// Opens the state file at background priority: verifying every page takes seconds of CPU with many keys.
-async fn open_state(seams: &Seams) -> Result<StateFile, StartError> {
-    let Seams { disk, clock, fatal, spawner, .. } = seams.clone();
+async fn open_state(seams: &RaftDependencies) -> Result<StateFile, StartError> {
+    let RaftDependencies { disk, clock, fatal, spawner, .. } = seams.clone();
     let (tell, opened) = tokio::sync::oneshot::channel();
     let open = async move { drop(tell.send(StateFile::open(disk, clock, fatal))) };
-    spawner.spawn("state-open", Priority::Background, Box::pin(open))?;
+    spawner.spawn("state-open", ThreadPriority::Background, Box::pin(open))?;
     Ok(opened.await.map_err(io_error)??)
 }
 
-impl Inner {
+impl RaftNodeState {
     /// Starts openraft on the opened log and state.
-    pub(crate) async fn start_library(&self, transport: Arc<dyn Transport>) -> io::Result<Raft> {
+    pub(crate) async fn start_openraft(
+        &self,
+        transport: Arc<dyn PeerTransport>,
+    ) -> io::Result<Raft> {
         let library = Arc::new(self.config.library().validate().map_err(io_error)?);
         let snapshots = self.machine.snapshots().clone();
         let (witness, log) = (self.witness.clone(), self.log.clone());
         let (claim, commit_news) = (self.claim.clone(), self.commit_news.clone());
         let audit = self.snapshot_audit();
-        let network = Network { transport, witness, snapshots, log, claim, commit_news, audit };
+        let network =
+            RaftClientFactory { transport, witness, snapshots, log, claim, commit_news, audit };
         let (promise, claim) = (self.promise.clone(), self.claim.clone());
         let store = LogStore::new(self.log.clone(), self.applier.clone(), promise, claim);
         let machine = self.machine.clone();
         let starting = Raft::new(self.member_id().0, library, network, store, machine);
-        let raft = Runtime::scope(self.next_seed(), starting).await.map_err(io_error)?;
+        let raft = SeededRuntime::scope(self.next_seed(), starting).await.map_err(io_error)?;
         Ok(self.raft.get_or_init(|| raft).clone())
     }
 }

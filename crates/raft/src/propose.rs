@@ -5,10 +5,10 @@
 //! the earlier one.
 
 use crate::network::target_of;
-use crate::node::Inner;
+use crate::node::RaftNodeState;
 use crate::transport::TransportError;
-use crate::types::{Payload, Runtime};
-use crate::wire::{Answer, Proposed, Request};
+use crate::types::{LogPayload, SeededRuntime};
+use crate::wire::{PeerRequest, PeerResponse, ProposalOutcome};
 use conclave_core::command::Command;
 use conclave_core::entry::{Caller, Entry, Proposal};
 use conclave_core::features;
@@ -27,16 +27,16 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 /// Minimum time that must remain for a retry. Even a rejection takes a moment, and an attempt that times out leaves it
 /// unknown whether the proposal entered the log.
-const TIME_TO_BE_REFUSED: Duration = Duration::from_millis(200);
+const MIN_TIME_FOR_RETRY: Duration = Duration::from_millis(200);
 
 /// Timeout for committing an internal command. Such commands are safe to apply twice, so they can be proposed again
 /// afterwards.
-const OWN_TIMEOUT: Duration = Duration::from_secs(5);
+const INTERNAL_COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Timeout for one read barrier round. The round is then retried, since the leader may have failed.
 pub(crate) const ROUND_TIMEOUT: Duration = Duration::from_secs(1);
 
-impl Inner {
+impl RaftNodeState {
     /// Submits a proposal to the leader, retrying until there is a result or `timeout` expires.
     pub(crate) async fn propose(
         self: &Arc<Self>,
@@ -58,17 +58,17 @@ impl Inner {
                 });
             }
             match self.propose_once(&proposal, deadline).await {
-                Proposed::Applied(applied)
-                    if may_have_entered && !applied.outcome.speaks_for_earlier_attempts() =>
+                ProposalOutcome::Applied(applied)
+                    if may_have_entered && !applied.outcome.covers_earlier_attempts() =>
                 {
                     return Err(ProposeError::Unknown);
                 }
-                Proposed::Applied(applied) => return Ok(applied),
-                Proposed::NotEntered => {}
-                Proposed::Unknown => may_have_entered = true,
+                ProposalOutcome::Applied(applied) => return Ok(applied),
+                ProposalOutcome::NotEntered => {}
+                ProposalOutcome::Unknown => may_have_entered = true,
             }
-            if self.is_stopping() || Instant::now() + RETRY_PAUSE + TIME_TO_BE_REFUSED >= deadline {
-                self.is_left_waiting(leader, begun);
+            if self.is_stopping() || Instant::now() + RETRY_PAUSE + MIN_TIME_FOR_RETRY >= deadline {
+                self.report_unresponsive_leader(leader, begun);
                 return Err(match may_have_entered {
                     true => ProposeError::Unknown,
                     false if self.disk_full.load(Ordering::Relaxed) => Unavailable::Disk.into(),
@@ -79,29 +79,33 @@ impl Inner {
         }
     }
 
-    async fn propose_once(self: &Arc<Self>, proposal: &Proposal, deadline: Instant) -> Proposed {
+    async fn propose_once(
+        self: &Arc<Self>,
+        proposal: &Proposal,
+        deadline: Instant,
+    ) -> ProposalOutcome {
         if self.leader_id() == Some(self.member_id().0) {
             return self.propose_here(proposal.clone(), deadline).await;
         }
         let Some((leader, node)) = self.leader() else {
-            return Proposed::NotEntered;
+            return ProposalOutcome::NotEntered;
         };
         let left = deadline.saturating_duration_since(Instant::now());
-        if self.above_the_level(&proposal.command).is_some() {
+        if self.feature_level_refusal(&proposal.command).is_some() {
             // Catch up first: this node may just not have applied the new feature level yet.
             let _ = self.barrier(left).await;
         }
         // Do not forward a command above the feature level: a leader on an older release could not decode it.
-        if let Some(refused) = self.above_the_level(&proposal.command) {
+        if let Some(refused) = self.feature_level_refusal(&proposal.command) {
             return refused;
         }
         let Some(transport) = self.transport() else {
-            return Proposed::NotEntered;
+            return ProposalOutcome::NotEntered;
         };
         // Apply the new entry without delay: the response is built from this member's own state.
         self.applier.is_wanted(self.log.last_index().unwrap_or(0).saturating_add(1));
         let (transport, target) = (transport.clone(), target_of(leader, &node));
-        let request = Request::Propose(Box::new(proposal.clone()));
+        let request = PeerRequest::Propose(Box::new(proposal.clone()));
         // Run on the Raft runtime, which owns the connections. Dropping the `JoinSet` cancels the request.
         let mut asked = JoinSet::new();
         let ask = async move { transport.call(target, request, left).await };
@@ -111,48 +115,52 @@ impl Inner {
             answer = asked.join_next() => match answer {
                 Some(Ok(answer)) => answer,
                 // The runtime has shut down, so the outcome is unknown.
-                _ => return Proposed::Unknown,
+                _ => return ProposalOutcome::Unknown,
             },
             // Stop waiting when the leader changes: a paused leader would block the request until its deadline.
-            () = self.leader_other_than(leader) => return Proposed::Unknown,
+            () = self.leader_other_than(leader) => return ProposalOutcome::Unknown,
         };
         match answer {
-            Ok(Answer::Proposed(proposed)) => proposed,
+            Ok(PeerResponse::Proposed(proposed)) => proposed,
             Ok(_) | Err(TransportError::NotSent(_) | TransportError::Refused(_)) => {
-                Proposed::NotEntered
+                ProposalOutcome::NotEntered
             }
-            Err(TransportError::Lost(_)) => Proposed::Unknown,
+            Err(TransportError::Lost(_)) => ProposalOutcome::Unknown,
         }
     }
 
     /// On the leader, stamps the proposal with cluster time and submits it to Raft.
-    pub(crate) async fn propose_here(&self, proposal: Proposal, deadline: Instant) -> Proposed {
-        let Some(raft) = self.raft.get().filter(|_| self.takes_proposals()) else {
-            return Proposed::NotEntered;
+    pub(crate) async fn propose_here(
+        &self,
+        proposal: Proposal,
+        deadline: Instant,
+    ) -> ProposalOutcome {
+        let Some(raft) = self.raft.get().filter(|_| self.accepts_proposals()) else {
+            return ProposalOutcome::NotEntered;
         };
-        if let Some(refused) = self.above_the_level(&proposal.command) {
+        if let Some(refused) = self.feature_level_refusal(&proposal.command) {
             return refused;
         }
         // A leader cannot propose until it knows cluster time, which needs clock readings from a majority.
         let Some(stamp) = self.now() else {
-            return Proposed::NotEntered;
+            return ProposalOutcome::NotEntered;
         };
-        let payload = Payload::command(Entry { stamp, proposal });
+        let payload = LogPayload::command(Entry { stamp, proposal });
         let proposed = self.groups.propose(raft, payload);
         // After a timeout the outcome is unknown: the entry may still be committed.
-        tokio::time::timeout_at(deadline, proposed).await.unwrap_or(Proposed::Unknown)
+        tokio::time::timeout_at(deadline, proposed).await.unwrap_or(ProposalOutcome::Unknown)
     }
 
     /// Returns a refusal if the command needs a higher feature level than the one this node has applied.
-    fn above_the_level(&self, command: &Command) -> Option<Proposed> {
+    fn feature_level_refusal(&self, command: &Command) -> Option<ProposalOutcome> {
         let refusal = features::check(command, self.applier.newest().feature_level()).err()?;
         let index = self.applied.borrow().unwrap_or(0);
         let outcome = Outcome::Refused(refusal);
-        Some(Proposed::Applied(Applied { index, replayed: false, outcome }))
+        Some(ProposalOutcome::Applied(Applied { index, replayed: false, outcome }))
     }
 
     /// On the leader, proposes an internal command: one issued by the cluster itself rather than by a client.
-    pub(crate) async fn propose_own(&self, command: Command) -> Proposed {
+    pub(crate) async fn propose_internal(&self, command: Command) -> ProposalOutcome {
         let proposal = Proposal {
             caller: Caller::Cluster,
             request: RequestId::NONE,
@@ -169,11 +177,11 @@ impl Inner {
             false => Some(proposal),
         };
         let Some(proposal) = proposal else {
-            return Proposed::NotEntered;
+            return ProposalOutcome::NotEntered;
         };
-        let proposed = self.propose_here(proposal, Instant::now() + OWN_TIMEOUT);
+        let proposed = self.propose_here(proposal, Instant::now() + INTERNAL_COMMAND_TIMEOUT);
         // openraft takes its random numbers from the seed of the calling task.
-        Runtime::scope(self.next_seed(), proposed).await
+        SeededRuntime::scope(self.next_seed(), proposed).await
     }
 
     /// Runs one ReadIndex round against the leader. On failure, pauses briefly and returns `None`.
@@ -190,12 +198,12 @@ impl Inner {
             Some((leader, node)) => {
                 let transport = self.transport()?;
                 let to = target_of(leader, &node);
-                let question = Request::ReadIndex(self.promise.newest());
+                let question = PeerRequest::ReadIndex(self.promise.newest());
                 let asked = transport.call(to, question, ROUND_TIMEOUT);
                 tokio::select! {
                     biased;
                     answer = asked => match answer {
-                        Ok(Answer::ReadIndex(barrier)) => Some(self.believed(barrier).await),
+                        Ok(PeerResponse::ReadIndex(barrier)) => Some(self.believed(barrier).await),
                         _ => None,
                     },
                     () = self.leader_other_than(leader) => None,

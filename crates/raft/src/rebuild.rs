@@ -6,10 +6,10 @@ use crate::join::peers;
 use crate::log_store::stored_vote;
 use crate::machine::{SnapshotData, read_applied};
 use crate::network::{SNAPSHOT_IDLE, target_of};
-use crate::node::Inner;
-use crate::transport::{NotAdmitted, Target, TransportError};
+use crate::node::RaftNodeState;
+use crate::transport::{PeerRejection, PeerTarget, TransportError};
 use crate::types::{Vote, io_error};
-use crate::wire::{Answer, Header, Request, SnapshotHead};
+use crate::wire::{PeerHeader, PeerRequest, PeerResponse, SnapshotHead};
 use conclave_core::mutants::Mutant;
 use futures::StreamExt;
 use futures::stream::BoxStream;
@@ -21,13 +21,13 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// Timeout for a peer to accept a request for its snapshot.
-const ANSWERS_WITHIN: Duration = Duration::from_secs(2);
-/// How often to check whether the snapshot has arrived. After `STARTS_WITHIN` without a transfer in progress, the next
+const SEND_STATE_TIMEOUT: Duration = Duration::from_secs(2);
+/// How often to check whether the snapshot has arrived. After `TRANSFER_START_TIMEOUT` without a transfer in progress, the next
 /// peer is tried.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
-const STARTS_WITHIN: Duration = Duration::from_secs(2);
+const ARRIVAL_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+const TRANSFER_START_TIMEOUT: Duration = Duration::from_secs(2);
 
-impl Inner {
+impl RaftNodeState {
     /// Whether the state lacks entries that the log no longer has.
     pub(crate) fn lacks_state(&self) -> io::Result<bool> {
         let applied = read_applied(&self.state.read())?.index();
@@ -42,31 +42,31 @@ impl Inner {
             // Without a state there is no membership, so peers come from the configuration and introductions.
             for target in peers(self)? {
                 let node = target.node_id;
-                if self.has_state_of(target).await? {
+                if self.fetch_state_from(target).await? {
                     tracing::info!(node, "the state of this node was rebuilt from another one");
                     return Ok(());
                 }
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(ARRIVAL_CHECK_INTERVAL).await;
         }
         Ok(())
     }
 
     /// Requests a snapshot from a peer and waits while the transfer runs. Returns whether the state was rebuilt.
-    async fn has_state_of(&self, target: Target) -> io::Result<bool> {
+    async fn fetch_state_from(&self, target: PeerTarget) -> io::Result<bool> {
         let Some(transport) = self.transport() else { return Ok(false) };
         let node = target.node_id;
         *self.asked_for_state.lock().await = Some(node);
-        match transport.call(target, Request::SendState, ANSWERS_WITHIN).await {
-            Ok(Answer::Confirmed(true)) => {}
+        match transport.call(target, PeerRequest::SendState, SEND_STATE_TIMEOUT).await {
+            Ok(PeerResponse::Confirmed(true)) => {}
             answer => {
                 tracing::debug!(node, ?answer, "the member does not send its state");
                 return Ok(false);
             }
         }
         let mut idle_since = Instant::now();
-        while idle_since.elapsed() < STARTS_WITHIN && !self.is_stopping() {
-            tokio::time::sleep(LOOK_EVERY).await;
+        while idle_since.elapsed() < TRANSFER_START_TIMEOUT && !self.is_stopping() {
+            tokio::time::sleep(ARRIVAL_CHECK_INTERVAL).await;
             if !self.lacks_state()? {
                 return Ok(true);
             }
@@ -78,7 +78,7 @@ impl Inner {
     }
 
     /// Sends a snapshot to a member that has lost its state.
-    pub(crate) async fn send_state(&self, to: &Header) -> Result<(), TransportError> {
+    pub(crate) async fn send_state(&self, to: &PeerHeader) -> Result<(), TransportError> {
         let lost = |error: &dyn std::fmt::Display| TransportError::NotSent(error.to_string());
         let member = self.members().into_iter().find(|member| member.member == to.member);
         let member = member.ok_or_else(|| lost(&"it is no member"))?;
@@ -102,7 +102,7 @@ impl Inner {
         self: &Arc<Self>,
         from: u32,
         head: &SnapshotHead,
-        mut chunks: BoxStream<'static, Result<Vec<u8>, NotAdmitted>>,
+        mut chunks: BoxStream<'static, Result<Vec<u8>, PeerRejection>>,
     ) -> io::Result<()> {
         if *self.asked_for_state.lock().await != Some(from) || !self.lacks_state()? {
             return Err(io_error("this member is starting, and has not asked for a state"));
@@ -117,7 +117,7 @@ impl Inner {
         self: &Arc<Self>,
         from: u32,
         head: &SnapshotHead,
-        chunks: &mut BoxStream<'static, Result<Vec<u8>, NotAdmitted>>,
+        chunks: &mut BoxStream<'static, Result<Vec<u8>, PeerRejection>>,
     ) -> io::Result<()> {
         let receiver = self.machine.snapshots().receive()?;
         while let Some(chunk) = chunks.next().await {
@@ -135,7 +135,7 @@ impl Inner {
             return Err(io_error("the state is not the one that is needed"));
         }
         let state = SnapshotData::New(arrived.state);
-        self.takes_state_of(from, covers).await?;
+        self.mark_snapshot_unconfirmed(from, covers).await?;
         self.machine.clone().install_snapshot(&arrived.meta, state).await
     }
 }

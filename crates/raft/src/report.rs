@@ -2,17 +2,17 @@
 
 use crate::RaftNode;
 use crate::log_store;
-use crate::machine::{Reader, read_applied};
+use crate::machine::{AppliedStateReader, read_applied};
 use crate::network::target_of;
-use crate::node::Inner;
-use crate::transport::Target;
-use crate::wire::{Answer, Request};
-use conclave_core::entry::{Proposal, Stamp};
+use crate::node::RaftNodeState;
+use crate::transport::PeerTarget;
+use crate::wire::{PeerRequest, PeerResponse};
+use conclave_core::entry::{EntryTime, Proposal};
 use conclave_core::ids::MemberId;
 use conclave_core::outcome::Applied;
 use conclave_core::replica::{
-    Barrier, BoxFuture, LogBytes, Member, NodeReport, NodeRole, ProposeError, Replica, StateCopy,
-    StateRead, Unavailable,
+    Barrier, BoxFuture, EncodedLogEntry, Member, NodeReport, NodeRole, ProposeError, Replica,
+    StateRead, StateSnapshotFile, Unavailable,
 };
 use conclave_storage::SnapshotFile;
 use futures::future::join_all;
@@ -26,7 +26,7 @@ use std::time::Duration;
 /// Timeout for a peer's status report, on top of any time spent waiting for a log index.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 
-impl Inner {
+impl RaftNodeState {
     /// Builds this member's status report, waiting up to `timeout` for `at_index` to be applied.
     pub(crate) async fn report(&self, at_index: Option<u64>, timeout: Duration) -> NodeReport {
         if let Some(index) = at_index {
@@ -116,9 +116,9 @@ impl Inner {
         }
         let wait = if at_index.is_some() { timeout } else { timeout.min(REPORT_TIMEOUT) };
         let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
-        let request = Request::Report(at_index, wait_ms);
+        let request = PeerRequest::Report(at_index, wait_ms);
         match self.ask(member, request, wait + REPORT_TIMEOUT).await? {
-            Answer::Report(report) => Ok(*report),
+            PeerResponse::Report(report) => Ok(*report),
             other => Err(Unavailable::Unreachable(format!("{other:?}"))),
         }
     }
@@ -126,12 +126,12 @@ impl Inner {
     pub(crate) async fn ask(
         &self,
         member: &Member,
-        request: Request,
+        request: PeerRequest,
         timeout: Duration,
-    ) -> Result<Answer, Unavailable> {
+    ) -> Result<PeerResponse, Unavailable> {
         let transport = self.transport().ok_or(Unavailable::Stopping)?;
         let known = Some(member.member).filter(|id| *id != 0);
-        let to = Target { member: known, ..target_of(member.member, member) };
+        let to = PeerTarget { member: known, ..target_of(member.member, member) };
         let asked = transport.call(to, request, timeout);
         asked.await.map_err(|error| Unavailable::Unreachable(error.to_string()))
     }
@@ -139,7 +139,7 @@ impl Inner {
 
 impl RaftNode {
     /// Runs `work` on the Raft runtime, which owns the peer connections.
-    async fn at_home<T: Send + 'static>(
+    async fn on_raft_runtime<T: Send + 'static>(
         &self,
         work: impl Future<Output = Result<T, Unavailable>> + Send + 'static,
     ) -> Result<T, Unavailable> {
@@ -148,12 +148,12 @@ impl RaftNode {
 }
 
 /// A snapshot file of this member's state, with its last applied index.
-struct Copied {
+struct StateSnapshotCopy {
     index: u64,
     file: SnapshotFile,
 }
 
-impl StateCopy for Copied {
+impl StateSnapshotFile for StateSnapshotCopy {
     fn index(&self) -> u64 {
         self.index
     }
@@ -185,12 +185,12 @@ impl Replica for RaftNode {
         Box::pin(self.inner.barrier(timeout))
     }
 
-    fn time(&self) -> Stamp {
+    fn time(&self) -> EntryTime {
         self.inner.time_here()
     }
 
     fn state(&self) -> Box<dyn StateRead> {
-        Box::new(Reader(self.inner.applier.newest()))
+        Box::new(AppliedStateReader(self.inner.applier.newest()))
     }
 
     fn members(&self) -> Vec<Member> {
@@ -225,17 +225,21 @@ impl Replica for RaftNode {
             });
             Ok(join_all(asked).await)
         };
-        Box::pin(async move { self.at_home(work).await.unwrap_or_default() })
+        Box::pin(async move { self.on_raft_runtime(work).await.unwrap_or_default() })
     }
 
-    fn copy_state(&self) -> BoxFuture<'_, io::Result<Arc<dyn StateCopy>>> {
+    fn copy_state(&self) -> BoxFuture<'_, io::Result<Arc<dyn StateSnapshotFile>>> {
         Box::pin(async {
             let (index, file) = self.inner.machine.snapshots().copy().await?;
-            Ok(Arc::new(Copied { index, file }) as Arc<dyn StateCopy>)
+            Ok(Arc::new(StateSnapshotCopy { index, file }) as Arc<dyn StateSnapshotFile>)
         })
     }
 
-    fn entries_after(&self, index: u64, max_bytes: usize) -> BoxFuture<'_, Option<Vec<LogBytes>>> {
+    fn entries_after(
+        &self,
+        index: u64,
+        max_bytes: usize,
+    ) -> BoxFuture<'_, Option<Vec<EncodedLogEntry>>> {
         Box::pin(async move {
             let applied = read_applied(&self.inner.state.read()).ok()?.last?;
             if applied.index <= index {
@@ -263,11 +267,11 @@ impl Replica for RaftNode {
             let member = members.iter().find(|member| member.member == to.0);
             let member =
                 member.ok_or_else(|| Unavailable::Unreachable("it is not a member".to_owned()))?;
-            match inner.ask(member, Request::Seal(message), timeout).await? {
-                Answer::Seal(answer) => Ok(answer),
+            match inner.ask(member, PeerRequest::Seal(message), timeout).await? {
+                PeerResponse::Seal(answer) => Ok(answer),
                 other => Err(Unavailable::Unreachable(format!("{other:?}"))),
             }
         };
-        Box::pin(self.at_home(work))
+        Box::pin(self.on_raft_runtime(work))
     }
 }

@@ -1,8 +1,8 @@
 //! Audit records of the snapshots that this member sends.
 
-use crate::node::Inner;
+use crate::node::RaftNodeState;
 use crate::types::SnapshotMeta;
-use conclave_core::journal::{Operation, Use, UseJournal};
+use conclave_core::journal::{AuditJournal, JournalRecord, Operation};
 use conclave_core::seams::Clock;
 use conclave_storage::SnapshotFile;
 use std::sync::Arc;
@@ -10,13 +10,13 @@ use std::sync::Arc;
 /// Records outgoing snapshots in the node's audit journal of state copies.
 #[derive(Clone)]
 pub(crate) struct SnapshotAudit {
-    journal: Option<Arc<dyn UseJournal>>,
+    journal: Option<Arc<dyn AuditJournal>>,
     clock: Arc<dyn Clock>,
 }
 
-impl Inner {
+impl RaftNodeState {
     pub(crate) fn snapshot_audit(&self) -> SnapshotAudit {
-        let journal = self.seams.audit.uses.copies().map(|it| it.clone() as Arc<dyn UseJournal>);
+        let journal = self.seams.audit.uses.copies().map(|it| it.clone() as Arc<dyn AuditJournal>);
         SnapshotAudit { journal, clock: self.seams.clock.clone() }
     }
 }
@@ -27,8 +27,12 @@ impl SnapshotAudit {
     pub(crate) fn record(&self, node: u32, meta: &SnapshotMeta, file: &SnapshotFile) {
         let Some(journal) = &self.journal else { return };
         let index = meta.last_log_id.map_or(0, |id| id.index);
-        let mut copy =
-            Use::of_copy(Operation::SendSnapshot, self.clock.wall_ms(), index, file.len());
+        let mut copy = JournalRecord::of_copy(
+            Operation::SendSnapshot,
+            self.clock.wall_ms(),
+            index,
+            file.len(),
+        );
         copy.details.recipient = Some(node);
         if journal.append(&[copy]).is_err() {
             tracing::error!(

@@ -1,28 +1,30 @@
 //! Rejects entries and snapshots that no correct leader would send. openraft trusts peers and would crash on some.
 
-use crate::node::Inner;
-use crate::transport::NotAdmitted;
+use crate::node::RaftNodeState;
+use crate::transport::PeerRejection;
 use crate::types::{AppendRequest, LogId, Vote};
 use openraft::async_runtime::watch::WatchReceiver;
 
 /// The last log id that this member knows to be committed. No leader may overwrite entries up to it.
-pub(crate) struct Committed(Option<LogId>);
+pub(crate) struct CommittedLogId(Option<LogId>);
 
-impl Inner {
-    pub(crate) fn committed(&self) -> Committed {
-        Committed(self.raft.get().and_then(|raft| raft.metrics().borrow_watched().local_committed))
+impl RaftNodeState {
+    pub(crate) fn committed(&self) -> CommittedLogId {
+        CommittedLogId(
+            self.raft.get().and_then(|raft| raft.metrics().borrow_watched().local_committed),
+        )
     }
 }
 
-impl Committed {
+impl CommittedLogId {
     /// Checks that the request's entries are consecutive, and that each could have come from this leader.
-    pub(crate) fn check_entries(&self, append: &AppendRequest) -> Result<(), NotAdmitted> {
+    pub(crate) fn check_entries(&self, append: &AppendRequest) -> Result<(), PeerRejection> {
         let mut last = append.prev_log_id;
         self.check_last(&append.vote, last)?;
         for entry in &append.entries {
             let (id, next) = (entry.log_id, last.map_or(0, |last| last.index.saturating_add(1)));
             if id.index != next || Some(id) < last {
-                return Err(NotAdmitted("the entries do not follow each other".to_owned()));
+                return Err(PeerRejection("the entries do not follow each other".to_owned()));
             }
             self.check_last(&append.vote, Some(id))?;
             last = Some(id);
@@ -32,11 +34,11 @@ impl Committed {
 
     /// Checks that the leader with `vote` could have sent the entry or snapshot at `last`: its term must not exceed the
     /// leader's, and it must not overwrite a committed entry.
-    pub(crate) fn check_last(&self, vote: &Vote, last: Option<LogId>) -> Result<(), NotAdmitted> {
+    pub(crate) fn check_last(&self, vote: &Vote, last: Option<LogId>) -> Result<(), PeerRejection> {
         let Some(last) = last else { return Ok(()) };
         let replaces = |own: LogId| last > own && last.index <= own.index;
         if last.leader_id.term > vote.leader_id.term || self.0.is_some_and(replaces) {
-            return Err(NotAdmitted("there can be no such entry".to_owned()));
+            return Err(PeerRejection("there can be no such entry".to_owned()));
         }
         Ok(())
     }
@@ -63,7 +65,7 @@ mod tests {
                 .collect(),
             leader_commit: None,
         };
-        Committed(Some(id(2, 5))).check_entries(&append).is_ok()
+        CommittedLogId(Some(id(2, 5))).check_entries(&append).is_ok()
     }
 
     #[test]

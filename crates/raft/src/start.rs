@@ -1,9 +1,9 @@
 //! Runs a member on a dedicated thread. Raft and the peer connections share one single-threaded runtime, so that
 //! handling a message needs no cross-thread wakeup.
 
-use crate::config::{RaftConfig, Seams};
+use crate::config::{RaftConfig, RaftDependencies};
 use crate::grpc::{self, GrpcTransport, PeerTls};
-use crate::handler::PeerSide;
+use crate::handler::PeerRequestHandler;
 use crate::node::RaftNode;
 use crate::open::StartError;
 use std::io;
@@ -27,7 +27,7 @@ impl RunningNode {
     /// See [`StartError`]. Later failures stop the process through the fatal hook.
     pub fn start(
         config: RaftConfig,
-        seams: Seams,
+        seams: RaftDependencies,
         tls: PeerTls,
         listener: std::net::TcpListener,
     ) -> Result<RunningNode, StartError> {
@@ -62,7 +62,7 @@ impl RunningNode {
 
 async fn live(
     config: RaftConfig,
-    seams: Seams,
+    seams: RaftDependencies,
     tls: PeerTls,
     listener: std::net::TcpListener,
     opened: std::sync::mpsc::Sender<Result<RaftNode, StartError>>,
@@ -83,8 +83,8 @@ async fn live(
             return;
         }
     };
-    let handler = Arc::new(PeerSide(node.clone()));
-    let addresses = grpc::Addresses::default();
+    let handler = Arc::new(PeerRequestHandler(node.clone()));
+    let addresses = grpc::KnownPeerAddresses::default();
     let serving = grpc::serve(listener, tls.clone(), cluster, addresses.clone(), handler);
     node.run(GrpcTransport::new(&node, tls, addresses));
     let _ = opened.send(Ok(node.clone()));

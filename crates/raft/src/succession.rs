@@ -7,9 +7,9 @@
 
 use crate::machine::Raft;
 use crate::network::target_of;
-use crate::node::Inner;
+use crate::node::RaftNodeState;
 use crate::transport::TransportError;
-use crate::wire::Request;
+use crate::wire::PeerRequest;
 use openraft::raft::TransferLeaderRequest;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -24,9 +24,9 @@ const TURN: Duration = Duration::from_millis(150);
 /// Number of times that each voter campaigns before falling back to the normal election timeout.
 const CAMPAIGNS: u32 = 3;
 
-impl Inner {
+impl RaftNodeState {
     /// Called when the last append stream from `member` has closed. Starts a failover if that leader is dead.
-    pub(crate) async fn lost_streams_from(&self, member: u64) {
+    pub(crate) async fn on_append_streams_closed(&self, member: u64) {
         for _ in 0..TRIES {
             tokio::time::sleep(PAUSE).await;
             if self.append_streams.load(Ordering::Relaxed) > 0 || self.is_stopping() {
@@ -36,7 +36,8 @@ impl Inner {
                 return;
             };
             let Some(transport) = self.transport() else { return };
-            let asked = transport.call(target_of(member, &node), Request::Report(None, 0), TURN);
+            let asked =
+                transport.call(target_of(member, &node), PeerRequest::Report(None, 0), TURN);
             match asked.await {
                 Err(TransportError::Refused(_)) => return self.succeed(member).await,
                 // The leader is still alive.

@@ -1,28 +1,28 @@
 //! Raises an alarm when a peer misbehaves. The node cannot tell a fault from a compromise, so an operator has to
 //! investigate.
 
-use crate::node::Inner;
+use crate::node::RaftNodeState;
 use conclave_core::alarms::AlarmKind;
 use parking_lot::{Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::time::Instant;
 
 /// The `PeerSuspect` alarm is cleared this long after the last observed misbehaviour.
-const LASTS: Duration = Duration::from_secs(600);
+const ALARM_DURATION: Duration = Duration::from_secs(600);
 /// A leader that stays in office but leaves a request unanswered for this long is reported as suspect.
-const PATIENCE: Duration = Duration::from_secs(3);
+const UNRESPONSIVE_LEADER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The description and time of the most recently observed peer misbehaviour.
 #[derive(Default)]
-pub(crate) struct Suspicion(Mutex<Option<(String, Instant)>>);
+pub(crate) struct LastPeerMisbehaviour(Mutex<Option<(String, Instant)>>);
 
-impl Suspicion {
+impl LastPeerMisbehaviour {
     fn lock(&self) -> MutexGuard<'_, Option<(String, Instant)>> {
         self.0.lock()
     }
 }
 
-impl Inner {
+impl RaftNodeState {
     /// Raises the `PeerSuspect` alarm because `node` did `what`. Repeats of the same message are logged only once.
     pub(crate) fn suspects(&self, node: u32, what: impl std::fmt::Display) {
         let text = format!("node {node} {what}");
@@ -38,12 +38,12 @@ impl Inner {
     }
 
     /// Reports `leader` as suspect if it still leads and a request begun at `begun` has gone unanswered too long.
-    pub(crate) fn is_left_waiting(&self, leader: Option<u64>, begun: Instant) {
+    pub(crate) fn report_unresponsive_leader(&self, leader: Option<u64>, begun: Instant) {
         let own = self.member_id().0;
         if let Some((id, node)) = self.leader()
             && Some(id) == leader
             && id != own
-            && begun.elapsed() >= PATIENCE
+            && begun.elapsed() >= UNRESPONSIVE_LEADER_TIMEOUT
         {
             self.suspects(node.node_id, "leads, but does not answer requests");
         }
@@ -52,7 +52,7 @@ impl Inner {
     /// Clears the `PeerSuspect` alarm if no misbehaviour has been observed for a while.
     pub(crate) fn forget_suspicion(&self) {
         let mut last = self.suspicion.lock();
-        if last.as_ref().is_some_and(|(_, at)| at.elapsed() > LASTS) {
+        if last.as_ref().is_some_and(|(_, at)| at.elapsed() > ALARM_DURATION) {
             *last = None;
             self.seams.alarms.clear(AlarmKind::PeerSuspect);
         }

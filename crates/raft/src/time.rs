@@ -4,18 +4,18 @@
 //! The leader stamps entries with cluster time. Followers track it too, so that any of them can take over, and it is
 //! saved in the log metadata, so that a restarted process continues from where the previous one stopped.
 
-use crate::clocks::LEADER_ASKS;
+use crate::clocks::LEADER_POLL_INTERVAL;
 use crate::config::ClockRate;
-use crate::node::Inner;
-use crate::types::{LogEntry, Payload, io_error};
+use crate::node::RaftNodeState;
+use crate::types::{LogEntry, LogPayload, io_error};
 use conclave_core::alarms::CLOCK_DIFFERENCE;
-use conclave_core::codec::{self, Stored};
-use conclave_core::entry::Stamp;
+use conclave_core::codec::{self, Encodable};
+use conclave_core::entry::EntryTime;
 use conclave_core::features::WALL_CLOCKS;
 use conclave_core::limits::TIME_STEP_MS;
-use conclave_core::model::{HeldTime, MachineRecord};
+use conclave_core::model::{MachineRecord, UnconfirmedClockJump};
 use conclave_core::mutants::Mutant;
-use conclave_core::replica::{Barrier, KnownTime};
+use conclave_core::replica::{Barrier, ClusterTimeReport};
 use conclave_core::seams::Clock;
 use conclave_storage::{LogFile, MetaKey};
 use minicbor::{Decode, Encode};
@@ -26,19 +26,19 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 /// Number of consecutive polls that must show the majority's clocks far behind before the step back is accepted.
-const DOUBTS: u32 = 3;
+const POLLS_TO_ACCEPT_STEP_BACK: u32 = 3;
 /// How far a leader's timestamp may be ahead of this member's estimate, since their clock readings differ.
 const SLACK_MS: u64 = CLOCK_DIFFERENCE.as_millis() as u64;
 /// Minimum interval between extra clock polls triggered by a leader whose timestamps appear to be ahead.
-const ASKED_AGAIN_MS: u64 = 1_000;
+const MIN_REPOLL_INTERVAL_MS: u64 = 1_000;
 /// Log metadata key under which cluster time is saved.
 const TIME: MetaKey = MetaKey::new("time");
 
 /// The saved cluster time, from which a restarted process continues.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-struct Note {
+struct SavedClusterTime {
     #[n(0)]
-    known: KnownTime,
+    known: ClusterTimeReport,
     /// The monotonic clock reading that corresponds to the saved time.
     #[n(1)]
     elapsed_ms: u64,
@@ -47,16 +47,16 @@ struct Note {
     boot: Uuid,
 }
 
-impl Stored for Note {}
+impl Encodable for SavedClusterTime {}
 
 /// A member's local estimate of cluster time.
 #[derive(Debug, Default)]
-pub(crate) struct ClusterTime(Mutex<Known>);
+pub(crate) struct ClusterTime(Mutex<ClusterTimeState>);
 
 #[derive(Debug, Default)]
-struct Known {
+struct ClusterTimeState {
     /// The latest cluster time. Never decreases, so that an expired key stays expired after a leader change.
-    latest: Stamp,
+    latest: EntryTime,
     /// The latest cluster time that this node knew when its machine booted, or 0 if none.
     started_after_ms: u64,
     /// The monotonic clock reading at `latest`, or `None` if the time elapsed since then is unknown.
@@ -91,17 +91,23 @@ impl ClusterTime {
                 "the system does not say when it was started: after each restart of this node, cluster time may stay behind"
             );
         }
-        let note = log.meta(TIME).map(|bytes| codec::decode::<Note>(&bytes)).transpose();
+        let note =
+            log.meta(TIME).map(|bytes| codec::decode::<SavedClusterTime>(&bytes)).transpose();
         // This node, or its cluster, last ran a release that does not save cluster time.
         let is_first = newest_ms > 0 && machine.feature_level() < WALL_CLOCKS;
         let furthest_ms = i128::from(newest_ms) - i128::from(clock.elapsed_ms());
-        let mut known =
-            Known { started_after_ms: newest_ms, is_first, furthest_ms, ..Known::default() };
+        let mut known = ClusterTimeState {
+            started_after_ms: newest_ms,
+            is_first,
+            furthest_ms,
+            ..ClusterTimeState::default()
+        };
         if let Some(note) = note.map_err(io_error)? {
             known.latest = note.known.latest;
             let before_ms = note.known.started_after_ms;
             // On another reboot during an unconfirmed clock jump, keep the boot time that falls within the jump.
-            let was_off = |held: HeldTime| (held.last_ms..held.since_ms).contains(&before_ms);
+            let was_off =
+                |held: UnconfirmedClockJump| (held.last_ms..held.since_ms).contains(&before_ms);
             if Some(note.boot) == clock.boot() {
                 (known.since_ms, known.started_after_ms) = (Some(note.elapsed_ms), before_ms);
                 known.is_first = false;
@@ -119,15 +125,22 @@ impl ClusterTime {
         let known = self.known();
         if let (Some(elapsed_ms), Some(boot)) = (known.since_ms, clock.boot()) {
             let (latest, started_after_ms) = (known.latest, known.started_after_ms);
-            let known = KnownTime { latest, started_after_ms };
+            let known = ClusterTimeReport { latest, started_after_ms };
             // Ignore the error: a log write failure already stops the node.
-            let _ = log.note_meta(TIME, codec::encode(&Note { known, elapsed_ms, boot }));
+            let _ =
+                log.note_meta(TIME, codec::encode(&SavedClusterTime { known, elapsed_ms, boot }));
         }
     }
 
     /// Returns the current cluster time, or `None` until a majority's clocks have been polled. `newest` is the last
     /// applied entry's time. `has_keys` is whether any key has ever depended on cluster time.
-    fn now(&self, newest: Stamp, has_keys: bool, elapsed_ms: u64, rate: u32) -> Option<Stamp> {
+    fn now(
+        &self,
+        newest: EntryTime,
+        has_keys: bool,
+        elapsed_ms: u64,
+        rate: u32,
+    ) -> Option<EntryTime> {
         let mut known = self.known();
         if !has_keys {
             // Without keys, follow the wall clocks directly: a new cluster's clocks may still need correcting.
@@ -150,7 +163,7 @@ impl ClusterTime {
             known.ahead_ms.is_some_and(|before| ahead_ms < before - i128::from(TIME_STEP_MS));
         known.doubts = if is_back { known.doubts + 1 } else { 0 };
         // A single delayed response is not evidence that the clocks were set back.
-        if !is_back || known.doubts >= DOUBTS {
+        if !is_back || known.doubts >= POLLS_TO_ACCEPT_STEP_BACK {
             (known.ahead_ms, known.asked_ms) = (Some(ahead_ms), elapsed_ms);
         }
     }
@@ -192,24 +205,24 @@ impl ClusterTime {
     /// Returns whether the last clock poll is older than three of the leader's polling intervals.
     fn is_old(&self, elapsed_ms: u64) -> bool {
         let age_ms = elapsed_ms.saturating_sub(self.known().asked_ms);
-        u128::from(age_ms) > 3 * LEADER_ASKS.as_millis()
+        u128::from(age_ms) > 3 * LEADER_POLL_INTERVAL.as_millis()
     }
 
     /// Advances the latest known cluster time to `time`, which another member reported.
-    fn saw(&self, time: Stamp) {
+    fn saw(&self, time: EntryTime) {
         let mut known = self.known();
         // Skip until the first clock poll has counted the time elapsed since the saved reading.
         if known.ahead_ms.is_some() || known.since_ms.is_none() {
-            known.latest = Stamp { ahead_ms: None, ..known.latest.max(time) };
+            known.latest = EntryTime { ahead_ms: None, ..known.latest.max(time) };
         }
     }
 
-    fn known(&self) -> MutexGuard<'_, Known> {
+    fn known(&self) -> MutexGuard<'_, ClusterTimeState> {
         self.0.lock()
     }
 }
 
-impl Known {
+impl ClusterTimeState {
     /// Returns the wall-clock time that a majority of voters has reached, extrapolated to `elapsed_ms`.
     fn observed(&self, elapsed_ms: u64) -> Option<u64> {
         let observed = (self.ahead_ms? + i128::from(elapsed_ms)).max(0);
@@ -238,18 +251,18 @@ pub(crate) async fn newest_time(log: &LogFile, applied: Option<u64>, of_state_ms
     let stamp =
         |(_, bytes): (u64, Arc<[u8]>)| match crate::codec::decode::<LogEntry>(&bytes).ok()?.payload
         {
-            EntryPayload::Normal(Payload::Command(entry)) => Some(entry.stamp.unscaled_ms),
+            EntryPayload::Normal(LogPayload::Command(entry)) => Some(entry.stamp.unscaled_ms),
             _ => None,
         };
     let waiting = log.read(applied.map_or(0, |index| index + 1).., usize::MAX).await;
     waiting.into_iter().filter_map(stamp).fold(of_state_ms, u64::max)
 }
 
-impl Inner {
+impl RaftNodeState {
     /// Returns the cluster time used to stamp entries and evaluate deadlines, or `None` if it is not known yet.
     ///
     /// This is the only place where the development clock rate takes effect. The rate may change across restarts.
-    pub(crate) fn now(&self) -> Option<Stamp> {
+    pub(crate) fn now(&self) -> Option<EntryTime> {
         let (newest, rate) = (self.applier.newest(), self.config.clock_rate.number());
         let elapsed_ms = self.seams.clock.elapsed_ms();
         let mut now = self.time.now(newest.time(), newest.has_had_keys(), elapsed_ms, rate)?;
@@ -258,20 +271,20 @@ impl Inner {
             now = now.seen_at(now.rights_ms().max(now.unscaled_ms.saturating_add(held.ahead_ms)));
         }
         let has_all = newest.feature_level() >= WALL_CLOCKS;
-        Some(if has_all { now } else { Stamp { ahead_ms: None, ..now } })
+        Some(if has_all { now } else { EntryTime { ahead_ms: None, ..now } })
     }
 
     /// Returns cluster time or, if that is unknown, the last entry's time. For checks that are repeated later.
-    pub(crate) fn time_here(&self) -> Stamp {
+    pub(crate) fn time_here(&self) -> EntryTime {
         self.now().unwrap_or_else(|| self.applier.newest().time())
     }
 
     /// Returns whether no entry is stamped in the future, by the local clock or (as that may be slow) the majority's.
     /// Committing needs a majority, so a leader cannot advance time beyond most clocks. Before rejecting, polls the
     /// clocks again in case they have been corrected.
-    pub(crate) async fn have_come(&self, entries: &[LogEntry]) -> bool {
+    pub(crate) async fn timestamps_are_past(&self, entries: &[LogEntry]) -> bool {
         let stamps = entries.iter().filter_map(|entry| match &entry.payload {
-            EntryPayload::Normal(Payload::Command(command)) => {
+            EntryPayload::Normal(LogPayload::Command(command)) => {
                 Some((entry.log_id.index, command.stamp))
             }
             _ => None,
@@ -287,14 +300,14 @@ impl Inner {
             // This member has just joined and knows no voters whose clocks it could poll.
             return true;
         }
-        self.ask_clocks_again().await;
+        self.repoll_clocks().await;
         are_past()
     }
 
     /// Polls the clocks again before a timestamp is rejected, unless they were polled very recently.
-    async fn ask_clocks_again(&self) {
-        if !self.time.was_asked_within(self.seams.clock.elapsed_ms(), ASKED_AGAIN_MS) {
-            self.ask_clocks().await;
+    async fn repoll_clocks(&self) {
+        if !self.time.was_asked_within(self.seams.clock.elapsed_ms(), MIN_REPOLL_INTERVAL_MS) {
+            self.poll_clocks().await;
         }
     }
 
@@ -304,14 +317,14 @@ impl Inner {
         if self.saw_time(barrier.time) {
             return barrier;
         }
-        self.ask_clocks_again().await;
+        self.repoll_clocks().await;
         match self.saw_time(barrier.time) {
             true => barrier,
             false => Barrier { time: self.applier.newest().time(), ..barrier },
         }
     }
 
-    fn has_come(&self, stamp: Stamp) -> bool {
+    fn has_come(&self, stamp: EntryTime) -> bool {
         // `at_ms` may exceed `unscaled_ms` only with a development clock rate.
         let is_real = self.config.clock_rate == ClockRate::Real;
         stamp.rights_ms() <= self.latest_ms() && (!is_real || stamp.at_ms <= stamp.unscaled_ms)
@@ -323,7 +336,7 @@ impl Inner {
     }
 
     /// Adopts a cluster time reported by another member. Returns false, ignoring it, if it is in the future.
-    pub(crate) fn saw_time(&self, time: Stamp) -> bool {
+    pub(crate) fn saw_time(&self, time: EntryTime) -> bool {
         let _ = self.now();
         let has_come = self.has_come(time) || Mutant::AnyTimeCounts.active();
         if has_come {
@@ -333,11 +346,11 @@ impl Inner {
     }
 
     /// Returns this member's latest cluster time and boot time, for its status report.
-    pub(crate) fn known_time(&self) -> KnownTime {
+    pub(crate) fn known_time(&self) -> ClusterTimeReport {
         // Refresh the local time estimate too; the leader's poll triggers this every second.
         let (_, _) = (self.now(), self.latest_ms());
         let known = self.time.known();
-        KnownTime { latest: known.latest, started_after_ms: known.started_after_ms }
+        ClusterTimeReport { latest: known.latest, started_after_ms: known.started_after_ms }
     }
 }
 
@@ -351,7 +364,7 @@ mod tests {
     /// Cluster time at the start of each test.
     const START_MS: u64 = 1_800_000_000_000;
 
-    enum Step {
+    enum ClockTestStep {
         /// The majority's wall clocks are offset from true time by this many milliseconds.
         Observe(i64),
         /// This many milliseconds pass.
@@ -363,7 +376,7 @@ mod tests {
         /// The machine is powered off for this many milliseconds.
         Off(u64),
     }
-    use Step::{Observe, Off, Pass, Restart, See};
+    use ClockTestStep::{Observe, Off, Pass, Restart, See};
 
     /// Returns the machine record of a cluster at feature level `WALL_CLOCKS`.
     fn upgraded() -> MachineRecord {
@@ -371,22 +384,22 @@ mod tests {
     }
 
     /// Test fixture: one member's cluster time, log and manual clock. The wall clock shows the true time.
-    struct Trial {
+    struct ClusterTimeFixture {
         log: LogFile,
         clock: ManualClock,
-        newest: Stamp,
+        newest: EntryTime,
         time: ClusterTime,
     }
 
-    impl Trial {
-        fn new() -> Trial {
+    impl ClusterTimeFixture {
+        fn new() -> ClusterTimeFixture {
             let (disk, fatal) = (Arc::new(SimDisk::default()), FatalLog::default().hook());
             let log = LogFile::open(disk, &TaskSpawner, fatal, SMALL_LOG).unwrap();
             let clock = ManualClock::default();
             clock.set_wall_ms(START_MS);
-            let newest = Stamp::at(START_MS);
+            let newest = EntryTime::at(START_MS);
             let time = ClusterTime::open(&log, &clock, START_MS, &upgraded()).unwrap();
-            Trial { log, clock, newest, time }
+            ClusterTimeFixture { log, clock, newest, time }
         }
 
         /// Sets the majority's wall clocks to `moved_ms` away from the true time.
@@ -395,15 +408,15 @@ mod tests {
             self.time.known().ahead_ms = Some(ahead_ms + i128::from(moved_ms));
         }
 
-        fn now(&self) -> Option<Stamp> {
+        fn now(&self) -> Option<EntryTime> {
             self.time.now(self.newest, true, self.clock.elapsed_ms(), 1)
         }
 
-        fn step(&mut self, step: &Step) {
+        fn step(&mut self, step: &ClockTestStep) {
             match *step {
                 Observe(moved_ms) => self.observe(moved_ms),
                 Pass(ms) => self.clock.advance_ms(ms),
-                See(ms) => self.newest = Stamp::at(START_MS + ms),
+                See(ms) => self.newest = EntryTime::at(START_MS + ms),
                 Restart(ms) | Off(ms) => {
                     self.time.note(&self.log, &self.clock);
                     self.clock.advance_ms(ms);
@@ -421,8 +434,8 @@ mod tests {
     }
 
     /// How much cluster time has passed after these steps.
-    fn passed(steps: &[Step]) -> u64 {
-        let mut trial = Trial::new();
+    fn passed(steps: &[ClockTestStep]) -> u64 {
+        let mut trial = ClusterTimeFixture::new();
         trial.observe(0);
         trial.now();
         for step in steps {
@@ -435,7 +448,7 @@ mod tests {
     #[tokio::test]
     async fn a_majority_of_clocks_and_the_elapsed_clock_move_the_time() {
         let hour = HOUR as i64;
-        let cases: [(&str, &[Step], u64); 12] = [
+        let cases: [(&str, &[ClockTestStep], u64); 12] = [
             ("time passes between two samples", &[Pass(HOUR)], HOUR),
             ("all clocks ahead: no step", &[Observe(hour)], 0),
             ("it follows twice as fast", &[Observe(hour), Pass(HOUR / 2)], HOUR),
@@ -456,8 +469,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_machine_knows_since_when_it_runs() {
-        let mut trial = Trial::new();
-        let started = |trial: &Trial| trial.time.known().started_after_ms - START_MS;
+        let mut trial = ClusterTimeFixture::new();
+        let started = |trial: &ClusterTimeFixture| trial.time.known().started_after_ms - START_MS;
         trial.observe(0);
         trial.now();
         for (step, expected) in
@@ -471,21 +484,21 @@ mod tests {
 
     #[tokio::test]
     async fn a_release_that_noted_no_time_is_made_up_for() {
-        let mut trial = Trial::new();
+        let mut trial = ClusterTimeFixture::new();
         trial.time =
             ClusterTime::open(&trial.log, &trial.clock, START_MS, &MachineRecord::default())
                 .unwrap();
         trial.clock.advance_ms(WEEK);
         trial.observe(0);
-        assert_eq!(trial.now(), Some(Stamp::at(START_MS + WEEK)));
+        assert_eq!(trial.now(), Some(EntryTime::at(START_MS + WEEK)));
     }
 
     #[tokio::test]
     async fn nothing_is_held_before_there_are_keys() {
-        let trial = Trial::new();
+        let trial = ClusterTimeFixture::new();
         trial.observe(WEEK as i64);
         let now = trial.time.now(trial.newest, false, trial.clock.elapsed_ms(), 1);
-        assert_eq!(now, Some(Stamp::at(START_MS + WEEK)));
+        assert_eq!(now, Some(EntryTime::at(START_MS + WEEK)));
         assert!(trial.now().unwrap().is_held());
     }
 
@@ -504,7 +517,7 @@ mod tests {
     fn a_development_clock_rate_speeds_up_cluster_time_alone() {
         let time = ClusterTime::default();
         time.known().ahead_ms = Some(1_000_000);
-        let begun = Stamp { rate: 60, ..Stamp::at(1_000_000) };
+        let begun = EntryTime { rate: 60, ..EntryTime::at(1_000_000) };
         let first = time.now(begun, true, 0, 60).unwrap();
         let later = time.now(begun, true, HOUR, 60).unwrap();
         assert_eq!(later.at_ms - first.at_ms, 60 * HOUR);

@@ -1,7 +1,7 @@
-//! The network interface: `Transport` sends requests to peers and `Handler` serves theirs. The gRPC implementation is
+//! The network interface: `PeerTransport` sends requests to peers and `PeerHandler` serves theirs. The gRPC implementation is
 //! in `grpc`; the simulator has its own.
 
-use crate::wire::{Answer, Header, Request, SnapshotAnswer, SnapshotHead};
+use crate::wire::{InstallSnapshotResponse, PeerHeader, PeerRequest, PeerResponse, SnapshotHead};
 use conclave_core::replica::BoxFuture;
 use conclave_storage::SnapshotFile;
 use futures::stream::BoxStream;
@@ -9,7 +9,7 @@ use std::time::Duration;
 
 /// The identity and address of the peer that a request is sent to.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Target {
+pub struct PeerTarget {
     /// The peer's node id, which its certificate must name.
     pub node_id: u32,
     /// The peer's member id, if known.
@@ -33,40 +33,40 @@ pub enum TransportError {
 }
 
 /// Sends requests, log entries and snapshots to other members.
-pub trait Transport: Send + Sync + 'static {
+pub trait PeerTransport: Send + Sync + 'static {
     /// Sends a request and waits up to `timeout` for the response.
     fn call(
         &self,
-        to: Target,
-        request: Request,
+        to: PeerTarget,
+        request: PeerRequest,
         timeout: Duration,
-    ) -> BoxFuture<'static, Result<Answer, TransportError>>;
+    ) -> BoxFuture<'static, Result<PeerResponse, TransportError>>;
 
     /// Opens a pipelined stream of encoded append requests. Responses arrive in order; the stream fails if one is
     /// outstanding for longer than `idle`.
     fn append(
         &self,
-        to: Target,
+        to: PeerTarget,
         requests: BoxStream<'static, Vec<u8>>,
         idle: Duration,
-    ) -> BoxFuture<'static, Result<AppendAnswers, TransportError>>;
+    ) -> BoxFuture<'static, Result<AppendResponseStream, TransportError>>;
 
     /// Sends a snapshot; fails if there is no progress for `idle`.
     fn snapshot(
         &self,
-        to: Target,
+        to: PeerTarget,
         head: SnapshotHead,
         file: SnapshotFile,
         idle: Duration,
-    ) -> BoxFuture<'static, Result<SnapshotAnswer, TransportError>>;
+    ) -> BoxFuture<'static, Result<InstallSnapshotResponse, TransportError>>;
 }
 
 /// The stream of encoded responses to a stream of append requests.
-pub type AppendAnswers = BoxStream<'static, Result<Vec<u8>, TransportError>>;
+pub type AppendResponseStream = BoxStream<'static, Result<Vec<u8>, TransportError>>;
 
 /// The identity in the TLS certificate that a peer presented.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Shown {
+pub struct PeerCertIdentity {
     /// The node id that the certificate names.
     pub node_id: u32,
     /// SHA-256 of the certificate's public key.
@@ -75,15 +75,19 @@ pub struct Shown {
 
 /// Serves requests from peers. The transport has verified that the caller's certificate names the node in the header;
 /// the handler performs all other checks.
-pub trait Handler: Send + Sync + 'static {
+pub trait PeerHandler: Send + Sync + 'static {
     /// Returns whether the certificate is revoked or its node removed. Checked on every message.
-    fn refuses(&self, shown: &Shown) -> bool;
+    fn refuses(&self, shown: &PeerCertIdentity) -> bool;
 
     /// Handles a single request from a peer.
     ///
     /// # Errors
     /// The caller was rejected. The error gives the reason in one sentence.
-    fn call(&self, from: Header, request: Request) -> BoxFuture<'_, Result<Answer, NotAdmitted>>;
+    fn call(
+        &self,
+        from: PeerHeader,
+        request: PeerRequest,
+    ) -> BoxFuture<'_, Result<PeerResponse, PeerRejection>>;
 
     /// Handles a stream of encoded append requests, and returns the stream of encoded responses. A request that cannot
     /// be decoded ends the stream.
@@ -92,9 +96,9 @@ pub trait Handler: Send + Sync + 'static {
     /// The caller was rejected, or this node is still starting.
     fn append(
         &self,
-        from: Header,
+        from: PeerHeader,
         requests: BoxStream<'static, Vec<u8>>,
-    ) -> Result<BoxStream<'static, Result<Vec<u8>, NotAdmitted>>, NotAdmitted>;
+    ) -> Result<BoxStream<'static, Result<Vec<u8>, PeerRejection>>, PeerRejection>;
 
     /// Receives and installs a snapshot, given its header and the stream of its data chunks.
     ///
@@ -102,13 +106,13 @@ pub trait Handler: Send + Sync + 'static {
     /// The caller was rejected, this node is still starting, or the snapshot is incomplete or invalid.
     fn snapshot(
         &self,
-        from: Header,
+        from: PeerHeader,
         head: SnapshotHead,
-        chunks: BoxStream<'static, Result<Vec<u8>, NotAdmitted>>,
-    ) -> BoxFuture<'_, Result<SnapshotAnswer, NotAdmitted>>;
+        chunks: BoxStream<'static, Result<Vec<u8>, PeerRejection>>,
+    ) -> BoxFuture<'_, Result<InstallSnapshotResponse, PeerRejection>>;
 }
 
 /// The reason why a peer's request was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub struct NotAdmitted(pub String);
+pub struct PeerRejection(pub String);

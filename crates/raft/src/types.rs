@@ -1,6 +1,6 @@
 //! All of openraft's type parameters, and aliases for the resulting types.
 
-use crate::written::Written;
+use crate::written::EncodedEntry;
 use conclave_core::digest::StateDigest;
 use conclave_core::entry::Entry;
 use conclave_core::outcome::Applied;
@@ -12,19 +12,19 @@ use std::io;
 
 /// openraft's async runtime: tokio with a deterministic RNG. Jitter comes from the seed of the enclosing scope, so that
 /// simulations are reproducible.
-pub type Runtime =
+pub type SeededRuntime =
     openraft_rt::deterministic_rng::DeterministicRng<openraft_rt_tokio::TokioRuntime>;
 
 openraft::declare_raft_types!(
     /// openraft's type configuration. Allows one leader per term, as in the Raft paper.
     pub TypeConfig:
-        D = Payload,
+        D = LogPayload,
         R = Option<Applied>,
         NodeId = u64,
         Node = Member,
         Term = u64,
         LeaderId = leader_id_std::LeaderId<u64, u64>,
-        AsyncRuntime = Runtime,
+        AsyncRuntime = SeededRuntime,
 );
 
 /// A Raft log entry: a command, a membership change or a blank entry.
@@ -46,14 +46,14 @@ pub type AppendRequest = openraft::raft::AppendEntriesRequest<TypeConfig>;
 /// A Raft AppendEntries response.
 pub type AppendResponse = openraft::raft::AppendEntriesResponse<TypeConfig>;
 /// The response to one request of a pipelined AppendEntries stream.
-pub type StreamResult = openraft::raft::StreamAppendResult<TypeConfig>;
+pub type AppendStreamResult = openraft::raft::StreamAppendResult<TypeConfig>;
 
 /// The application data in a log entry. `Display` and `Debug` print only names, to keep contents out of logs.
 #[derive(Clone, PartialEq, Eq, Encode, Decode)]
-pub enum Payload {
+pub enum LogPayload {
     /// A command for the state machine.
     #[n(0)]
-    Command(#[n(0)] Written),
+    Command(#[n(0)] EncodedEntry),
     /// The state digest that a majority had after an earlier entry. Every replica compares it with its own digest at
     /// that index.
     #[n(1)]
@@ -67,31 +67,31 @@ pub enum Payload {
     },
 }
 
-impl Payload {
+impl LogPayload {
     /// Wraps a command, encoding it once so that storage and replication can reuse the bytes.
-    pub fn command(entry: Entry) -> Payload {
-        Payload::Command(Written::new(entry))
+    pub fn command(entry: Entry) -> LogPayload {
+        LogPayload::Command(EncodedEntry::new(entry))
     }
 
     /// Returns the approximate size of the payload in bytes.
     pub(crate) fn size(&self) -> usize {
         match self {
-            Payload::Command(command) => command.size(),
-            Payload::DigestCheck { .. } => size_of::<Payload>(),
+            LogPayload::Command(command) => command.size(),
+            LogPayload::DigestCheck { .. } => size_of::<LogPayload>(),
         }
     }
 }
 
-impl fmt::Display for Payload {
+impl fmt::Display for LogPayload {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Payload::Command(entry) => entry.proposal.command.fmt(f),
-            Payload::DigestCheck { index, .. } => write!(f, "DigestCheck({index})"),
+            LogPayload::Command(entry) => entry.proposal.command.fmt(f),
+            LogPayload::DigestCheck { index, .. } => write!(f, "DigestCheck({index})"),
         }
     }
 }
 
-impl fmt::Debug for Payload {
+impl fmt::Debug for LogPayload {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
     }

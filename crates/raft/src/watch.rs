@@ -1,14 +1,14 @@
 //! Supervises a running member: syncs and scrubs the state periodically, compares state digests across replicas,
 //! records the followers' progress for rollback detection, and stops the process if Raft stops unexpectedly.
 
-use crate::machine::{self, Arrived, Raft, mismatch};
-use crate::node::Inner;
-use crate::types::{Metrics, Payload};
+use crate::machine::{self, Raft, ReceivedSnapshot, mismatch};
+use crate::node::RaftNodeState;
+use crate::types::{LogPayload, Metrics};
 use crate::upgrade::raise_feature_level;
 use conclave_core::digest::StateDigest;
 use conclave_core::mutants::Mutant;
 use conclave_core::replica::NodeReport;
-use conclave_storage::Lost;
+use conclave_storage::DataLossKind;
 use futures::future::join_all;
 use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
@@ -35,7 +35,7 @@ const DIGEST_TIMEOUT: Duration = Duration::from_secs(2);
 const SCRUB_INTERVAL: Duration = Duration::from_secs(6 * 3_600);
 
 /// Runs the periodic syncs, scrubs, digest checks and feature level checks until the member stops.
-pub(crate) async fn watch_over(inner: Arc<Inner>, raft: Raft) {
+pub(crate) async fn supervise_member(inner: Arc<RaftNodeState>, raft: Raft) {
     // Wait on the data metrics: the full metrics are republished after every message, changed or not.
     let mut news = raft.data_metrics();
     let mut sync = tokio::time::interval(STATE_SYNC_INTERVAL);
@@ -54,7 +54,7 @@ pub(crate) async fn watch_over(inner: Arc<Inner>, raft: Raft) {
         tokio::select! {
             Ok(()) = doubted.changed() => {
                 let index = *doubted.borrow_and_update();
-                tokio::spawn(settle_doubt(inner.clone(), index.unwrap_or_default()));
+                tokio::spawn(verify_digest_mismatch(inner.clone(), index.unwrap_or_default()));
             }
             _ = sync.tick() => {
                 inner.applier.sync_soon();
@@ -92,7 +92,7 @@ pub(crate) async fn watch_over(inner: Arc<Inner>, raft: Raft) {
 }
 
 /// On the leader, starts a digest comparison if at least `after` entries were applied since the last one.
-fn check_digest(inner: &Arc<Inner>, raft: &Raft, checked: &mut u64, after: u64) {
+fn check_digest(inner: &Arc<RaftNodeState>, raft: &Raft, checked: &mut u64, after: u64) {
     let applied = inner.applied.borrow().unwrap_or(0);
     let leads = inner.server(|now| now.state == ServerState::Leader) == Some(true);
     if !leads || applied < checked.saturating_add(after) {
@@ -105,10 +105,10 @@ fn check_digest(inner: &Arc<Inner>, raft: &Raft, checked: &mut u64, after: u64) 
 
 /// Collects the voters' digests at `index`, and proposes a `DigestCheck` only if a majority agrees. A diverged replica
 /// is therefore the only one to stop, even if it is the leader.
-async fn compare_states(inner: Arc<Inner>, raft: Raft, index: u64) {
+async fn compare_states(inner: Arc<RaftNodeState>, raft: Raft, index: u64) {
     let Some(digest) = inner.digests.at(index) else { return };
-    if inner.ask_voters(index, digest).await == Comparison::Agreed {
-        let proposed = raft.client_write_ff(Payload::DigestCheck { index, digest }, None);
+    if inner.compare_digest_with_voters(index, digest).await == DigestComparison::Agreed {
+        let proposed = raft.client_write_ff(LogPayload::DigestCheck { index, digest }, None);
         if let Err(error) = proposed.await {
             tracing::debug!(%error, "a digest check was not proposed");
         }
@@ -117,16 +117,16 @@ async fn compare_states(inner: Arc<Inner>, raft: Raft, index: u64) {
 
 /// Verifies the leader's claim that this member's state has diverged. The leader could be lying, so this member polls
 /// the voters until a majority agrees on a digest.
-async fn settle_doubt(inner: Arc<Inner>, index: u64) {
+async fn verify_digest_mismatch(inner: Arc<RaftNodeState>, index: u64) {
     if Mutant::DigestsBelieved.active() {
-        return inner.seams.fatal.raise_lost(Lost::State, "the leader says so");
+        return inner.seams.fatal.raise_lost(DataLossKind::State, "the leader says so");
     }
     let Some(digest) = inner.digests.at(index) else { return };
     while !inner.is_stopping() {
-        match inner.ask_voters(index, digest).await {
-            Comparison::TooFew => tokio::time::sleep(DIGEST_TIMEOUT).await,
-            Comparison::Differs(_) => return,
-            Comparison::Agreed => {
+        match inner.compare_digest_with_voters(index, digest).await {
+            DigestComparison::TooFew => tokio::time::sleep(DIGEST_TIMEOUT).await,
+            DigestComparison::Differs(_) => return,
+            DigestComparison::Agreed => {
                 let Some((_, leader)) = inner.leader() else { return };
                 let what = "leads, and calls a state wrong that most nodes have";
                 return inner.suspects(leader.node_id, what);
@@ -135,11 +135,11 @@ async fn settle_doubt(inner: Arc<Inner>, index: u64) {
     }
 }
 
-impl Inner {
+impl RaftNodeState {
     /// Checks a received snapshot against the other voters, since the sender could have forged it. No voter may have a
     /// different digest at its index, a majority must be able to have that entry, and if any voters respond, one must
     /// know that it is committed (a malicious leader could replicate the entry but withhold the commit).
-    pub(crate) async fn is_known(&self, arrived: &Arrived, sender: u32) -> bool {
+    pub(crate) async fn is_known(&self, arrived: &ReceivedSnapshot, sender: u32) -> bool {
         let Some(index) = arrived.meta.last_log_id.map(|id| id.index) else { return true };
         let own = self.member_id().0;
         let voters: Vec<_> = self.members().into_iter().filter(|member| member.voter).collect();
@@ -169,15 +169,19 @@ impl Inner {
 
     /// Compares `digest`, this member's digest at `index`, with those of the voters. Stops this member if a majority
     /// agrees on a different one.
-    async fn ask_voters(&self, index: u64, digest: StateDigest) -> Comparison {
+    async fn compare_digest_with_voters(
+        &self,
+        index: u64,
+        digest: StateDigest,
+    ) -> DigestComparison {
         let voters: Vec<_> = self.members().into_iter().filter(|member| member.voter).collect();
         let asked = voters.iter().map(|member| self.report_of(member, Some(index), DIGEST_TIMEOUT));
         let answers: Vec<String> =
             join_all(asked).await.into_iter().flatten().filter_map(|r| r.state_digest).collect();
         let found = compare(&digest.to_string(), &answers, voters.len());
-        if let Comparison::Differs(agreed) = &found {
+        if let DigestComparison::Differs(agreed) = &found {
             let what = mismatch(index, &digest.to_string(), agreed);
-            self.seams.fatal.raise_lost(Lost::State, &what);
+            self.seams.fatal.raise_lost(DataLossKind::State, &what);
         }
         found
     }
@@ -185,7 +189,7 @@ impl Inner {
 
 /// The result of comparing this member's state digest with those of the voters.
 #[derive(Debug, PartialEq, Eq)]
-enum Comparison {
+enum DigestComparison {
     /// A majority of the voters has the same digest.
     Agreed,
     /// A majority of the voters agrees on this different digest.
@@ -195,17 +199,17 @@ enum Comparison {
 }
 
 /// Compares `own` with the digest, if any, that a majority reported. `answers` includes this member's own.
-fn compare(own: &str, answers: &[String], voters: usize) -> Comparison {
+fn compare(own: &str, answers: &[String], voters: usize) -> DigestComparison {
     let count = |digest: &str| answers.iter().filter(|answer| *answer == digest).count();
     match answers.iter().find(|answer| count(answer) * 2 > voters) {
-        Some(agreed) if agreed == own => Comparison::Agreed,
-        Some(agreed) => Comparison::Differs(agreed.clone()),
-        None => Comparison::TooFew,
+        Some(agreed) if agreed == own => DigestComparison::Agreed,
+        Some(agreed) => DigestComparison::Differs(agreed.clone()),
+        None => DigestComparison::TooFew,
     }
 }
 
 /// Returns whether Raft has stopped. Unless the member is shutting down, that also stops the process.
-fn has_stopped(inner: &Inner, now: &Metrics, gone: bool) -> bool {
+fn has_stopped(inner: &RaftNodeState, now: &Metrics, gone: bool) -> bool {
     let why = match &now.running_state {
         Err(error) => format!("consensus has stopped: {error}"),
         Ok(()) if gone => "the consensus task has ended".to_owned(),
@@ -223,17 +227,17 @@ mod tests {
 
     #[test]
     fn only_a_majority_says_what_is_right() {
-        let differs = Comparison::Differs("b".to_owned());
+        let differs = DigestComparison::Differs("b".to_owned());
         for (answers, voters, expected) in [
-            ("a", 1, Comparison::Agreed),
-            ("aaa", 3, Comparison::Agreed),
-            ("aab", 3, Comparison::Agreed),
+            ("a", 1, DigestComparison::Agreed),
+            ("aaa", 3, DigestComparison::Agreed),
+            ("aab", 3, DigestComparison::Agreed),
             ("abb", 3, differs),
-            ("ab", 3, Comparison::TooFew),
-            ("a", 3, Comparison::TooFew),
-            ("abc", 3, Comparison::TooFew),
-            ("aabb", 5, Comparison::TooFew),
-            ("aabbb", 5, Comparison::Differs("b".to_owned())),
+            ("ab", 3, DigestComparison::TooFew),
+            ("a", 3, DigestComparison::TooFew),
+            ("abc", 3, DigestComparison::TooFew),
+            ("aabb", 5, DigestComparison::TooFew),
+            ("aabbb", 5, DigestComparison::Differs("b".to_owned())),
         ] {
             let digests: Vec<String> = answers.chars().map(String::from).collect();
             assert_eq!(compare("a", &digests, voters), expected, "{answers} of {voters}");

@@ -1,10 +1,10 @@
 //! The messages exchanged between members. They are encoded with [`conclave_core::codec`], so each carries a format
 //! byte; [`PROTOCOL`] versions their meaning.
 
-use crate::codec::{AppendForm, VoteForm};
+use crate::codec::{AppendRequestForm, VoteForm};
 use crate::types::{AppendRequest, AppendResponse, LogId, SnapshotMeta, TypeConfig, Vote};
 use conclave_core::audit::AuditRecord;
-use conclave_core::codec::{self, Stored};
+use conclave_core::codec::{self, Encodable};
 use conclave_core::entry::Proposal;
 use conclave_core::outcome::Applied;
 use conclave_core::replica::{Barrier, Member, NodeReport};
@@ -23,7 +23,7 @@ pub const MAX_FRAME_BYTES: usize = 16 * 1024 * 1024;
 
 /// Identifies the sender and addressee of a peer request. Checked against the sender's certificate first.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Header {
+pub struct PeerHeader {
     /// [`PROTOCOL`] of the caller.
     #[n(0)]
     pub protocol: u32,
@@ -50,11 +50,11 @@ pub struct Header {
     pub to: Option<u64>,
 }
 
-impl Stored for Header {}
+impl Encodable for PeerHeader {}
 
 /// Extracts the term and the leader's member id from an encoded append request.
 pub fn leadership(append: &[u8]) -> Option<(u64, u64)> {
-    let mut fields = minicbor::Decoder::new(codec::body::<AppendForm>(append).ok()?);
+    let mut fields = minicbor::Decoder::new(codec::body::<AppendRequestForm>(append).ok()?);
     fields.array().ok()?;
     // The vote is the first field; the entries, which may be long, need not be read.
     let vote: VoteForm = fields.decode().ok()?;
@@ -63,7 +63,7 @@ pub fn leadership(append: &[u8]) -> Option<(u64, u64)> {
 
 /// A term and its leader or, when it represents a vote, the candidate voted for in that term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Leadership {
+pub struct LeaderTerm {
     /// The Raft term.
     #[n(0)]
     pub term: u64,
@@ -72,24 +72,24 @@ pub struct Leadership {
     pub leader: u64,
 }
 
-impl Leadership {
-    pub(crate) fn of(vote: &Vote) -> Leadership {
-        Leadership { term: vote.leader_id.term, leader: vote.leader_id.voted_for }
+impl LeaderTerm {
+    pub(crate) fn of(vote: &Vote) -> LeaderTerm {
+        LeaderTerm { term: vote.leader_id.term, leader: vote.leader_id.voted_for }
     }
 
     /// Returns whether the vote `newest` may have helped elect another leader: it is for a later term, or for another
     /// candidate in the same term.
-    pub fn is_surpassed(self, newest: Option<Leadership>) -> bool {
+    pub fn is_surpassed(self, newest: Option<LeaderTerm>) -> bool {
         newest.is_some_and(|newest| newest.term >= self.term && newest != self)
     }
 }
 
 /// A request from one member to another.
 #[derive(Clone, Debug, Encode, Decode)]
-pub enum Request {
+pub enum PeerRequest {
     /// Introduces the caller, and requests the callee's identity and what it has recorded about the caller.
     #[n(0)]
-    Hello(#[n(0)] Introduction),
+    Hello(#[n(0)] PeerIntroduction),
     /// A single Raft AppendEntries request, sent outside of an append stream.
     #[n(1)]
     Append(#[cbor(n(0), with = "crate::codec::foreign")] AppendRequest),
@@ -104,10 +104,10 @@ pub enum Request {
     TransferLeader(#[cbor(n(0), with = "crate::codec::foreign")] TransferLeaderRequest<TypeConfig>),
     /// Requests a fresh read index. Carries the caller's latest vote, which doubles as its leadership confirmation.
     #[n(5)]
-    ReadIndex(#[n(0)] Option<Leadership>),
+    ReadIndex(#[n(0)] Option<LeaderTerm>),
     /// Requests confirmation that the callee has granted no vote that supersedes this leadership.
     #[n(6)]
-    Confirm(#[n(0)] Leadership),
+    Confirm(#[n(0)] LeaderTerm),
     /// Forwards a proposal to the leader.
     #[n(7)]
     Propose(#[n(0)] Box<Proposal>),
@@ -118,7 +118,7 @@ pub enum Request {
     /// A message of the seal protocol.
     #[n(9)]
     Seal(#[cbor(n(0), with = "minicbor::bytes")] Vec<u8>),
-    /// Requests a snapshot because the caller lost its state. [`Answer::Confirmed`] means that one will be sent.
+    /// Requests a snapshot because the caller lost its state. [`PeerResponse::Confirmed`] means that one will be sent.
     #[n(10)]
     SendState,
     /// Requests control-plane audit records from the callee's files, starting at this sequence number.
@@ -126,66 +126,66 @@ pub enum Request {
     Changes(#[n(0)] u64),
 }
 
-impl Stored for Request {}
+impl Encodable for PeerRequest {}
 
 /// A request with its header, as sent on a direct connection, which has no gRPC metadata to carry the header.
 #[derive(Clone, Debug, Encode, Decode)]
-pub struct Question {
+pub struct DirectRequest {
     /// Identifies the sender and the addressee.
     #[n(0)]
-    pub header: Header,
+    pub header: PeerHeader,
     /// The request itself.
     #[n(1)]
-    pub request: Request,
+    pub request: PeerRequest,
 }
 
-impl Stored for Question {}
+impl Encodable for DirectRequest {}
 
 /// A member's response to a peer request. The variant corresponds to that of the request.
 #[derive(Clone, Debug, Encode, Decode)]
-pub enum Answer {
-    /// Response to [`Request::Hello`].
+pub enum PeerResponse {
+    /// Response to [`PeerRequest::Hello`].
     #[n(0)]
-    Hello(#[n(0)] Box<HelloAnswer>),
-    /// Response to [`Request::Append`].
+    Hello(#[n(0)] Box<HelloResponse>),
+    /// Response to [`PeerRequest::Append`].
     #[n(1)]
     Append(#[cbor(n(0), with = "crate::codec::foreign")] AppendResponse),
-    /// Response to [`Request::Vote`] and [`Request::PreVote`].
+    /// Response to [`PeerRequest::Vote`] and [`PeerRequest::PreVote`].
     #[n(2)]
     Vote(#[cbor(n(0), with = "crate::codec::foreign")] VoteResponse<TypeConfig>),
-    /// Response to [`Request::TransferLeader`].
+    /// Response to [`PeerRequest::TransferLeader`].
     #[n(3)]
     TransferLeader(
         #[cbor(n(0), with = "crate::codec::foreign")] TransferLeaderResponse<TypeConfig>,
     ),
-    /// Response to [`Request::ReadIndex`].
+    /// Response to [`PeerRequest::ReadIndex`].
     #[n(4)]
     ReadIndex(#[n(0)] Barrier),
-    /// Response to [`Request::Confirm`] and `Request::SendState`.
+    /// Response to [`PeerRequest::Confirm`] and `PeerRequest::SendState`.
     #[n(5)]
     Confirmed(#[n(0)] bool),
-    /// Response to [`Request::Propose`].
+    /// Response to [`PeerRequest::Propose`].
     #[n(6)]
-    Proposed(#[n(0)] Proposed),
-    /// Response to [`Request::Report`].
+    Proposed(#[n(0)] ProposalOutcome),
+    /// Response to [`PeerRequest::Report`].
     #[n(7)]
     Report(#[n(0)] Box<NodeReport>),
-    /// Response to [`Request::Seal`].
+    /// Response to [`PeerRequest::Seal`].
     #[n(8)]
     Seal(#[cbor(n(0), with = "minicbor::bytes")] Vec<u8>),
     /// The callee cannot serve the request now: it is starting, stopping, busy or not the leader.
     #[n(9)]
     NotNow(#[n(0)] String),
-    /// Response to [`Request::Changes`].
+    /// Response to [`PeerRequest::Changes`].
     #[n(10)]
     Changes(#[n(0)] Vec<AuditRecord>),
 }
 
-impl Stored for Answer {}
+impl Encodable for PeerResponse {}
 
 /// The outcome of one attempt to propose a command, locally or by forwarding it to the leader.
 #[derive(Clone, Debug, Encode, Decode)]
-pub enum Proposed {
+pub enum ProposalOutcome {
     /// The proposal was committed and applied.
     #[n(0)]
     Applied(#[n(0)] Applied),
@@ -199,13 +199,13 @@ pub enum Proposed {
 
 /// The identity and Raft progress that a node presents to its peers before it starts Raft.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Introduction {
+pub struct PeerIntroduction {
     /// The sender's member id, node id, addresses and key.
     #[n(0)]
     pub member: Member,
     /// The sender's stored vote and last log id.
     #[n(1)]
-    pub knowledge: Knowledge,
+    pub knowledge: RaftProgress,
     /// The join token secret, for a node that the cluster does not know yet.
     #[n(2)]
     pub secret: Option<JoinSecret>,
@@ -224,9 +224,9 @@ impl std::fmt::Debug for JoinSecret {
     }
 }
 
-/// Response to [`Request::Hello`].
+/// Response to [`PeerRequest::Hello`].
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct HelloAnswer {
+pub struct HelloResponse {
     /// The identity of the responding node.
     #[n(0)]
     pub member: Member,
@@ -241,13 +241,13 @@ pub struct HelloAnswer {
     pub knows_caller: bool,
     /// The highest incarnation, vote and log position that the responder has seen from the caller.
     #[n(4)]
-    pub seen: Option<Seen>,
+    pub seen: Option<ObservedPeerProgress>,
     /// The members according to the responder's latest log entry, or `None` if it has not started Raft yet.
     #[n(5)]
     pub members: Option<Vec<Member>>,
 }
 
-impl HelloAnswer {
+impl HelloResponse {
     /// Returns the voters' member ids, or `None` if the responder has not started Raft yet.
     pub fn voters(&self) -> Option<BTreeSet<u64>> {
         let voters = self.members.as_ref()?.iter().filter(|member| member.voter);
@@ -257,7 +257,7 @@ impl HelloAnswer {
 
 /// The highest incarnation, vote and log position observed from a member, used to detect a rollback.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub struct Seen {
+pub struct ObservedPeerProgress {
     /// The member's highest observed incarnation number.
     #[n(0)]
     pub incarnation: u64,
@@ -266,10 +266,10 @@ pub struct Seen {
     pub start: u64,
     /// The member's highest observed vote and log position.
     #[n(2)]
-    pub knowledge: Knowledge,
+    pub knowledge: RaftProgress,
 }
 
-impl Seen {
+impl ObservedPeerProgress {
     /// Returns whether a start with this `incarnation` and `start` number is older than the observed one or conflicts
     /// with it, which indicates an old copy of the data directory.
     pub fn outdates(&self, incarnation: u64, start: u64) -> bool {
@@ -281,7 +281,7 @@ impl Seen {
 /// A member's Raft progress, ordered by vote and then by last log id. It never decreases, so an old copy of a data
 /// directory compares lower than what its peers have seen.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
-pub struct Knowledge {
+pub struct RaftProgress {
     #[n(0)]
     term: u64,
     #[n(1)]
@@ -290,22 +290,22 @@ pub struct Knowledge {
     last_log: Option<(u64, u64)>,
 }
 
-impl Knowledge {
+impl RaftProgress {
     /// Builds the progress from a member's stored vote and last log id.
-    pub fn new(vote: Option<Vote>, last: Option<LogId>) -> Knowledge {
+    pub fn new(vote: Option<Vote>, last: Option<LogId>) -> RaftProgress {
         let last_log = last.map(|id| (id.committed_leader_id().term, id.index));
         match vote {
             Some(vote) => {
-                Knowledge { term: vote.leader_id.term, committed: vote.committed, last_log }
+                RaftProgress { term: vote.leader_id.term, committed: vote.committed, last_log }
             }
-            None => Knowledge { term: 0, committed: false, last_log },
+            None => RaftProgress { term: 0, committed: false, last_log },
         }
     }
 
     /// Drops the log position and keeps the vote. A starting member may hold entries that a leader will truncate; only
     /// entries that it has acknowledged under a vote are sure to stay.
-    pub fn vote_only(self) -> Knowledge {
-        Knowledge { last_log: None, ..self }
+    pub fn vote_only(self) -> RaftProgress {
+        RaftProgress { last_log: None, ..self }
     }
 }
 
@@ -320,7 +320,7 @@ pub struct SnapshotHead {
     pub meta: SnapshotMeta,
 }
 
-impl Stored for SnapshotHead {}
+impl Encodable for SnapshotHead {}
 
 /// The response to a snapshot transfer.
-pub type SnapshotAnswer = SnapshotResponse<TypeConfig>;
+pub type InstallSnapshotResponse = SnapshotResponse<TypeConfig>;

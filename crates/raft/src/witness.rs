@@ -5,8 +5,8 @@
 //! peer, and reports them to that peer when it starts.
 
 use crate::types::{Metrics, Vote, io_error};
-use crate::wire::{Knowledge, Seen};
-use conclave_core::codec::{self, Stored};
+use crate::wire::{ObservedPeerProgress, RaftProgress};
+use conclave_core::codec::{self, Encodable};
 use conclave_storage::{LogFile, MetaKey};
 use minicbor::{Decode, Encode};
 use parking_lot::Mutex;
@@ -21,36 +21,37 @@ const NOTED: MetaKey = MetaKey::new("seen-noted");
 /// The highest progress observed from each peer, by member id.
 #[derive(Default, Encode, Decode)]
 #[cbor(transparent)]
-struct Everybody(#[n(0)] BTreeMap<u64, Seen>);
+struct PeerProgressTable(#[n(0)] BTreeMap<u64, ObservedPeerProgress>);
 
-impl Stored for Everybody {}
+impl Encodable for PeerProgressTable {}
 
-fn stored(log: &LogFile, key: MetaKey) -> io::Result<Everybody> {
-    log.meta(key).map_or_else(|| Ok(Everybody::default()), |b| codec::decode(&b).map_err(io_error))
+fn stored(log: &LogFile, key: MetaKey) -> io::Result<PeerProgressTable> {
+    log.meta(key)
+        .map_or_else(|| Ok(PeerProgressTable::default()), |b| codec::decode(&b).map_err(io_error))
 }
 
 /// Remembers each peer's highest incarnation, vote and log position, to detect a rolled-back data directory.
-pub struct Witness {
+pub struct RollbackDetector {
     log: LogFile,
-    seen: Mutex<Everybody>,
+    seen: Mutex<PeerProgressTable>,
 }
 
-impl Witness {
+impl RollbackDetector {
     /// Loads the peers' recorded progress from the log metadata.
     ///
     /// # Errors
     /// The record cannot be decoded.
-    pub fn open(log: LogFile) -> io::Result<Witness> {
+    pub fn open(log: LogFile) -> io::Result<RollbackDetector> {
         let mut seen = stored(&log, SEEN)?;
         for (member, noted) in stored(&log, NOTED)?.0 {
-            let entry: &mut Seen = seen.0.entry(member).or_default();
+            let entry: &mut ObservedPeerProgress = seen.0.entry(member).or_default();
             entry.knowledge = entry.knowledge.max(noted.knowledge);
         }
-        Ok(Witness { log, seen: Mutex::new(seen) })
+        Ok(RollbackDetector { log, seen: Mutex::new(seen) })
     }
 
     /// Returns the highest progress observed from `member`.
-    pub fn of(&self, member: u64) -> Option<Seen> {
+    pub fn of(&self, member: u64) -> Option<ObservedPeerProgress> {
         self.lock().0.get(&member).copied()
     }
 
@@ -62,7 +63,7 @@ impl Witness {
         &self,
         member: u64,
         (incarnation, start): (u64, u64),
-        knowledge: Knowledge,
+        knowledge: RaftProgress,
     ) -> io::Result<()> {
         let bytes = {
             let mut seen = self.lock();
@@ -78,7 +79,7 @@ impl Witness {
 
     /// Records the vote in a member's response, which the member persisted before responding.
     pub fn saw_vote(&self, member: u64, vote: &Vote) {
-        self.raise(member, Knowledge::new(Some(*vote), None));
+        self.raise(member, RaftProgress::new(Some(*vote), None));
     }
 
     /// On the leader, records each follower's matched log id. A follower is credited with the leader's vote only once
@@ -86,7 +87,7 @@ impl Witness {
     pub fn saw_metrics(&self, metrics: &Metrics) {
         for (member, matched) in metrics.replication.iter().flatten() {
             if let Some(matched) = matched {
-                self.raise(*member, Knowledge::new(Some(metrics.vote), Some(*matched)));
+                self.raise(*member, RaftProgress::new(Some(metrics.vote), Some(*matched)));
             }
         }
     }
@@ -96,7 +97,7 @@ impl Witness {
         self.lock().0.remove(&member);
     }
 
-    fn raise(&self, member: u64, knowledge: Knowledge) {
+    fn raise(&self, member: u64, knowledge: RaftProgress) {
         let mut seen = self.lock();
         let entry = seen.0.entry(member).or_default();
         if knowledge > entry.knowledge {
@@ -106,7 +107,7 @@ impl Witness {
         }
     }
 
-    fn lock(&self) -> parking_lot::MutexGuard<'_, Everybody> {
+    fn lock(&self) -> parking_lot::MutexGuard<'_, PeerProgressTable> {
         self.seen.lock()
     }
 }

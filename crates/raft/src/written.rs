@@ -13,18 +13,18 @@ const USUAL_BYTES: usize = 768;
 
 /// An immutable command together with its encoded bytes. Clones share the same allocation.
 #[derive(Clone)]
-pub struct Written(Arc<Parts>);
+pub struct EncodedEntry(Arc<EntryWithBytes>);
 
-struct Parts {
+struct EntryWithBytes {
     entry: Entry,
     bytes: Vec<u8>,
 }
 
-impl Written {
+impl EncodedEntry {
     /// Encodes the entry once and caches the bytes.
-    pub fn new(entry: Entry) -> Written {
+    pub fn new(entry: Entry) -> EncodedEntry {
         let bytes = codec::append(&entry, Vec::with_capacity(USUAL_BYTES));
-        Written(Arc::new(Parts { entry, bytes }))
+        EncodedEntry(Arc::new(EntryWithBytes { entry, bytes }))
     }
 
     /// Returns the encoded size in bytes.
@@ -33,7 +33,7 @@ impl Written {
     }
 }
 
-impl Deref for Written {
+impl Deref for EncodedEntry {
     type Target = Entry;
 
     fn deref(&self) -> &Entry {
@@ -41,15 +41,15 @@ impl Deref for Written {
     }
 }
 
-impl PartialEq for Written {
-    fn eq(&self, other: &Written) -> bool {
+impl PartialEq for EncodedEntry {
+    fn eq(&self, other: &EncodedEntry) -> bool {
         self.0.bytes == other.0.bytes
     }
 }
 
-impl Eq for Written {}
+impl Eq for EncodedEntry {}
 
-impl<C> Encode<C> for Written {
+impl<C> Encode<C> for EncodedEntry {
     fn encode<W: Write>(
         &self,
         to: &mut Encoder<W>,
@@ -59,13 +59,16 @@ impl<C> Encode<C> for Written {
     }
 }
 
-impl<'b, C> Decode<'b, C> for Written {
+impl<'b, C> Decode<'b, C> for EncodedEntry {
     /// Rejects entries with fields or variants from a later release. Skipping them would make this member diverge from
     /// the others, so it makes no progress until it is upgraded.
-    fn decode(from: &mut Decoder<'b>, ctx: &mut C) -> Result<Written, minicbor::decode::Error> {
+    fn decode(
+        from: &mut Decoder<'b>,
+        ctx: &mut C,
+    ) -> Result<EncodedEntry, minicbor::decode::Error> {
         let begins = from.position();
         let entry = Entry::decode(from, ctx)?;
-        let written = Written::new(entry);
+        let written = EncodedEntry::new(entry);
         if from.input()[begins..from.position()] != written.0.bytes {
             let why = "an entry has something that this release does not know: upgrade this node";
             return Err(minicbor::decode::Error::message(why));

@@ -13,14 +13,14 @@ use std::ffi::{c_int, c_void};
 /// An allocator wrapper that zeroes each block before `A` frees it. The default `realloc` always moves the block, so
 /// the old copy is zeroed too.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Wiping<A>(
+pub struct ZeroizingAllocator<A>(
     /// The underlying allocator.
     pub A,
 );
 
 // SAFETY: every call is forwarded unchanged to `A`, which upholds the `GlobalAlloc` contract. A block is only written
 // within its layout, and before it is returned to `A`.
-unsafe impl<A: GlobalAlloc> GlobalAlloc for Wiping<A> {
+unsafe impl<A: GlobalAlloc> GlobalAlloc for ZeroizingAllocator<A> {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         // SAFETY: the caller's guarantees about `layout` also hold for the inner allocator.
         unsafe { self.0.alloc(layout) }
@@ -45,7 +45,7 @@ unsafe impl<A: GlobalAlloc> GlobalAlloc for Wiping<A> {
 
 /// Returns the memory that this thread has freed to the OS immediately. Otherwise the allocator only does so during
 /// later allocations.
-pub fn give_back() {
+pub fn release_free_memory() {
     mimalloc::collect(true);
 }
 
@@ -75,14 +75,14 @@ mod tests {
 
     /// A test allocator that counts freed blocks, and those among them that were not zeroed.
     #[derive(Default)]
-    struct Inspecting {
+    struct InspectingAllocator {
         freed: AtomicUsize,
         not_wiped: AtomicUsize,
     }
 
     // SAFETY: every call is forwarded to `System`. A block is only read before it is freed, and the tests initialise
     // each block completely before freeing it.
-    unsafe impl GlobalAlloc for Inspecting {
+    unsafe impl GlobalAlloc for InspectingAllocator {
         unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
             // SAFETY: the caller's arguments are forwarded unchanged to `System`.
             unsafe { System.alloc(layout) }
@@ -102,7 +102,7 @@ mod tests {
 
     #[test]
     fn blocks_are_zero_when_they_are_freed_also_when_they_move() {
-        let allocator = Wiping(Inspecting::default());
+        let allocator = ZeroizingAllocator(InspectingAllocator::default());
         for size in [1, 7, 64, 4_096, 1 << 20] {
             let layout = Layout::from_size_align(size, 8).unwrap();
             // SAFETY: all sizes are non-zero, and each block is freed with its current layout.

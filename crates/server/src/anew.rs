@@ -13,17 +13,19 @@ use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::sync::Arc;
 
-use conclave_cli::offline::{Done, Work};
+use conclave_cli::offline::{OfflineResult, OfflineTask};
 use conclave_client::{Error, Reason};
-use conclave_core::backup::{self, Header, HeaderError, Point, Signature};
+use conclave_core::backup::{
+    self, BackupFormatError, BackupHeader, BackupIncrement, BackupSignature,
+};
 use conclave_core::records::{RecordsRead, Table};
-use conclave_core::restore::Unknown;
-use conclave_core::restore::ledger::Ledgers;
+use conclave_core::restore::LedgerGapPolicy;
+use conclave_core::restore::ledger::LedgerSet;
 use conclave_core::seams::{Clock, Entropy};
 use conclave_core::state::State;
 use conclave_crypto::commitment::sign;
 use conclave_crypto::share::Share;
-use conclave_raft::anew::Files;
+use conclave_raft::anew::OfflineNodeFiles;
 use conclave_storage::{
     DirectoryLock, Disk, FatalHook, FsDisk, LOCK_FILE, SnapshotItem, SnapshotReader, ThreadSpawner,
     read_small_file, write_small_file_atomically,
@@ -33,13 +35,13 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use self::summary::Summary;
+use self::summary::RestoreSummary;
 use crate::audit;
 use crate::data_dir::{self, IDENTITY_FILE, KEY_FILE};
 use crate::exit;
 use crate::system::{SystemClock, SystemEntropy};
 
-const MARK: &str = "anew";
+const RESTORE_MARKER_FILE: &str = "anew";
 const UNFINISHED: &[u8] = b"unfinished\n";
 const READY: &[u8] = b"ready\n";
 
@@ -47,8 +49,8 @@ const READY: &[u8] = b"ready\n";
 ///
 /// # Errors
 /// Fails if the restore or quorum recovery was interrupted, or if the marker file cannot be read.
-pub fn begins(disk: &dyn Disk) -> io::Result<bool> {
-    match read_small_file(disk, MARK)? {
+pub fn starts_new_cluster(disk: &dyn Disk) -> io::Result<bool> {
+    match read_small_file(disk, RESTORE_MARKER_FILE)? {
         None => Ok(false),
         Some(mark) if mark == READY => Ok(true),
         Some(_) => {
@@ -61,25 +63,27 @@ pub fn begins(disk: &dyn Disk) -> io::Result<bool> {
 ///
 /// # Errors
 /// Returns any I/O error.
-pub fn has_begun(disk: &dyn Disk) -> io::Result<()> {
-    disk.remove(MARK)?;
+pub fn remove_restore_marker(disk: &dyn Disk) -> io::Result<()> {
+    disk.remove(RESTORE_MARKER_FILE)?;
     disk.sync_dir("")
 }
 
 /// Runs a CLI operation that needs no running cluster, such as a restore or an audit log check.
-pub fn offline(work: Work) -> Pin<Box<dyn Future<Output = Done>>> {
+pub fn offline(work: OfflineTask) -> Pin<Box<dyn Future<Output = OfflineResult>>> {
     Box::pin(async move {
         match work {
-            Work::Inspect { file } => inspect(&file),
-            Work::Verify { file } => verify(&file),
-            Work::Restore { file, data_dir, ledgers, accepted_s } => {
+            OfflineTask::Inspect { file } => inspect(&file),
+            OfflineTask::Verify { file } => verify(&file),
+            OfflineTask::Restore { file, data_dir, ledgers, accepted_s } => {
                 restore(&file, &data_dir, &ledgers, accepted_s).await
             }
-            Work::Survey { data_dir, ledgers } => {
+            OfflineTask::Survey { data_dir, ledgers } => {
                 survey(&data_dir, &ledgers).await.map(|(done, _)| done)
             }
-            Work::VerifyAudit { folder, anchors } => audit::check(&folder, anchors.as_deref()),
-            Work::Sign { share, keyspace, message } => {
+            OfflineTask::VerifyAudit { folder, anchors } => {
+                audit::check(&folder, anchors.as_deref())
+            }
+            OfflineTask::Sign { share, keyspace, message } => {
                 let epoch = share.header().epoch;
                 let share = Share::from_text(&share).map_err(|error| {
                     Error::new(
@@ -91,8 +95,8 @@ pub fn offline(work: Work) -> Pin<Box<dyn Future<Output = Done>>> {
                 let signature = sign(keyspace, epoch, &share, &message);
                 Ok((BASE64.encode(&signature).into(), String::new()))
             }
-            Work::RecoverQuorum { data_dir, ledgers } => recover(&data_dir, &ledgers).await,
-            Work::MigrateData { from, data_dir, discard_incomplete_write } => {
+            OfflineTask::RecoverQuorum { data_dir, ledgers } => recover(&data_dir, &ledgers).await,
+            OfflineTask::MigrateData { from, data_dir, discard_incomplete_write } => {
                 crate::migrate::data::run(from, data_dir, discard_incomplete_write).await
             }
         }
@@ -100,11 +104,11 @@ pub fn offline(work: Work) -> Pin<Box<dyn Future<Output = Done>>> {
 }
 
 /// An opened backup.
-struct Backup {
+struct OpenedBackup {
     /// The backup header, with its time and log index advanced to the last increment in the file.
-    header: Header,
+    header: BackupHeader,
     snapshot: SnapshotReader,
-    points: Points,
+    points: BackupIncrementReader,
     /// The total number of log entries in the backup's increments.
     entries: u64,
     /// The number of bytes that an interrupted write left after the last signed increment.
@@ -113,30 +117,34 @@ struct Backup {
 
 /// Reads the signed increments (points) that a node appended to a backup after the full snapshot.
 #[derive(Clone)]
-struct Points {
+struct BackupIncrementReader {
     file: Arc<File>,
     at: u64,
     key: [u8; 32],
-    before: Signature,
+    before: BackupSignature,
 }
 
-impl Points {
+impl BackupIncrementReader {
     /// Reads the next increment. Returns `None` after the last complete one, leaving `at` at its end offset.
-    fn next(&mut self) -> Result<Option<Point>, Unread> {
+    fn next(&mut self) -> Result<Option<BackupIncrement>, BackupReadError> {
         let (left, mut at) = (self.left()?, self.at);
         let take = |count: usize| {
             let mut bytes = vec![0; count];
             self.file.read_exact_at(&mut bytes, at)?;
             at += count as u64;
-            Ok::<_, Unread>(bytes)
+            Ok::<_, BackupReadError>(bytes)
         };
-        match Point::read(&self.key, &self.before, left, take) {
+        match BackupIncrement::read(&self.key, &self.before, left, take) {
             Ok(Some((point, signature))) => {
                 (self.at, self.before) = (at, signature);
                 Ok(Some(point))
             }
             Ok(None) => Ok(None),
-            Err(Unread::Header(HeaderError::PointDamaged)) if self.is_torn(left)? => Ok(None),
+            Err(BackupReadError::Header(BackupFormatError::PointDamaged))
+                if self.is_torn(left)? =>
+            {
+                Ok(None)
+            }
             Err(error) => Err(error),
         }
     }
@@ -146,7 +154,7 @@ impl Points {
     }
 
     fn is_torn(&self, left: u64) -> io::Result<bool> {
-        if left > backup::LONGEST_TAIL {
+        if left > backup::MAX_TAIL_BYTES {
             return Ok(false);
         }
         let mut tail = vec![0; usize::try_from(left).unwrap_or_default()];
@@ -156,60 +164,63 @@ impl Points {
 }
 
 /// An error while reading the header or an increment of a backup file.
-enum Unread {
-    Header(HeaderError),
+enum BackupReadError {
+    Header(BackupFormatError),
     Io(io::Error),
 }
 
-impl From<HeaderError> for Unread {
-    fn from(error: HeaderError) -> Unread {
-        Unread::Header(error)
+impl From<BackupFormatError> for BackupReadError {
+    fn from(error: BackupFormatError) -> BackupReadError {
+        BackupReadError::Header(error)
     }
 }
 
-impl From<io::Error> for Unread {
-    fn from(error: io::Error) -> Unread {
-        Unread::Io(error)
+impl From<io::Error> for BackupReadError {
+    fn from(error: io::Error) -> BackupReadError {
+        BackupReadError::Io(error)
     }
 }
 
-impl Unread {
+impl BackupReadError {
     fn of(self, name: &str) -> Error {
         match self {
-            Unread::Header(error) => damaged(&name, &error),
-            Unread::Io(error) => unusable(&name, &error),
+            BackupReadError::Header(error) => damaged(&name, &error),
+            BackupReadError::Io(error) => unusable(&name, &error),
         }
     }
 }
 
-impl Backup {
-    fn open(path: &Path) -> Result<Backup, Error> {
+impl OpenedBackup {
+    fn open(path: &Path) -> Result<OpenedBackup, Error> {
         let name = path.display().to_string();
         let mut file = File::open(path).map_err(|error| unusable(&name, &error))?;
         let take = |count: usize| {
             let mut bytes = vec![0; count];
             file.read_exact(&mut bytes).map_err(|error| match error.kind() {
-                io::ErrorKind::UnexpectedEof => Unread::Header(HeaderError::NoBackup),
-                _ => Unread::Io(error),
+                io::ErrorKind::UnexpectedEof => {
+                    BackupReadError::Header(BackupFormatError::NoBackup)
+                }
+                _ => BackupReadError::Io(error),
             })?;
             Ok(bytes)
         };
-        let (mut header, before) = Header::read(take).map_err(|error: Unread| error.of(&name))?;
+        let (mut header, before) =
+            BackupHeader::read(take).map_err(|error: BackupReadError| error.of(&name))?;
         let from = file.stream_position().map_err(|error| unusable(&name, &error))?;
         let (file, at) = (Arc::new(file), from + header.state_bytes);
         let snapshot = SnapshotReader::inside(&name, file.clone(), from..at);
         let snapshot = snapshot.map_err(|error| damaged(&name, &error))?;
-        let points = Points { file, at, key: header.command_key, before };
+        let points = BackupIncrementReader { file, at, key: header.command_key, before };
         let (mut all, mut entries) = (points.clone(), 0);
         while let Some(point) = all.next().map_err(|error| error.of(&name))? {
             if point.first != header.index + 1 {
-                return Err(damaged(&name, &HeaderError::PointDamaged));
+                return Err(damaged(&name, &BackupFormatError::PointDamaged));
             }
             (header.at_ms, header.index) = (point.at_ms, point.last());
             entries += point.entries.len() as u64;
         }
         let dropped_bytes = all.left().map_err(|error| unusable(&name, &error))?;
-        Ok(Backup { header, snapshot, points, entries, dropped_bytes })
+        Ok(OpenedBackup { header, snapshot, points, entries, dropped_bytes })
     }
 
     /// Returns a note for the operator if an incomplete write was dropped from the end of the file.
@@ -240,7 +251,7 @@ impl Backup {
     }
 
     fn json(&self) -> Value {
-        let Header { cluster, cluster_name, keyspace, node, at_ms, index, .. } = &self.header;
+        let BackupHeader { cluster, cluster_name, keyspace, node, at_ms, index, .. } = &self.header;
         json!({
             "cluster_id": cluster,
             "cluster_name": cluster_name,
@@ -256,8 +267,17 @@ impl Backup {
     }
 
     fn text(&self) -> String {
-        let Header { cluster, cluster_name, node, at_ms, index, epoch, shares, threshold, .. } =
-            &self.header;
+        let BackupHeader {
+            cluster,
+            cluster_name,
+            node,
+            at_ms,
+            index,
+            epoch,
+            shares,
+            threshold,
+            ..
+        } = &self.header;
         format!(
             "cluster {cluster_name} ({cluster}) as of {}, log index {index}, made by node {node}\n\
              opens with {threshold} of {shares} shares of epoch {epoch}\n{}",
@@ -267,13 +287,13 @@ impl Backup {
     }
 }
 
-fn inspect(path: &Path) -> Done {
-    let backup = Backup::open(path)?;
+fn inspect(path: &Path) -> OfflineResult {
+    let backup = OpenedBackup::open(path)?;
     Ok((json!({"backup": backup.json()}), backup.text()))
 }
 
-fn verify(path: &Path) -> Done {
-    let mut backup = Backup::open(path)?;
+fn verify(path: &Path) -> OfflineResult {
+    let mut backup = OpenedBackup::open(path)?;
     let name = path.display().to_string();
     // Only the small `Meta` table is loaded: it holds the keyspace id and public key that `check` compares.
     let mut state = conclave_core::records::MemoryRecords::default();
@@ -305,9 +325,9 @@ async fn restore(
     data_dir: &Path,
     ledgers: &[PathBuf],
     accepted_s: Option<i64>,
-) -> Done {
-    let backup = Backup::open(path)?;
-    let (disk, _lock) = take_over(data_dir)?;
+) -> OfflineResult {
+    let backup = OpenedBackup::open(path)?;
+    let (disk, _lock) = lock_data_dir(data_dir)?;
     let is_ours = |name: &std::ffi::OsStr| name != LOCK_FILE;
     let entries = fs::read_dir(data_dir).map_err(|error| unusable(&data_dir.display(), &error))?;
     let is_used = entries.flatten().any(|entry| is_ours(&entry.file_name()));
@@ -332,7 +352,8 @@ async fn restore(
 /// Returns whether the directory holds only the leftovers of an interrupted restore. A directory that a node has used
 /// has a key file, and may be the cluster's last copy, left by an interrupted `recover-quorum`.
 fn is_left_by_a_restore(disk: &dyn Disk) -> io::Result<bool> {
-    let is_marked = read_small_file(disk, MARK)?.is_some_and(|mark| mark == UNFINISHED);
+    let is_marked =
+        read_small_file(disk, RESTORE_MARKER_FILE)?.is_some_and(|mark| mark == UNFINISHED);
     Ok(is_marked && !disk.exists(KEY_FILE)? && !disk.exists(IDENTITY_FILE)?)
 }
 
@@ -341,7 +362,7 @@ fn clear(data_dir: &Path) {
     let entries = fs::read_dir(data_dir).into_iter().flatten().flatten();
     let mut paths: Vec<PathBuf> =
         entries.map(|entry| entry.path()).filter(|path| !path.ends_with(LOCK_FILE)).collect();
-    paths.sort_by_key(|path| path.ends_with(MARK));
+    paths.sort_by_key(|path| path.ends_with(RESTORE_MARKER_FILE));
     for path in paths {
         let is_directory = path.is_dir();
         let removed = if is_directory { fs::remove_dir_all(&path) } else { fs::remove_file(&path) };
@@ -352,15 +373,15 @@ fn clear(data_dir: &Path) {
 }
 
 async fn build(
-    mut backup: Backup,
+    mut backup: OpenedBackup,
     name: &str,
     disk: &Arc<FsDisk>,
     ledgers: &[PathBuf],
     accepted_s: Option<i64>,
-) -> Done {
+) -> OfflineResult {
     let files = open(disk)?;
     files.take(&mut backup.snapshot).map_err(|error| damaged(&name, &error))?;
-    go_on(&files, &mut backup.points, name).await?;
+    apply_increments(&files, &mut backup.points, name).await?;
     // Check only after replay: a forged snapshot could use its appended log entries to install the real seal.
     backup.check(name, &files.read())?;
     let (read, notes) = read_ledgers(ledgers, backup.header.cluster)?;
@@ -368,11 +389,11 @@ async fn build(
     let begun = files.begin("RestoreBackup", lineage(), &read, unknown).await;
     let begun = begun.map_err(|error| unusable(&disk.root().display(), &error))?;
     mark_ready(disk)?;
-    let summary = Summary {
+    let summary = RestoreSummary {
         report: &begun.report,
         state_ms: backup.header.at_ms,
         now_ms: SystemClock.wall_ms(),
-        disables_keys: unknown == Unknown::DisableKeys,
+        disables_keys: unknown == LedgerGapPolicy::DisableKeys,
         notes: backup.dropped().into_iter().chain(notes).collect(),
     };
     let mut json =
@@ -390,7 +411,11 @@ async fn build(
 }
 
 /// Applies the log entries that were appended to the backup after its snapshot.
-async fn go_on(files: &Files, points: &mut Points, name: &str) -> Result<(), Error> {
+async fn apply_increments(
+    files: &OfflineNodeFiles,
+    points: &mut BackupIncrementReader,
+    name: &str,
+) -> Result<(), Error> {
     let mut has_some = false;
     while let Some(point) = points.next().map_err(|error| error.of(name))? {
         let entries = point.entries.into_iter().map(|entry| Arc::from(Vec::from(entry)));
@@ -405,8 +430,8 @@ async fn go_on(files: &Files, points: &mut Points, name: &str) -> Result<(), Err
 }
 
 /// Reads revocation logs (`ledger` files). Also returns a note for each file that ends with an incomplete write.
-fn read_ledgers(paths: &[PathBuf], cluster: Uuid) -> Result<(Ledgers, Vec<String>), Error> {
-    let (mut ledgers, mut notes) = (Ledgers::default(), Vec::new());
+fn read_ledgers(paths: &[PathBuf], cluster: Uuid) -> Result<(LedgerSet, Vec<String>), Error> {
+    let (mut ledgers, mut notes) = (LedgerSet::default(), Vec::new());
     for path in paths {
         let name = path.display();
         let file = fs::read(path).map_err(|error| unusable(&name, &error))?;
@@ -425,11 +450,11 @@ fn read_ledgers(paths: &[PathBuf], cluster: Uuid) -> Result<(Ledgers, Vec<String
 
 /// Decides how to treat keys for the period that no revocation log covers. With no log, the operator must opt in.
 fn unknown(
-    header: &Header,
-    ledgers: &Ledgers,
+    header: &BackupHeader,
+    ledgers: &LedgerSet,
     has_no_ledger: bool,
     accepted_s: Option<i64>,
-) -> Result<Unknown, Error> {
+) -> Result<LedgerGapPolicy, Error> {
     let until_ms = header.at_ms.max(ledgers.until_ms());
     let until = time(until_ms);
     let accept = format!("--accept-ledger-as-of {until} brings all keys back Disabled");
@@ -440,32 +465,35 @@ fn unknown(
             let next = format!("give the file `ledger` of an old node: --ledger FILE; or {accept}");
             Err(Error::new(Reason::InvalidArgument, message, next))
         }
-        None => Ok(Unknown::Unchanged),
+        None => Ok(LedgerGapPolicy::Unchanged),
         Some(accepted_s) if accepted_s > i64::try_from(until_ms / 1_000).unwrap_or(i64::MAX) => {
             let message = format!("it is known only until {until} what happened to keys");
             Err(Error::new(Reason::InvalidArgument, message, accept))
         }
-        Some(_) => Ok(Unknown::DisableKeys),
+        Some(_) => Ok(LedgerGapPolicy::DisableKeys),
     }
 }
 
 /// The inputs of `recover-quorum`.
-struct Survey {
+struct QuorumRecoveryInputs {
     /// The time of the newest entry, in milliseconds since the Unix epoch.
     newest_ms: u64,
-    ledgers: Ledgers,
+    ledgers: LedgerSet,
     notes: Vec<String>,
 }
 
 /// Checks the directory and the ledgers without changing anything, and says what `recover-quorum` would do.
-async fn survey(data_dir: &Path, ledgers: &[PathBuf]) -> Result<((Value, String), Survey), Error> {
+async fn survey(
+    data_dir: &Path,
+    ledgers: &[PathBuf],
+) -> Result<((Value, String), QuorumRecoveryInputs), Error> {
     if !data_dir.exists() {
         return Err(unusable(&data_dir.display(), &"there is no such directory"));
     }
     if let Some((problem, next)) = data_dir::needs_migration(data_dir) {
         return Err(Error::new(Reason::LocalFile, problem, next));
     }
-    let (disk, _lock) = take_over(data_dir)?;
+    let (disk, _lock) = lock_data_dir(data_dir)?;
     let identity =
         data_dir::read_identity(&*disk).map_err(|error| unusable(&data_dir.display(), &error))?;
     let files = open_existing(&disk)?;
@@ -494,22 +522,24 @@ async fn survey(data_dir: &Path, ledgers: &[PathBuf]) -> Result<((Value, String)
         "log_index": index,
         "newest_at": time(newest_ms),
     });
-    Ok(((json, text), Survey { newest_ms, ledgers, notes }))
+    Ok(((json, text), QuorumRecoveryInputs { newest_ms, ledgers, notes }))
 }
 
-async fn recover(data_dir: &Path, paths: &[PathBuf]) -> Done {
-    let ((mut json, _), Survey { newest_ms, ledgers, notes }) = survey(data_dir, paths).await?;
-    let (disk, _lock) = take_over(data_dir)?;
+async fn recover(data_dir: &Path, paths: &[PathBuf]) -> OfflineResult {
+    let ((mut json, _), QuorumRecoveryInputs { newest_ms, ledgers, notes }) =
+        survey(data_dir, paths).await?;
+    let (disk, _lock) = lock_data_dir(data_dir)?;
     let failed = |error: io::Error| unusable(&data_dir.display(), &error);
     let files = open(&disk)?;
     files.replay().await.map_err(failed)?;
     let disables_keys = !ledgers.reach(newest_ms);
-    let unknown = if disables_keys { Unknown::DisableKeys } else { Unknown::Unchanged };
+    let unknown =
+        if disables_keys { LedgerGapPolicy::DisableKeys } else { LedgerGapPolicy::Unchanged };
     let begun = files.begin("RecoverQuorum", lineage(), &ledgers, unknown).await.map_err(failed)?;
     data_dir::leave_the_cluster(&*disk, &SystemEntropy).map_err(failed)?;
     mark_ready(&disk)?;
     let (report, now_ms) = (&begun.report, SystemClock.wall_ms());
-    let summary = Summary { report, state_ms: newest_ms, now_ms, disables_keys, notes };
+    let summary = RestoreSummary { report, state_ms: newest_ms, now_ms, disables_keys, notes };
     summary.add_to(&mut json);
     let text = format!(
         "The log ended at index {}, of {}.\n{}\
@@ -529,7 +559,7 @@ pub fn lineage() -> [u8; 16] {
 }
 
 /// Opens the data directory and takes its exclusive lock.
-fn take_over(data_dir: &Path) -> Result<(Arc<FsDisk>, DirectoryLock), Error> {
+fn lock_data_dir(data_dir: &Path) -> Result<(Arc<FsDisk>, DirectoryLock), Error> {
     let refused = |error: conclave_storage::OpenError| {
         Error::new(Reason::LocalFile, error.to_string(), error.next())
     };
@@ -541,18 +571,19 @@ fn take_over(data_dir: &Path) -> Result<(Arc<FsDisk>, DirectoryLock), Error> {
 ///
 /// # Errors
 /// Fails if the files are corrupt or on an I/O error.
-pub fn open_existing(disk: &Arc<FsDisk>) -> Result<Files, Error> {
+pub fn open_existing(disk: &Arc<FsDisk>) -> Result<OfflineNodeFiles, Error> {
     let fatal = FatalHook::new(|reason, _| {
         // If stderr cannot be written, the exit code still reports the failure.
         let _ = writeln!(io::stderr(), "error: {reason}");
         std::process::exit(exit::FATAL.into())
     });
-    let files = Files::open(disk.clone(), Arc::new(SystemClock), Arc::new(ThreadSpawner), fatal);
+    let files =
+        OfflineNodeFiles::open(disk.clone(), Arc::new(SystemClock), Arc::new(ThreadSpawner), fatal);
     files.map_err(|error| unusable(&disk.root().display(), &error))
 }
 
 /// Marks the directory as unfinished, so that no node starts from it, then opens its state and log.
-fn open(disk: &Arc<FsDisk>) -> Result<Files, Error> {
+fn open(disk: &Arc<FsDisk>) -> Result<OfflineNodeFiles, Error> {
     write_mark(disk, UNFINISHED)?;
     open_existing(disk)
 }
@@ -566,7 +597,7 @@ pub fn mark_ready(disk: &FsDisk) -> Result<(), Error> {
 }
 
 fn write_mark(disk: &FsDisk, mark: &[u8]) -> Result<(), Error> {
-    write_small_file_atomically(disk, MARK, mark)
+    write_small_file_atomically(disk, RESTORE_MARKER_FILE, mark)
         .map_err(|error| unusable(&disk.root().display(), &error))
 }
 
@@ -595,13 +626,13 @@ mod tests {
     #[test]
     fn only_what_an_interrupted_restore_has_left_may_be_cleared() {
         /// A test case: file names with their contents, and whether a restore may delete those files.
-        type Case<'a> = (&'a [(&'a str, &'a [u8])], bool);
-        let cases: [Case<'_>; 5] = [
-            (&[(MARK, UNFINISHED), ("state.redb", b"")], true),
+        type LeftoverFilesCase<'a> = (&'a [(&'a str, &'a [u8])], bool);
+        let cases: [LeftoverFilesCase<'_>; 5] = [
+            (&[(RESTORE_MARKER_FILE, UNFINISHED), ("state.redb", b"")], true),
             (&[], false),
-            (&[(MARK, b"a file of somebody else")], false),
-            (&[(MARK, UNFINISHED), (KEY_FILE, b"key")], false),
-            (&[(MARK, UNFINISHED), (IDENTITY_FILE, b"damaged")], false),
+            (&[(RESTORE_MARKER_FILE, b"a file of somebody else")], false),
+            (&[(RESTORE_MARKER_FILE, UNFINISHED), (KEY_FILE, b"key")], false),
+            (&[(RESTORE_MARKER_FILE, UNFINISHED), (IDENTITY_FILE, b"damaged")], false),
         ];
         for (number, (files, expected)) in cases.into_iter().enumerate() {
             let parent = tempfile::tempdir().unwrap();

@@ -5,15 +5,15 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
 
-use conclave_cli::offline::Done;
+use conclave_cli::offline::OfflineResult;
 use conclave_client::{Error, Reason};
-use conclave_core::audit::JournalEnd;
-use conclave_core::facts::Facts;
+use conclave_core::audit::JournalHead;
+use conclave_core::facts::AuditFacts;
 use conclave_core::ids::{KeyId, PrincipalId, RequestId};
-use conclave_core::journal::Verdict;
-use conclave_core::journal::search::{Record, UseChain};
+use conclave_core::journal::AuditOutcome;
+use conclave_core::journal::search::{AuditSearchRecord, JournalId};
 use conclave_storage::journal::{
-    Anchor, Anchors, Broken, Checked, contradiction, of_journals, verify,
+    Anchor, Anchors, AuditVerifyError, AuditVerifySummary, contradiction, journal_anchors, verify,
 };
 use jiff::Timestamp;
 use serde::Deserialize;
@@ -21,13 +21,13 @@ use serde_json::json;
 use uuid::Uuid;
 
 /// The name of the manifest file in an audit export.
-const ABOUT: &str = "export.json";
+const EXPORT_MANIFEST_FILE: &str = "export.json";
 /// Allowed clock skew between nodes: a key use may be timestamped after an export's end, but its anchor before it.
-const SLACK_MS: u64 = 60_000;
+const MAX_CLOCK_SKEW_MS: u64 = 60_000;
 
 /// A record as `audit tail` and `audit export` print it.
 #[derive(Deserialize)]
-struct Line {
+struct ExportedAuditRecord {
     seq: u64,
     prev: String,
     hash: String,
@@ -43,7 +43,7 @@ struct Line {
     reason: Option<String>,
     request_id: Option<Uuid>,
     bytes: Option<u64>,
-    chains: Option<Vec<End>>,
+    chains: Option<Vec<ExportedChainHead>>,
     about: Option<BTreeMap<String, String>>,
     /// Duplicates the `source` entry of `about`. Older clients omit this field.
     source: Option<String>,
@@ -51,7 +51,7 @@ struct Line {
 
 /// The manifest of an audit export.
 #[derive(Deserialize)]
-struct Export {
+struct AuditExportManifest {
     /// The exclusive end time of the export.
     to: String,
     missing_nodes: Vec<u32>,
@@ -62,7 +62,7 @@ struct Export {
 
 /// The head of one data-plane audit chain (record count and last hash), as recorded in an anchor.
 #[derive(Deserialize)]
-struct End {
+struct ExportedChainHead {
     /// The member id, as a string because the number is too large for many JSON parsers.
     member: String,
     node: u32,
@@ -72,22 +72,22 @@ struct End {
 }
 
 /// Verifies the audit files in `directory`. `anchors` is a file of externally stored records to compare with.
-pub fn check(directory: &Path, anchors: Option<&Path>) -> Done {
+pub fn check(directory: &Path, anchors: Option<&Path>) -> OfflineResult {
     let anchors = anchors.map_or_else(|| Ok(Anchors::new()), kept)?;
-    let about = directory.join(ABOUT);
+    let about = directory.join(EXPORT_MANIFEST_FILE);
     let mut left_out = Vec::new();
     let checked = match about.exists() {
         false => verify(directory, &anchors),
         true => {
             let text = fs::read_to_string(&about).map_err(|e| unusable(&about, &e.to_string()))?;
-            let about: Export =
+            let about: AuditExportManifest =
                 serde_json::from_str(&text).map_err(|e| unusable(&about, &e.to_string()))?;
             left_out.extend(about.missing_nodes.iter().chain(&about.damaged_nodes).copied());
             exported(directory, &about, &anchors)
         }
     };
     match checked {
-        Ok(Checked { files, changes, uses, anchors }) => {
+        Ok(AuditVerifySummary { files, changes, uses, anchors }) => {
             let json = json!({
                 "ok": true,
                 "first_break": null,
@@ -105,25 +105,33 @@ pub fn check(directory: &Path, anchors: Option<&Path>) -> Done {
             }
             Ok((json, text))
         }
-        Err(Broken::Chain { segment, record, reason }) => {
+        Err(AuditVerifyError::Chain { segment, record, reason }) => {
             let text = format!("broken: {segment}, record {record}: {reason}\n");
             let first_break = json!({"segment": segment, "record": record, "reason": reason});
             Ok((json!({"ok": false, "first_break": first_break}), text))
         }
-        Err(Broken::Io(error)) => Err(unusable(directory, &error.to_string())),
+        Err(AuditVerifyError::Io(error)) => Err(unusable(directory, &error.to_string())),
     }
 }
 
 /// Verifies an audit export. The control-plane log is read first, because it anchors the data-plane chains.
-fn exported(directory: &Path, about: &Export, kept: &Anchors) -> Result<Checked, Broken> {
+fn exported(
+    directory: &Path,
+    about: &AuditExportManifest,
+    kept: &Anchors,
+) -> Result<AuditVerifySummary, AuditVerifyError> {
     let to_ms = about.to.parse::<Timestamp>().map_or(0, |to| to.as_millisecond());
     let to_ms = u64::try_from(to_ms).unwrap_or_default();
-    let (mut checked, mut anchors, mut newest_ms) = (Checked::default(), kept.clone(), 0);
+    let (mut checked, mut anchors, mut newest_ms) =
+        (AuditVerifySummary::default(), kept.clone(), 0);
     let mut ends = Vec::new();
     let mut chains = BTreeMap::new();
     for (name, count) in &about.files {
-        let broken =
-            |record, reason: String| Broken::Chain { segment: name.clone(), record, reason };
+        let broken = |record, reason: String| AuditVerifyError::Chain {
+            segment: name.clone(),
+            record,
+            reason,
+        };
         let text = match fs::read_to_string(directory.join(name)) {
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 return Err(broken(0, "the file is missing".to_owned()));
@@ -133,14 +141,14 @@ fn exported(directory: &Path, about: &Export, kept: &Anchors) -> Result<Checked,
         if text.lines().count() as u64 != *count {
             return Err(broken(0, format!("there were {count} records in it")));
         }
-        let mut last: Option<Record> = None;
+        let mut last: Option<AuditSearchRecord> = None;
         for line in text.lines() {
             let next = last.as_ref().map_or(0, |last| last.seq + 1);
             let record = read(line).map_err(|what| broken(next, what))?;
-            if record.proper_hash() != Some(record.hash) {
+            if record.recompute_hash() != Some(record.hash) {
                 return Err(broken(record.seq, "a record whose hash does not match".to_owned()));
             }
-            let goes_on = |last: &Record| {
+            let goes_on = |last: &AuditSearchRecord| {
                 (last.chain, last.seq + 1, last.hash) == (record.chain, record.seq, record.prev)
             };
             if !last.as_ref().is_none_or(goes_on) {
@@ -170,12 +178,13 @@ fn exported(directory: &Path, about: &Export, kept: &Anchors) -> Result<Checked,
             // latest member id: a node that rejoined as a new member started new chains.
             let newest: BTreeMap<u32, u64> =
                 ends.iter().map(|(_, end)| (end.node, end.member)).collect();
-            anchors.extend(of_journals(&ends, |end| newest.get(&end.node) == Some(&end.member)));
+            anchors
+                .extend(journal_anchors(&ends, |end| newest.get(&end.node) == Some(&end.member)));
         }
         let after = (last.chain, last.seq + 1)..=(last.chain, u64::MAX);
-        let is_missing = |((_, seq), anchor): &(&(Option<UseChain>, u64), &Anchor)| {
+        let is_missing = |((_, seq), anchor): &(&(Option<JournalId>, u64), &Anchor)| {
             let is_kept = kept.contains_key(&(last.chain, *seq));
-            anchor.at_ms + SLACK_MS < if is_kept { to_ms } else { newest_ms }
+            anchor.at_ms + MAX_CLOCK_SKEW_MS < if is_kept { to_ms } else { newest_ms }
         };
         if let Some(((_, seq), _)) = anchors.range(after).find(is_missing) {
             let reason = format!("the end was cut off: there was a record {seq}");
@@ -188,14 +197,14 @@ fn exported(directory: &Path, about: &Export, kept: &Anchors) -> Result<Checked,
     // A data-plane chain that grew between two anchors must have a file in the export.
     let mut first: BTreeMap<_, u64> = BTreeMap::new();
     for (at_ms, end) in &ends {
-        let chain = UseChain { node: end.node, worker: end.worker };
+        let chain = JournalId { node: end.node, worker: end.worker };
         let is_left_out =
             chains.contains_key(&Some(chain)) || about.missing_nodes.contains(&end.node);
         let before = *first.entry((end.member, chain)).or_insert(end.records);
-        if !is_left_out && before < end.records && at_ms + SLACK_MS < newest_ms {
+        if !is_left_out && before < end.records && at_ms + MAX_CLOCK_SKEW_MS < newest_ms {
             let segment = format!("uses-node-{}-thread-{}.jsonl", end.node, end.worker);
             let reason = format!("there was a record {before}, and the file is missing");
-            return Err(Broken::Chain { segment, record: before, reason });
+            return Err(AuditVerifyError::Chain { segment, record: before, reason });
         }
     }
     Ok(checked)
@@ -214,16 +223,17 @@ fn kept(file: &Path) -> Result<Anchors, Error> {
     Ok(anchors)
 }
 
-fn read(line: &str) -> Result<Record, String> {
-    let line: Line = serde_json::from_str(line).map_err(|error| error.to_string())?;
+fn read(line: &str) -> Result<AuditSearchRecord, String> {
+    let line: ExportedAuditRecord =
+        serde_json::from_str(line).map_err(|error| error.to_string())?;
     let at: Timestamp = line.at.parse().map_err(|_| "`at` is no time")?;
-    let source = line.about.as_ref().and_then(|about| about.get(Facts::SOURCE));
+    let source = line.about.as_ref().and_then(|about| about.get(AuditFacts::SOURCE));
     if line.source.is_some() && line.source.as_ref() != source {
         return Err("`source` differs from `about.source`".to_owned());
     }
     let ends = line.chains.map(|ends| ends.into_iter().map(end).collect::<Result<_, _>>());
-    Ok(Record {
-        chain: line.node.zip(line.thread).map(|(node, worker)| UseChain { node, worker }),
+    Ok(AuditSearchRecord {
+        chain: line.node.zip(line.thread).map(|(node, worker)| JournalId { node, worker }),
         seq: line.seq,
         prev: hex("prev", &line.prev)?,
         hash: hex("hash", &line.hash)?,
@@ -233,7 +243,7 @@ fn read(line: &str) -> Result<Record, String> {
         action: line.action,
         key: line.key_id.map(KeyId),
         version: line.version,
-        verdict: Verdict::ALL
+        verdict: AuditOutcome::ALL
             .into_iter()
             .find(|verdict| verdict.as_str() == line.verdict)
             .ok_or("`verdict` is none of ok, refused, failed")?,
@@ -241,14 +251,14 @@ fn read(line: &str) -> Result<Record, String> {
         request: line.request_id.map(RequestId),
         bytes: line.bytes,
         journals: ends.transpose()?,
-        about: line.about.map(Facts),
+        about: line.about.map(AuditFacts),
     })
 }
 
-fn end(end: End) -> Result<JournalEnd, String> {
-    let End { member, node, thread: worker, records, hash } = end;
+fn end(end: ExportedChainHead) -> Result<JournalHead, String> {
+    let ExportedChainHead { member, node, thread: worker, records, hash } = end;
     let member = member.parse().map_err(|_| "`member` is no number")?;
-    Ok(JournalEnd { member, node, worker, records, link: hex("hash", &hash)? })
+    Ok(JournalHead { member, node, worker, records, link: hex("hash", &hash)? })
 }
 
 fn hex<const N: usize>(field: &str, text: &str) -> Result<[u8; N], String> {

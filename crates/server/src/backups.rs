@@ -6,11 +6,13 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use conclave_api::{Backups, End, Next, Services, Whole, Written};
+use conclave_api::{
+    BackupManager, BackupPosition, BackupStep, FullBackup, Services, WrittenBackup,
+};
 use conclave_core::alarms::{AlarmKind, Alarms};
 use conclave_core::model::BackupSchedule;
 use conclave_core::seams::Clock;
-use conclave_storage::{Disk, FsDisk, GrowingFile};
+use conclave_storage::{AppendOnlyFile, Disk, FsDisk};
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
@@ -22,17 +24,17 @@ use crate::limits::{RESERVE_BYTES, RESERVE_PART};
 use crate::system::SystemClock;
 
 /// How often to poll for new log entries. Entries from one interval are written as one increment.
-const LOOK_EVERY: Duration = Duration::from_secs(5);
+const BACKUP_POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// The delay before retrying a failed backup. It is long because each retry copies the full state.
-const TRY_AGAIN: Duration = Duration::from_secs(60);
+const BACKUP_RETRY_DELAY: Duration = Duration::from_secs(60);
 /// A write that takes longer than this raises an alarm. The largest backup takes a minute on a slow disk.
-const HANGS_AFTER: Duration = Duration::from_secs(300);
+const SLOW_WRITE_THRESHOLD: Duration = Duration::from_secs(300);
 /// A file is rewritten once its increments exceed both this many bytes and the size of its snapshot.
-const CHANGES: u64 = 64 << 20;
+const INCREMENT_BUDGET_BYTES: u64 = 64 << 20;
 /// The file name suffix of backups.
 const SUFFIX: &str = ".backup";
 /// The timestamp format in file names, chosen so that names sort chronologically.
-const TIME: &str = "%Y%m%dT%H%M%SZ";
+const FILE_TIME_FORMAT: &str = "%Y%m%dT%H%M%SZ";
 
 /// Writes the backups of a node.
 pub struct BackupWriter<'a> {
@@ -45,13 +47,13 @@ pub struct BackupWriter<'a> {
 }
 
 /// The current backup file, to which increments are appended.
-struct Open {
+struct CurrentBackupFile {
     schedule: BackupSchedule,
     /// The start of this file's schedule period, in cluster time (milliseconds since the Unix epoch).
     begun_ms: u64,
-    file: GrowingFile,
+    file: AppendOnlyFile,
     state_bytes: u64,
-    written: Written,
+    written: WrittenBackup,
 }
 
 impl BackupWriter<'_> {
@@ -59,7 +61,7 @@ impl BackupWriter<'_> {
     pub async fn keep_writing(&self, services: &Services) {
         let backups = services.backups();
         let identity = self.identity.clone();
-        backups.preview_with(Box::new(move |schedule, now_ms| {
+        backups.set_pruning_preview(Box::new(move |schedule, now_ms| {
             let prefix = prefix(&identity);
             Box::pin(
                 async move { outcome(spawn(move || preview(&prefix, &schedule, now_ms))?.await) },
@@ -68,7 +70,7 @@ impl BackupWriter<'_> {
         let mut open = None;
         let mut failed: Option<(BackupSchedule, Instant)> = None;
         loop {
-            sleep(LOOK_EVERY).await;
+            sleep(BACKUP_POLL_INTERVAL).await;
             let Some(schedule) = backups.schedule() else {
                 open = None;
                 backups.note(None);
@@ -76,7 +78,7 @@ impl BackupWriter<'_> {
                 continue;
             };
             let has_failed = |(last, at): &(BackupSchedule, Instant)| {
-                *last == schedule && at.elapsed() < TRY_AGAIN
+                *last == schedule && at.elapsed() < BACKUP_RETRY_DELAY
             };
             if failed.as_ref().is_some_and(has_failed) {
                 continue;
@@ -101,17 +103,17 @@ impl BackupWriter<'_> {
     /// Appends an increment to the current backup file, or starts a new file.
     async fn write(
         &self,
-        backups: &Backups,
+        backups: &BackupManager,
         schedule: &BackupSchedule,
         now_ms: u64,
-        open: Option<Open>,
-    ) -> Result<Open, String> {
+        open: Option<CurrentBackupFile>,
+    ) -> Result<CurrentBackupFile, String> {
         // Write one increment per round; entries that arrive meanwhile go into the next increment.
         if let Some(open) = open.filter(|open| open.goes_on(schedule, now_ms)) {
             match backups.next(&open.written.end).await.map_err(text)? {
-                Next::Nothing => return Ok(open),
-                Next::Point(bytes, end) => return self.add(open, bytes, end).await,
-                Next::Whole => {}
+                BackupStep::Nothing => return Ok(open),
+                BackupStep::Point(bytes, end) => return self.add(open, bytes, end).await,
+                BackupStep::Whole => {}
             }
         }
         self.begin(backups, schedule, now_ms).await
@@ -121,10 +123,10 @@ impl BackupWriter<'_> {
     /// that only the schedule determines how far back the retained files reach.
     async fn begin(
         &self,
-        backups: &Backups,
+        backups: &BackupManager,
         schedule: &BackupSchedule,
         now_ms: u64,
-    ) -> Result<Open, String> {
+    ) -> Result<CurrentBackupFile, String> {
         let (folder, data_dir) = (schedule.folder.clone(), self.data_dir.to_owned());
         let disk = self.in_thread(move || open_folder(&folder, &data_dir)).await?;
         let (prefix, disk) = (prefix(&self.identity), Arc::new(disk));
@@ -150,12 +152,17 @@ impl BackupWriter<'_> {
         let path = Path::new(&schedule.folder).join(&name).display().to_string();
         tracing::info!(file = path, "a backup is written");
         let (state_bytes, schedule) = (file.length(), schedule.clone());
-        let written = Written { file: path, end };
-        Ok(Open { schedule, begun_ms, file, state_bytes, written })
+        let written = WrittenBackup { file: path, end };
+        Ok(CurrentBackupFile { schedule, begun_ms, file, state_bytes, written })
     }
 
     /// Appends an increment to the current backup file and syncs it.
-    async fn add(&self, mut open: Open, bytes: Vec<u8>, end: End) -> Result<Open, String> {
+    async fn add(
+        &self,
+        mut open: CurrentBackupFile,
+        bytes: Vec<u8>,
+        end: BackupPosition,
+    ) -> Result<CurrentBackupFile, String> {
         let (path, mut file) = (open.written.file.clone(), open.file);
         open.file = self
             .in_thread(move || {
@@ -178,10 +185,13 @@ impl BackupWriter<'_> {
         work: impl FnOnce() -> Result<T, String> + Send + 'static,
     ) -> Result<T, String> {
         let mut result = spawn(work)?;
-        let ended = match timeout(HANGS_AFTER, &mut result).await {
+        let ended = match timeout(SLOW_WRITE_THRESHOLD, &mut result).await {
             Ok(ended) => ended,
             Err(_) => {
-                self.raise(&format!("it takes more than {} minutes", HANGS_AFTER.as_secs() / 60));
+                self.raise(&format!(
+                    "it takes more than {} minutes",
+                    SLOW_WRITE_THRESHOLD.as_secs() / 60
+                ));
                 result.await
             }
         };
@@ -195,11 +205,13 @@ impl BackupWriter<'_> {
     }
 }
 
-impl Open {
+impl CurrentBackupFile {
     fn goes_on(&self, schedule: &BackupSchedule, now_ms: u64) -> bool {
         let is_in_time = now_ms < self.begun_ms.saturating_add(schedule.every_ms);
         let changes = self.file.length() - self.state_bytes;
-        self.schedule == *schedule && is_in_time && changes <= self.state_bytes.max(CHANGES)
+        self.schedule == *schedule
+            && is_in_time
+            && changes <= self.state_bytes.max(INCREMENT_BUDGET_BYTES)
     }
 }
 
@@ -260,7 +272,7 @@ fn open_folder(folder: &str, data_dir: &Path) -> Result<FsDisk, String> {
 
 /// Writes a full backup to a temporary file and renames it into place. Each part is synced before the next is written,
 /// because one large sync would stall a Raft log on the same disk.
-fn copy(whole: &Whole, disk: &FsDisk, name: &str) -> Result<GrowingFile, String> {
+fn copy(whole: &FullBackup, disk: &FsDisk, name: &str) -> Result<AppendOnlyFile, String> {
     let space = rustix::fs::statvfs(disk.root()).map_err(text)?;
     let (free, size) = (space.f_bavail * space.f_frsize, space.f_blocks * space.f_frsize);
     let needed = whole.length() + 2 * RESERVE_BYTES.min(size / RESERVE_PART);
@@ -268,7 +280,7 @@ fn copy(whole: &Whole, disk: &FsDisk, name: &str) -> Result<GrowingFile, String>
         let mib = |bytes: u64| bytes.div_ceil(1 << 20);
         return Err(format!("it needs {} MiB there, and {} are free", mib(needed), mib(free)));
     }
-    let mut file = GrowingFile::replace(disk, name, "").map_err(text)?;
+    let mut file = AppendOnlyFile::replace(disk, name, "").map_err(text)?;
     while file.length() < whole.length() {
         file.append(whole.read(file.length()).map_err(text)?).map_err(text)?;
         file.sync().map_err(text)?;
@@ -296,7 +308,8 @@ fn own_files(disk: &dyn Disk, prefix: &str) -> Result<Vec<String>, String> {
 /// Parses the period's start time from a file name. Returns `None` if the file is not a backup of this node.
 fn begun_at_ms(prefix: &str, name: &str) -> Option<u64> {
     let time = name.strip_prefix(prefix)?.strip_suffix(SUFFIX)?;
-    let time = DateTime::strptime(TIME, time).ok()?.to_zoned_datetime(TimeZone::UTC).ok()?;
+    let time =
+        DateTime::strptime(FILE_TIME_FORMAT, time).ok()?.to_zoned_datetime(TimeZone::UTC).ok()?;
     u64::try_from(time.timestamp().as_millisecond()).ok()
 }
 
@@ -308,7 +321,7 @@ fn name_of(prefix: &str, names: &[String], now_ms: u64, every_ms: u64) -> (Strin
         None => {
             let seconds = i64::try_from(now_ms / 1_000).unwrap_or_default();
             let time = Timestamp::from_second(seconds).unwrap_or_default();
-            (format!("{prefix}{}{SUFFIX}", time.strftime(TIME)), now_ms)
+            (format!("{prefix}{}{SUFFIX}", time.strftime(FILE_TIME_FORMAT)), now_ms)
         }
     }
 }

@@ -8,11 +8,11 @@ use parking_lot::Mutex;
 use std::path::Path;
 use std::sync::Arc;
 
-use conclave_core::canonical::Canonical;
+use conclave_core::canonical::CanonicalHasher;
 use conclave_core::seams::Entropy;
 use conclave_crypto::node_key::NodeKey;
 use conclave_storage::{
-    DirectoryLock, Disk, FsDisk, LOG_DIRECTORY, LOST_NODE, Lost, read_small_file,
+    DataLossKind, DirectoryLock, Disk, FsDisk, LOG_DIRECTORY, LOST_NODE, read_small_file,
     write_small_file_atomically,
 };
 use serde::{Deserialize, Serialize};
@@ -21,7 +21,7 @@ use zeroize::Zeroizing;
 
 use crate::anew;
 use crate::config::{Config, InitialMember};
-use crate::failure::Failure;
+use crate::failure::ExitError;
 use crate::repair;
 
 /// The file that records which cluster and node the directory belongs to.
@@ -50,12 +50,12 @@ pub struct DataDir {
 /// The `node.json` file, with an in-memory copy of its contents.
 pub struct IdentityFile {
     disk: Arc<FsDisk>,
-    current: Mutex<Identity>,
+    current: Mutex<DataDirIdentity>,
 }
 
 /// The cluster and node that a data directory belongs to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Identity {
+pub struct DataDirIdentity {
     /// The keyspace, once the cluster has been initialised.
     pub keyspace_id: Option<Uuid>,
     /// The cluster, once the node belongs to one.
@@ -80,25 +80,25 @@ impl DataDir {
     ///
     /// # Errors
     /// Fails if the directory is in use, accessible to other users, from another node or cluster, or incomplete.
-    pub fn open(config: &Config, entropy: &dyn Entropy) -> Result<DataDir, Failure> {
+    pub fn open(config: &Config, entropy: &dyn Entropy) -> Result<DataDir, ExitError> {
         let path = &config.node.data_dir;
         // Check this first: the repair below would treat an incomplete format 1 directory as corrupt and discard it.
         if let Some((problem, next)) = needs_migration(path) {
-            return Err(Failure::refused(format!("node.data_dir = {problem}"), next));
+            return Err(ExitError::refused(format!("node.data_dir = {problem}"), next));
         }
-        let disk = FsDisk::open(path).map_err(|error| Failure::data_dir(&error))?;
-        let lock = DirectoryLock::acquire(path).map_err(|error| Failure::data_dir(&error))?;
+        let disk = FsDisk::open(path).map_err(|error| ExitError::data_dir(&error))?;
+        let lock = DirectoryLock::acquire(path).map_err(|error| ExitError::data_dir(&error))?;
         let not_repaired = |error| {
             let problem =
                 format!("{}: what is damaged cannot be put aside: {error}", path.display());
-            Failure::refused(problem, "check the disk")
+            ExitError::refused(problem, "check the disk")
         };
-        let anew = repair::put_aside(path).map_err(not_repaired)?;
-        let begins_anew = anew::begins(&disk).map_err(|error| {
+        let anew = repair::quarantine_damaged_files(path).map_err(not_repaired)?;
+        let begins_anew = anew::starts_new_cluster(&disk).map_err(|error| {
             let problem = format!("{}: the directory is not ready: {error}", path.display());
-            Failure::refused(problem, "run that command again, or use another directory")
+            ExitError::refused(problem, "run that command again, or use another directory")
         })?;
-        let directory = Directory { config, disk: Arc::new(disk), begins_anew };
+        let directory = DataDirOpener { config, disk: Arc::new(disk), begins_anew };
         let identity = directory.identity(entropy, anew)?;
         repair::finish(path).map_err(not_repaired)?;
         let node_key = directory.node_key()?;
@@ -110,7 +110,7 @@ impl DataDir {
 
 impl IdentityFile {
     /// Returns a copy of the current identity.
-    pub fn current(&self) -> Identity {
+    pub fn current(&self) -> DataDirIdentity {
         self.current.lock().clone()
     }
 
@@ -120,7 +120,7 @@ impl IdentityFile {
     /// Fails if `node.json` cannot be written.
     pub fn joins(&self, members: Vec<InitialMember>) -> std::io::Result<()> {
         let mut current = self.current.lock();
-        let next = Identity { joined: Some(members), ..current.clone() };
+        let next = DataDirIdentity { joined: Some(members), ..current.clone() };
         write(&*self.disk, &next)?;
         *current = next;
         Ok(())
@@ -148,7 +148,7 @@ impl DataDir {
     /// Returns an identity file for a fresh test directory.
     pub fn identity_for_tests(path: &Path) -> IdentityFile {
         let disk = Arc::new(FsDisk::open(path).unwrap());
-        let identity = Identity {
+        let identity = DataDirIdentity {
             keyspace_id: None,
             cluster_id: None,
             cluster_name: "dev".to_owned(),
@@ -162,14 +162,18 @@ impl DataDir {
 }
 
 /// Loads or creates the identity and node key while a data directory is being opened.
-struct Directory<'a> {
+struct DataDirOpener<'a> {
     config: &'a Config,
     disk: Arc<FsDisk>,
     begins_anew: bool,
 }
 
-impl Directory<'_> {
-    fn identity(&self, entropy: &dyn Entropy, anew: Option<u64>) -> Result<Identity, Failure> {
+impl DataDirOpener<'_> {
+    fn identity(
+        &self,
+        entropy: &dyn Entropy,
+        anew: Option<u64>,
+    ) -> Result<DataDirIdentity, ExitError> {
         let has_log = self.disk.exists(LOG_DIRECTORY);
         let has_log = has_log.map_err(|error| self.io(LOG_DIRECTORY, &error))?;
         let bytes = read_small_file(&*self.disk, IDENTITY_FILE)
@@ -188,13 +192,13 @@ impl Directory<'_> {
 
     /// Creates the identity, writing the node key first so that an identity always implies a key. If `anew` holds a
     /// member id, a repaired node is rejoining under the id that an Operator admitted, and keeps its key.
-    fn make(&self, entropy: &dyn Entropy, anew: Option<u64>) -> Result<Identity, Failure> {
+    fn make(&self, entropy: &dyn Entropy, anew: Option<u64>) -> Result<DataDirIdentity, ExitError> {
         if anew.is_none() {
             let key = NodeKey::generate(entropy);
             write_small_file_atomically(&*self.disk, KEY_FILE, key.to_stored().expose())
                 .map_err(|error| self.io(KEY_FILE, &error))?;
         }
-        let identity = Identity {
+        let identity = DataDirIdentity {
             keyspace_id: None,
             cluster_id: None,
             cluster_name: self.config.cluster.name.clone(),
@@ -202,13 +206,13 @@ impl Directory<'_> {
             member_id: anew.unwrap_or_else(|| random_member_id(entropy)),
             format: FORMAT,
             // After a repair that lost its Raft state, the node must rejoin the existing cluster, not bootstrap.
-            joined: repair::has_lost_its_word(&self.config.node.data_dir).then(Vec::new),
+            joined: repair::has_lost_its_log(&self.config.node.data_dir).then(Vec::new),
         };
         write(&*self.disk, &identity).map_err(|error| self.io(IDENTITY_FILE, &error))?;
         Ok(identity)
     }
 
-    fn parse(&self, bytes: &[u8]) -> Result<Identity, Failure> {
+    fn parse(&self, bytes: &[u8]) -> Result<DataDirIdentity, ExitError> {
         let identity = parse(bytes)
             .map_err(|what| self.damaged(&format!("{IDENTITY_FILE} is damaged: {what}")))?;
         if identity.format != FORMAT {
@@ -222,7 +226,7 @@ impl Directory<'_> {
         Ok(identity)
     }
 
-    fn refuse_another_owner(&self, identity: &Identity) -> Result<(), Failure> {
+    fn refuse_another_owner(&self, identity: &DataDirIdentity) -> Result<(), ExitError> {
         let (cluster, node) = (&self.config.cluster.name, self.config.node.id);
         if identity.cluster_name != *cluster {
             return Err(self.refused(
@@ -241,7 +245,7 @@ impl Directory<'_> {
         Ok(())
     }
 
-    fn node_key(&self) -> Result<NodeKey, Failure> {
+    fn node_key(&self) -> Result<NodeKey, ExitError> {
         let stored = read_small_file(&*self.disk, KEY_FILE)
             .map_err(|error| self.io(KEY_FILE, &error))?
             .map(Zeroizing::new)
@@ -250,24 +254,24 @@ impl Directory<'_> {
             .map_err(|error| self.damaged(&format!("{KEY_FILE} is damaged: {error}")))
     }
 
-    fn damaged(&self, problem: &str) -> Failure {
+    fn damaged(&self, problem: &str) -> ExitError {
         let next = format!("put the file back; if it is lost, {LOST_NODE}");
         let refused = self.refused(problem, "the file as the node wrote it", &next);
-        refused.with_lost(Lost::Word, problem.to_owned())
+        refused.with_lost(DataLossKind::Word, problem.to_owned())
     }
 
-    fn incomplete(&self, file: &str) -> Failure {
+    fn incomplete(&self, file: &str) -> ExitError {
         self.damaged(&format!("{file} is missing, while other files are there"))
     }
 
-    fn refused(&self, problem: &str, allowed: &str, next: &str) -> Failure {
+    fn refused(&self, problem: &str, allowed: &str, next: &str) -> ExitError {
         let path = self.config.node.data_dir.display();
-        Failure::refused(format!("node.data_dir = {path}: {problem}; allowed: {allowed}"), next)
+        ExitError::refused(format!("node.data_dir = {path}: {problem}; allowed: {allowed}"), next)
     }
 
-    fn io(&self, file: &str, error: &std::io::Error) -> Failure {
+    fn io(&self, file: &str, error: &std::io::Error) -> ExitError {
         let path = self.config.node.data_dir.display();
-        Failure::refused(
+        ExitError::refused(
             format!("node.data_dir = {path}: {file} cannot be used: {error}"),
             "check the disk and that the directory belongs to the user that runs the node",
         )
@@ -299,7 +303,7 @@ pub fn create_identity(
     entropy: &dyn Entropy,
 ) -> std::io::Result<()> {
     write_small_file_atomically(disk, KEY_FILE, NodeKey::generate(entropy).to_stored().expose())?;
-    let identity = Identity {
+    let identity = DataDirIdentity {
         keyspace_id: None,
         cluster_id: None,
         cluster_name: cluster_name.to_owned(),
@@ -311,9 +315,9 @@ pub fn create_identity(
     write(disk, &identity)
 }
 
-fn parse(bytes: &[u8]) -> Result<Identity, String> {
+fn parse(bytes: &[u8]) -> Result<DataDirIdentity, String> {
     let text = std::str::from_utf8(bytes).map_err(|error| error.to_string())?;
-    if !is_whole(text) {
+    if !has_valid_checksum(text) {
         return Err("its check does not match".to_owned());
     }
     serde_json::from_str(text).map_err(|error| error.to_string())
@@ -323,7 +327,7 @@ fn parse(bytes: &[u8]) -> Result<Identity, String> {
 ///
 /// # Errors
 /// Fails if `node.json` is missing, unreadable or corrupt.
-pub fn read_identity(disk: &dyn Disk) -> std::io::Result<Identity> {
+pub fn read_identity(disk: &dyn Disk) -> std::io::Result<DataDirIdentity> {
     let bytes = read_small_file(disk, IDENTITY_FILE)?;
     let bytes =
         bytes.ok_or_else(|| std::io::Error::other(format!("there is no {IDENTITY_FILE}")))?;
@@ -337,28 +341,31 @@ pub fn read_identity(disk: &dyn Disk) -> std::io::Result<Identity> {
 /// As for [`read_identity`].
 pub fn leave_the_cluster(disk: &dyn Disk, entropy: &dyn Entropy) -> std::io::Result<()> {
     let member_id = random_member_id(entropy);
-    write(disk, &Identity { cluster_id: None, joined: None, member_id, ..read_identity(disk)? })
+    write(
+        disk,
+        &DataDirIdentity { cluster_id: None, joined: None, member_id, ..read_identity(disk)? },
+    )
 }
 
-fn write(disk: &dyn Disk, identity: &Identity) -> std::io::Result<()> {
+fn write(disk: &dyn Disk, identity: &DataDirIdentity) -> std::io::Result<()> {
     let text = serde_json::to_string_pretty(identity).map_err(std::io::Error::other)? + "\n";
-    let checked = text.replacen('\n', &format!("\n{CHECK}{}\",\n", check(&text)), 1);
+    let checked = text.replacen('\n', &format!("\n{CHECKSUM_LINE_PREFIX}{}\",\n", check(&text)), 1);
     write_small_file_atomically(disk, IDENTITY_FILE, checked.as_bytes())
 }
 
 /// The prefix of the checksum line in `node.json`. Without a checksum, a bit flip could change the member id.
-const CHECK: &str = "  \"check\": \"";
+const CHECKSUM_LINE_PREFIX: &str = "  \"check\": \"";
 
 fn check(text: &str) -> String {
-    let digest = Canonical::new("conclave node.json v1").text(text).finish();
+    let digest = CanonicalHasher::new("conclave node.json v1").text(text).finish();
     digest[..8].iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// Returns whether the checksum of `node.json` matches. Files from earlier builds have none and are accepted.
-fn is_whole(text: &str) -> bool {
+fn has_valid_checksum(text: &str) -> bool {
     let (checks, rest): (Vec<&str>, Vec<&str>) =
-        text.split_inclusive('\n').partition(|line| line.starts_with(CHECK));
-    let expected = || format!("{CHECK}{}\",\n", check(&rest.concat()));
+        text.split_inclusive('\n').partition(|line| line.starts_with(CHECKSUM_LINE_PREFIX));
+    let expected = || format!("{CHECKSUM_LINE_PREFIX}{}\",\n", check(&rest.concat()));
     match checks[..] {
         [] => !text.contains("check"),
         _ => checks == [expected()],

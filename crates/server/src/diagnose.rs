@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use conclave_api::{Diagnose, Finding, Level};
+use conclave_api::{DiagnosticFinding, FindingSeverity, HostCheckHook};
 use conclave_core::seams::Clock;
 use conclave_storage::{FsDisk, sync_repeatedly};
 use rustix::process::{Resource, geteuid, getrlimit};
@@ -20,25 +20,25 @@ const PROBE: &str = "diagnose.tmp";
 /// The number of fsyncs over which the latency is averaged.
 const PROBES: u32 = 20;
 /// The fsync latency from which writes are noticeably slower and a warning is reported.
-const USUAL_SYNC: Duration = Duration::from_millis(20);
+const SYNC_WARNING_LATENCY: Duration = Duration::from_millis(20);
 /// The number of file descriptors that a node may need at once. A lower limit causes a warning.
 const OPEN_FILES: u64 = 4_096;
 
 /// Returns a callback that checks disk space, fsync latency and resource limits for this data directory's host.
-pub fn of(data_dir: &Path) -> Diagnose {
+pub fn of(data_dir: &Path) -> HostCheckHook {
     let data_dir = data_dir.to_owned();
-    Diagnose(Some(Arc::new(move || look(&data_dir))))
+    HostCheckHook(Some(Arc::new(move || look(&data_dir))))
 }
 
-fn look(data_dir: &Path) -> Vec<Finding> {
+fn look(data_dir: &Path) -> Vec<DiagnosticFinding> {
     vec![space(data_dir), sync(data_dir), memory(), open_files()]
 }
 
-fn ok(what: &'static str, text: String) -> Finding {
-    Finding { what, level: Level::Ok, text, next: "" }
+fn ok(what: &'static str, text: String) -> DiagnosticFinding {
+    DiagnosticFinding { what, level: FindingSeverity::Ok, text, next: "" }
 }
 
-fn space(data_dir: &Path) -> Finding {
+fn space(data_dir: &Path) -> DiagnosticFinding {
     let what = "disk_space";
     match rustix::fs::statvfs(data_dir) {
         Ok(found) => {
@@ -48,7 +48,7 @@ fn space(data_dir: &Path) -> Finding {
                 None => ok(what, text),
                 Some(_) => {
                     let next = "free disk space, or lower audit.keep_mib and restart the node";
-                    Finding { what, level: Level::Warning, text, next }
+                    DiagnosticFinding { what, level: FindingSeverity::Warning, text, next }
                 }
             }
         }
@@ -56,24 +56,24 @@ fn space(data_dir: &Path) -> Finding {
     }
 }
 
-fn sync(data_dir: &Path) -> Finding {
+fn sync(data_dir: &Path) -> DiagnosticFinding {
     let what = "disk_sync";
-    let usual = match usual_sync(data_dir) {
+    let usual = match mean_sync_latency(data_dir) {
         Ok(usual) => usual,
         Err(error) => return unreadable(what, &error),
     };
     let text =
         format!("the disk takes {:.1} ms to make a write durable", usual.as_secs_f64() * 1e3);
     let level = match usual {
-        it if it >= SLOW_COMMIT => Level::Error,
-        it if it >= USUAL_SYNC => Level::Warning,
+        it if it >= SLOW_COMMIT => FindingSeverity::Error,
+        it if it >= SYNC_WARNING_LATENCY => FindingSeverity::Warning,
         _ => return ok(what, text),
     };
     let next = "put the data directory on a faster disk, or on one with less other load";
-    Finding { what, level, text, next }
+    DiagnosticFinding { what, level, text, next }
 }
 
-fn usual_sync(data_dir: &Path) -> io::Result<Duration> {
+fn mean_sync_latency(data_dir: &Path) -> io::Result<Duration> {
     // Concurrent measurements would distort each other.
     static ONE: Mutex<()> = Mutex::new(());
     let _one = ONE.lock();
@@ -83,26 +83,26 @@ fn usual_sync(data_dir: &Path) -> io::Result<Duration> {
     Ok(Duration::from_millis(SystemClock.elapsed_ms() - begun_ms) / PROBES)
 }
 
-fn memory() -> Finding {
+fn memory() -> DiagnosticFinding {
     let what = "memory_lock";
     let unlimited = getrlimit(Resource::Memlock).current.is_none() || geteuid().is_root();
     match unlimited {
         true => ok(what, "memory with keys is kept out of swap".to_owned()),
-        false => Finding {
+        false => DiagnosticFinding {
             what,
-            level: Level::Warning,
+            level: FindingSeverity::Warning,
             text: "keys may be swapped out to the disk".to_owned(),
             next: "set LimitMEMLOCK=infinity for the service, or use no swap",
         },
     }
 }
 
-fn open_files() -> Finding {
+fn open_files() -> DiagnosticFinding {
     let what = "open_files";
     match getrlimit(Resource::Nofile).current {
-        Some(limit) if limit < OPEN_FILES => Finding {
+        Some(limit) if limit < OPEN_FILES => DiagnosticFinding {
             what,
-            level: Level::Warning,
+            level: FindingSeverity::Warning,
             text: format!("the node may have {limit} files and connections open"),
             next: "set LimitNOFILE=65536 for the service",
         },
@@ -113,9 +113,9 @@ fn open_files() -> Finding {
     }
 }
 
-fn unreadable(what: &'static str, error: &dyn std::fmt::Display) -> Finding {
+fn unreadable(what: &'static str, error: &dyn std::fmt::Display) -> DiagnosticFinding {
     let text = format!("the data directory cannot be used: {error}");
-    Finding { what, level: Level::Error, text, next: "check the disk" }
+    DiagnosticFinding { what, level: FindingSeverity::Error, text, next: "check the disk" }
 }
 
 #[cfg(test)]
@@ -131,6 +131,9 @@ mod tests {
         assert_eq!(names, ["disk_space", "disk_sync", "memory_lock", "open_files"]);
         assert_eq!(std::fs::read_dir(&data).unwrap().count(), 0);
         let nowhere = look(&parent.path().join("no/data"));
-        assert!(nowhere[..2].iter().all(|found| found.level == Level::Error), "{nowhere:?}");
+        assert!(
+            nowhere[..2].iter().all(|found| found.level == FindingSeverity::Error),
+            "{nowhere:?}"
+        );
     }
 }

@@ -2,59 +2,59 @@
 
 use std::fmt;
 
-use conclave_cli::advice::worded;
-use conclave_storage::{Lost, OpenError};
+use conclave_cli::advice::with_cli_names;
+use conclave_storage::{DataLossKind, OpenError};
 
 use crate::config::ConfigErrors;
 use crate::exit;
 
 /// An error that ends the process: an exit code, and a message printed as `error: …` and `next: …`.
 #[derive(Debug)]
-pub struct Failure {
+pub struct ExitError {
     text: String,
     /// The exit code.
     pub code: u8,
     /// If the cause is corrupt data: which kind of data is lost, and a description of the corruption.
-    pub lost: Option<(Lost, String)>,
+    pub lost: Option<(DataLossKind, String)>,
 }
 
-impl Failure {
+impl ExitError {
     /// Creates a general failure. `message` states the problem and `next` the suggested fix.
-    pub fn refused(message: impl fmt::Display, next: impl fmt::Display) -> Failure {
+    pub fn refused(message: impl fmt::Display, next: impl fmt::Display) -> ExitError {
         let text = format!("error: {message}\nnext: {next}");
-        Failure { text, code: exit::FAILED, lost: None }
+        ExitError { text, code: exit::FAILED, lost: None }
     }
 
-    /// Like [`Failure::refused`], but with the exit code for invalid usage.
-    pub fn usage(message: impl fmt::Display, next: impl fmt::Display) -> Failure {
-        Failure { code: exit::USAGE, ..Failure::refused(message, next) }
+    /// Like [`ExitError::refused`], but with the exit code for invalid usage.
+    pub fn usage(message: impl fmt::Display, next: impl fmt::Display) -> ExitError {
+        ExitError { code: exit::USAGE, ..ExitError::refused(message, next) }
     }
 
     /// Creates a failure that no configuration change can fix.
-    pub fn fatal(message: impl fmt::Display, next: impl fmt::Display) -> Failure {
-        Failure { code: exit::FATAL, ..Failure::refused(message, next) }
+    pub fn fatal(message: impl fmt::Display, next: impl fmt::Display) -> ExitError {
+        ExitError { code: exit::FATAL, ..ExitError::refused(message, next) }
     }
 
     /// Marks the failure as caused by corrupt data. `what` describes the corruption.
-    pub fn with_lost(self, lost: Lost, what: String) -> Failure {
-        Failure { lost: Some((lost, what)), ..self }
+    pub fn with_lost(self, lost: DataLossKind, what: String) -> ExitError {
+        ExitError { lost: Some((lost, what)), ..self }
     }
 
     /// Creates the failure for a data directory that cannot be opened.
-    pub fn data_dir(error: &OpenError) -> Failure {
+    pub fn data_dir(error: &OpenError) -> ExitError {
         let lost = error.lost().map(|lost| (lost, error.to_string()));
-        Failure { lost, ..Failure::refused(error, error.next()) }
+        ExitError { lost, ..ExitError::refused(error, error.next()) }
     }
 }
 
-impl From<conclave_client::Error> for Failure {
-    fn from(error: conclave_client::Error) -> Failure {
+impl From<conclave_client::Error> for ExitError {
+    fn from(error: conclave_client::Error) -> ExitError {
         let next = if error.next.is_empty() {
             String::new()
         } else {
-            format!("\nnext: {}", worded(&error.next))
+            format!("\nnext: {}", with_cli_names(&error.next))
         };
-        Failure {
+        ExitError {
             text: format!("error[{}]: {}{next}", error.reason, error.message),
             code: conclave_cli::exit::of(&error),
             lost: None,
@@ -62,16 +62,16 @@ impl From<conclave_client::Error> for Failure {
     }
 }
 
-impl From<ConfigErrors> for Failure {
-    fn from(errors: ConfigErrors) -> Failure {
-        Failure { text: errors.to_string(), code: exit::USAGE, lost: None }
+impl From<ConfigErrors> for ExitError {
+    fn from(errors: ConfigErrors) -> ExitError {
+        ExitError { text: errors.to_string(), code: exit::USAGE, lost: None }
     }
 }
 
-impl fmt::Display for Failure {
+impl fmt::Display for ExitError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.text)
     }
 }
 
-impl std::error::Error for Failure {}
+impl std::error::Error for ExitError {}

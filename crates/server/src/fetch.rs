@@ -24,14 +24,14 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 /// The maximum size of an HTTP response, in bytes. Key sets are typically a few kilobytes.
-const MAX_ANSWER: usize = 1 << 20;
+const MAX_RESPONSE_BYTES: usize = 1 << 20;
 
 /// An HTTP(S) client with request body type `B`.
-pub type Https<B> = Client<HttpsConnector<HttpConnector>, B>;
+pub type HttpsClient<B> = Client<HttpsConnector<HttpConnector>, B>;
 
 /// The fields that Conclave reads from an issuer's OpenID Connect discovery document.
 #[derive(Deserialize)]
-struct Discovery {
+struct OidcDiscoveryDocument {
     issuer: String,
     jwks_uri: String,
 }
@@ -42,7 +42,7 @@ pub fn keys(issuer: String) -> Pin<Box<dyn Future<Output = Result<String, String
         let client = https().await?;
         let about = format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/'));
         let answer = get(&client, &about).await?;
-        let found: Discovery =
+        let found: OidcDiscoveryDocument =
             serde_json::from_str(&answer).map_err(|error| format!("{about}: {error}"))?;
         if found.issuer != issuer {
             return Err(format!("{about} speaks for another issuer, {:?}", found.issuer));
@@ -58,7 +58,7 @@ pub fn keys(issuer: String) -> Pin<Box<dyn Future<Output = Result<String, String
 
 /// Builds an HTTP(S) client that trusts the system's root CAs. It is rebuilt for each (infrequent) use, so that new CAs
 /// take effect without a restart.
-pub async fn https<B>() -> Result<Https<B>, String>
+pub async fn https<B>() -> Result<HttpsClient<B>, String>
 where
     B: Body + Send,
     B::Data: Send,
@@ -78,25 +78,25 @@ where
 }
 
 /// Fetches a URL and returns the body as a string. Redirects are not followed, as they could lead anywhere.
-async fn get(client: &Https<Empty<Bytes>>, url: &str) -> Result<String, String> {
+async fn get(client: &HttpsClient<Empty<Bytes>>, url: &str) -> Result<String, String> {
     let failed = |error: &(dyn Error + 'static)| format!("{url}: {}", with_causes(error));
     let uri: Uri = url.parse().map_err(|error: http::uri::InvalidUri| failed(&error))?;
     let answer = client.get(uri).await.map_err(|error| failed(&error))?;
     if answer.status() != StatusCode::OK {
         return Err(format!("{url} answers {}", answer.status()));
     }
-    let body = Limited::new(answer.into_body(), MAX_ANSWER).collect().await;
+    let body = Limited::new(answer.into_body(), MAX_RESPONSE_BYTES).collect().await;
     let body = body.map_err(|error| failed(&*error))?.to_bytes();
     String::from_utf8(body.to_vec()).map_err(|error| failed(&error))
 }
 
 /// An outbound byte stream, with or without TLS.
-pub trait Stream: AsyncRead + AsyncWrite + Debug + Send + Sync + Unpin {}
+pub trait OutboundStream: AsyncRead + AsyncWrite + Debug + Send + Sync + Unpin {}
 
-impl<T: AsyncRead + AsyncWrite + Debug + Send + Sync + Unpin> Stream for T {}
+impl<T: AsyncRead + AsyncWrite + Debug + Send + Sync + Unpin> OutboundStream for T {}
 
 /// Connects to `host:port`. With `is_tls`, verifies the server against the system's root CAs.
-pub async fn connect(address: &str, is_tls: bool) -> io::Result<Box<dyn Stream>> {
+pub async fn connect(address: &str, is_tls: bool) -> io::Result<Box<dyn OutboundStream>> {
     let stream = TcpStream::connect(address).await?;
     if !is_tls {
         return Ok(Box::new(stream));

@@ -52,7 +52,7 @@ pub fn abort_on_panic() {
 }
 
 /// Arranges for this process to be killed when `parent` exits. Fails if the parent has already exited.
-pub fn end_with_parent(parent: i32) -> std::io::Result<()> {
+pub fn exit_with_parent(parent: i32) -> std::io::Result<()> {
     set_parent_process_death_signal(Some(Signal::KILL))?;
     let is_there = getppid().map(Pid::as_raw_nonzero).is_some_and(|pid| pid.get() == parent);
     if is_there { Ok(()) } else { Err(std::io::Error::other("the parent has already ended")) }

@@ -10,7 +10,7 @@ use conclave_formats::token::Token;
 use conclave_raft::wire::JoinSecret;
 
 use crate::config::{Config, InitialMember};
-use crate::failure::Failure;
+use crate::failure::ExitError;
 
 /// The delay before retrying a request to the node in `cluster.join`.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -19,7 +19,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 ///
 /// # Errors
 /// Fails if that node rejects this node as unauthenticated or unauthorised.
-pub async fn find_members(config: &Config, address: &str) -> Result<Vec<InitialMember>, Failure> {
+pub async fn find_members(config: &Config, address: &str) -> Result<Vec<InitialMember>, ExitError> {
     let client = Client::builder()
         .addr(address)
         .ca_cert(&config.tls.ca)
@@ -56,10 +56,10 @@ pub async fn find_members(config: &Config, address: &str) -> Result<Vec<InitialM
 ///
 /// # Errors
 /// Fails if the file cannot be read or does not hold a valid token.
-pub fn secret(file: Option<&Path>) -> Result<Option<JoinSecret>, Failure> {
+pub fn secret(file: Option<&Path>) -> Result<Option<JoinSecret>, ExitError> {
     let Some(path) = file else { return Ok(None) };
     let refused = |why: &dyn std::fmt::Display| {
-        Failure::refused(
+        ExitError::refused(
             format!("cluster.join_token_file = \"{}\": {why}", path.display()),
             "make another token: conclave operator members add NODE --token-out FILE",
         )
@@ -69,7 +69,7 @@ pub fn secret(file: Option<&Path>) -> Result<Option<JoinSecret>, Failure> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => {
             let problem = format!("cluster.join_token_file = \"{}\": {error}", path.display());
-            return Err(Failure::refused(problem, "let the user that runs the node read it"));
+            return Err(ExitError::refused(problem, "let the user that runs the node read it"));
         }
     };
     let token = Token::parse(&text).map_err(|error| refused(&error))?;

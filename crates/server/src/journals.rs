@@ -6,31 +6,31 @@ use std::io;
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 
-use conclave_api::AuditRecords;
-use conclave_core::journal::UseJournal;
+use conclave_api::AuditStorage;
+use conclave_core::journal::AuditJournal;
 use conclave_storage::journal::REFUSED;
-use conclave_storage::{AllAuditFiles, Disk, FatalHook, JournalConfig, Journals};
+use conclave_storage::{AuditJournals, AuditLogFiles, Disk, FatalHook, JournalConfig};
 use tokio::runtime::Builder;
 use tokio::sync::oneshot;
 
-use crate::config::{Config, Durability};
-use crate::data_dir::Identity;
-use crate::failure::Failure;
+use crate::config::{AuditDurabilityMode, Config};
+use crate::data_dir::DataDirIdentity;
+use crate::failure::ExitError;
 use crate::system::SystemClock;
 
 /// Bytes of a mebibyte, the unit of `audit.keep_mib`.
 const MIB: u64 = 1024 * 1024;
 
 /// The node's open audit log files and their sync thread.
-pub struct NodeJournals {
+pub struct NodeAuditLogs {
     /// Read access to all of the node's audit log files.
-    pub files: AllAuditFiles,
-    journals: Arc<Journals>,
+    pub files: AuditLogFiles,
+    journals: Arc<AuditJournals>,
     running: oneshot::Sender<()>,
     syncing: JoinHandle<()>,
 }
 
-impl NodeJournals {
+impl NodeAuditLogs {
     /// Opens a data-plane audit journal for each worker. Starts a separate thread to sync them, so that a slow fsync
     /// does not block request handling.
     ///
@@ -38,10 +38,10 @@ impl NodeJournals {
     /// Fails if `audit/` cannot be used or the thread cannot be started.
     pub fn start(
         config: &Config,
-        identity: &Identity,
+        identity: &DataDirIdentity,
         disk: Arc<dyn Disk>,
         fatal: FatalHook,
-    ) -> Result<NodeJournals, Failure> {
+    ) -> Result<NodeAuditLogs, ExitError> {
         let settings = JournalConfig {
             cluster: identity.cluster_name.clone(),
             node: identity.node_id,
@@ -49,30 +49,30 @@ impl NodeJournals {
             workers: REFUSED..=config.workers() as u32,
             records_copies: true,
             keep_bytes: config.audit.keep_mib * MIB,
-            answers_wait: config.audit.durability == Durability::Synced,
+            answers_wait: config.audit.durability == AuditDurabilityMode::Synced,
         };
-        let files = AllAuditFiles::open(disk, Arc::new(SystemClock), settings, fatal)
-            .map_err(|error| Failure::data_dir(&error))?;
+        let files = AuditLogFiles::open(disk, Arc::new(SystemClock), settings, fatal)
+            .map_err(|error| ExitError::data_dir(&error))?;
         let journals = files.uses.clone();
         let (running, stopped) = oneshot::channel();
         let syncing = sync(journals.clone(), stopped).map_err(|error| {
             let problem = format!("cannot start the thread of the journal of uses: {error}");
-            Failure::refused(problem, "free memory, threads or file descriptors")
+            ExitError::refused(problem, "free memory, threads or file descriptors")
         })?;
-        Ok(NodeJournals { files, journals, running, syncing })
+        Ok(NodeAuditLogs { files, journals, running, syncing })
     }
 
     /// The journals, one for each worker.
-    pub fn of_workers(&self) -> impl Iterator<Item = Arc<dyn UseJournal>> + '_ {
-        self.journals.all()[1..].iter().map(|journal| journal.clone() as Arc<dyn UseJournal>)
+    pub fn of_workers(&self) -> impl Iterator<Item = Arc<dyn AuditJournal>> + '_ {
+        self.journals.all()[1..].iter().map(|journal| journal.clone() as Arc<dyn AuditJournal>)
     }
 
     /// Returns the audit file reader, and the journals of refused requests and state copies, for the API services.
-    pub fn records(&self) -> AuditRecords {
+    pub fn records(&self) -> AuditStorage {
         let refusals =
-            self.journals.all().first().map(|first| first.clone() as Arc<dyn UseJournal>);
-        let copies = self.journals.copies().map(|copies| copies.clone() as Arc<dyn UseJournal>);
-        AuditRecords { files: Some(Arc::new(self.files.clone())), refusals, copies }
+            self.journals.all().first().map(|first| first.clone() as Arc<dyn AuditJournal>);
+        let copies = self.journals.copies().map(|copies| copies.clone() as Arc<dyn AuditJournal>);
+        AuditStorage { files: Some(Arc::new(self.files.clone())), refusals, copies }
     }
 
     /// Stops the sync thread and syncs the remaining records. Call this after the workers have stopped.
@@ -86,7 +86,7 @@ impl NodeJournals {
 }
 
 fn sync(
-    journals: Arc<Journals>,
+    journals: Arc<AuditJournals>,
     stopped: impl Future + Send + 'static,
 ) -> io::Result<JoinHandle<()>> {
     let runtime = Builder::new_current_thread().enable_time().build()?;

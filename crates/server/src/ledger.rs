@@ -9,13 +9,13 @@ use std::sync::mpsc::{self, Sender};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use conclave_core::digest::Touched;
+use conclave_core::digest::TouchedRecordKey;
 use conclave_core::records::RecordsRead;
-use conclave_core::replica::{Observer, Replica};
-use conclave_core::restore::ledger::{LedgerEnd, LedgerWriter};
+use conclave_core::replica::{ApplyObserver, Replica};
+use conclave_core::restore::ledger::{LedgerAction, LedgerWriter};
 use conclave_core::state::State;
 use conclave_raft::RaftNode;
-use conclave_storage::{Disk, GrowingFile};
+use conclave_storage::{AppendOnlyFile, Disk};
 use uuid::Uuid;
 
 use crate::data_dir::IdentityFile;
@@ -24,54 +24,54 @@ use crate::data_dir::IdentityFile;
 pub const LEDGER_FILE: &str = "ledger";
 
 /// The file is rewritten when it has grown by this many bytes and has also doubled.
-const GROWS_BY: u64 = 64 << 20;
+const REWRITE_GROWTH_BYTES: u64 = 64 << 20;
 /// How often a timestamp line is appended to record that the revocation log is still current.
-const MARK_EVERY: Duration = Duration::from_secs(10);
+const MARK_INTERVAL: Duration = Duration::from_secs(10);
 /// How long to batch lines before an fsync. Each fsync competes with the Raft log, for which clients wait. Unsynced
 /// lines are lost only in a power failure.
-const SYNCS_AFTER: Duration = Duration::from_millis(200);
+const SYNC_DELAY: Duration = Duration::from_millis(200);
 /// The timeout of the read barrier that precedes a timestamp line.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
 /// How much of the file's end is searched for the last log position: more than is written between two syncs.
 const TAIL_BYTES: u64 = 4 << 20;
 
 /// An apply observer that forwards each event to an inner observer and then updates the revocation log.
-pub struct LedgerWatch {
-    inner: Arc<dyn Observer>,
+pub struct RevocationLogObserver {
+    inner: Arc<dyn ApplyObserver>,
     disk: Arc<dyn Disk>,
     identity: Arc<IdentityFile>,
-    ledger: Mutex<Option<Ledger>>,
+    ledger: Mutex<Option<RevocationLogFile>>,
     /// The channel to the thread that syncs the file, and that thread.
-    syncs: Option<(Sender<Unsynced>, JoinHandle<()>)>,
+    syncs: Option<(Sender<LedgerSyncRequest>, JoinHandle<()>)>,
 }
 
 /// A file to sync, and the flag that is set while it has unsynced lines.
-type Unsynced = (GrowingFile, Arc<AtomicBool>);
+type LedgerSyncRequest = (AppendOnlyFile, Arc<AtomicBool>);
 
-struct Ledger {
-    file: GrowingFile,
+struct RevocationLogFile {
+    file: AppendOnlyFile,
     writer: LedgerWriter,
     /// The length at which the file is rewritten.
     most_bytes: u64,
     is_unsynced: Arc<AtomicBool>,
 }
 
-impl LedgerWatch {
+impl RevocationLogObserver {
     /// Wraps `inner`.
     ///
     /// # Errors
     /// The thread cannot be started.
     pub fn new(
-        inner: Arc<dyn Observer>,
+        inner: Arc<dyn ApplyObserver>,
         disk: Arc<dyn Disk>,
         identity: Arc<IdentityFile>,
-    ) -> io::Result<LedgerWatch> {
-        let (written, files) = mpsc::channel::<Unsynced>();
+    ) -> io::Result<RevocationLogObserver> {
+        let (written, files) = mpsc::channel::<LedgerSyncRequest>();
         let sync = move || {
             let mut next = files.recv().ok();
             while let Some((file, is_unsynced)) = next {
                 // Wait so that more lines share this fsync. The wait ends early when the node stops.
-                next = files.recv_timeout(SYNCS_AFTER).ok();
+                next = files.recv_timeout(SYNC_DELAY).ok();
                 is_unsynced.store(false, Ordering::Release);
                 if let Err(error) = file.sync() {
                     tracing::error!(%error, "the ledger cannot be made durable");
@@ -81,13 +81,13 @@ impl LedgerWatch {
         };
         let thread = std::thread::Builder::new().name("ledger-sync".to_owned()).spawn(sync)?;
         let syncs = Some((written, thread));
-        Ok(LedgerWatch { inner, disk, identity, ledger: Mutex::new(None), syncs })
+        Ok(RevocationLogObserver { inner, disk, identity, ledger: Mutex::new(None), syncs })
     }
 
     /// Periodically records that the revocation log is current, whenever a read barrier confirms that this node is.
     pub async fn keep_marking(&self, member: &RaftNode) {
         loop {
-            tokio::time::sleep(MARK_EVERY).await;
+            tokio::time::sleep(MARK_INTERVAL).await;
             if let Ok(barrier) = member.read_barrier(BARRIER_TIMEOUT).await {
                 self.mark(barrier.time.unscaled_ms);
             }
@@ -108,7 +108,7 @@ impl LedgerWatch {
 
     /// Updates the revocation log to the state at `index`. `touched` is `None` after a snapshot install. Errors are
     /// only logged: a later restore would merely know less, and would report that.
-    fn update(&self, records: &dyn RecordsRead, index: u64, touched: Option<&[Touched]>) {
+    fn update(&self, records: &dyn RecordsRead, index: u64, touched: Option<&[TouchedRecordKey]>) {
         let Some(cluster) = self.identity.current().cluster_id else { return };
         let mut ledger = self.lock();
         let updated = match (ledger.take(), touched) {
@@ -117,8 +117,10 @@ impl LedgerWatch {
                 let batch = open.writer.applied(records, index, touched);
                 self.append(&mut open, &batch.text, batch.needs_sync).map(|()| Some(open))
             }
-            (Some(_), _) => Ledger::rewrite(&*self.disk, cluster, records, index).map(Some),
-            (None, _) => Ledger::open(&*self.disk, cluster, records, index),
+            (Some(_), _) => {
+                RevocationLogFile::rewrite(&*self.disk, cluster, records, index).map(Some)
+            }
+            (None, _) => RevocationLogFile::open(&*self.disk, cluster, records, index),
         };
         *ledger = updated.unwrap_or_else(|error| {
             tracing::error!(%error, "the ledger cannot be written; the node tries again with the next change");
@@ -126,7 +128,12 @@ impl LedgerWatch {
         });
     }
 
-    fn append(&self, ledger: &mut Ledger, text: &str, needs_sync: bool) -> io::Result<()> {
+    fn append(
+        &self,
+        ledger: &mut RevocationLogFile,
+        text: &str,
+        needs_sync: bool,
+    ) -> io::Result<()> {
         ledger.file.append(text)?;
         if let Some((written, _)) = self.syncs.as_ref().filter(|_| needs_sync)
             && !ledger.is_unsynced.swap(true, Ordering::AcqRel)
@@ -137,33 +144,36 @@ impl LedgerWatch {
         Ok(())
     }
 
-    fn lock(&self) -> MutexGuard<'_, Option<Ledger>> {
+    fn lock(&self) -> MutexGuard<'_, Option<RevocationLogFile>> {
         self.ledger.lock()
     }
 }
 
-impl Ledger {
+impl RevocationLogFile {
     /// Resumes or rewrites the file. Returns `None` if it is ahead of the state: keep it until the node catches up.
     fn open(
         disk: &dyn Disk,
         cluster: Uuid,
         records: &dyn RecordsRead,
         index: u64,
-    ) -> io::Result<Option<Ledger>> {
-        if let Some(file) = GrowingFile::open(disk, LEDGER_FILE)? {
+    ) -> io::Result<Option<RevocationLogFile>> {
+        if let Some(file) = AppendOnlyFile::open(disk, LEDGER_FILE)? {
             let (first, tail) = file.ends(TAIL_BYTES)?;
-            match LedgerEnd::of(&first, &tail, cluster, &State(records), index) {
+            match LedgerAction::of(&first, &tail, cluster, &State(records), index) {
                 // Rewrite a large file instead of resuming it, so that repeated restarts cannot let it keep doubling.
-                LedgerEnd::Resume(end) if end.index > index || file.length() <= GROWS_BY => {
-                    let (writer, most_bytes) = (LedgerWriter::resume(end), 2 * GROWS_BY);
+                LedgerAction::Resume(end)
+                    if end.index > index || file.length() <= REWRITE_GROWTH_BYTES =>
+                {
+                    let (writer, most_bytes) =
+                        (LedgerWriter::resume(end), 2 * REWRITE_GROWTH_BYTES);
                     let is_unsynced = Arc::default();
-                    return Ok(Some(Ledger { file, writer, most_bytes, is_unsynced }));
+                    return Ok(Some(RevocationLogFile { file, writer, most_bytes, is_unsynced }));
                 }
-                LedgerEnd::Keep => return Ok(None),
-                LedgerEnd::Resume(_) | LedgerEnd::Replace => {}
+                LedgerAction::Keep => return Ok(None),
+                LedgerAction::Resume(_) | LedgerAction::Replace => {}
             }
         }
-        Ledger::rewrite(disk, cluster, records, index).map(Some)
+        RevocationLogFile::rewrite(disk, cluster, records, index).map(Some)
     }
 
     fn rewrite(
@@ -171,16 +181,16 @@ impl Ledger {
         cluster: Uuid,
         records: &dyn RecordsRead,
         index: u64,
-    ) -> io::Result<Ledger> {
-        let mut file = GrowingFile::replace(disk, LEDGER_FILE, "")?;
+    ) -> io::Result<RevocationLogFile> {
+        let mut file = AppendOnlyFile::replace(disk, LEDGER_FILE, "")?;
         let writer = LedgerWriter::start(records, index, cluster, |text| file.append(text))?;
         file.put_in_place(disk)?;
-        let most_bytes = file.length() + file.length().max(GROWS_BY);
-        Ok(Ledger { file, writer, most_bytes, is_unsynced: Arc::default() })
+        let most_bytes = file.length() + file.length().max(REWRITE_GROWTH_BYTES);
+        Ok(RevocationLogFile { file, writer, most_bytes, is_unsynced: Arc::default() })
     }
 }
 
-impl Drop for LedgerWatch {
+impl Drop for RevocationLogObserver {
     fn drop(&mut self) {
         // Record the last applied index, so that the next start does not have to rewrite the file.
         self.mark(0);
@@ -192,8 +202,8 @@ impl Drop for LedgerWatch {
     }
 }
 
-impl Observer for LedgerWatch {
-    fn applied(&self, records: &dyn RecordsRead, index: u64, touched: &[Touched]) {
+impl ApplyObserver for RevocationLogObserver {
+    fn applied(&self, records: &dyn RecordsRead, index: u64, touched: &[TouchedRecordKey]) {
         self.inner.applied(records, index, touched);
         self.update(records, index, Some(touched));
     }
@@ -211,7 +221,7 @@ mod tests {
     use conclave_core::ids::InstanceId;
     use conclave_core::model::Tombstone;
     use conclave_core::records::{MemoryRecords, Table};
-    use conclave_core::restore::ledger::Ledgers;
+    use conclave_core::restore::ledger::LedgerSet;
     use conclave_core::state::StateMut;
     use conclave_storage::FsDisk;
 
@@ -220,10 +230,10 @@ mod tests {
 
     const CLUSTER: Uuid = Uuid::from_u128(7);
 
-    struct Nobody;
+    struct NoopApplyObserver;
 
-    impl Observer for Nobody {
-        fn applied(&self, _: &dyn RecordsRead, _: u64, _: &[Touched]) {}
+    impl ApplyObserver for NoopApplyObserver {
+        fn applied(&self, _: &dyn RecordsRead, _: u64, _: &[TouchedRecordKey]) {}
         fn installed(&self, _: &dyn RecordsRead, _: u64) {}
     }
 
@@ -237,9 +247,9 @@ mod tests {
         records
     }
 
-    fn apply(watch: &LedgerWatch, index: u64) {
+    fn apply(watch: &RevocationLogObserver, index: u64) {
         let key = Uuid::from_u128(index.into()).as_bytes().to_vec();
-        watch.applied(&state(index), index, &[Touched { table: Table::Tombstones, key }]);
+        watch.applied(&state(index), index, &[TouchedRecordKey { table: Table::Tombstones, key }]);
     }
 
     #[test]
@@ -250,12 +260,17 @@ mod tests {
         let identity = Arc::new(DataDir::identity_for_tests(&data));
         identity.learn(Some(CLUSTER), None).unwrap();
         let start = |index| {
-            let watch = LedgerWatch::new(Arc::new(Nobody), disk.clone(), identity.clone()).unwrap();
+            let watch = RevocationLogObserver::new(
+                Arc::new(NoopApplyObserver),
+                disk.clone(),
+                identity.clone(),
+            )
+            .unwrap();
             watch.installed(&state(index), index);
             watch
         };
         let read = |bytes: &[u8]| {
-            let mut ledgers = Ledgers::default();
+            let mut ledgers = LedgerSet::default();
             ledgers.read(bytes, CLUSTER).unwrap();
             ledgers
         };

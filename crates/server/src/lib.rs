@@ -48,51 +48,52 @@ use std::future::Future;
 use std::io::Write;
 
 use clap::{CommandFactory, Parser, Subcommand};
-use conclave_cli::{Globals, Verb};
+use conclave_cli::{CliCommand, GlobalArgs};
 
 use dev::DevArgs;
-use failure::Failure;
+use failure::ExitError;
 use server::ServerArgs;
 
 #[global_allocator]
-static ALLOCATOR: allocator::Wiping<mimalloc::MiMalloc> = allocator::Wiping(mimalloc::MiMalloc);
+static ALLOCATOR: allocator::ZeroizingAllocator<mimalloc::MiMalloc> =
+    allocator::ZeroizingAllocator(mimalloc::MiMalloc);
 
 /// Distributed key management: keys live in a replicated cluster, the root key only in shares.
 #[derive(Parser)]
 #[command(name = "conclave", version)]
-struct Conclave {
+struct ConclaveArgs {
     #[command(flatten)]
-    globals: Globals,
+    globals: GlobalArgs,
     #[command(subcommand)]
-    command: Command,
+    command: TopLevelCommand,
 }
 
 #[derive(Subcommand)]
-enum Command {
+enum TopLevelCommand {
     /// Run a node
     Server(ServerArgs),
     /// Run a development cluster on this machine
     Dev(DevArgs),
     #[command(flatten)]
-    Verb(Verb),
+    Verb(CliCommand),
 }
 
 /// Runs the command line, and ends the process with its exit code.
 pub fn main() -> ! {
-    let code = match conclave_cli::parse::<Conclave>() {
-        Ok(Conclave { globals, command }) => run(globals, command),
+    let code = match conclave_cli::parse::<ConclaveArgs>() {
+        Ok(ConclaveArgs { globals, command }) => run(globals, command),
         Err(error) => conclave_cli::usage_error(&error),
     };
     // Exit explicitly instead of returning: another thread may be blocked reading the terminal.
     std::process::exit(code.into())
 }
 
-fn run(globals: Globals, command: Command) -> u8 {
+fn run(globals: GlobalArgs, command: TopLevelCommand) -> u8 {
     let outcome = match command {
-        Command::Server(args) => server::run(&args),
-        Command::Dev(args) => block_on(dev::run(args)).and_then(|code| code),
-        Command::Verb(verb) => {
-            block_on(conclave_cli::run(verb, globals, Conclave::command(), anew::offline))
+        TopLevelCommand::Server(args) => server::run(&args),
+        TopLevelCommand::Dev(args) => block_on(dev::run(args)).and_then(|code| code),
+        TopLevelCommand::Verb(verb) => {
+            block_on(conclave_cli::run(verb, globals, ConclaveArgs::command(), anew::offline))
         }
     };
     outcome.unwrap_or_else(|failure| {
@@ -103,10 +104,13 @@ fn run(globals: Globals, command: Command) -> u8 {
 }
 
 /// Runs a future to completion on a new single-threaded runtime.
-fn block_on<T>(future: impl Future<Output = T>) -> Result<T, Failure> {
+fn block_on<T>(future: impl Future<Output = T>) -> Result<T, ExitError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| {
-        Failure::refused(format!("cannot start the runtime: {error}"), "free memory or descriptors")
+        ExitError::refused(
+            format!("cannot start the runtime: {error}"),
+            "free memory or descriptors",
+        )
     })?;
     Ok(runtime.block_on(future))
 }
@@ -118,7 +122,7 @@ mod tests {
     #[test]
     fn every_example_of_the_help_is_a_command() {
         for example in conclave_cli::EXAMPLES {
-            let parsed = Conclave::try_parse_from(example.split(' '));
+            let parsed = ConclaveArgs::try_parse_from(example.split(' '));
             assert!(parsed.is_ok(), "{example}: {}", parsed.err().unwrap());
         }
     }

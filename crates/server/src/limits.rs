@@ -8,7 +8,7 @@ pub const MAX_CONNECTIONS: usize = 4_096;
 
 /// File descriptors reserved for everything except client connections: files, handshakes on the peer port, and peer
 /// connections (two per member and thread).
-pub const OTHER_FILES: usize = 640;
+pub const RESERVED_FILE_DESCRIPTORS: usize = 640;
 
 /// The bytes charged for each in-flight unauthenticated request, to cover its headers, buffers and task.
 pub const CALL_BYTES: usize = 16 * 1024;
@@ -23,16 +23,16 @@ pub const SOURCE_BYTES: usize = 2 * CONNECTION_BYTES;
 pub const NODE_BYTES: usize = 128 * 1024 * 1024;
 
 /// The timeout for receiving one request message: enough for the largest message over a slow link.
-pub const MESSAGE_ARRIVES: Duration = Duration::from_secs(20);
+pub const MESSAGE_RECEIVE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The HTTP/2 flow control window: how many bytes a client may send ahead of what the node has read.
 pub const WINDOW_BYTES: u32 = 256 * 1024;
 
 /// The TLS handshake timeout. A legitimate client needs far less.
-pub const HANDSHAKE: Duration = Duration::from_secs(10);
+pub const TLS_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A new connection that sends no request within this time is closed, as the client may be gone.
-pub const FIRST_REQUEST: Duration = Duration::from_secs(60);
+pub const FIRST_REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The maximum number of in-flight requests per connection; more than any Conclave client uses.
 pub const MAX_CONCURRENT_STREAMS: u32 = 256;
@@ -46,7 +46,7 @@ pub const HTTP1_BUFFER: usize = 8 * 1024;
 
 /// How long after a connection last closed a worker returns free memory to the OS. The delay lets many short
 /// connections share one sweep.
-pub const GIVE_BACK: Duration = Duration::from_secs(1);
+pub const MEMORY_RELEASE_DELAY: Duration = Duration::from_secs(1);
 
 /// How often an HTTP/2 keep-alive ping is sent on an idle connection.
 pub const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(20);
@@ -56,21 +56,21 @@ pub const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// How long a stopping leader waits for leadership transfer to complete. With a designated successor the election takes
 /// milliseconds; otherwise the other nodes elect a leader after their election timeout.
-pub const HAND_ON: Duration = Duration::from_secs(2);
+pub const LEADERSHIP_TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How long a stopping node waits for in-flight requests. Even together with [`HAND_ON`], this is far below the stop
+/// How long a stopping node waits for in-flight requests. Even together with [`LEADERSHIP_TRANSFER_TIMEOUT`], this is far below the stop
 /// timeout of service managers.
-pub const DRAIN: Duration = Duration::from_secs(5);
+pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The timeout for reporting the last key usage at shutdown. If all nodes stop at once, no quorum can accept it.
-pub const LAST_REPORT: Duration = Duration::from_secs(1);
+pub const FINAL_USAGE_REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long a stopping node waits for its final disk writes, so that a hung or full disk cannot block exit. Data not
 /// written by then is either in the Raft log or was never acknowledged.
-pub const LAST_WRITES: Duration = Duration::from_secs(10);
+pub const FINAL_WRITES_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Keep-alive pings per service manager watchdog period. More than one, because a ping may be late.
-pub const SIGNS_PER_WATCHDOG: u32 = 3;
+pub const PINGS_PER_WATCHDOG_PERIOD: u32 = 3;
 
 /// How often the status line reported to the service manager is updated.
 pub const STATUS_INTERVAL: Duration = Duration::from_secs(1);
@@ -79,7 +79,7 @@ pub const STATUS_INTERVAL: Duration = Duration::from_secs(1);
 pub const ACCEPT_RETRY: Duration = Duration::from_millis(50);
 
 /// The interval between certificate and disk checks. Their alarms are for humans, who take minutes to react.
-pub const SELF_CHECK: Duration = Duration::from_secs(10);
+pub const SELF_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How long before a certificate expires the alarm is raised. Some CAs take weeks to issue a new one.
 pub const CERTIFICATE_WARNING: Duration = Duration::from_secs(30 * 24 * 60 * 60);
@@ -89,7 +89,7 @@ pub const CERTIFICATE_WARNING: Duration = Duration::from_secs(30 * 24 * 60 * 60)
 pub const SLOW_COMMIT: Duration = Duration::from_millis(500);
 
 /// The interval between free disk space checks. In this time a node writes far less than its disk headroom.
-pub const ROOM_CHECK: Duration = Duration::from_secs(1);
+pub const DISK_SPACE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The disk headroom: with less free space, the node does not act as leader. It needs the remainder for its writes as a
 /// follower (Raft log, state and audit logs). Capped at `1 / RESERVE_PART` of the disk.
@@ -103,4 +103,4 @@ pub const FREE_BYTES: u64 = 5 * 1024 * 1024 * 1024;
 pub const FREE_PART: u64 = 10;
 
 /// A connection is closed this long after carrying a share, which zeroes its buffers. The client reconnects.
-pub const AFTER_SHARES: Duration = Duration::from_secs(2);
+pub const CLOSE_DELAY_AFTER_SHARE: Duration = Duration::from_secs(2);

@@ -3,10 +3,10 @@
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::EnvFilter;
 
-use crate::config::{Log, LogFormat};
+use crate::config::{LogFormat, LoggingConfig};
 
 /// Starts logging as the configuration says. The second call in a process does nothing.
-pub fn start(log: &Log) {
+pub fn start(log: &LoggingConfig) {
     let level: LevelFilter = log.level.parse().unwrap_or(LevelFilter::INFO);
     // These libraries are too noisy below the warning level.
     let quiet = ["h2", "hyper", "hyper_util", "tower", "tonic", "rustls", "openraft"];

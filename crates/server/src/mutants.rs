@@ -1,14 +1,14 @@
 //! `conclave server --test-mutant NAME`, which exists only in debug builds: runs the node with a deliberate bug.
 
-use crate::failure::Failure;
+use crate::failure::ExitError;
 
 /// Switches the named mutant of `conclave-core` on for this process.
 ///
 /// # Errors
 /// There is no mutant of this name (exit 2).
-pub fn choose(name: &str) -> Result<(), Failure> {
+pub fn choose(name: &str) -> Result<(), ExitError> {
     conclave_core::mutants::choose(name).map_err(|error| {
-        Failure::usage(format!("--test-mutant: {error}"), "correct the name or omit the flag")
+        ExitError::usage(format!("--test-mutant: {error}"), "correct the name or omit the flag")
     })?;
     tracing::warn!(mutant = name, "this node runs with a deliberate bug, for tests only");
     Ok(())

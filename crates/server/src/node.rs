@@ -7,17 +7,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
-use conclave_api::{ApiConfig, Front, Reload, Services, Shared};
-use conclave_console::{Console, Transport};
+use conclave_api::{ApiConfig, HttpFrontend, NodeComponents, Services, TlsReloadHook};
+use conclave_console::{Console, ConsoleTransport};
 use conclave_core::alarms::Alarms;
 use conclave_core::replica::Member;
 use conclave_core::seams::{Entropy, random_uuid};
 use conclave_crypto::self_test;
 use conclave_key_protect::KeyProtect;
 use conclave_raft::{
-    ClockRate, InitialMember, LOG_KEPT, RaftConfig, RaftNode, RunningNode, Seams, StartError,
+    ClockRate, InitialMember, LOG_KEPT, RaftConfig, RaftDependencies, RaftNode, RunningNode,
+    StartError,
 };
-use conclave_storage::{FatalHook, LOST_NODE, LogOptions, Lost, ThreadSpawner};
+use conclave_storage::{DataLossKind, FatalHook, LOST_NODE, LogOptions, ThreadSpawner};
 use sd_notify::NotifyState;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
@@ -25,27 +26,29 @@ use tokio::sync::oneshot;
 use crate::anew;
 use crate::backups::BackupWriter;
 use crate::config::{self, Config};
-use crate::data_dir::{DataDir, Identity};
+use crate::data_dir::{DataDir, DataDirIdentity};
 use crate::diagnose;
 use crate::exit;
-use crate::failure::Failure;
+use crate::failure::ExitError;
 use crate::fetch;
 use crate::join;
-use crate::journals::NodeJournals;
-use crate::ledger::LedgerWatch;
-use crate::limits::{HAND_ON, LAST_REPORT, LAST_WRITES};
-use crate::listen::{self, HangUp, Workers, local};
-use crate::notices::{self, Telling};
+use crate::journals::NodeAuditLogs;
+use crate::ledger::RevocationLogObserver;
+use crate::limits::{
+    FINAL_USAGE_REPORT_TIMEOUT, FINAL_WRITES_TIMEOUT, LEADERSHIP_TRANSFER_TIMEOUT,
+};
+use crate::listen::{self, ApiWorkerPool, DrainSignal, local};
+use crate::notices::{self, NotifierThread};
 use crate::notify::{self, notify};
-use crate::reload::Files;
+use crate::reload::ReloadableConfig;
 use crate::repair;
-use crate::seal_watch::SealWatch;
+use crate::seal_watch::SealChangeObserver;
 use crate::self_check::SelfCheck;
-use crate::signals::{self, Stop};
-use crate::sinks::Sinks;
+use crate::signals::{self, StopSignals};
+use crate::sinks::AuditSinks;
 use crate::system::{SystemClock, SystemEntropy};
 use crate::tls::NodeTls;
-use crate::watchdog::{Part, Watchdog};
+use crate::watchdog::{Watchdog, WatchdogProbe};
 
 /// Version of the software, as `status` shows it.
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -55,7 +58,7 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// # Errors
 /// Fails if a resource that the node needs is unavailable. A later failure to make a write durable does not return an
 /// error: it exits the process with [`exit::FATAL`].
-pub fn run(config: &Arc<Config>) -> Result<u8, Failure> {
+pub fn run(config: &Arc<Config>) -> Result<u8, ExitError> {
     match serve(config) {
         Err(failure) => Err(repaired(config, failure)),
         done => done,
@@ -63,37 +66,38 @@ pub fn run(config: &Arc<Config>) -> Result<u8, Failure> {
 }
 
 /// If the failure is corrupt data that peers can supply, restarts the process to repair it. Otherwise returns it.
-fn repaired(config: &Config, failure: Failure) -> Failure {
+fn repaired(config: &Config, failure: ExitError) -> ExitError {
     if let Some((lost, what)) = &failure.lost {
-        let why_not = repair::start_again(config, *lost, what);
+        let why_not = repair::restart_for_repair(config, *lost, what);
         tracing::error!(%why_not, "the node cannot repair this by itself");
     }
     failure
 }
 
-fn serve(config: &Arc<Config>) -> Result<u8, Failure> {
+fn serve(config: &Arc<Config>) -> Result<u8, ExitError> {
     self_test::run().map_err(|error| {
-        Failure::fatal(error, "install a release build for this processor, or check the machine")
+        ExitError::fatal(error, "install a release build for this processor, or check the machine")
     })?;
-    let files = Files::new(config.clone(), Arc::new(NodeTls::load(config, &SystemClock)?));
+    let files =
+        ReloadableConfig::new(config.clone(), Arc::new(NodeTls::load(config, &SystemClock)?));
     let directory = DataDir::open(config, &SystemEntropy)?;
     refuse_without_members(config, &directory)?;
-    let sockets = Sockets::bind(config)?;
+    let sockets = ListenerSockets::bind(config)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| cannot_run(&error))?;
     runtime.block_on(live(&files, directory, sockets))
 }
 
 /// The node's three listening sockets, bound before the state and log are opened.
-struct Sockets {
+struct ListenerSockets {
     api: TcpListener,
     peer: TcpListener,
     local: TcpListener,
 }
 
-impl Sockets {
-    fn bind(config: &Config) -> Result<Sockets, Failure> {
-        Ok(Sockets {
+impl ListenerSockets {
+    fn bind(config: &Config) -> Result<ListenerSockets, ExitError> {
+        Ok(ListenerSockets {
             api: listen::bind("api.listen", &config.api.listen)?,
             peer: listen::bind("peer.listen", &config.peer.listen)?,
             local: listen::bind("local.listen", &config.local.listen)?,
@@ -101,9 +105,13 @@ impl Sockets {
     }
 }
 
-async fn live(files: &Files, directory: DataDir, sockets: Sockets) -> Result<u8, Failure> {
-    let Files { config, tls, .. } = files;
-    let (mut stop, mut hangup) = (Stop::new()?, signals::hangup()?);
+async fn live(
+    files: &ReloadableConfig,
+    directory: DataDir,
+    sockets: ListenerSockets,
+) -> Result<u8, ExitError> {
+    let ReloadableConfig { config, tls, .. } = files;
+    let (mut stop, mut hangup) = (StopSignals::new()?, signals::hangup()?);
     tokio::select! {
         joined = join_cluster(config, &directory) => joined?,
         () = stop.asked() => return Ok(exit::DONE),
@@ -111,17 +119,18 @@ async fn live(files: &Files, directory: DataDir, sockets: Sockets) -> Result<u8,
     let api_tls = tls.api()?;
     let api = tokio::net::TcpListener::from_std(sockets.api).map_err(|e| cannot_run(&e))?;
     let local = tokio::net::TcpListener::from_std(sockets.local).map_err(|e| cannot_run(&e))?;
-    let hang_up = Arc::new(HangUp::new());
+    let hang_up = Arc::new(DrainSignal::new());
     let alarms = Arc::new(Alarms::default());
     let identity = directory.identity.clone();
-    let Started { member, services, journals, ledger, _lock } =
+    let StartedNodeParts { member, services, journals, ledger, _lock } =
         start(files, directory, sockets.peer, &hang_up, alarms.clone())?;
-    let sinks = Sinks::start(config, &journals.files, &services).map_err(|e| cannot_run(&e))?;
+    let sinks =
+        AuditSinks::start(config, &journals.files, &services).map_err(|e| cannot_run(&e))?;
     let routers = journals.of_workers().map(|journal| {
-        let front = Front::new(services.routes(journal));
+        let front = HttpFrontend::new(services.routes(journal));
         let front = KeyProtect::new(front, Arc::new(SystemClock), Arc::new(SystemEntropy));
         let router = match config.console.enabled {
-            true => Router::new().fallback_service(console(front, Transport::Tls)),
+            true => Router::new().fallback_service(console(front, ConsoleTransport::Tls)),
             false => Router::new().fallback_service(front),
         };
         listen::behind_proxies(router, &config.api.trusted_proxies)
@@ -129,13 +138,13 @@ async fn live(files: &Files, directory: DataDir, sockets: Sockets) -> Result<u8,
     // In development, also serve the console on loopback, where a browser needs no TLS certificate.
     let is_here = config.console.enabled && config.development.enabled;
     let console_here = journals.records().refusals.filter(|_| is_here).map(|journal| {
-        let console = console(services.routes(journal), Transport::Loopback);
+        let console = console(services.routes(journal), ConsoleTransport::Loopback);
         let paths = ["/console", "/console/{*page}"];
         paths.into_iter().fold(Router::new(), |it, path| it.route_service(path, console.clone()))
     });
-    let workers =
-        Workers::start(api_tls, routers.collect(), hang_up).map_err(|error| cannot_run(&error))?;
-    let telling = Telling::start(services.clone()).map_err(|error| cannot_run(&error))?;
+    let workers = ApiWorkerPool::start(api_tls, routers.collect(), hang_up)
+        .map_err(|error| cannot_run(&error))?;
+    let telling = NotifierThread::start(services.clone()).map_err(|error| cannot_run(&error))?;
     ready(config);
     let watchdog = watch(&workers, member.node()).map_err(|error| cannot_run(&error))?;
     let data_dir = &config.node.data_dir;
@@ -145,16 +154,16 @@ async fn live(files: &Files, directory: DataDir, sockets: Sockets) -> Result<u8,
         () = listen::accept(&api, &workers) => None,
         served = local::serve(local, services.clone(), console_here) => served.err(),
         () = services.keep_rotating() => None,
-        () = services.keep_looking() => None,
+        () = services.run_alarm_monitor() => None,
         () = services.keep_reporting_uses() => None,
         () = sinks.keep_watching(&alarms) => None,
         () = ledger.keep_marking(member.node()) => None,
-        () = services.keep_asking_back_in() => None,
+        () = services.run_peer_assisted_unseal() => None,
         () = services.keep_advancing_ceremonies() => None,
         () = writer.keep_writing(&services) => None,
         () = repair::clean_up(data_dir, member.node()) => None,
         () = check.keep_checking() => None,
-        () = check.keep_a_reserve() => None,
+        () = check.monitor_disk_headroom() => None,
         () = files.keep_reloading(&check, &mut hangup) => None,
         () = stop.asked() => None,
     };
@@ -178,30 +187,30 @@ async fn live(files: &Files, directory: DataDir, sockets: Sockets) -> Result<u8,
     };
     let stopped = tokio::select! {
         stopped = last_writes => stopped,
-        () = tokio::time::sleep(LAST_WRITES) => {
+        () = tokio::time::sleep(FINAL_WRITES_TIMEOUT) => {
             tracing::warn!("the last writes took too long: the next start replays the log");
             Ok(())
         }
     };
     match (stopped, failed) {
         (Ok(()), None) => Ok(exit::DONE),
-        (Ok(()), Some(error)) => Err(Failure::fatal(
+        (Ok(()), Some(error)) => Err(ExitError::fatal(
             format!("local.listen = \"{}\": the listener has failed: {error}", config.local.listen),
             "start the node again",
         )),
-        (Err(error), _) => Err(Failure::fatal(
+        (Err(error), _) => Err(ExitError::fatal(
             format!("the node could not make everything durable: {error}"),
             "check the disk, then start the node again",
         )),
     }
 }
 
-fn console<S>(services: S, transport: Transport) -> Console<S> {
+fn console<S>(services: S, transport: ConsoleTransport) -> Console<S> {
     Console::new(services, transport, Arc::new(SystemClock), Arc::new(SystemEntropy))
 }
 
 /// If this node is new and `cluster.join` is set, fetches and stores the addresses of the cluster's members.
-async fn join_cluster(config: &Config, directory: &DataDir) -> Result<(), Failure> {
+async fn join_cluster(config: &Config, directory: &DataDir) -> Result<(), ExitError> {
     let known = directory.identity.current();
     let is_new = known.cluster_id.is_none() && !directory.begins_anew;
     let Some(address) = config.cluster.join.as_deref().filter(|_| is_new) else {
@@ -209,34 +218,36 @@ async fn join_cluster(config: &Config, directory: &DataDir) -> Result<(), Failur
     };
     let members = join::find_members(config, address).await?;
     directory.identity.joins(members).map_err(|error| {
-        Failure::refused(format!("node.json cannot be written: {error}"), "check the disk")
+        ExitError::refused(format!("node.json cannot be written: {error}"), "check the disk")
     })
 }
 
 /// Starts sending watchdog pings and status lines to the service manager, if there is one.
-fn watch(workers: &Workers, member: &RaftNode) -> std::io::Result<Option<Watchdog>> {
+fn watch(workers: &ApiWorkerPool, member: &RaftNode) -> std::io::Result<Option<Watchdog>> {
     if !notify::is_managed() {
         return Ok(None);
     }
     let runtimes = workers.runtimes().iter().cloned();
-    let mut parts: Vec<Part> = runtimes.map(|(name, handle)| Part::runtime(name, handle)).collect();
-    parts.push(Part::runtime("main", Handle::current()));
-    parts.push(Part::member(member.clone()));
+    let mut parts: Vec<WatchdogProbe> =
+        runtimes.map(|(name, handle)| WatchdogProbe::runtime(name, handle)).collect();
+    parts.push(WatchdogProbe::runtime("main", Handle::current()));
+    parts.push(WatchdogProbe::member(member.clone()));
     let member = member.clone();
-    let status =
-        async move { notify::tell_status(&member, |line| notify(NotifyState::Status(line))).await };
+    let status = async move {
+        notify::report_status_changes(&member, |line| notify(NotifyState::Status(line))).await
+    };
     let sign = || notify(NotifyState::Watchdog);
-    Watchdog::start(parts, notify::sign_interval(), sign, status).map(Some)
+    Watchdog::start(parts, notify::watchdog_ping_interval(), sign, status).map(Some)
 }
 
 /// Drains in-flight requests. Leadership is transferred first, so that these requests and those on other nodes are
 /// completed by a leader that is not about to stop.
-async fn drain(workers: Workers, member: &RaftNode, services: &Services) {
-    if let Some(leader) = member.hand_on_leadership(HAND_ON).await {
+async fn drain(workers: ApiWorkerPool, member: &RaftNode, services: &Services) {
+    if let Some(leader) = member.transfer_leadership_away(LEADERSHIP_TRANSFER_TIMEOUT).await {
         tracing::info!(leader, "leadership handed on");
     }
     workers.stop().await;
-    if tokio::time::timeout(LAST_REPORT, services.report_uses()).await != Ok(true) {
+    if tokio::time::timeout(FINAL_USAGE_REPORT_TIMEOUT, services.report_uses()).await != Ok(true) {
         tracing::warn!(
             "the cluster could not be told of the last uses: they are missing in the counts"
         );
@@ -244,29 +255,29 @@ async fn drain(workers: Workers, member: &RaftNode, services: &Services) {
 }
 
 /// The components of a started node, and the lock on its data directory.
-struct Started {
+struct StartedNodeParts {
     member: RunningNode,
     services: Services,
-    journals: NodeJournals,
-    ledger: Arc<LedgerWatch>,
+    journals: NodeAuditLogs,
+    ledger: Arc<RevocationLogObserver>,
     _lock: conclave_storage::DirectoryLock,
 }
 
 /// Opens storage, starts the Raft node, and builds the API services on top of it.
 fn start(
-    files: &Files,
+    files: &ReloadableConfig,
     directory: DataDir,
     peer_listener: TcpListener,
-    hang_up: &Arc<HangUp>,
+    hang_up: &Arc<DrainSignal>,
     alarms: Arc<Alarms>,
-) -> Result<Started, Failure> {
-    let Files { config, tls, .. } = files;
+) -> Result<StartedNodeParts, ExitError> {
+    let ReloadableConfig { config, tls, .. } = files;
     let DataDir { disk, node_key, identity, begins_anew, lock } = directory;
     let (clock, entropy) = (Arc::new(SystemClock), Arc::new(SystemEntropy));
     let known = identity.current();
     let ended = config.clone();
-    let fatal = FatalHook::new(move |reason, lost| end_of_the_node(&ended, reason, lost));
-    let journals = NodeJournals::start(config, &known, disk.clone(), fatal.clone())?;
+    let fatal = FatalHook::new(move |reason, lost| handle_fatal_error(&ended, reason, lost));
+    let journals = NodeAuditLogs::start(config, &known, disk.clone(), fatal.clone())?;
     let raft = RaftConfig {
         cluster_name: config.cluster.name.clone(),
         cluster_id: known.cluster_id,
@@ -295,12 +306,14 @@ fn start(
         feature_level: conclave_core::features::SUPPORTED,
         keep_changes: Duration::from_secs(config.audit.keep_days * 24 * 60 * 60),
     };
-    let shared = Shared::new(api_config(files, &journals), clock.clone(), entropy, node_key);
+    let shared =
+        NodeComponents::new(api_config(files, &journals), clock.clone(), entropy, node_key);
     let files_of_node = disk.clone();
-    let ledger = LedgerWatch::new(shared.observer(), disk.clone(), identity.clone());
+    let ledger = RevocationLogObserver::new(shared.observer(), disk.clone(), identity.clone());
     let ledger = Arc::new(ledger.map_err(|error| cannot_run(&error))?);
-    let watch = SealWatch::new(ledger.clone(), identity.clone(), hang_up.clone(), fatal.clone());
-    let seams = Seams {
+    let watch =
+        SealChangeObserver::new(ledger.clone(), identity.clone(), hang_up.clone(), fatal.clone());
+    let seams = RaftDependencies {
         disk,
         spawner: Arc::new(ThreadSpawner),
         fatal,
@@ -315,10 +328,10 @@ fn start(
     let member = RunningNode::start(raft, seams, tls.peer()?, peer_listener)
         .map_err(|error| storage(config, &error))?;
     if begins_anew {
-        anew::has_begun(&*files_of_node).map_err(|error| cannot_run(&error))?;
+        anew::remove_restore_marker(&*files_of_node).map_err(|error| cannot_run(&error))?;
     }
     let services = Services::new(shared, Arc::new(member.node().clone()));
-    Ok(Started { member, services, journals, ledger, _lock: lock })
+    Ok(StartedNodeParts { member, services, journals, ledger, _lock: lock })
 }
 
 fn clock_rate(config: &Config) -> ClockRate {
@@ -328,7 +341,7 @@ fn clock_rate(config: &Config) -> ClockRate {
     }
 }
 
-fn api_config(files: &Files, journals: &NodeJournals) -> ApiConfig {
+fn api_config(files: &ReloadableConfig, journals: &NodeAuditLogs) -> ApiConfig {
     let (config, refused, files) = (&files.config, files.refused.clone(), files.clone());
     let reload = move || files.reload().map_err(|errors| errors.to_string());
     ApiConfig {
@@ -341,7 +354,7 @@ fn api_config(files: &Files, journals: &NodeJournals) -> ApiConfig {
             true => config.seal.readmissions_per_day,
             false => 0,
         },
-        reload: Reload(Some(Arc::new(reload))),
+        reload: TlsReloadHook(Some(Arc::new(reload))),
         diagnose: diagnose::of(&config.node.data_dir),
         audit: journals.records(),
         notices: notices::of(config),
@@ -353,7 +366,7 @@ fn api_config(files: &Files, journals: &NodeJournals) -> ApiConfig {
 }
 
 /// Returns the configured initial members or, for a node that joined later, the members it discovered plus itself.
-fn initial_members(config: &Config, known: &Identity) -> Vec<InitialMember> {
+fn initial_members(config: &Config, known: &DataDirIdentity) -> Vec<InitialMember> {
     let member = |m: config::InitialMember| InitialMember { id: m.id, peer: m.peer, api: m.api };
     if !config.cluster.initial_members.is_empty() {
         return config.cluster.initial_members.iter().cloned().map(member).collect();
@@ -370,11 +383,11 @@ fn random_seed(entropy: &dyn Entropy) -> u64 {
     u64::from_be_bytes(seed)
 }
 
-fn refuse_without_members(config: &Config, directory: &DataDir) -> Result<(), Failure> {
+fn refuse_without_members(config: &Config, directory: &DataDir) -> Result<(), ExitError> {
     let is_new = directory.identity.current().cluster_id.is_none();
     let has_others = !config.cluster.initial_members.is_empty() || config.cluster.join.is_some();
     if is_new && !has_others {
-        return Err(Failure::usage(
+        return Err(ExitError::usage(
             "missing field \"cluster.initial_members\": this node does not belong to a cluster \
              yet; allowed: the members with which the cluster starts, \
              [{id = 1, peer = \"HOST:PORT\", api = \"HOST:PORT\"}, …]",
@@ -404,36 +417,36 @@ fn ready(config: &Config) {
 }
 
 /// Handles a fatal storage or Raft error: restarts the process to repair lost data if possible, otherwise exits.
-fn end_of_the_node(config: &Config, reason: &str, lost: Option<Lost>) {
+fn handle_fatal_error(config: &Config, reason: &str, lost: Option<DataLossKind>) {
     if let Some(lost) = lost {
-        let why_not = repair::start_again(config, lost, reason);
+        let why_not = repair::restart_for_repair(config, lost, reason);
         tracing::error!(%why_not, "the node cannot repair this by itself: {LOST_NODE}");
     }
     tracing::error!(reason, code = exit::FATAL, "the node ends");
     std::process::exit(exit::FATAL.into())
 }
 
-fn storage(config: &Config, error: &StartError) -> Failure {
+fn storage(config: &Config, error: &StartError) -> ExitError {
     let path = config.node.data_dir.display();
     match error {
-        StartError::Storage(error) => Failure::data_dir(error),
-        StartError::ScaledTime { .. } => Failure::refused(
+        StartError::Storage(error) => ExitError::data_dir(error),
+        StartError::ScaledTime { .. } => ExitError::refused(
             format!("node.data_dir = {path}: {error}"),
             "set development.enabled = true, or use another data directory",
         ),
-        StartError::NewerCluster { .. } => Failure::refused(
+        StartError::NewerCluster { .. } => ExitError::refused(
             format!("node.data_dir = {path}: {error}"),
             "install a release that the other nodes run",
         ),
-        StartError::Io(_) => Failure::refused(
+        StartError::Io(_) => ExitError::refused(
             format!("node.data_dir = {path}: {error}"),
             "check the disk and that the directory belongs to the user that runs the node",
         ),
     }
 }
 
-fn cannot_run(error: &std::io::Error) -> Failure {
-    Failure::refused(
+fn cannot_run(error: &std::io::Error) -> ExitError {
+    ExitError::refused(
         format!("the system refuses a resource that the node needs: {error}"),
         "free memory, threads or file descriptors",
     )

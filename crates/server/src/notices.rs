@@ -9,7 +9,9 @@ use std::task::{Context, Poll};
 use std::thread;
 use std::time::Duration;
 
-use conclave_api::{Courier, Mail, Notices, Post, Services};
+use conclave_api::{
+    MailNotification, NotificationTransport, NotificationTransportHandle, Services, WebhookRequest,
+};
 use conclave_core::replica::BoxFuture;
 use http::header::CONTENT_TYPE;
 use http::{Request, Uri};
@@ -27,63 +29,63 @@ use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
 use tower::Service;
 
-use crate::config::{Config, Place, Smtp};
+use crate::config::{AllowedDestination, Config, SmtpConfig};
 use crate::fetch::with_causes;
 
 mod mail;
 
 /// The connect timeout for webhooks.
-const CONNECTS: Duration = Duration::from_secs(10);
+const WEBHOOK_CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The timeout for resolving a webhook's host name during validation.
-const LOOKUP_TAKES: Duration = Duration::from_secs(5);
+const DNS_LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum number of concurrent DNS lookups for API callers, since each lookup occupies a thread.
-const LOOKUPS: usize = 4;
+const MAX_CONCURRENT_LOOKUPS: usize = 4;
 /// A deliberately vague error, so that subscribers cannot probe the network. The node's log has the details.
 const UNREACHABLE: &str = "it cannot be reached";
 
 /// Builds the notification transport from the node's configuration.
-pub fn of(config: &Config) -> Notices {
-    let allowed = Allowed(config.notice.allow.clone().into());
-    let (smtp, lookups) = (config.notice.smtp.clone(), Semaphore::new(LOOKUPS));
-    Notices(Some(Arc::new(Carrier { smtp, allowed, lookups })))
+pub fn of(config: &Config) -> NotificationTransportHandle {
+    let allowed = WebhookAllowlist(config.notice.allow.clone().into());
+    let (smtp, lookups) = (config.notice.smtp.clone(), Semaphore::new(MAX_CONCURRENT_LOOKUPS));
+    NotificationTransportHandle(Some(Arc::new(SmtpWebhookTransport { smtp, allowed, lookups })))
 }
 
 /// A handle to the thread that delivers notifications. Dropping the handle stops the thread.
-pub struct Telling {
+pub struct NotifierThread {
     _running: oneshot::Sender<()>,
 }
 
-impl Telling {
+impl NotifierThread {
     /// Starts the notifier in its own thread, so that notifying many recipients does not delay requests or Raft.
     ///
     /// # Errors
     /// Fails if the thread or its runtime cannot be started.
-    pub fn start(services: Services) -> io::Result<Telling> {
+    pub fn start(services: Services) -> io::Result<NotifierThread> {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let (running, stopped) = oneshot::channel();
         let work = async move {
             tokio::select! {
                 _ = stopped => {}
-                () = services.keep_telling() => {}
+                () = services.run_notifier() => {}
             }
         };
         thread::Builder::new().name("notices".to_owned()).spawn(move || runtime.block_on(work))?;
-        Ok(Telling { _running: running })
+        Ok(NotifierThread { _running: running })
     }
 }
 
-struct Carrier {
-    smtp: Smtp,
-    allowed: Allowed,
+struct SmtpWebhookTransport {
+    smtp: SmtpConfig,
+    allowed: WebhookAllowlist,
     lookups: Semaphore,
 }
 
-impl Courier for Carrier {
-    fn mail(&self, mail: Mail) -> BoxFuture<'_, Result<(), String>> {
+impl NotificationTransport for SmtpWebhookTransport {
+    fn mail(&self, mail: MailNotification) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(mail::send(&self.smtp, mail))
     }
 
-    fn post(&self, post: Post) -> BoxFuture<'_, Result<(), String>> {
+    fn post(&self, post: WebhookRequest) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(deliver(&self.allowed, post))
     }
 
@@ -101,7 +103,7 @@ impl Courier for Carrier {
     fn permits(&self, url: String) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(async move {
             let host = self.allowed.host_of(&url)?;
-            let looked_up = timeout(LOOKUP_TAKES, async {
+            let looked_up = timeout(DNS_LOOKUP_TIMEOUT, async {
                 let _turn = self.lookups.acquire().await.ok()?;
                 self.allowed.addresses(&host).await.ok()
             });
@@ -111,7 +113,7 @@ impl Courier for Carrier {
     }
 }
 
-async fn deliver(allowed: &Allowed, post: Post) -> Result<(), String> {
+async fn deliver(allowed: &WebhookAllowlist, post: WebhookRequest) -> Result<(), String> {
     let host = allowed.host_of(&post.url)?;
     if host.parse::<IpAddr>().is_ok() {
         // The HTTP client skips the allowlisting resolver for IP literals, so check those here.
@@ -119,7 +121,7 @@ async fn deliver(allowed: &Allowed, post: Post) -> Result<(), String> {
     }
     let mut http = HttpConnector::new_with_resolver(allowed.clone());
     http.enforce_http(false);
-    http.set_connect_timeout(Some(CONNECTS));
+    http.set_connect_timeout(Some(WEBHOOK_CONNECT_TIMEOUT));
     // Loading the system's root certificates is blocking file I/O.
     let builder = tokio::task::spawn_blocking(|| {
         HttpsConnectorBuilder::new().with_provider_and_native_roots(default_provider())
@@ -150,9 +152,9 @@ async fn deliver(allowed: &Allowed, post: Post) -> Result<(), String> {
 /// The allowlist of webhook destinations. It acts as the HTTP client's resolver, so the client connects to exactly the
 /// addresses that were checked, which prevents DNS rebinding.
 #[derive(Clone)]
-struct Allowed(Arc<[Place]>);
+struct WebhookAllowlist(Arc<[AllowedDestination]>);
 
-impl Allowed {
+impl WebhookAllowlist {
     fn host_of(&self, url: &str) -> Result<String, String> {
         let uri = url.parse::<Uri>().ok();
         let host = uri.as_ref().and_then(Uri::host).ok_or("its URL is not valid")?;
@@ -161,12 +163,13 @@ impl Allowed {
 
     /// Returns whether the allowlist contains this host name.
     fn names(&self, host: &str) -> bool {
-        self.0.iter().any(|place| matches!(place, Place::Host(name) if name == host))
+        self.0.iter().any(|place| matches!(place, AllowedDestination::Host(name) if name == host))
     }
 
     /// Resolves `host` and returns the addresses that the allowlist permits. Fails if there are none.
     async fn addresses(&self, host: &str) -> Result<Vec<SocketAddr>, String> {
-        let has_networks = self.0.iter().any(|place| matches!(place, Place::Network(_)));
+        let has_networks =
+            self.0.iter().any(|place| matches!(place, AllowedDestination::Network(_)));
         if !has_networks && !self.names(host) {
             return Err(self.refusal(host));
         }
@@ -186,17 +189,17 @@ impl Allowed {
     }
 
     fn permits(&self, host: &str, address: IpAddr) -> bool {
-        let address = meant(address);
+        let address = unwrap_embedded_ipv4(address);
         self.0.iter().any(|place| match place {
-            Place::Network(network) => network.contains(&address),
+            AllowedDestination::Network(network) => network.contains(&address),
             // A host name entry does not permit local addresses; those need an explicit network entry.
-            Place::Host(name) => name == host && !is_here(address),
+            AllowedDestination::Host(name) => name == host && !is_here(address),
         })
     }
 }
 
 /// Unwraps an IPv4 address embedded in IPv6 (mapped, compatible or NAT64). Other addresses are unchanged.
-fn meant(address: IpAddr) -> IpAddr {
+fn unwrap_embedded_ipv4(address: IpAddr) -> IpAddr {
     const NAT64: [u8; 12] = [0, 0x64, 0xff, 0x9b, 0, 0, 0, 0, 0, 0, 0, 0];
     let IpAddr::V6(long) = address.to_canonical() else { return address.to_canonical() };
     match long.octets() {
@@ -233,7 +236,7 @@ fn is_own(address: IpAddr) -> bool {
     from.is_ok_and(|from| from.ip() == address)
 }
 
-impl Service<Name> for Allowed {
+impl Service<Name> for WebhookAllowlist {
     type Response = std::vec::IntoIter<SocketAddr>;
     type Error = io::Error;
     type Future = Pin<Box<dyn Future<Output = Result<Self::Response, Self::Error>> + Send>>;
@@ -258,9 +261,11 @@ mod tests {
     #[test]
     fn a_webhook_reaches_only_what_is_allowed() {
         let places = ["10.0.0.0/8", "192.168.1.7", "fd00::/8", "Hooks.example"];
-        let places: Vec<_> =
-            places.iter().map(|text| Place::try_from((*text).to_owned()).unwrap()).collect();
-        let allowed = Allowed(places.into());
+        let places: Vec<_> = places
+            .iter()
+            .map(|text| AllowedDestination::try_from((*text).to_owned()).unwrap())
+            .collect();
+        let allowed = WebhookAllowlist(places.into());
         for (host, address, expected) in [
             ("anything", "10.1.2.3", true),
             ("anything", "::ffff:10.1.2.3", true),
@@ -293,9 +298,10 @@ mod tests {
     #[test]
     fn mail_goes_only_to_domains_that_the_operator_names() {
         let (host, from) = (Some("mail".to_owned()), Some("keys@Example.com".to_owned()));
-        let smtp = Smtp { host, from, ..Smtp::default() };
-        let allowed = Allowed([Place::Host("partner.example".to_owned())].into());
-        let carrier = Carrier { smtp, allowed, lookups: Semaphore::new(1) };
+        let smtp = SmtpConfig { host, from, ..SmtpConfig::default() };
+        let allowed =
+            WebhookAllowlist([AllowedDestination::Host("partner.example".to_owned())].into());
+        let carrier = SmtpWebhookTransport { smtp, allowed, lookups: Semaphore::new(1) };
         for (address, expected) in [
             ("ann@example.com", true),
             ("ann@EXAMPLE.com", true),

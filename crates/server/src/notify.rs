@@ -8,7 +8,7 @@ use conclave_raft::RaftNode;
 use sd_notify::NotifyState;
 use tokio::time::{MissedTickBehavior, interval};
 
-use crate::limits::{SIGNS_PER_WATCHDOG, STATUS_INTERVAL};
+use crate::limits::{PINGS_PER_WATCHDOG_PERIOD, STATUS_INTERVAL};
 
 /// Sends a state update to the service manager, if there is one.
 pub fn notify(state: NotifyState<'_>) {
@@ -24,13 +24,13 @@ pub fn is_managed() -> bool {
 
 /// Returns the interval between watchdog pings, several of which fit into the service manager's timeout. Returns `None`
 /// if no watchdog is enabled for this process.
-pub fn sign_interval() -> Option<Duration> {
+pub fn watchdog_ping_interval() -> Option<Duration> {
     let limit = sd_notify::watchdog_enabled().filter(|limit| !limit.is_zero())?;
-    Some(limit / SIGNS_PER_WATCHDOG)
+    Some(limit / PINGS_PER_WATCHDOG_PERIOD)
 }
 
 /// Calls `told` with the node's one-line status, immediately and after every change. Runs until the future is dropped.
-pub async fn tell_status(member: &RaftNode, told: impl Fn(&str)) {
+pub async fn report_status_changes(member: &RaftNode, told: impl Fn(&str)) {
     let mut ticks = interval(STATUS_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut last = String::new();

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use conclave_api::Refused;
+use conclave_api::BlockedNodeIds;
 use tokio::signal::unix::Signal;
 
 use crate::config::{Config, ConfigErrors};
@@ -14,17 +14,17 @@ use crate::tls::NodeTls;
 
 /// The node's configuration, with the parts that can be reloaded at run time: TLS files and `peer.refuse`.
 #[derive(Clone)]
-pub struct Files {
+pub struct ReloadableConfig {
     pub config: Arc<Config>,
     pub tls: Arc<NodeTls>,
-    pub refused: Refused,
+    pub refused: BlockedNodeIds,
 }
 
-impl Files {
+impl ReloadableConfig {
     /// Creates the reloadable state from the configuration and TLS files loaded at startup.
-    pub fn new(config: Arc<Config>, tls: Arc<NodeTls>) -> Files {
-        let refused = Refused::new(ArcSwap::from_pointee(config.peer.refuse.clone()));
-        Files { config, tls, refused }
+    pub fn new(config: Arc<Config>, tls: Arc<NodeTls>) -> ReloadableConfig {
+        let refused = BlockedNodeIds::new(ArcSwap::from_pointee(config.peer.refuse.clone()));
+        ReloadableConfig { config, tls, refused }
     }
 
     /// Reloads the TLS files and `peer.refuse`.

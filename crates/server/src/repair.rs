@@ -15,41 +15,44 @@ use std::time::Duration;
 use conclave_core::replica::{NodeRole, Replica};
 use conclave_raft::RaftNode;
 use conclave_storage::{
-    FsDisk, LOG_DIRECTORY, Lost, SNAPSHOT_DIRECTORY, STATE_FILE, write_small_file_atomically,
+    DataLossKind, FsDisk, LOG_DIRECTORY, SNAPSHOT_DIRECTORY, STATE_FILE,
+    write_small_file_atomically,
 };
 
 use crate::config::Config;
 use crate::data_dir::{IDENTITY_FILE, KEY_FILE};
 
 /// The marker file that tells the next start which data to repair.
-const MARK: &str = "repair";
+const REPAIR_MARKER_FILE: &str = "repair";
 /// The directory in which damaged files are quarantined until the node has rejoined.
-pub const ASIDE: &str = "damaged";
+pub const QUARANTINE_DIRECTORY: &str = "damaged";
 
 /// How often a repaired node checks whether it has rejoined the cluster.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const REJOIN_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Returns the files to quarantine for each kind of data loss.
-fn files(lost: Lost) -> &'static [&'static str] {
+fn files(lost: DataLossKind) -> &'static [&'static str] {
     match lost {
-        Lost::State => &[STATE_FILE],
+        DataLossKind::State => &[STATE_FILE],
         // Move the identity file last, so that its absence means that all files were moved.
-        Lost::Word => &[STATE_FILE, SNAPSHOT_DIRECTORY, LOG_DIRECTORY, KEY_FILE, IDENTITY_FILE],
+        DataLossKind::Word => {
+            &[STATE_FILE, SNAPSHOT_DIRECTORY, LOG_DIRECTORY, KEY_FILE, IDENTITY_FILE]
+        }
         // Keep the node key, because the other members identify the new member by it.
-        Lost::Place(_) => &[STATE_FILE, SNAPSHOT_DIRECTORY, LOG_DIRECTORY, IDENTITY_FILE],
-        Lost::Trust => &[],
+        DataLossKind::Place(_) => &[STATE_FILE, SNAPSHOT_DIRECTORY, LOG_DIRECTORY, IDENTITY_FILE],
+        DataLossKind::Trust => &[],
     }
 }
 
 /// Writes the repair marker and re-executes this program in the same process. Returns only on failure.
-pub fn start_again(config: &Config, lost: Lost, reason: &str) -> io::Error {
+pub fn restart_for_repair(config: &Config, lost: DataLossKind, reason: &str) -> io::Error {
     let others = config.cluster.initial_members.len() > 1 || config.cluster.join.is_some();
-    if lost == Lost::Word && !others {
+    if lost == DataLossKind::Word && !others {
         return io::Error::other(
             "the configuration names no other node; if there is one, name it in cluster.join",
         );
     }
-    if lost != Lost::Trust
+    if lost != DataLossKind::Trust
         && let Err(error) = write_mark(&config.node.data_dir, lost)
     {
         return error;
@@ -62,26 +65,26 @@ pub fn start_again(config: &Config, lost: Lost, reason: &str) -> io::Error {
     Command::new(program).args(std::env::args_os().skip(1)).exec()
 }
 
-fn write_mark(data_dir: &Path, lost: Lost) -> io::Result<()> {
+fn write_mark(data_dir: &Path, lost: DataLossKind) -> io::Result<()> {
     let mark = match lost {
-        Lost::State => "state".to_owned(),
-        Lost::Place(member) => format!("{member:016x}"),
-        Lost::Word | Lost::Trust => "all".to_owned(),
+        DataLossKind::State => "state".to_owned(),
+        DataLossKind::Place(member) => format!("{member:016x}"),
+        DataLossKind::Word | DataLossKind::Trust => "all".to_owned(),
     };
     let disk = FsDisk::open(data_dir).map_err(io::Error::other)?;
-    write_small_file_atomically(&disk, MARK, mark.as_bytes())
+    write_small_file_atomically(&disk, REPAIR_MARKER_FILE, mark.as_bytes())
 }
 
-fn read_mark(data_dir: &Path) -> io::Result<Option<Lost>> {
-    let text = match fs::read_to_string(data_dir.join(MARK)) {
+fn read_mark(data_dir: &Path) -> io::Result<Option<DataLossKind>> {
+    let text = match fs::read_to_string(data_dir.join(REPAIR_MARKER_FILE)) {
         Ok(text) => text,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(error),
     };
     Ok(Some(match u64::from_str_radix(&text, 16) {
-        Ok(member) => Lost::Place(member),
-        Err(_) if text == "state" => Lost::State,
-        Err(_) => Lost::Word,
+        Ok(member) => DataLossKind::Place(member),
+        Err(_) if text == "state" => DataLossKind::State,
+        Err(_) => DataLossKind::Word,
     }))
 }
 
@@ -90,9 +93,9 @@ fn read_mark(data_dir: &Path) -> io::Result<Option<Lost>> {
 ///
 /// # Errors
 /// Returns any I/O error.
-pub fn put_aside(data_dir: &Path) -> io::Result<Option<u64>> {
+pub fn quarantine_damaged_files(data_dir: &Path) -> io::Result<Option<u64>> {
     let Some(lost) = read_mark(data_dir)? else { return Ok(None) };
-    let aside = data_dir.join(ASIDE);
+    let aside = data_dir.join(QUARANTINE_DIRECTORY);
     match fs::DirBuilder::new().mode(0o700).create(&aside) {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
         _ => {}
@@ -111,7 +114,7 @@ pub fn put_aside(data_dir: &Path) -> io::Result<Option<u64>> {
     }
     tracing::warn!(directory = %aside.display(), "the files were moved there; they are deleted when the node takes part again");
     Ok(match lost {
-        Lost::Place(member) => Some(member),
+        DataLossKind::Place(member) => Some(member),
         _ => None,
     })
 }
@@ -121,7 +124,7 @@ pub fn put_aside(data_dir: &Path) -> io::Result<Option<u64>> {
 /// # Errors
 /// Returns any I/O error.
 pub fn finish(data_dir: &Path) -> io::Result<()> {
-    match fs::remove_file(data_dir.join(MARK)) {
+    match fs::remove_file(data_dir.join(REPAIR_MARKER_FILE)) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
         _ => Ok(()),
     }
@@ -129,20 +132,20 @@ pub fn finish(data_dir: &Path) -> io::Result<()> {
 
 /// Returns whether this node lost its state file and has not rejoined the cluster yet.
 pub fn has_lost_its_state(data_dir: &Path) -> bool {
-    data_dir.join(ASIDE).join(STATE_FILE).exists()
+    data_dir.join(QUARANTINE_DIRECTORY).join(STATE_FILE).exists()
 }
 
 /// Returns whether this node lost its Raft log and identity, and has not rejoined the cluster yet.
-pub fn has_lost_its_word(data_dir: &Path) -> bool {
-    data_dir.join(ASIDE).join(IDENTITY_FILE).exists()
+pub fn has_lost_its_log(data_dir: &Path) -> bool {
+    data_dir.join(QUARANTINE_DIRECTORY).join(IDENTITY_FILE).exists()
 }
 
 /// Deletes the quarantined files once the node has rejoined the cluster. Never returns.
 pub async fn clean_up(data_dir: &Path, member: &RaftNode) {
-    let aside = data_dir.join(ASIDE);
+    let aside = data_dir.join(QUARANTINE_DIRECTORY);
     while aside.exists() {
-        tokio::time::sleep(LOOK_EVERY).await;
-        let report = member.report(None, LOOK_EVERY).await;
+        tokio::time::sleep(REJOIN_POLL_INTERVAL).await;
+        let report = member.report(None, REJOIN_POLL_INTERVAL).await;
         let is_member = member.members().iter().any(|it| it.member == member.member_id().0);
         let follows = report.role != NodeRole::Candidate && report.leader.is_some();
         if is_member && follows && report.applied_index > 0 {
@@ -191,24 +194,24 @@ mod tests {
             directory.recursive(true).mode(0o700).create(data.join(LOG_DIRECTORY)).unwrap();
         };
         write("first");
-        put_aside(data).unwrap();
+        quarantine_damaged_files(data).unwrap();
         assert_eq!(names(data), ["LOCK", "log", "node.json", "node.key", "state.redb"]);
 
-        write_mark(data, Lost::State).unwrap();
-        put_aside(data).unwrap();
+        write_mark(data, DataLossKind::State).unwrap();
+        quarantine_damaged_files(data).unwrap();
         finish(data).unwrap();
         assert_eq!(names(data), ["LOCK", "damaged", "log", "node.json", "node.key"]);
-        assert!(has_lost_its_state(data) && !has_lost_its_word(data));
+        assert!(has_lost_its_state(data) && !has_lost_its_log(data));
 
         write("second");
-        write_mark(data, Lost::Word).unwrap();
-        put_aside(data).unwrap();
+        write_mark(data, DataLossKind::Word).unwrap();
+        quarantine_damaged_files(data).unwrap();
         finish(data).unwrap();
         assert_eq!(names(data), ["LOCK", "damaged"]);
-        let aside = data.join(ASIDE);
+        let aside = data.join(QUARANTINE_DIRECTORY);
         assert_eq!(names(&aside), ["log", "node.json", "node.key", "state.redb"]);
         assert_eq!(fs::read_to_string(aside.join(STATE_FILE)).unwrap(), "first");
-        assert!(has_lost_its_word(data));
+        assert!(has_lost_its_log(data));
     }
 
     /// A crash during the repair leaves the marker, so the next start repeats the same steps.
@@ -217,17 +220,20 @@ mod tests {
         let parent = tempfile::tempdir().unwrap();
         let data = parent.path();
         fs::set_permissions(data, fs::Permissions::from_mode(0o700)).unwrap();
-        write_mark(data, Lost::Place(0x2a)).unwrap();
+        write_mark(data, DataLossKind::Place(0x2a)).unwrap();
         fs::write(data.join(KEY_FILE), "key").unwrap();
         fs::write(data.join(IDENTITY_FILE), "old").unwrap();
         for _ in 0..2 {
-            assert_eq!(put_aside(data).unwrap(), Some(0x2a));
+            assert_eq!(quarantine_damaged_files(data).unwrap(), Some(0x2a));
             assert_eq!(names(data), ["damaged", "node.key", "repair"]);
             fs::write(data.join(IDENTITY_FILE), "new").unwrap();
         }
         finish(data).unwrap();
-        assert_eq!(put_aside(data).unwrap(), None);
+        assert_eq!(quarantine_damaged_files(data).unwrap(), None);
         assert_eq!(fs::read_to_string(data.join(IDENTITY_FILE)).unwrap(), "new");
-        assert_eq!(fs::read_to_string(data.join(ASIDE).join(IDENTITY_FILE)).unwrap(), "old");
+        assert_eq!(
+            fs::read_to_string(data.join(QUARANTINE_DIRECTORY).join(IDENTITY_FILE)).unwrap(),
+            "old"
+        );
     }
 }

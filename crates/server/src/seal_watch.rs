@@ -4,35 +4,35 @@
 use parking_lot::Mutex;
 use std::sync::Arc;
 
-use conclave_core::digest::Touched;
+use conclave_core::digest::TouchedRecordKey;
 use conclave_core::model::SealRecord;
 use conclave_core::records::{RecordsRead, Table};
-use conclave_core::replica::Observer;
+use conclave_core::replica::ApplyObserver;
 use conclave_core::state::{SEAL, State};
 use conclave_storage::FatalHook;
 
 use crate::data_dir::IdentityFile;
-use crate::listen::HangUp;
+use crate::listen::DrainSignal;
 
 /// An apply observer that forwards each event to an inner observer and then reacts to seal changes.
-pub struct SealWatch {
-    inner: Arc<dyn Observer>,
+pub struct SealChangeObserver {
+    inner: Arc<dyn ApplyObserver>,
     identity: Arc<IdentityFile>,
-    hang_up: Arc<HangUp>,
+    hang_up: Arc<DrainSignal>,
     fatal: FatalHook,
     /// The last observed seal generation, or `None` if no unseal had confirmed the initialisation yet.
     seen: Mutex<Option<u64>>,
 }
 
-impl SealWatch {
+impl SealChangeObserver {
     /// Wraps `inner`, which receives every event first.
     pub fn new(
-        inner: Arc<dyn Observer>,
+        inner: Arc<dyn ApplyObserver>,
         identity: Arc<IdentityFile>,
-        hang_up: Arc<HangUp>,
+        hang_up: Arc<DrainSignal>,
         fatal: FatalHook,
-    ) -> SealWatch {
-        SealWatch { inner, identity, hang_up, fatal, seen: Mutex::new(None) }
+    ) -> SealChangeObserver {
+        SealChangeObserver { inner, identity, hang_up, fatal, seen: Mutex::new(None) }
     }
 
     fn look(&self, records: &dyn RecordsRead) {
@@ -53,8 +53,8 @@ impl SealWatch {
     }
 }
 
-impl Observer for SealWatch {
-    fn applied(&self, records: &dyn RecordsRead, index: u64, touched: &[Touched]) {
+impl ApplyObserver for SealChangeObserver {
+    fn applied(&self, records: &dyn RecordsRead, index: u64, touched: &[TouchedRecordKey]) {
         self.inner.applied(records, index, touched);
         if touched.iter().any(|record| record.table == Table::Meta && record.key == SEAL) {
             self.look(records);
@@ -69,7 +69,7 @@ impl Observer for SealWatch {
     fn rests(&self) {
         self.inner.rests();
         // This thread held the state changes buffered under load, so it has the freed memory to return.
-        crate::allocator::give_back();
+        crate::allocator::release_free_memory();
     }
 }
 
@@ -85,14 +85,14 @@ mod tests {
 
     use super::*;
     use crate::data_dir::DataDir;
-    use crate::listen::Wishes;
+    use crate::listen::DrainReceiver;
 
     /// A test observer that counts the events it receives.
     #[derive(Default)]
-    struct Counting(Mutex<u32>);
+    struct CountingObserver(Mutex<u32>);
 
-    impl Observer for Counting {
-        fn applied(&self, _: &dyn RecordsRead, _: u64, _: &[Touched]) {
+    impl ApplyObserver for CountingObserver {
+        fn applied(&self, _: &dyn RecordsRead, _: u64, _: &[TouchedRecordKey]) {
             *self.0.lock() += 1;
         }
 
@@ -125,7 +125,7 @@ mod tests {
         records
     }
 
-    async fn ends(wishes: &mut Wishes) -> bool {
+    async fn ends(wishes: &mut DrainReceiver) -> bool {
         timeout(Duration::from_millis(10), wishes.end()).await.is_ok()
     }
 
@@ -133,12 +133,14 @@ mod tests {
     async fn a_seal_ends_connections_and_an_init_notes_the_keyspace_only() {
         let parent = tempfile::tempdir().unwrap();
         let identity = Arc::new(DataDir::identity_for_tests(&parent.path().join("data")));
-        let (hang_up, inner) = (Arc::new(HangUp::new()), Arc::new(Counting::default()));
+        let (hang_up, inner) =
+            (Arc::new(DrainSignal::new()), Arc::new(CountingObserver::default()));
         let fatal = FatalHook::new(|reason, _| panic!("{reason}"));
-        let watch = SealWatch::new(inner.clone(), identity.clone(), hang_up.clone(), fatal);
+        let watch =
+            SealChangeObserver::new(inner.clone(), identity.clone(), hang_up.clone(), fatal);
         let mut open = hang_up.wishes();
         open.begin();
-        let touched = [Touched { table: Table::Meta, key: SEAL.to_vec() }];
+        let touched = [TouchedRecordKey { table: Table::Meta, key: SEAL.to_vec() }];
 
         watch.installed(&MemoryRecords::default(), 0);
         assert_eq!(identity.current().keyspace_id, None);

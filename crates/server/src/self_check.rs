@@ -10,8 +10,8 @@ use conclave_raft::RaftNode;
 use tokio::time::sleep;
 
 use crate::limits::{
-    CERTIFICATE_WARNING, FREE_BYTES, FREE_PART, RESERVE_BYTES, RESERVE_PART, ROOM_CHECK,
-    SELF_CHECK, SLOW_COMMIT,
+    CERTIFICATE_WARNING, DISK_SPACE_CHECK_INTERVAL, FREE_BYTES, FREE_PART, RESERVE_BYTES,
+    RESERVE_PART, SELF_CHECK_INTERVAL, SLOW_COMMIT,
 };
 use crate::system::SystemClock;
 use crate::tls::NodeTls;
@@ -29,7 +29,7 @@ pub struct SelfCheck<'a> {
 }
 
 /// The result of a check: a problem description and a suggested fix, or `None` if the check passed.
-pub type Finding = Option<(String, String)>;
+pub type SelfCheckFinding = Option<(String, String)>;
 
 impl SelfCheck<'_> {
     /// Checks at intervals; runs until it is dropped.
@@ -38,7 +38,7 @@ impl SelfCheck<'_> {
             self.certificate();
             self.commits();
             self.space().await;
-            sleep(SELF_CHECK).await;
+            sleep(SELF_CHECK_INTERVAL).await;
         }
     }
 
@@ -77,7 +77,7 @@ impl SelfCheck<'_> {
 
     /// Monitors the disk headroom that the node needs for its writes as a follower. While free space is below it, the
     /// node does not act as leader. Runs until the future is dropped.
-    pub async fn keep_a_reserve(&self) {
+    pub async fn monitor_disk_headroom(&self) {
         let mut is_full = false;
         loop {
             if let Ok((free, size)) = self.free_and_size().await {
@@ -87,7 +87,7 @@ impl SelfCheck<'_> {
                 self.member.disk_is_full(is_full);
                 self.found(AlarmKind::DiskFull, is_full.then(full));
             }
-            sleep(ROOM_CHECK).await;
+            sleep(DISK_SPACE_CHECK_INTERVAL).await;
         }
     }
 
@@ -99,7 +99,7 @@ impl SelfCheck<'_> {
         Ok((found.f_bavail * found.f_frsize, found.f_blocks * found.f_frsize))
     }
 
-    fn found(&self, kind: AlarmKind, finding: Finding) {
+    fn found(&self, kind: AlarmKind, finding: SelfCheckFinding) {
         match finding {
             Some((text, next)) => self.alarms.raise(kind, text, next, SystemClock.wall_ms()),
             None => self.alarms.clear(kind),
@@ -115,7 +115,7 @@ fn certificate(ends_s: u64, now_s: u64) -> Option<AlarmKind> {
     (ends_s - now_s <= CERTIFICATE_WARNING.as_secs()).then_some(AlarmKind::CertificateExpires)
 }
 
-fn slow(slowest: Duration) -> Finding {
+fn slow(slowest: Duration) -> SelfCheckFinding {
     (slowest >= SLOW_COMMIT).then(|| {
         let text =
             format!("the disk took up to {} ms to make a write durable", slowest.as_millis());
@@ -129,7 +129,7 @@ fn full() -> (String, String) {
 }
 
 /// Returns a finding if `free` bytes on a disk of `size` bytes count as nearly full.
-pub fn nearly_full(free: u64, size: u64) -> Finding {
+pub fn nearly_full(free: u64, size: u64) -> SelfCheckFinding {
     (free < FREE_BYTES.min(size / FREE_PART)).then(|| {
         let mib = |bytes: u64| bytes / (1024 * 1024);
         let text = format!(

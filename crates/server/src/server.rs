@@ -7,7 +7,7 @@ use std::sync::Arc;
 use clap::Args;
 
 use crate::config::Config;
-use crate::failure::Failure;
+use crate::failure::ExitError;
 use crate::system::SystemClock;
 use crate::tls::NodeTls;
 use crate::{exit, hygiene, logging, node};
@@ -34,10 +34,10 @@ pub struct ServerArgs {
 ///
 /// # Errors
 /// Fails if the configuration is invalid (exit 2), or a resource that the node needs is unavailable.
-pub fn run(args: &ServerArgs) -> Result<u8, Failure> {
+pub fn run(args: &ServerArgs) -> Result<u8, ExitError> {
     if let Some(parent) = args.parent_pid {
-        hygiene::end_with_parent(parent).map_err(|error| {
-            Failure::refused(format!("--parent-pid {parent}: {error}"), "omit --parent-pid")
+        hygiene::exit_with_parent(parent).map_err(|error| {
+            ExitError::refused(format!("--parent-pid {parent}: {error}"), "omit --parent-pid")
         })?;
     }
     let config = Arc::new(Config::load(&args.config)?);

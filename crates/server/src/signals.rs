@@ -2,22 +2,22 @@
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use crate::failure::Failure;
+use crate::failure::ExitError;
 
 /// Listens for SIGINT (Ctrl-C) and SIGTERM from the moment it is created.
-pub struct Stop {
+pub struct StopSignals {
     interrupt: Signal,
     terminate: Signal,
 }
 
-impl Stop {
+impl StopSignals {
     /// Installs the signal handlers. Must be called within a tokio runtime.
     ///
     /// # Errors
     /// Fails if the OS refuses to install a handler.
-    pub fn new() -> Result<Stop, Failure> {
+    pub fn new() -> Result<StopSignals, ExitError> {
         let (interrupt, terminate) = (SignalKind::interrupt(), SignalKind::terminate());
-        Ok(Stop { interrupt: watch(interrupt)?, terminate: watch(terminate)? })
+        Ok(StopSignals { interrupt: watch(interrupt)?, terminate: watch(terminate)? })
     }
 
     /// Waits for the next stop signal. Returns immediately if one arrived before the call.
@@ -33,12 +33,12 @@ impl Stop {
 ///
 /// # Errors
 /// Fails if the OS refuses to install the handler.
-pub fn hangup() -> Result<Signal, Failure> {
+pub fn hangup() -> Result<Signal, ExitError> {
     watch(SignalKind::hangup())
 }
 
-fn watch(kind: SignalKind) -> Result<Signal, Failure> {
+fn watch(kind: SignalKind) -> Result<Signal, ExitError> {
     signal(kind).map_err(|error| {
-        Failure::refused(format!("cannot install a signal handler: {error}"), "try again")
+        ExitError::refused(format!("cannot install a signal handler: {error}"), "try again")
     })
 }

@@ -16,7 +16,7 @@ use tokio::sync::oneshot;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
 /// A liveness probe for one component that the node cannot work without.
-pub struct Part {
+pub struct WatchdogProbe {
     name: String,
     /// Runs the probe. Resolves to `true` once the component responds, or to `false` if it has terminated.
     turn: Box<dyn Fn() -> BoxFuture<'static, bool> + Send + Sync>,
@@ -27,23 +27,23 @@ pub struct Watchdog {
     _running: oneshot::Sender<()>,
 }
 
-impl Part {
+impl WatchdogProbe {
     /// Creates a probe that runs an empty task on a tokio runtime.
-    pub fn runtime(name: impl Into<String>, handle: Handle) -> Part {
+    pub fn runtime(name: impl Into<String>, handle: Handle) -> WatchdogProbe {
         let turn = move || -> BoxFuture<'static, bool> {
             let turn = handle.spawn(async {});
             Box::pin(async move { turn.await.is_ok() })
         };
-        Part { name: name.into(), turn: Box::new(turn) }
+        WatchdogProbe { name: name.into(), turn: Box::new(turn) }
     }
 
     /// Creates a probe that checks that the Raft node is responsive.
-    pub fn member(member: RaftNode) -> Part {
+    pub fn member(member: RaftNode) -> WatchdogProbe {
         let turn = move || -> BoxFuture<'static, bool> {
             let member = member.clone();
             Box::pin(async move { member.turns().await })
         };
-        Part { name: "raft".to_owned(), turn: Box::new(turn) }
+        WatchdogProbe { name: "raft".to_owned(), turn: Box::new(turn) }
     }
 
     /// Waits until the component responds, forever if it never does. Logs an error after `patience`.
@@ -73,7 +73,7 @@ impl Watchdog {
     /// # Errors
     /// Fails if the thread or its runtime cannot be started.
     pub fn start(
-        parts: Vec<Part>,
+        parts: Vec<WatchdogProbe>,
         every: Option<Duration>,
         sign: impl Fn() + Send + 'static,
         beside: impl Future<Output = ()> + Send + 'static,
@@ -100,7 +100,7 @@ impl Watchdog {
 }
 
 /// Sends a watchdog ping after each round in which all components have responded.
-async fn watch(parts: &[Part], every: Duration, sign: impl Fn()) {
+async fn watch(parts: &[WatchdogProbe], every: Duration, sign: impl Fn()) {
     let mut ticks = interval(every);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -123,19 +123,19 @@ mod tests {
     const PATIENCE: Duration = Duration::from_secs(10);
 
     /// A runtime on a thread of its own that can be made to hang.
-    struct Worker {
+    struct HangableRuntime {
         handle: Handle,
         end: tokio::sync::oneshot::Sender<()>,
         thread: JoinHandle<()>,
     }
 
-    impl Worker {
-        fn start() -> Worker {
+    impl HangableRuntime {
+        fn start() -> HangableRuntime {
             let runtime = Builder::new_current_thread().enable_all().build().unwrap();
             let handle = runtime.handle().clone();
             let (end, ended) = tokio::sync::oneshot::channel();
             let thread = thread::spawn(move || runtime.block_on(async { ended.await.unwrap() }));
-            Worker { handle, end, thread }
+            HangableRuntime { handle, end, thread }
         }
 
         /// Blocks the runtime's thread, like a hung handler, until the returned sender is dropped. Returns once the
@@ -151,8 +151,8 @@ mod tests {
             release
         }
 
-        fn part(&self, name: &str) -> Part {
-            Part::runtime(name, self.handle.clone())
+        fn part(&self, name: &str) -> WatchdogProbe {
+            WatchdogProbe::runtime(name, self.handle.clone())
         }
 
         fn finish(self) {
@@ -161,7 +161,7 @@ mod tests {
         }
     }
 
-    fn start(parts: Vec<Part>) -> (Watchdog, Receiver<()>) {
+    fn start(parts: Vec<WatchdogProbe>) -> (Watchdog, Receiver<()>) {
         let (signs, seen) = mpsc::channel();
         let sign = move || {
             let _ = signs.send(());
@@ -185,7 +185,8 @@ mod tests {
 
     #[test]
     fn each_part_that_hangs_stops_the_signs_until_it_goes_on() {
-        let workers = [Worker::start(), Worker::start(), Worker::start()];
+        let workers =
+            [HangableRuntime::start(), HangableRuntime::start(), HangableRuntime::start()];
         let parts = ["main", "api-1", "api-2"];
         let parts = workers.iter().zip(parts).map(|(worker, name)| worker.part(name));
         let (watchdog, seen) = start(parts.collect());
@@ -197,12 +198,12 @@ mod tests {
             is_alive(&seen);
         }
         drop(watchdog);
-        workers.into_iter().for_each(Worker::finish);
+        workers.into_iter().for_each(HangableRuntime::finish);
     }
 
     #[test]
     fn a_part_that_has_ended_stops_the_signs() {
-        let (lasting, ending) = (Worker::start(), Worker::start());
+        let (lasting, ending) = (HangableRuntime::start(), HangableRuntime::start());
         let (_watchdog, seen) = start(vec![lasting.part("main"), ending.part("api-1")]);
         is_alive(&seen);
         ending.finish();

@@ -5,24 +5,27 @@
 
 use std::sync::{Arc, Mutex};
 
-use conclave_core::digest::Touched;
+use conclave_core::digest::TouchedRecordKey;
 use conclave_core::entry::Proposal;
 use conclave_core::records::RecordsRead;
-use conclave_core::replica::{BoxFuture, Observer, PeerSeal, Started};
+use conclave_core::replica::{ApplyObserver, BoxFuture, MemberIncarnation, PeerSealHandler};
 
 /// A breakable link from a node's Raft layer to its services. Clones share the link.
 #[derive(Clone)]
-pub(super) struct Above(Arc<Mutex<Option<Services>>>);
+pub(super) struct ServicesLink(Arc<Mutex<Option<LinkedServices>>>);
 
 #[derive(Clone)]
-struct Services {
-    observer: Arc<dyn Observer>,
-    seal: Arc<dyn PeerSeal>,
+struct LinkedServices {
+    observer: Arc<dyn ApplyObserver>,
+    seal: Arc<dyn PeerSealHandler>,
 }
 
-impl Above {
-    pub(super) fn new(observer: Arc<dyn Observer>, seal: Arc<dyn PeerSeal>) -> Above {
-        Above(Arc::new(Mutex::new(Some(Services { observer, seal }))))
+impl ServicesLink {
+    pub(super) fn new(
+        observer: Arc<dyn ApplyObserver>,
+        seal: Arc<dyn PeerSealHandler>,
+    ) -> ServicesLink {
+        ServicesLink(Arc::new(Mutex::new(Some(LinkedServices { observer, seal }))))
     }
 
     /// Drops the services. Later callbacks from the Raft layer do nothing.
@@ -31,13 +34,13 @@ impl Above {
         drop(services);
     }
 
-    fn services(&self) -> Option<Services> {
+    fn services(&self) -> Option<LinkedServices> {
         self.0.lock().unwrap().clone()
     }
 }
 
-impl Observer for Above {
-    fn applied(&self, records: &dyn RecordsRead, index: u64, touched: &[Touched]) {
+impl ApplyObserver for ServicesLink {
+    fn applied(&self, records: &dyn RecordsRead, index: u64, touched: &[TouchedRecordKey]) {
         if let Some(services) = self.services() {
             services.observer.applied(records, index, touched);
         }
@@ -50,8 +53,8 @@ impl Observer for Above {
     }
 }
 
-impl PeerSeal for Above {
-    fn answer(&self, from: Started, message: Vec<u8>) -> BoxFuture<'_, Vec<u8>> {
+impl PeerSealHandler for ServicesLink {
+    fn answer(&self, from: MemberIncarnation, message: Vec<u8>) -> BoxFuture<'_, Vec<u8>> {
         let services = self.services();
         Box::pin(async move {
             match services {

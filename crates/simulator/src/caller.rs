@@ -15,11 +15,11 @@ use conclave_proto::v1::keys_client::KeysClient;
 use conclave_proto::v1::operator_client::OperatorClient;
 use tonic::Request;
 
-use super::cluster::{Answering, CLUSTER, Reply, SimCluster};
+use super::cluster::{CLUSTER, Reply, ResponseFuture, SimCluster};
 
 /// A simulated API client. Clones have the same identity.
 #[derive(Clone)]
-pub struct Caller {
+pub struct SimApiClient {
     cluster: SimCluster,
     peer: PeerIdentity,
     token: Option<String>,
@@ -27,10 +27,10 @@ pub struct Caller {
     patience: Duration,
 }
 
-/// Generates one `Caller` method per RPC, which sends the request to a node and returns the reply.
+/// Generates one `SimApiClient` method per RPC, which sends the request to a node and returns the reply.
 macro_rules! calls {
     ($($client:ident: $($method:ident($request:ident) -> $answer:ident),*;)*) => {
-        impl Caller {
+        impl SimApiClient {
             $($(
                 /// Calls the RPC of the same name on `node`. The protobuf definitions describe its behaviour.
                 pub async fn $method(
@@ -39,7 +39,7 @@ macro_rules! calls {
                     message: v1::$request,
                 ) -> Reply<v1::$answer> {
                     let request = self.request(message);
-                    let ask = |routes| -> Answering {
+                    let ask = |routes| -> ResponseFuture {
                         Box::pin(async move {
                             let answer = $client::new(routes).$method(request).await?;
                             Ok(answer.map(|answer| Box::new(answer) as Box<dyn Any + Send>))
@@ -85,19 +85,19 @@ calls! {
         revoke_token(RevokeTokenRequest) -> TokenAnswer, bind_role(BindRoleRequest) -> BindingAnswer;
 }
 
-impl Caller {
+impl SimApiClient {
     /// Creates an unauthenticated client. Each `number` gets a distinct source address.
-    pub fn nobody(cluster: &SimCluster, number: u32, patience: Duration) -> Caller {
+    pub fn nobody(cluster: &SimCluster, number: u32, patience: Duration) -> SimApiClient {
         let address = Ipv4Addr::from_bits(0x0A00_0000 + number);
         let peer = PeerIdentity {
             source: Some(SocketAddr::from((address, 40_000))),
             ..Default::default()
         };
-        Caller { cluster: cluster.clone(), peer, token: None, instance: None, patience }
+        SimApiClient { cluster: cluster.clone(), peer, token: None, instance: None, patience }
     }
 
     /// Makes this client present an operator certificate.
-    pub fn as_operator(mut self) -> Caller {
+    pub fn as_operator(mut self) -> SimApiClient {
         let name = CertName::parse(&format!("conclave://{CLUSTER}/operator/olga"));
         let name = Some(name.expect("a name of ours"));
         self.peer.certificate = Some(CertificateIdentity {
@@ -110,19 +110,19 @@ impl Caller {
     }
 
     /// Makes this client present a bearer token.
-    pub fn showing(mut self, token: &str) -> Caller {
+    pub fn showing(mut self, token: &str) -> SimApiClient {
         self.token = Some(token.to_owned());
         self
     }
 
     /// Makes this client address `instance` instead of the default instance.
-    pub fn within(mut self, instance: &'static str) -> Caller {
+    pub fn within(mut self, instance: &'static str) -> SimApiClient {
         self.instance = Some(instance);
         self
     }
 
     /// Points this client at another cluster.
-    pub fn calling(mut self, cluster: &SimCluster) -> Caller {
+    pub fn calling(mut self, cluster: &SimCluster) -> SimApiClient {
         self.cluster = cluster.clone();
         self
     }

@@ -8,13 +8,13 @@ use conclave_formats::share_text::ShareText;
 use conclave_proto::v1;
 use tokio::time::sleep;
 
-use super::caller::Caller;
+use super::caller::SimApiClient;
 use super::cluster::{Reply, SimCluster};
-use super::evidence::ShareSet;
-use super::history::{Action, Answer, Operation, Outcome};
-use super::net::Alive;
-use super::recorder::Recorder;
-use conclave_testkit::Dice;
+use super::evidence::ShareSetProofs;
+use super::history::{Action, ObservedResponse, Operation, Outcome};
+use super::net::RunningFlag;
+use super::recorder::HistoryRecorder;
+use conclave_testkit::SeededRng;
 
 /// Number of shares issued by the initialization and by each rekey.
 pub(crate) const SHARES: u32 = 5;
@@ -22,16 +22,16 @@ pub(crate) const SHARES: u32 = 5;
 const THRESHOLD: u32 = 3;
 
 /// Timeout of a custodian's request.
-const PATIENCE: Duration = Duration::from_secs(8);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Interval at which the custodians check for sealed nodes.
-const LOOK: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// First client number reserved for custodians.
 const FIRST_CALLER: u32 = 1_000;
 
 /// The secrets returned by cluster initialization.
-pub struct Secrets {
+pub struct ClusterInitSecrets {
     /// The unseal shares, encoded as strings.
     pub shares: Vec<String>,
     /// The token of the principal `admin`.
@@ -39,12 +39,12 @@ pub struct Secrets {
 }
 
 /// Initializes the cluster at `node`.
-pub async fn initialize(cluster: &SimCluster, node: u32) -> Secrets {
-    let operator = Caller::nobody(cluster, FIRST_CALLER, PATIENCE).as_operator();
+pub async fn initialize(cluster: &SimCluster, node: u32) -> ClusterInitSecrets {
+    let operator = SimApiClient::nobody(cluster, FIRST_CALLER, REQUEST_TIMEOUT).as_operator();
     let request =
         v1::InitRequest { shares: SHARES, threshold: THRESHOLD, ..v1::InitRequest::default() };
     match operator.init(node, request).await {
-        Reply::Answer(answer) => Secrets {
+        Reply::Answer(answer) => ClusterInitSecrets {
             shares: answer.shares.into_iter().map(|share| share.text).collect(),
             admin: answer.admin_token,
         },
@@ -56,24 +56,24 @@ pub async fn initialize(cluster: &SimCluster, node: u32) -> Secrets {
 #[derive(Clone)]
 pub struct Custodians {
     cluster: SimCluster,
-    recorder: Recorder,
+    recorder: HistoryRecorder,
     /// The share sets by epoch. Sets are kept even after they have become invalid.
-    held: Arc<Mutex<BTreeMap<u32, Held>>>,
-    dice: Dice,
+    held: Arc<Mutex<BTreeMap<u32, StoredShareSet>>>,
+    dice: SeededRng,
 }
 
-struct Held {
+struct StoredShareSet {
     texts: Vec<String>,
-    set: ShareSet,
+    set: ShareSetProofs,
 }
 
 impl Custodians {
     /// Creates custodians that hold `shares`.
     pub fn new(
         cluster: &SimCluster,
-        recorder: &Recorder,
+        recorder: &HistoryRecorder,
         shares: Vec<String>,
-        dice: Dice,
+        dice: SeededRng,
     ) -> Custodians {
         let (cluster, recorder) = (cluster.clone(), recorder.clone());
         let custodians = Custodians { cluster, recorder, held: Arc::default(), dice };
@@ -84,8 +84,8 @@ impl Custodians {
     /// Stores a newly issued set of shares and returns its epoch.
     pub(crate) fn receive(&self, texts: Vec<String>) -> u32 {
         let epoch = ShareText::parse(&texts[0]).expect("the cluster has dealt it").header().epoch;
-        let set = ShareSet { epoch, ..ShareSet::default() };
-        self.held.lock().unwrap().insert(epoch, Held { texts, set });
+        let set = ShareSetProofs { epoch, ..ShareSetProofs::default() };
+        self.held.lock().unwrap().insert(epoch, StoredShareSet { texts, set });
         epoch
     }
 
@@ -100,12 +100,12 @@ impl Custodians {
     }
 
     /// Updates the record of the share set of `epoch`. Panics if the custodians do not hold that set.
-    pub(crate) fn note<T>(&self, epoch: u32, change: impl FnOnce(&mut ShareSet) -> T) {
+    pub(crate) fn note<T>(&self, epoch: u32, change: impl FnOnce(&mut ShareSetProofs) -> T) {
         change(&mut self.held.lock().unwrap().get_mut(&epoch).expect("they hold it").set);
     }
 
     /// Returns the records of all share sets, oldest first.
-    pub(crate) fn sets(&self) -> Vec<ShareSet> {
+    pub(crate) fn sets(&self) -> Vec<ShareSetProofs> {
         self.held.lock().unwrap().values().map(|held| held.set.clone()).collect()
     }
 
@@ -113,7 +113,8 @@ impl Custodians {
     pub(crate) async fn try_set(&self, cluster: &SimCluster, node: u32, epoch: u32) -> bool {
         for index in 1..=SHARES as u8 {
             let Some(share) = self.share(epoch, index) else { return false };
-            let custodian = Caller::nobody(cluster, FIRST_CALLER + u32::from(index), PATIENCE);
+            let custodian =
+                SimApiClient::nobody(cluster, FIRST_CALLER + u32::from(index), REQUEST_TIMEOUT);
             let request = v1::SubmitShareRequest { share, renewal: String::new() };
             let reply = custodian.submit_share(node, request).await.map(|answer| answer.have);
             cluster.trace().tell(|| format!("share {index} of epoch {epoch}: {reply:?}"));
@@ -133,9 +134,9 @@ impl Custodians {
 
     /// Unseals sealed nodes after a random delay, for as long as `duty` is alive. An unseal in progress always runs to
     /// completion: a cancelled call could still unseal a node without the share being recorded in the history.
-    pub async fn run(mut self, duty: Alive) {
+    pub async fn run(mut self, duty: RunningFlag) {
         while duty.is() {
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
             for node in self.sealed() {
                 // Delay the unseal at random, so that the run also exercises sealed nodes.
                 if duty.is() && self.dice.chance(40) {
@@ -149,7 +150,7 @@ impl Custodians {
     pub async fn unseal_all(&mut self) {
         while let Some(node) = self.sealed().first() {
             self.unseal(*node).await;
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -176,11 +177,11 @@ impl Custodians {
         // If the cluster has switched to shares that nobody holds, it stays sealed and the invariants report that.
         let Some(share) = self.share(epoch, index) else { return };
         let number = u32::from(index);
-        let custodian = Caller::nobody(&self.cluster, FIRST_CALLER + number, PATIENCE);
+        let custodian = SimApiClient::nobody(&self.cluster, FIRST_CALLER + number, REQUEST_TIMEOUT);
         let invoked = self.cluster.trace().stamp();
         let request = v1::SubmitShareRequest { share, renewal: String::new() };
         let outcome = match custodian.submit_share(node, request).await {
-            Reply::Answer(_) => Outcome::Done(Answer::default()),
+            Reply::Answer(_) => Outcome::Done(ObservedResponse::default()),
             Reply::Refused(reason) => Outcome::Refused(reason),
             Reply::NotReached => return,
             Reply::Unknown => Outcome::Unknown,
@@ -201,25 +202,25 @@ impl Custodians {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::Plan;
+    use crate::plan::SimulationPlan;
     use conclave_testkit::trace::Trace;
 
     /// Returns a sealed single-node cluster, its custodians, and the recorder of their operations.
-    async fn sealed_cluster() -> (SimCluster, Custodians, Recorder) {
-        let plan = Plan { voters: 1, learners: 0, ..Plan::from_seed(1) };
+    async fn sealed_cluster() -> (SimCluster, Custodians, HistoryRecorder) {
+        let plan = SimulationPlan { voters: 1, learners: 0, ..SimulationPlan::from_seed(1) };
         let trace = Trace::new(false);
         let cluster = SimCluster::new(&plan, trace.clone());
         cluster.form().await;
         let secrets = initialize(&cluster, 1).await;
-        let recorder = Recorder::new(trace);
-        let custodians = Custodians::new(&cluster, &recorder, secrets.shares, Dice::new(1));
+        let recorder = HistoryRecorder::new(trace);
+        let custodians = Custodians::new(&cluster, &recorder, secrets.shares, SeededRng::new(1));
         (cluster, custodians, recorder)
     }
 
     #[tokio::test(start_paused = true)]
     async fn the_share_that_opens_a_node_is_put_down_although_duty_ends() {
         let (cluster, custodians, recorder) = sealed_cluster().await;
-        let duty = Alive::new();
+        let duty = RunningFlag::new();
         let working = tokio::spawn(custodians.run(duty.clone()));
         let node = cluster.life(1).expect("nothing hinders it");
         while node.services.is_sealed() {

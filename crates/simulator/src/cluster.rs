@@ -8,16 +8,16 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use conclave_api::{ApiConfig, Services, Shared};
+use conclave_api::{ApiConfig, NodeComponents, Services};
 use conclave_core::entry::reached_by_majority;
 use conclave_core::model::SealRecord;
-use conclave_core::replica::{Observer, Replica};
+use conclave_core::replica::{ApplyObserver, Replica};
 use conclave_core::seams::Clock as _;
 use conclave_core::state::State;
 use conclave_raft::wire::JoinSecret;
-use conclave_raft::{ClockRate, PeerSide, RaftConfig, RaftNode, Seams};
+use conclave_raft::{ClockRate, PeerRequestHandler, RaftConfig, RaftDependencies, RaftNode};
 use conclave_storage::{
-    AllAuditFiles, Disk, FatalHook, Journal, JournalConfig, Lost, OpenError, STATE_FILE,
+    AuditLogFiles, DataLossKind, Disk, FatalHook, JournalConfig, JournalFile, OpenError, STATE_FILE,
 };
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tonic::Status;
@@ -25,17 +25,17 @@ use tonic::service::Routes;
 use tonic_types::StatusExt;
 use uuid::Uuid;
 
-use super::above::Above;
+use super::above::ServicesLink;
 use super::entropy::SeededEntropy;
-use super::evidence::{LifeEnd, LifeRecord};
-use super::ledger::{LEDGER_FILE, SimLedger};
-use super::liar::{Front, hand_over_foreign_keys};
-use super::net::{Alive, SimNet};
-use super::plan::Plan;
-use super::seat::{Life, Seat, initial_member, peer_address};
+use super::evidence::{IncarnationRecord, NodeStopReason};
+use super::ledger::{LEDGER_FILE, SimRevocationLog};
+use super::liar::{ByzantinePeerHandler, hand_over_foreign_keys};
+use super::net::{RunningFlag, SimNet};
+use super::plan::SimulationPlan;
+use super::seat::{NodeIncarnation, SimHost, initial_member, peer_address};
 use super::uses::SimJournal;
-use conclave_testkit::trace::{Kind, Trace};
-use conclave_testkit::{Dice, SMALL_LOG, SimDisk, TaskSpawner};
+use conclave_testkit::trace::{Trace, TraceEventKind};
+use conclave_testkit::{SMALL_LOG, SeededRng, SimDisk, TaskSpawner};
 
 /// Name of the simulated cluster, as it appears in certificates.
 pub const CLUSTER: &str = "simulated";
@@ -58,20 +58,20 @@ const READMISSIONS: u32 = 1_000;
 const KEEP_BYTES: u64 = 64 * 1024;
 
 /// Timeout for steps that must succeed because no fault interferes, such as forming the cluster.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const PROGRESS_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A simulated cluster. Clones refer to the same cluster.
 #[derive(Clone)]
-pub struct SimCluster(Arc<Inner>);
+pub struct SimCluster(Arc<SimClusterState>);
 
-struct Inner {
-    plan: Plan,
+struct SimClusterState {
+    plan: SimulationPlan,
     trace: Trace,
     net: SimNet,
-    seats: Mutex<BTreeMap<u32, Seat>>,
-    lives: Mutex<Vec<LifeRecord>>,
+    seats: Mutex<BTreeMap<u32, SimHost>>,
+    lives: Mutex<Vec<IncarnationRecord>>,
     /// The Raft-to-services links of every node incarnation so far, kept so that `dismantle` can break them.
-    aboves: Mutex<Vec<Above>>,
+    aboves: Mutex<Vec<ServicesLink>>,
     digests: Mutex<BTreeMap<u64, BTreeMap<String, BTreeSet<u32>>>>,
     unrecorded: Mutex<Vec<String>>,
     uses_of_keys: Arc<AtomicU64>,
@@ -105,22 +105,22 @@ impl<T> Reply<T> {
 }
 
 /// A call in progress on a node. The response is type-erased to avoid compiling a large task for every RPC.
-pub(crate) type Answering =
+pub(crate) type ResponseFuture =
     Pin<Box<dyn Future<Output = Result<tonic::Response<Box<dyn Any + Send>>, Status>> + Send>>;
 
 impl SimCluster {
     /// Creates a cluster whose nodes have empty disks and are not started yet.
-    pub fn new(plan: &Plan, trace: Trace) -> SimCluster {
-        let mut dice = Dice::new(plan.seed);
+    pub fn new(plan: &SimulationPlan, trace: Trace) -> SimCluster {
+        let mut dice = SeededRng::new(plan.seed);
         let net = SimNet::new(trace.clone(), dice.roll());
         let mut seats = BTreeMap::new();
         for node in 1..=plan.voters + plan.learners {
-            let seat = Seat::new(node, &mut dice);
+            let seat = SimHost::new(node, &mut dice);
             seat.disk.watch(trace.clone(), node);
             seat.disk.set_commit_delay(COMMIT);
             seats.insert(node, seat);
         }
-        SimCluster(Arc::new(Inner {
+        SimCluster(Arc::new(SimClusterState {
             plan: plan.clone(),
             trace,
             net,
@@ -135,7 +135,7 @@ impl SimCluster {
     }
 
     /// Returns the plan of the run.
-    pub fn plan(&self) -> &Plan {
+    pub fn plan(&self) -> &SimulationPlan {
         &self.0.plan
     }
 
@@ -160,12 +160,12 @@ impl SimCluster {
     }
 
     /// Returns the node's running incarnation, or `None` if the node is down.
-    pub fn life(&self, node: u32) -> Option<Arc<Life>> {
+    pub fn life(&self, node: u32) -> Option<Arc<NodeIncarnation>> {
         self.seats()[&node].life.clone().filter(|life| life.alive.is())
     }
 
     /// All nodes that are up.
-    pub fn up(&self) -> Vec<Arc<Life>> {
+    pub fn up(&self) -> Vec<Arc<NodeIncarnation>> {
         self.nodes().into_iter().filter_map(|node| self.life(node)).collect()
     }
 
@@ -179,12 +179,12 @@ impl SimCluster {
     /// Returns the nodes that have stopped on a fatal error and have not been restarted.
     pub fn fallen(&self) -> Vec<u32> {
         let seats = self.seats();
-        let fallen = |seat: &&Seat| seat.life.as_ref().is_some_and(|life| !life.alive.is());
+        let fallen = |seat: &&SimHost| seat.life.as_ref().is_some_and(|life| !life.alive.is());
         seats.values().filter(fallen).map(|seat| seat.node).collect()
     }
 
     /// Returns the records of all node incarnations so far.
-    pub fn lives(&self) -> Vec<LifeRecord> {
+    pub fn lives(&self) -> Vec<IncarnationRecord> {
         self.0.lives.lock().unwrap().clone()
     }
 
@@ -209,7 +209,7 @@ impl SimCluster {
             self.start(node).await;
         }
         for life in self.up() {
-            life.raft.read_barrier(PATIENCE).await.expect("new members form a cluster");
+            life.raft.read_barrier(PROGRESS_TIMEOUT).await.expect("new members form a cluster");
         }
     }
 
@@ -218,19 +218,19 @@ impl SimCluster {
         self.seat(node, |seat| seat.join_secret = Some(secret));
         self.start(node).await;
         let life = self.life(node).expect("nothing hinders it");
-        life.raft.read_barrier(PATIENCE).await.expect("a learner catches up");
+        life.raft.read_barrier(PROGRESS_TIMEOUT).await.expect("a learner catches up");
     }
 
     /// Starts a node unless it is already running or starting. If startup fails, the node stays down and its
-    /// `LifeRecord` holds the reason.
+    /// `IncarnationRecord` holds the reason.
     pub async fn start(&self, node: u32) {
-        if self.seat(node, |seat| seat.alive.as_ref().is_some_and(Alive::is)) {
+        if self.seat(node, |seat| seat.alive.as_ref().is_some_and(RunningFlag::is)) {
             return;
         }
         let (config, seams, alive, shared) = self.prepare(node);
         let seams = match seams {
             Ok(seams) => seams,
-            Err(error) => return self.ended_itself(node, &alive, &error.to_string()),
+            Err(error) => return self.record_fatal_error(node, &alive, &error.to_string()),
         };
         let journal =
             SimJournal::new(keep_synced(&seams.audit, &alive), self.0.uses_of_keys.clone());
@@ -240,29 +240,40 @@ impl SimCluster {
         let raft = match opened {
             Ok(raft) if alive.is() => raft,
             Ok(raft) => return retire(raft),
-            Err(error) => return self.ended_itself(node, &alive, &error.to_string()),
+            Err(error) => return self.record_fatal_error(node, &alive, &error.to_string()),
         };
         let services = Services::new(shared, Arc::new(raft.clone()));
         let routes = services.routes(journal.clone());
         let (lives, replica) = (alive.clone(), raft.clone());
-        let life = Life { node, alive: lives, raft: replica, services, journal, changes, routes };
+        let life = NodeIncarnation {
+            node,
+            alive: lives,
+            raft: replica,
+            services,
+            journal,
+            changes,
+            routes,
+        };
         keep_rotating(&life);
         self.seat(node, |seat| seat.life = Some(Arc::new(life)));
         let lies = self.seat(node, |seat| seat.lies.clone());
-        let side = Arc::new(Front { side: PeerSide(raft.clone()), lies });
+        let side = Arc::new(ByzantinePeerHandler { side: PeerRequestHandler(raft.clone()), lies });
         self.0.net.attach(node, peer_address(node), raft.clone(), side, alive.clone());
         raft.run(self.0.net.transport(node, alive));
     }
 
     /// Registers a new incarnation of `node` and builds the configuration and dependencies to start it.
-    fn prepare(&self, node: u32) -> (RaftConfig, Result<Seams, OpenError>, Alive, Shared) {
+    fn prepare(
+        &self,
+        node: u32,
+    ) -> (RaftConfig, Result<RaftDependencies, OpenError>, RunningFlag, NodeComponents) {
         let inner = &self.0;
-        inner.trace.note(Kind::Node, (node, 0), b"start");
+        inner.trace.note(TraceEventKind::Node, (node, 0), b"start");
         inner.trace.tell(|| format!("node {node} starts"));
-        let alive = Alive::new();
+        let alive = RunningFlag::new();
         let record = {
             let mut lives = inner.lives.lock().unwrap();
-            lives.push(LifeRecord { node, started: inner.trace.stamp(), ended: None });
+            lives.push(IncarnationRecord { node, started: inner.trace.stamp(), ended: None });
             lives.len() - 1
         };
         let mut seats = self.seats();
@@ -270,7 +281,7 @@ impl SimCluster {
         seat.lives += 1;
         seat.record = record;
         seat.alive = Some(alive.clone());
-        let mut dice = Dice::new(inner.plan.seed ^ u64::from(node) << 32 ^ seat.lives);
+        let mut dice = SeededRng::new(inner.plan.seed ^ u64::from(node) << 32 ^ seat.lives);
         let is_voter = node <= inner.plan.voters;
         let mut initial: Vec<_> = self.voters().into_iter().map(initial_member).collect();
         initial.extend((!is_voter).then(|| initial_member(node)));
@@ -297,9 +308,14 @@ impl SimCluster {
         };
         let clock = Arc::new(seat.clock.clone());
         let entropy = Arc::new(SeededEntropy::new(dice.roll()));
-        let shared =
-            Shared::new(api_config(seat, &inner.plan), clock.clone(), entropy, seat.node_key());
-        let above = Above::new(self.with_ledger(seat, shared.observer()), shared.peer_seal());
+        let shared = NodeComponents::new(
+            api_config(seat, &inner.plan),
+            clock.clone(),
+            entropy,
+            seat.node_key(),
+        );
+        let above =
+            ServicesLink::new(self.with_ledger(seat, shared.observer()), shared.peer_seal());
         inner.aboves.lock().unwrap().push(above.clone());
         let (disk, fatal) = (Arc::new(seat.disk.clone()), self.fatal_hook(node, alive.clone()));
         let journals = JournalConfig {
@@ -311,8 +327,8 @@ impl SimCluster {
             keep_bytes: KEEP_BYTES,
             answers_wait: false,
         };
-        let audit = AllAuditFiles::open(disk.clone(), clock.clone(), journals, fatal.clone());
-        let seams = audit.map(|audit| Seams {
+        let audit = AuditLogFiles::open(disk.clone(), clock.clone(), journals, fatal.clone());
+        let seams = audit.map(|audit| RaftDependencies {
             disk,
             spawner: Arc::new(TaskSpawner),
             fatal,
@@ -328,13 +344,17 @@ impl SimCluster {
     }
 
     /// Wraps `observer` to write the revocation log, but only in runs that restore a backup.
-    fn with_ledger(&self, seat: &Seat, observer: Arc<dyn Observer>) -> Arc<dyn Observer> {
+    fn with_ledger(
+        &self,
+        seat: &SimHost,
+        observer: Arc<dyn ApplyObserver>,
+    ) -> Arc<dyn ApplyObserver> {
         if self.0.plan.maintenance.backups.is_none() {
             return observer;
         }
         let (cluster, node) = (self.clone(), seat.node);
         let cluster_id = move || cluster.seats().get(&node)?.cluster_id;
-        Arc::new(SimLedger::new(observer, seat.disk.clone(), cluster_id))
+        Arc::new(SimRevocationLog::new(observer, seat.disk.clone(), cluster_id))
     }
 
     /// Returns the contents of a node's revocation log, including lines that are not synced yet.
@@ -347,19 +367,22 @@ impl SimCluster {
         self.seat(node, |seat| (seat.disk, seat.is_restored) = (disk, true));
     }
 
-    fn fatal_hook(&self, node: u32, alive: Alive) -> FatalHook {
+    fn fatal_hook(&self, node: u32, alive: RunningFlag) -> FatalHook {
         let cluster = self.clone();
         FatalHook::new(move |reason, lost| {
             // A Byzantine peer can falsely report a rollback. The node then restarts and waits, which is expected.
-            if lost == Some(Lost::Trust) && alive.is() && !cluster.liars().is_empty() {
+            if lost == Some(DataLossKind::Trust)
+                && alive.is()
+                && !cluster.byzantine_nodes().is_empty()
+            {
                 cluster.seat(node, |seat| seat.excused = true);
             }
-            cluster.ended_itself(node, &alive, reason);
+            cluster.record_fatal_error(node, &alive, reason);
         })
     }
 
     /// Returns the nodes that have been Byzantine at some point in the run.
-    pub fn liars(&self) -> BTreeSet<u32> {
+    pub fn byzantine_nodes(&self) -> BTreeSet<u32> {
         self.seats().values().filter(|seat| seat.has_lied).map(|seat| seat.node).collect()
     }
 
@@ -378,19 +401,19 @@ impl SimCluster {
     }
 
     /// Records a fatal error that the node raised itself. The node counts as dead from this moment on.
-    fn ended_itself(&self, node: u32, alive: &Alive, reason: &str) {
+    fn record_fatal_error(&self, node: u32, alive: &RunningFlag, reason: &str) {
         if !alive.is() {
             return;
         }
         let excused = self.seats()[&node].excused;
-        self.end(node, alive, LifeEnd::Fatal { reason: reason.to_owned(), excused });
+        self.end(node, alive, NodeStopReason::Fatal { reason: reason.to_owned(), excused });
     }
 
-    fn end(&self, node: u32, alive: &Alive, how: LifeEnd) {
+    fn end(&self, node: u32, alive: &RunningFlag, how: NodeStopReason) {
         let inner = &self.0;
         alive.end();
         inner.net.detach(node);
-        inner.trace.note(Kind::Node, (node, 1), format!("{how:?}").as_bytes());
+        inner.trace.note(TraceEventKind::Node, (node, 1), format!("{how:?}").as_bytes());
         inner.trace.tell(|| format!("node {node} ends: {how:?}"));
         let record = self.seats()[&node].record;
         inner.lives.lock().unwrap()[record].ended = Some((inner.trace.stamp(), how));
@@ -400,8 +423,8 @@ impl SimCluster {
     /// or kept, depending on `seed`.
     pub fn crash(&self, node: u32, seed: u64) {
         let alive = self.seat(node, |seat| seat.alive.take());
-        if let Some(alive) = alive.filter(Alive::is) {
-            self.end(node, &alive, LifeEnd::Crashed);
+        if let Some(alive) = alive.filter(RunningFlag::is) {
+            self.end(node, &alive, NodeStopReason::Crashed);
         }
         let mut seats = self.seats();
         let seat = seats.get_mut(&node).expect("a node of the plan");
@@ -425,7 +448,7 @@ impl SimCluster {
     }
 
     /// Replaces the disk of a stopped node with an empty one.
-    pub fn lose_disk(&self, node: u32, dice: &mut Dice) {
+    pub fn lose_disk(&self, node: u32, dice: &mut SeededRng) {
         let trace = self.0.trace.clone();
         self.seat(node, |seat| {
             seat.begin_anew(dice);
@@ -453,16 +476,16 @@ impl SimCluster {
     /// Shuts a node down gracefully.
     pub async fn stop(&self, node: u32) {
         let Some(life) = self.life(node) else { return };
-        let stopped = timeout(PATIENCE, life.raft.shutdown()).await;
+        let stopped = timeout(PROGRESS_TIMEOUT, life.raft.shutdown()).await;
         let reason = match stopped {
             Ok(Ok(())) => None,
             Ok(Err(error)) => Some(error.to_string()),
             Err(_) => Some("it does not stop".to_owned()),
         };
         match reason {
-            None if life.alive.is() => self.end(node, &life.alive, LifeEnd::Stopped),
+            None if life.alive.is() => self.end(node, &life.alive, NodeStopReason::Stopped),
             None => {}
-            Some(reason) => self.ended_itself(node, &life.alive, &reason),
+            Some(reason) => self.record_fatal_error(node, &life.alive, &reason),
         }
         self.seat(node, |seat| {
             // Invalidate the file handles that the old incarnation still holds, so that they write nothing more. A
@@ -477,13 +500,13 @@ impl SimCluster {
         let seats = std::mem::take(&mut *self.seats());
         for (node, seat) in &seats {
             self.0.net.detach(*node);
-            seat.alive.iter().for_each(Alive::end);
+            seat.alive.iter().for_each(RunningFlag::end);
         }
         self.0.aboves.lock().unwrap().drain(..).for_each(|above| above.cut());
     }
 
     /// Injects `fault` into a node's disk. From then on, a fatal error on that node is not a violation.
-    pub fn spoil_disk(&self, node: u32, fault: impl FnOnce(&SimDisk)) {
+    pub fn inject_disk_fault(&self, node: u32, fault: impl FnOnce(&SimDisk)) {
         self.seat(node, |seat| {
             seat.excused = true;
             fault(&seat.disk);
@@ -507,7 +530,7 @@ impl SimCluster {
     }
 
     /// Applies `turn` to a node's wall clock, for example to make it jump.
-    pub fn turn_clock(&self, node: u32, turn: impl FnOnce(&super::sim_clock::SimClock)) {
+    pub fn adjust_clock(&self, node: u32, turn: impl FnOnce(&super::sim_clock::SimClock)) {
         self.reached_ms();
         self.seat(node, |seat| turn(&seat.clock));
     }
@@ -543,7 +566,7 @@ impl SimCluster {
         node: u32,
         patience: Duration,
         is_use: bool,
-        ask: Box<dyn FnOnce(Routes) -> Answering + Send>,
+        ask: Box<dyn FnOnce(Routes) -> ResponseFuture + Send>,
     ) -> Reply<Box<dyn Any + Send>> {
         let end = Instant::now() + patience;
         let Some(there) = self.0.net.client_hop() else {
@@ -572,23 +595,23 @@ impl SimCluster {
         answer.map_or(Reply::Unknown, reply)
     }
 
-    fn answered(&self, life: &Life) {
+    fn answered(&self, life: &NodeIncarnation) {
         if let Err(what) = life.journal.answered() {
             self.0.unrecorded.lock().unwrap().push(format!("node {}: {what}", life.node));
         }
     }
 
-    fn seats(&self) -> MutexGuard<'_, BTreeMap<u32, Seat>> {
+    fn seats(&self) -> MutexGuard<'_, BTreeMap<u32, SimHost>> {
         self.0.seats.lock().unwrap()
     }
 
-    fn seat<T>(&self, node: u32, change: impl FnOnce(&mut Seat) -> T) -> T {
+    fn seat<T>(&self, node: u32, change: impl FnOnce(&mut SimHost) -> T) -> T {
         change(self.seats().get_mut(&node).expect("a node of the plan"))
     }
 }
 
 /// Returns the audit journal of the node's only worker, and spawns a task that syncs it while the node runs.
-fn keep_synced(files: &AllAuditFiles, alive: &Alive) -> Arc<Journal> {
+fn keep_synced(files: &AuditLogFiles, alive: &RunningFlag) -> Arc<JournalFile> {
     let (journals, alive) = (files.uses.clone(), alive.clone());
     let journal = journals.all()[0].clone();
     tokio::spawn(async move {
@@ -601,14 +624,14 @@ fn keep_synced(files: &AllAuditFiles, alive: &Alive) -> Arc<Journal> {
 }
 
 /// Runs a node's background tasks, such as scheduled key rotation, until the node stops.
-fn keep_rotating(life: &Life) {
+fn keep_rotating(life: &NodeIncarnation) {
     let (services, alive) = (life.services.clone(), life.alive.clone());
     tokio::spawn(async move {
         tokio::select! {
             biased;
             () = alive.ended() => {}
             () = services.keep_rotating() => {}
-            () = services.keep_asking_back_in() => {}
+            () = services.run_peer_assisted_unseal() => {}
             () = services.keep_reporting_uses() => {}
             () = services.keep_advancing_ceremonies() => {}
         }
@@ -633,7 +656,7 @@ fn retire(raft: RaftNode) {
     });
 }
 
-fn api_config(seat: &Seat, plan: &Plan) -> ApiConfig {
+fn api_config(seat: &SimHost, plan: &SimulationPlan) -> ApiConfig {
     ApiConfig {
         version: "simulated".to_owned(),
         readmissions_per_day: if plan.readmission { READMISSIONS } else { 0 },

@@ -4,7 +4,7 @@ use std::sync::Mutex;
 
 use conclave_core::seams::Entropy;
 
-use conclave_testkit::Dice;
+use conclave_testkit::SeededRng;
 
 /// A pseudorandom byte source whose output is fully predictable from the seed.
 ///
@@ -12,13 +12,13 @@ use conclave_testkit::Dice;
 /// two sources with the same seed generate the same IDs and keys.
 #[derive(Debug)]
 pub struct SeededEntropy {
-    dice: Mutex<Dice>,
+    dice: Mutex<SeededRng>,
 }
 
 impl SeededEntropy {
     /// Creates a source whose output depends only on `seed` and on how much has been drawn before.
     pub fn new(seed: u64) -> SeededEntropy {
-        SeededEntropy { dice: Mutex::new(Dice::new(seed)) }
+        SeededEntropy { dice: Mutex::new(SeededRng::new(seed)) }
     }
 }
 

@@ -7,15 +7,15 @@ use conclave_core::ids::KeyId;
 use conclave_core::records::MemoryRecords;
 
 use super::history::{History, KeyNo, TokenNo};
-use super::plan::Plan;
-use super::recorder::Guarded;
+use super::plan::SimulationPlan;
+use super::recorder::GuardedDeletionAttempt;
 use conclave_testkit::trace::Micros;
 
 /// Everything recorded about a run: the input to the invariant checks.
 #[derive(Debug)]
-pub struct Evidence {
+pub struct RunEvidence {
     /// The plan of the run.
-    pub plan: Plan,
+    pub plan: SimulationPlan,
     /// When the cluster was first unsealed. Fault times are relative to this moment.
     pub ready: Micros,
     /// When fault injection stopped and all faults were healed.
@@ -29,17 +29,17 @@ pub struct Evidence {
     /// The IDs of the workload's short-lived keys, where a client has learned them.
     pub short: BTreeMap<KeyNo, KeyId>,
     /// The keys whose deletion requires a second person's approval, and who requests or approves it.
-    pub guarded: BTreeMap<KeyId, Guarded>,
+    pub guarded: BTreeMap<KeyId, GuardedDeletionAttempt>,
     /// Every incarnation (start to stop) of every node, in start order.
-    pub lives: Vec<LifeRecord>,
+    pub lives: Vec<IncarnationRecord>,
     /// The final state of each member, except members that stay down.
-    pub ends: Vec<MemberEnd>,
+    pub ends: Vec<MemberFinalState>,
     /// State digests reported during the run, as log index to digest to reporting nodes.
     pub digests: BTreeMap<u64, BTreeMap<String, BTreeSet<u32>>>,
     /// For each term, the IDs of the members that sent append requests as its leader.
     pub leaders: BTreeMap<u64, BTreeSet<u64>>,
     /// The results of the liveness probes that ran after all faults were healed.
-    pub probes: Vec<Probe>,
+    pub probes: Vec<LivenessProbe>,
     /// Impossible responses that clients received, such as a wrong plaintext.
     pub absurd: Vec<String>,
     /// Data-plane operations that succeeded without an audit record.
@@ -53,38 +53,38 @@ pub struct Evidence {
     /// Number of successful encryptions with keys that have a usage limit, by key and version.
     pub encryptions: BTreeMap<(KeyId, u32), u64>,
     /// The result of the final check, if the plan has rekeys or wrapping-key rotations.
-    pub after_renewals: Option<AfterRenewals>,
+    pub after_renewals: Option<RenewalCheckResults>,
     /// The restore at the end of a plan with backups, or why it failed.
-    pub restored: Option<Result<Restored, String>>,
+    pub restored: Option<Result<RestoreCheckResults, String>>,
 }
 
 /// The results of probing a cluster that was restored from the newest backup.
 #[derive(Debug)]
-pub struct Restored {
+pub struct RestoreCheckResults {
     /// The index of the last log entry in the backup.
     pub backup_index: u64,
     /// The node that supplied the newest revocation log for the restore.
     pub ledger_of: u32,
     /// The decryption attempts on the restored cluster.
-    pub decryptions: Vec<Decryption>,
+    pub decryptions: Vec<DecryptionAttempts>,
     /// The guest tokens that were accepted.
     pub working_tokens: BTreeSet<TokenNo>,
 }
 
 /// The results of the final check after rekeys or wrapping-key rotations, following one more power loss.
 #[derive(Debug, Default)]
-pub struct AfterRenewals {
+pub struct RenewalCheckResults {
     /// Every set of shares that the custodians have received.
-    pub sets: Vec<ShareSet>,
+    pub sets: Vec<ShareSetProofs>,
     /// The epochs of the sets that unsealed the cluster.
     pub unsealing: Vec<u32>,
     /// The decryption attempts after the cluster was unsealed again.
-    pub decryptions: Vec<Decryption>,
+    pub decryptions: Vec<DecryptionAttempts>,
 }
 
 /// A record of the proofs of possession that the custodians submitted for one set of shares.
 #[derive(Clone, Debug, Default)]
-pub struct ShareSet {
+pub struct ShareSetProofs {
     /// The epoch of the share set.
     pub epoch: u32,
     /// Indexes of the shares for which a proof may have reached the cluster.
@@ -95,7 +95,7 @@ pub struct ShareSet {
 
 /// The results of two attempts to decrypt one ciphertext. An error holds the rejection reason.
 #[derive(Clone, Debug)]
-pub struct Decryption {
+pub struct DecryptionAttempts {
     /// The key that produced the ciphertext.
     pub key: KeyId,
     /// The key version that produced the ciphertext.
@@ -108,18 +108,18 @@ pub struct Decryption {
 
 /// The record of one incarnation of a node, from its start until it stops.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LifeRecord {
+pub struct IncarnationRecord {
     /// The node's ID.
     pub node: u32,
     /// When the node began starting up.
     pub started: Micros,
     /// When and how the incarnation ended, or `None` if it is still running.
-    pub ended: Option<(Micros, LifeEnd)>,
+    pub ended: Option<(Micros, NodeStopReason)>,
 }
 
 /// How an incarnation of a node ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum LifeEnd {
+pub enum NodeStopReason {
     /// The nemesis cut the power.
     Crashed,
     /// The nemesis shut the node down gracefully.
@@ -135,7 +135,7 @@ pub enum LifeEnd {
 
 /// The state of a member at the end of a run.
 #[derive(Debug)]
-pub struct MemberEnd {
+pub struct MemberFinalState {
     /// The member's node ID.
     pub node: u32,
     /// Index of the last applied entry.
@@ -150,7 +150,7 @@ pub struct MemberEnd {
 
 /// The result of a liveness probe: an operation that must succeed once all faults are healed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Probe {
+pub struct LivenessProbe {
     /// A description of the probed operation.
     pub what: String,
     /// Why the probe failed, or `None` if it succeeded.

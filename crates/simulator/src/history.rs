@@ -60,7 +60,7 @@ pub enum Action {
     /// Decrypt a ciphertext that this version of the key produced.
     Decrypt(KeyNo, u32),
     /// Perform an action on a short-lived key.
-    Short(KeyNo, Short),
+    Short(KeyNo, ShortLivedKeyAction),
     /// Revoke a token.
     Revoke(TokenNo),
     /// Make a call that authenticates with the token.
@@ -75,7 +75,7 @@ pub enum Action {
 
 /// An action on a short-lived key. The linearizability checkers ignore these keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Short {
+pub enum ShortLivedKeyAction {
     /// Create the key.
     Create,
     /// Enable the key.
@@ -124,12 +124,15 @@ impl Action {
     /// Whether the action changes state.
     pub fn is_mutation(self) -> bool {
         let is_read = matches!(self, Action::Get(_) | Action::Show(_));
-        !is_read && !self.is_use() && !matches!(self, Action::Short(_, Short::Get))
+        !is_read && !self.is_use() && !matches!(self, Action::Short(_, ShortLivedKeyAction::Get))
     }
 
     /// Whether the action uses key material, that is, encrypts or decrypts.
     pub fn is_use(self) -> bool {
-        let is_of_short = matches!(self, Action::Short(_, Short::Encrypt | Short::Decrypt));
+        let is_of_short = matches!(
+            self,
+            Action::Short(_, ShortLivedKeyAction::Encrypt | ShortLivedKeyAction::Decrypt)
+        );
         is_of_short || matches!(self, Action::Encrypt(_) | Action::Decrypt(..))
     }
 }
@@ -138,7 +141,7 @@ impl Action {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// The operation succeeded with this response.
-    Done(Answer),
+    Done(ObservedResponse),
     /// The operation was rejected with this stable error reason and had no effect.
     Refused(String),
     /// The outcome is unknown: the operation may take effect at any time after its invocation, or never.
@@ -147,15 +150,15 @@ pub enum Outcome {
 
 /// The fields of a successful response that the checkers use.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Answer {
+pub struct ObservedResponse {
     /// The log index of the entry that made the change, or of the state that was read.
     pub index: u64,
     /// Encrypt and Decrypt: the version that was used. Get: the primary version.
     pub version: u32,
     /// For Get and for changes to a short-lived key: the key's lifecycle state.
-    pub state: State,
+    pub state: ObservedKeyState,
     /// For Get: the key's disabled versions.
-    pub off: Versions,
+    pub off: KeyVersionSet,
     /// For Get: the key's revision.
     pub revision: u64,
     /// Whether the response was replayed from the idempotency table for a retry.
@@ -164,7 +167,7 @@ pub struct Answer {
 
 /// The lifecycle state of a key, as reported in a response.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum State {
+pub enum ObservedKeyState {
     /// The key can be used for all operations.
     Enabled,
     /// The key cannot be used until it is enabled.
@@ -180,18 +183,18 @@ pub enum State {
 
 /// A set of key version numbers, stored as a bitmask.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Versions(u128);
+pub struct KeyVersionSet(u128);
 
-impl Versions {
+impl KeyVersionSet {
     /// Whether the set contains `version`.
     pub fn has(self, version: u32) -> bool {
         1_u128.checked_shl(version).is_some_and(|bit| self.0 & bit != 0)
     }
 
     /// Returns a copy of the set with `version` added if `present`, and removed otherwise.
-    pub fn set(self, version: u32, present: bool) -> Versions {
+    pub fn set(self, version: u32, present: bool) -> KeyVersionSet {
         let bit = 1_u128.checked_shl(version).unwrap_or(0);
-        Versions(if present { self.0 | bit } else { self.0 & !bit })
+        KeyVersionSet(if present { self.0 | bit } else { self.0 & !bit })
     }
 
     /// Returns the version numbers in ascending order.
@@ -205,13 +208,13 @@ impl Versions {
     }
 }
 
-impl FromIterator<u32> for Versions {
-    fn from_iter<I: IntoIterator<Item = u32>>(numbers: I) -> Versions {
-        numbers.into_iter().fold(Versions::default(), |all, version| all.set(version, true))
+impl FromIterator<u32> for KeyVersionSet {
+    fn from_iter<I: IntoIterator<Item = u32>>(numbers: I) -> KeyVersionSet {
+        numbers.into_iter().fold(KeyVersionSet::default(), |all, version| all.set(version, true))
     }
 }
 
-impl fmt::Debug for Versions {
+impl fmt::Debug for KeyVersionSet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_set().entries(self.numbers()).finish()
     }
@@ -226,7 +229,7 @@ pub struct History {
 
 impl Operation {
     /// Returns the response if the operation succeeded.
-    pub fn done(&self) -> Option<&Answer> {
+    pub fn done(&self) -> Option<&ObservedResponse> {
         match &self.outcome {
             Outcome::Done(answer) => Some(answer),
             _ => None,

@@ -5,12 +5,12 @@ use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use conclave_core::digest::Touched;
+use conclave_core::digest::TouchedRecordKey;
 use conclave_core::records::RecordsRead;
-use conclave_core::replica::Observer;
-use conclave_core::restore::ledger::{LedgerEnd, LedgerWriter};
+use conclave_core::replica::ApplyObserver;
+use conclave_core::restore::ledger::{LedgerAction, LedgerWriter};
 use conclave_core::state::State;
-use conclave_storage::GrowingFile;
+use conclave_storage::AppendOnlyFile;
 use conclave_testkit::SimDisk;
 use tokio::time::sleep;
 use uuid::Uuid;
@@ -21,29 +21,29 @@ pub(super) const LEDGER_FILE: &str = "ledger";
 const SYNCS_AFTER: Duration = Duration::from_millis(200);
 
 /// An observer that forwards each event to an inner observer and then updates the revocation log.
-pub(super) struct SimLedger {
-    inner: Arc<dyn Observer>,
+pub(super) struct SimRevocationLog {
+    inner: Arc<dyn ApplyObserver>,
     disk: SimDisk,
     cluster_id: Box<dyn Fn() -> Option<Uuid> + Send + Sync>,
-    open: Mutex<Option<Open>>,
+    open: Mutex<Option<OpenSimRevocationLog>>,
 }
 
-struct Open {
-    file: GrowingFile,
+struct OpenSimRevocationLog {
+    file: AppendOnlyFile,
     writer: LedgerWriter,
 }
 
-impl SimLedger {
+impl SimRevocationLog {
     pub(super) fn new(
-        inner: Arc<dyn Observer>,
+        inner: Arc<dyn ApplyObserver>,
         disk: SimDisk,
         cluster_id: impl Fn() -> Option<Uuid> + Send + Sync + 'static,
-    ) -> SimLedger {
-        SimLedger { inner, disk, cluster_id: Box::new(cluster_id), open: Mutex::default() }
+    ) -> SimRevocationLog {
+        SimRevocationLog { inner, disk, cluster_id: Box::new(cluster_id), open: Mutex::default() }
     }
 
     /// Updates the revocation log. `touched` is `None` after a snapshot. After an I/O error, the next call reopens it.
-    fn update(&self, records: &dyn RecordsRead, index: u64, touched: Option<&[Touched]>) {
+    fn update(&self, records: &dyn RecordsRead, index: u64, touched: Option<&[TouchedRecordKey]>) {
         let Some(cluster) = (self.cluster_id)() else { return };
         let mut open = self.open.lock().unwrap();
         let updated = match (open.take(), touched) {
@@ -60,35 +60,43 @@ impl SimLedger {
         cluster: Uuid,
         records: &dyn RecordsRead,
         index: u64,
-    ) -> io::Result<Option<Open>> {
-        if let Some(file) = GrowingFile::open(&self.disk, LEDGER_FILE)? {
+    ) -> io::Result<Option<OpenSimRevocationLog>> {
+        if let Some(file) = AppendOnlyFile::open(&self.disk, LEDGER_FILE)? {
             let (first, tail) = file.ends(file.length())?;
-            match LedgerEnd::of(&first, &tail, cluster, &State(records), index) {
-                LedgerEnd::Resume(end) => {
-                    return Ok(Some(Open { file, writer: LedgerWriter::resume(end) }));
+            match LedgerAction::of(&first, &tail, cluster, &State(records), index) {
+                LedgerAction::Resume(end) => {
+                    return Ok(Some(OpenSimRevocationLog {
+                        file,
+                        writer: LedgerWriter::resume(end),
+                    }));
                 }
-                LedgerEnd::Keep => return Ok(None),
-                LedgerEnd::Replace => {}
+                LedgerAction::Keep => return Ok(None),
+                LedgerAction::Replace => {}
             }
         }
         self.rewrite(cluster, records, index).map(Some)
     }
 
-    fn rewrite(&self, cluster: Uuid, records: &dyn RecordsRead, index: u64) -> io::Result<Open> {
-        let mut file = GrowingFile::replace(&self.disk, LEDGER_FILE, "")?;
+    fn rewrite(
+        &self,
+        cluster: Uuid,
+        records: &dyn RecordsRead,
+        index: u64,
+    ) -> io::Result<OpenSimRevocationLog> {
+        let mut file = AppendOnlyFile::replace(&self.disk, LEDGER_FILE, "")?;
         let writer = LedgerWriter::start(records, index, cluster, |text| file.append(text))?;
         file.put_in_place(&self.disk)?;
-        Ok(Open { file, writer })
+        Ok(OpenSimRevocationLog { file, writer })
     }
 }
 
-impl Open {
+impl OpenSimRevocationLog {
     fn append(
         mut self,
         records: &dyn RecordsRead,
         index: u64,
-        touched: &[Touched],
-    ) -> io::Result<Open> {
+        touched: &[TouchedRecordKey],
+    ) -> io::Result<OpenSimRevocationLog> {
         let batch = self.writer.applied(records, index, touched);
         self.file.append(&batch.text)?;
         if batch.needs_sync {
@@ -103,8 +111,8 @@ impl Open {
     }
 }
 
-impl Observer for SimLedger {
-    fn applied(&self, records: &dyn RecordsRead, index: u64, touched: &[Touched]) {
+impl ApplyObserver for SimRevocationLog {
+    fn applied(&self, records: &dyn RecordsRead, index: u64, touched: &[TouchedRecordKey]) {
         self.inner.applied(records, index, touched);
         self.update(records, index, Some(touched));
     }

@@ -10,36 +10,39 @@ use std::time::Duration;
 
 use conclave_core::command::{Command, DisableKey, RaiseFeatureLevel, Tick};
 use conclave_core::digest::StateDigest;
-use conclave_core::entry::{Caller, CredentialRef, Entry, Proposal, Stamp};
+use conclave_core::entry::{Caller, CredentialRef, Entry, EntryTime, Proposal};
 use conclave_core::ids::RequestId;
 use conclave_core::records::Table;
-use conclave_core::replica::{Barrier, BoxFuture, KnownTime, NodeReport, NodeRole, Replica};
-use conclave_core::state::State;
-use conclave_raft::PeerSide;
-use conclave_raft::transport::{Handler, NotAdmitted, Shown, Target};
-use conclave_raft::types::Payload;
-use conclave_raft::wire::{
-    Answer, Header, HelloAnswer, Leadership, Request, Seen, SnapshotAnswer, SnapshotHead,
+use conclave_core::replica::{
+    Barrier, BoxFuture, ClusterTimeReport, NodeReport, NodeRole, Replica,
 };
-use conclave_testkit::Dice;
+use conclave_core::state::State;
+use conclave_raft::PeerRequestHandler;
+use conclave_raft::transport::{PeerCertIdentity, PeerHandler, PeerRejection, PeerTarget};
+use conclave_raft::types::LogPayload;
+use conclave_raft::wire::{
+    HelloResponse, InstallSnapshotResponse, LeaderTerm, ObservedPeerProgress, PeerHeader,
+    PeerRequest, PeerResponse, SnapshotHead,
+};
+use conclave_testkit::SeededRng;
 use futures::stream::BoxStream;
 use tokio::time::sleep;
 use uuid::Uuid;
 
 use super::cluster::SimCluster;
-use super::seat::Life;
+use super::seat::NodeIncarnation;
 
 /// Maximum pause between two Byzantine actions.
 const PAUSE_MS: u64 = 100;
 /// Timeout of a forged request to a peer.
-const PATIENCE: Duration = Duration::from_secs(1);
+const FORGED_REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 /// Ten years: further ahead than any clock in a run.
 const FAR_AHEAD_MS: u64 = 10 * 365 * 24 * 3_600_000;
 /// A feature level that no release supports.
-const NO_LEVEL: u32 = 1_000;
+const UNSUPPORTED_LEVEL: u32 = 1_000;
 
 /// Keeps sending forged messages and log entries as `node`, whenever that node is running.
-pub(super) async fn lie(cluster: &SimCluster, node: u32, mut dice: Dice) {
+pub(super) async fn lie(cluster: &SimCluster, node: u32, mut dice: SeededRng) {
     loop {
         sleep(Duration::from_millis(1 + dice.below(PAUSE_MS))).await;
         let Some(life) = cluster.life(node) else { continue };
@@ -53,31 +56,34 @@ pub(super) async fn lie(cluster: &SimCluster, node: u32, mut dice: Dice) {
 }
 
 /// Sends one forged request to a randomly chosen peer.
-async fn tell(cluster: &SimCluster, life: &Life, dice: &mut Dice) {
+async fn tell(cluster: &SimCluster, life: &NodeIncarnation, dice: &mut SeededRng) {
     let (members, own) = (life.raft.members(), life.raft.member_id().0);
     let others: Vec<_> = members.iter().filter(|member| member.member != own).collect();
     if others.is_empty() {
         return;
     }
     let other = others[dice.below(others.len() as u64) as usize];
-    let to =
-        Target { node_id: other.node_id, member: Some(other.member), address: other.peer.clone() };
-    let last = Leadership { term: u64::MAX, leader: own };
+    let to = PeerTarget {
+        node_id: other.node_id,
+        member: Some(other.member),
+        address: other.peer.clone(),
+    };
+    let last = LeaderTerm { term: u64::MAX, leader: own };
     let lie = match dice.below(6) {
-        0 => Some(Request::Confirm(last)),
-        1 => Some(Request::ReadIndex(Some(last))),
-        2 => Some(Request::Seal(vec![0; dice.below(100) as usize])),
-        _ => forged(life, dice).map(|forged| Request::Propose(Box::new(forged))),
+        0 => Some(PeerRequest::Confirm(last)),
+        1 => Some(PeerRequest::ReadIndex(Some(last))),
+        2 => Some(PeerRequest::Seal(vec![0; dice.below(100) as usize])),
+        _ => forged(life, dice).map(|forged| PeerRequest::Propose(Box::new(forged))),
     };
     if let Some(lie) = lie {
         // The result does not matter.
         let transport = cluster.net().transport(life.node, life.alive.clone());
-        drop(transport.call(to, lie, PATIENCE).await);
+        drop(transport.call(to, lie, FORGED_REQUEST_TIMEOUT).await);
     }
 }
 
 /// Appends a forged entry to the log, if the node is the leader.
-async fn write(life: &Life, lie: Payload) {
+async fn write(life: &NodeIncarnation, lie: LogPayload) {
     #[cfg(debug_assertions)]
     life.raft.forge(lie).await;
     // Release builds have no forging hook, so the simulator cannot test this there.
@@ -86,7 +92,7 @@ async fn write(life: &Life, lie: Payload) {
 }
 
 /// Sets whether the node sends fake wrapping keys to sealed peers that request the keys.
-pub(super) fn hand_over_foreign_keys(life: &Life, lies: bool) {
+pub(super) fn hand_over_foreign_keys(life: &NodeIncarnation, lies: bool) {
     #[cfg(debug_assertions)]
     life.services.hand_over_foreign_keys(lies);
     #[cfg(not(debug_assertions))]
@@ -94,25 +100,25 @@ pub(super) fn hand_over_foreign_keys(life: &Life, lies: bool) {
 }
 
 /// Builds a forged log entry with a valid timestamp: a wrong digest, a bad feature level or a forged command.
-fn untrue(life: &Life, dice: &mut Dice) -> Option<Payload> {
+fn untrue(life: &NodeIncarnation, dice: &mut SeededRng) -> Option<LogPayload> {
     let state = life.raft.state();
-    let level = Command::RaiseFeatureLevel(RaiseFeatureLevel { level: NO_LEVEL });
+    let level = Command::RaiseFeatureLevel(RaiseFeatureLevel { level: UNSUPPORTED_LEVEL });
     let proposal = match dice.below(3) {
         0 => {
             let mut digest = StateDigest::default();
             digest.add(Table::Meta, &dice.roll().to_be_bytes(), b"not so");
-            return Some(Payload::DigestCheck { index: state.applied_index(), digest });
+            return Some(LogPayload::DigestCheck { index: state.applied_index(), digest });
         }
-        1 => of_the_cluster(level),
+        1 => unsigned_cluster_proposal(level),
         _ => forged(life, dice)?,
     };
     let stamp = State(&*state).machine().time();
-    Some(Payload::command(Entry { stamp, proposal }))
+    Some(LogPayload::command(Entry { stamp, proposal }))
 }
 
 /// Appends an entry dated ten years ahead, after which the peers reject this node's entries. Does so only if the node
 /// is the leader and all voters are active, so that they can replace it. Returns whether it did.
-pub(super) async fn claim_time(cluster: &SimCluster, node: u32) -> bool {
+pub(super) async fn forge_future_time(cluster: &SimCluster, node: u32) -> bool {
     let Some(life) = cluster.life(node) else { return false };
     let leads = life.raft.report(None, Duration::ZERO).await.role == NodeRole::Leader;
     let mut taking_part = Vec::new();
@@ -126,15 +132,15 @@ pub(super) async fn claim_time(cluster: &SimCluster, node: u32) -> bool {
     let can_go = leads && voters.map(|voter| voter.member).all(|it| taking_part.contains(&it));
     if can_go {
         let now = State(&*life.raft.state()).machine().time();
-        let stamp = Stamp::at(now.unscaled_ms + FAR_AHEAD_MS);
-        let proposal = of_the_cluster(Command::Tick(Tick));
-        write(&life, Payload::command(Entry { stamp, proposal })).await;
+        let stamp = EntryTime::at(now.unscaled_ms + FAR_AHEAD_MS);
+        let proposal = unsigned_cluster_proposal(Command::Tick(Tick));
+        write(&life, LogPayload::command(Entry { stamp, proposal })).await;
     }
     can_go
 }
 
 /// Builds a cluster-internal proposal that lacks the command signature of an unsealed member.
-fn of_the_cluster(command: Command) -> Proposal {
+fn unsigned_cluster_proposal(command: Command) -> Proposal {
     Proposal {
         caller: Caller::Cluster,
         request: RequestId::NONE,
@@ -148,7 +154,7 @@ fn of_the_cluster(command: Command) -> Proposal {
 }
 
 /// Builds a `DisableKey` proposal in the name of the first administrator, who never requested it.
-fn forged(life: &Life, dice: &mut Dice) -> Option<Proposal> {
+fn forged(life: &NodeIncarnation, dice: &mut SeededRng) -> Option<Proposal> {
     let state = life.raft.state();
     let state = State(&*state);
     let (principal, token) = state.seal()?.first_admin;
@@ -158,22 +164,26 @@ fn forged(life: &Life, dice: &mut Dice) -> Option<Proposal> {
     Some(Proposal {
         caller: Caller::Principal { principal, credential: CredentialRef::Token(token) },
         request: RequestId(Uuid::from_u64_pair(high, low)),
-        ..of_the_cluster(Command::DisableKey(DisableKey { key }))
+        ..unsigned_cluster_proposal(Command::DisableKey(DisableKey { key }))
     })
 }
 
 /// Wraps a node's handler for peer RPCs, and falsifies its responses while the node is Byzantine.
-pub(super) struct Front {
-    pub(super) side: PeerSide,
+pub(super) struct ByzantinePeerHandler {
+    pub(super) side: PeerRequestHandler,
     pub(super) lies: Arc<AtomicBool>,
 }
 
-impl Handler for Front {
-    fn refuses(&self, shown: &Shown) -> bool {
+impl PeerHandler for ByzantinePeerHandler {
+    fn refuses(&self, shown: &PeerCertIdentity) -> bool {
         self.side.refuses(shown)
     }
 
-    fn call(&self, from: Header, request: Request) -> BoxFuture<'_, Result<Answer, NotAdmitted>> {
+    fn call(
+        &self,
+        from: PeerHeader,
+        request: PeerRequest,
+    ) -> BoxFuture<'_, Result<PeerResponse, PeerRejection>> {
         Box::pin(async move {
             let answer = self.side.call(from, request).await?;
             Ok(if self.lies.load(Ordering::Relaxed) { changed(answer) } else { answer })
@@ -182,39 +192,40 @@ impl Handler for Front {
 
     fn append(
         &self,
-        from: Header,
+        from: PeerHeader,
         requests: BoxStream<'static, Vec<u8>>,
-    ) -> Result<BoxStream<'static, Result<Vec<u8>, NotAdmitted>>, NotAdmitted> {
+    ) -> Result<BoxStream<'static, Result<Vec<u8>, PeerRejection>>, PeerRejection> {
         self.side.append(from, requests)
     }
 
     fn snapshot(
         &self,
-        from: Header,
+        from: PeerHeader,
         head: SnapshotHead,
-        chunks: BoxStream<'static, Result<Vec<u8>, NotAdmitted>>,
-    ) -> BoxFuture<'_, Result<SnapshotAnswer, NotAdmitted>> {
+        chunks: BoxStream<'static, Result<Vec<u8>, PeerRejection>>,
+    ) -> BoxFuture<'_, Result<InstallSnapshotResponse, PeerRejection>> {
         self.side.snapshot(from, head, chunks)
     }
 }
 
 /// Falsifies a response with a future time, a wrong digest, a huge commit index or a huge incarnation number for the
 /// caller. Leaves the wall clock alone: plans skew clocks too, and two wrong clocks of three are a majority.
-fn changed(answer: Answer) -> Answer {
-    let ahead = |time: Stamp| Stamp::at(time.unscaled_ms + FAR_AHEAD_MS);
+fn changed(answer: PeerResponse) -> PeerResponse {
+    let ahead = |time: EntryTime| EntryTime::at(time.unscaled_ms + FAR_AHEAD_MS);
     match answer {
-        Answer::ReadIndex(barrier) => {
-            Answer::ReadIndex(Barrier { time: ahead(barrier.time), ..barrier })
+        PeerResponse::ReadIndex(barrier) => {
+            PeerResponse::ReadIndex(Barrier { time: ahead(barrier.time), ..barrier })
         }
-        Answer::Report(report) => Answer::Report(Box::new(NodeReport {
-            time: report.time.map(|time| KnownTime { latest: ahead(time.latest), ..time }),
+        PeerResponse::Report(report) => PeerResponse::Report(Box::new(NodeReport {
+            time: report.time.map(|time| ClusterTimeReport { latest: ahead(time.latest), ..time }),
             state_digest: report.state_digest.map(|_| "not so".to_owned()),
             commit_index: u64::MAX,
             ..*report
         })),
-        Answer::Hello(hello) => {
-            let seen = Seen { incarnation: u64::MAX, ..hello.seen.unwrap_or_default() };
-            Answer::Hello(Box::new(HelloAnswer { seen: Some(seen), ..*hello }))
+        PeerResponse::Hello(hello) => {
+            let seen =
+                ObservedPeerProgress { incarnation: u64::MAX, ..hello.seen.unwrap_or_default() };
+            PeerResponse::Hello(Box::new(HelloResponse { seen: Some(seen), ..*hello }))
         }
         other => other,
     }

@@ -2,7 +2,7 @@
 //! files, on a simulated network, disk, clock and entropy source. Each run uses one thread and one seed. Only the
 //! client and peer transports are left out.
 //!
-//! A [`plan::Plan`] defines a run: the cluster, its clients, and the schedule of faults. The clients record their
+//! A [`plan::SimulationPlan`] defines a run: the cluster, its clients, and the schedule of faults. The clients record their
 //! requests and responses in a [`history::History`]. The linearizability checkers and invariants verify that history
 //! and the members' final states. The [`conclave_testkit::trace::Trace`] hashes every message, disk write and response,
 //! so the same seed gives the same hash.

@@ -9,32 +9,32 @@ use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::cluster::{ELECTION, PATIENCE, SimCluster};
-use super::liar::{claim_time, lie};
-use super::net::{Alive, Storm};
+use super::cluster::{ELECTION, PROGRESS_TIMEOUT, SimCluster};
+use super::liar::{forge_future_time, lie};
+use super::net::{LinkDegradation, RunningFlag};
 use super::plan::Fault;
-use super::seat::Life;
-use super::workload::Client;
+use super::seat::NodeIncarnation;
+use super::workload::WorkloadClient;
 use conclave_core::alarms::AlarmKind;
 use conclave_core::replica::Replica;
-use conclave_testkit::trace::Kind;
-use conclave_testkit::{Dice, SimDisk};
+use conclave_testkit::trace::TraceEventKind;
+use conclave_testkit::{SeededRng, SimDisk};
 
 /// Time allowed for noticing a failed disk or a clock jump. A node that writes nothing never notices its disk.
-const NOTICES: Duration = Duration::from_secs(3);
+const FAULT_DETECTION_TIME: Duration = Duration::from_secs(3);
 
 /// How long an operator takes to notice that a Byzantine leader has stalled the cluster.
-const NOTICES_LIES: Duration = Duration::from_millis(500);
+const BYZANTINE_DETECTION_TIME: Duration = Duration::from_millis(500);
 
 /// Interval at which the nemesis polls the nodes, for example for fatal errors.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The fault injector of a run.
 #[derive(Clone)]
 pub struct Nemesis {
     cluster: SimCluster,
     /// Ends with the fault phase, which cuts short every fault that is still active.
-    striking: Alive,
+    striking: RunningFlag,
     /// Serializes the faults after which the cluster needs all of its other voters.
     last_resort: Arc<Mutex<()>>,
     seed: u64,
@@ -45,7 +45,7 @@ impl Nemesis {
     pub fn new(cluster: &SimCluster, seed: u64) -> Nemesis {
         Nemesis {
             cluster: cluster.clone(),
-            striking: Alive::new(),
+            striking: RunningFlag::new(),
             last_resort: Arc::default(),
             seed,
         }
@@ -53,14 +53,14 @@ impl Nemesis {
 
     /// Injects the planned faults, then heals them all. On return, every node is running except those that the plan
     /// keeps down.
-    pub async fn run(self, client: Client) {
+    pub async fn run(self, client: WorkloadClient) {
         let start = Instant::now();
         let plan = self.cluster.plan().clone();
         let mut faults = JoinSet::new();
         for (number, timed) in (1u64..).zip(plan.faults) {
             sleep_until(start + Duration::from_millis(timed.at_ms)).await;
             self.note(&timed.fault);
-            let dice = Dice::new(self.seed.wrapping_add(number.wrapping_mul(0x9E37_79B9)));
+            let dice = SeededRng::new(self.seed.wrapping_add(number.wrapping_mul(0x9E37_79B9)));
             faults.spawn(self.clone().strike(timed.fault, dice, client.clone()));
         }
         sleep_until(start + Duration::from_millis(plan.safety_ms)).await;
@@ -70,9 +70,9 @@ impl Nemesis {
     }
 
     /// Restarts nodes that stopped on a fatal error, after a delay. Runs until the fault phase ends.
-    pub async fn restart_the_fallen(self) {
+    pub async fn restart_failed_nodes(self) {
         while self.striking.is() {
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
             for node in self.cluster.fallen() {
                 self.pause(500).await;
                 if self.cluster.fallen().contains(&node) {
@@ -83,9 +83,9 @@ impl Nemesis {
         }
     }
 
-    async fn strike(self, fault: Fault, mut dice: Dice, client: Client) {
+    async fn strike(self, fault: Fault, mut dice: SeededRng, client: WorkloadClient) {
         // Request IDs come from the RNG, so each fault needs its own to avoid duplicate IDs.
-        let mut client = client.with(Dice::new(dice.roll()));
+        let mut client = client.with(SeededRng::new(dice.roll()));
         let (cluster, net) = (&self.cluster, self.cluster.net());
         match fault {
             Fault::Split { side, for_ms } => {
@@ -108,7 +108,8 @@ impl Nemesis {
                 net.heal(fault);
             }
             Fault::Storm { loss_percent, duplicate_percent, delay_ms, for_ms } => {
-                let fault = net.storm(Storm { loss_percent, duplicate_percent, delay_ms });
+                let fault =
+                    net.storm(LinkDegradation { loss_percent, duplicate_percent, delay_ms });
                 self.pause(for_ms).await;
                 net.heal(fault);
             }
@@ -141,14 +142,14 @@ impl Nemesis {
                 self.pause(for_ms).await;
                 cluster.slow_disk(node, Duration::ZERO);
             }
-            Fault::WallJump { node, by_ms } => cluster.turn_clock(node, |c| c.jump_ms(by_ms)),
-            Fault::Drift { node, ppm } => cluster.turn_clock(node, |c| c.set_drift_ppm(ppm)),
+            Fault::WallJump { node, by_ms } => cluster.adjust_clock(node, |c| c.jump_ms(by_ms)),
+            Fault::Drift { node, ppm } => cluster.adjust_clock(node, |c| c.set_drift_ppm(ppm)),
             Fault::ClocksAhead { by_ms } => {
                 for node in cluster.nodes() {
-                    cluster.turn_clock(node, |c| c.jump_ms(by_ms.cast_signed()));
+                    cluster.adjust_clock(node, |c| c.jump_ms(by_ms.cast_signed()));
                 }
-                self.pause(NOTICES.as_millis() as u64).await;
-                client.believe_clocks(by_ms).await;
+                self.pause(FAULT_DETECTION_TIME.as_millis() as u64).await;
+                client.accept_clock_jump(by_ms).await;
             }
             Fault::Seal => client.seal().await,
             Fault::LoseState { node, down_ms } => {
@@ -175,15 +176,15 @@ impl Nemesis {
                 cluster.lies(node, false);
                 client.transfer_leader(node).await;
                 let _turn = self.last_resort.lock().await;
-                if claim_time(cluster, node).await {
-                    self.oust(node).await;
+                if forge_future_time(cluster, node).await {
+                    self.isolate_leader(node).await;
                 }
             }
         }
     }
 
     /// Cuts the power to those of `nodes` that are running, and returns them.
-    fn crash(&self, nodes: &[u32], dice: &mut Dice) -> Vec<u32> {
+    fn crash(&self, nodes: &[u32], dice: &mut SeededRng) -> Vec<u32> {
         let up = |node: &u32| self.cluster.life(*node).is_some();
         let struck: Vec<u32> = nodes.iter().copied().filter(up).collect();
         for node in &struck {
@@ -200,11 +201,17 @@ impl Nemesis {
 
     /// Injects a disk fault and waits for the node to stop on it, then cuts the power and restarts the node after
     /// `down_ms`.
-    async fn spoil(&self, node: u32, fault: impl FnOnce(&SimDisk), down_ms: u64, dice: &mut Dice) {
+    async fn spoil(
+        &self,
+        node: u32,
+        fault: impl FnOnce(&SimDisk),
+        down_ms: u64,
+        dice: &mut SeededRng,
+    ) {
         let Some(life) = self.cluster.life(node) else { return };
-        self.cluster.spoil_disk(node, fault);
+        self.cluster.inject_disk_fault(node, fault);
         // The power is cut whether or not the node noticed the fault.
-        let _ = timeout(NOTICES, life.alive.ended()).await;
+        let _ = timeout(FAULT_DETECTION_TIME, life.alive.ended()).await;
         self.cluster.crash(node, dice.roll());
         self.pause(down_ms).await;
         self.cluster.start(node).await;
@@ -212,8 +219,8 @@ impl Nemesis {
 
     /// Partitions a Byzantine leader until another node takes over. Peers reject its future-dated entries but keep
     /// following it, so they would not start an election themselves.
-    async fn oust(&self, node: u32) {
-        sleep(NOTICES_LIES).await;
+    async fn isolate_leader(&self, node: u32) {
+        sleep(BYZANTINE_DETECTION_TIME).await;
         let (cluster, net) = (&self.cluster, self.cluster.net());
         let fault = net.split(&BTreeSet::from([node]));
         let another_leads = async {
@@ -223,27 +230,27 @@ impl Nemesis {
                         return;
                     }
                 }
-                sleep(LOOK).await;
+                sleep(POLL_INTERVAL).await;
             }
         };
         // If no other leader emerges, the invariants report that.
-        let _ = timeout(PATIENCE, another_leads).await;
+        let _ = timeout(PROGRESS_TIMEOUT, another_leads).await;
         net.heal(fault);
     }
 
     /// Unblocks nodes that wait after a false rollback report, by refusing the Byzantine peers as the alarm advises.
     /// The report cannot be retracted if its sender has since lost its disk.
-    async fn overrule_liars(&self) {
+    async fn refuse_byzantine_peers(&self) {
         let cluster = &self.cluster;
-        let waits = async |life: &Life| {
+        let waits = async |life: &NodeIncarnation| {
             let alarms = life.raft.report(None, Duration::ZERO).await.alarms;
             alarms.iter().any(|alarm| alarm.kind == AlarmKind::OldData)
         };
         for life in cluster.up() {
             if waits(&life).await {
-                cluster.refuse(life.node, cluster.liars());
+                cluster.refuse(life.node, cluster.byzantine_nodes());
                 while waits(&life).await && life.alive.is() {
-                    sleep(LOOK).await;
+                    sleep(POLL_INTERVAL).await;
                 }
                 cluster.refuse(life.node, BTreeSet::new());
             }
@@ -259,11 +266,11 @@ impl Nemesis {
     /// power-cycled too, so that they must form a quorum without them.
     async fn heal(&self) {
         let cluster = &self.cluster;
-        cluster.trace().note(Kind::Fault, (0, 1), b"heal");
+        cluster.trace().note(TraceEventKind::Fault, (0, 1), b"heal");
         cluster.trace().tell(|| "faults are over".to_owned());
         cluster.net().heal_all();
         let stay_down: BTreeSet<u32> = cluster.plan().stay_down.iter().copied().collect();
-        let mut dice = Dice::new(self.seed);
+        let mut dice = SeededRng::new(self.seed);
         for node in cluster.nodes() {
             let must_go = !stay_down.is_empty() || cluster.life(node).is_none();
             if must_go {
@@ -276,12 +283,12 @@ impl Nemesis {
                 cluster.start(node).await;
             }
         }
-        self.overrule_liars().await;
+        self.refuse_byzantine_peers().await;
     }
 
     fn note(&self, fault: &Fault) {
         let text = format!("{fault:?}");
-        self.cluster.trace().note(Kind::Fault, (0, 0), text.as_bytes());
+        self.cluster.trace().note(TraceEventKind::Fault, (0, 0), text.as_bytes());
         self.cluster.trace().tell(|| text);
     }
 }

@@ -5,16 +5,16 @@ use std::panic::{self, PanicHookInfo};
 use std::sync::Once;
 
 thread_local! {
-    /// The panics collected on this thread, or `None` if no `Watch` is active.
+    /// The panics collected on this thread, or `None` if no `PanicCollector` is active.
     static SEEN: RefCell<Option<Vec<String>>> = const { RefCell::new(None) };
 }
 
 /// Collects the panics of this thread instead of printing them.
-pub struct Watch(());
+pub struct PanicCollector(());
 
-impl Watch {
+impl PanicCollector {
     /// Starts collecting the panics of this thread.
-    pub fn begin() -> Watch {
+    pub fn begin() -> PanicCollector {
         static HOOK: Once = Once::new();
         HOOK.call_once(|| {
             let print = panic::take_hook();
@@ -25,7 +25,7 @@ impl Watch {
             }));
         });
         SEEN.set(Some(Vec::new()));
-        Watch(())
+        PanicCollector(())
     }
 
     /// Stops collecting and returns the panic messages, each with its source location.
@@ -34,7 +34,7 @@ impl Watch {
     }
 }
 
-impl Drop for Watch {
+impl Drop for PanicCollector {
     fn drop(&mut self) {
         SEEN.set(None);
     }

@@ -6,18 +6,18 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use conclave_core::ids::KeyId;
 
 use super::history::{History, KeyNo, Operation};
-use conclave_testkit::trace::{Kind, Trace};
+use conclave_testkit::trace::{Trace, TraceEventKind};
 
 /// Collects the operations and observations of a run's clients. Clones share the records.
 #[derive(Clone)]
-pub struct Recorder {
+pub struct HistoryRecorder {
     trace: Trace,
-    inner: Arc<Mutex<Recorded>>,
+    inner: Arc<Mutex<ClientObservations>>,
 }
 
 /// How the clients try to delete a key whose deletion requires a second person's approval.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Guarded {
+pub enum GuardedDeletionAttempt {
     /// One person tries alone. The deletion must never happen.
     Alone,
     /// Two people try together. The deletion may or may not complete.
@@ -28,7 +28,7 @@ pub enum Guarded {
 
 /// Everything that the clients recorded during a run.
 #[derive(Debug, Default)]
-pub struct Recorded {
+pub struct ClientObservations {
     /// The clients' operations, in completion order.
     pub history: History,
     /// The IDs of the workload's keys, by key number.
@@ -36,23 +36,23 @@ pub struct Recorded {
     /// The IDs of the short-lived keys, by key number.
     pub short: BTreeMap<KeyNo, KeyId>,
     /// The keys whose deletion requires approval, and how the clients tried to delete each.
-    pub guarded: BTreeMap<KeyId, Guarded>,
+    pub guarded: BTreeMap<KeyId, GuardedDeletionAttempt>,
     /// Number of successful encryptions with keys that have a usage limit, by key and version.
     pub encryptions: BTreeMap<(KeyId, u32), u64>,
     /// Descriptions of impossible responses, such as a wrong plaintext.
     pub absurd: Vec<String>,
 }
 
-impl Recorder {
+impl HistoryRecorder {
     /// Creates an empty recorder that also writes to `trace`.
-    pub fn new(trace: Trace) -> Recorder {
-        Recorder { trace, inner: Arc::default() }
+    pub fn new(trace: Trace) -> HistoryRecorder {
+        HistoryRecorder { trace, inner: Arc::default() }
     }
 
     /// Adds a completed operation to the history and the trace.
     pub fn add(&self, operation: Operation) {
         let text = format!("{operation:?}");
-        self.trace.note(Kind::Call, (operation.client, operation.node), text.as_bytes());
+        self.trace.note(TraceEventKind::Call, (operation.client, operation.node), text.as_bytes());
         self.trace.tell(|| {
             format!(
                 "client {} at node {} since {} µs: {:?} -> {:?}",
@@ -77,7 +77,7 @@ impl Recorder {
     }
 
     /// Records how the clients are trying to delete a key whose deletion requires approval.
-    pub fn guard(&self, key: KeyId, guarded: Guarded) {
+    pub fn guard(&self, key: KeyId, guarded: GuardedDeletionAttempt) {
         self.trace.tell(|| format!("key {key} is deleted {guarded:?}"));
         self.inner().guarded.insert(key, guarded);
     }
@@ -95,11 +95,11 @@ impl Recorder {
     }
 
     /// Returns everything recorded so far and leaves the recorder empty.
-    pub fn take(&self) -> Recorded {
+    pub fn take(&self) -> ClientObservations {
         std::mem::take(&mut *self.inner())
     }
 
-    fn inner(&self) -> MutexGuard<'_, Recorded> {
+    fn inner(&self) -> MutexGuard<'_, ClientObservations> {
         self.inner.lock().unwrap()
     }
 }

@@ -4,8 +4,8 @@ use std::fmt;
 
 use conclave_core::state::State;
 
-use super::checker::overlap::Overlap;
-use super::evidence::{Decryption, Evidence, LifeEnd};
+use super::checker::overlap::ConcurrencyStats;
+use super::evidence::{DecryptionAttempts, NodeStopReason, RunEvidence};
 use super::invariants;
 use super::net::NetStats;
 use super::plan::Maintenance;
@@ -14,7 +14,7 @@ use conclave_testkit::trace::{Micros, Trace};
 
 /// The result of a simulation run. Two runs of the same plan give equal reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Report {
+pub struct SimulationReport {
     /// Seed of the plan.
     pub seed: u64,
     /// Hex hash of the trace, which covers every message, disk write and response.
@@ -26,7 +26,7 @@ pub struct Report {
     /// Simulated time during which faults were injected.
     pub under_faults: Micros,
     /// Counts of the client operations: in total, overlapping another one, and with an unknown outcome.
-    pub overlap: Overlap,
+    pub overlap: ConcurrencyStats,
     /// Counters of the network messages that were sent, lost, duplicated and so on.
     pub net: NetStats,
     /// Number of node incarnations, that is, of node starts including restarts.
@@ -41,17 +41,17 @@ pub struct Report {
     pub lines: Vec<String>,
 }
 
-impl Report {
+impl SimulationReport {
     /// Checks all invariants against `evidence` and builds the report.
-    pub fn new(evidence: &Evidence, trace: &Trace, net: NetStats) -> Report {
+    pub fn new(evidence: &RunEvidence, trace: &Trace, net: NetStats) -> SimulationReport {
         let violations = invariants::check_all(evidence);
-        Report {
+        SimulationReport {
             seed: evidence.plan.seed,
             hash: trace.hash().to_hex().to_string(),
             events: trace.events(),
             simulated: evidence.ended,
             under_faults: evidence.healed - evidence.ready,
-            overlap: Overlap::of(&evidence.history),
+            overlap: ConcurrencyStats::of(&evidence.history),
             net,
             lives: evidence.lives.len(),
             maintenance: (evidence.plan.maintenance != Maintenance::default())
@@ -64,15 +64,15 @@ impl Report {
 }
 
 /// Returns the time of an unexpected fatal node error, or else the end of the faults, as only those errors are timed.
-fn violated_by_ms(evidence: &Evidence) -> u64 {
+fn violated_by_ms(evidence: &RunEvidence) -> u64 {
     let fatal = evidence.lives.iter().find_map(|life| match &life.ended {
-        Some((at, LifeEnd::Fatal { excused: false, .. })) => Some(*at),
+        Some((at, NodeStopReason::Fatal { excused: false, .. })) => Some(*at),
         _ => None,
     });
     fatal.unwrap_or(evidence.healed).saturating_sub(evidence.ready) / 1_000
 }
 
-impl fmt::Display for Report {
+impl fmt::Display for SimulationReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
@@ -114,7 +114,7 @@ pub struct MaintenanceCounts {
 }
 
 impl MaintenanceCounts {
-    fn of(evidence: &Evidence) -> MaintenanceCounts {
+    fn of(evidence: &RunEvidence) -> MaintenanceCounts {
         let Some(end) = evidence.ends.first() else { return MaintenanceCounts::default() };
         let state = State(&end.records);
         let audit = state.audit(0, usize::MAX);
@@ -127,8 +127,9 @@ impl MaintenanceCounts {
         let limit = evidence.plan.maintenance.usage_limit;
         let limited = evidence.encryptions.keys();
         let limited = limited.filter_map(|&(key, version)| state.version(key, version));
-        let decrypted =
-            |tried: &[Decryption]| tried.iter().filter(|it| it.after_enabling.is_ok()).count();
+        let decrypted = |tried: &[DecryptionAttempts]| {
+            tried.iter().filter(|it| it.after_enabling.is_ok()).count()
+        };
         let (renewed, restored) = (&evidence.after_renewals, evidence.restored.iter().flatten());
         MaintenanceCounts {
             versions_at_limit: limited.filter(|version| version.reserved == limit).count(),

@@ -12,93 +12,94 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use super::ceremony::{self, Custodians};
-use super::cluster::{ELECTION, HEARTBEAT, PATIENCE, SimCluster};
-use super::evidence::{Evidence, MemberEnd, Probe};
+use super::cluster::{ELECTION, HEARTBEAT, PROGRESS_TIMEOUT, SimCluster};
+use super::evidence::{LivenessProbe, MemberFinalState, RunEvidence};
 use super::history::Action;
-use super::maintenance::Maintainers;
+use super::maintenance::MaintenanceTasks;
 use super::nemesis::Nemesis;
-use super::net::Alive;
+use super::net::RunningFlag;
 use super::panics;
-use super::plan::Plan;
-use super::recorder::Recorder;
-use super::report::Report;
+use super::plan::SimulationPlan;
+use super::recorder::HistoryRecorder;
+use super::report::SimulationReport;
 use super::short;
-use super::workload::{Client, Workload};
-use conclave_storage::ChangeFiles;
-use conclave_testkit::Dice;
+use super::workload::{Workload, WorkloadClient};
+use conclave_storage::ControlAuditFiles;
+use conclave_testkit::SeededRng;
 use conclave_testkit::trace::{Micros, Trace};
 
 /// Interval at which the members' state digests are collected for comparison.
-const COMPARE: Duration = Duration::from_millis(250);
+const DIGEST_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Client numbers of the special-purpose clients, outside the range of the plan's ordinary clients.
-const SHOWS_TOKENS: u32 = 500;
-const REVOKES_TOKENS: u32 = 510;
-const OF_THE_NEMESIS: u32 = 520;
-const PROVES_LIFE: u32 = 530;
-const HAS_SHORT_KEYS: u32 = 600;
-const DELETES_TOGETHER: u32 = 540;
-const LETS_NODES_IN: u32 = 550;
+const TOKEN_USER_CLIENT: u32 = 500;
+const TOKEN_REVOKER_CLIENT: u32 = 510;
+const NEMESIS_CLIENT: u32 = 520;
+const LIVENESS_CLIENT: u32 = 530;
+const SHORT_KEY_CLIENT: u32 = 600;
+const APPROVAL_CLIENT: u32 = 540;
+const OPERATOR_CLIENT: u32 = 550;
 
 /// Number of clients that work with short-lived keys.
 const SHORT_CLIENTS: u32 = 3;
 
 /// Limit on a run's simulated time, several times what the longest run needs. Without it, waiting for a broken cluster
 /// would exhaust memory.
-const LONGEST: Duration = Duration::from_mins(8);
+const MAX_RUN_TIME: Duration = Duration::from_mins(8);
 
 /// Idle time after the liveness probes, in which the cluster must fire its due timers without client requests.
 const REST: Duration = Duration::from_secs(5);
 
 /// Runs a plan to completion on the current thread. `with_lines` keeps a human-readable event log.
-pub fn run(plan: &Plan, with_lines: bool) -> Report {
+pub fn run(plan: &SimulationPlan, with_lines: bool) -> SimulationReport {
     traced(plan, with_lines).0
 }
 
 /// Like `run`, but also returns the trace that all components of the run shared.
-fn traced(plan: &Plan, with_lines: bool) -> (Report, Trace) {
+fn traced(plan: &SimulationPlan, with_lines: bool) -> (SimulationReport, Trace) {
     let runtime = Builder::new_current_thread()
         .enable_time()
         .start_paused(true)
         .rng_seed(RngSeed::from_bytes(&plan.seed.to_le_bytes()))
         .build()
         .expect("a runtime without drivers of the system");
-    let watched = panics::Watch::begin();
+    let watched = panics::PanicCollector::begin();
     let (mut evidence, trace, net) = runtime.block_on(async {
-        let run = Run::new(plan, with_lines);
-        let evidence = timeout(LONGEST, run.to_the_end()).await;
-        let evidence = evidence.unwrap_or_else(|_| panic!("it did not end within {LONGEST:?}"));
+        let run = SimulationRun::new(plan, with_lines);
+        let evidence = timeout(MAX_RUN_TIME, run.to_the_end()).await;
+        let evidence =
+            evidence.unwrap_or_else(|_| panic!("it did not end within {MAX_RUN_TIME:?}"));
         run.cluster.dismantle();
         run.trace.end();
         (evidence, run.trace.clone(), run.cluster.net().stats())
     });
     drop(runtime);
     evidence.panics = watched.seen();
-    (Report::new(&evidence, &trace, net), trace)
+    (SimulationReport::new(&evidence, &trace, net), trace)
 }
 
-struct Run {
-    plan: Plan,
+struct SimulationRun {
+    plan: SimulationPlan,
     trace: Trace,
     cluster: SimCluster,
-    recorder: Recorder,
-    dice: Dice,
+    recorder: HistoryRecorder,
+    dice: SeededRng,
 }
 
-impl Run {
-    fn new(plan: &Plan, with_lines: bool) -> Run {
+impl SimulationRun {
+    fn new(plan: &SimulationPlan, with_lines: bool) -> SimulationRun {
         let trace = Trace::new(with_lines);
-        Run {
+        SimulationRun {
             plan: plan.clone(),
             cluster: SimCluster::new(plan, trace.clone()),
-            recorder: Recorder::new(trace.clone()),
+            recorder: HistoryRecorder::new(trace.clone()),
             trace,
             // Invert the seed to get a different RNG stream from the cluster's.
-            dice: Dice::new(!plan.seed),
+            dice: SeededRng::new(!plan.seed),
         }
     }
 
-    async fn to_the_end(&self) -> Evidence {
+    async fn to_the_end(&self) -> RunEvidence {
         let mut dice = self.dice.clone();
         self.cluster.form().await;
         let secrets = ceremony::initialize(&self.cluster, 1).await;
@@ -107,30 +108,31 @@ impl Run {
         custodians.unseal_all().await;
         let workload =
             Workload::prepare(&self.cluster, &self.recorder, &secrets.admin, next(&mut dice)).await;
-        workload.client(LETS_NODES_IN, next(&mut dice)).let_learners_in().await;
+        workload.client(OPERATOR_CLIENT, next(&mut dice)).add_learners().await;
         custodians.unseal_all().await;
-        let going = Alive::new();
+        let going = RunningFlag::new();
         let mut maintainers =
-            Maintainers::start(&self.cluster, &workload, &custodians, &secrets.admin, &going).await;
+            MaintenanceTasks::start(&self.cluster, &workload, &custodians, &secrets.admin, &going)
+                .await;
         let ready = self.trace.stamp();
         self.trace.tell(|| "the cluster is ready; faults begin".to_owned());
 
         let mut background = JoinSet::new();
-        let duty = Alive::new();
+        let duty = RunningFlag::new();
         let custodians = tokio::spawn(custodians.run(duty.clone()));
-        background.spawn(compare_for_ever(self.cluster.clone()));
+        background.spawn(compare_digests_periodically(self.cluster.clone()));
         let mut clients = self.clients(&workload, &going, &mut dice);
-        let operator = workload.client(LETS_NODES_IN, next(&mut dice));
-        background.spawn(operator.let_nodes_in(duty.clone()));
+        let operator = workload.client(OPERATOR_CLIENT, next(&mut dice));
+        background.spawn(operator.add_waiting_nodes(duty.clone()));
         let nemesis = Nemesis::new(&self.cluster, dice.roll());
-        background.spawn(nemesis.clone().restart_the_fallen());
-        nemesis.run(workload.client(OF_THE_NEMESIS, next(&mut dice))).await;
+        background.spawn(nemesis.clone().restart_failed_nodes());
+        nemesis.run(workload.client(NEMESIS_CLIENT, next(&mut dice))).await;
         let healed = self.trace.stamp();
         going.end();
-        let mut probes = vec![self.somebody_serves().await];
-        probes.extend(self.prove_life(&workload, &mut clients, &mut dice).await);
+        let mut probes = vec![self.probe_availability().await];
+        probes.extend(self.probe_liveness(&workload, &mut clients, &mut dice).await);
         probes.push(maintainers.finish().await);
-        self.rest(workload.client(PROVES_LIFE, next(&mut dice))).await;
+        self.rest(workload.client(LIVENESS_CLIENT, next(&mut dice))).await;
         duty.end();
         // Ignore a join error: a panic of the task is recorded separately.
         let _ = custodians.await;
@@ -142,28 +144,33 @@ impl Run {
         evidence
     }
 
-    fn clients(&self, workload: &Workload, going: &Alive, dice: &mut Dice) -> JoinSet<()> {
+    fn clients(
+        &self,
+        workload: &Workload,
+        going: &RunningFlag,
+        dice: &mut SeededRng,
+    ) -> JoinSet<()> {
         let mut clients = JoinSet::new();
         for number in 1..=self.plan.clients {
             clients.spawn(workload.client(number, next(dice)).use_keys(going.clone()));
         }
         for number in 0..2 {
-            let client = workload.client(SHOWS_TOKENS + number, next(dice));
-            clients.spawn(client.show_tokens(going.clone()));
+            let client = workload.client(TOKEN_USER_CLIENT + number, next(dice));
+            clients.spawn(client.use_guest_tokens(going.clone()));
         }
         for number in 0..SHORT_CLIENTS {
-            let client = workload.client(HAS_SHORT_KEYS + number, next(dice));
+            let client = workload.client(SHORT_KEY_CLIENT + number, next(dice));
             clients.spawn(client.use_short_keys(going.clone()));
         }
-        let people = workload.client(DELETES_TOGETHER, next(dice));
+        let people = workload.client(APPROVAL_CLIENT, next(dice));
         clients.spawn(people.delete_together(going.clone()));
-        let revoker = workload.client(REVOKES_TOKENS, next(dice));
+        let revoker = workload.client(TOKEN_REVOKER_CLIENT, next(dice));
         clients.spawn(revoker.revoke_tokens(going.clone()));
         clients
     }
 
     /// Probes that some node passes a read barrier within four maximum election timeouts after the last fault is healed.
-    async fn somebody_serves(&self) -> Probe {
+    async fn probe_availability(&self) -> LivenessProbe {
         let within: Duration = 4 * 2 * ELECTION;
         let served = async {
             loop {
@@ -175,23 +182,24 @@ impl Run {
                 sleep(HEARTBEAT / 10).await;
             }
         };
-        Probe {
+        LivenessProbe {
             what: format!("within {within:?} somebody is served"),
             failure: timeout(within, served).await.err().map(|_| "nobody was".to_owned()),
         }
     }
 
     /// Runs the liveness probes: every pending call must finish, and every running node must serve requests.
-    async fn prove_life(
+    async fn probe_liveness(
         &self,
         workload: &Workload,
         clients: &mut JoinSet<()>,
-        dice: &mut Dice,
-    ) -> Vec<Probe> {
+        dice: &mut SeededRng,
+    ) -> Vec<LivenessProbe> {
         let within = Duration::from_millis(self.plan.liveness_ms);
         let mut probes = Vec::new();
-        let ended = timeout(PATIENCE, async { while clients.join_next().await.is_some() {} }).await;
-        probes.push(Probe {
+        let ended =
+            timeout(PROGRESS_TIMEOUT, async { while clients.join_next().await.is_some() {} }).await;
+        probes.push(LivenessProbe {
             what: "every call comes to an end".to_owned(),
             failure: ended.err().map(|_| "some are still waiting".to_owned()),
         });
@@ -199,16 +207,19 @@ impl Run {
             if self.plan.stay_down.contains(&node) {
                 continue;
             }
-            let mut client = workload.client(PROVES_LIFE + node, next(dice));
-            let failure = client.prove_life(node, within).await;
-            probes.push(Probe { what: format!("node {node} changes and uses a key"), failure });
+            let mut client = workload.client(LIVENESS_CLIENT + node, next(dice));
+            let failure = client.probe_liveness(node, within).await;
+            probes.push(LivenessProbe {
+                what: format!("node {node} changes and uses a key"),
+                failure,
+            });
         }
         probes
     }
 
     /// Lets pending deletions progress, advances cluster time with one last change, and waits until all timers that
     /// were due by then have fired.
-    async fn rest(&self, mut client: Client) {
+    async fn rest(&self, mut client: WorkloadClient) {
         sleep(REST).await;
         client.mutate(Action::Update(0)).await;
         let done = async {
@@ -221,8 +232,8 @@ impl Run {
     }
 
     /// Collects each running member's final state once all have the same applied index, or after a timeout.
-    async fn ends(&self) -> Vec<MemberEnd> {
-        let _ = timeout(PATIENCE, self.until_all_are_even()).await;
+    async fn ends(&self) -> Vec<MemberFinalState> {
+        let _ = timeout(PROGRESS_TIMEOUT, self.wait_for_equal_applied_index()).await;
         let mut ends = Vec::new();
         for life in self.cluster.up() {
             let state = life.raft.state();
@@ -231,12 +242,12 @@ impl Run {
             let records = copy(&*state);
             let (node, digest) = (life.node, report.state_digest);
             let changes = all_in(&life.changes);
-            ends.push(MemberEnd { node, applied, digest, records, changes });
+            ends.push(MemberFinalState { node, applied, digest, records, changes });
         }
         ends
     }
 
-    async fn until_all_are_even(&self) {
+    async fn wait_for_equal_applied_index(&self) {
         loop {
             let up = self.cluster.up();
             let applied: BTreeSet<u64> =
@@ -252,11 +263,11 @@ impl Run {
         &self,
         ready: Micros,
         healed: Micros,
-        probes: Vec<Probe>,
-        ends: Vec<MemberEnd>,
-    ) -> Evidence {
+        probes: Vec<LivenessProbe>,
+        ends: Vec<MemberFinalState>,
+    ) -> RunEvidence {
         let recorded = self.recorder.take();
-        Evidence {
+        RunEvidence {
             plan: self.plan.clone(),
             ready,
             healed,
@@ -282,20 +293,20 @@ impl Run {
     }
 }
 
-async fn compare_for_ever(cluster: SimCluster) {
+async fn compare_digests_periodically(cluster: SimCluster) {
     loop {
-        sleep(COMPARE).await;
+        sleep(DIGEST_INTERVAL).await;
         cluster.compare_digests().await;
     }
 }
 
 /// Derives an independent RNG from `dice`.
-fn next(dice: &mut Dice) -> Dice {
-    Dice::new(dice.roll())
+fn next(dice: &mut SeededRng) -> SeededRng {
+    SeededRng::new(dice.roll())
 }
 
 /// Reads all control-plane audit records from a member's files, in order.
-fn all_in(files: &ChangeFiles) -> Vec<AuditRecord> {
+fn all_in(files: &ControlAuditFiles) -> Vec<AuditRecord> {
     let (mut records, mut next) = (Vec::new(), 0);
     while let Some(page) = files.read(next).ok().filter(|page| !page.is_empty()) {
         next += page.len() as u64;
@@ -321,7 +332,7 @@ mod tests {
     /// One process executes thousands of runs. Each node holds a disk and each disk the trace, so it reveals leaks.
     #[test]
     fn a_run_leaves_nothing_in_memory() {
-        let mut plan = Plan::from_seed(5);
+        let mut plan = SimulationPlan::from_seed(5);
         plan.safety_ms = 5_000;
         plan.faults.retain(|timed| timed.at_ms < plan.safety_ms);
         let (report, trace) = traced(&plan, false);

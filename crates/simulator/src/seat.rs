@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use conclave_api::{Refused, Services};
+use conclave_api::{BlockedNodeIds, Services};
 use conclave_core::mutants::Mutant;
 use conclave_core::replica::Member;
 use conclave_crypto::node_key::NodeKey;
@@ -14,14 +14,14 @@ use tonic::service::Routes;
 use uuid::Uuid;
 
 use super::entropy::SeededEntropy;
-use super::net::Alive;
+use super::net::RunningFlag;
 use super::sim_clock::SimClock;
 use super::uses::SimJournal;
-use conclave_storage::ChangeFiles;
-use conclave_testkit::{Dice, SimDisk};
+use conclave_storage::ControlAuditFiles;
+use conclave_testkit::{SeededRng, SimDisk};
 
 /// The machine of one simulated node: its identity, disk and clock, which survive restarts.
-pub(super) struct Seat {
+pub(super) struct SimHost {
     pub(super) node: u32,
     /// The member ID, generated with the data directory. A real node stores it in `node.json`.
     pub(super) member: u64,
@@ -41,10 +41,10 @@ pub(super) struct Seat {
     /// Number of times the node has been started.
     pub(super) lives: u64,
     /// The running flag of the latest incarnation, set as soon as its startup begins.
-    pub(super) alive: Option<Alive>,
+    pub(super) alive: Option<RunningFlag>,
     /// The latest incarnation, once it has finished starting.
-    pub(super) life: Option<Arc<Life>>,
-    /// Index of the latest incarnation's `LifeRecord` in the cluster's list.
+    pub(super) life: Option<Arc<NodeIncarnation>>,
+    /// Index of the latest incarnation's `IncarnationRecord` in the cluster's list.
     pub(super) record: usize,
     /// Whether an injected fault, such as a disk failure, justifies a fatal error on this node.
     pub(super) excused: bool,
@@ -53,32 +53,32 @@ pub(super) struct Seat {
     /// Whether the node has been Byzantine at any point in the run.
     pub(super) has_lied: bool,
     /// The peers whose messages this node refuses unconditionally.
-    pub(super) refused: Refused,
+    pub(super) refused: BlockedNodeIds,
 }
 
 /// One incarnation of a node: its running components, from a start until the process stops.
-pub struct Life {
+pub struct NodeIncarnation {
     /// The node's ID.
     pub node: u32,
     /// Ends when this incarnation stops.
-    pub alive: Alive,
+    pub alive: RunningFlag,
     /// The node's Raft layer.
     pub raft: RaftNode,
     /// The API services that run on top of the Raft layer.
     pub services: Services,
     pub(super) journal: Arc<SimJournal>,
     /// The node's control-plane audit log files.
-    pub(super) changes: Arc<ChangeFiles>,
+    pub(super) changes: Arc<ControlAuditFiles>,
     pub(super) routes: Routes,
 }
 
-impl Seat {
+impl SimHost {
     /// Creates a node with a new identity and an empty data directory.
-    pub(super) fn new(node: u32, dice: &mut Dice) -> Seat {
+    pub(super) fn new(node: u32, dice: &mut SeededRng) -> SimHost {
         let member = dice.roll();
         let entropy = SeededEntropy::new(dice.roll());
         let key = NodeKey::generate(&entropy).to_stored();
-        Seat {
+        SimHost {
             node,
             member,
             key,
@@ -101,8 +101,8 @@ impl Seat {
     }
 
     /// Wipes the data directory, so that the node rejoins as a new member. Keeps the clock and the node ID.
-    pub(super) fn begin_anew(&mut self, dice: &mut Dice) {
-        let new = Seat::new(self.node, dice);
+    pub(super) fn begin_anew(&mut self, dice: &mut SeededRng) {
+        let new = SimHost::new(self.node, dice);
         self.disk = new.disk;
         if !Mutant::ForgetsItsWord.active() {
             (self.member, self.key, self.cluster_id, self.joins) =

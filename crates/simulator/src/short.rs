@@ -9,7 +9,7 @@ use super::history::KeyNo;
 
 /// The durations of the deletion stages for the keys of one instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Windows {
+pub struct InstanceDeletionWindows {
     /// Name of the instance.
     pub instance: &'static str,
     /// Grace period from the deletion request to the destruction. The other durations count from the destruction.
@@ -23,15 +23,15 @@ pub struct Windows {
 }
 
 /// The instances for short-lived keys. In the second, destroyed keys linger long after their material is erased.
-pub const INSTANCES: [Windows; 2] = [
-    Windows {
+pub const INSTANCES: [InstanceDeletionWindows; 2] = [
+    InstanceDeletionWindows {
         instance: "short",
         grace_ms: 2_000,
         restore_ms: 4_000,
         floor_ms: 1_000,
         purge_ms: 6_000,
     },
-    Windows {
+    InstanceDeletionWindows {
         instance: "lasting",
         grace_ms: 1_000,
         restore_ms: 2_000,
@@ -41,11 +41,11 @@ pub const INSTANCES: [Windows; 2] = [
 ];
 
 /// Returns the deletion windows of the instance that holds a short-lived key.
-pub fn windows(key: KeyNo) -> &'static Windows {
+pub fn windows(key: KeyNo) -> &'static InstanceDeletionWindows {
     &INSTANCES[key as usize % INSTANCES.len()]
 }
 
-impl Windows {
+impl InstanceDeletionWindows {
     /// Returns the change that sets these windows in the default policy.
     pub fn policy(&self) -> v1::PolicyChange {
         v1::PolicyChange {

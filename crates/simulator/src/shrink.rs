@@ -1,6 +1,6 @@
 //! Shrinks a failing plan to a smaller one that still fails: first fewer faults, then a simpler cluster.
 
-use super::plan::{Fault, Maintenance, Plan, Timed};
+use super::plan::{Fault, Maintenance, ScheduledFault, SimulationPlan};
 
 /// How long a shortened run continues past the violation. With fewer faults, the same failure may occur slightly later.
 const SLACK_MS: u64 = 1_000;
@@ -11,32 +11,41 @@ const FEWER: [u32; 4] = [1, 2, 3, 5];
 /// Searches for a smaller plan that still fails, using at most `budget` runs.
 ///
 /// `fails` runs a plan and returns the time of its first violation, in milliseconds on the same scale as
-/// [`Timed::at_ms`], or `None` if the plan passed or failed in a different way. The search is deterministic, and the
+/// [`ScheduledFault::at_ms`], or `None` if the plan passed or failed in a different way. The search is deterministic, and the
 /// returned plan fails unless the original did not.
 ///
 /// If the budget suffices, the result is minimal: removing any single fault makes it pass.
-pub fn shrink(plan: &Plan, fails: impl FnMut(&Plan) -> Option<u64>, budget: usize) -> Plan {
-    let mut search =
-        Search { fails, budget, tried: Vec::new(), best: plan.clone(), violated_ms: u64::MAX };
+pub fn shrink(
+    plan: &SimulationPlan,
+    fails: impl FnMut(&SimulationPlan) -> Option<u64>,
+    budget: usize,
+) -> SimulationPlan {
+    let mut search = PlanShrinker {
+        fails,
+        budget,
+        tried: Vec::new(),
+        best: plan.clone(),
+        violated_ms: u64::MAX,
+    };
     if search.run(plan.clone()) {
         search.exhaust();
     }
     search.best
 }
 
-struct Search<F> {
+struct PlanShrinker<F> {
     fails: F,
     /// Number of runs left.
     budget: usize,
     /// The plans that were already run, so that none runs twice.
-    tried: Vec<Plan>,
+    tried: Vec<SimulationPlan>,
     /// The smallest plan that failed.
-    best: Plan,
+    best: SimulationPlan,
     /// The time of the violation in `best`.
     violated_ms: u64,
 }
 
-impl<F: FnMut(&Plan) -> Option<u64>> Search<F> {
+impl<F: FnMut(&SimulationPlan) -> Option<u64>> PlanShrinker<F> {
     /// Repeats all shrinking steps until none makes progress, since each step may enable the others.
     fn exhaust(&mut self) {
         loop {
@@ -51,7 +60,7 @@ impl<F: FnMut(&Plan) -> Option<u64>> Search<F> {
     }
 
     /// Runs `candidate`. If it also fails, keeps it as the best plan and returns true.
-    fn run(&mut self, candidate: Plan) -> bool {
+    fn run(&mut self, candidate: SimulationPlan) -> bool {
         if self.budget == 0 || self.tried.contains(&candidate) {
             return false;
         }
@@ -108,14 +117,14 @@ impl<F: FnMut(&Plan) -> Option<u64>> Search<F> {
             remove(&mut candidate.maintenance);
             self.run(candidate);
         }
-        self.run(Plan { stay_down: Vec::new(), ..self.best.clone() });
+        self.run(SimulationPlan { stay_down: Vec::new(), ..self.best.clone() });
         self.run(without_learners(&self.best));
         self.run(with_three_voters(&self.best));
         self.fewer(self.best.clients, |plan, clients| plan.clients = clients);
         self.fewer(self.best.keys, |plan, keys| plan.keys = keys);
     }
 
-    fn fewer(&mut self, now: u32, set: fn(&mut Plan, u32)) {
+    fn fewer(&mut self, now: u32, set: fn(&mut SimulationPlan, u32)) {
         FEWER.into_iter().take_while(|few| *few < now).any(|few| {
             let mut candidate = self.best.clone();
             set(&mut candidate, few);
@@ -124,13 +133,13 @@ impl<F: FnMut(&Plan) -> Option<u64>> Search<F> {
     }
 }
 
-fn without_learners(plan: &Plan) -> Plan {
+fn without_learners(plan: &SimulationPlan) -> SimulationPlan {
     let voters: Vec<u32> = (1..=plan.voters).collect();
     with_nodes(plan, &voters)
 }
 
 /// Reduces the plan to its learners and the three voters that the faults target most often.
-fn with_three_voters(plan: &Plan) -> Plan {
+fn with_three_voters(plan: &SimulationPlan) -> SimulationPlan {
     let named = |voter: &u32| {
         plan.faults.iter().filter(|timed| timed.fault.nodes().contains(voter)).count()
     };
@@ -143,13 +152,13 @@ fn with_three_voters(plan: &Plan) -> Plan {
 }
 
 /// Restricts the plan to the nodes in `kept` (ascending) and renumbers them. Drops faults that no longer affect any node.
-fn with_nodes(plan: &Plan, kept: &[u32]) -> Plan {
+fn with_nodes(plan: &SimulationPlan, kept: &[u32]) -> SimulationPlan {
     let voters = kept.iter().filter(|node| **node <= plan.voters).count() as u32;
     let faults = plan.faults.iter().filter_map(|timed| {
         let fault = among(&timed.fault, kept)?;
-        Some(Timed { at_ms: timed.at_ms, fault })
+        Some(ScheduledFault { at_ms: timed.at_ms, fault })
     });
-    let mut smaller = Plan {
+    let mut smaller = SimulationPlan {
         voters,
         learners: kept.len() as u32 - voters,
         stay_down: renumbered(&plan.stay_down, kept),
@@ -210,7 +219,7 @@ mod tests {
     const PLENTY: usize = 10_000;
 
     /// A fake failure that needs a fault of `kind` on `node` followed by any crash. Returns when it occurs.
-    fn needs(plan: &Plan, kind: &str, node: u32) -> Option<u64> {
+    fn needs(plan: &SimulationPlan, kind: &str, node: u32) -> Option<u64> {
         assert_eq!(plan.validate(), Ok(()));
         let first = plan
             .faults
@@ -221,7 +230,7 @@ mod tests {
         (crash.at_ms + 300 < plan.safety_ms).then_some(crash.at_ms + 300)
     }
 
-    fn kinds(plan: &Plan) -> Vec<&'static str> {
+    fn kinds(plan: &SimulationPlan) -> Vec<&'static str> {
         plan.faults.iter().map(|timed| timed.fault.kind()).collect()
     }
 
@@ -230,7 +239,7 @@ mod tests {
         let mut shrunk = 0;
         for kind in ["split", "one_way", "cut", "slow_disk", "drift"] {
             for seed in 0..100 {
-                let plan = Plan::from_seed(seed);
+                let plan = SimulationPlan::from_seed(seed);
                 let Some(violated_ms) = needs(&plan, kind, 2) else { continue };
                 let small = shrink(&plan, |plan| needs(plan, kind, 2), PLENTY);
                 assert_eq!(kinds(&small), [kind, "crash"], "seed {seed}");
@@ -249,9 +258,10 @@ mod tests {
 
     #[test]
     fn what_is_needed_stays() {
-        let of_5 = (0..).map(Plan::from_seed).find(|plan| plan.voters == 5).unwrap();
-        let plan = Plan { learners: 1, stay_down: vec![2, 5, 6], clients: 9, keys: 5, ..of_5 };
-        let needed = |small: &Plan| {
+        let of_5 = (0..).map(SimulationPlan::from_seed).find(|plan| plan.voters == 5).unwrap();
+        let plan =
+            SimulationPlan { learners: 1, stay_down: vec![2, 5, 6], clients: 9, keys: 5, ..of_5 };
+        let needed = |small: &SimulationPlan| {
             let holds = small.voters == 5
                 && small.learners == 1
                 && small.stay_down.contains(&6)
@@ -261,13 +271,14 @@ mod tests {
         };
         let small = shrink(&plan, needed, PLENTY);
         let maintenance = Maintenance::default();
-        let expected = Plan { clients: 5, keys: 2, faults: Vec::new(), maintenance, ..plan };
+        let expected =
+            SimulationPlan { clients: 5, keys: 2, faults: Vec::new(), maintenance, ..plan };
         assert_eq!(small, expected);
     }
 
     #[test]
     fn the_budget_is_the_number_of_runs() {
-        let plan = Plan::from_seed(3);
+        let plan = SimulationPlan::from_seed(3);
         for budget in 0..60 {
             let mut runs = 0;
             let mut last_failed = plan.clone();
@@ -292,19 +303,19 @@ mod tests {
     fn few_runs_do_and_none_is_made_twice() {
         for seed in 0..50 {
             let mut runs = Vec::new();
-            let run = |plan: &Plan| {
+            let run = |plan: &SimulationPlan| {
                 assert!(!runs.contains(plan), "seed {seed}: run {} again", runs.len());
                 runs.push(plan.clone());
                 needs(plan, "split", 2)
             };
-            let small = shrink(&Plan::from_seed(seed), run, PLENTY);
+            let small = shrink(&SimulationPlan::from_seed(seed), run, PLENTY);
             assert!(runs.len() <= 30, "seed {seed}: {} runs to {}", runs.len(), small.size());
         }
     }
 
     #[test]
     fn a_plan_that_does_not_fail_is_run_once_and_returned() {
-        let plan = Plan::from_seed(1);
+        let plan = SimulationPlan::from_seed(1);
         let mut runs = 0;
         let same = shrink(
             &plan,
@@ -319,8 +330,8 @@ mod tests {
 
     #[test]
     fn a_violation_that_shows_only_in_the_whole_phase_keeps_it() {
-        let plan = Plan::from_seed(1);
-        let late = |small: &Plan| (small.safety_ms == plan.safety_ms).then_some(9_000);
+        let plan = SimulationPlan::from_seed(1);
+        let late = |small: &SimulationPlan| (small.safety_ms == plan.safety_ms).then_some(9_000);
         let small = shrink(&plan, late, PLENTY);
         assert_eq!((small.safety_ms, small.size()), (plan.safety_ms, 0));
     }
@@ -329,9 +340,9 @@ mod tests {
     fn of_five_voters_the_three_that_the_faults_name_stay() {
         let crash = |at_ms, nodes: &[u32]| {
             let fault = Fault::Crash { nodes: nodes.to_vec(), down_ms: 100 };
-            Timed { at_ms, fault }
+            ScheduledFault { at_ms, fault }
         };
-        let plan = Plan {
+        let plan = SimulationPlan {
             voters: 5,
             learners: 1,
             stay_down: vec![4, 6],
@@ -341,17 +352,20 @@ mod tests {
                 crash(3, &[5, 1]),
                 crash(4, &[3]),
                 crash(5, &[5]),
-                Timed { at_ms: 6, fault: Fault::Cut { a: 1, b: 5, for_ms: 1 } },
-                Timed { at_ms: 7, fault: Fault::Cut { a: 5, b: 6, for_ms: 1 } },
-                Timed { at_ms: 8, fault: Fault::Split { side: vec![2, 3], for_ms: 1 } },
-                Timed { at_ms: 9, fault: Fault::Split { side: vec![3], for_ms: 1 } },
-                Timed { at_ms: 9, fault: Fault::Split { side: vec![1, 2, 5, 6], for_ms: 1 } },
+                ScheduledFault { at_ms: 6, fault: Fault::Cut { a: 1, b: 5, for_ms: 1 } },
+                ScheduledFault { at_ms: 7, fault: Fault::Cut { a: 5, b: 6, for_ms: 1 } },
+                ScheduledFault { at_ms: 8, fault: Fault::Split { side: vec![2, 3], for_ms: 1 } },
+                ScheduledFault { at_ms: 9, fault: Fault::Split { side: vec![3], for_ms: 1 } },
+                ScheduledFault {
+                    at_ms: 9,
+                    fault: Fault::Split { side: vec![1, 2, 5, 6], for_ms: 1 },
+                },
             ],
-            ..Plan::from_seed(1)
+            ..SimulationPlan::from_seed(1)
         };
         // Node 5 is targeted five times, and nodes 1, 2 and 3 three times each. Nodes 1 and 2 win the tie.
         let smaller = with_three_voters(&plan);
-        let expected = Plan {
+        let expected = SimulationPlan {
             voters: 3,
             stay_down: vec![4],
             faults: vec![
@@ -359,16 +373,16 @@ mod tests {
                 crash(2, &[4]),
                 crash(3, &[3, 1]),
                 crash(5, &[3]),
-                Timed { at_ms: 6, fault: Fault::Cut { a: 1, b: 3, for_ms: 1 } },
-                Timed { at_ms: 7, fault: Fault::Cut { a: 3, b: 4, for_ms: 1 } },
-                Timed { at_ms: 8, fault: Fault::Split { side: vec![2], for_ms: 1 } },
+                ScheduledFault { at_ms: 6, fault: Fault::Cut { a: 1, b: 3, for_ms: 1 } },
+                ScheduledFault { at_ms: 7, fault: Fault::Cut { a: 3, b: 4, for_ms: 1 } },
+                ScheduledFault { at_ms: 8, fault: Fault::Split { side: vec![2], for_ms: 1 } },
             ],
             ..plan.clone()
         };
         assert_eq!(smaller, expected);
 
         // Of three voters only one may stay down.
-        let two_down = Plan { stay_down: vec![1, 2], ..plan };
+        let two_down = SimulationPlan { stay_down: vec![1, 2], ..plan };
         assert_eq!(with_three_voters(&two_down).stay_down, [0; 0]);
     }
 }

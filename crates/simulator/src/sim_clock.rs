@@ -22,11 +22,11 @@ const MILLION: i128 = 1_000_000;
 pub struct SimClock {
     start: Instant,
     elapsed_at_start_ms: u64,
-    wall: Arc<Mutex<Wall>>,
+    wall: Arc<Mutex<WallClockState>>,
 }
 
 /// The wall clock's reading at its last jump or drift change, and its drift since then.
-struct Wall {
+struct WallClockState {
     since: Instant,
     /// The wall-clock reading at the instant `since`.
     shown_ns: i128,
@@ -39,7 +39,7 @@ impl SimClock {
     pub fn new(elapsed_ms: u64) -> SimClock {
         let start = Instant::now();
         let shown_ns = i128::from(START_WALL_MS) * NANOS_PER_MS;
-        let wall = Wall { since: start, shown_ns, drift_ppm: 0 };
+        let wall = WallClockState { since: start, shown_ns, drift_ppm: 0 };
         SimClock { start, elapsed_at_start_ms: elapsed_ms, wall: Arc::new(Mutex::new(wall)) }
     }
 
@@ -59,7 +59,7 @@ impl SimClock {
         wall.drift_ppm = ppm;
     }
 
-    fn wall(&self) -> MutexGuard<'_, Wall> {
+    fn wall(&self) -> MutexGuard<'_, WallClockState> {
         self.wall.lock().unwrap()
     }
 }
@@ -88,7 +88,7 @@ impl fmt::Debug for SimClock {
     }
 }
 
-impl Wall {
+impl WallClockState {
     fn now_ns(&self) -> i128 {
         let speed = (MILLION + i128::from(self.drift_ppm)).max(0);
         self.shown_ns + nanos(self.since.elapsed()) * speed / MILLION
@@ -111,7 +111,7 @@ fn to_u64(ms: i128) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use conclave_testkit::Dice;
+    use conclave_testkit::SeededRng;
 
     async fn pass_ms(ms: u64) {
         tokio::time::advance(Duration::from_millis(ms)).await;
@@ -153,7 +153,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_change_of_drift_is_no_jump() {
-        let (clock, mut dice) = (SimClock::new(0), Dice::new(1));
+        let (clock, mut dice) = (SimClock::new(0), SeededRng::new(1));
         for step in 0..500 {
             tokio::time::advance(Duration::from_micros(dice.below(100_000))).await;
             let (wall, elapsed) = (clock.wall_ms(), clock.elapsed_ms());

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use conclave_core::journal::{JournalBlocked, Use, UseJournal, Verdict};
-use conclave_storage::Journal;
+use conclave_core::journal::{AuditJournal, AuditOutcome, JournalBlocked, JournalRecord};
+use conclave_storage::JournalFile;
 
 /// A data-plane audit log on the node's simulated disk that counts the records of successful operations.
 pub struct SimJournal {
-    inner: Arc<Journal>,
+    inner: Arc<JournalFile>,
     recorded: AtomicU64,
     answered: AtomicU64,
     /// Number of granted key uses, shared across all nodes and restarts.
@@ -16,7 +16,7 @@ pub struct SimJournal {
 }
 
 impl SimJournal {
-    pub(super) fn new(inner: Arc<Journal>, of_keys: Arc<AtomicU64>) -> SimJournal {
+    pub(super) fn new(inner: Arc<JournalFile>, of_keys: Arc<AtomicU64>) -> SimJournal {
         let (recorded, answered) = (AtomicU64::new(0), AtomicU64::new(0));
         SimJournal { inner, recorded, answered, of_keys }
     }
@@ -32,10 +32,10 @@ impl SimJournal {
     }
 }
 
-impl UseJournal for SimJournal {
-    fn append(&self, uses: &[Use]) -> Result<(), JournalBlocked> {
+impl AuditJournal for SimJournal {
+    fn append(&self, uses: &[JournalRecord]) -> Result<(), JournalBlocked> {
         self.inner.append(uses)?;
-        let done = uses.iter().filter(|recorded| recorded.verdict == Verdict::Ok);
+        let done = uses.iter().filter(|recorded| recorded.verdict == AuditOutcome::Ok);
         let of_keys = done.clone().filter(|recorded| recorded.key.is_some()).count();
         self.of_keys.fetch_add(of_keys as u64, Ordering::SeqCst);
         self.recorded.fetch_add(done.count() as u64, Ordering::SeqCst);

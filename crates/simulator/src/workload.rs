@@ -19,41 +19,41 @@ use futures::future::join_all;
 use tokio::time::sleep;
 use uuid::Uuid;
 
-use self::archive::Archive;
-use self::send::{Told, alias, told, without_answer};
-use self::setup::{Setup, expect};
-use self::short::ShortKey;
-use self::together::People;
-use super::caller::Caller;
+use self::archive::CiphertextArchive;
+use self::send::{HistoryReply, alias, told, without_answer};
+use self::setup::{WorkloadSetup, expect};
+use self::short::ShortLivedKey;
+use self::together::ApprovalParticipants;
+use super::caller::SimApiClient;
 use super::cluster::{Reply, SimCluster};
-use super::history::{Action, Answer, KeyNo, Operation, Outcome, TokenNo};
-use super::net::Alive;
-use super::recorder::Recorder;
+use super::history::{Action, KeyNo, ObservedResponse, Operation, Outcome, TokenNo};
+use super::net::RunningFlag;
+use super::recorder::HistoryRecorder;
 use super::short::INSTANCES;
-use conclave_testkit::Dice;
+use conclave_testkit::SeededRng;
 use conclave_testkit::trace::Micros;
 
 /// Timeout of one client request.
-const PATIENCE: Duration = Duration::from_millis(1_500);
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// Maximum number of attempts, all with the same request ID, for a mutation whose outcome is unknown.
 const ATTEMPTS: u32 = 6;
 /// Percent chance that a client gives up instead of retrying, so that some outcomes stay unknown.
-const GIVES_UP: u64 = 15;
+const GIVE_UP_PERCENT: u64 = 15;
 /// Maximum think time of a client between two operations.
-const THINKS_MS: u64 = 25;
+const MAX_THINK_MS: u64 = 25;
 /// Percent chance that a client stays with the node that last served it.
-const STAYS: u64 = 50;
+const SAME_NODE_PERCENT: u64 = 50;
 /// How long a client avoids a node that failed to serve it, unless it is avoiding all nodes.
-const AVOIDS: Micros = 700_000;
+const AVOID_NODE_US: Micros = 700_000;
 /// Offset for the client numbers of concurrent probes, since a client runs one operation at a time. A probe uses its
 /// client's number plus a multiple of this value, one for each node or key.
-const LOOKS: u32 = 10_000;
+const PROBE_CLIENT_STRIDE: u32 = 10_000;
 /// Number of rounds of probes sent to a node after its partition heals.
-const VISITS: u32 = 4;
+const PROBE_ROUNDS: u32 = 4;
 /// Percent chance that a version switch enables the version rather than disabling it.
-const SWITCHES_ON: u64 = 60;
+const ENABLE_VERSION_PERCENT: u64 = 60;
 /// Maximum number of ciphertexts kept per key for later decryption.
-const KEPT: usize = 64;
+const MAX_KEPT_CIPHERTEXTS: usize = 64;
 
 /// The principal of the ordinary clients.
 const WORKER: &str = "worker";
@@ -67,22 +67,22 @@ const GUEST_KEY: &str = "guest-key";
 const GUESTS: u32 = 6;
 
 /// The kinds of operation that ordinary clients perform, with their relative weights.
-const HABITS: [(u64, Habit); 11] = [
-    (60, Habit::Encrypt),
-    (40, Habit::Decrypt),
-    (24, Habit::Get),
-    (16, Habit::Disable),
-    (28, Habit::Enable),
-    (12, Habit::Rotate),
-    (32, Habit::Update),
-    (4, Habit::Create),
-    (3, Habit::Delete),
-    (12, Habit::Cancel),
-    (8, Habit::Switch),
+const OPERATION_WEIGHTS: [(u64, KeyOperationKind); 11] = [
+    (60, KeyOperationKind::Encrypt),
+    (40, KeyOperationKind::Decrypt),
+    (24, KeyOperationKind::Get),
+    (16, KeyOperationKind::Disable),
+    (28, KeyOperationKind::Enable),
+    (12, KeyOperationKind::Rotate),
+    (32, KeyOperationKind::Update),
+    (4, KeyOperationKind::Create),
+    (3, KeyOperationKind::Delete),
+    (12, KeyOperationKind::Cancel),
+    (8, KeyOperationKind::Switch),
 ];
 
 #[derive(Clone, Copy)]
-enum Habit {
+enum KeyOperationKind {
     Encrypt,
     Decrypt,
     Get,
@@ -100,23 +100,23 @@ enum Habit {
 #[derive(Clone)]
 pub struct Workload {
     cluster: SimCluster,
-    recorder: Recorder,
-    admin: Caller,
-    worker: Caller,
-    purger: Caller,
-    operator: Caller,
-    guests: Vec<Guest>,
-    people: People,
+    recorder: HistoryRecorder,
+    admin: SimApiClient,
+    worker: SimApiClient,
+    purger: SimApiClient,
+    operator: SimApiClient,
+    guests: Vec<RevocableToken>,
+    people: ApprovalParticipants,
     ciphertexts: Arc<Mutex<Vec<Vec<Ciphertext>>>>,
-    short: Arc<Mutex<BTreeMap<KeyNo, ShortKey>>>,
-    archive: Archive,
+    short: Arc<Mutex<BTreeMap<KeyNo, ShortLivedKey>>>,
+    archive: CiphertextArchive,
 }
 
 /// A token that will be revoked during the run, and a caller that presents it.
 #[derive(Clone)]
-struct Guest {
+struct RevocableToken {
     id: String,
-    caller: Caller,
+    caller: SimApiClient,
 }
 
 #[derive(Clone)]
@@ -128,10 +128,10 @@ struct Ciphertext {
 
 /// A simulated workload client, with its own client number and RNG.
 #[derive(Clone)]
-pub struct Client {
+pub struct WorkloadClient {
     workload: Workload,
     number: u32,
-    dice: Dice,
+    dice: SeededRng,
     /// The node that last served this client.
     home: Option<u32>,
     /// Nodes that failed to serve this client, each with the time until which it is avoided.
@@ -143,29 +143,32 @@ impl Workload {
     /// left for the clients to create.
     pub async fn prepare(
         cluster: &SimCluster,
-        recorder: &Recorder,
+        recorder: &HistoryRecorder,
         admin: &str,
-        mut dice: Dice,
+        mut dice: SeededRng,
     ) -> Workload {
-        let admin = Caller::nobody(cluster, 1, PATIENCE).showing(admin);
-        let mut setup = Setup { admin: &admin, dice: &mut dice };
+        let admin = SimApiClient::nobody(cluster, 1, REQUEST_TIMEOUT).showing(admin);
+        let mut setup = WorkloadSetup { admin: &admin, dice: &mut dice };
         let token = setup.principal(WORKER, "Manager").await.secret;
-        let worker = Caller::nobody(cluster, 2, PATIENCE).showing(&token);
+        let worker = SimApiClient::nobody(cluster, 2, REQUEST_TIMEOUT).showing(&token);
         let token = setup.principal(PURGER, "KeyPurge").await.secret;
-        let purger = Caller::nobody(cluster, 3, PATIENCE).showing(&token);
+        let purger = SimApiClient::nobody(cluster, 3, REQUEST_TIMEOUT).showing(&token);
         let token = setup.principal(OPERATOR, "Operator").await.secret;
-        let operator = Caller::nobody(cluster, 4, PATIENCE).showing(&token);
+        let operator = SimApiClient::nobody(cluster, 4, REQUEST_TIMEOUT).showing(&token);
         for windows in &INSTANCES {
             setup.instance(windows).await;
         }
         let mut guests = Vec::new();
         for number in 0..GUESTS {
             let token = setup.principal(&format!("guest-{number}"), "Manager").await;
-            let caller = Caller::nobody(cluster, 100 + number, PATIENCE).showing(&token.secret);
-            guests
-                .push(Guest { id: token.token.map(|token| token.id).unwrap_or_default(), caller });
+            let caller =
+                SimApiClient::nobody(cluster, 100 + number, REQUEST_TIMEOUT).showing(&token.secret);
+            guests.push(RevocableToken {
+                id: token.token.map(|token| token.id).unwrap_or_default(),
+                caller,
+            });
         }
-        let people = People::join(&mut setup, cluster).await;
+        let people = ApprovalParticipants::join(&mut setup, cluster).await;
         let request_id = setup.request_id();
         let guest_key = v1::CreateKeyRequest {
             request_id,
@@ -185,7 +188,7 @@ impl Workload {
             people,
             ciphertexts: Arc::new(Mutex::new(vec![Vec::new(); keys])),
             short: Arc::default(),
-            archive: Archive::default(),
+            archive: CiphertextArchive::default(),
         };
         let mut first = workload.client(0, dice);
         for key in 0..cluster.plan().keys - 1 {
@@ -195,9 +198,9 @@ impl Workload {
     }
 
     /// Creates a client with the given client number and RNG.
-    pub fn client(&self, number: u32, dice: Dice) -> Client {
+    pub fn client(&self, number: u32, dice: SeededRng) -> WorkloadClient {
         let (workload, avoided) = (self.clone(), BTreeMap::new());
-        Client { workload, number, dice, home: None, avoided }
+        WorkloadClient { workload, number, dice, home: None, avoided }
     }
 
     /// Returns the number of guest tokens that the workload revokes.
@@ -206,36 +209,36 @@ impl Workload {
     }
 }
 
-pub(crate) fn uuid(dice: &mut Dice) -> Uuid {
+pub(crate) fn uuid(dice: &mut SeededRng) -> Uuid {
     let (high, low) = (dice.roll(), dice.roll());
     uuid::Builder::from_random_bytes(Uuid::from_u64_pair(high, low).into_bytes()).into_uuid()
 }
 
-impl Client {
+impl WorkloadClient {
     /// Performs random uses and changes of the shared keys until `going` ends.
-    pub async fn use_keys(mut self, going: Alive) {
+    pub async fn use_keys(mut self, going: RunningFlag) {
         while going.is() {
-            self.think(THINKS_MS).await;
+            self.think(MAX_THINK_MS).await;
             let key = self.key();
             match self.habit() {
-                Habit::Encrypt => self.encrypt(key).await,
-                Habit::Decrypt => self.decrypt(key).await,
-                Habit::Get => self.get(key).await,
-                Habit::Disable => self.stop_use(Action::Disable(key), key).await,
-                Habit::Delete => self.stop_use(Action::Delete(key), key).await,
-                Habit::Cancel => self.mutate(Action::Cancel(key)).await,
-                Habit::Switch => self.switch(key).await,
-                Habit::Enable => self.mutate(Action::Enable(key)).await,
-                Habit::Rotate => self.mutate(Action::Rotate(key)).await,
-                Habit::Update => self.mutate(Action::Update(key)).await,
-                Habit::Create => self.mutate(Action::Create(key)).await,
+                KeyOperationKind::Encrypt => self.encrypt(key).await,
+                KeyOperationKind::Decrypt => self.decrypt(key).await,
+                KeyOperationKind::Get => self.get(key).await,
+                KeyOperationKind::Disable => self.stop_use(Action::Disable(key), key).await,
+                KeyOperationKind::Delete => self.stop_use(Action::Delete(key), key).await,
+                KeyOperationKind::Cancel => self.mutate(Action::Cancel(key)).await,
+                KeyOperationKind::Switch => self.switch(key).await,
+                KeyOperationKind::Enable => self.mutate(Action::Enable(key)).await,
+                KeyOperationKind::Rotate => self.mutate(Action::Rotate(key)).await,
+                KeyOperationKind::Update => self.mutate(Action::Update(key)).await,
+                KeyOperationKind::Create => self.mutate(Action::Create(key)).await,
             }
         }
     }
 
     /// Replaces this client's RNG.
-    pub fn with(self, dice: Dice) -> Client {
-        Client { dice, ..self }
+    pub fn with(self, dice: SeededRng) -> WorkloadClient {
+        WorkloadClient { dice, ..self }
     }
 
     /// Seals the cluster.
@@ -245,7 +248,7 @@ impl Client {
 
     /// Liveness probe: retries until a key change and an encryption succeed on `node`. Returns `None` on success, or
     /// the last error if `within` elapses.
-    pub async fn prove_life(&mut self, node: u32, within: Duration) -> Option<String> {
+    pub async fn probe_liveness(&mut self, node: u32, within: Duration) -> Option<String> {
         let mut last = "nothing was tried".to_owned();
         let proof = async {
             loop {
@@ -291,7 +294,7 @@ impl Client {
             Reply::Refused(reason) => Outcome::Refused(reason),
             Reply::Unknown => Outcome::Unknown,
         };
-        self.put_down(node, invoked, request, 1, action, outcome.clone());
+        self.record_operation(node, invoked, request, 1, action, outcome.clone());
         outcome
     }
 
@@ -301,15 +304,15 @@ impl Client {
         self.dice.below(keys).min(self.dice.below(keys)) as KeyNo
     }
 
-    fn habit(&mut self) -> Habit {
-        let mut roll = self.dice.below(HABITS.iter().map(|(weight, _)| weight).sum());
-        for (weight, habit) in HABITS {
+    fn habit(&mut self) -> KeyOperationKind {
+        let mut roll = self.dice.below(OPERATION_WEIGHTS.iter().map(|(weight, _)| weight).sum());
+        for (weight, habit) in OPERATION_WEIGHTS {
             if roll < weight {
                 return habit;
             }
             roll -= weight;
         }
-        Habit::Get
+        KeyOperationKind::Get
     }
 
     async fn think(&mut self, most_ms: u64) {
@@ -319,7 +322,7 @@ impl Client {
     /// Picks a node: often the last one that served this client, otherwise one that is not being avoided. Waiting for
     /// unavailable nodes would test nothing.
     fn node(&mut self) -> u32 {
-        if let Some(home) = self.home.filter(|_| self.dice.chance(STAYS)) {
+        if let Some(home) = self.home.filter(|_| self.dice.chance(SAME_NODE_PERCENT)) {
             return home;
         }
         let (now, all) = (self.now(), self.workload.cluster.nodes());
@@ -337,7 +340,7 @@ impl Client {
             self.avoided.remove(&node);
         } else {
             self.home = None;
-            self.avoided.insert(node, self.now() + AVOIDS);
+            self.avoided.insert(node, self.now() + AVOID_NODE_US);
         }
     }
 
@@ -345,7 +348,7 @@ impl Client {
         self.workload.cluster.trace().stamp()
     }
 
-    fn put_down(
+    fn record_operation(
         &mut self,
         node: u32,
         invoked: Micros,
@@ -385,7 +388,7 @@ impl Client {
         for attempt in 1..=ATTEMPTS {
             let node = self.node();
             let reply = self.send(node, action, request).await;
-            let is_last = attempt == ATTEMPTS || self.dice.chance(GIVES_UP);
+            let is_last = attempt == ATTEMPTS || self.dice.chance(GIVE_UP_PERCENT);
             let outcome = match reply {
                 Reply::Answer(answer) => Outcome::Done(answer),
                 // An earlier attempt may still take effect.
@@ -402,11 +405,11 @@ impl Client {
                 }
                 Reply::NotReached => {
                     self.tried(node, false);
-                    self.think(THINKS_MS).await;
+                    self.think(MAX_THINK_MS).await;
                     continue;
                 }
             };
-            self.put_down(node, invoked, Some(request), attempt, action, outcome.clone());
+            self.record_operation(node, invoked, Some(request), attempt, action, outcome.clone());
             return Some(outcome);
         }
         None
@@ -419,8 +422,8 @@ impl Client {
         let Some(home) = self.home else { return };
         let nodes = self.workload.cluster.nodes().into_iter().filter(|node| *node != home);
         let looks = nodes.map(|node| {
-            let number = self.number + LOOKS * node;
-            let look = self.workload.client(number, Dice::new(self.dice.roll()));
+            let number = self.number + PROBE_CLIENT_STRIDE * node;
+            let look = self.workload.client(number, SeededRng::new(self.dice.roll()));
             look.look(node, key)
         });
         join_all(looks).await;
@@ -429,14 +432,14 @@ impl Client {
     /// Encrypts with all keys concurrently on a node that was partitioned, to expose stale state at the moment it
     /// resumes serving.
     pub async fn visit(&mut self, node: u32) {
-        for _ in 0..VISITS {
+        for _ in 0..PROBE_ROUNDS {
             let looks = (0..self.workload.cluster.plan().keys).map(|key| {
-                let number = self.number + LOOKS * (key + 1);
-                let look = self.workload.client(number, Dice::new(self.dice.roll()));
+                let number = self.number + PROBE_CLIENT_STRIDE * (key + 1);
+                let look = self.workload.client(number, SeededRng::new(self.dice.roll()));
                 look.look(node, key)
             });
             join_all(looks).await;
-            self.think(THINKS_MS).await;
+            self.think(MAX_THINK_MS).await;
         }
     }
 
@@ -470,7 +473,10 @@ impl Client {
                 {
                     self.absurd(format!("node {node} decrypted key {key} to something else"));
                 }
-                Reply::Answer(Answer { version: answer.version, ..Answer::default() })
+                Reply::Answer(ObservedResponse {
+                    version: answer.version,
+                    ..ObservedResponse::default()
+                })
             }
             other => without_answer(other),
         };
@@ -482,7 +488,7 @@ impl Client {
         let kept = self.workload.ciphertexts.lock().unwrap()[key as usize].clone();
         if let Some(last) = (kept.len() as u64).checked_sub(1) {
             let version = kept[self.dice.below(last + 1) as usize].version;
-            let on = self.dice.chance(SWITCHES_ON);
+            let on = self.dice.chance(ENABLE_VERSION_PERCENT);
             self.mutate(Action::Switch(key, version, on)).await;
         }
     }
@@ -502,7 +508,7 @@ impl Client {
         node: u32,
         invoked: Micros,
         action: Action,
-        reply: Told,
+        reply: HistoryReply,
     ) -> Option<Outcome> {
         let outcome = match reply {
             Reply::NotReached => {
@@ -513,7 +519,7 @@ impl Client {
             Reply::Refused(reason) => Outcome::Refused(reason),
             Reply::Unknown => Outcome::Unknown,
         };
-        self.put_down(node, invoked, None, 1, action, outcome.clone());
+        self.record_operation(node, invoked, None, 1, action, outcome.clone());
         Some(outcome)
     }
 }

@@ -5,31 +5,34 @@ use std::io;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use conclave_core::audit::{AuditFiles, AuditRecord};
+use conclave_core::audit::{AuditFileProgress, AuditRecord};
 use conclave_core::journal::files::AuditStore;
-use conclave_core::journal::search::{Found, Newest, Portion, Reading, Search};
+use conclave_core::journal::search::{
+    AuditReadPage, AuditReadRequest, AuditSearchQuery, AuditSearchResult, RecordCollector,
+};
 use conclave_core::seams::Clock;
 
-use crate::changes::ChangeFiles;
+use crate::changes::ControlAuditFiles;
 use crate::error::OpenError;
 use crate::fatal::FatalHook;
 use crate::journal::{
-    AUDIT_DIRECTORY, Anchors, Broken, Folder, JournalConfig, Journals, verify_in,
+    AUDIT_DIRECTORY, Anchors, AuditFileSource, AuditJournals, AuditVerifyError, JournalConfig,
+    verify_in,
 };
 use crate::seams::{Disk, OpenMode};
 
 /// The files of both audit logs: the control-plane log (changes) and the data-plane log (key uses).
 #[derive(Clone)]
-pub struct AllAuditFiles {
+pub struct AuditLogFiles {
     /// The data directory that holds the files.
     pub disk: Arc<dyn Disk>,
     /// The control-plane audit log.
-    pub changes: Arc<ChangeFiles>,
+    pub changes: Arc<ControlAuditFiles>,
     /// The data-plane audit log, one journal per worker.
-    pub uses: Arc<Journals>,
+    pub uses: Arc<AuditJournals>,
 }
 
-impl AllAuditFiles {
+impl AuditLogFiles {
     /// Opens the files of both audit logs.
     ///
     /// # Errors
@@ -39,22 +42,22 @@ impl AllAuditFiles {
         clock: Arc<dyn Clock>,
         config: JournalConfig,
         fatal: FatalHook,
-    ) -> Result<AllAuditFiles, OpenError> {
-        let uses = Journals::open(disk.clone(), clock, config, fatal.clone())?;
-        let changes = ChangeFiles::open(disk.clone(), fatal)
+    ) -> Result<AuditLogFiles, OpenError> {
+        let uses = AuditJournals::open(disk.clone(), clock, config, fatal.clone())?;
+        let changes = ControlAuditFiles::open(disk.clone(), fatal)
             .map_err(OpenError::directory(AUDIT_DIRECTORY, "use it"))?;
-        Ok(AllAuditFiles { disk, changes: Arc::new(changes), uses: Arc::new(uses) })
+        Ok(AuditLogFiles { disk, changes: Arc::new(changes), uses: Arc::new(uses) })
     }
 
     /// Returns the position up to which each audit log is durable.
-    pub fn ends(&self) -> AuditFiles {
-        AuditFiles { changes: self.changes.next(), journals: self.uses.ends() }
+    pub fn ends(&self) -> AuditFileProgress {
+        AuditFileProgress { changes: self.changes.next(), journals: self.uses.ends() }
     }
 }
 
 /// The expected length of an audit file, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Length {
+pub(crate) enum ExpectedFileLength {
     /// The file is still being appended to, so it may be longer.
     AtLeast(u64),
     /// The file is closed, so its length must not change.
@@ -63,29 +66,29 @@ pub(crate) enum Length {
 
 /// Scrub progress: for each file, the length and hash of the prefix that was last read, and the last file read.
 #[derive(Debug, Default)]
-pub struct Seen {
+pub struct AuditScrubState {
     hashes: BTreeMap<String, (u64, blake3::Hash)>,
     last: String,
 }
 
 /// Bytes hashed per scrub pass: little enough to add no load, yet enough to cover all files of a small cluster.
-const LOOKED_AT: u64 = 64 * 1024 * 1024;
+const SCRUB_BYTES_PER_PASS: u64 = 64 * 1024 * 1024;
 /// Read buffer size. Reading whole files would leave an idle node holding on to that much memory.
-const READ_AT_ONCE: usize = 64 * 1024;
+const SCRUB_BUFFER_BYTES: usize = 64 * 1024;
 
-impl AllAuditFiles {
+impl AuditLogFiles {
     /// Verifies all files as `audit verify` does, because they may have been modified while the node was down.
     ///
     /// # Errors
     /// The first break in a hash chain.
-    pub fn verify(&self) -> Result<(), Broken> {
+    pub fn verify(&self) -> Result<(), AuditVerifyError> {
         let read = |name: &str| {
             let file = self.disk.open(&format!("{AUDIT_DIRECTORY}/{name}"), OpenMode::Existing)?;
             let mut bytes = vec![0; usize::try_from(file.len()?).map_err(io::Error::other)?];
             file.read(0, &mut bytes)?;
             Ok(bytes)
         };
-        let folder = Folder { names: self.disk.list(AUDIT_DIRECTORY)?, read: &read };
+        let folder = AuditFileSource { names: self.disk.list(AUDIT_DIRECTORY)?, read: &read };
         verify_in(&folder, &Anchors::new()).map(drop)
     }
 
@@ -94,7 +97,7 @@ impl AllAuditFiles {
     ///
     /// # Errors
     /// Any I/O error.
-    pub fn look(&self, seen: &mut Seen) -> io::Result<Vec<String>> {
+    pub fn look(&self, seen: &mut AuditScrubState) -> io::Result<Vec<String>> {
         let (all, mut wrong) = (self.lengths(), Vec::new());
         seen.hashes.retain(|name, _| all.contains_key(name));
         for (name, expected) in &all {
@@ -104,8 +107,8 @@ impl AllAuditFiles {
                 Err(error) => return Err(error),
             };
             let is_as_before = match expected {
-                Length::AtLeast(least) => length.is_some_and(|length| length >= *least),
-                Length::Exactly(bytes) => length == Some(*bytes),
+                ExpectedFileLength::AtLeast(least) => length.is_some_and(|length| length >= *least),
+                ExpectedFileLength::Exactly(bytes) => length == Some(*bytes),
             };
             if !is_as_before {
                 wrong.push(name.clone());
@@ -114,13 +117,14 @@ impl AllAuditFiles {
         let (mut bytes, mut turn) = (0, Vec::new());
         let after = all.range::<str, _>((Bound::Excluded(&seen.last[..]), Bound::Unbounded));
         for (name, expected) in after.chain(&all) {
-            let (Length::AtLeast(length) | Length::Exactly(length)) = expected;
-            if turn.contains(name) || bytes > 0 && bytes + length > LOOKED_AT {
+            let (ExpectedFileLength::AtLeast(length) | ExpectedFileLength::Exactly(length)) =
+                expected;
+            if turn.contains(name) || bytes > 0 && bytes + length > SCRUB_BYTES_PER_PASS {
                 break;
             }
             bytes += length;
             turn.push(name.clone());
-            if !wrong.contains(name) && !self.is_as_seen(seen, name, *length)? {
+            if !wrong.contains(name) && !self.is_prefix_unchanged(seen, name, *length)? {
                 wrong.push(name.clone());
             }
         }
@@ -137,12 +141,18 @@ impl AllAuditFiles {
     }
 
     /// Returns whether the previously hashed prefix of the file is unchanged, and records the file's current hash.
-    fn is_as_seen(&self, seen: &mut Seen, name: &str, length: u64) -> io::Result<bool> {
+    fn is_prefix_unchanged(
+        &self,
+        seen: &mut AuditScrubState,
+        name: &str,
+        length: u64,
+    ) -> io::Result<bool> {
         let Ok(file) = self.disk.open(name, OpenMode::Existing) else { return Ok(true) };
-        let (mut hasher, mut buffer, mut at) = (blake3::Hasher::new(), vec![0; READ_AT_ONCE], 0);
+        let (mut hasher, mut buffer, mut at) =
+            (blake3::Hasher::new(), vec![0; SCRUB_BUFFER_BYTES], 0);
         let mut hash_to = |end: u64| -> io::Result<blake3::Hash> {
             while at < end {
-                let part = &mut buffer[..(end - at).min(READ_AT_ONCE as u64) as usize];
+                let part = &mut buffer[..(end - at).min(SCRUB_BUFFER_BYTES as u64) as usize];
                 file.read(at, part)?;
                 hasher.update(part);
                 at += part.len() as u64;
@@ -157,22 +167,22 @@ impl AllAuditFiles {
         Ok(is_as_seen)
     }
 
-    fn lengths(&self) -> BTreeMap<String, Length> {
+    fn lengths(&self) -> BTreeMap<String, ExpectedFileLength> {
         self.changes.lengths().into_iter().chain(self.uses.lengths()).collect()
     }
 }
 
-impl AuditStore for AllAuditFiles {
-    fn uses(&self, search: &Search) -> io::Result<Found> {
+impl AuditStore for AuditLogFiles {
+    fn uses(&self, search: &AuditSearchQuery) -> io::Result<AuditSearchResult> {
         self.uses.search(search)
     }
 
-    fn read_uses(&self, reading: &Reading) -> io::Result<Portion> {
+    fn read_uses(&self, reading: &AuditReadRequest) -> io::Result<AuditReadPage> {
         self.uses.read_on(reading)
     }
 
-    fn changes(&self, before: u64, search: &Search) -> io::Result<Found> {
-        let mut newest = Newest::of(search);
+    fn changes(&self, before: u64, search: &AuditSearchQuery) -> io::Result<AuditSearchResult> {
+        let mut newest = RecordCollector::of(search);
         self.changes.search(before, search, &mut newest)?;
         Ok(newest.found())
     }

@@ -1,7 +1,7 @@
 //! Per-record checksums for the state file. redb verifies pages only during recovery, so bit rot would otherwise go
 //! undetected on ordinary reads.
 
-use conclave_core::canonical::Gathered;
+use conclave_core::canonical::BufferedHasher;
 
 use crate::limits::{CHECK_BYTES, SHOWN_KEY_BYTES};
 
@@ -10,7 +10,7 @@ const DOMAIN: &[u8] = b"conclave storage record check v1";
 
 /// Computes a record's checksum over its table name, key (both length-prefixed) and value.
 pub(crate) fn record_check(table: &str, key: &[u8], value: &[u8]) -> [u8; CHECK_BYTES] {
-    let mut parts = Gathered::default();
+    let mut parts = BufferedHasher::default();
     parts.add(DOMAIN);
     parts.add(&(table.len() as u64).to_le_bytes()).add(table.as_bytes());
     parts.add(&(key.len() as u64).to_le_bytes()).add(key).add(value);

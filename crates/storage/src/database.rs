@@ -7,8 +7,8 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use crate::error::{Lost, OpenError};
-use crate::paced::{Paced, Patience};
+use crate::error::{DataLossKind, OpenError};
+use crate::paced::{SyncPacedFile, WaitForSpaceFlag};
 use crate::seams::{Disk, OpenMode};
 
 /// Format of the state file, the only one that this release reads and writes.
@@ -19,10 +19,10 @@ const FORMAT_TABLE: TableDefinition<&str, u32> = TableDefinition::new("format");
 
 /// Cache size and sync pacing of a redb database.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Usage {
+pub(crate) struct DatabaseOptions {
     /// Size of the page cache. Half of it holds a transaction's dirty pages.
     pub(crate) cache_bytes: usize,
-    /// Maximum bytes that a transaction writes between two syncs; see [`Paced`].
+    /// Maximum bytes that a transaction writes between two syncs; see [`SyncPacedFile`].
     pub(crate) unsynced_bytes: u64,
 }
 
@@ -35,7 +35,7 @@ pub(crate) fn unfinished(name: &str) -> String {
 pub(crate) fn open_or_create(
     disk: &Arc<dyn Disk>,
     name: &str,
-    usage: Usage,
+    usage: DatabaseOptions,
     fill: impl FnOnce(&WriteTransaction) -> Result<(), redb::Error>,
 ) -> Result<Database, OpenError> {
     discard_unfinished(&**disk, name)?;
@@ -60,15 +60,16 @@ fn discard_unfinished(disk: &dyn Disk, name: &str) -> Result<(), OpenError> {
 pub(crate) fn create_unfinished(
     disk: &Arc<dyn Disk>,
     name: &str,
-    usage: Usage,
+    usage: DatabaseOptions,
     fill: impl FnOnce(&WriteTransaction) -> Result<(), redb::Error>,
-) -> Result<Unfinished, OpenError> {
+) -> Result<StagedDatabase, OpenError> {
     discard_unfinished(&**disk, name)?;
-    let patience = Patience::default();
+    let patience = WaitForSpaceFlag::default();
     let unfinished = unfinished(name);
     let file =
         disk.open(&unfinished, OpenMode::New).map_err(OpenError::file(&unfinished, "create it"))?;
-    let file = Paced::new(file, usage.unsynced_bytes).patient(disk.clone(), patience.clone());
+    let file =
+        SyncPacedFile::new(file, usage.unsynced_bytes).patient(disk.clone(), patience.clone());
     let database =
         builder(usage).create_with_backend(file).map_err(OpenError::database(&unfinished))?;
     let first_commit = || -> Result<(), redb::Error> {
@@ -80,16 +81,16 @@ pub(crate) fn create_unfinished(
         Ok(write.commit()?)
     };
     first_commit().map_err(OpenError::database(&unfinished))?;
-    Ok(Unfinished { database, patience })
+    Ok(StagedDatabase { database, patience })
 }
 
 /// A new database that is still under its temporary file name.
-pub(crate) struct Unfinished {
+pub(crate) struct StagedDatabase {
     pub(crate) database: Database,
-    patience: Patience,
+    patience: WaitForSpaceFlag,
 }
 
-impl Unfinished {
+impl StagedDatabase {
     /// Durably renames the file to `name` and returns the database, which stays open.
     pub(crate) fn finish(self, disk: &dyn Disk, name: &str) -> io::Result<Database> {
         disk.rename(&unfinished(name), name)?;
@@ -99,16 +100,22 @@ impl Unfinished {
     }
 }
 
-fn open_existing(disk: &Arc<dyn Disk>, name: &str, usage: Usage) -> Result<Database, OpenError> {
+fn open_existing(
+    disk: &Arc<dyn Disk>,
+    name: &str,
+    usage: DatabaseOptions,
+) -> Result<Database, OpenError> {
     let file = disk.open(name, OpenMode::Existing).map_err(OpenError::file(name, "open it"))?;
     if file.len().map_err(OpenError::file(name, "read its length"))? == 0 {
         let what = format!("{name}: the file is empty, and this program never leaves it so");
-        return Err(OpenError::Damaged { what, lost: Lost::State });
+        return Err(OpenError::Damaged { what, lost: DataLossKind::State });
     }
-    let patience = Patience::new(true.into());
+    let patience = WaitForSpaceFlag::new(true.into());
     let database = builder(usage)
         .set_check_integrity_on_open(true)
-        .create_with_backend(Paced::new(file, usage.unsynced_bytes).patient(disk.clone(), patience))
+        .create_with_backend(
+            SyncPacedFile::new(file, usage.unsynced_bytes).patient(disk.clone(), patience),
+        )
         .map_err(OpenError::database(name))?;
     let found = format_of(&database).map_err(OpenError::database(name))?;
     if found > FORMAT {
@@ -120,7 +127,7 @@ fn open_existing(disk: &Arc<dyn Disk>, name: &str, usage: Usage) -> Result<Datab
     Ok(database)
 }
 
-fn builder(usage: Usage) -> redb::Builder {
+fn builder(usage: DatabaseOptions) -> redb::Builder {
     let mut builder = Database::builder();
     builder.set_cache_size(usage.cache_bytes);
     builder

@@ -7,7 +7,7 @@ pub const LOST_NODE: &str = "stop the node, delete its data directory, start the
 
 /// The kind of loss behind a fatal error, which determines how the node repairs itself on restart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Lost {
+pub enum DataLossKind {
     /// The state machine's data, which can be fetched again from other members.
     State,
     /// The Raft log and vote, which no peer can restore. The node must rejoin as a new member.
@@ -48,7 +48,7 @@ pub enum OpenError {
         /// Description of the corruption, naming the file and the location in it.
         what: String,
         /// The kind of data lost to the corruption.
-        lost: Lost,
+        lost: DataLossKind,
     },
     /// The file was written by a newer release.
     #[error("{file}: written in format {found}, this release knows format {known}")]
@@ -96,10 +96,12 @@ pub enum OpenError {
 
 impl OpenError {
     /// Returns the kind of data lost, or `None` if the error is not caused by corruption.
-    pub fn lost(&self) -> Option<Lost> {
+    pub fn lost(&self) -> Option<DataLossKind> {
         match self {
             OpenError::Damaged { lost, .. } => Some(*lost),
-            OpenError::Database { source: redb::Error::Corrupted(_), .. } => Some(Lost::State),
+            OpenError::Database { source: redb::Error::Corrupted(_), .. } => {
+                Some(DataLossKind::State)
+            }
             _ => None,
         }
     }

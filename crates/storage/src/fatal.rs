@@ -1,6 +1,6 @@
 //! Fatal storage errors: stops the node when a write cannot be made durable or a record is corrupt.
 
-use crate::error::Lost;
+use crate::error::DataLossKind;
 use parking_lot::Mutex;
 use std::fmt;
 use std::sync::Arc;
@@ -13,16 +13,16 @@ use std::sync::atomic::{AtomicBool, Ordering};
 /// never continues: [`FatalHook::stop`] unwinds if the hook returns. The hook fires once across all clones.
 #[derive(Clone)]
 pub struct FatalHook {
-    inner: Arc<Inner>,
+    inner: Arc<FatalHookState>,
 }
 
 /// Callback that receives the reason for a fatal error and, if data is corrupt, the kind of loss.
-type Hook = dyn Fn(&str, Option<Lost>) + Send + Sync;
+type FatalCallback = dyn Fn(&str, Option<DataLossKind>) + Send + Sync;
 
-struct Inner {
+struct FatalHookState {
     turn: Mutex<()>,
     raised: AtomicBool,
-    hook: Box<Hook>,
+    hook: Box<FatalCallback>,
 }
 
 /// The panic payload with which [`FatalHook::stop`] unwinds if the hook returns.
@@ -34,9 +34,12 @@ pub struct StorageStopped(
 
 impl FatalHook {
     /// Wraps `hook`, which receives the reason and, if data is corrupt, the kind of loss.
-    pub fn new(hook: impl Fn(&str, Option<Lost>) + Send + Sync + 'static) -> FatalHook {
-        let inner =
-            Inner { turn: Mutex::new(()), raised: AtomicBool::new(false), hook: Box::new(hook) };
+    pub fn new(hook: impl Fn(&str, Option<DataLossKind>) + Send + Sync + 'static) -> FatalHook {
+        let inner = FatalHookState {
+            turn: Mutex::new(()),
+            raised: AtomicBool::new(false),
+            hook: Box::new(hook),
+        };
         FatalHook { inner: Arc::new(inner) }
     }
 
@@ -48,11 +51,11 @@ impl FatalHook {
     }
 
     /// Raises the hook because data is corrupt or lost; `lost` tells the hook which kind.
-    pub fn raise_lost(&self, lost: Lost, reason: &str) {
+    pub fn raise_lost(&self, lost: DataLossKind, reason: &str) {
         self.raise_for(reason, Some(lost));
     }
 
-    fn raise_for(&self, reason: &str, lost: Option<Lost>) {
+    fn raise_for(&self, reason: &str, lost: Option<DataLossKind>) {
         let _first = self.inner.turn.lock();
         if !self.inner.raised.swap(true, Ordering::AcqRel) {
             tracing::error!(reason, "the node cannot go on and stops");
@@ -68,7 +71,7 @@ impl FatalHook {
     }
 
     /// Like [`FatalHook::stop`], but also reports which kind of data is corrupt or lost.
-    pub fn stop_lost(&self, lost: Lost, reason: &str) -> ! {
+    pub fn stop_lost(&self, lost: DataLossKind, reason: &str) -> ! {
         self.raise_lost(lost, reason);
         unwind(reason)
     }

@@ -14,7 +14,7 @@ use crate::error::OpenError;
 use crate::seams::{Disk, OpenMode};
 
 /// Delay before retrying a write that failed because the disk is full.
-const ROOM_PAUSE: Duration = Duration::from_millis(100);
+const DISK_FULL_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Mode of every file.
 const FILE_MODE: u32 = 0o600;
@@ -68,7 +68,7 @@ impl Disk for FsDisk {
             .mode(FILE_MODE)
             .open(self.path(name))?;
         let backend = FileBackend::new(file);
-        Ok(Box::new(Counted(backend)))
+        Ok(Box::new(SyncCountingFile(backend)))
     }
 
     fn exists(&self, name: &str) -> io::Result<bool> {
@@ -105,8 +105,8 @@ impl Disk for FsDisk {
     }
 
     #[allow(clippy::disallowed_methods)] // Nobody tells when there is room again.
-    fn waits_for_room(&self) -> bool {
-        std::thread::sleep(ROOM_PAUSE);
+    fn wait_for_space(&self) -> bool {
+        std::thread::sleep(DISK_FULL_RETRY_DELAY);
         true
     }
 
@@ -136,9 +136,9 @@ static SYNCS: AtomicU64 = AtomicU64::new(0);
 
 /// A file whose syncs are counted.
 #[derive(Debug)]
-struct Counted(FileBackend);
+struct SyncCountingFile(FileBackend);
 
-impl StorageBackend for Counted {
+impl StorageBackend for SyncCountingFile {
     fn len(&self) -> Result<u64, BackendError> {
         self.0.len()
     }

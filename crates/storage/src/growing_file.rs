@@ -8,37 +8,37 @@ use redb::StorageBackend;
 use crate::seams::{Disk, OpenMode};
 
 /// Maximum number of bytes searched for a newline at the start or end of a file.
-const LONGEST_LINE: u64 = 4_096;
+const MAX_LINE_BYTES: u64 = 4_096;
 
 /// An append-only file. Clones share the handle but track the length separately, so only one clone may write.
 #[derive(Clone)]
-pub struct GrowingFile {
+pub struct AppendOnlyFile {
     name: String,
     file: Arc<dyn StorageBackend>,
     length: u64,
 }
 
-impl GrowingFile {
+impl AppendOnlyFile {
     /// Opens a line-oriented file, or returns `None` if it does not exist. An incomplete last line is truncated.
     ///
     /// # Errors
     /// Any I/O error.
-    pub fn open(disk: &dyn Disk, name: &str) -> io::Result<Option<GrowingFile>> {
+    pub fn open(disk: &dyn Disk, name: &str) -> io::Result<Option<AppendOnlyFile>> {
         let file: Arc<dyn StorageBackend> = match disk.open(name, OpenMode::Existing) {
             Ok(file) => Arc::from(file),
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(error),
         };
         let length = file.len()?;
-        let mut file = GrowingFile { name: name.to_owned(), file, length };
-        let mut end = vec![0; usize::try_from(length.min(LONGEST_LINE)).unwrap_or_default()];
+        let mut file = AppendOnlyFile { name: name.to_owned(), file, length };
+        let mut end = vec![0; usize::try_from(length.min(MAX_LINE_BYTES)).unwrap_or_default()];
         file.file.read(length - end.len() as u64, &mut end)?;
         file.length -= end.iter().rev().take_while(|byte| **byte != b'\n').count() as u64;
         file.file.set_len(file.length)?;
         Ok(Some(file))
     }
 
-    /// Creates a temporary file, holding `start`, that will replace `name`; see [`GrowingFile::put_in_place`].
+    /// Creates a temporary file, holding `start`, that will replace `name`; see [`AppendOnlyFile::put_in_place`].
     ///
     /// # Errors
     /// Any I/O error.
@@ -46,14 +46,14 @@ impl GrowingFile {
         disk: &dyn Disk,
         name: &str,
         start: impl AsRef<[u8]>,
-    ) -> io::Result<GrowingFile> {
+    ) -> io::Result<AppendOnlyFile> {
         let new = unfinished(name);
         match disk.remove(&new) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             _ => {}
         }
         let file = Arc::from(disk.open(&new, OpenMode::New)?);
-        let mut file = GrowingFile { name: name.to_owned(), file, length: 0 };
+        let mut file = AppendOnlyFile { name: name.to_owned(), file, length: 0 };
         file.append(start)?;
         Ok(file)
     }
@@ -99,7 +99,7 @@ impl GrowingFile {
     /// # Errors
     /// Any I/O error.
     pub fn ends(&self, tail_bytes: u64) -> io::Result<(String, String)> {
-        let start = self.read(0, self.length.min(LONGEST_LINE))?;
+        let start = self.read(0, self.length.min(MAX_LINE_BYTES))?;
         Ok((start.lines().next().unwrap_or_default().to_owned(), self.tail(tail_bytes)?))
     }
 
@@ -128,13 +128,13 @@ mod tests {
     fn lines_are_added_and_one_that_was_cut_off_goes() {
         let directory = tempfile::tempdir().unwrap();
         let disk = FsDisk::open(directory.path().join("data")).unwrap();
-        assert!(GrowingFile::open(&disk, "lines").unwrap().is_none());
-        let mut file = GrowingFile::replace(&disk, "lines", "first\n").unwrap();
+        assert!(AppendOnlyFile::open(&disk, "lines").unwrap().is_none());
+        let mut file = AppendOnlyFile::replace(&disk, "lines", "first\n").unwrap();
         file.append("second\n").unwrap();
         file.put_in_place(&disk).unwrap();
         file.append("thi").unwrap();
         drop(file);
-        let mut file = GrowingFile::open(&disk, "lines").unwrap().unwrap();
+        let mut file = AppendOnlyFile::open(&disk, "lines").unwrap().unwrap();
         assert_eq!(file.ends(7).unwrap(), ("first".to_owned(), "second\n".to_owned()));
         file.append("third\n").unwrap();
         let text = std::fs::read_to_string(directory.path().join("data/lines")).unwrap();

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use redb::{BackendError, StorageBackend};
 
-use crate::seams::{Disk, patiently, rest};
+use crate::seams::{Disk, rest, retry_while_disk_full};
 
 /// Forwards the lock methods of a [`StorageBackend`] to the wrapped one. Without them redb would not lock the file.
 macro_rules! locks_of {
@@ -60,37 +60,37 @@ pub(crate) use locks_of;
 /// A file that is synced whenever a limited number of bytes are unsynced. A sync of any other file waits for I/O that
 /// was submitted earlier, so flushing thousands of pages at once would stall the Raft log until all of them are
 /// written.
-pub(crate) struct Paced {
+pub(crate) struct SyncPacedFile {
     /// If present and its flag is set, writes wait for free space instead of failing on a full disk.
-    patient: Option<(Arc<dyn Disk>, Patience)>,
+    patient: Option<(Arc<dyn Disk>, WaitForSpaceFlag)>,
     file: Box<dyn StorageBackend>,
     unsynced: AtomicU64,
     at_most: u64,
 }
 
-impl Paced {
+impl SyncPacedFile {
     /// Wraps `file` so that it is synced as soon as `at_most` bytes are unsynced.
-    pub(crate) fn new(file: Box<dyn StorageBackend>, at_most: u64) -> Paced {
-        Paced { patient: None, file, unsynced: AtomicU64::new(0), at_most }
+    pub(crate) fn new(file: Box<dyn StorageBackend>, at_most: u64) -> SyncPacedFile {
+        SyncPacedFile { patient: None, file, unsynced: AtomicU64::new(0), at_most }
     }
 
     /// Makes writes wait for free space on a full disk once the `patience` flag is set.
-    pub(crate) fn patient(self, disk: Arc<dyn Disk>, patience: Patience) -> Paced {
-        Paced { patient: Some((disk, patience)), ..self }
+    pub(crate) fn patient(self, disk: Arc<dyn Disk>, patience: WaitForSpaceFlag) -> SyncPacedFile {
+        SyncPacedFile { patient: Some((disk, patience)), ..self }
     }
 }
 
 /// Whether writes wait for free space on a full disk. Writes to a file still being built fail instead, because that
 /// file may occupy the space that other writers are waiting for.
-pub(crate) type Patience = Arc<AtomicBool>;
+pub(crate) type WaitForSpaceFlag = Arc<AtomicBool>;
 
-impl fmt::Debug for Paced {
+impl fmt::Debug for SyncPacedFile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Paced").field("unsynced", &self.unsynced).finish_non_exhaustive()
     }
 }
 
-impl StorageBackend for Paced {
+impl StorageBackend for SyncPacedFile {
     fn len(&self) -> Result<u64, BackendError> {
         self.file.len()
     }
@@ -112,7 +112,7 @@ impl StorageBackend for Paced {
         let write = || self.file.write(offset, data);
         match &self.patient {
             Some((disk, patience)) if patience.load(Ordering::Relaxed) => {
-                patiently(&**disk, write)?
+                retry_while_disk_full(&**disk, write)?
             }
             _ => write()?,
         }
@@ -138,15 +138,15 @@ mod tests {
 
     /// The current and the peak number of unsynced bytes.
     #[derive(Debug, Default)]
-    struct Waiting {
+    struct UnsyncedByteCounts {
         now: AtomicU64,
         most: AtomicU64,
     }
 
     #[derive(Debug)]
-    struct Watched(Arc<Waiting>);
+    struct UnsyncedTrackingFile(Arc<UnsyncedByteCounts>);
 
-    impl StorageBackend for Watched {
+    impl StorageBackend for UnsyncedTrackingFile {
         fn len(&self) -> Result<u64, BackendError> {
             Ok(0)
         }
@@ -170,8 +170,8 @@ mod tests {
 
     #[test]
     fn never_much_waits_for_a_sync() {
-        let waiting = Arc::new(Waiting::default());
-        let file = Paced::new(Box::new(Watched(waiting.clone())), 8 * 4096);
+        let waiting = Arc::new(UnsyncedByteCounts::default());
+        let file = SyncPacedFile::new(Box::new(UnsyncedTrackingFile(waiting.clone())), 8 * 4096);
         let page = [0; 4096];
         for number in 0..32 {
             file.write(number * 4096, &page).unwrap();

@@ -26,7 +26,7 @@ pub struct ReadOnlyDatabase {
 
 /// The type of the keys of a table.
 #[derive(Clone, Copy, Debug)]
-pub enum KeyType {
+pub enum TableKeyType {
     /// Byte strings.
     Bytes,
     /// Strings, visited as UTF-8.
@@ -36,7 +36,7 @@ pub enum KeyType {
 }
 
 /// Callback that receives each record's key and stored bytes.
-pub type Visitor<'a> = &'a mut dyn FnMut(&[u8], &[u8]) -> io::Result<()>;
+pub type RecordVisitor<'a> = &'a mut dyn FnMut(&[u8], &[u8]) -> io::Result<()>;
 
 impl ReadOnlyDatabase {
     /// Opens the file. Crash recovery happens in memory.
@@ -44,10 +44,10 @@ impl ReadOnlyDatabase {
     /// # Errors
     /// The file cannot be opened, or is damaged ([`io::ErrorKind::InvalidData`]).
     pub fn open(path: &Path) -> io::Result<ReadOnlyDatabase> {
-        let database = recover(CopyOnWrite::open(path)?)?;
+        let database = recover(CopyOnWriteFile::open(path)?)?;
         // When a one-phase commit fails verification, redb silently falls back to the commit before it. When a two-phase
         // commit does, redb fails. So opening the file again with that flag set tells whether it has fallen back.
-        let (file, mut flags) = (CopyOnWrite::open(path)?, [0]);
+        let (file, mut flags) = (CopyOnWriteFile::open(path)?, [0]);
         file.read(FLAGS_OFFSET, &mut flags)?;
         file.write(FLAGS_OFFSET, &[flags[0] | TWO_PHASE])?;
         let has_incomplete_commit = flags[0] & TWO_PHASE == 0 && recover(file).is_err();
@@ -71,7 +71,12 @@ impl ReadOnlyDatabase {
     ///
     /// # Errors
     /// The table is missing or damaged, or the visitor fails.
-    pub fn scan(&self, table: &str, keys: KeyType, visit: Visitor<'_>) -> io::Result<()> {
+    pub fn scan(
+        &self,
+        table: &str,
+        keys: TableKeyType,
+        visit: RecordVisitor<'_>,
+    ) -> io::Result<()> {
         let read = self.database.begin_read().map_err(invalid)?;
         macro_rules! scan {
             ($key:ty, $bytes:expr) => {{
@@ -84,9 +89,9 @@ impl ReadOnlyDatabase {
             }};
         }
         match keys {
-            KeyType::Bytes => scan!(&[u8], std::convert::identity),
-            KeyType::Text => scan!(&str, str::as_bytes),
-            KeyType::Number => scan!(u64, u64::to_be_bytes),
+            TableKeyType::Bytes => scan!(&[u8], std::convert::identity),
+            TableKeyType::Text => scan!(&str, str::as_bytes),
+            TableKeyType::Number => scan!(u64, u64::to_be_bytes),
         }
         Ok(())
     }
@@ -101,7 +106,7 @@ impl ReadOnlyDatabase {
     }
 }
 
-fn recover(file: CopyOnWrite) -> io::Result<Database> {
+fn recover(file: CopyOnWriteFile) -> io::Result<Database> {
     // redb would take an empty file for a new database.
     if file.len()? == 0 {
         return Err(invalid("the file is empty"));
@@ -117,13 +122,13 @@ fn invalid(error: impl std::fmt::Display) -> io::Error {
 
 /// A file whose changes stay in memory.
 #[derive(Debug)]
-struct CopyOnWrite {
+struct CopyOnWriteFile {
     file: File,
-    changes: Mutex<Changes>,
+    changes: Mutex<InMemoryWrites>,
 }
 
 #[derive(Debug)]
-struct Changes {
+struct InMemoryWrites {
     len: u64,
     /// The shortest that the file has been. Unwritten bytes beyond it are zeros.
     kept_len: u64,
@@ -131,20 +136,20 @@ struct Changes {
     writes: Vec<(u64, Vec<u8>)>,
 }
 
-impl CopyOnWrite {
-    fn open(path: &Path) -> io::Result<CopyOnWrite> {
+impl CopyOnWriteFile {
+    fn open(path: &Path) -> io::Result<CopyOnWriteFile> {
         let file = File::open(path)?;
         let len = file.metadata()?.len();
-        let changes = Mutex::new(Changes { len, kept_len: len, writes: Vec::new() });
-        Ok(CopyOnWrite { file, changes })
+        let changes = Mutex::new(InMemoryWrites { len, kept_len: len, writes: Vec::new() });
+        Ok(CopyOnWriteFile { file, changes })
     }
 
-    fn changes(&self) -> MutexGuard<'_, Changes> {
+    fn changes(&self) -> MutexGuard<'_, InMemoryWrites> {
         self.changes.lock()
     }
 }
 
-impl StorageBackend for CopyOnWrite {
+impl StorageBackend for CopyOnWriteFile {
     fn len(&self) -> Result<u64, BackendError> {
         Ok(self.changes().len)
     }
@@ -199,7 +204,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("file");
         std::fs::write(&path, b"abcdef").unwrap();
-        let file = CopyOnWrite::open(&path).unwrap();
+        let file = CopyOnWriteFile::open(&path).unwrap();
         file.write(1, b"1234").unwrap();
         file.write(2, b"X").unwrap();
         file.set_len(4).unwrap();

@@ -56,7 +56,7 @@ pub trait Disk: Send + Sync + 'static {
 
     /// Called when a write fails on a full disk: waits briefly and returns whether to retry. The simulator does not
     /// wait, since that would stall simulated time; there a full disk stops the node.
-    fn waits_for_room(&self) -> bool {
+    fn wait_for_space(&self) -> bool {
         false
     }
 
@@ -68,14 +68,14 @@ pub trait Disk: Send + Sync + 'static {
 }
 
 /// Runs `act`, retrying while it fails because the disk is full, so that the node recovers by itself once space is freed.
-pub(crate) fn patiently<T, E: Into<io::Error>>(
+pub(crate) fn retry_while_disk_full<T, E: Into<io::Error>>(
     disk: &dyn Disk,
     mut act: impl FnMut() -> Result<T, E>,
 ) -> io::Result<T> {
     let mut is_waiting = false;
     loop {
         match act().map_err(Into::into) {
-            Err(error) if is_full(&error) && disk.waits_for_room() => {
+            Err(error) if is_full(&error) && disk.wait_for_space() => {
                 if !std::mem::replace(&mut is_waiting, true) {
                     tracing::warn!(%error, "a write waits until there is room on the disk");
                 }
@@ -91,7 +91,7 @@ fn is_full(error: &io::Error) -> bool {
 
 /// Scheduling priority of a spawned thread when all cores are busy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Priority {
+pub enum ThreadPriority {
     /// For work that callers wait for.
     Normal,
     /// For work that should yield to normal-priority threads.
@@ -101,7 +101,7 @@ pub enum Priority {
 /// Spawns long-running work such as the log writer: as a thread in production, as a task in the simulator.
 pub trait Spawner: Send + Sync {
     /// Starts `task` under a human-readable name. Fails if the thread cannot be created.
-    fn spawn(&self, name: &str, priority: Priority, task: Task) -> io::Result<()>;
+    fn spawn(&self, name: &str, priority: ThreadPriority, task: Task) -> io::Result<()>;
 }
 
 /// Runs each task on its own OS thread, with a minimal runtime that supports timers but no network I/O, so that a
@@ -110,11 +110,11 @@ pub trait Spawner: Send + Sync {
 pub struct ThreadSpawner;
 
 impl Spawner for ThreadSpawner {
-    fn spawn(&self, name: &str, priority: Priority, task: Task) -> io::Result<()> {
+    fn spawn(&self, name: &str, priority: ThreadPriority, task: Task) -> io::Result<()> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
         let run = move || {
-            if priority == Priority::Background {
-                give_way();
+            if priority == ThreadPriority::Background {
+                lower_thread_priority();
             }
             runtime.block_on(task);
         };
@@ -128,9 +128,9 @@ const BACKGROUND: i32 = 10;
 
 /// A background thread works at least this long, then sleeps for as long as it worked. CPU priority alone does not help
 /// when the disk is the bottleneck, or when all nodes on a machine write their state at once.
-const WORKS_FOR: Duration = Duration::from_millis(2);
+const WORK_SLICE: Duration = Duration::from_millis(2);
 /// Total sleep budget of a background thread. Long work must finish too, as it slows other work while it runs.
-const RESTS_FOR: Duration = Duration::from_millis(500);
+const SLEEP_BUDGET: Duration = Duration::from_millis(500);
 
 thread_local! {
     /// On background threads only: the remaining sleep budget, and when the current stretch of work started.
@@ -151,12 +151,12 @@ pub(crate) fn rest() {
 
 /// Returns how long to sleep after working for `worked`, given the remaining sleep budget `left`.
 fn pause_after(worked: Duration, left: Duration) -> Duration {
-    if worked < WORKS_FOR { Duration::ZERO } else { worked.min(left) }
+    if worked < WORK_SLICE { Duration::ZERO } else { worked.min(left) }
 }
 
 /// Enables throttling for this thread and lowers its priority if permitted. On Linux `nice(2)` is per thread.
-fn give_way() {
-    WORK.set(Some((RESTS_FOR, Instant::now())));
+fn lower_thread_priority() {
+    WORK.set(Some((SLEEP_BUDGET, Instant::now())));
     static REFUSED: Once = Once::new();
     if let Err(error) = rustix::process::nice(BACKGROUND) {
         REFUSED.call_once(|| {
@@ -174,7 +174,7 @@ mod tests {
     use rustix::process::getpriority_process;
 
     /// Spawns a thread with `priority` and returns its nice value from `getpriority(2)`.
-    fn nice_of(priority: Priority) -> i32 {
+    fn nice_of(priority: ThreadPriority) -> i32 {
         let (tell, told) = std::sync::mpsc::channel();
         let task = async move { tell.send(getpriority_process(None).unwrap()).unwrap() };
         ThreadSpawner.spawn("test", priority, Box::pin(task)).unwrap();
@@ -184,8 +184,8 @@ mod tests {
     #[test]
     fn a_thread_in_the_background_is_nicer_than_others() {
         let own = getpriority_process(None).unwrap();
-        assert_eq!(nice_of(Priority::Normal), own);
-        assert_eq!(nice_of(Priority::Background), (own + BACKGROUND).min(19));
+        assert_eq!(nice_of(ThreadPriority::Normal), own);
+        assert_eq!(nice_of(ThreadPriority::Background), (own + BACKGROUND).min(19));
         assert_eq!(getpriority_process(None).unwrap(), own, "others stay as they are");
     }
 
@@ -201,7 +201,8 @@ mod tests {
 
     #[test]
     fn only_threads_in_the_background_rest() {
-        for (priority, left) in [(Priority::Background, Some(RESTS_FOR)), (Priority::Normal, None)]
+        for (priority, left) in
+            [(ThreadPriority::Background, Some(SLEEP_BUDGET)), (ThreadPriority::Normal, None)]
         {
             let (tell, told) = std::sync::mpsc::channel();
             let task = async move { tell.send(WORK.get().map(|(left, _)| left)).unwrap() };

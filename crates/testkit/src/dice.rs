@@ -3,14 +3,14 @@
 /// A stream of pseudo-random numbers (SplitMix64): the same seed gives the same stream on every
 /// machine and in every release.
 #[derive(Clone, Debug)]
-pub struct Dice {
+pub struct SeededRng {
     state: u64,
 }
 
-impl Dice {
+impl SeededRng {
     /// Creates a generator with this seed.
-    pub fn new(seed: u64) -> Dice {
-        Dice { state: seed }
+    pub fn new(seed: u64) -> SeededRng {
+        SeededRng { state: seed }
     }
 
     /// Returns the next pseudo-random number.

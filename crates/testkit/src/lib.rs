@@ -11,7 +11,7 @@ mod spawner;
 pub mod trace;
 
 pub use clock::ManualClock;
-pub use dice::Dice;
+pub use dice::SeededRng;
 pub use disk::{SMALL_LOG, SimDisk};
 pub use fatal::FatalLog;
 pub use spawner::TaskSpawner;

@@ -3,7 +3,7 @@
 use std::io;
 
 use conclave_storage::seams::Task;
-use conclave_storage::{Priority, Spawner};
+use conclave_storage::{Spawner, ThreadPriority};
 
 /// Runs background work as a task on the current tokio runtime instead of on a thread, so that a simulation stays
 /// single-threaded and deterministic.
@@ -11,7 +11,7 @@ use conclave_storage::{Priority, Spawner};
 pub struct TaskSpawner;
 
 impl Spawner for TaskSpawner {
-    fn spawn(&self, _name: &str, _priority: Priority, task: Task) -> io::Result<()> {
+    fn spawn(&self, _name: &str, _priority: ThreadPriority, task: Task) -> io::Result<()> {
         drop(tokio::spawn(task));
         Ok(())
     }

@@ -12,10 +12,10 @@ pub type Micros = u64;
 #[derive(Clone)]
 pub struct Trace {
     start: Instant,
-    inner: Arc<Mutex<Inner>>,
+    inner: Arc<Mutex<TraceState>>,
 }
 
-struct Inner {
+struct TraceState {
     stamped: Micros,
     hasher: blake3::Hasher,
     events: u64,
@@ -26,7 +26,7 @@ struct Inner {
 /// The category of a trace event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
-pub enum Kind {
+pub enum TraceEventKind {
     /// A message was sent, from one node to another.
     Message = 1,
     /// A disk was modified. The subject is the node and the file number.
@@ -42,7 +42,7 @@ pub enum Kind {
 impl Trace {
     /// Creates a trace that starts at the current simulated time. `with_lines` keeps the lines of [`Trace::tell`].
     pub fn new(with_lines: bool) -> Trace {
-        let inner = Inner {
+        let inner = TraceState {
             stamped: 0,
             hasher: blake3::Hasher::new(),
             events: 0,
@@ -72,7 +72,7 @@ impl Trace {
     }
 
     /// Adds an event and the current time to the trace hash.
-    pub fn note(&self, kind: Kind, subject: (u32, u32), detail: &[u8]) {
+    pub fn note(&self, kind: TraceEventKind, subject: (u32, u32), detail: &[u8]) {
         let now = self.now();
         let mut inner = self.inner();
         if inner.has_ended {
@@ -122,7 +122,7 @@ impl Trace {
         self.inner().lines.clone().unwrap_or_default()
     }
 
-    fn inner(&self) -> MutexGuard<'_, Inner> {
+    fn inner(&self) -> MutexGuard<'_, TraceState> {
         self.inner.lock().unwrap()
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::Cluster;
-use crate::cli::Output;
+use crate::cli::CliOutput;
 use crate::failure::{Result, ensure};
 
 /// Number of unseal shares generated for a test cluster.
@@ -15,7 +15,7 @@ pub const SHARES: u32 = 5;
 pub const THRESHOLD: u32 = 3;
 
 /// Time allowed for a node to unseal after the last share is submitted.
-const OPENS_WITHIN: Duration = Duration::from_secs(30);
+const UNSEAL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time allowed for freshly started nodes to accept `operator init`.
 const INIT_WITHIN: Duration = Duration::from_secs(30);
 
@@ -90,7 +90,7 @@ impl Cluster {
     /// Waits until these members report that they are unsealed.
     pub fn wait_unsealed(&self, ids: &[u32]) -> Result<()> {
         for id in ids {
-            self.wait(OPENS_WITHIN, &format!("node {id} unsealed"), || {
+            self.wait(UNSEAL_TIMEOUT, &format!("node {id} unsealed"), || {
                 match self.is_sealed(*id) {
                     Ok(false) => Ok(()),
                     Ok(true) => Err("sealed".to_owned()),
@@ -107,7 +107,7 @@ impl Cluster {
         line: &str,
         folder: &str,
         indexes: impl IntoIterator<Item = u32>,
-    ) -> Result<Output> {
+    ) -> Result<CliOutput> {
         let files: String = indexes
             .into_iter()
             .map(|at| format!(" --share-file {folder}/share-{at}.txt"))
@@ -130,9 +130,13 @@ impl Cluster {
 
     /// Waits until a rekey or wrapping-key rotation has completed, and returns the `seal` status object.
     pub fn wait_renewed(&self) -> Result<Value> {
-        self.wait(OPENS_WITHIN, "the end of the renewal", || match self.cli().json(&["status"]) {
-            Ok(status) if !status["seal"]["renewal"].is_null() => Err(status["seal"].to_string()),
-            done => Ok(done.map(|mut status| status["seal"].take())),
+        self.wait(UNSEAL_TIMEOUT, "the end of the renewal", || {
+            match self.cli().json(&["status"]) {
+                Ok(status) if !status["seal"]["renewal"].is_null() => {
+                    Err(status["seal"].to_string())
+                }
+                done => Ok(done.map(|mut status| status["seal"].take())),
+            }
         })?
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::Cluster;
-use crate::cli::Cli;
+use crate::cli::CliRunner;
 use crate::failure::Result;
 
 /// Time allowed for a node to start, catch up and become a voter, with a debug build on a busy machine.
@@ -15,16 +15,16 @@ const CHANGES_WITHIN: Duration = Duration::from_secs(60);
 
 impl Cluster {
     /// Writes a 300-day token for principal `of` to `file`, long enough to survive the tests' clock shifts.
-    pub fn lasting_token(&self, of: &str, file: &Path) -> Result<()> {
+    pub fn create_long_lived_token(&self, of: &str, file: &Path) -> Result<()> {
         let out = file.to_string_lossy().into_owned();
         let create = ["token", "create", of, "--ttl", "300d", "--token-out", &out];
         self.cli().ok(&create).map(|_| ())
     }
 
     /// Replaces the administrator's token with a 300-day token that survives the tests' clock shifts.
-    pub fn outlast(&self) -> Result<()> {
+    pub fn use_long_lived_admin_token(&self) -> Result<()> {
         let (shown, lasting) = (self.token_file(), self.dir().join("lasting.token"));
-        self.lasting_token("admin", &lasting)?;
+        self.create_long_lived_token("admin", &lasting)?;
         Ok(fs::rename(lasting, shown)?)
     }
 
@@ -34,12 +34,12 @@ impl Cluster {
         admin.ok(&["principal", "create", "olga"])?;
         admin.ok(&["role", "bind", "Operator", "--principal", "olga"])?;
         let token = self.dir().join("olga.token");
-        self.lasting_token("olga", &token)?;
+        self.create_long_lived_token("olga", &token)?;
         Ok(token)
     }
 
     /// Invites a new node and configures it to join via node `through`. Returns its id without starting it.
-    pub fn invite_next(&mut self, operator: &Cli, through: u32) -> Result<u32> {
+    pub fn invite_next(&mut self, operator: &CliRunner, through: u32) -> Result<u32> {
         let id = self.ids().len() as u32 + 1;
         let token = self.dir().join(format!("join-{id}"));
         let out = token.to_string_lossy().into_owned();
@@ -48,20 +48,20 @@ impl Cluster {
     }
 
     /// The members as the leader lists them.
-    pub fn members(&self, operator: &Cli) -> Result<Vec<Value>> {
+    pub fn members(&self, operator: &CliRunner) -> Result<Vec<Value>> {
         let mut listed = operator.json(&["operator", "members", "list"])?;
         Ok(listed["members"].as_array_mut().map(std::mem::take).unwrap_or_default())
     }
 
     /// Returns the node ids of the voters.
-    pub fn voters(&self, operator: &Cli) -> Result<Vec<u32>> {
+    pub fn voters(&self, operator: &CliRunner) -> Result<Vec<u32>> {
         let members = self.members(operator)?;
         let voters = members.iter().filter(|it| it["role"] == "voter");
         Ok(voters.filter_map(|it| it["id"].as_u64()?.try_into().ok()).collect())
     }
 
     /// Waits until a node has this role and lags by fewer than 100 entries.
-    pub fn wait_member(&self, operator: &Cli, id: u32, role: &str) -> Result<()> {
+    pub fn wait_member(&self, operator: &CliRunner, id: u32, role: &str) -> Result<()> {
         self.wait(CHANGES_WITHIN, &format!("node {id} is a {role}"), || {
             let members = self.members(operator).map_err(|failure| failure.to_string())?;
             let is_near = |it: &Value| it["behind"].as_u64().is_some_and(|behind| behind < 100);
@@ -71,7 +71,7 @@ impl Cluster {
     }
 
     /// Waits until a node is no longer a member.
-    pub fn wait_gone(&self, operator: &Cli, id: u32) -> Result<()> {
+    pub fn wait_gone(&self, operator: &CliRunner, id: u32) -> Result<()> {
         self.wait(CHANGES_WITHIN, &format!("node {id} is gone"), || {
             let members = self.members(operator).map_err(|failure| failure.to_string())?;
             let is_there = members.iter().any(|it| it["id"] == id);
@@ -80,7 +80,7 @@ impl Cluster {
     }
 
     /// Runs `operator members ARGS`, retrying until it reports completion, since the leader may die meanwhile.
-    pub fn change_members(&self, operator: &Cli, args: &[&str]) -> Result<Value> {
+    pub fn change_members(&self, operator: &CliRunner, args: &[&str]) -> Result<Value> {
         let args = [&["operator", "members"], args, &["-o", "json"]].concat();
         self.wait(CHANGES_WITHIN, &args.join(" "), || {
             let out = operator.run(&args).map_err(|failure| failure.to_string())?;

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::need_file;
-use crate::binary::Binary;
+use crate::binary::BinaryUnderTest;
 use crate::failure::{Failure, Result};
 
 /// A wall clock that can be moved while the process runs.
@@ -39,7 +39,7 @@ impl FakeClock {
     }
 
     /// Configures `binary` so that its processes use this clock.
-    pub fn on(&self, binary: Binary) -> Binary {
+    pub fn on(&self, binary: BinaryUnderTest) -> BinaryUnderTest {
         binary
             .with_env("LD_PRELOAD", &self.library)
             .with_env("FAKETIME_TIMESTAMP_FILE", &self.file)

@@ -21,7 +21,7 @@ const CLIENT_HOST: u8 = 100;
 static LABS: AtomicU32 = AtomicU32::new(0);
 
 /// A set of bridged network namespaces for partition tests, removed when this value is dropped.
-pub struct Lab {
+pub struct NamespaceNetwork {
     /// Name prefix of all namespaces in this network.
     stem: String,
     nodes: u32,
@@ -34,12 +34,12 @@ pub fn preflight() -> Result<()> {
     need_program("nft", "nftables")
 }
 
-impl Lab {
+impl NamespaceNetwork {
     /// Creates a namespace for each of `nodes` nodes and one for the clients, and bridges them.
-    pub fn new(nodes: u32) -> Result<Lab> {
+    pub fn new(nodes: u32) -> Result<NamespaceNetwork> {
         preflight()?;
         let number = LABS.fetch_add(1, Ordering::Relaxed);
-        let lab = Lab { stem: format!("cnv{}x{number}", std::process::id()), nodes };
+        let lab = NamespaceNetwork { stem: format!("cnv{}x{number}", std::process::id()), nodes };
         let switch = lab.switch();
         ip(&format!("netns add {switch}"))?;
         ip(&format!("-n {switch} link add br0 type bridge"))?;
@@ -154,7 +154,7 @@ impl Lab {
     }
 }
 
-impl Drop for Lab {
+impl Drop for NamespaceNetwork {
     fn drop(&mut self) {
         let names = (1..=self.nodes).map(|id| self.namespace(id));
         for name in names.chain([self.clients(), self.switch()]) {

@@ -11,32 +11,32 @@ use crate::process::Process;
 use crate::wait::wait_until;
 
 /// A fault to inject into a system call: an error, a kill or a delay.
-pub struct Injection<'a> {
+pub struct SyscallFault<'a> {
     /// Name of the system call, for example `fdatasync`.
     call: &'a str,
     /// The fault, in the syntax of strace's `inject` option.
     how: String,
 }
 
-impl Injection<'_> {
+impl SyscallFault<'_> {
     /// Fails each thread's `when`-th call, counted from when strace attaches, with `error` (such as `EIO`).
-    pub fn error<'a>(call: &'a str, error: &str, when: u32) -> Injection<'a> {
-        Injection { call, how: format!("error={error}:when={when}") }
+    pub fn error<'a>(call: &'a str, error: &str, when: u32) -> SyscallFault<'a> {
+        SyscallFault { call, how: format!("error={error}:when={when}") }
     }
 
     /// The process is killed just before call number `when` of a thread.
-    pub fn kill(call: &str, when: usize) -> Injection<'_> {
-        Injection { call, how: format!("signal=KILL:when={when}") }
+    pub fn kill(call: &str, when: usize) -> SyscallFault<'_> {
+        SyscallFault { call, how: format!("signal=KILL:when={when}") }
     }
 
     /// Delays the start of every call by `micros` microseconds.
-    pub fn delay(call: &str, micros: u32) -> Injection<'_> {
-        Injection { call, how: format!("delay_enter={micros}") }
+    pub fn delay(call: &str, micros: u32) -> SyscallFault<'_> {
+        SyscallFault { call, how: format!("delay_enter={micros}") }
     }
 }
 
 /// strace attached to one process. Dropping it detaches.
-pub struct Tracer {
+pub struct StraceInjector {
     process: Process,
     record: PathBuf,
 }
@@ -46,25 +46,25 @@ pub fn preflight() -> Result<()> {
     need_program("strace", "strace")
 }
 
-impl Tracer {
+impl StraceInjector {
     /// Attaches strace to all threads of a process, and returns once it is attached.
-    pub fn attach(pid: u32, injection: &Injection<'_>, dir: &Path) -> Result<Tracer> {
-        Tracer::start(pid, &["-f"], injection, dir)
+    pub fn attach(pid: u32, injection: &SyscallFault<'_>, dir: &Path) -> Result<StraceInjector> {
+        StraceInjector::start(pid, &["-f"], injection, dir)
     }
 
     /// Attaches strace only to the process's thread called `name`.
     pub fn attach_thread(
         pid: u32,
         name: &str,
-        injection: &Injection<'_>,
+        injection: &SyscallFault<'_>,
         dir: &Path,
-    ) -> Result<Tracer> {
+    ) -> Result<StraceInjector> {
         let is_it = |task: &fs::DirEntry| {
             fs::read_to_string(task.path().join("comm")).is_ok_and(|it| it.trim() == name)
         };
         let task = fs::read_dir(format!("/proc/{pid}/task"))?.flatten().find(is_it);
         let id = task.and_then(|task| task.file_name().to_str()?.parse().ok());
-        Tracer::start(
+        StraceInjector::start(
             id.ok_or_else(|| Failure::harness(format!("no thread {name}")))?,
             &[],
             injection,
@@ -77,10 +77,15 @@ impl Tracer {
         Ok(fs::read_to_string(&self.record)?.matches(&format!(" {call}(")).count())
     }
 
-    fn start(pid: u32, flags: &[&str], injection: &Injection<'_>, dir: &Path) -> Result<Tracer> {
+    fn start(
+        pid: u32,
+        flags: &[&str],
+        injection: &SyscallFault<'_>,
+        dir: &Path,
+    ) -> Result<StraceInjector> {
         preflight()?;
         let record = dir.join("strace.out");
-        let Injection { call, how } = injection;
+        let SyscallFault { call, how } = injection;
         let mut command = Command::new("strace");
         command
             .args(flags)
@@ -90,7 +95,7 @@ impl Tracer {
             .args(["-e", &format!("inject={call}:{how}")]);
         let (out, err) = (dir.join("strace.stdout"), dir.join("strace.stderr"));
         let process = Process::spawn("strace", command, &out, &err)?;
-        let tracer = Tracer { process, record };
+        let tracer = StraceInjector { process, record };
         tracer.wait_attached(pid)?;
         Ok(tracer)
     }

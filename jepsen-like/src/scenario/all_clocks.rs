@@ -7,8 +7,8 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::fake_time::all_are;
-use super::{Context, Report};
-use crate::cli::Cli;
+use super::{ScenarioContext, ScenarioReport};
+use crate::cli::CliRunner;
 use crate::cluster::{Cluster, directory};
 use crate::failure::{Result, ensure};
 use crate::faults::faketime::FakeClock;
@@ -25,7 +25,7 @@ const KEYS: usize = 30;
 const NEW_BOOT: &str = "mount --bind \"$0\" /proc/sys/kernel/random/boot_id && exec \"$@\"";
 
 /// Runs the scenario.
-pub fn run(context: &Context) -> Result<Report> {
+pub fn run(context: &ScenarioContext) -> Result<ScenarioReport> {
     need_root("letting a machine sleep")?;
     let dir = directory()?;
     let clock = FakeClock::new(dir.path())?;
@@ -36,15 +36,15 @@ pub fn run(context: &Context) -> Result<Report> {
     all(&mut cluster, &clock).map_err(|failure| cluster.with_logs(failure))
 }
 
-fn all(cluster: &mut Cluster, clock: &FakeClock) -> Result<Report> {
+fn all(cluster: &mut Cluster, clock: &FakeClock) -> Result<ScenarioReport> {
     cluster.init()?;
     cluster.unseal_all()?;
     let (admin, bob) = (cluster.cli(), cluster.dir().join("bob.token"));
     admin.ok(&["principal", "create", "bob"])?;
     admin.ok(&["role", "bind", "Manager", "--principal", "bob"])?;
-    cluster.lasting_token("bob", &bob)?;
+    cluster.create_long_lived_token("bob", &bob)?;
     let bob = cluster.cli().token(&bob);
-    cluster.outlast()?;
+    cluster.use_long_lived_admin_token()?;
     let due = deleted(&admin, "due", KEYS)?;
     let cancelled = deleted(&admin, "cancelled", 1)?.remove(0);
 
@@ -93,14 +93,14 @@ fn all(cluster: &mut Cluster, clock: &FakeClock) -> Result<Report> {
     held(cluster, &admin, false)?;
     let settled = admin.json(&["status"])?;
     cluster.digests_agree(&cluster.ids())?;
-    let mut report = Report::default();
+    let mut report = ScenarioReport::default();
     report.count("destroyed", (due.len() + asleep.len() + off.len()) as u64);
     report.count("term", settled["cluster"]["term"].as_u64().unwrap_or(0));
     Ok(report)
 }
 
 /// Creates `count` keys, schedules their deletion, and returns their aliases.
-fn deleted(admin: &Cli, name: &str, count: usize) -> Result<Vec<String>> {
+fn deleted(admin: &CliRunner, name: &str, count: usize) -> Result<Vec<String>> {
     let keys: Vec<String> = (0..count).map(|number| format!("{name}-{number}")).collect();
     for key in &keys {
         admin.ok(&["key", "create", key])?;
@@ -110,7 +110,7 @@ fn deleted(admin: &Cli, name: &str, count: usize) -> Result<Vec<String>> {
 }
 
 /// Waits until the status and the `time_held` alarm show an unconfirmed clock jump, or none if not `expected`.
-fn held(cluster: &Cluster, admin: &Cli, expected: bool) -> Result<()> {
+fn held(cluster: &Cluster, admin: &CliRunner, expected: bool) -> Result<()> {
     cluster.wait(NOTICED_WITHIN, &format!("a held jump: {expected}"), || {
         let status = admin.json(&["status"]).map_err(|failure| failure.to_string())?;
         let cluster = &status["cluster"];
@@ -126,7 +126,7 @@ fn held(cluster: &Cluster, admin: &Cli, expected: bool) -> Result<()> {
 fn all_start(
     cluster: &mut Cluster,
     clock: &FakeClock,
-    binary: &crate::binary::Binary,
+    binary: &crate::binary::BinaryUnderTest,
     offset: &str,
 ) -> Result<()> {
     cluster.kill_all()?;
@@ -139,7 +139,7 @@ fn all_start(
 }
 
 /// Waits until all keys are destroyed, and checks that each key's history records the destruction exactly once.
-fn destroyed_once(cluster: &Cluster, admin: &Cli, keys: &[String]) -> Result<()> {
+fn destroyed_once(cluster: &Cluster, admin: &CliRunner, keys: &[String]) -> Result<()> {
     cluster.wait(DONE_WITHIN, "the end of keys that are due", || {
         all_are("Destroyed", admin, &keys.iter().collect::<Vec<_>>()).map_err(|it| it.to_string())
     })?;

@@ -16,10 +16,10 @@ use rand::RngExt;
 use rand::rngs::StdRng;
 use uuid::Uuid;
 
-use super::{Context, Report};
+use super::{ScenarioContext, ScenarioReport};
 use crate::cluster::Cluster;
 use crate::failure::{Failure, Result, ensure, require};
-use crate::issuer::Issuer;
+use crate::issuer::MockJwtIssuer;
 use crate::scale::generator;
 use crate::workload::block_on;
 
@@ -28,18 +28,18 @@ const CALLERS: [u64; 2] = [4, 50];
 /// Number of keys that the attacker tries to destroy.
 const TARGETS: u32 = 8;
 /// Timeout for operations that must complete even though leaders are being killed.
-const PATIENCE: Duration = Duration::from_secs(60);
+const OPERATION_TIMEOUT: Duration = Duration::from_secs(60);
 /// Backoff after a call that failed because the cluster was unavailable.
 const PAUSE: Duration = Duration::from_millis(10);
 
 /// Runs the scenario.
-pub fn run(context: &Context) -> Result<Report> {
+pub fn run(context: &ScenarioContext) -> Result<ScenarioReport> {
     let mut cluster = Cluster::unsealed(&context.binary)?;
     all(context, &mut cluster).map_err(|failure| cluster.with_logs(failure))
 }
 
-fn all(context: &Context, cluster: &mut Cluster) -> Result<Report> {
-    let issuer = Issuer::start()?;
+fn all(context: &ScenarioContext, cluster: &mut Cluster) -> Result<ScenarioReport> {
+    let issuer = MockJwtIssuer::start()?;
     let shown = prepare(cluster, &issuer)?;
     let (going, tries) = (Arc::new(AtomicBool::new(true)), Arc::new(AtomicU64::new(0)));
     let attack = attack(cluster, &shown, context.seed, &going, &tries)?;
@@ -80,7 +80,7 @@ fn all(context: &Context, cluster: &mut Cluster) -> Result<Report> {
             deleted.len()
         )
     })?;
-    let mut report = Report::default();
+    let mut report = ScenarioReport::default();
     report.count("tries", tries);
     report.count("deleted_by_two", deleted.len() as u64);
     report.count("dead_leaders", deaths);
@@ -102,14 +102,14 @@ fn shows(cluster: &Cluster, file: &str) -> Credential {
 }
 
 /// Creates the users, a dual-delete policy and the target keys. Returns Mallory's tokens, certificates and JWTs.
-fn prepare(cluster: &Cluster, issuer: &Issuer) -> Result<Vec<Credential>> {
+fn prepare(cluster: &Cluster, issuer: &MockJwtIssuer) -> Result<Vec<Credential>> {
     let admin = cluster.cli();
     let uri = format!("conclave://{}/principal/mallory", cluster.name());
     admin.ok(&["principal", "create", "mallory", "--cert-san", &uri])?;
     for name in ["Mallory", "mallory ", "m\u{430}llory"] {
         admin.refused(&["principal", "create", name], 1, "INVALID_ARGUMENT")?;
     }
-    cluster.wait(PATIENCE, "an issuer", || {
+    cluster.wait(OPERATION_TIMEOUT, "an issuer", || {
         let add = ["issuer", "add", "staff", "--url", issuer.url()];
         admin.ok(&add).map(|_| ()).map_err(|failure| failure.to_string())
     })?;
@@ -136,7 +136,7 @@ fn prepare(cluster: &Cluster, issuer: &Issuer) -> Result<Vec<Credential>> {
         drop(token(cluster, name, name)?);
     }
     admin.ok(&["role", "bind", "Manager", "--principal", "mallory"])?;
-    cluster.wait(PATIENCE, "a policy", || {
+    cluster.wait(OPERATION_TIMEOUT, "a policy", || {
         let set = ["policy", "set", "instance:default", "--preset", "dual-delete"];
         admin.ok(&set).map(|_| ()).map_err(|failure| failure.to_string())
     })?;
@@ -150,7 +150,7 @@ fn client(cluster: &Cluster, nodes: &[u32], shown: &Credential) -> Result<Client
     let builder = Client::builder()
         .addrs(nodes.iter().map(|id| cluster.address(*id)))
         .ca_cert(cluster.pki().cert("ca"))
-        .timeout(PATIENCE);
+        .timeout(OPERATION_TIMEOUT);
     shown(builder).build().map_err(|error| Failure::harness(error.to_string()))
 }
 
@@ -270,14 +270,14 @@ async fn delete_together(
     answers.0.or(answers.1).map(|_| ())
 }
 
-/// Retries a call until its outcome is known or `PATIENCE` has elapsed.
+/// Retries a call until its outcome is known or `OPERATION_TIMEOUT` has elapsed.
 async fn repeat<T, A: Future<Output = std::result::Result<T, Error>>>(
     call: impl Fn() -> A,
 ) -> std::result::Result<T, Error> {
     let begun = Instant::now();
     loop {
         match call().await {
-            Err(error) if is_open(&error) && begun.elapsed() < PATIENCE => {
+            Err(error) if is_open(&error) && begun.elapsed() < OPERATION_TIMEOUT => {
                 tokio::time::sleep(PAUSE).await;
             }
             settled => return settled,

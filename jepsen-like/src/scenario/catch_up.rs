@@ -4,14 +4,16 @@
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 
-use conclave_bench::Options;
-use conclave_bench::conclave::{Encrypt, Lifecycle, Wires, create_keys, prepare_key};
-use conclave_bench::load::{Pace, Sample, measure, measure_beside};
-use conclave_bench::plan::Where;
-use conclave_bench::target::Target;
+use conclave_bench::BenchOptions;
+use conclave_bench::conclave::{
+    ClusterConnections, EncryptWorkload, KeyToggleWorkload, create_keys, prepare_key,
+};
+use conclave_bench::load::{LoadPacing, LoadSample, measure, measure_beside};
+use conclave_bench::plan::NodeSelector;
+use conclave_bench::target::TargetCluster;
 use conclave_client::Client;
 
-use super::{Context, Report};
+use super::{ScenarioContext, ScenarioReport};
 use crate::cluster::Cluster;
 use crate::failure::{Failure, Result, ensure};
 use crate::scale::Scale;
@@ -21,9 +23,9 @@ use crate::workload::block_on;
 /// Time allowed for the member to catch up.
 const CATCHES_UP_WITHIN: Duration = Duration::from_secs(120);
 /// During background work, p99 latency may triple or grow by this many microseconds, whichever allows more.
-pub(super) const PATIENCE_US: f64 = 12_000.0;
+pub(super) const P99_ALLOWANCE_US: f64 = 12_000.0;
 /// Number of keys that receive commands, spread evenly over all keys.
-const COMMANDED: usize = 1_000;
+const COMMAND_TARGET_KEYS: usize = 1_000;
 /// Number of concurrent commands used to saturate the cluster.
 const IN_FLIGHT: usize = 64;
 /// Rate of the encrypt calls that measure latency.
@@ -32,7 +34,7 @@ const USES_PER_S: f64 = 200.0;
 const SPAN: Duration = Duration::from_secs(10);
 
 /// Runs the scenario.
-pub fn run(context: &Context) -> Result<Report> {
+pub fn run(context: &ScenarioContext) -> Result<ScenarioReport> {
     let mut cluster = Cluster::unsealed(&context.binary)?;
     let leader = cluster.wait_leader(&cluster.ids())?;
     let away = cluster.others(&[leader])[0];
@@ -45,7 +47,7 @@ pub fn run(context: &Context) -> Result<Report> {
     cluster.unseal_each(&[away])?;
     cluster.digests_agree(&cluster.ids())?;
 
-    let median = |of: fn(&Round) -> f64| {
+    let median = |of: fn(&CatchUpMeasurement) -> f64| {
         let mut values: Vec<f64> = rounds.iter().map(of).collect();
         values.sort_by(f64::total_cmp);
         values[values.len() / 2]
@@ -53,12 +55,12 @@ pub fn run(context: &Context) -> Result<Report> {
     let (calm, beside) = (median(|round| round.calm_us), median(|round| round.beside_us));
     // Check latency only at full scale: a single round on a busy machine is too noisy.
     let is_judged = context.scale == Scale::Full;
-    ensure(!is_judged || beside <= (3.0 * calm).max(calm + PATIENCE_US), || {
+    ensure(!is_judged || beside <= (3.0 * calm).max(calm + P99_ALLOWANCE_US), || {
         format!(
             "99 of 100 uses took {calm} us before, and {beside} us beside a member that catches up"
         )
     })?;
-    let mut report = Report::default();
+    let mut report = ScenarioReport::default();
     report.count("keys", keys);
     report.count("missed", missed);
     report.count("commands_per_s", median(|round| round.rate) as u64);
@@ -69,7 +71,7 @@ pub fn run(context: &Context) -> Result<Report> {
 }
 
 /// Measurements from one round of outage and catch-up.
-struct Round {
+struct CatchUpMeasurement {
     /// Commands per second while the member was catching up.
     rate: f64,
     took: Duration,
@@ -84,13 +86,13 @@ async fn rounds(
     keys: u64,
     missed: u64,
     count: usize,
-) -> Result<Vec<Round>> {
+) -> Result<Vec<CatchUpMeasurement>> {
     let (target, wires) = connect(cluster).await?;
     let ids = create_keys(&wires, keys, None).await.map_err(failed)?;
-    let ids = ids.into_iter().step_by(keys as usize / COMMANDED);
-    let load = Load {
-        commands: Lifecycle::on(&wires, ids),
-        uses: Encrypt { wires: &wires, place: Where::Leader },
+    let ids = ids.into_iter().step_by(keys as usize / COMMAND_TARGET_KEYS);
+    let load = CatchUpLoad {
+        commands: KeyToggleWorkload::on(&wires, ids),
+        uses: EncryptWorkload { wires: &wires, place: NodeSelector::Leader },
     };
     let mut rounds = Vec::new();
     for _ in 0..count {
@@ -107,7 +109,7 @@ async fn rounds(
         let begun = Instant::now();
         let (commands, uses, caught_up) = load.at(half, catches_up(&target.client, away)).await?;
         caught_up?;
-        rounds.push(Round {
+        rounds.push(CatchUpMeasurement {
             rate: commands.calls as f64 / commands.seconds,
             took: begun.elapsed(),
             calm_us: calm.p99_us,
@@ -118,8 +120,8 @@ async fn rounds(
 }
 
 /// Opens the benchmark's connections to the cluster and creates its key.
-pub(super) async fn connect(cluster: &Cluster) -> Result<(Target, Wires)> {
-    let options = Options {
+pub(super) async fn connect(cluster: &Cluster) -> Result<(TargetCluster, ClusterConnections)> {
+    let options = BenchOptions {
         addrs: cluster.ids().iter().map(|id| cluster.address(*id).to_owned()).collect(),
         dev: None,
         ca_cert: Some(cluster.pki().cert("ca")),
@@ -127,28 +129,32 @@ pub(super) async fn connect(cluster: &Cluster) -> Result<(Target, Wires)> {
         span: SPAN,
         only: Vec::new(),
     };
-    let target = Target::find(&options).await.map_err(failed)?;
-    let wires = Wires::open(&target).await.map_err(failed)?;
+    let target = TargetCluster::find(&options).await.map_err(failed)?;
+    let wires = ClusterConnections::open(&target).await.map_err(failed)?;
     prepare_key(&target.client).await.map_err(failed)?;
     Ok((target, wires))
 }
 
 /// The continuous client load: key lifecycle commands and encrypt calls.
-struct Load<'a> {
-    commands: Lifecycle<'a>,
-    uses: Encrypt<'a>,
+struct CatchUpLoad<'a> {
+    commands: KeyToggleWorkload<'a>,
+    uses: EncryptWorkload<'a>,
 }
 
-impl Load<'_> {
+impl CatchUpLoad<'_> {
     /// Sends commands as fast as the cluster accepts them, for one measurement period.
-    async fn busy(&self) -> Result<Sample> {
-        measure(&self.commands, Pace::InFlight(IN_FLIGHT), SPAN, &[]).await.map_err(failed)
+    async fn busy(&self) -> Result<LoadSample> {
+        measure(&self.commands, LoadPacing::InFlight(IN_FLIGHT), SPAN, &[]).await.map_err(failed)
     }
 
     /// Sends `rate` commands per second, plus encrypt calls, until `work` completes. Returns both measurements too.
-    async fn at<T>(&self, rate: f64, work: impl Future<Output = T>) -> Result<(Sample, Sample, T)> {
-        let uses = measure_beside(&self.uses, Pace::Rate(USES_PER_S), work);
-        let both = measure_beside(&self.commands, Pace::Rate(rate), uses).await;
+    async fn at<T>(
+        &self,
+        rate: f64,
+        work: impl Future<Output = T>,
+    ) -> Result<(LoadSample, LoadSample, T)> {
+        let uses = measure_beside(&self.uses, LoadPacing::Rate(USES_PER_S), work);
+        let both = measure_beside(&self.commands, LoadPacing::Rate(rate), uses).await;
         let (commands, uses) = both.map_err(failed)?;
         let (uses, result) = uses.map_err(failed)?;
         Ok((commands, uses, result))

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use rand::seq::SliceRandom;
 
-use super::{Context, Report};
+use super::{ScenarioContext, ScenarioReport};
 use crate::cluster::Cluster;
 use crate::failure::{Result, ensure, require};
-use crate::faults::strace::{Injection, Tracer};
+use crate::faults::strace::{StraceInjector, SyscallFault};
 use crate::scale::generator;
 
 /// The threads and system calls that persist a ceremony, in the log and in `node.json`. A kill before a write loses the
@@ -25,11 +25,11 @@ enum Ceremony {
 }
 
 /// A crash point: the thread name, the system call, and which invocation of it.
-type Step = (&'static str, &'static str, usize);
+type CeremonyCrashPoint = (&'static str, &'static str, usize);
 
 /// Runs the scenario.
-pub fn run(context: &Context) -> Result<Report> {
-    let mut report = Report::default();
+pub fn run(context: &ScenarioContext) -> Result<ScenarioReport> {
+    let mut report = ScenarioReport::default();
     for (ceremony, name) in [
         (Ceremony::Init, "steps_of_init"),
         (Ceremony::Rekey, "steps_of_rekey"),
@@ -55,7 +55,7 @@ pub fn run(context: &Context) -> Result<Report> {
     Ok(report)
 }
 
-fn prepare(context: &Context, ceremony: Ceremony) -> Result<Cluster> {
+fn prepare(context: &ScenarioContext, ceremony: Ceremony) -> Result<Cluster> {
     let cluster = Cluster::builder(&context.binary).members(1).start()?;
     if ceremony != Ceremony::Init {
         cluster.init()?;
@@ -89,16 +89,16 @@ fn hold(cluster: &Cluster, ceremony: Ceremony) -> Result<()> {
     cluster.wait_renewed().map(drop)
 }
 
-fn dry_run(context: &Context, ceremony: Ceremony) -> Result<Vec<Step>> {
+fn dry_run(context: &ScenarioContext, ceremony: Ceremony) -> Result<Vec<CeremonyCrashPoint>> {
     let mut cluster = prepare(context, ceremony)?;
     let mut tracers = Vec::new();
     for (thread, calls) in DURABLE {
         let dir = cluster.dir().join(thread);
         fs::create_dir(&dir)?;
-        tracers.push(Tracer::attach_thread(
+        tracers.push(StraceInjector::attach_thread(
             cluster.node(1).pid()?,
             thread,
-            &Injection::delay(&calls.join(","), 1),
+            &SyscallFault::delay(&calls.join(","), 1),
             &dir,
         )?);
     }
@@ -113,11 +113,15 @@ fn dry_run(context: &Context, ceremony: Ceremony) -> Result<Vec<Step>> {
 }
 
 /// Kills the node at one step and verifies recovery. Returns `false` if the ceremony finished before that step.
-fn crash(cluster: &mut Cluster, ceremony: Ceremony, (thread, call, when): Step) -> Result<bool> {
-    let tracer = Tracer::attach_thread(
+fn crash(
+    cluster: &mut Cluster,
+    ceremony: Ceremony,
+    (thread, call, when): CeremonyCrashPoint,
+) -> Result<bool> {
+    let tracer = StraceInjector::attach_thread(
         cluster.node(1).pid()?,
         thread,
-        &Injection::kill(call, when),
+        &SyscallFault::kill(call, when),
         cluster.dir(),
     )?;
     cluster.set_timeout(Some("3s"));

@@ -4,14 +4,14 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use super::{Context, Report};
-use crate::cli::Cli;
+use super::{ScenarioContext, ScenarioReport};
+use crate::cli::CliRunner;
 use crate::cluster::{Cluster, directory};
 use crate::failure::{Failure, Result, ensure};
 use crate::faults::faketime::FakeClock;
-use crate::history::Op;
-use crate::sdk::Access;
-use crate::wait::{let_pass, wait_until_async};
+use crate::history::ClientOperation;
+use crate::sdk::ClusterConnector;
+use crate::wait::{sleep_for, wait_until_async};
 use crate::workload::block_on;
 use crate::workload::revocation::change;
 
@@ -29,7 +29,7 @@ const TOKEN: Duration = Duration::from_secs(60);
 const NOTICED_WITHIN: Duration = Duration::from_secs(5);
 
 /// Runs the scenario.
-pub fn run(context: &Context) -> Result<Report> {
+pub fn run(context: &ScenarioContext) -> Result<ScenarioReport> {
     let dir = directory()?;
     let clock = FakeClock::new(dir.path())?;
     // Issue the certificates in the past, so that they are valid under both clock shifts.
@@ -42,13 +42,13 @@ pub fn run(context: &Context) -> Result<Report> {
     cluster.init()?;
     cluster.unseal_all()?;
     // Use a long-lived token, so that the test could still observe grace periods expired by a wrong clock.
-    cluster.outlast()?;
+    cluster.use_long_lived_admin_token()?;
     let token = cluster.create_operator()?;
     let operator = cluster.cli().token(&token);
     let (short, created) = (cluster.dir().join("short.token"), Instant::now());
     let (out, ttl) = (short.to_string_lossy().into_owned(), format!("{}s", TOKEN.as_secs()));
     cluster.cli().ok(&["token", "create", "olga", "--ttl", &ttl, "--token-out", &out])?;
-    let mut report = Report::default();
+    let mut report = ScenarioReport::default();
     for (offset, name) in [("+100d", "ahead"), ("-100d", "behind")] {
         let outcome = shifted(&mut cluster, &operator, &clock, offset, name);
         let served = outcome.map_err(|failure| cluster.with_logs(failure.context(name)))?;
@@ -60,7 +60,7 @@ pub fn run(context: &Context) -> Result<Report> {
 
 fn shifted(
     cluster: &mut Cluster,
-    operator: &Cli,
+    operator: &CliRunner,
     clock: &FakeClock,
     offset: &str,
     name: &str,
@@ -81,7 +81,7 @@ fn shifted(
     let served = everything_works(cluster, name)?;
     for swing in 0..SWINGS {
         clock.shift(if swing % 2 == 0 { "+0" } else { offset })?;
-        let_pass(SWING);
+        sleep_for(SWING);
     }
     let [kept, cancelled] = &deleted;
     all_are("PendingDeletion", &admin, &[kept, cancelled])?;
@@ -103,7 +103,7 @@ fn shifted(
 }
 
 /// Checks that all of these keys are in `state`.
-pub(super) fn all_are(state: &str, cli: &Cli, keys: &[&String]) -> Result<()> {
+pub(super) fn all_are(state: &str, cli: &CliRunner, keys: &[&String]) -> Result<()> {
     for key in keys {
         let shown = cli.json(&["key", "show", key])?;
         ensure(shown["key"]["state"] == state, || format!("{key}: {shown}"))?;
@@ -112,12 +112,17 @@ pub(super) fn all_are(state: &str, cli: &Cli, keys: &[&String]) -> Result<()> {
 }
 
 fn everything_works(cluster: &Cluster, name: &str) -> Result<u64> {
-    let access = Access::new(cluster, &cluster.ids());
+    let access = ClusterConnector::new(cluster, &cluster.ids());
     let mut served = 0;
     block_on(async {
         for session in access.sessions(Duration::from_secs(10))? {
             let alias = format!("{name}-{}", session.node);
-            for op in [Op::Create, Op::Rotate, Op::Disable, Op::Enable] {
+            for op in [
+                ClientOperation::Create,
+                ClientOperation::Rotate,
+                ClientOperation::Disable,
+                ClientOperation::Enable,
+            ] {
                 change(&session, op, &alias).await?;
                 served += 1;
             }

@@ -2,27 +2,27 @@
 
 use std::time::Duration;
 
-use super::{Context, Report};
+use super::{ScenarioContext, ScenarioReport};
 use crate::cluster::Cluster;
 use crate::failure::{Result, ensure};
-use crate::faults::strace::{self, Injection, Tracer};
-use crate::sdk::Access;
+use crate::faults::strace::{self, StraceInjector, SyscallFault};
+use crate::sdk::ClusterConnector;
 use crate::wait::wait_until;
 use crate::workload::block_on;
-use crate::workload::lifecycle::{Load, Plan};
+use crate::workload::lifecycle::{LifecycleWorkload, LifecycleWorkloadConfig};
 use crate::workload::settle::settle;
 
 /// The ordinal of the sync that fails: late enough that commands are in flight.
-const WHEN: u32 = 25;
+const FAILING_SYNC_NUMBER: u32 = 25;
 /// Acknowledgements required after the node exits, to show that the other nodes keep serving.
 const SERVED_AFTER: u64 = 50;
 
 /// Runs the scenario: once on the leader, once on a follower.
-pub fn run(context: &Context) -> Result<Report> {
+pub fn run(context: &ScenarioContext) -> Result<ScenarioReport> {
     strace::preflight()?;
     let mut cluster = Cluster::unsealed(&context.binary)?;
     let leader = cluster.wait_leader(&cluster.ids())?;
-    let mut report = Report::default();
+    let mut report = ScenarioReport::default();
     on_node(&mut cluster, leader, "leader", context.seed, &mut report)?;
     let leader = cluster.wait_leader(&cluster.ids())?;
     let follower = cluster.others(&[leader])[0];
@@ -36,7 +36,7 @@ fn on_node(
     victim: u32,
     role: &'static str,
     seed: u64,
-    report: &mut Report,
+    report: &mut ScenarioReport,
 ) -> Result<()> {
     failed_sync(cluster, victim, role, seed, report)
         .map_err(|failure| cluster.with_logs(failure.context(format!("node {victim} ({role})"))))
@@ -47,15 +47,20 @@ fn failed_sync(
     victim: u32,
     role: &'static str,
     seed: u64,
-    report: &mut Report,
+    report: &mut ScenarioReport,
 ) -> Result<()> {
     let prefix = format!("sync-{role}");
-    let everybody = Access::new(cluster, &cluster.ids());
-    let plan = Plan { clients: 16, prefix: prefix.clone(), seed, timeout: Duration::from_secs(5) };
-    let load = Load::start(everybody.clone(), plan);
-    let injection = Injection::error("fdatasync", "EIO", WHEN);
+    let everybody = ClusterConnector::new(cluster, &cluster.ids());
+    let plan = LifecycleWorkloadConfig {
+        clients: 16,
+        prefix: prefix.clone(),
+        seed,
+        timeout: Duration::from_secs(5),
+    };
+    let load = LifecycleWorkload::start(everybody.clone(), plan);
+    let injection = SyscallFault::error("fdatasync", "EIO", FAILING_SYNC_NUMBER);
     let pid = cluster.node(victim).pid()?;
-    let tracer = Tracer::attach(pid, &injection, cluster.dir())?;
+    let tracer = StraceInjector::attach(pid, &injection, cluster.dir())?;
     tracer.wait_injected(Duration::from_secs(120))?;
     let ended = cluster.node(victim).gone(Duration::from_secs(20))?;
     ensure(!ended.success(), || format!("the node ended as if all were well: {ended}"))?;

@@ -5,89 +5,95 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use conclave_bench::etcd::{self, Etcd};
+use conclave_bench::etcd::{self, EtcdBaseline};
 
-use super::{Context, Report};
+use super::{ScenarioContext, ScenarioReport};
 use crate::cluster::Cluster;
 use crate::failure::{Failure, Result, ensure, require};
-use crate::faults::strace::{self, Injection, Tracer};
-use crate::sdk::Access;
-use crate::wait::{let_pass, wait_until};
-use crate::workload::steady::Steady;
+use crate::faults::strace::{self, StraceInjector, SyscallFault};
+use crate::sdk::ClusterConnector;
+use crate::wait::{sleep_for, wait_until};
+use crate::workload::steady::ContinuousWriter;
 
 /// Maximum p95 write pause after the leader is killed.
-const AFTER_A_DEATH: Duration = Duration::from_secs(2);
+const MAX_PAUSE_AFTER_KILL: Duration = Duration::from_secs(2);
 /// Maximum write pause when the leader's disk hangs or is full.
-const AFTER_A_DISK: Duration = Duration::from_secs(3);
+const MAX_PAUSE_AFTER_DISK_FAULT: Duration = Duration::from_secs(3);
 /// Timeout for waits whose duration is not under test.
-const PATIENCE: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Repeatedly kills the leader and measures the write pause. Does the same to a default etcd, for comparison.
-pub fn dead_leader(context: &Context) -> Result<Report> {
+pub fn dead_leader(context: &ScenarioContext) -> Result<ScenarioReport> {
     let program = etcd::program().ok_or_else(|| {
         Failure::harness("etcd is not installed; on Debian: apt-get install etcd-server")
     })?;
     let mut cluster = Cluster::unsealed(&context.binary)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let failed = |error: conclave_client::Error| Failure::harness(error.to_string());
-    let mut etcd = runtime.block_on(Etcd::start(&program, cluster.dir())).map_err(failed)?;
-    let steady = Steady::start(&Access::new(&cluster, &cluster.ids()), "steady")?;
+    let mut etcd =
+        runtime.block_on(EtcdBaseline::start(&program, cluster.dir())).map_err(failed)?;
+    let steady =
+        ContinuousWriter::start(&ClusterConnector::new(&cluster, &cluster.ids()), "steady")?;
     let (mut pauses, mut others) = (Vec::new(), Vec::new());
     for _ in 0..context.scale.pick(5, 30) {
         let leader = cluster.wait_leader(&cluster.ids())?;
-        steady.wait_for_more(PATIENCE)?;
+        steady.wait_for_more(WAIT_TIMEOUT)?;
         let killed = Instant::now();
         cluster.node(leader).kill9()?;
-        steady.wait_for_more(PATIENCE).map_err(|failure| cluster.with_logs(failure))?;
+        steady.wait_for_more(WAIT_TIMEOUT).map_err(|failure| cluster.with_logs(failure))?;
         pauses.push(steady.longest_pause(killed));
         cluster.node(leader).start()?;
         cluster.unseal_each(&[leader])?;
         cluster.digests_agree(&cluster.ids())?;
-        others.push(runtime.block_on(etcd.pause_after_death()).map_err(failed)?);
+        others.push(runtime.block_on(etcd.measure_failover()).map_err(failed)?);
     }
     steady.stop()?;
-    let (median, p95) = middle_and_most(&mut pauses);
-    ensure(p95 <= AFTER_A_DEATH, || format!("changes paused for {pauses:?}"))?;
-    let mut report = Report::default();
+    let (median, p95) = median_and_p95(&mut pauses);
+    ensure(p95 <= MAX_PAUSE_AFTER_KILL, || format!("changes paused for {pauses:?}"))?;
+    let mut report = ScenarioReport::default();
     report.count("kills", pauses.len() as u64);
     report.count("median_ms", median.as_millis() as u64);
     report.count("p95_ms", p95.as_millis() as u64);
-    let (median, p95) = middle_and_most(&mut others);
+    let (median, p95) = median_and_p95(&mut others);
     report.count("etcd_median_ms", median.as_millis() as u64);
     report.count("etcd_p95_ms", p95.as_millis() as u64);
     Ok(report)
 }
 
 /// Sorts `pauses` and returns their median and 95th percentile.
-fn middle_and_most(pauses: &mut [Duration]) -> (Duration, Duration) {
+fn median_and_p95(pauses: &mut [Duration]) -> (Duration, Duration) {
     pauses.sort_unstable();
     (pauses[pauses.len() / 2], pauses[pauses.len() * 19 / 20])
 }
 
 /// Delays each of the leader's syncs by 20 seconds, and checks that another node takes over quickly.
-pub fn hanging_disk(context: &Context) -> Result<Report> {
+pub fn hanging_disk(context: &ScenarioContext) -> Result<ScenarioReport> {
     strace::preflight()?;
     let mut cluster = Cluster::unsealed(&context.binary)?;
-    let steady = Steady::start(&Access::new(&cluster, &cluster.ids()), "steady")?;
+    let steady =
+        ContinuousWriter::start(&ClusterConnector::new(&cluster, &cluster.ids()), "steady")?;
     let leader = cluster.wait_leader(&cluster.ids())?;
     let pid = cluster.node(leader).pid()?;
     let begun = Instant::now();
-    let tracer = Tracer::attach(pid, &Injection::delay("fdatasync", 20_000_000), cluster.dir())?;
+    let tracer =
+        StraceInjector::attach(pid, &SyscallFault::delay("fdatasync", 20_000_000), cluster.dir())?;
     let others = cluster.others(&[leader]);
     let next = cluster.wait_leader_among(&others, &others)?;
     let (status, body) = cluster.probe(leader, "/readyz")?;
     ensure(status == 503 && body.contains("disk"), || format!("{status} {body}"))?;
-    steady.wait_for_more(PATIENCE).map_err(|failure| cluster.with_logs(failure))?;
+    steady.wait_for_more(WAIT_TIMEOUT).map_err(|failure| cluster.with_logs(failure))?;
     let pause = steady.longest_pause(begun);
-    ensure(pause <= AFTER_A_DISK, || format!("changes paused for {pause:?}"))?;
+    ensure(pause <= MAX_PAUSE_AFTER_DISK_FAULT, || format!("changes paused for {pause:?}"))?;
     drop(tracer);
-    wait_until(PATIENCE, "the node to serve again", || match cluster.probe(leader, "/readyz") {
-        Ok((200, _)) => Ok(()),
-        other => Err(format!("{other:?}")),
+    wait_until(WAIT_TIMEOUT, "the node to serve again", || {
+        match cluster.probe(leader, "/readyz") {
+            Ok((200, _)) => Ok(()),
+            other => Err(format!("{other:?}")),
+        }
     })?;
     steady.stop()?;
     cluster.digests_agree(&cluster.ids())?;
-    let mut report = Report::default();
+    let mut report = ScenarioReport::default();
     report.count("leader", u64::from(leader));
     report.count("next", u64::from(next));
     report.count("pause_ms", pause.as_millis() as u64);
@@ -95,7 +101,7 @@ pub fn hanging_disk(context: &Context) -> Result<Report> {
 }
 
 /// Completely fills the leader's disk, then all disks, and checks that the nodes recover once space is freed.
-pub fn full_disk(context: &Context) -> Result<Report> {
+pub fn full_disk(context: &ScenarioContext) -> Result<ScenarioReport> {
     let mut cluster = Cluster::builder(&context.binary).prepare()?;
     let ids = cluster.ids();
     let disks: Vec<SmallDisk> = ids
@@ -105,31 +111,31 @@ pub fn full_disk(context: &Context) -> Result<Report> {
     cluster.start_all()?;
     cluster.init()?;
     cluster.unseal_all()?;
-    let steady = Steady::start(&Access::new(&cluster, &ids), "steady")?;
+    let steady = ContinuousWriter::start(&ClusterConnector::new(&cluster, &ids), "steady")?;
 
     let leader = cluster.wait_leader(&ids)?;
     let begun = Instant::now();
     disks[leader as usize - 1].fill()?;
     let others = cluster.others(&[leader]);
     cluster.wait_leader_among(&others, &others)?;
-    steady.wait_for_more(PATIENCE).map_err(|failure| cluster.with_logs(failure))?;
+    steady.wait_for_more(WAIT_TIMEOUT).map_err(|failure| cluster.with_logs(failure))?;
     let pause = steady.longest_pause(begun);
-    ensure(pause <= AFTER_A_DISK, || format!("changes paused for {pause:?}"))?;
+    ensure(pause <= MAX_PAUSE_AFTER_DISK_FAULT, || format!("changes paused for {pause:?}"))?;
 
     disks.iter().try_for_each(SmallDisk::fill)?;
-    wait_until(PATIENCE, "all nodes to say that their disks are full", || {
+    wait_until(WAIT_TIMEOUT, "all nodes to say that their disks are full", || {
         let says =
             |id: &u32| cluster.probe(*id, "/readyz").is_ok_and(|(_, body)| body.contains("disk"));
         ids.iter().all(says).then_some(()).ok_or_else(|| "not all".to_owned())
     })?;
     // At full scale, keep the disks full for longer than a node tolerates a hung disk.
-    let_pass(Duration::from_secs(context.scale.pick(5, 40)));
+    sleep_for(Duration::from_secs(context.scale.pick(5, 40)));
     // A node must be able to shut down cleanly on a full disk.
     let stopped = leader;
     let ended = cluster.node(stopped).terminate()?;
     ensure(ended.success(), || format!("node {stopped} on a full disk: {ended}"))?;
     disks.iter().try_for_each(SmallDisk::empty)?;
-    steady.wait_for_more(PATIENCE).map_err(|failure| cluster.with_logs(failure))?;
+    steady.wait_for_more(WAIT_TIMEOUT).map_err(|failure| cluster.with_logs(failure))?;
     for id in &others {
         ensure(cluster.node(*id).is_running(), || format!("node {id} has ended"))?;
         ensure(!cluster.is_sealed(*id)?, || format!("node {id} is sealed"))?;
@@ -142,7 +148,7 @@ pub fn full_disk(context: &Context) -> Result<Report> {
     cluster.digests_agree(&ids)?;
     drop(audit);
     drop(disks);
-    let mut report = Report::default();
+    let mut report = ScenarioReport::default();
     report.count("full", ids.len() as u64);
     report.count("pause_ms", pause.as_millis() as u64);
     Ok(report)
@@ -151,7 +157,7 @@ pub fn full_disk(context: &Context) -> Result<Report> {
 /// Checks that a node whose audit disk is full refuses requests, reports why, and recovers without intervention.
 fn without_room_for_audit(cluster: &Cluster, node: u32, audit: &SmallDisk) -> Result<()> {
     let says = |status: u16, why: &str| {
-        wait_until(PATIENCE, why, || match cluster.probe(node, "/readyz") {
+        wait_until(WAIT_TIMEOUT, why, || match cluster.probe(node, "/readyz") {
             Ok((found, body)) if found == status && body.contains(why) => Ok(()),
             other => Err(format!("{other:?}")),
         })

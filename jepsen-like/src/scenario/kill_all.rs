@@ -4,15 +4,15 @@ use std::time::Duration;
 
 use rand::RngExt;
 
-use super::{Context, Report};
+use super::{ScenarioContext, ScenarioReport};
 use crate::cluster::Cluster;
 use crate::failure::{Result, ensure, require};
 use crate::scale::generator;
-use crate::sdk::Access;
-use crate::wait::{let_pass, wait_until};
+use crate::sdk::ClusterConnector;
+use crate::wait::{sleep_for, wait_until};
 use crate::workload::block_on;
-use crate::workload::lifecycle::{Load, Plan};
-use crate::workload::settle::{Tally, settle};
+use crate::workload::lifecycle::{LifecycleWorkload, LifecycleWorkloadConfig};
+use crate::workload::settle::{HistoryCheckCounts, settle};
 
 /// Commands that must be in flight when the nodes die.
 const IN_FLIGHT: usize = 16;
@@ -22,10 +22,10 @@ const CLIENTS: u32 = 32;
 const ACKNOWLEDGED_BEFORE: u64 = 40;
 
 /// Runs the scenario.
-pub fn run(context: &Context) -> Result<Report> {
+pub fn run(context: &ScenarioContext) -> Result<ScenarioReport> {
     let kills = context.scale.pick(3, 20);
     let mut cluster = Cluster::unsealed(&context.binary)?;
-    let mut tally = Tally::default();
+    let mut tally = HistoryCheckCounts::default();
     let mut in_flight = usize::MAX;
     for round in 0..kills {
         let (found, flying) = one_kill(&mut cluster, context.seed, round)
@@ -36,7 +36,7 @@ pub fn run(context: &Context) -> Result<Report> {
     require(tally.unknown() > 0, || {
         format!("no outcome was unknown in {kills} kills: the run has shown nothing ({tally:?})")
     })?;
-    let mut report = Report::default();
+    let mut report = ScenarioReport::default();
     report.count("kills", kills);
     report.count("least_in_flight", in_flight as u64);
     report.count("keys", tally.keys as u64);
@@ -46,21 +46,21 @@ pub fn run(context: &Context) -> Result<Report> {
     Ok(report)
 }
 
-fn one_kill(cluster: &mut Cluster, seed: u64, round: u64) -> Result<(Tally, usize)> {
+fn one_kill(cluster: &mut Cluster, seed: u64, round: u64) -> Result<(HistoryCheckCounts, usize)> {
     let prefix = format!("kill{round}");
-    let access = Access::new(cluster, &cluster.ids());
-    let plan = Plan {
+    let access = ClusterConnector::new(cluster, &cluster.ids());
+    let plan = LifecycleWorkloadConfig {
         clients: CLIENTS,
         prefix: prefix.clone(),
         seed: seed.wrapping_add(round),
         timeout: Duration::from_secs(3),
     };
-    let load = Load::start(access.clone(), plan);
+    let load = LifecycleWorkload::start(access.clone(), plan);
     wait_until(Duration::from_secs(60), "acknowledged commands", || match load.acknowledged() {
         few if few < ACKNOWLEDGED_BEFORE => Err(format!("{few}")),
         _ => Ok(()),
     })?;
-    let_pass(Duration::from_millis(generator(seed, 1_000 + round).random_range(0..1_500)));
+    sleep_for(Duration::from_millis(generator(seed, 1_000 + round).random_range(0..1_500)));
     wait_until(Duration::from_secs(30), "commands in flight", || match load.in_flight() {
         few if few < IN_FLIGHT => Err(format!("{few}")),
         _ => Ok(()),

@@ -8,22 +8,22 @@ use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 
-use super::{Context, Report};
+use super::{ScenarioContext, ScenarioReport};
 use crate::cluster::Cluster;
 use crate::failure::{Failure, Result, require};
 use crate::scale::generator;
-use crate::sdk::Access;
-use crate::wait::let_pass;
+use crate::sdk::ClusterConnector;
+use crate::wait::sleep_for;
 use crate::workload::block_on;
-use crate::workload::lifecycle::{Load, Plan};
-use crate::workload::settle::{Tally, settle};
+use crate::workload::lifecycle::{LifecycleWorkload, LifecycleWorkloadConfig};
+use crate::workload::settle::{HistoryCheckCounts, settle};
 
 const CLIENTS: u32 = 4;
 /// Maximum delay before the kill. It spans the leader's few reconciliation passes, so the kill can hit any phase.
 const KILLED_WITHIN_MS: u64 = 1_000;
 
 /// Runs the scenario.
-pub fn run(context: &Context) -> Result<Report> {
+pub fn run(context: &ScenarioContext) -> Result<ScenarioReport> {
     let rounds = context.scale.pick(2, 20);
     let mut dice = generator(context.seed, 1);
     let mut cluster = Cluster::builder(&context.binary).readmits().start()?;
@@ -31,24 +31,25 @@ pub fn run(context: &Context) -> Result<Report> {
     cluster.unseal_all()?;
     let operator = cluster.create_operator()?;
     let mut voters = cluster.ids();
-    let mut tally = Tally::default();
+    let mut tally = HistoryCheckCounts::default();
     for round in 0..rounds {
         let prefix = format!("members{round}");
         let leaves = *voters.choose(&mut dice).expect("three nodes vote");
         let stay: Vec<u32> = voters.iter().copied().filter(|id| *id != leaves).collect();
-        let plan = Plan {
+        let plan = LifecycleWorkloadConfig {
             clients: CLIENTS,
             prefix: prefix.clone(),
             seed: context.seed.wrapping_add(round),
             timeout: Duration::from_secs(3),
         };
-        let load = Load::start(Access::new(&cluster, &stay), plan);
+        let load = LifecycleWorkload::start(ClusterConnector::new(&cluster, &stay), plan);
         let changed = one_replaced(&mut cluster, &operator, &voters, leaves, &mut dice);
         let history = load.stop()?;
         let found = changed.and_then(|newcomer| {
             voters = [&stay[..], &[newcomer]].concat();
             history.save(&cluster.dir().join(format!("{prefix}.jsonl")))?;
-            let found = block_on(settle(&Access::new(&cluster, &voters), &history, &prefix))?;
+            let found =
+                block_on(settle(&ClusterConnector::new(&cluster, &voters), &history, &prefix))?;
             cluster.digests_agree(&voters)?;
             Ok(found)
         });
@@ -57,7 +58,7 @@ pub fn run(context: &Context) -> Result<Report> {
         tally = tally.plus(found);
     }
     require(tally.acknowledged > 0, || "nothing was acknowledged".to_owned())?;
-    let mut report = Report::default();
+    let mut report = ScenarioReport::default();
     report.count("replaced", rounds);
     report.count("leaders_killed", 3 * rounds);
     report.count("keys", tally.keys as u64);
@@ -112,7 +113,7 @@ fn leader_dies(
     let moment = Duration::from_millis(dice.random_range(0..KILLED_WITHIN_MS));
     thread::scope(|scope| {
         let change = scope.spawn(change);
-        let_pass(moment);
+        sleep_for(moment);
         cluster.node(leader).kill9()?;
         change.join().unwrap_or_else(|_| Err(Failure::harness("the change panicked")))
     })?;

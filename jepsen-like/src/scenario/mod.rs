@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::binary::Binary;
+use crate::binary::BinaryUnderTest;
 use crate::failure::Result;
 use crate::scale::Scale;
 
@@ -27,13 +27,13 @@ pub mod upgrade;
 pub mod usage_limit;
 
 /// The inputs of a scenario: the binaries, the scale and the seed.
-pub struct Context {
+pub struct ScenarioContext {
     /// The program under test.
-    pub binary: Binary,
+    pub binary: BinaryUnderTest,
     /// A debug build that contains the mutants (injected bugs), for the scenarios that must detect them.
-    pub mutant_binary: Option<Binary>,
+    pub mutant_binary: Option<BinaryUnderTest>,
     /// The program of an earlier release, for the run that upgrades from it.
-    pub old_binary: Option<Binary>,
+    pub old_binary: Option<BinaryUnderTest>,
     /// The size of the run.
     pub scale: Scale,
     /// Seed for all random choices.
@@ -42,18 +42,18 @@ pub struct Context {
 
 /// Named counts from a passing scenario, which let a reader judge how much the run exercised.
 #[derive(Debug, Default)]
-pub struct Report {
+pub struct ScenarioReport {
     counts: Vec<(&'static str, u64)>,
 }
 
-impl Report {
+impl ScenarioReport {
     /// Adds a count.
     pub fn count(&mut self, what: &'static str, number: u64) {
         self.counts.push((what, number));
     }
 }
 
-impl fmt::Display for Report {
+impl fmt::Display for ScenarioReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let words: Vec<String> =
             self.counts.iter().map(|(what, number)| format!("{what}={number}")).collect();
@@ -68,7 +68,7 @@ pub struct Scenario {
     /// A one-line description of the property that the scenario checks.
     pub about: &'static str,
     /// Runs the scenario. The error distinguishes a violation from a harness failure.
-    pub run: fn(&Context) -> Result<Report>,
+    pub run: fn(&ScenarioContext) -> Result<ScenarioReport>,
 }
 
 /// All scenarios.

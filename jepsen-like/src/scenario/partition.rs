@@ -3,31 +3,31 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Context, Report};
+use super::{ScenarioContext, ScenarioReport};
 use crate::cluster::Cluster;
 use crate::failure::{Result, ensure, require};
-use crate::faults::netns::{self, Lab};
-use crate::history::{History, Op};
-use crate::sdk::{Access, Session};
+use crate::faults::netns::{self, NamespaceNetwork};
+use crate::history::{ClientOperation, History};
+use crate::sdk::{ClusterConnector, NodeSession};
 use crate::wait::wait_until_async;
 use crate::workload::block_on;
-use crate::workload::revocation::{Keys, change, must_be_refused};
+use crate::workload::revocation::{RevocationKeys, change, must_be_refused};
 
 /// Time allowed for the cluster to serve again after a partition starts or heals.
 const SERVES_WITHIN: Duration = Duration::from_secs(40);
 
 /// Runs the scenario.
-pub fn run(context: &Context) -> Result<Report> {
+pub fn run(context: &ScenarioContext) -> Result<ScenarioReport> {
     netns::preflight()?;
-    let lab = Arc::new(Lab::new(3)?);
+    let lab = Arc::new(NamespaceNetwork::new(3)?);
     lab.clone().as_client(|| inside(context, &lab))
 }
 
-fn inside(context: &Context, lab: &Arc<Lab>) -> Result<Report> {
+fn inside(context: &ScenarioContext, lab: &Arc<NamespaceNetwork>) -> Result<ScenarioReport> {
     let mut cluster = Cluster::builder(&context.binary).lab(lab.clone()).start()?;
     cluster.init()?;
     cluster.unseal_all()?;
-    let mut report = Report::default();
+    let mut report = ScenarioReport::default();
     let outcome = leader_alone(&cluster, lab, &mut report)
         .and_then(|()| pair_cut(&cluster, lab, &mut report))
         .and_then(|()| one_way(&cluster, lab, &mut report));
@@ -37,19 +37,23 @@ fn inside(context: &Context, lab: &Arc<Lab>) -> Result<Report> {
 }
 
 /// The leader is cut off from both others; clients still reach all three.
-fn leader_alone(cluster: &Cluster, lab: &Lab, report: &mut Report) -> Result<()> {
+fn leader_alone(
+    cluster: &Cluster,
+    lab: &NamespaceNetwork,
+    report: &mut ScenarioReport,
+) -> Result<()> {
     let old = cluster.wait_leader(&cluster.ids())?;
     let rest = cluster.others(&[old]);
-    let access = Access::new(cluster, &cluster.ids());
+    let access = ClusterConnector::new(cluster, &cluster.ids());
     let history = History::default();
     block_on(async {
-        let keys = Keys::create(&access, "alone").await?;
+        let keys = RevocationKeys::create(&access, "alone").await?;
         let sessions = access.sessions(Duration::from_secs(3))?;
         let on_old = by_node(&sessions, old);
         lab.isolate(old)?;
         require(!lab.reaches(old, rest[0])?, || "the cut does not cut".to_owned())?;
         cluster.wait_leader_among(&rest, &rest)?;
-        change(by_node(&sessions, rest[0]), Op::Disable, keys.get(0).0).await?;
+        change(by_node(&sessions, rest[0]), ClientOperation::Disable, keys.get(0).0).await?;
         // The isolated node must refuse the disabled key and, lacking a quorum, every other key too.
         must_be_refused(on_old, keys.get(0), &history).await?;
         let (alone, _) = on_old.encrypt(keys.get(1).0, b"alone").await;
@@ -74,7 +78,7 @@ fn leader_alone(cluster: &Cluster, lab: &Lab, report: &mut Report) -> Result<()>
 }
 
 /// Partitions the leader from one follower, while both can still reach the third node.
-fn pair_cut(cluster: &Cluster, lab: &Lab, report: &mut Report) -> Result<()> {
+fn pair_cut(cluster: &Cluster, lab: &NamespaceNetwork, report: &mut ScenarioReport) -> Result<()> {
     let leader = cluster.wait_leader(&cluster.ids())?;
     let follower = cluster.others(&[leader])[0];
     lab.cut(&[(leader, follower), (follower, leader)])?;
@@ -86,7 +90,7 @@ fn pair_cut(cluster: &Cluster, lab: &Lab, report: &mut Report) -> Result<()> {
 }
 
 /// Drops packets from the leader to one follower, but not in the other direction.
-fn one_way(cluster: &Cluster, lab: &Lab, report: &mut Report) -> Result<()> {
+fn one_way(cluster: &Cluster, lab: &NamespaceNetwork, report: &mut ScenarioReport) -> Result<()> {
     let leader = cluster.wait_leader(&cluster.ids())?;
     let follower = cluster.others(&[leader])[0];
     lab.cut(&[(leader, follower)])?;
@@ -99,14 +103,14 @@ fn one_way(cluster: &Cluster, lab: &Lab, report: &mut Report) -> Result<()> {
 
 /// Waits until some node can create a key and encrypt with it.
 fn serves(cluster: &Cluster, alias: &str) -> Result<()> {
-    let access = Access::new(cluster, &cluster.ids());
+    let access = ClusterConnector::new(cluster, &cluster.ids());
     block_on(async {
         let sessions = access.sessions(Duration::from_secs(3))?;
         let request_id = uuid::Uuid::new_v4();
         wait_until_async(SERVES_WITHIN, &format!("key {alias} made and used"), || async {
             let mut seen = Vec::new();
             for session in &sessions {
-                let made = session.change(Op::Create, alias, request_id).await;
+                let made = session.change(ClientOperation::Create, alias, request_id).await;
                 let (used, ciphertext) = session.encrypt(alias, b"data").await;
                 if ciphertext.is_some() {
                     return Ok(());
@@ -119,7 +123,7 @@ fn serves(cluster: &Cluster, alias: &str) -> Result<()> {
     })
 }
 
-fn by_node(sessions: &[Session], node: u32) -> &Session {
+fn by_node(sessions: &[NodeSession], node: u32) -> &NodeSession {
     // Sessions are made for all nodes, in the order of their ids.
     &sessions[node as usize - 1]
 }

@@ -14,12 +14,12 @@ use rand::rngs::StdRng;
 use serde_json::Value;
 use uuid::Uuid;
 
-use super::{Context, Report};
+use super::{ScenarioContext, ScenarioReport};
 use crate::cluster::Cluster;
 use crate::failure::{Failure, Result, ensure};
-use crate::history::{KeySeen, Op, Outcome};
+use crate::history::{ClientOperation, ObservedKey, Outcome};
 use crate::scale::generator;
-use crate::sdk::{Access, Session};
+use crate::sdk::{ClusterConnector, NodeSession};
 use crate::workload::block_on;
 
 /// Number of clusters to run in parallel, since each mostly waits for its next backup.
@@ -29,7 +29,7 @@ const LONGEST_USE_MS: u64 = 11_000;
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Runs the scenario.
-pub fn run(context: &Context) -> Result<Report> {
+pub fn run(context: &ScenarioContext) -> Result<ScenarioReport> {
     let (kills, power_cuts) = context.scale.pick((2, 2), (100, 20));
     let lanes = std::thread::scope(|scope| {
         let start = |lane| {
@@ -43,7 +43,7 @@ pub fn run(context: &Context) -> Result<Report> {
             .map(|lane| lane.join().unwrap_or_else(panicked))
             .collect::<Result<Vec<_>>>()
     })?;
-    let mut report = Report::default();
+    let mut report = ScenarioReport::default();
     report.count("kills", kills);
     report.count("power_cuts", power_cuts);
     report.count("keys_checked", lanes.iter().map(|lane| lane.keys).sum());
@@ -53,29 +53,34 @@ pub fn run(context: &Context) -> Result<Report> {
 }
 
 #[derive(Default)]
-struct Tally {
+struct RestoreCounts {
     keys: u64,
     from_ledgers: u64,
     enabled_later: u64,
 }
 
 /// One of the parallel test clusters. It goes back to its original data after each trial restore.
-struct Lane {
+struct RestoreTestCluster {
     cluster: Cluster,
     dice: StdRng,
     folder: PathBuf,
     /// Each key by its alias: a ciphertext of its first version, and all acknowledged changes.
-    keys: BTreeMap<String, (Vec<u8>, Vec<KeySeen>)>,
-    tally: Tally,
+    keys: BTreeMap<String, (Vec<u8>, Vec<ObservedKey>)>,
+    tally: RestoreCounts,
 }
 
-fn run_lane(context: &Context, lane: u64, rounds: impl Iterator<Item = bool>) -> Result<Tally> {
+fn run_lane(
+    context: &ScenarioContext,
+    lane: u64,
+    rounds: impl Iterator<Item = bool>,
+) -> Result<RestoreCounts> {
     let cluster = Cluster::unsealed(&context.binary)?;
     let folder = cluster.dir().join("backups");
     let operator = cluster.cli().token(&cluster.create_operator()?);
     operator.ok(&["operator", "snapshot", "schedule", "--to", &folder.to_string_lossy()])?;
     let (dice, keys) = (generator(context.seed, lane), BTreeMap::new());
-    let mut state = Lane { cluster, dice, folder, keys, tally: Tally::default() };
+    let mut state =
+        RestoreTestCluster { cluster, dice, folder, keys, tally: RestoreCounts::default() };
     state.cluster.wait(TIMEOUT, "a first backup", || {
         state.backups().map(drop).map_err(|it| it.to_string())
     })?;
@@ -88,7 +93,7 @@ fn run_lane(context: &Context, lane: u64, rounds: impl Iterator<Item = bool>) ->
     Ok(state.tally)
 }
 
-impl Lane {
+impl RestoreTestCluster {
     fn round(&mut self, restarts: bool, is_power_cut: bool) -> Result<()> {
         if restarts {
             self.cluster.start_all()?;
@@ -119,8 +124,9 @@ impl Lane {
 
     /// Changes keys for a random time, sometimes with long pauses.
     async fn use_lightly(&mut self) -> Result<()> {
-        let sessions =
-            Access::new(&self.cluster, &self.cluster.ids()).with_failover().sessions(TIMEOUT)?;
+        let sessions = ClusterConnector::new(&self.cluster, &self.cluster.ids())
+            .with_failover()
+            .sessions(TIMEOUT)?;
         let end = Instant::now() + Duration::from_millis(self.dice.random_range(0..LONGEST_USE_MS));
         let longest_pause_ms = if self.dice.random_bool(0.5) { 400 } else { 4_000 };
         while let Some(left) = end.checked_duration_since(Instant::now()) {
@@ -132,23 +138,25 @@ impl Lane {
         Ok(())
     }
 
-    async fn change(&mut self, session: &Session) -> Result<()> {
+    async fn change(&mut self, session: &NodeSession) -> Result<()> {
         let count = self.keys.len();
         let is_new = count == 0 || self.dice.random_bool(0.2);
         let alias =
             format!("key-{}", if is_new { count } else { self.dice.random_range(0..count) });
         let (ciphertext, changes) = self.keys.entry(alias.clone()).or_default();
         let op = match changes.last() {
-            None => Op::Create,
-            Some(key) if !key.enabled => Op::Enable,
-            Some(key) if key.versions.len() < 50 && self.dice.random_bool(0.6) => Op::Rotate,
-            Some(_) => Op::Disable,
+            None => ClientOperation::Create,
+            Some(key) if !key.enabled => ClientOperation::Enable,
+            Some(key) if key.versions.len() < 50 && self.dice.random_bool(0.6) => {
+                ClientOperation::Rotate
+            }
+            Some(_) => ClientOperation::Disable,
         };
         match session.change(op, &alias, Uuid::new_v4()).await {
             Outcome::Changed(key) => changes.push(key),
             other => return Err(Failure::harness(format!("{op:?} {alias}: {other:?}"))),
         }
-        if op == Op::Create {
+        if op == ClientOperation::Create {
             let (outcome, made) = session.encrypt(&alias, alias.as_bytes()).await;
             *ciphertext = made.ok_or_else(|| Failure::harness(format!("{alias}: {outcome:?}")))?;
         }
@@ -207,7 +215,7 @@ impl Lane {
     }
 
     async fn judge(&mut self, restored: &Value, is_power_cut: bool) -> Result<()> {
-        let session = Access::new(&self.cluster, &[1]).sessions(TIMEOUT)?.remove(0);
+        let session = ClusterConnector::new(&self.cluster, &[1]).sessions(TIMEOUT)?.remove(0);
         let backup_index = restored["backup"]["log_index"].as_u64().unwrap_or_default();
         // `kill -9` loses no ledger line. After a power cut, check only up to the index that the restore reports.
         let known_index = match is_power_cut {

@@ -4,20 +4,22 @@ use std::time::Duration;
 
 use rustix::process::Signal;
 
-use super::{Context, Report};
+use super::{ScenarioContext, ScenarioReport};
 use crate::cluster::Cluster;
 use crate::failure::{Failure, Result, ensure};
-use crate::history::{History, Op};
-use crate::sdk::{Access, Session};
+use crate::history::{ClientOperation, History};
+use crate::sdk::{ClusterConnector, NodeSession};
 use crate::wait::wait_until_async;
-use crate::workload::revocation::{Judge, Keys, Uses, change, must_be_refused, rounds};
+use crate::workload::revocation::{
+    RevocationCheckMode, RevocationKeys, RevocationStats, change, must_be_refused, rounds,
+};
 use crate::workload::{asleep, block_on};
 
 /// Time allowed for a former leader to serve requests again after a pause.
 const SETTLES_WITHIN: Duration = Duration::from_secs(30);
 
 /// Runs the scenario.
-pub fn run(context: &Context) -> Result<Report> {
+pub fn run(context: &ScenarioContext) -> Result<ScenarioReport> {
     let mut cluster = Cluster::unsealed(&context.binary)?;
     let history = History::default();
     let outcome = all(context, &mut cluster, &history);
@@ -25,13 +27,17 @@ pub fn run(context: &Context) -> Result<Report> {
     outcome.map_err(|failure| cluster.with_logs(failure))
 }
 
-fn all(context: &Context, cluster: &mut Cluster, history: &History) -> Result<Report> {
+fn all(
+    context: &ScenarioContext,
+    cluster: &mut Cluster,
+    history: &History,
+) -> Result<ScenarioReport> {
     let scale = context.scale;
-    let (both, count) = (Judge::Both, scale.pick(60, 1_000));
+    let (both, count) = (RevocationCheckMode::Both, scale.pick(60, 1_000));
     let all_up = on_nodes(context, cluster, &cluster.ids(), count, both, history)?;
     all_up.check_spread()?;
 
-    let asleep = followers_asleep(context, cluster, scale.pick(30, 300), history)?;
+    let asleep = rounds_with_paused_follower(context, cluster, scale.pick(30, 300), history)?;
     asleep.check_spread()?;
 
     let pauses = scale.pick(2, 20);
@@ -47,7 +53,7 @@ fn all(context: &Context, cluster: &mut Cluster, history: &History) -> Result<Re
     let one_down = on_nodes(context, cluster, &up, scale.pick(20, 200), both, history)?;
     one_down.check_spread()?;
 
-    let mut report = Report::default();
+    let mut report = ScenarioReport::default();
     report.count("rounds", all_up.rounds);
     report.count("uses_after_disable", all_up.after_disable);
     report.count("on_followers", all_up.on_followers);
@@ -61,30 +67,30 @@ fn all(context: &Context, cluster: &mut Cluster, history: &History) -> Result<Re
 
 /// Runs `count` revocation rounds (disable, try to use, enable) against these nodes.
 pub fn on_nodes(
-    context: &Context,
+    context: &ScenarioContext,
     cluster: &Cluster,
     nodes: &[u32],
     count: u32,
-    judge: Judge,
+    judge: RevocationCheckMode,
     history: &History,
-) -> Result<Uses> {
-    let access = Access::new(cluster, nodes);
+) -> Result<RevocationStats> {
+    let access = ClusterConnector::new(cluster, nodes);
     block_on(async {
-        let keys = Keys::create(&access, &fresh_prefix("round")).await?;
+        let keys = RevocationKeys::create(&access, &fresh_prefix("round")).await?;
         rounds(&access, &keys, count, context.seed, judge, history).await
     })
 }
 
 /// Runs `count` revocation rounds in which a follower is paused during the disable.
-pub fn followers_asleep(
-    context: &Context,
+pub fn rounds_with_paused_follower(
+    context: &ScenarioContext,
     cluster: &mut Cluster,
     count: u32,
     history: &History,
-) -> Result<Uses> {
-    let access = Access::new(cluster, &cluster.ids());
+) -> Result<RevocationStats> {
+    let access = ClusterConnector::new(cluster, &cluster.ids());
     block_on(async {
-        let keys = Keys::create(&access, &fresh_prefix("asleep")).await?;
+        let keys = RevocationKeys::create(&access, &fresh_prefix("asleep")).await?;
         asleep::rounds(&access, &keys, count, context.seed, history, |node, signal| match signal {
             Signal::STOP => cluster.node(node).pause(),
             _ => cluster.node(node).resume(),
@@ -102,10 +108,10 @@ fn fresh_prefix(stem: &str) -> String {
 fn leader_paused(cluster: &mut Cluster, number: u64, history: &History) -> Result<()> {
     let old = cluster.wait_leader(&cluster.ids())?;
     let rest = cluster.others(&[old]);
-    let everybody = Access::new(cluster, &cluster.ids());
+    let everybody = ClusterConnector::new(cluster, &cluster.ids());
     block_on(async {
         let prefix = format!("pause{number}");
-        let keys = Keys::create(&everybody, &prefix).await?;
+        let keys = RevocationKeys::create(&everybody, &prefix).await?;
         let key = keys.get(0);
         let sessions = everybody.sessions(Duration::from_secs(20))?;
         let on_old = session(&sessions, old)?;
@@ -126,11 +132,11 @@ fn leader_paused(cluster: &mut Cluster, number: u64, history: &History) -> Resul
 }
 
 /// Pending calls that were sent to the paused leader after the disable had returned.
-struct Waiting<'a> {
+struct CallsToPausedLeader<'a> {
     calls: std::pin::Pin<Box<dyn Future<Output = Result<[bool; 2]>> + 'a>>,
 }
 
-impl Waiting<'_> {
+impl CallsToPausedLeader<'_> {
     /// Awaits the calls after the leader has resumed. Any successful call is a violation.
     async fn finish(self) -> Result<()> {
         self.calls.await.map(|_| ())
@@ -140,24 +146,24 @@ impl Waiting<'_> {
 async fn disabled_meanwhile<'a>(
     cluster: &Cluster,
     rest: &[u32],
-    sessions: &[Session],
-    on_old: &'a Session,
+    sessions: &[NodeSession],
+    on_old: &'a NodeSession,
     key: (&'a str, &'a [u8]),
     history: &'a History,
-) -> Result<Waiting<'a>> {
+) -> Result<CallsToPausedLeader<'a>> {
     cluster.wait_leader_among(rest, rest)?;
     let other = session(sessions, rest[0])?;
-    change(other, Op::Disable, key.0).await?;
+    change(other, ClientOperation::Disable, key.0).await?;
     let mut calls = Box::pin(must_be_refused(on_old, key, history));
     // Poll long enough for the requests to reach the socket. The paused leader cannot respond.
     let answered = tokio::time::timeout(Duration::from_millis(200), &mut calls).await;
     ensure(answered.is_err(), || format!("a paused process answered: {answered:?}"))?;
-    Ok(Waiting { calls })
+    Ok(CallsToPausedLeader { calls })
 }
 
 /// Retries until the old leader gives a definite response, which must be a refusal.
 async fn refused_in_the_end(
-    session: &Session,
+    session: &NodeSession,
     key: (&str, &[u8]),
     history: &History,
 ) -> Result<()> {
@@ -175,7 +181,7 @@ async fn refused_in_the_end(
     decided.map_or(Ok(()), Err)
 }
 
-fn session(sessions: &[Session], node: u32) -> Result<&Session> {
+fn session(sessions: &[NodeSession], node: u32) -> Result<&NodeSession> {
     sessions
         .iter()
         .find(|session| session.node == node)

@@ -2,35 +2,35 @@
 
 use std::time::{Duration, Instant};
 
-use conclave_bench::conclave::{Encrypt, create_keys};
-use conclave_bench::load::{Pace, measure, measure_beside};
-use conclave_bench::plan::Where;
+use conclave_bench::conclave::{EncryptWorkload, create_keys};
+use conclave_bench::load::{LoadPacing, measure, measure_beside};
+use conclave_bench::plan::NodeSelector;
 use conclave_client::Client;
 use tokio::time::sleep;
 
-use super::catch_up::{PATIENCE_US, connect, failed};
-use super::{Context, Report};
+use super::catch_up::{P99_ALLOWANCE_US, connect, failed};
+use super::{ScenarioContext, ScenarioReport};
 use crate::cluster::Cluster;
 use crate::failure::{Result, ensure};
 use crate::process::cpu_ticks;
 use crate::scale::Scale;
-use crate::sdk::Access;
+use crate::sdk::ClusterConnector;
 use crate::workload::block_on;
 
 /// Maximum CPU use of all three nodes together during a rewrap, as a percentage of the whole machine.
-const MOST_CPU_PERCENT: f64 = 15.0;
+const MAX_CPU_PERCENT: f64 = 15.0;
 const SERVES_WITHIN: Duration = Duration::from_millis(200);
 const REWRAPS_WITHIN: Duration = Duration::from_secs(900);
 
 /// Runs the scenario.
-pub fn run(context: &Context) -> Result<Report> {
+pub fn run(context: &ScenarioContext) -> Result<ScenarioReport> {
     let mut cluster = Cluster::unsealed(&context.binary)?;
     let pids =
         cluster.ids().into_iter().map(|id| cluster.node(id).pid()).collect::<Result<Vec<_>>>()?;
     block_on(figures(&cluster, &pids, context.scale)).map_err(|failure| cluster.with_logs(failure))
 }
 
-async fn figures(cluster: &Cluster, pids: &[u32], scale: Scale) -> Result<Report> {
+async fn figures(cluster: &Cluster, pids: &[u32], scale: Scale) -> Result<ScenarioReport> {
     let (versions, keys) = scale.pick((500, 1_000), (100_000, 1_000_000));
     let span = Duration::from_millis(scale.pick(200, 5_000));
     let (target, wires) = connect(cluster).await?;
@@ -40,13 +40,13 @@ async fn figures(cluster: &Cluster, pids: &[u32], scale: Scale) -> Result<Report
         ciphertexts
             .push(target.client.encrypt(id, vec![7], Vec::new()).await.map_err(failed)?.ciphertext);
     }
-    let uses = Encrypt { wires: &wires, place: Where::Leader };
-    let full = measure(&uses, Pace::InFlight(64), span, &[]).await.map_err(failed)?;
+    let uses = EncryptWorkload { wires: &wires, place: NodeSelector::Leader };
+    let full = measure(&uses, LoadPacing::InFlight(64), span, &[]).await.map_err(failed)?;
     let half = full.calls as f64 / full.seconds / 2.0;
     let p99 = async || {
         let mut three = [0.0; 3];
         for one in &mut three {
-            *one = measure_beside(&uses, Pace::Rate(half), sleep(span))
+            *one = measure_beside(&uses, LoadPacing::Rate(half), sleep(span))
                 .await
                 .map_err(failed)?
                 .0
@@ -78,7 +78,7 @@ async fn figures(cluster: &Cluster, pids: &[u32], scale: Scale) -> Result<Report
             target.client.decrypt(ciphertext, Vec::new(), None).await.map_err(failed)?.plaintext;
         ensure(plain == [7], || format!("decrypted to {plain:?}"))?;
     }
-    let mut report = Report::default();
+    let mut report = ScenarioReport::default();
     report.count("versions", versions);
     report.count("rewrap_s", took.as_secs());
     report.count("cpu_percent", percent.ceil() as u64);
@@ -87,8 +87,8 @@ async fn figures(cluster: &Cluster, pids: &[u32], scale: Scale) -> Result<Report
     report.count("p99_meanwhile_us", beside as u64);
     report.count("keys", keys);
     report.count("last_share_to_serving_ms", unseals[1].as_millis() as u64);
-    let is_met = percent <= MOST_CPU_PERCENT
-        && beside <= (3.0 * calm).max(calm + PATIENCE_US)
+    let is_met = percent <= MAX_CPU_PERCENT
+        && beside <= (3.0 * calm).max(calm + P99_ALLOWANCE_US)
         && unseals[1] <= SERVES_WITHIN;
     // Check timings only at full scale: a short run on a busy machine is too noisy.
     ensure(is_met || scale != Scale::Full, || format!("a figure is missed: {report}"))?;
@@ -113,7 +113,9 @@ async fn unseal(cluster: &Cluster, key: &str) -> Result<Duration> {
     cluster.with_shares("unseal", "shares", [1, 2])?.done()?;
     let begun = Instant::now();
     cluster.submit_share(2, 3)?;
-    for session in Access::new(cluster, &cluster.ids()).sessions(Duration::from_secs(10))? {
+    for session in
+        ClusterConnector::new(cluster, &cluster.ids()).sessions(Duration::from_secs(10))?
+    {
         let (outcome, ciphertext) = session.encrypt(key, b"data").await;
         ensure(ciphertext.is_some(), || format!("node {}: {outcome:?}", session.node))?;
     }

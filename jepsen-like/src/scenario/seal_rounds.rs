@@ -3,27 +3,27 @@
 use std::time::Duration;
 
 use super::soak::slope;
-use super::{Context, Report};
+use super::{ScenarioContext, ScenarioReport};
 use crate::cluster::Cluster;
 use crate::failure::{Result, ensure};
 use crate::process::resident_kib;
 use crate::scale::Scale;
-use crate::sdk::Access;
-use crate::workload::encrypting::Encrypting;
+use crate::sdk::ClusterConnector;
+use crate::workload::encrypting::EncryptWorkload;
 
 /// Allowed memory growth per round. A round adds five log entries and their audit records to caches not yet full.
-const MOST_KIB_PER_ROUND: f64 = 16.0;
+const MAX_KIB_PER_ROUND: f64 = 16.0;
 const USES_PER_ROUND: u64 = 200;
 
 /// Runs the scenario.
-pub fn run(context: &Context) -> Result<Report> {
+pub fn run(context: &ScenarioContext) -> Result<ScenarioReport> {
     let mut cluster = Cluster::unsealed(&context.binary)?;
     cluster.cli().ok(&["key", "create", "orders"])?;
-    let (load, ids) = (Encrypting::default(), cluster.ids());
+    let (load, ids) = (EncryptWorkload::default(), cluster.ids());
     // The first half is warm-up: a new node grows several times as fast.
     let rounds: u32 = context.scale.pick(10, 600);
     let mut samples = vec![Vec::new(); ids.len()];
-    load.beside(&Access::new(&cluster, &ids), "orders", || {
+    load.beside(&ClusterConnector::new(&cluster, &ids), "orders", || {
         for round in 0..rounds {
             cluster.cli().ok(&["operator", "seal", "--yes"])?;
             cluster.unseal(ids[round as usize % ids.len()])?;
@@ -37,13 +37,13 @@ pub fn run(context: &Context) -> Result<Report> {
         }
         Ok(())
     })?;
-    let mut report = Report::default();
+    let mut report = ScenarioReport::default();
     report.count("rounds", rounds.into());
     report.count("uses", load.done());
     for (node, samples) in ids.iter().zip(&samples) {
         let slope = slope(&samples[samples.len() / 2..]);
         // Check growth only at full scale: a short run never gets past warm-up.
-        ensure(slope < MOST_KIB_PER_ROUND || context.scale != Scale::Full, || {
+        ensure(slope < MAX_KIB_PER_ROUND || context.scale != Scale::Full, || {
             format!("node {node} grows by {slope:.0} KiB a round: {samples:?}")
         })?;
         report.count("growth_bytes_per_round", (slope.max(0.0) * 1_024.0) as u64);

@@ -4,21 +4,21 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use super::{Context, Report};
-use crate::binary::Binary;
+use super::{ScenarioContext, ScenarioReport};
+use crate::binary::BinaryUnderTest;
 use crate::cluster::directory;
 use crate::failure::{Failure, Result, require};
 use crate::faults::faketime::FakeClock;
-use crate::faults::netns::Lab;
-use crate::faults::strace::{Injection, Tracer};
+use crate::faults::netns::NamespaceNetwork;
+use crate::faults::strace::{StraceInjector, SyscallFault};
 use crate::process::Process;
 
 const DAY_S: u64 = 86_400;
 
 /// Runs the scenario.
-pub fn run(_context: &Context) -> Result<Report> {
+pub fn run(_context: &ScenarioContext) -> Result<ScenarioReport> {
     let dir = directory()?;
-    let mut report = Report::default();
+    let mut report = ScenarioReport::default();
     report.count("failed_syncs", failed_sync(dir.path())?);
     report.count("faked_seconds", fake_clock(dir.path())?);
     report.count("cut_paths", cuts()?);
@@ -34,8 +34,8 @@ fn failed_sync(dir: &Path) -> Result<u64> {
     let mut shell = Process::spawn("syncing shell", command, &out, &err)?;
     shell.wait_line("ready", Duration::from_secs(10))?;
     // Each `sync` runs as a new process, so inject the error into a process's first call.
-    let injection = Injection::error("fdatasync", "EIO", 1);
-    let tracer = Tracer::attach(shell.pid(), &injection, dir)?;
+    let injection = SyscallFault::error("fdatasync", "EIO", 1);
+    let tracer = StraceInjector::attach(shell.pid(), &injection, dir)?;
     tracer.wait_injected(Duration::from_secs(30))?;
     let status = shell.wait_exit(Duration::from_secs(30))?;
     require(status.code() == Some(9), || format!("no sync failed: the shell ended with {status}"))?;
@@ -45,7 +45,7 @@ fn failed_sync(dir: &Path) -> Result<u64> {
 /// Runs `date` before and after shifting the fake clock by a day, and returns the observed shift in seconds.
 fn fake_clock(dir: &Path) -> Result<u64> {
     let clock = FakeClock::new(dir)?;
-    let date = clock.on(Binary::new("/bin/date")?);
+    let date = clock.on(BinaryUnderTest::new("/bin/date")?);
     let told = || -> Result<u64> {
         let out = date.command(&[]).arg("+%s").output()?;
         String::from_utf8_lossy(&out.stdout)
@@ -64,7 +64,7 @@ fn fake_clock(dir: &Path) -> Result<u64> {
 
 /// Checks which of three nodes can reach each other under each partition. Returns the number of blocked paths.
 fn cuts() -> Result<u64> {
-    let lab = Lab::new(3)?;
+    let lab = NamespaceNetwork::new(3)?;
     let pairs = [(1, 2), (1, 3), (2, 1), (2, 3), (3, 1), (3, 2)];
     let reaches = |cut: &str| -> Result<Vec<(u32, u32)>> {
         let mut open = Vec::new();

@@ -11,23 +11,23 @@ use conclave_client::{Client, Error, v1};
 use tokio::time::{MissedTickBehavior, interval};
 use uuid::Uuid;
 
-use super::{Context, Report};
+use super::{ScenarioContext, ScenarioReport};
 use crate::cluster::Cluster;
 use crate::failure::{Failure, Result, ensure};
 use crate::process::resident_kib;
 use crate::scale::Scale;
-use crate::sdk::Access;
+use crate::sdk::ClusterConnector;
 use crate::workload::block_on;
 
 /// Maximum rate at which a node's memory may grow after warm-up.
-const MOST_KIB_PER_MINUTE: f64 = 1_024.0;
+const MAX_KIB_PER_MINUTE: f64 = 1_024.0;
 /// Fraction of the run that is ignored as warm-up, while caches and queues fill.
 const WARM_UP: f64 = 0.6;
 /// Interval between keys. The idempotency table keeps each request for a day, which grows the cache up to its limit and
 /// at full speed would mask any leak. Even with a 16 MiB cache, a node grows 600 to 760 KiB/min at full speed.
 const PACE: Duration = Duration::from_millis(500);
 /// Interval between memory samples.
-const LOOK_EVERY: Duration = Duration::from_secs(2);
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
 /// Number of encrypt calls per key before it is deleted.
 const USES: usize = 20;
 /// A webhook signing secret that encodes 32 zero bytes.
@@ -36,7 +36,7 @@ const SECRET: &str = "whsec_AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=";
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Runs the scenario.
-pub fn run(context: &Context) -> Result<Report> {
+pub fn run(context: &ScenarioContext) -> Result<ScenarioReport> {
     let binary = context.binary.clone().with_env("CONCLAVE__NOTICE__ALLOW", "[\"127.0.0.0/8\"]");
     let mut cluster = Cluster::unsealed(&binary)?;
     let admin = cluster.cli();
@@ -57,11 +57,11 @@ pub fn run(context: &Context) -> Result<Report> {
         &secret.to_string_lossy(),
     ])?;
 
-    let access = Access::new(&cluster, &cluster.ids());
+    let access = ClusterConnector::new(&cluster, &cluster.ids());
     let (going, brief) = (Arc::new(AtomicBool::new(true)), Arc::new(AtomicU64::new(0)));
     let client = access.client(TIMEOUT)?;
     let (goes_on, count) = (going.clone(), brief.clone());
-    let work = move || block_on(come_and_go(&client, &goes_on, &count));
+    let work = move || block_on(churn_keys(&client, &goes_on, &count));
     let keys = thread::Builder::new().name("brief keys".to_owned()).spawn(work)?;
 
     let span = Duration::from_secs(context.scale.pick(60, 600));
@@ -72,13 +72,13 @@ pub fn run(context: &Context) -> Result<Report> {
     let listed = cluster.cli().json(&["notify", "list"])?;
     let waiting = listed["subscriptions"][0]["waiting"].as_u64().unwrap_or_default();
     ensure(waiting <= 10_000, || format!("{waiting} events wait for a webhook: {listed}"))?;
-    let mut report = Report::default();
+    let mut report = ScenarioReport::default();
     report.count("keys", brief.load(Ordering::Relaxed));
     report.count("events_waiting", waiting);
     for (node, samples) in (1..).zip(&samples) {
         let slope = 60.0 * slope(&samples[(samples.len() as f64 * WARM_UP) as usize..]);
         // Check growth only at full scale: a short run is mostly warm-up.
-        ensure(slope < MOST_KIB_PER_MINUTE || context.scale != Scale::Full, || {
+        ensure(slope < MAX_KIB_PER_MINUTE || context.scale != Scale::Full, || {
             format!("node {node} grows by {slope:.0} KiB a minute: {samples:?}")
         })?;
         report.count("growth_kib_per_min", slope.max(0.0) as u64);
@@ -89,7 +89,7 @@ pub fn run(context: &Context) -> Result<Report> {
 }
 
 /// Creates keys, uses and changes each, and deletes it.
-async fn come_and_go(client: &Client, going: &AtomicBool, count: &AtomicU64) -> Result<()> {
+async fn churn_keys(client: &Client, going: &AtomicBool, count: &AtomicU64) -> Result<()> {
     let failed = |error: Error| Failure::violation(error.to_string());
     let mut turns = interval(PACE);
     turns.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -112,14 +112,14 @@ async fn come_and_go(client: &Client, going: &AtomicBool, count: &AtomicU64) -> 
 }
 
 /// A memory sample: elapsed seconds and resident KiB.
-type Sample = (f64, f64);
+type MemorySample = (f64, f64);
 
 /// Samples each node's resident memory for the duration `span`.
-fn watch(cluster: &mut Cluster, span: Duration) -> Result<Vec<Vec<Sample>>> {
+fn watch(cluster: &mut Cluster, span: Duration) -> Result<Vec<Vec<MemorySample>>> {
     let begun = Instant::now();
     let mut samples = vec![Vec::new(); cluster.ids().len()];
     while begun.elapsed() < span {
-        thread::sleep(LOOK_EVERY);
+        thread::sleep(SAMPLE_INTERVAL);
         for (id, samples) in (1..).zip(&mut samples) {
             let kib = resident_kib(cluster.node(id).pid()?)? as f64;
             samples.push((begun.elapsed().as_secs_f64(), kib));
@@ -129,9 +129,9 @@ fn watch(cluster: &mut Cluster, span: Duration) -> Result<Vec<Vec<Sample>>> {
 }
 
 /// Returns the least-squares slope of the samples, in KiB per unit of time.
-pub(super) fn slope(samples: &[Sample]) -> f64 {
+pub(super) fn slope(samples: &[MemorySample]) -> f64 {
     let count = samples.len() as f64;
-    let mean = |of: fn(&Sample) -> f64| samples.iter().map(of).sum::<f64>() / count;
+    let mean = |of: fn(&MemorySample) -> f64| samples.iter().map(of).sum::<f64>() / count;
     let (time, memory) = (mean(|it| it.0), mean(|it| it.1));
     let rise: f64 = samples.iter().map(|(at, kib)| (at - time) * (kib - memory)).sum();
     let run: f64 = samples.iter().map(|(at, _)| (at - time).powi(2)).sum();
@@ -144,7 +144,7 @@ mod tests {
 
     #[test]
     fn a_line_rises_as_it_does() {
-        let samples: Vec<Sample> =
+        let samples: Vec<MemorySample> =
             (0..10).map(|n| (f64::from(n), 100.0 + 2.0 * f64::from(n))).collect();
         assert!((60.0 * slope(&samples) - 120.0).abs() < 1e-6);
     }

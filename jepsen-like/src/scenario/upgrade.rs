@@ -5,17 +5,17 @@
 
 use std::time::Duration;
 
-use super::{Context, Report};
-use crate::binary::Binary;
-use crate::cli::Cli;
+use super::{ScenarioContext, ScenarioReport};
+use crate::binary::BinaryUnderTest;
+use crate::cli::CliRunner;
 use crate::cluster::Cluster;
 use crate::failure::{Failure, Result, ensure, require};
 use crate::history::{History, Outcome};
-use crate::sdk::Access;
+use crate::sdk::ClusterConnector;
 use crate::wait::wait_until;
 use crate::workload::block_on;
-use crate::workload::lifecycle::{Load, Plan};
-use crate::workload::round_trips::RoundTrips;
+use crate::workload::lifecycle::{LifecycleWorkload, LifecycleWorkloadConfig};
+use crate::workload::round_trips::RoundTripWorkload;
 use crate::workload::settle::settle;
 
 /// Number of clients that change keys.
@@ -29,7 +29,7 @@ const PREFIX: &str = "upgrade";
 const KEY: &str = "data";
 
 /// Runs the scenario.
-pub fn run(context: &Context) -> Result<Report> {
+pub fn run(context: &ScenarioContext) -> Result<ScenarioReport> {
     let old = context.old_binary.as_ref().ok_or_else(|| {
         Failure::harness("give the program of the earlier release with --old-bin")
     })?;
@@ -38,15 +38,20 @@ pub fn run(context: &Context) -> Result<Report> {
     upgrade_and_verify(&mut cluster, context).map_err(|failure| cluster.with_logs(failure))
 }
 
-fn upgrade_and_verify(cluster: &mut Cluster, context: &Context) -> Result<Report> {
+fn upgrade_and_verify(cluster: &mut Cluster, context: &ScenarioContext) -> Result<ScenarioReport> {
     let operator = cluster.cli().token(&cluster.create_operator()?);
     cluster.cli().ok(&["key", "create", KEY])?;
-    let access = Access::new(cluster, &cluster.ids());
+    let access = ClusterConnector::new(cluster, &cluster.ids());
     let sessions = access.with_failover().sessions(TIMEOUT)?;
-    let plan =
-        Plan { clients: CLIENTS, prefix: PREFIX.to_owned(), seed: context.seed, timeout: TIMEOUT };
-    let (load, round_trips) = (Load::start(access.with_failover(), plan), RoundTrips::default());
-    let mut upgrade = Upgrade {
+    let plan = LifecycleWorkloadConfig {
+        clients: CLIENTS,
+        prefix: PREFIX.to_owned(),
+        seed: context.seed,
+        timeout: TIMEOUT,
+    };
+    let (load, round_trips) =
+        (LifecycleWorkload::start(access.with_failover(), plan), RoundTripWorkload::default());
+    let mut upgrade = RollingUpgrade {
         cluster,
         operator,
         new: &context.binary,
@@ -70,7 +75,7 @@ fn upgrade_and_verify(cluster: &mut Cluster, context: &Context) -> Result<Report
     cluster.digests_agree(&cluster.ids())?;
 
     let longest = history.events().iter().map(|call| call.returned - call.invoked).max();
-    let mut report = Report::default();
+    let mut report = ScenarioReport::default();
     report.count("keys", tally.keys as u64);
     report.count("acknowledged", tally.acknowledged as u64);
     report.count("round_trips", done);
@@ -85,17 +90,17 @@ fn no_call_failed(history: &History) -> Result<()> {
     ensure(failed.is_empty(), || format!("{} changes failed, first {:?}", failed.len(), failed[0]))
 }
 
-struct Upgrade<'a> {
+struct RollingUpgrade<'a> {
     cluster: &'a mut Cluster,
-    operator: Cli,
-    new: &'a Binary,
-    load: &'a Load,
-    round_trips: &'a RoundTrips,
+    operator: CliRunner,
+    new: &'a BinaryUnderTest,
+    load: &'a LifecycleWorkload,
+    round_trips: &'a RoundTripWorkload,
     /// Number of key changes, and of round trips, that must succeed after each step.
     calls_per_step: u64,
 }
 
-impl Upgrade<'_> {
+impl RollingUpgrade<'_> {
     fn all_nodes(&mut self) -> Result<()> {
         self.serve()?;
         let leader = self.cluster.wait_leader(&self.cluster.ids())?;

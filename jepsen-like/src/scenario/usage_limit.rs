@@ -2,17 +2,17 @@
 
 use std::time::Duration;
 
-use super::{Context, Report};
+use super::{ScenarioContext, ScenarioReport};
 use crate::cluster::Cluster;
 use crate::failure::{Result, ensure, require};
-use crate::sdk::Access;
-use crate::workload::encrypting::Encrypting;
+use crate::sdk::ClusterConnector;
+use crate::workload::encrypting::EncryptWorkload;
 
 const LIMIT: u64 = 10_000;
-const PATIENCE: Duration = Duration::from_secs(120);
+const PROGRESS_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Runs the scenario.
-pub fn run(context: &Context) -> Result<Report> {
+pub fn run(context: &ScenarioContext) -> Result<ScenarioReport> {
     let mut cluster = Cluster::unsealed(&context.binary)?;
     cluster.cli().ok(&["key", "create", "orders"])?;
     cluster.cli().ok(&[
@@ -24,11 +24,11 @@ pub fn run(context: &Context) -> Result<Report> {
         "--at-limit",
         "refuse",
     ])?;
-    let (load, ids, mut kills) = (Encrypting::default(), cluster.ids(), 0);
-    load.beside(&Access::new(&cluster, &ids), "orders", || {
+    let (load, ids, mut kills) = (EncryptWorkload::default(), cluster.ids(), 0);
+    load.beside(&ClusterConnector::new(&cluster, &ids), "orders", || {
         for round in 0.. {
             let enough = load.done() + context.scale.pick(2_000, 300);
-            cluster.wait(PATIENCE, "more uses", || {
+            cluster.wait(PROGRESS_TIMEOUT, "more uses", || {
                 let goes_on = load.done() < enough && load.nodes_at_limit() < ids.len();
                 if goes_on { Err(load.done().to_string()) } else { Ok(()) }
             })?;
@@ -49,7 +49,7 @@ pub fn run(context: &Context) -> Result<Report> {
     ensure(load.done() <= LIMIT, || format!("{} uses, and {LIMIT} are allowed", load.done()))?;
     require(kills > 0, || "the limit came before the first kill".to_owned())?;
     cluster.digests_agree(&ids)?;
-    let mut report = Report::default();
+    let mut report = ScenarioReport::default();
     report.count("allowed", LIMIT);
     report.count("succeeded", load.done());
     report.count("kills", kills);

@@ -7,11 +7,14 @@ use std::time::Duration;
 use rand::RngExt;
 use rustix::process::Signal;
 
-use super::revocation::{CALL, Keys, Load, Uses, change, leader_seen, must_be_refused};
+use super::revocation::{
+    BackgroundEncryptLoad, REVOCATION_CALL_TIMEOUT, RevocationKeys, RevocationStats, change,
+    leader_seen, must_be_refused,
+};
 use crate::failure::{Failure, Result, require};
-use crate::history::{History, Op};
+use crate::history::{ClientOperation, History};
 use crate::scale::generator;
-use crate::sdk::{Access, Session};
+use crate::sdk::{ClusterConnector, NodeSession};
 
 /// Number of connections to the paused node, which spreads connections over several threads.
 const CONNECTIONS: usize = 4;
@@ -20,21 +23,21 @@ const WRITTEN_AFTER: Duration = Duration::from_millis(10);
 
 /// Runs `count` rounds, stopping at the first violation. `signal` pauses and resumes a node's process.
 pub async fn rounds(
-    access: &Access,
-    keys: &Keys,
+    access: &ClusterConnector,
+    keys: &RevocationKeys,
     count: u32,
     seed: u64,
     history: &History,
     mut signal: impl FnMut(u32, Signal) -> Result<()>,
-) -> Result<Uses> {
-    let connections: Vec<Vec<Session>> = access
+) -> Result<RevocationStats> {
+    let connections: Vec<Vec<NodeSession>> = access
         .nodes
         .iter()
-        .map(|node| access.only(&vec![node.clone(); CONNECTIONS]).sessions(CALL))
+        .map(|node| access.only(&vec![node.clone(); CONNECTIONS]).sessions(REVOCATION_CALL_TIMEOUT))
         .collect::<Result<_>>()?;
     open_all(&connections, keys).await?;
-    let load = Load::start(access.clone());
-    let mut uses = Uses::default();
+    let load = BackgroundEncryptLoad::start(access.clone());
+    let mut uses = RevocationStats::default();
     let mut rng = generator(seed, 98);
     let outcome = async {
         for number in 0..count {
@@ -57,16 +60,16 @@ pub async fn rounds(
 }
 
 async fn one(
-    asleep: &[Session],
-    awake: &Session,
+    asleep: &[NodeSession],
+    awake: &NodeSession,
     key: (&str, &[u8]),
     history: &History,
     signal: &mut impl FnMut(u32, Signal) -> Result<()>,
-    uses: &mut Uses,
+    uses: &mut RevocationStats,
 ) -> Result<()> {
     let node = asleep[0].node;
     signal(node, Signal::STOP)?;
-    let disabled = change(awake, Op::Disable, key.0).await;
+    let disabled = change(awake, ClientOperation::Disable, key.0).await;
     let calls = async {
         tokio::try_join!(
             must_be_refused(&asleep[0], key, history),
@@ -95,11 +98,11 @@ async fn one(
         uses.on_followers += 1;
         uses.inconclusive += u64::from(!refused);
     }
-    change(awake, Op::Enable, key.0).await.map(|_| ())
+    change(awake, ClientOperation::Enable, key.0).await.map(|_| ())
 }
 
 /// Makes one call on each connection, so that no round includes a TLS handshake.
-async fn open_all(connections: &[Vec<Session>], keys: &Keys) -> Result<()> {
+async fn open_all(connections: &[Vec<NodeSession>], keys: &RevocationKeys) -> Result<()> {
     for session in connections.iter().flatten() {
         let (outcome, ciphertext) = session.encrypt(keys.get(0).0, b"open").await;
         require(ciphertext.is_some(), || format!("node {}: {outcome:?}", session.node))?;

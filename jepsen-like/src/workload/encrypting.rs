@@ -10,7 +10,7 @@ use futures::future::try_join_all;
 use super::block_on;
 use crate::failure::{Failure, Result};
 use crate::history::Outcome;
-use crate::sdk::{Access, Session};
+use crate::sdk::{ClusterConnector, NodeSession};
 
 const CLIENTS_PER_NODE: usize = 4;
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -19,17 +19,17 @@ const PAUSE: Duration = Duration::from_millis(5);
 
 /// A background encrypt workload, with counters of its results so far.
 #[derive(Default)]
-pub struct Encrypting {
+pub struct EncryptWorkload {
     done: AtomicU64,
     at_limit: Mutex<BTreeSet<u32>>,
     is_over: AtomicBool,
 }
 
-impl Encrypting {
+impl EncryptWorkload {
     /// Runs `work` while clients encrypt with `key` on every node in the background.
     pub fn beside<T>(
         &self,
-        access: &Access,
+        access: &ClusterConnector,
         key: &str,
         work: impl FnOnce() -> Result<T>,
     ) -> Result<T> {
@@ -55,7 +55,7 @@ impl Encrypting {
         self.at_limit.lock().len()
     }
 
-    async fn encrypt(&self, session: &Session, key: &str) -> Result<()> {
+    async fn encrypt(&self, session: &NodeSession, key: &str) -> Result<()> {
         while !self.is_over.load(Ordering::Relaxed) {
             match session.encrypt(key, b"data").await.0 {
                 Outcome::Used => drop(self.done.fetch_add(1, Ordering::Relaxed)),

@@ -5,22 +5,22 @@ use std::collections::BTreeMap;
 use uuid::Uuid;
 
 use crate::failure::{Result, ensure};
-use crate::history::{Event, KeySeen, Op, Outcome};
+use crate::history::{ClientOperation, HistoryEvent, ObservedKey, Outcome};
 
 /// The acknowledged changes of one key, plus at most one change whose outcome is unknown.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Expectation {
+pub struct KeyExpectation {
     /// Changes that were acknowledged: operation, request id and log index, in order.
-    pub acknowledged: Vec<(Op, Uuid, u64)>,
+    pub acknowledged: Vec<(ClientOperation, Uuid, u64)>,
     /// The last change, if its outcome is unknown.
-    pub pending: Option<(Op, Uuid)>,
+    pub pending: Option<(ClientOperation, Uuid)>,
     /// The key as reported in the latest successful response.
-    pub newest: Option<KeySeen>,
+    pub newest: Option<ObservedKey>,
 }
 
 /// The state that a key is expected to be in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Shape {
+pub struct ExpectedKeyState {
     /// Whether the key is enabled.
     pub enabled: bool,
     /// The version that protects new data.
@@ -31,8 +31,8 @@ pub struct Shape {
 
 /// Derives each key's expectation from a history, keyed by alias. A refusal is a violation, because clients only
 /// request changes that the key's state permits.
-pub fn expectations(events: &[Event]) -> Result<BTreeMap<String, Expectation>> {
-    let mut keys: BTreeMap<String, Expectation> = BTreeMap::new();
+pub fn expectations(events: &[HistoryEvent]) -> Result<BTreeMap<String, KeyExpectation>> {
+    let mut keys: BTreeMap<String, KeyExpectation> = BTreeMap::new();
     for event in events {
         let Some(request_id) = event.request_id else { continue };
         let key = keys.entry(event.key.clone()).or_default();
@@ -53,18 +53,23 @@ pub fn expectations(events: &[Event]) -> Result<BTreeMap<String, Expectation>> {
     Ok(keys)
 }
 
-impl Expectation {
+impl KeyExpectation {
     /// Returns the key's state after the acknowledged changes, or `None` if its creation was not acknowledged.
-    pub fn certain(&self) -> Option<Shape> {
+    pub fn certain(&self) -> Option<ExpectedKeyState> {
         self.acknowledged.iter().fold(None, |shape, (op, _, _)| after(shape, *op))
     }
 
     /// Returns the key's state if the pending change has also taken effect.
-    pub fn with_pending(&self) -> Option<Shape> {
+    pub fn with_pending(&self) -> Option<ExpectedKeyState> {
         self.pending.map_or(self.certain(), |(op, _)| after(self.certain(), op))
     }
 
-    fn acknowledge(&mut self, op: Op, request_id: Uuid, seen: &KeySeen) -> Result<()> {
+    fn acknowledge(
+        &mut self,
+        op: ClientOperation,
+        request_id: Uuid,
+        seen: &ObservedKey,
+    ) -> Result<()> {
         self.acknowledged.push((op, request_id, seen.log_index));
         if self.pending.is_some_and(|(_, id)| id == request_id) {
             self.pending = None;
@@ -80,9 +85,9 @@ impl Expectation {
 }
 
 /// Returns the expected key state after applying `op`.
-fn after(shape: Option<Shape>, op: Op) -> Option<Shape> {
+fn after(shape: Option<ExpectedKeyState>, op: ClientOperation) -> Option<ExpectedKeyState> {
     let Some(shape) = shape else {
-        return (op == Op::Create).then_some(Shape {
+        return (op == ClientOperation::Create).then_some(ExpectedKeyState {
             enabled: true,
             primary_version: 1,
             changes: 1,
@@ -90,10 +95,14 @@ fn after(shape: Option<Shape>, op: Op) -> Option<Shape> {
     };
     let changes = shape.changes + 1;
     match op {
-        Op::Rotate => Some(Shape { primary_version: shape.primary_version + 1, changes, ..shape }),
-        Op::Enable => Some(Shape { enabled: true, changes, ..shape }),
-        Op::Disable => Some(Shape { enabled: false, changes, ..shape }),
-        Op::Create | Op::Encrypt | Op::Decrypt => Some(shape),
+        ClientOperation::Rotate => {
+            Some(ExpectedKeyState { primary_version: shape.primary_version + 1, changes, ..shape })
+        }
+        ClientOperation::Enable => Some(ExpectedKeyState { enabled: true, changes, ..shape }),
+        ClientOperation::Disable => Some(ExpectedKeyState { enabled: false, changes, ..shape }),
+        ClientOperation::Create | ClientOperation::Encrypt | ClientOperation::Decrypt => {
+            Some(shape)
+        }
     }
 }
 
@@ -102,8 +111,8 @@ mod tests {
     use super::*;
     use std::time::Duration;
 
-    fn event(at: u64, op: Op, id: u128, outcome: Outcome) -> Event {
-        Event {
+    fn event(at: u64, op: ClientOperation, id: u128, outcome: Outcome) -> HistoryEvent {
+        HistoryEvent {
             client: 0,
             node: 1,
             op,
@@ -116,7 +125,7 @@ mod tests {
     }
 
     fn changed(index: u64) -> Outcome {
-        Outcome::Changed(KeySeen {
+        Outcome::Changed(ObservedKey {
             id: "i".into(),
             enabled: true,
             primary_version: 1,
@@ -134,18 +143,21 @@ mod tests {
     #[test]
     fn acknowledged_changes_add_up() {
         let events = [
-            event(0, Op::Create, 1, changed(10)),
-            event(2, Op::Rotate, 2, changed(11)),
-            event(4, Op::Disable, 3, changed(12)),
+            event(0, ClientOperation::Create, 1, changed(10)),
+            event(2, ClientOperation::Rotate, 2, changed(11)),
+            event(4, ClientOperation::Disable, 3, changed(12)),
         ];
         let key = &expectations(&events).unwrap()["k"];
-        let shape = Shape { enabled: false, primary_version: 2, changes: 3 };
+        let shape = ExpectedKeyState { enabled: false, primary_version: 2, changes: 3 };
         assert_eq!((key.certain(), key.with_pending()), (Some(shape), Some(shape)));
     }
 
     #[test]
     fn an_unknown_change_may_be_there_or_not() {
-        let events = [event(0, Op::Create, 1, changed(10)), event(2, Op::Rotate, 2, unknown())];
+        let events = [
+            event(0, ClientOperation::Create, 1, changed(10)),
+            event(2, ClientOperation::Rotate, 2, unknown()),
+        ];
         let key = &expectations(&events).unwrap()["k"];
         assert_eq!(key.certain().unwrap().primary_version, 1);
         assert_eq!(key.with_pending().unwrap().primary_version, 2);
@@ -154,9 +166,9 @@ mod tests {
     #[test]
     fn a_repeat_settles_an_unknown_change_once() {
         let events = [
-            event(0, Op::Create, 1, unknown()),
-            event(2, Op::Create, 1, Outcome::Unavailable("NO_QUORUM".into())),
-            event(4, Op::Create, 1, changed(10)),
+            event(0, ClientOperation::Create, 1, unknown()),
+            event(2, ClientOperation::Create, 1, Outcome::Unavailable("NO_QUORUM".into())),
+            event(4, ClientOperation::Create, 1, changed(10)),
         ];
         let key = &expectations(&events).unwrap()["k"];
         assert_eq!((key.pending, key.certain().unwrap().changes), (None, 1));
@@ -165,8 +177,8 @@ mod tests {
     #[test]
     fn unavailable_after_unknown_leaves_it_unknown() {
         let events = [
-            event(0, Op::Create, 1, unknown()),
-            event(2, Op::Create, 1, Outcome::Unavailable("UNREACHABLE".into())),
+            event(0, ClientOperation::Create, 1, unknown()),
+            event(2, ClientOperation::Create, 1, Outcome::Unavailable("UNREACHABLE".into())),
         ];
         let key = &expectations(&events).unwrap()["k"];
         assert_eq!((key.certain(), key.with_pending().unwrap().changes), (None, 1));
@@ -174,9 +186,13 @@ mod tests {
 
     #[test]
     fn a_refusal_and_an_answer_from_the_past_are_violations() {
-        let refused = [event(0, Op::Create, 1, Outcome::Refused("ALREADY_EXISTS".into()))];
+        let refused =
+            [event(0, ClientOperation::Create, 1, Outcome::Refused("ALREADY_EXISTS".into()))];
         assert!(expectations(&refused).unwrap_err().is_violation());
-        let past = [event(0, Op::Create, 1, changed(10)), event(2, Op::Rotate, 2, changed(10))];
+        let past = [
+            event(0, ClientOperation::Create, 1, changed(10)),
+            event(2, ClientOperation::Rotate, 2, changed(10)),
+        ];
         assert!(expectations(&past).unwrap_err().is_violation());
     }
 }

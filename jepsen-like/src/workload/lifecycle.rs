@@ -12,15 +12,15 @@ use rand::RngExt;
 use rand::rngs::StdRng;
 use uuid::Uuid;
 
-use super::{InFlight, block_on};
+use super::{InFlightCallGuard, block_on};
 use crate::failure::{Failure, Result};
-use crate::history::{Event, History, Op, Outcome};
+use crate::history::{ClientOperation, History, HistoryEvent, Outcome};
 use crate::scale::generator;
-use crate::sdk::{Access, Session};
+use crate::sdk::{ClusterConnector, NodeSession};
 
 /// Parameters of the key lifecycle workload.
 #[derive(Clone)]
-pub struct Plan {
+pub struct LifecycleWorkloadConfig {
     /// Number of concurrent clients.
     pub clients: u32,
     /// Prefix of every alias, so that several runs on one cluster do not collide.
@@ -32,31 +32,31 @@ pub struct Plan {
 }
 
 /// A running key lifecycle workload.
-pub struct Load {
+pub struct LifecycleWorkload {
     history: Arc<History>,
-    shared: Arc<Shared>,
+    shared: Arc<LifecycleCounters>,
     thread: JoinHandle<Result<()>>,
 }
 
 #[derive(Default)]
-struct Shared {
+struct LifecycleCounters {
     stop: AtomicBool,
     in_flight: AtomicUsize,
     acknowledged: AtomicU64,
 }
 
-impl Load {
+impl LifecycleWorkload {
     /// Starts the clients, spread over the nodes.
-    pub fn start(access: Access, plan: Plan) -> Load {
+    pub fn start(access: ClusterConnector, plan: LifecycleWorkloadConfig) -> LifecycleWorkload {
         let history = Arc::new(History::default());
-        let shared = Arc::new(Shared::default());
+        let shared = Arc::new(LifecycleCounters::default());
         let (to_history, to_shared) = (history.clone(), shared.clone());
         let thread = thread::spawn(move || {
             block_on(async move {
                 let local = tokio::task::LocalSet::new();
                 let sessions = access.sessions(plan.timeout)?;
                 for client in 0..plan.clients {
-                    let worker = Worker {
+                    let worker = LifecycleClient {
                         client,
                         sessions: sessions.clone(),
                         plan: plan.clone(),
@@ -70,7 +70,7 @@ impl Load {
                 Ok(())
             })
         });
-        Load { history, shared, thread }
+        LifecycleWorkload { history, shared, thread }
     }
 
     /// Returns the number of changes that are awaiting a response.
@@ -93,16 +93,16 @@ impl Load {
     }
 }
 
-struct Worker {
+struct LifecycleClient {
     client: u32,
-    sessions: Vec<Session>,
-    plan: Plan,
+    sessions: Vec<NodeSession>,
+    plan: LifecycleWorkloadConfig,
     rng: StdRng,
     history: Arc<History>,
-    shared: Arc<Shared>,
+    shared: Arc<LifecycleCounters>,
 }
 
-impl Worker {
+impl LifecycleClient {
     async fn run(mut self) {
         let mut number = 0;
         while !self.stopped() {
@@ -114,13 +114,13 @@ impl Worker {
 
     /// Creates one key and applies a few random changes to it.
     async fn live(&mut self, alias: &str) {
-        let mut op = Op::Create;
+        let mut op = ClientOperation::Create;
         for _ in 0..self.rng.random_range(3..9) {
             let Some(enabled) = self.carry_out(op, alias).await else { return };
             op = match (enabled, self.rng.random_bool(0.5)) {
-                (true, true) => Op::Rotate,
-                (true, false) => Op::Disable,
-                (false, _) => Op::Enable,
+                (true, true) => ClientOperation::Rotate,
+                (true, false) => ClientOperation::Disable,
+                (false, _) => ClientOperation::Enable,
             };
             if self.stopped() {
                 return;
@@ -130,7 +130,7 @@ impl Worker {
 
     /// Retries one change with the same request id on successive nodes, until its outcome is known or the workload
     /// stops. On success, returns whether the key is enabled.
-    async fn carry_out(&mut self, op: Op, alias: &str) -> Option<bool> {
+    async fn carry_out(&mut self, op: ClientOperation, alias: &str) -> Option<bool> {
         let request_id = Uuid::from_u128(self.rng.random());
         let mut place = self.rng.random_range(0..self.sessions.len());
         loop {
@@ -146,9 +146,15 @@ impl Worker {
         }
     }
 
-    async fn call(&self, place: usize, op: Op, alias: &str, request_id: Uuid) -> Outcome {
+    async fn call(
+        &self,
+        place: usize,
+        op: ClientOperation,
+        alias: &str,
+        request_id: Uuid,
+    ) -> Outcome {
         let session = &self.sessions[place];
-        let in_flight = InFlight::enter(&self.shared.in_flight);
+        let in_flight = InFlightCallGuard::enter(&self.shared.in_flight);
         let invoked = self.history.now();
         let outcome = session.change(op, alias, request_id).await;
         let returned = self.history.now();
@@ -156,7 +162,7 @@ impl Worker {
         if matches!(outcome, Outcome::Changed(_)) {
             self.shared.acknowledged.fetch_add(1, Ordering::SeqCst);
         }
-        self.history.record(Event {
+        self.history.record(HistoryEvent {
             client: self.client,
             node: session.node,
             op,

@@ -19,16 +19,16 @@ pub fn block_on<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
 }
 
 /// Guard that increments a gauge of in-flight calls and decrements it on drop.
-pub(crate) struct InFlight<'a>(&'a AtomicUsize);
+pub(crate) struct InFlightCallGuard<'a>(&'a AtomicUsize);
 
-impl<'a> InFlight<'a> {
-    pub(crate) fn enter(gauge: &'a AtomicUsize) -> InFlight<'a> {
+impl<'a> InFlightCallGuard<'a> {
+    pub(crate) fn enter(gauge: &'a AtomicUsize) -> InFlightCallGuard<'a> {
         gauge.fetch_add(1, Ordering::SeqCst);
-        InFlight(gauge)
+        InFlightCallGuard(gauge)
     }
 }
 
-impl Drop for InFlight<'_> {
+impl Drop for InFlightCallGuard<'_> {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::SeqCst);
     }

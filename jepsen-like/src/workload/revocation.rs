@@ -11,9 +11,9 @@ use uuid::Uuid;
 
 use super::block_on;
 use crate::failure::{Failure, Result, ensure, require};
-use crate::history::{Event, History, Op, Outcome};
+use crate::history::{ClientOperation, History, HistoryEvent, Outcome};
 use crate::scale::generator;
-use crate::sdk::{Access, Session};
+use crate::sdk::{ClusterConnector, NodeSession};
 use crate::wait::wait_until_async;
 
 /// Number of keys that are disabled in turn.
@@ -23,13 +23,13 @@ const BLOCK: u32 = 10;
 /// Background encrypt calls in flight per node, so that a read barrier round is always outstanding.
 const LOAD_PER_NODE: usize = 3;
 /// Timeout of each call.
-pub(super) const CALL: Duration = Duration::from_secs(10);
+pub(super) const REVOCATION_CALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time allowed for a leader to be elected.
 const LEADER_WITHIN: Duration = Duration::from_secs(30);
 
 /// Selects which outcomes count as violations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Judge {
+pub enum RevocationCheckMode {
     /// Both a successful use after a disable and a refusal after an enable.
     Both,
     /// Only a successful use after a disable, to prove that this check alone detects a mutant.
@@ -38,7 +38,7 @@ pub enum Judge {
 
 /// Counters collected over the revocation rounds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Uses {
+pub struct RevocationStats {
     /// Disables that were followed by uses.
     pub rounds: u64,
     /// Encrypts and decrypts begun after a disable had returned.
@@ -53,7 +53,7 @@ pub struct Uses {
     pub load: u64,
 }
 
-impl Uses {
+impl RevocationStats {
     /// Checks the run's coverage: at least 30% of the uses went to followers, and at most 10% were inconclusive.
     pub fn check_spread(&self) -> Result<()> {
         require(self.placed > 0 && self.on_followers * 10 >= self.placed * 3, || {
@@ -66,21 +66,21 @@ impl Uses {
 }
 
 /// The keys of a revocation run, and a ciphertext of each.
-pub struct Keys {
+pub struct RevocationKeys {
     keys: Vec<(String, Vec<u8>)>,
 }
 
-impl Keys {
+impl RevocationKeys {
     /// Creates the keys and a ciphertext for each through the first node of `access`.
-    pub async fn create(access: &Access, prefix: &str) -> Result<Keys> {
-        let sessions = access.sessions(CALL)?;
+    pub async fn create(access: &ClusterConnector, prefix: &str) -> Result<RevocationKeys> {
+        let sessions = access.sessions(REVOCATION_CALL_TIMEOUT)?;
         let session = first(&sessions)?;
         let mut keys = Vec::new();
         for number in 0..KEYS {
             let alias = format!("{prefix}-{number}");
-            change(session, Op::Create, &alias).await?;
+            change(session, ClientOperation::Create, &alias).await?;
             let what = format!("a ciphertext of {alias}");
-            let ciphertext = wait_until_async(CALL, &what, || async {
+            let ciphertext = wait_until_async(REVOCATION_CALL_TIMEOUT, &what, || async {
                 match session.encrypt(&alias, b"before the disable").await {
                     (_, Some(ciphertext)) => Ok(ciphertext),
                     (outcome, None) => Err(format!("{outcome:?}")),
@@ -89,7 +89,7 @@ impl Keys {
             .await?;
             keys.push((alias, ciphertext));
         }
-        Ok(Keys { keys })
+        Ok(RevocationKeys { keys })
     }
 
     /// Returns the alias and ciphertext of the key at index `place`, modulo the number of keys.
@@ -101,23 +101,23 @@ impl Keys {
 
 /// Runs rounds: disable on one node, use on others, enable again. Stops at the first violation.
 pub async fn rounds(
-    access: &Access,
-    keys: &Keys,
+    access: &ClusterConnector,
+    keys: &RevocationKeys,
     rounds: u32,
     seed: u64,
-    judge: Judge,
+    judge: RevocationCheckMode,
     history: &History,
-) -> Result<Uses> {
-    let mut run = Run {
-        sessions: access.sessions(CALL)?,
+) -> Result<RevocationStats> {
+    let mut run = RevocationRunner {
+        sessions: access.sessions(REVOCATION_CALL_TIMEOUT)?,
         keys,
         judge,
         rng: generator(seed, 99),
         history,
-        uses: Uses::default(),
+        uses: RevocationStats::default(),
     };
     require(run.sessions.len() >= 2, || "rounds need at least two nodes".to_owned())?;
-    let load = Load::start(access.clone());
+    let load = BackgroundEncryptLoad::start(access.clone());
     let outcome = run.all(rounds).await;
     let served = load.stop()?;
     outcome?;
@@ -129,7 +129,7 @@ pub async fn rounds(
 /// Encrypts and decrypts with a disabled key; success is a violation. For each of the two calls, returns `true` if it
 /// was refused because of the key's state, and `false` if it was inconclusive.
 pub async fn must_be_refused(
-    session: &Session,
+    session: &NodeSession,
     key: (&str, &[u8]),
     history: &History,
 ) -> Result<[bool; 2]> {
@@ -138,8 +138,10 @@ pub async fn must_be_refused(
     let ((encrypted, _), (decrypted, _)) =
         tokio::join!(session.encrypt(alias, b"after the disable"), session.decrypt(ciphertext));
     let returned = history.now();
-    for (op, outcome) in [(Op::Encrypt, &encrypted), (Op::Decrypt, &decrypted)] {
-        history.record(Event {
+    for (op, outcome) in
+        [(ClientOperation::Encrypt, &encrypted), (ClientOperation::Decrypt, &decrypted)]
+    {
+        history.record(HistoryEvent {
             client: 0,
             node: session.node,
             op,
@@ -154,7 +156,7 @@ pub async fn must_be_refused(
 }
 
 /// Retries a change with one request id until it succeeds, and returns its log index.
-pub async fn change(session: &Session, op: Op, alias: &str) -> Result<u64> {
+pub async fn change(session: &NodeSession, op: ClientOperation, alias: &str) -> Result<u64> {
     let request_id = Uuid::new_v4();
     let what = format!("{op:?} of {alias} on node {}", session.node);
     wait_until_async(LEADER_WITHIN, &what, || async {
@@ -166,16 +168,16 @@ pub async fn change(session: &Session, op: Op, alias: &str) -> Result<u64> {
     .await
 }
 
-struct Run<'a> {
-    sessions: Vec<Session>,
-    keys: &'a Keys,
-    judge: Judge,
+struct RevocationRunner<'a> {
+    sessions: Vec<NodeSession>,
+    keys: &'a RevocationKeys,
+    judge: RevocationCheckMode,
     rng: StdRng,
     history: &'a History,
-    uses: Uses,
+    uses: RevocationStats,
 }
 
-impl Run<'_> {
+impl RevocationRunner<'_> {
     async fn all(&mut self, rounds: u32) -> Result<()> {
         let mut done = 0;
         while done < rounds {
@@ -207,7 +209,7 @@ impl Run<'_> {
         let use_at = number as usize % places;
         let disable_at = (use_at + self.rng.random_range(1..places)) % places;
         let key = self.keys.get(number as usize);
-        change(&self.sessions[disable_at], Op::Disable, key.0).await?;
+        change(&self.sessions[disable_at], ClientOperation::Disable, key.0).await?;
         let said = must_be_refused(&self.sessions[use_at], key, self.history).await?;
         self.uses.rounds += 1;
         for refused in said {
@@ -216,7 +218,7 @@ impl Run<'_> {
             self.uses.inconclusive += u64::from(!refused);
         }
         let enable_at = self.rng.random_range(0..places);
-        change(&self.sessions[enable_at], Op::Enable, key.0).await?;
+        change(&self.sessions[enable_at], ClientOperation::Enable, key.0).await?;
         let again = (enable_at + 1) % places;
         self.must_serve(again, key.0).await
     }
@@ -225,7 +227,7 @@ impl Run<'_> {
     async fn must_serve(&self, place: usize, alias: &str) -> Result<()> {
         let session = &self.sessions[place];
         let (outcome, _) = session.encrypt(alias, b"after the enable").await;
-        let judged = self.judge == Judge::Both;
+        let judged = self.judge == RevocationCheckMode::Both;
         ensure(!judged || !matches!(outcome, Outcome::Refused(_)), || {
             format!(
                 "node {} refused {alias} after its enable had returned: {outcome:?}",
@@ -240,7 +242,7 @@ impl Run<'_> {
 }
 
 /// Waits until the session's node knows a leader, and returns the term and the leader's id.
-pub(super) async fn leader_seen(session: &Session) -> Result<(u64, u32)> {
+pub(super) async fn leader_seen(session: &NodeSession) -> Result<(u64, u32)> {
     wait_until_async(LEADER_WITHIN, "a leader", || async {
         match session.leader().await {
             Ok((term, Some(leader))) => Ok((term, leader)),
@@ -251,7 +253,7 @@ pub(super) async fn leader_seen(session: &Session) -> Result<(u64, u32)> {
 }
 
 /// Returns `true` for a `KEY_STATE` refusal and `false` for an inconclusive outcome. Anything else is a violation.
-fn refusal(outcome: &Outcome, session: &Session, alias: &str) -> Result<bool> {
+fn refusal(outcome: &Outcome, session: &NodeSession, alias: &str) -> Result<bool> {
     match outcome {
         Outcome::Refused(reason) if reason == "KEY_STATE" => Ok(true),
         Outcome::Unavailable(_) | Outcome::Unknown(_) => Ok(false),
@@ -263,24 +265,29 @@ fn refusal(outcome: &Outcome, session: &Session, alias: &str) -> Result<bool> {
 }
 
 /// Background load on its own thread that encrypts on all nodes with a key that stays enabled.
-pub(super) struct Load {
+pub(super) struct BackgroundEncryptLoad {
     stop: Arc<AtomicBool>,
     served: Arc<AtomicU64>,
     thread: JoinHandle<Result<()>>,
 }
 
-impl Load {
-    pub(super) fn start(access: Access) -> Load {
+impl BackgroundEncryptLoad {
+    pub(super) fn start(access: ClusterConnector) -> BackgroundEncryptLoad {
         let (stop, served) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
         let (to_stop, to_served) = (stop.clone(), served.clone());
-        let thread = thread::spawn(move || block_on(Load::run(access, to_stop, to_served)));
-        Load { stop, served, thread }
+        let thread =
+            thread::spawn(move || block_on(BackgroundEncryptLoad::run(access, to_stop, to_served)));
+        BackgroundEncryptLoad { stop, served, thread }
     }
 
-    async fn run(access: Access, stop: Arc<AtomicBool>, served: Arc<AtomicU64>) -> Result<()> {
-        let sessions = access.sessions(CALL)?;
+    async fn run(
+        access: ClusterConnector,
+        stop: Arc<AtomicBool>,
+        served: Arc<AtomicU64>,
+    ) -> Result<()> {
+        let sessions = access.sessions(REVOCATION_CALL_TIMEOUT)?;
         let alias = format!("load-{}", Uuid::new_v4().simple());
-        change(first(&sessions)?, Op::Create, &alias).await?;
+        change(first(&sessions)?, ClientOperation::Create, &alias).await?;
         let local = tokio::task::LocalSet::new();
         for session in sessions.iter().flat_map(|session| vec![session; LOAD_PER_NODE]) {
             let (session, stop, served) = (session.clone(), stop.clone(), served.clone());
@@ -307,6 +314,6 @@ impl Load {
     }
 }
 
-fn first(sessions: &[Session]) -> Result<&Session> {
+fn first(sessions: &[NodeSession]) -> Result<&NodeSession> {
     sessions.first().ok_or_else(|| Failure::harness("no nodes"))
 }

@@ -9,32 +9,32 @@ use futures::future::join_all;
 
 use super::block_on;
 use crate::failure::{Failure, Result, ensure};
-use crate::sdk::Session;
+use crate::sdk::NodeSession;
 
 /// Delay between two round trips of a client, so that other workloads get their share of the machine.
 const PAUSE: Duration = Duration::from_millis(2);
-/// One in this many ciphertexts is kept for [`RoundTrips::decrypt_samples`].
+/// One in this many ciphertexts is kept for [`RoundTripWorkload::decrypt_samples`].
 const SAMPLED_EVERY: u64 = 20;
 
 /// An encrypt/decrypt round-trip workload, with its success count, first failure and sampled ciphertexts.
 #[derive(Default)]
-pub struct RoundTrips {
+pub struct RoundTripWorkload {
     done: AtomicU64,
     failure: OnceLock<Failure>,
-    samples: Mutex<Vec<Sample>>,
+    samples: Mutex<Vec<RoundTripSample>>,
     is_over: AtomicBool,
 }
 
-struct Sample {
+struct RoundTripSample {
     plaintext: Vec<u8>,
     ciphertext: Vec<u8>,
 }
 
-impl RoundTrips {
+impl RoundTripWorkload {
     /// Runs one client for each session until `work` is done. A failed call is a violation.
     pub fn beside<T>(
         &self,
-        sessions: &[Session],
+        sessions: &[NodeSession],
         key: &str,
         work: impl FnOnce() -> Result<T>,
     ) -> Result<T> {
@@ -61,7 +61,7 @@ impl RoundTrips {
     }
 
     /// Decrypts the kept ciphertexts again, spread over the sessions; returns their number.
-    pub async fn decrypt_samples(self, sessions: &[Session]) -> Result<u64> {
+    pub async fn decrypt_samples(self, sessions: &[NodeSession]) -> Result<u64> {
         let samples = self.samples.into_inner();
         for (sample, session) in samples.iter().zip(sessions.iter().cycle()) {
             sample.decrypt(session).await?;
@@ -69,7 +69,7 @@ impl RoundTrips {
         Ok(samples.len() as u64)
     }
 
-    async fn client(&self, encrypts: &Session, decrypts: &Session, key: &str) {
+    async fn client(&self, encrypts: &NodeSession, decrypts: &NodeSession, key: &str) {
         while !self.is_over.load(Ordering::Relaxed) && self.failure.get().is_none() {
             if let Err(failure) = self.round_trip(encrypts, decrypts, key).await {
                 self.failure.get_or_init(|| failure);
@@ -78,11 +78,16 @@ impl RoundTrips {
         }
     }
 
-    async fn round_trip(&self, encrypts: &Session, decrypts: &Session, key: &str) -> Result<()> {
+    async fn round_trip(
+        &self,
+        encrypts: &NodeSession,
+        decrypts: &NodeSession,
+        key: &str,
+    ) -> Result<()> {
         let plaintext = uuid::Uuid::new_v4().as_bytes().to_vec();
         let (outcome, ciphertext) = encrypts.encrypt(key, &plaintext).await;
         let failed = || Failure::violation(format!("encrypt failed: {outcome:?}"));
-        let sample = Sample { plaintext, ciphertext: ciphertext.ok_or_else(failed)? };
+        let sample = RoundTripSample { plaintext, ciphertext: ciphertext.ok_or_else(failed)? };
         sample.decrypt(decrypts).await?;
         if self.done.fetch_add(1, Ordering::Relaxed).is_multiple_of(SAMPLED_EVERY) {
             self.samples.lock().push(sample);
@@ -91,8 +96,8 @@ impl RoundTrips {
     }
 }
 
-impl Sample {
-    async fn decrypt(&self, session: &Session) -> Result<()> {
+impl RoundTripSample {
+    async fn decrypt(&self, session: &NodeSession) -> Result<()> {
         let (outcome, plaintext) = session.decrypt(&self.ciphertext).await;
         ensure(plaintext.as_ref() == Some(&self.plaintext), || {
             format!("decrypt did not return the plaintext: {outcome:?}")

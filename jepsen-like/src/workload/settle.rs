@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt, stream};
 
-use super::expect::{Expectation, Shape, expectations};
+use super::expect::{ExpectedKeyState, KeyExpectation, expectations};
 use crate::failure::{Failure, Result, ensure};
-use crate::history::{History, KeySeen, Outcome};
-use crate::sdk::{Access, Session};
+use crate::history::{History, ObservedKey, Outcome};
+use crate::sdk::{ClusterConnector, NodeSession};
 use crate::wait::wait_until_async;
 
 /// Time allowed for a recovered cluster to respond.
@@ -18,7 +18,7 @@ const KEYS_AT_ONCE: usize = 32;
 
 /// Counts from checking a history against the cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Tally {
+pub struct HistoryCheckCounts {
     /// Number of keys checked.
     pub keys: usize,
     /// Number of acknowledged changes, all of which were found.
@@ -29,15 +29,15 @@ pub struct Tally {
     pub unknown_not_happened: usize,
 }
 
-impl Tally {
+impl HistoryCheckCounts {
     /// All changes whose outcome was unknown when the load ended.
     pub fn unknown(&self) -> usize {
         self.unknown_happened + self.unknown_not_happened
     }
 
     /// Returns the sum of both sets of counts.
-    pub fn plus(self, other: Tally) -> Tally {
-        Tally {
+    pub fn plus(self, other: HistoryCheckCounts) -> HistoryCheckCounts {
+        HistoryCheckCounts {
             keys: self.keys + other.keys,
             acknowledged: self.acknowledged + other.acknowledged,
             unknown_happened: self.unknown_happened + other.unknown_happened,
@@ -48,7 +48,11 @@ impl Tally {
 
 /// Compares every key in `history` with the cluster, retries every change with its original request id, and compares
 /// again. `prefix` is the alias prefix of all of the workload's keys.
-pub async fn settle(access: &Access, history: &History, prefix: &str) -> Result<Tally> {
+pub async fn settle(
+    access: &ClusterConnector,
+    history: &History,
+    prefix: &str,
+) -> Result<HistoryCheckCounts> {
     let sessions = access.sessions(Duration::from_secs(20))?;
     let expected = expectations(&history.events())?;
     let checks =
@@ -56,17 +60,25 @@ pub async fn settle(access: &Access, history: &History, prefix: &str) -> Result<
             let checked = check_key(session, alias, key).await;
             checked.map_err(|failure| failure.context(format!("key {alias}, {key:?}")))
         });
-    let tallies: Vec<Tally> = stream::iter(checks).buffered(KEYS_AT_ONCE).try_collect().await?;
-    let tally = tallies.into_iter().fold(Tally::default(), Tally::plus);
+    let tallies: Vec<HistoryCheckCounts> =
+        stream::iter(checks).buffered(KEYS_AT_ONCE).try_collect().await?;
+    let tally = tallies.into_iter().fold(HistoryCheckCounts::default(), HistoryCheckCounts::plus);
     no_other_keys(&sessions[0], &expected, prefix).await?;
     Ok(tally)
 }
 
-async fn check_key(session: &Session, alias: &str, expected: &Expectation) -> Result<Tally> {
+async fn check_key(
+    session: &NodeSession,
+    alias: &str,
+    expected: &KeyExpectation,
+) -> Result<HistoryCheckCounts> {
     let found = read(session, alias).await?;
     let happened = compare(found.as_ref(), expected)?;
-    let mut tally =
-        Tally { keys: 1, acknowledged: expected.acknowledged.len(), ..Tally::default() };
+    let mut tally = HistoryCheckCounts {
+        keys: 1,
+        acknowledged: expected.acknowledged.len(),
+        ..HistoryCheckCounts::default()
+    };
     if let Some((op, request_id)) = expected.pending {
         if happened {
             tally.unknown_happened += 1;
@@ -102,7 +114,7 @@ async fn check_key(session: &Session, alias: &str, expected: &Expectation) -> Re
 }
 
 /// Returns whether the pending change took effect, or a violation if the key matches neither possibility.
-fn compare(found: Option<&KeySeen>, expected: &Expectation) -> Result<bool> {
+fn compare(found: Option<&ObservedKey>, expected: &KeyExpectation) -> Result<bool> {
     let without = check_shape(found, expected.certain(), expected);
     if expected.pending.is_none() {
         return without.map(|()| true);
@@ -115,9 +127,9 @@ fn compare(found: Option<&KeySeen>, expected: &Expectation) -> Result<bool> {
 }
 
 fn check_shape(
-    found: Option<&KeySeen>,
-    shape: Option<Shape>,
-    expected: &Expectation,
+    found: Option<&ObservedKey>,
+    shape: Option<ExpectedKeyState>,
+    expected: &KeyExpectation,
 ) -> Result<()> {
     let (key, shape) = match (found, shape) {
         (None, None) => return Ok(()),
@@ -141,8 +153,8 @@ fn check_shape(
 
 /// Checks that each of the workload's keys exists exactly once, and that no other key has its prefix.
 async fn no_other_keys(
-    session: &Session,
-    expected: &BTreeMap<String, Expectation>,
+    session: &NodeSession,
+    expected: &BTreeMap<String, KeyExpectation>,
     prefix: &str,
 ) -> Result<()> {
     let aliases = session.aliases().await.map_err(Failure::violation)?;
@@ -164,6 +176,6 @@ async fn no_other_keys(
     ensure(asked == there, || format!("keys asked for: {asked:?}; keys there: {there:?}"))
 }
 
-async fn read(session: &Session, alias: &str) -> Result<Option<KeySeen>> {
+async fn read(session: &NodeSession, alias: &str) -> Result<Option<ObservedKey>> {
     wait_until_async(ANSWERS_WITHIN, &format!("key {alias} readable"), || session.key(alias)).await
 }

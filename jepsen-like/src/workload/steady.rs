@@ -12,7 +12,7 @@ use uuid::Uuid;
 
 use super::block_on;
 use crate::failure::{Failure, Result};
-use crate::sdk::Access;
+use crate::sdk::ClusterConnector;
 use crate::wait::wait_until;
 
 /// Timeout of each call, including retries on other nodes.
@@ -21,21 +21,21 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const PAUSE: Duration = Duration::from_millis(10);
 
 /// A client on its own thread that toggles a key continuously and records when each change succeeds.
-pub struct Steady {
+pub struct ContinuousWriter {
     answers: Arc<Mutex<Vec<Instant>>>,
     going: Arc<AtomicBool>,
     thread: JoinHandle<Result<()>>,
 }
 
-impl Steady {
+impl ContinuousWriter {
     /// Creates a key and starts disabling and enabling it in a loop.
-    pub fn start(access: &Access, alias: &str) -> Result<Steady> {
+    pub fn start(access: &ClusterConnector, alias: &str) -> Result<ContinuousWriter> {
         let (client, alias) = (access.client(TIMEOUT)?, alias.to_owned());
         let (answers, going) = (Arc::default(), Arc::new(AtomicBool::new(true)));
         let (noted, goes_on) = (Arc::clone(&answers), going.clone());
         let work = move || block_on(change(&client, &alias, &noted, &goes_on));
         let thread = std::thread::Builder::new().name("steady".to_owned()).spawn(work)?;
-        let steady = Steady { answers, going, thread };
+        let steady = ContinuousWriter { answers, going, thread };
         steady.wait_for_more(TIMEOUT)?;
         Ok(steady)
     }

@@ -4,20 +4,20 @@
 use std::fs;
 
 use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
-use conclave_core::backup::{Header, Point, Signature};
+use conclave_core::backup::{BackupHeader, BackupIncrement, BackupSignature};
 use conclave_core::command::{Command, FirstAdmin, InitializeSeal};
-use conclave_core::entry::{Caller, Entry, Stamp};
+use conclave_core::entry::{Caller, Entry, EntryTime};
 use conclave_core::ids::{InstanceId, PrincipalId, TokenId};
 use conclave_core::model::{MachineRecord, SealRecord};
 use conclave_core::proof::CommandKey;
 use conclave_core::state::{State, StateMut};
 use conclave_harness::{Cluster, Failure, Result, ensure};
-use conclave_raft::types::Payload;
+use conclave_raft::types::LogPayload;
 use uuid::Uuid;
 
-use super::disk::Disk;
+use super::disk::StolenDisk;
 use super::plan::proposal;
-use super::voice::{At, Said, with_version};
+use super::voice::{WireEntryPayload, WireRaftLogId, with_version};
 use crate::common::binary;
 
 #[test]
@@ -25,7 +25,7 @@ fn a_made_up_backup_cannot_bring_the_real_seal_later() -> Result<()> {
     let mut cluster = Cluster::unsealed(&binary()?)?;
     cluster.node(3).terminate()?;
     let (file, data_dir) = (cluster.dir().join("forged"), cluster.dir().join("restored"));
-    fs::write(&file, forged(&Disk::of(&cluster, 3)?)?)?;
+    fs::write(&file, forged(&StolenDisk::of(&cluster, 3)?)?)?;
     let (file, data_dir) = (file.to_string_lossy(), data_dir.to_string_lossy());
     // `verify` passes: without the shares, the attacker's signing key cannot be told from the real one.
     let verified = cluster.cli().json(&["operator", "snapshot", "verify", &file])?;
@@ -36,10 +36,11 @@ fn a_made_up_backup_cannot_bring_the_real_seal_later() -> Result<()> {
     ensure(refused.contains("not the one that was signed"), || refused)
 }
 
-fn forged(disk: &Disk) -> Result<Vec<u8>> {
+fn forged(disk: &StolenDisk) -> Result<Vec<u8>> {
     let missing = |what: &str| Failure::harness(format!("the thief has no {what}"));
     let key = Ed25519KeyPair::from_seed_unchecked(&[7; 32]).map_err(|_| missing("key"))?;
-    let sign = |message: &[u8]| -> Option<Signature> { key.sign(message).as_ref().try_into().ok() };
+    let sign =
+        |message: &[u8]| -> Option<BackupSignature> { key.sign(message).as_ref().try_into().ok() };
     let public: [u8; 32] = key.public_key().as_ref().try_into().map_err(|_| missing("key"))?;
     let read = disk.state.read();
     let (real, machine) = (State(&read).seal(), State(&read).machine());
@@ -54,9 +55,9 @@ fn forged(disk: &Disk) -> Result<Vec<u8>> {
     changed.put_seal(&SealRecord { confirmed, epoch, command_key, ..real.clone() });
     changed.put_machine(&MachineRecord { command_key: Some(public), ..machine });
     state.commit(&[]);
-    let (bytes, digest, At(term, index)) = disk.copied()?;
+    let (bytes, digest, WireRaftLogId(term, index)) = disk.copied()?;
 
-    let header = Header {
+    let header = BackupHeader {
         cluster: Uuid::from_u128(1),
         cluster_name: "test".to_owned(),
         keyspace: real.keyspace.0,
@@ -73,10 +74,10 @@ fn forged(disk: &Disk) -> Result<Vec<u8>> {
     let signature = sign(&header.message()).ok_or_else(|| missing("signature"))?;
     let init = Command::InitializeSeal(the_real_one(real)?);
     let caller = Caller::Operator { name: "ops".to_owned() };
-    let (stamp, proposal) = (Stamp::at(at_ms), proposal(1, &caller, &init));
-    let said = Said::Normal(Payload::command(Entry { stamp, proposal }));
-    let entries = vec![with_version(&(At(term, index + 1), said)).into()];
-    let point = Point { at_ms, first: index + 1, entries };
+    let (stamp, proposal) = (EntryTime::at(at_ms), proposal(1, &caller, &init));
+    let said = WireEntryPayload::Normal(LogPayload::command(Entry { stamp, proposal }));
+    let entries = vec![with_version(&(WireRaftLogId(term, index + 1), said)).into()];
+    let point = BackupIncrement { at_ms, first: index + 1, entries };
     let (point, _) = point.sealed(&signature, sign).ok_or_else(|| missing("signature"))?;
     Ok([header.sealed(&signature), bytes, point].concat())
 }

@@ -6,20 +6,23 @@ use conclave_core::codec;
 use conclave_core::ids::CeremonyId;
 use conclave_core::model::SealRecord;
 use conclave_core::seams::Entropy;
-use conclave_crypto::handover::{HandoverContext, HandoverKey, Purpose};
+use conclave_crypto::handover::{HandoverContext, HandoverKey, HandoverPurpose};
 use conclave_crypto::node_key::NodeKey;
 use conclave_harness::{Failure, Result, ensure};
-use conclave_raft::wire::{Answer, Leadership, Request};
+use conclave_raft::wire::{LeaderTerm, PeerRequest, PeerResponse};
 use minicbor::Encode;
 use uuid::Uuid;
 
-use super::commands::Loot;
+use super::commands::AttackerKnowledge;
 use super::variants;
-use super::voice::{Append, At, Candidacy, Question, Reign, Thief, Transfer, Vote};
+use super::voice::{
+    AttackerLeadership, CompromisedNode, WireAppendEntries, WireLeadershipTransfer, WireRaftLogId,
+    WireRaftRequest, WireRaftVote, WireVoteRequest,
+};
 
 /// A wire-compatible copy of the peer requests that concern the seal.
 #[derive(Encode)]
-enum Ask {
+enum WireSealRequest {
     #[n(0)]
     CeremonyKey(#[n(0)] CeremonyId, #[n(1)] u64),
     #[n(1)]
@@ -45,13 +48,17 @@ enum Ask {
 const HARMLESS: [u32; 3] = [0, 2, 4];
 
 /// Sends every peer request over both request paths, and checks that no response contains a key.
-pub async fn try_all(thief: &Thief<'_>, loot: &Loot, reign: Reign) -> Result<()> {
+pub async fn try_all(
+    thief: &CompromisedNode<'_>,
+    loot: &AttackerKnowledge,
+    reign: AttackerLeadership,
+) -> Result<()> {
     let questions = questions(thief, loot, reign)?;
     let numbers = questions.iter().map(|body| variants::number(&body[1..]));
-    variants::all_of::<Request>(numbers)?;
+    variants::all_of::<PeerRequest>(numbers)?;
     for question in &questions {
         for answer in [thief.say(question).await?, thief.write(question).await?].concat() {
-            if let Some(Answer::Seal(reply)) = answer {
+            if let Some(PeerResponse::Seal(reply)) = answer {
                 let is_harmless = HARMLESS.contains(&variants::number(&reply[1..]));
                 ensure(is_harmless, || format!("a member gave something away: {reply:?}"))?;
             }
@@ -60,31 +67,40 @@ pub async fn try_all(thief: &Thief<'_>, loot: &Loot, reign: Reign) -> Result<()>
     Ok(())
 }
 
-fn questions(thief: &Thief<'_>, loot: &Loot, reign: Reign) -> Result<Vec<Vec<u8>>> {
-    let Reign { vote, last } = reign;
-    let (Vote(term, leader, _), At(_, index)) = (vote, last);
-    let leadership = Leadership { term, leader };
-    let empty = Append { vote, follows: Some(last), entries: Vec::new(), committed: Some(last) };
-    let candidacy = || Candidacy(vote, Some(last), true);
+fn questions(
+    thief: &CompromisedNode<'_>,
+    loot: &AttackerKnowledge,
+    reign: AttackerLeadership,
+) -> Result<Vec<Vec<u8>>> {
+    let AttackerLeadership { vote, last } = reign;
+    let (WireRaftVote(term, leader, _), WireRaftLogId(_, index)) = (vote, last);
+    let leadership = LeaderTerm { term, leader };
+    let empty =
+        WireAppendEntries { vote, follows: Some(last), entries: Vec::new(), committed: Some(last) };
+    let candidacy = || WireVoteRequest(vote, Some(last), true);
     let mut questions = vec![
-        codec::encode(&Request::Hello(thief.node.introduction()?)),
-        codec::encode(&Request::ReadIndex(Some(leadership))),
-        codec::encode(&Request::Confirm(leadership)),
-        codec::encode(&Request::Report(Some(index), 0)),
-        codec::encode(&Request::SendState),
-        codec::encode(&Request::Changes(0)),
-        codec::encode(&Request::Propose(Box::new(loot.proposal()))),
+        codec::encode(&PeerRequest::Hello(thief.node.introduction()?)),
+        codec::encode(&PeerRequest::ReadIndex(Some(leadership))),
+        codec::encode(&PeerRequest::Confirm(leadership)),
+        codec::encode(&PeerRequest::Report(Some(index), 0)),
+        codec::encode(&PeerRequest::SendState),
+        codec::encode(&PeerRequest::Changes(0)),
+        codec::encode(&PeerRequest::Propose(Box::new(loot.proposal()))),
     ];
     for ask in seal(thief, &loot.seal)? {
         let ask = minicbor::to_vec(ask).map_err(|error| Failure::harness(error.to_string()))?;
-        questions.push(codec::encode(&Request::Seal([&[1], &ask[..]].concat())));
+        questions.push(codec::encode(&PeerRequest::Seal([&[1], &ask[..]].concat())));
     }
     questions.extend(
         [
-            Question::Append(empty),
-            Question::PreVote(candidacy()),
-            Question::Vote(candidacy()),
-            Question::TransferLeader(Transfer(vote, loot.honest.member, Some(last))),
+            WireRaftRequest::Append(empty),
+            WireRaftRequest::PreVote(candidacy()),
+            WireRaftRequest::Vote(candidacy()),
+            WireRaftRequest::TransferLeader(WireLeadershipTransfer(
+                vote,
+                loot.honest.member,
+                Some(last),
+            )),
         ]
         .map(|question| question.body()),
     );
@@ -92,31 +108,31 @@ fn questions(thief: &Thief<'_>, loot: &Loot, reign: Reign) -> Result<Vec<Vec<u8>
 }
 
 /// Builds the seal requests for a share and for the wrapping keys, signed with the stolen node key.
-fn seal(thief: &Thief<'_>, seal: &SealRecord) -> Result<[Ask; 5]> {
+fn seal(thief: &CompromisedNode<'_>, seal: &SealRecord) -> Result<[WireSealRequest; 5]> {
     let file = thief.node.cluster.dir().join("node-3/data/node.key");
     let node_key = NodeKey::from_stored(&fs::read(file)?);
     let node_key = node_key.map_err(|error| Failure::harness(error.to_string()))?;
     let (ceremony, generation) = (CeremonyId(Uuid::nil()), seal.generation);
     let context = HandoverContext {
-        purpose: Purpose::Readmission,
+        purpose: HandoverPurpose::Readmission,
         keyspace_id: seal.keyspace.0,
         ceremony_id: ceremony.0,
         member_id: thief.member,
         seal_generation: generation,
     };
-    let offer = HandoverKey::generate(&Dice).offer(&node_key, &context);
+    let offer = HandoverKey::generate(&AttackerEntropy).offer(&node_key, &context);
     Ok([
-        Ask::CeremonyKey(ceremony, generation),
-        Ask::Share(ceremony, generation, vec![7; 80], 1_000),
-        Ask::HandoverKey(ceremony, generation),
-        Ask::WrappingKeys(ceremony, generation, vec![7; 80]),
-        Ask::Readmit(generation, offer.public_key, offer.signature.to_vec()),
+        WireSealRequest::CeremonyKey(ceremony, generation),
+        WireSealRequest::Share(ceremony, generation, vec![7; 80], 1_000),
+        WireSealRequest::HandoverKey(ceremony, generation),
+        WireSealRequest::WrappingKeys(ceremony, generation, vec![7; 80]),
+        WireSealRequest::Readmit(generation, offer.public_key, offer.signature.to_vec()),
     ])
 }
 
-struct Dice;
+struct AttackerEntropy;
 
-impl Entropy for Dice {
+impl Entropy for AttackerEntropy {
     fn fill(&self, buffer: &mut [u8]) {
         rand::fill(buffer);
     }

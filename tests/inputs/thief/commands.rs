@@ -4,17 +4,18 @@ use conclave_core::approvals::acceptance::{Entitlement, EntitlementKind};
 use conclave_core::model::NextWrappingKey;
 use std::collections::BTreeMap;
 
-use conclave_core::approvals::policy::{ApprovalPolicy, Covered};
+use conclave_core::approvals::policy::{ApprovalPolicy, CoveredActions};
 use conclave_core::command::*;
 use conclave_core::credentials::Credential;
 use conclave_core::entry::{Caller, CredentialRef, Proposal};
 use conclave_core::ids::*;
 use conclave_core::issuers::{IssuerRecord, JwtAlgorithm};
 use conclave_core::journal::Operation;
-use conclave_core::lifecycle::PolicyChange;
+use conclave_core::lifecycle::DeletionPolicyChange;
 use conclave_core::member::RevokedCertificate;
 use conclave_core::model::{
-    DeliveryRecord, Destination, KeyRecord, Report, SealRecord, StandingAlarm, TokenRecord,
+    DeliveryRecord, KeyRecord, NotificationDestination, SealRecord, StandingAlarm, TokenRecord,
+    UsageReportId,
 };
 use conclave_core::replica::Member;
 use conclave_core::roles::{Action, Role};
@@ -22,13 +23,13 @@ use conclave_formats::token::Token;
 use conclave_harness::{Failure, Result};
 use uuid::Uuid;
 
-use super::disk::Disk;
-use super::plan::{Plan, proposal};
+use super::disk::StolenDisk;
+use super::plan::{AttackPlan, proposal};
 
 const DAY: u64 = 24 * 3_600 * 1_000;
 
 /// The records that the attacker has read from the stolen state, and the credentials it has made up.
-pub struct Loot {
+pub struct AttackerKnowledge {
     /// One of the administrator's token records: its id, and the hash of its secret.
     pub admin: TokenRecord,
     pub seal: SealRecord,
@@ -42,8 +43,8 @@ pub struct Loot {
     hash: [u8; 32],
 }
 
-impl Loot {
-    pub fn of(disk: &Disk, token: &Token) -> Result<Loot> {
+impl AttackerKnowledge {
+    pub fn of(disk: &StolenDisk, token: &Token) -> Result<AttackerKnowledge> {
         let read = disk.state.read();
         let state = conclave_core::state::State(&read);
         let missing = || Failure::harness("something is not on the stolen disk");
@@ -51,7 +52,7 @@ impl Loot {
         let tokens = state.tokens(None, usize::MAX).into_iter();
         let (stolen, honest): (Vec<_>, Vec<_>) =
             disk.members()?.into_iter().partition(|member| member.node_id == 3);
-        Ok(Loot {
+        Ok(AttackerKnowledge {
             admin: tokens.rev().find(|token| token.principal == admin).ok_or_else(missing)?,
             seal: state.seal().ok_or_else(missing)?,
             honest: honest.first().cloned().ok_or_else(missing)?,
@@ -92,10 +93,11 @@ const fn id(number: u128) -> Uuid {
 }
 
 /// The ids of the instances that the attacker creates.
-const DENS: [InstanceId; 3] = [InstanceId(id(30)), InstanceId(id(31)), InstanceId(id(32))];
+const ATTACKER_INSTANCES: [InstanceId; 3] =
+    [InstanceId(id(30)), InstanceId(id(31)), InstanceId(id(32))];
 
-pub fn all(disk: &Disk, loot: &Loot) -> Result<Plan> {
-    let mut plan = Plan::on(&disk.state.read())?;
+pub fn all(disk: &StolenDisk, loot: &AttackerKnowledge) -> Result<AttackPlan> {
+    let mut plan = AttackPlan::on(&disk.state.read())?;
     let (admin, eve) = (loot.as_admin(), loot.as_eve());
     give(&mut plan, &admin, power(loot))?;
     give(&mut plan, &eve, people(loot))?;
@@ -117,12 +119,12 @@ pub fn all(disk: &Disk, loot: &Loot) -> Result<Plan> {
     Ok(plan)
 }
 
-fn give(plan: &mut Plan, by: &Caller, all: impl IntoIterator<Item = Command>) -> Result<()> {
+fn give(plan: &mut AttackPlan, by: &Caller, all: impl IntoIterator<Item = Command>) -> Result<()> {
     all.into_iter().try_for_each(|command| plan.give(by, command))
 }
 
 /// Commands, sent as the administrator, that give eve every permission and the attacker a token for each of them.
-fn power(loot: &Loot) -> Vec<Command> {
+fn power(loot: &AttackerKnowledge) -> Vec<Command> {
     let roles = [Role::Administrator, Role::Manager, Role::Operator, Role::KeyPurge];
     let bind = |role: Role| {
         let (grant, id) = (loot.role_of_eve(role), id(role as u128));
@@ -141,7 +143,7 @@ fn power(loot: &Loot) -> Vec<Command> {
     commands
 }
 
-fn people(loot: &Loot) -> [Command; 6] {
+fn people(loot: &AttackerKnowledge) -> [Command; 6] {
     let uri = "conclave://test/principal/mallory";
     let credential = Credential::Certificate(uri.into());
     let mallory = PrincipalId(id(20));
@@ -167,11 +169,11 @@ fn people(loot: &Loot) -> [Command; 6] {
     ]
 }
 
-fn instances(loot: &Loot) -> Vec<Command> {
-    let policy = PolicyChange::default();
+fn instances(loot: &AttackerKnowledge) -> Vec<Command> {
+    let policy = DeletionPolicyChange::default();
     let create = |id| CreateInstance { id, name: id.to_string(), policy: policy.clone() };
-    let mut commands: Vec<_> = DENS.map(create).map(Command::CreateInstance).to_vec();
-    let (instance, id) = (DENS[0], RingId(id(33)));
+    let mut commands: Vec<_> = ATTACKER_INSTANCES.map(create).map(Command::CreateInstance).to_vec();
+    let (instance, id) = (ATTACKER_INSTANCES[0], RingId(id(33)));
     let ring = CreateRing { id, instance, name: "loot".into() };
     commands.extend([
         Command::SetInstancePolicy(SetInstancePolicy { instance, policy: policy.clone() }),
@@ -181,14 +183,16 @@ fn instances(loot: &Loot) -> Vec<Command> {
         Command::CreateRing(ring),
         Command::DeleteRing(DeleteRing { instance, ring: id, force: true }),
     ]);
-    commands.extend(DENS.map(|instance| Command::CloseInstance(CloseInstance { instance })));
+    commands.extend(
+        ATTACKER_INSTANCES.map(|instance| Command::CloseInstance(CloseInstance { instance })),
+    );
     commands
 }
 
 /// Builds import parameters whose private key the attacker holds.
-fn import_params(loot: &Loot) -> CreateImportParams {
+fn import_params(loot: &AttackerKnowledge) -> CreateImportParams {
     CreateImportParams {
-        instance: DENS[0],
+        instance: ATTACKER_INSTANCES[0],
         id: ImportId(id(33)),
         public: vec![7; 550],
         private: loot.material(),
@@ -200,8 +204,8 @@ fn import_params(loot: &Loot) -> CreateImportParams {
 
 /// Adds commands that approve, reject and withdraw the three pending requests to close an instance, which always
 /// requires approval.
-fn approvals(plan: &mut Plan, loot: &Loot) -> Result<()> {
-    let (admin, eve, instance) = (loot.as_admin(), loot.as_eve(), DENS[0]);
+fn approvals(plan: &mut AttackPlan, loot: &AttackerKnowledge) -> Result<()> {
+    let (admin, eve, instance) = (loot.as_admin(), loot.as_eve(), ATTACKER_INSTANCES[0]);
     let waiting: Vec<_> = plan.state().approvals(None, 3).iter().map(|it| it.id).collect();
     let [first, second, third] = waiting[..] else {
         return Err(Failure::harness(format!("three instances are to close, not {waiting:?}")));
@@ -220,7 +224,7 @@ fn approvals(plan: &mut Plan, loot: &Loot) -> Result<()> {
 }
 
 /// Commands that create a key with material known to the attacker, and that tamper with an existing key.
-fn keys(loot: &Loot) -> [Command; 12] {
+fn keys(loot: &AttackerKnowledge) -> [Command; 12] {
     let (key, material, resource) = (loot.key.id, loot.material(), "urn:loot".to_owned());
     let version = loot.key.primary_version + 1;
     let create = CreateKey {
@@ -252,10 +256,10 @@ fn keys(loot: &Loot) -> [Command; 12] {
     let policy = SetKeyPolicy {
         key,
         rotation: Some(RotationChange::Every(30 * DAY)),
-        windows: PolicyChange::default(),
+        windows: DeletionPolicyChange::default(),
         usage_limit: None,
     };
-    let covered = Covered::Actions([Action::Decrypt].into());
+    let covered = CoveredActions::Actions([Action::Decrypt].into());
     let (scope, policy_of) = (Scope::Key(create.key), Some(ApprovalPolicy::dual(covered)));
     [
         Command::CreateKey(create),
@@ -269,7 +273,7 @@ fn keys(loot: &Loot) -> [Command; 12] {
             policy: policy_of,
             existing_keys: None,
         }),
-        Command::UseKey(UseKey { key, purpose: Purpose::decrypt(b"a ciphertext") }),
+        Command::UseKey(UseKey { key, purpose: KeyUsePurpose::decrypt(b"a ciphertext") }),
         Command::RegisterResource(register),
         Command::UnregisterResource(UnregisterResource { key, resource }),
         Command::DisableKey(DisableKey { key }),
@@ -277,7 +281,7 @@ fn keys(loot: &Loot) -> [Command; 12] {
     ]
 }
 
-fn deletion(loot: &Loot) -> [Command; 7] {
+fn deletion(loot: &AttackerKnowledge) -> [Command; 7] {
     let key = loot.key.id;
     [
         Command::SetDeletionFloor(SetDeletionFloor { floor_ms: 0 }),
@@ -290,7 +294,7 @@ fn deletion(loot: &Loot) -> [Command; 7] {
     ]
 }
 
-fn rotation(loot: &Loot) -> Command {
+fn rotation(loot: &AttackerKnowledge) -> Command {
     let (key, version) = (loot.key.id, loot.key.primary_version + 2);
     let material = loot.material();
     let imported = None;
@@ -307,7 +311,7 @@ fn accomplice(node_id: u32) -> Member {
 const INVITATION: [u8; 32] = [8; 32];
 
 /// Membership commands that add the attacker's nodes and remove an honest one.
-fn members_of_eve(loot: &Loot) -> [Command; 5] {
+fn members_of_eve(loot: &AttackerKnowledge) -> [Command; 5] {
     let remove = ChangeMember { member: loot.honest.clone(), to: MemberChange::Removed };
     let certificate = RevokedCertificate { sha256: [9; 32], over_ms: u64::MAX };
     [
@@ -319,7 +323,7 @@ fn members_of_eve(loot: &Loot) -> [Command; 5] {
     ]
 }
 
-fn members(loot: &Loot) -> [Command; 3] {
+fn members(loot: &AttackerKnowledge) -> [Command; 3] {
     let readmit = ReadmitMember {
         member: loot.thief,
         start: 100,
@@ -336,7 +340,7 @@ fn members(loot: &Loot) -> [Command; 3] {
 }
 
 /// Builds an `InitializeSeal` with the attacker's own shares, as if the cluster were uninitialised.
-fn init(loot: &Loot) -> InitializeSeal {
+fn init(loot: &AttackerKnowledge) -> InitializeSeal {
     InitializeSeal {
         keyspace: loot.seal.keyspace,
         epoch: loot.seal.epoch + 1,
@@ -357,7 +361,7 @@ fn init(loot: &Loot) -> InitializeSeal {
 }
 
 /// Commands that record an unseal ceremony for shares that the attacker does not have.
-fn ceremony(loot: &Loot) -> Vec<Command> {
+fn ceremony(loot: &AttackerKnowledge) -> Vec<Command> {
     let (ceremony, epoch) = (CeremonyId(id(70)), loot.seal.epoch);
     let indexes: Vec<u8> = (1..=loot.seal.threshold).collect();
     let share = |index: &u8| RecordShare {
@@ -372,7 +376,7 @@ fn ceremony(loot: &Loot) -> Vec<Command> {
     let mut commands: Vec<_> = indexes.iter().map(share).map(Command::RecordShare).collect();
     let complete = CompleteUnseal { ceremony, epoch, indexes, command_key: None, signatures: None };
     commands.push(Command::CompleteUnseal(complete));
-    let challenge = Challenge { at_ms: u64::MAX, secret: [0; 32] };
+    let challenge = ShareProofChallenge { at_ms: u64::MAX, secret: [0; 32] };
     let proof = ProveShare { epoch, index: 1, challenge, signature: [0; 64], intent: None };
     commands.push(Command::ProveShare(proof));
     commands
@@ -392,9 +396,9 @@ fn time() -> [Command; 4] {
 }
 
 /// Commands that send all notifications to the attacker.
-fn notices(loot: &Loot) -> [Command; 3] {
+fn notices(loot: &AttackerKnowledge) -> [Command; 3] {
     let (mine, name) = (RecipientId(id(40)), "hook".to_owned());
-    let to = Destination::Mail("mallory@thieves.example".into());
+    let to = NotificationDestination::Mail("mallory@thieves.example".into());
     let mail = Some("mallory@thieves.example".into());
     let add = AddSubscription { id: mine, name: name.clone(), to, topics: [].into() };
     [
@@ -405,8 +409,8 @@ fn notices(loot: &Loot) -> [Command; 3] {
 }
 
 /// Commands that suppress other recipients' notifications and forge key usage counts.
-fn told(loot: &Loot) -> [Command; 3] {
-    let count = Count {
+fn told(loot: &AttackerKnowledge) -> [Command; 3] {
+    let count = KeyUseCount {
         key: loot.key.id,
         version: 1,
         operation: Operation::Decrypt,
@@ -414,7 +418,7 @@ fn told(loot: &Loot) -> [Command; 3] {
         count: 1_000,
         last_ms: u64::MAX,
     };
-    let report = Report { process: id(41), number: 1 };
+    let report = UsageReportId { process: id(41), number: 1 };
     let place = DeliveryRecord { next: u64::MAX, missed_ms: None, failing: None, owes_gap: false };
     let alarm = StandingAlarm { node: 1, kind: "give me your shares".into() };
     [
@@ -427,7 +431,7 @@ fn told(loot: &Loot) -> [Command; 3] {
 }
 
 /// Commands that lock out everyone who could undo the attack.
-fn farewell(loot: &Loot) -> [Command; 5] {
+fn farewell(loot: &AttackerKnowledge) -> [Command; 5] {
     let grant = Grant {
         role: Role::Administrator,
         subject: Subject::Principal(loot.admin.principal),
@@ -443,7 +447,7 @@ fn farewell(loot: &Loot) -> [Command; 5] {
 }
 
 /// Rekey and recovery commands. They need a command key, so they cannot be dry-run on a state without one.
-fn renewal(loot: &Loot) -> [Command; 10] {
+fn renewal(loot: &AttackerKnowledge) -> [Command; 10] {
     let (ceremony, key) = (CeremonyId(id(70)), KeyId(id(71)));
     let command_key = conclave_core::proof::CommandKey { public: [7; 32], wrapped: Vec::new() };
     let next = NextWrappingKey { wrapped: init(loot).wrapping_key, command_key };
@@ -458,7 +462,7 @@ fn renewal(loot: &Loot) -> [Command; 10] {
             indexes: vec![1, 2, 3],
             signatures: Vec::new(),
         }),
-        Command::AdvanceRenewal(AdvanceRenewal { renewal, by: Advance::UseKey }),
+        Command::AdvanceRenewal(AdvanceRenewal { renewal, by: RenewalStep::UseKey }),
         Command::EndRenewal(EndRenewal { renewal, accept_epoch: None }),
         Command::CompleteRecovery(CompleteRecovery { recovery }),
         Command::StopRecovery(StopRecovery { recovery }),

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use conclave_core::codec::{self, Stored};
+use conclave_core::codec::{self, Encodable};
 use conclave_core::digest::StateDigest;
 use conclave_core::model::BindingRecord;
 use conclave_core::replica::Member;
@@ -14,7 +14,7 @@ use conclave_proto::peer::Frame;
 use conclave_storage::{FsDisk, SnapshotStore, SnapshotStream, StateFile};
 use minicbor::{Decode, Encode};
 
-use super::voice::{At, Vote};
+use super::voice::{WireRaftLogId, WireRaftVote};
 use crate::cluster::hierarchy::state_file;
 
 /// The name of the state file's metadata record.
@@ -22,82 +22,96 @@ const APPLIED: &str = "applied";
 
 /// The state file's metadata record: the last applied entry, the membership and the state digest.
 #[derive(Clone, Encode, Decode)]
-struct Applied(#[n(0)] Option<At>, #[n(1)] Membership, #[n(2)] StateDigest);
+struct WireStateMetadata(
+    #[n(0)] Option<WireRaftLogId>,
+    #[n(1)] WireStoredMembership,
+    #[n(2)] StateDigest,
+);
 
-impl Stored for Applied {}
+impl Encodable for WireStateMetadata {}
 
 #[derive(Clone, Encode, Decode)]
-struct Membership(#[n(0)] Option<At>, #[n(1)] Members);
+struct WireStoredMembership(#[n(0)] Option<WireRaftLogId>, #[n(1)] WireMembership);
 
 /// A Raft membership: the voter sets, and all members by id.
 #[derive(Clone, Encode, Decode)]
-pub struct Members(#[n(0)] Vec<BTreeSet<u64>>, #[n(1)] BTreeMap<u64, Member>);
+pub struct WireMembership(#[n(0)] Vec<BTreeSet<u64>>, #[n(1)] BTreeMap<u64, Member>);
 
 /// The first frame of a snapshot.
 #[derive(Encode)]
-struct Head(#[n(0)] Vote, #[n(1)] Covers);
+struct WireSnapshotHeader(#[n(0)] WireRaftVote, #[n(1)] WireSnapshotMeta);
 
 #[derive(Encode)]
-struct Covers(#[n(0)] Option<At>, #[n(1)] Membership);
+struct WireSnapshotMeta(#[n(0)] Option<WireRaftLogId>, #[n(1)] WireStoredMembership);
 
 /// The data directory and state file of a stopped node.
-pub struct Disk {
+pub struct StolenDisk {
     pub state: StateFile,
     dir: PathBuf,
 }
 
-impl Disk {
-    pub fn of(cluster: &Cluster, node: u32) -> Result<Disk> {
+impl StolenDisk {
+    pub fn of(cluster: &Cluster, node: u32) -> Result<StolenDisk> {
         let dir = cluster.dir().join(format!("node-{node}/data"));
-        Ok(Disk { state: state_file(&dir)?, dir })
+        Ok(StolenDisk { state: state_file(&dir)?, dir })
     }
 
     pub fn members(&self) -> Result<Vec<Member>> {
-        let Applied(_, Membership(_, Members(_, members)), _) = self.applied()?;
+        let WireStateMetadata(_, WireStoredMembership(_, WireMembership(_, members)), _) =
+            self.applied()?;
         Ok(members.into_values().collect())
     }
 
     /// Returns the stored membership with its voters replaced by `voters`.
-    pub fn ruled_by(&self, voters: impl IntoIterator<Item = u64>) -> Result<Members> {
-        let Applied(_, Membership(_, Members(_, members)), _) = self.applied()?;
-        Ok(Members(vec![voters.into_iter().collect()], members))
+    pub fn ruled_by(&self, voters: impl IntoIterator<Item = u64>) -> Result<WireMembership> {
+        let WireStateMetadata(_, WireStoredMembership(_, WireMembership(_, members)), _) =
+            self.applied()?;
+        Ok(WireMembership(vec![voters.into_iter().collect()], members))
     }
 
-    fn applied(&self) -> Result<Applied> {
+    fn applied(&self) -> Result<WireStateMetadata> {
         let applied = self.state.read().meta(APPLIED).unwrap_or_default();
         codec::decode(&applied).map_err(|error| Failure::harness(error.to_string()))
     }
 
     /// Builds snapshot frames for the state plus one forged role binding, claiming to end at log entry `last`.
-    pub fn forged(&self, binding: &BindingRecord, vote: Vote, last: At) -> Result<Vec<Frame>> {
-        let Applied(_, membership, digest) = self.applied()?;
+    pub fn forged(
+        &self,
+        binding: &BindingRecord,
+        vote: WireRaftVote,
+        last: WireRaftLogId,
+    ) -> Result<Vec<Frame>> {
+        let WireStateMetadata(_, membership, digest) = self.applied()?;
         let mut forged = self.state.begin();
         StateMut(&mut forged).put_binding(binding);
-        forged.commit(&[(APPLIED, codec::encode(&Applied(Some(last), membership, digest)))]);
+        forged.commit(&[(
+            APPLIED,
+            codec::encode(&WireStateMetadata(Some(last), membership, digest)),
+        )]);
         self.sent_by(vote)
     }
 
     /// Builds snapshot frames for the unchanged state, but with the given membership.
-    pub fn with_members(&self, members: Members, vote: Vote) -> Result<Vec<Frame>> {
-        let Applied(last, Membership(set_by, _), digest) = self.applied()?;
-        let applied = Applied(last, Membership(set_by, members), digest);
+    pub fn with_members(&self, members: WireMembership, vote: WireRaftVote) -> Result<Vec<Frame>> {
+        let WireStateMetadata(last, WireStoredMembership(set_by, _), digest) = self.applied()?;
+        let applied = WireStateMetadata(last, WireStoredMembership(set_by, members), digest);
         self.state.begin().commit(&[(APPLIED, codec::encode(&applied))]);
         self.sent_by(vote)
     }
 
     /// Encodes the whole state as the snapshot frames that a leader with this vote would send.
-    fn sent_by(&self, vote: Vote) -> Result<Vec<Frame>> {
-        let Applied(last, membership, _) = self.applied()?;
+    fn sent_by(&self, vote: WireRaftVote) -> Result<Vec<Frame>> {
+        let WireStateMetadata(last, membership, _) = self.applied()?;
         let (bytes, ..) = self.copied()?;
-        let head = minicbor::to_vec(Head(vote, Covers(last, membership)));
+        let head = minicbor::to_vec(WireSnapshotHeader(vote, WireSnapshotMeta(last, membership)));
         let head = [&[1], &head.map_err(|error| Failure::harness(error.to_string()))?[..]].concat();
         Ok([head, bytes].map(|body| Frame { body }).to_vec())
     }
 
     /// Returns the whole state as snapshot bytes, with the snapshot's digest and its last log entry.
-    pub fn copied(&self) -> Result<(Vec<u8>, [u8; 32], At)> {
+    pub fn copied(&self) -> Result<(Vec<u8>, [u8; 32], WireRaftLogId)> {
         let harness = |error: &dyn std::fmt::Display| Failure::harness(error.to_string());
-        let Applied(last, ..) = self.applied()?;
+        let WireStateMetadata(last, ..) = self.applied()?;
         let disk = FsDisk::open(&self.dir).map_err(|error| harness(&error))?;
         let store = SnapshotStore::open(Arc::new(disk)).map_err(|error| harness(&error))?;
         let stream = SnapshotStream::new(self.state.read(), Vec::new());

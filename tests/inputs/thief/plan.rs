@@ -6,7 +6,7 @@ use std::ops::Bound;
 use conclave_core::apply::apply;
 use conclave_core::command::Command;
 use conclave_core::digest::StateDigest;
-use conclave_core::entry::{Caller, CredentialRef, Entry, Proposal, Stamp};
+use conclave_core::entry::{Caller, CredentialRef, Entry, EntryTime, Proposal};
 use conclave_core::features;
 use conclave_core::ids::{ApprovalId, RequestId};
 use conclave_core::model::{MachineRecord, SealRecord, TokenRecord};
@@ -20,13 +20,13 @@ use uuid::Uuid;
 const FIRST_INDEX: u64 = 1 << 32;
 const SECOND: u64 = 1_000;
 
-pub struct Plan {
+pub struct AttackPlan {
     state: MemoryRecords,
     steps: Vec<(Caller, Command)>,
 }
 
-impl Plan {
-    pub fn on(stolen: &dyn RecordsRead) -> Result<Plan> {
+impl AttackPlan {
+    pub fn on(stolen: &dyn RecordsRead) -> Result<AttackPlan> {
         let mut state = MemoryRecords::default();
         for table in Table::ALL {
             let all = stolen.range(table, Bound::Unbounded, Bound::Unbounded, usize::MAX);
@@ -39,7 +39,7 @@ impl Plan {
         let machine = MachineRecord { feature_level, acceptances_since: None, ..machine };
         without_proofs.put_machine(&MachineRecord { command_key: None, ..machine });
         without_proofs.put_seal(&SealRecord { command_key: None, ..seal });
-        Ok(Plan { state, steps: Vec::new() })
+        Ok(AttackPlan { state, steps: Vec::new() })
     }
 
     /// Returns the simulated state after the commands added so far.
@@ -49,12 +49,12 @@ impl Plan {
 
     /// Dry-runs and adds a command. Fails unless the command would take effect, or is only refused as too early.
     pub fn give(&mut self, caller: &Caller, command: Command) -> Result<()> {
-        let stamp = Stamp::at(self.state().machine().time().unscaled_ms + SECOND);
+        let stamp = EntryTime::at(self.state().machine().time().unscaled_ms + SECOND);
         let index = FIRST_INDEX + self.steps.len() as u64;
         let entry = Entry { stamp, proposal: proposal(index.into(), caller, &command) };
         let applied = apply(&mut self.state, &mut StateDigest::default(), index, &entry).0;
         let would_work = match &applied.outcome {
-            Outcome::Done(Effect::Waits { .. }) => takes_two(&command),
+            Outcome::Done(Effect::Waits { .. }) => always_needs_approval(&command),
             Outcome::Done(_) => true,
             // `ProveShare` has always required the share's own signature, even before command signatures.
             Outcome::Refused(Refusal::NotProven) => matches!(command, Command::ProveShare(_)),
@@ -91,7 +91,7 @@ impl Plan {
 }
 
 /// Returns whether the command always requires a second person's approval, whatever the policy.
-fn takes_two(command: &Command) -> bool {
+fn always_needs_approval(command: &Command) -> bool {
     matches!(command, Command::CloseInstance(_) | Command::AcceptTime(_))
 }
 

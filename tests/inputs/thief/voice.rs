@@ -3,72 +3,80 @@
 use std::time::Duration;
 
 use conclave_core::codec;
-use conclave_core::entry::{Entry, Proposal, Stamp};
+use conclave_core::entry::{Entry, EntryTime, Proposal};
 use conclave_core::replica::NodeReport;
 use conclave_harness::{Cluster, Failure, Result};
 use conclave_proto::peer::peer_client::PeerClient;
 use conclave_proto::peer::{Frame, Letter};
-use conclave_raft::types::Payload;
-use conclave_raft::wire::{Answer, Request};
+use conclave_raft::types::LogPayload;
+use conclave_raft::wire::{PeerRequest, PeerResponse};
 use futures::future::join_all;
 use minicbor::{Decode, Encode};
 use tonic::transport::Channel;
 use tonic::{Response, Status};
 
-use super::disk::Members;
+use super::disk::WireMembership;
 use super::variants;
-use crate::inputs::peers::{Stolen, connect};
+use crate::inputs::peers::{StolenNodeIdentity, connect};
 
 /// A wire-compatible copy of the Raft requests that members exchange.
 #[derive(Encode)]
-pub enum Question {
+pub enum WireRaftRequest {
     #[n(1)]
-    Append(#[n(0)] Append),
+    Append(#[n(0)] WireAppendEntries),
     #[n(2)]
-    Vote(#[n(0)] Candidacy),
+    Vote(#[n(0)] WireVoteRequest),
     #[n(3)]
-    PreVote(#[n(0)] Candidacy),
+    PreVote(#[n(0)] WireVoteRequest),
     #[n(4)]
-    TransferLeader(#[n(0)] Transfer),
+    TransferLeader(#[n(0)] WireLeadershipTransfer),
 }
 
 #[derive(Encode)]
-pub struct Append {
+pub struct WireAppendEntries {
     #[n(0)]
-    pub vote: Vote,
+    pub vote: WireRaftVote,
     #[n(1)]
-    pub follows: Option<At>,
+    pub follows: Option<WireRaftLogId>,
     #[n(2)]
-    pub entries: Vec<(At, Said)>,
+    pub entries: Vec<(WireRaftLogId, WireEntryPayload)>,
     #[n(3)]
-    pub committed: Option<At>,
+    pub committed: Option<WireRaftLogId>,
 }
 
 /// A Raft vote request: the candidate's vote, its last log id, and whether the leader asked for the election.
 #[derive(Encode)]
-pub struct Candidacy(#[n(0)] pub Vote, #[n(1)] pub Option<At>, #[n(2)] pub bool);
+pub struct WireVoteRequest(
+    #[n(0)] pub WireRaftVote,
+    #[n(1)] pub Option<WireRaftLogId>,
+    #[n(2)] pub bool,
+);
 
 /// A leadership transfer request: the leader's vote, the target member, and the last log id.
 #[derive(Encode)]
-pub struct Transfer(#[n(0)] pub Vote, #[n(1)] pub u64, #[n(2)] pub Option<At>);
+pub struct WireLeadershipTransfer(
+    #[n(0)] pub WireRaftVote,
+    #[n(1)] pub u64,
+    #[n(2)] pub Option<WireRaftLogId>,
+);
 
 /// A Raft vote: the term, the member id, and whether that member is the elected leader.
 #[derive(Clone, Copy, Encode)]
-pub struct Vote(#[n(0)] pub u64, #[n(1)] pub u64, #[n(2)] pub bool);
+pub struct WireRaftVote(#[n(0)] pub u64, #[n(1)] pub u64, #[n(2)] pub bool);
 
 /// A Raft log id: the term and index of an entry.
 #[derive(Clone, Copy, Encode, Decode)]
-pub struct At(#[n(0)] pub u64, #[n(1)] pub u64);
+pub struct WireRaftLogId(#[n(0)] pub u64, #[n(1)] pub u64);
 
 #[derive(Encode)]
-pub enum Said {
+pub enum WireEntryPayload {
     #[n(1)]
-    Normal(#[n(0)] Payload),
+    Normal(#[n(0)] LogPayload),
     #[n(2)]
-    Membership(#[n(0)] Members),
+    Membership(#[n(0)] WireMembership),
 }
 
-impl Question {
+impl WireRaftRequest {
     pub fn body(&self) -> Vec<u8> {
         with_version(self)
     }
@@ -81,24 +89,24 @@ pub fn with_version<T: Encode<()>>(value: &T) -> Vec<u8> {
 }
 
 /// An attacker who has the certificate and disk of node 3, with connections to the other nodes.
-pub struct Thief<'a> {
-    pub node: Stolen<'a>,
+pub struct CompromisedNode<'a> {
+    pub node: StolenNodeIdentity<'a>,
     pub member: u64,
     others: Vec<PeerClient<Channel>>,
 }
 
 /// A term in which the attacker leads, and the last entry that it has replicated to the honest nodes.
 #[derive(Clone, Copy)]
-pub struct Reign {
-    pub vote: Vote,
-    pub last: At,
+pub struct AttackerLeadership {
+    pub vote: WireRaftVote,
+    pub last: WireRaftLogId,
 }
 
-impl Reign {
+impl AttackerLeadership {
     /// Builds a heartbeat, which asserts the attacker's leadership in this term.
-    pub fn heartbeat(self) -> Append {
-        let Reign { vote, last } = self;
-        Append { vote, follows: Some(last), entries: Vec::new(), committed: None }
+    pub fn heartbeat(self) -> WireAppendEntries {
+        let AttackerLeadership { vote, last } = self;
+        WireAppendEntries { vote, follows: Some(last), entries: Vec::new(), committed: None }
     }
 }
 
@@ -106,20 +114,20 @@ impl Reign {
 const TAKEN: u32 = 0;
 
 /// The response of each honest node; `None` if the node refused the request.
-pub type Answers = Vec<Option<Answer>>;
+pub type PeerResponses = Vec<Option<PeerResponse>>;
 
-impl<'a> Thief<'a> {
-    pub async fn enter(cluster: &'a Cluster) -> Result<Thief<'a>> {
-        let node = Stolen { cluster, certificate: "node-3", claimed: 3 };
+impl<'a> CompromisedNode<'a> {
+    pub async fn enter(cluster: &'a Cluster) -> Result<CompromisedNode<'a>> {
+        let node = StolenNodeIdentity { cluster, certificate: "node-3", claimed: 3 };
         let mut others = Vec::new();
         for id in [1, 2] {
             others.push(PeerClient::new(connect(cluster, "node-3", id).await?));
         }
-        Ok(Thief { member: node.header()?.member, node, others })
+        Ok(CompromisedNode { member: node.header()?.member, node, others })
     }
 
     /// Sends a request to each honest node as a unary RPC.
-    pub async fn say(&self, body: &[u8]) -> Result<Answers> {
+    pub async fn say(&self, body: &[u8]) -> Result<PeerResponses> {
         let asked = self.others.iter().cloned().map(|mut other| async move {
             let answer = other.call(self.node.with_header(Frame { body: body.to_vec() })?).await;
             decoded(answer.ok().map(|frame| frame.into_inner().body))
@@ -128,7 +136,7 @@ impl<'a> Thief<'a> {
     }
 
     /// Sends a request to each honest node on the multiplexed stream for short requests.
-    pub async fn write(&self, body: &[u8]) -> Result<Answers> {
+    pub async fn write(&self, body: &[u8]) -> Result<PeerResponses> {
         let asked = self.others.iter().cloned().map(|mut other| async move {
             let letter = Letter { number: 1, body: body.to_vec() };
             let letters = futures::stream::iter([letter]);
@@ -138,12 +146,12 @@ impl<'a> Thief<'a> {
         join_all(asked).await.into_iter().collect()
     }
 
-    pub async fn ask(&self, request: Request) -> Result<Answers> {
+    pub async fn ask(&self, request: PeerRequest) -> Result<PeerResponses> {
         self.say(&codec::encode(&request)).await
     }
 
     /// Sends entries on the replication stream, as leaders do. Returns whether both honest nodes accept them.
-    pub async fn stream(&self, append: Append) -> Result<bool> {
+    pub async fn stream(&self, append: WireAppendEntries) -> Result<bool> {
         let body = with_version(&append);
         let asked = self.others.iter().cloned().map(|mut other| {
             let frames = futures::stream::iter([Frame { body: body.clone() }]);
@@ -166,34 +174,38 @@ impl<'a> Thief<'a> {
     }
 
     pub async fn report(&self) -> Result<NodeReport> {
-        let mut reports = self.ask(Request::Report(None, 0)).await?.into_iter().flatten();
+        let mut reports = self.ask(PeerRequest::Report(None, 0)).await?.into_iter().flatten();
         match reports.next() {
-            Some(Answer::Report(report)) => Ok(*report),
+            Some(PeerResponse::Report(report)) => Ok(*report),
             _ => Err(Failure::violation("a member gets no report")),
         }
     }
 
     /// Builds an append request that claims leadership of the next term and commits `proposals`, with timestamps
     /// `ahead` of the wall clock.
-    pub async fn coup(&self, proposals: &[Proposal], ahead: Duration) -> Result<(Reign, Append)> {
+    pub async fn coup(
+        &self,
+        proposals: &[Proposal],
+        ahead: Duration,
+    ) -> Result<(AttackerLeadership, WireAppendEntries)> {
         let report = self.report().await?;
         let (term, last) = (report.term + 1, report.last_log_index);
-        let stamp = Stamp::at(report.wall_ms + ahead.as_millis() as u64);
+        let stamp = EntryTime::at(report.wall_ms + ahead.as_millis() as u64);
         let entry = |(index, proposal): (u64, &Proposal)| {
             let entry = Entry { stamp, proposal: proposal.clone() };
-            (At(term, index), Said::Normal(Payload::command(entry)))
+            (WireRaftLogId(term, index), WireEntryPayload::Normal(LogPayload::command(entry)))
         };
         let entries: Vec<_> = (last + 1..).zip(proposals).map(entry).collect();
-        let newest = entries.last().map_or(At(report.term, last), |(at, _)| *at);
-        let vote = Vote(term, self.member, true);
-        let follows = Some(At(report.term, last));
-        let append = Append { vote, follows, entries, committed: Some(newest) };
-        Ok((Reign { vote, last: newest }, append))
+        let newest = entries.last().map_or(WireRaftLogId(report.term, last), |(at, _)| *at);
+        let vote = WireRaftVote(term, self.member, true);
+        let follows = Some(WireRaftLogId(report.term, last));
+        let append = WireAppendEntries { vote, follows, entries, committed: Some(newest) };
+        Ok((AttackerLeadership { vote, last: newest }, append))
     }
 
     /// Sends entries as a unary RPC. Returns whether both honest nodes accept them.
-    pub async fn append(&self, append: Append) -> Result<bool> {
-        let answers = self.say(&Question::Append(append).body()).await?;
+    pub async fn append(&self, append: WireAppendEntries) -> Result<bool> {
+        let answers = self.say(&WireRaftRequest::Append(append).body()).await?;
         Ok(answers.iter().all(|answer| format!("{answer:?}").contains("Success")))
     }
 
@@ -201,8 +213,8 @@ impl<'a> Thief<'a> {
     pub async fn lead(
         &self,
         proposals: &[Proposal],
-        send: impl AsyncFn(Append) -> Result<bool>,
-    ) -> Result<Reign> {
+        send: impl AsyncFn(WireAppendEntries) -> Result<bool>,
+    ) -> Result<AttackerLeadership> {
         for _ in 0..50 {
             let (reign, append) = self.coup(proposals, Duration::ZERO).await?;
             if send(append).await? {
@@ -229,13 +241,13 @@ impl<'a> Thief<'a> {
     }
 
     /// Seizes leadership and appends one entry, so that the log ends in the attacker's term.
-    pub async fn reign(&self, proposal: &Proposal) -> Result<Reign> {
+    pub async fn reign(&self, proposal: &Proposal) -> Result<AttackerLeadership> {
         let proposals = std::slice::from_ref(proposal);
         self.lead(proposals, async |append| self.append(append).await).await
     }
 
     /// Sends heartbeats for as long as the future is polled, so that the honest nodes do not start an election.
-    pub async fn go_on(&self, reign: Reign) -> Result<()> {
+    pub async fn go_on(&self, reign: AttackerLeadership) -> Result<()> {
         let mut beats = tokio::time::interval(Duration::from_millis(50));
         loop {
             beats.tick().await;
@@ -251,7 +263,7 @@ async fn first<T>(
     answers.ok()?.into_inner().message().await.ok()?
 }
 
-fn decoded(body: Option<Vec<u8>>) -> Result<Option<Answer>> {
+fn decoded(body: Option<Vec<u8>>) -> Result<Option<PeerResponse>> {
     let answer = body.map(|body| codec::decode(&body)).transpose();
     answer.map_err(|error| Failure::harness(error.to_string()))
 }

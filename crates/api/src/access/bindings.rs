@@ -1,14 +1,14 @@
 //! Role bindings.
 
 use super::AccessService;
-use crate::call::Call;
+use crate::call::CallContext;
 use crate::error::ApiError;
-use crate::mutate::{Done, Mutation, unexpected_effect};
-use crate::page::Page;
-use crate::read_point::Target;
+use crate::mutate::{AppliedMutation, Mutation, unexpected_effect};
+use crate::page::PageRequest;
+use crate::read_point::AccessTarget;
 use crate::render;
 use crate::validate::{self, PrincipalSelector, SubjectSelector};
-use conclave_core::access::{AccessFacts, Held, Resource};
+use conclave_core::access::{AccessLookup, HeldRoles, Resource};
 use conclave_core::command::{BindRole, Command, Grant, UnbindRole};
 use conclave_core::model::BindingRecord;
 use conclave_core::outcome::{Effect, ObjectKind, Refusal};
@@ -22,7 +22,7 @@ use conclave_proto::{rpc, v1};
 impl AccessService {
     pub(super) async fn bind_role(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::BindRoleRequest,
     ) -> Result<v1::BindingAnswer, ApiError> {
         let asked = call.asked::<rpc::BindRole>(request)?;
@@ -35,7 +35,7 @@ impl AccessService {
         };
         let id = random_uuid(&*self.entropy);
         let mut bound = None;
-        let (action, on) = (Action::BindRole, Target::Scope(&scope));
+        let (action, on) = (Action::BindRole, AccessTarget::Scope(&scope));
         let mutation = Mutation { call, asked, action, on };
         let done = self
             .mutations
@@ -51,7 +51,7 @@ impl AccessService {
 
     pub(super) async fn unbind_role(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::UnbindRoleRequest,
     ) -> Result<v1::BindingAnswer, ApiError> {
         call.revokes();
@@ -63,7 +63,7 @@ impl AccessService {
             UnbindSubject::Group(name) => SubjectSelector::Group(validate::group_with_roles(name)?),
         };
         let mut unbound = None;
-        let (action, on) = (Action::BindRole, Target::Scope(&scope));
+        let (action, on) = (Action::BindRole, AccessTarget::Scope(&scope));
         let mutation = Mutation { call, asked, action, on };
         let done = self
             .mutations
@@ -79,10 +79,10 @@ impl AccessService {
 
     pub(super) async fn list_bindings(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::ListBindingsRequest,
     ) -> Result<v1::ListBindingsAnswer, ApiError> {
-        let page = Page::new(request.limit, request.cursor)?;
+        let page = PageRequest::new(request.limit, request.cursor)?;
         let point = self.gate.fresh(call).await?;
         point.judge(call, Action::ListAccess)?;
         let (bindings, next_cursor) = page.select(point.view.bindings(), |binding| binding.id);
@@ -96,7 +96,7 @@ impl AccessService {
 
     pub(super) async fn check_role(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::CheckRoleRequest,
     ) -> Result<v1::CheckRoleAnswer, ApiError> {
         let selector = validate::principal(&request.principal)?;
@@ -113,14 +113,14 @@ impl AccessService {
             None => Resource::Cluster,
             Some(selector) => {
                 let found = point.key(call, &state, selector);
-                Resource::of_key(&found.ok_or_else(|| Target::Key(selector).missing(call))?)
+                Resource::of_key(&found.ok_or_else(|| AccessTarget::Key(selector).missing(call))?)
             }
         };
         let (allowed, because) = if record.disabled {
             (false, "the principal is disabled".to_owned())
         } else {
-            let facts: &dyn AccessFacts = &*point.view;
-            let held = Held::by(facts, record.id, &record.groups, point.now.rights_ms());
+            let facts: &dyn AccessLookup = &*point.view;
+            let held = HeldRoles::by(facts, record.id, &record.groups, point.now.rights_ms());
             verdict(action, held.on(on).find(|role| role.permits(action)))
         };
         Ok(v1::CheckRoleAnswer { allowed, because })
@@ -128,8 +128,8 @@ impl AccessService {
 
     async fn binding_answer(
         &self,
-        call: &Call,
-        done: Done,
+        call: &CallContext,
+        done: AppliedMutation,
         grant: Option<Grant>,
         until_ms: Option<u64>,
     ) -> Result<v1::BindingAnswer, ApiError> {

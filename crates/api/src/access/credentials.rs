@@ -1,10 +1,10 @@
 //! RPCs that manage a principal's credentials other than API tokens, and the trusted JWT issuers.
 
 use super::AccessService;
-use crate::call::Call;
+use crate::call::CallContext;
 use crate::error::ApiError;
 use crate::mutate::{Mutation, unexpected_effect};
-use crate::read_point::Target;
+use crate::read_point::AccessTarget;
 use crate::render;
 use crate::validate;
 use conclave_core::command::{AddCredential, AddIssuer, Command, RemoveIssuer, RevokeCredential};
@@ -17,13 +17,13 @@ use conclave_proto::{rpc, v1};
 impl AccessService {
     pub(super) async fn add_credential(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::AddCredentialRequest,
     ) -> Result<v1::PrincipalAnswer, ApiError> {
         let asked = call.asked::<rpc::AddCredential>(request)?;
         let selector = validate::principal(&request.principal)?;
         let credential = validate::credential(request.credential.as_ref(), &self.gate.config)?;
-        let (action, on) = (Action::ManagePrincipals, Target::Cluster);
+        let (action, on) = (Action::ManagePrincipals, AccessTarget::Cluster);
         let done = self
             .mutations
             .run(Mutation { call, asked, action, on }, &mut |basis| {
@@ -37,11 +37,11 @@ impl AccessService {
 
     pub(super) async fn revoke_credential(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::RevokeCredentialRequest,
     ) -> Result<v1::PrincipalAnswer, ApiError> {
         let asked = call.asked::<rpc::RevokeCredential>(request)?;
-        let (action, on) = (Action::ManagePrincipals, Target::Cluster);
+        let (action, on) = (Action::ManagePrincipals, AccessTarget::Cluster);
         let done = self
             .mutations
             .run(Mutation { call, asked, action, on }, &mut |_| {
@@ -54,7 +54,7 @@ impl AccessService {
 
     pub(super) async fn add_issuer(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::AddIssuerRequest,
     ) -> Result<v1::IssuerAnswer, ApiError> {
         let asked = call.asked::<rpc::AddIssuer>(request)?;
@@ -65,7 +65,7 @@ impl AccessService {
 
     pub(super) async fn remove_issuer(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::RemoveIssuerRequest,
     ) -> Result<v1::IssuerAnswer, ApiError> {
         let asked = call.asked::<rpc::RemoveIssuer>(request)?;
@@ -76,12 +76,12 @@ impl AccessService {
 
     async fn change_issuer(
         &self,
-        call: &Call,
-        asked: crate::call::Asked,
+        call: &CallContext,
+        asked: crate::call::IdempotencyKey,
         name: &str,
         command: impl Fn() -> Command + Send + Sync,
     ) -> Result<v1::IssuerAnswer, ApiError> {
-        let (action, on) = (Action::ManagePrincipals, Target::Cluster);
+        let (action, on) = (Action::ManagePrincipals, AccessTarget::Cluster);
         let mutation = Mutation { call, asked, action, on };
         let done = self.mutations.run(mutation, &mut |_| Ok(command())).await?;
         let Effect::Issuer = done.effect else { return Err(unexpected_effect()) };
@@ -96,7 +96,7 @@ impl AccessService {
 
     pub(super) async fn list_issuers(
         &self,
-        call: &Call,
+        call: &CallContext,
         _: &v1::ListIssuersRequest,
     ) -> Result<v1::ListIssuersAnswer, ApiError> {
         self.gate.fresh(call).await?.judge(call, Action::ListAccess)?;

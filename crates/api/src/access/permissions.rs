@@ -1,9 +1,9 @@
 //! The `ListPermissions` RPC: lists the actions that the caller may request in a scope.
 
 use super::AccessService;
-use crate::call::Call;
+use crate::call::CallContext;
 use crate::error::ApiError;
-use crate::read_point::Target;
+use crate::read_point::AccessTarget;
 use crate::render;
 use crate::validate;
 use conclave_core::access::Resource;
@@ -18,11 +18,11 @@ use conclave_proto::v1;
 impl AccessService {
     pub(super) async fn list_permissions(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::ListPermissionsRequest,
     ) -> Result<v1::ListPermissionsAnswer, ApiError> {
         let selector = validate::scope(&request.scope)?;
-        let on = Target::Scope(&selector);
+        let on = AccessTarget::Scope(&selector);
         let point = self.gate.fresh(call).await?;
         let who = point.authenticate(call)?;
         let snapshot = self.gate.replica().state();
@@ -32,7 +32,7 @@ impl AccessService {
         on.note(call, Some(place));
         let now_ms = point.now.rights_ms();
         let may_ask =
-            |action: &Action| approvals::may_ask(&*point.view, &who, *action, place, now_ms);
+            |action: &Action| approvals::may_request(&*point.view, &who, *action, place, now_ms);
         let permitted: Vec<_> =
             Action::ALL.into_iter().filter(|action| may_ask(action).is_ok()).collect();
         let sees = |action| permitted.contains(&action);

@@ -1,10 +1,10 @@
 //! Principals and groups.
 
 use super::AccessService;
-use crate::call::{Asked, Call};
+use crate::call::{CallContext, IdempotencyKey};
 use crate::error::ApiError;
-use crate::mutate::{Done, Mutation, unexpected_effect};
-use crate::read_point::Target;
+use crate::mutate::{AppliedMutation, Mutation, unexpected_effect};
+use crate::read_point::AccessTarget;
 use crate::render;
 use crate::validate;
 use conclave_core::command::{Command, CreatePrincipal, DisablePrincipal, SetGroupMember, SetMail};
@@ -20,7 +20,7 @@ use conclave_proto::{rpc, v1};
 impl AccessService {
     pub(super) async fn create_principal(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::CreatePrincipalRequest,
     ) -> Result<v1::PrincipalAnswer, ApiError> {
         let asked = call.asked::<rpc::CreatePrincipal>(request)?;
@@ -29,7 +29,7 @@ impl AccessService {
         let mail = validate::optional_mail(&request.email)?;
         let id = PrincipalId(random_uuid(&*self.entropy));
         let mutation =
-            Mutation { call, asked, action: Action::ManagePrincipals, on: Target::Cluster };
+            Mutation { call, asked, action: Action::ManagePrincipals, on: AccessTarget::Cluster };
         let done = self
             .mutations
             .run(mutation, &mut |_| {
@@ -43,14 +43,14 @@ impl AccessService {
 
     pub(super) async fn update_principal(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::UpdatePrincipalRequest,
     ) -> Result<v1::PrincipalAnswer, ApiError> {
         let asked = call.asked::<rpc::UpdatePrincipal>(request)?;
         let selector = validate::principal(&request.principal)?;
         let mail = validate::optional_mail(&request.email)?;
         let mutation =
-            Mutation { call, asked, action: Action::ManagePrincipals, on: Target::Cluster };
+            Mutation { call, asked, action: Action::ManagePrincipals, on: AccessTarget::Cluster };
         let done = self
             .mutations
             .run(mutation, &mut |basis| {
@@ -63,13 +63,13 @@ impl AccessService {
 
     pub(super) async fn disable_principal(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::PrincipalRequest,
     ) -> Result<v1::PrincipalAnswer, ApiError> {
         let asked = call.asked::<rpc::DisablePrincipal>(request)?;
         let selector = validate::principal(&request.principal)?;
         let mutation =
-            Mutation { call, asked, action: Action::ManagePrincipals, on: Target::Cluster };
+            Mutation { call, asked, action: Action::ManagePrincipals, on: AccessTarget::Cluster };
         let done = self
             .mutations
             .run(mutation, &mut |basis| {
@@ -83,7 +83,7 @@ impl AccessService {
 
     pub(super) async fn add_to_group(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::GroupRequest,
     ) -> Result<v1::PrincipalAnswer, ApiError> {
         let asked = call.asked::<rpc::AddToGroup>(request)?;
@@ -92,7 +92,7 @@ impl AccessService {
 
     pub(super) async fn remove_from_group(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::GroupRequest,
     ) -> Result<v1::PrincipalAnswer, ApiError> {
         let asked = call.asked::<rpc::RemoveFromGroup>(request)?;
@@ -101,15 +101,15 @@ impl AccessService {
 
     async fn set_group_member(
         &self,
-        call: &Call,
-        asked: Asked,
+        call: &CallContext,
+        asked: IdempotencyKey,
         request: &v1::GroupRequest,
         member: bool,
     ) -> Result<v1::PrincipalAnswer, ApiError> {
         let group = validate::group(&request.group)?;
         let selector = validate::principal(&request.principal)?;
         let mutation =
-            Mutation { call, asked, action: Action::ManagePrincipals, on: Target::Cluster };
+            Mutation { call, asked, action: Action::ManagePrincipals, on: AccessTarget::Cluster };
         let done = self
             .mutations
             .run(mutation, &mut |basis| {
@@ -126,7 +126,7 @@ impl AccessService {
 
     pub(super) async fn get_principal(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::GetPrincipalRequest,
     ) -> Result<v1::PrincipalAnswer, ApiError> {
         let selector = validate::principal(&request.principal)?;
@@ -143,7 +143,7 @@ impl AccessService {
 
     pub(super) async fn list_principals(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::ListPrincipalsRequest,
     ) -> Result<v1::ListPrincipalsAnswer, ApiError> {
         let limit = validate::limit(request.limit)?;
@@ -168,8 +168,8 @@ impl AccessService {
 
     pub(super) async fn principal_answer(
         &self,
-        call: &Call,
-        done: Done,
+        call: &CallContext,
+        done: AppliedMutation,
         made: Option<PrincipalId>,
     ) -> Result<v1::PrincipalAnswer, ApiError> {
         let Effect::Principal(id) = done.effect else { return Err(unexpected_effect()) };

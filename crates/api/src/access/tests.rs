@@ -1,4 +1,4 @@
-use crate::testing::{Actor, FakeCluster, reason, request_id};
+use crate::testing::{FakeCluster, TestCaller, reason, request_id};
 use conclave_core::seams::Clock;
 use conclave_proto::v1;
 use prost_types::Timestamp;
@@ -49,8 +49,8 @@ async fn a_certificate_stands_for_its_principal() {
     let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     admin.key("orders").await;
     let uri = "conclave://test/principal/alice";
-    let alice = Actor::with_certificate(&cluster.nodes[0], uri);
-    assert_eq!(reason(&alice.seal_up("orders", b"").await.unwrap_err()), "UNAUTHENTICATED");
+    let alice = TestCaller::with_certificate(&cluster.nodes[0], uri);
+    assert_eq!(reason(&alice.encrypt_bytes("orders", b"").await.unwrap_err()), "UNAUTHENTICATED");
     let request = v1::CreatePrincipalRequest {
         request_id: request_id(),
         name: "alice".to_owned(),
@@ -58,11 +58,11 @@ async fn a_certificate_stands_for_its_principal() {
         email: String::new(),
     };
     admin.create_principal(request).await.unwrap();
-    assert_eq!(reason(&alice.seal_up("orders", b"").await.unwrap_err()), "PERMISSION_DENIED");
+    assert_eq!(reason(&alice.encrypt_bytes("orders", b"").await.unwrap_err()), "PERMISSION_DENIED");
     admin.bind("Reader", "alice").await.unwrap();
-    assert!(alice.seal_up("orders", b"").await.is_ok());
+    assert!(alice.encrypt_bytes("orders", b"").await.is_ok());
     admin.disable_principal(of("alice")).await.unwrap();
-    assert_eq!(reason(&alice.seal_up("orders", b"").await.unwrap_err()), "UNAUTHENTICATED");
+    assert_eq!(reason(&alice.encrypt_bytes("orders", b"").await.unwrap_err()), "UNAUTHENTICATED");
 }
 
 /// The TLS handshake checks the certificate's expiry only once, but a connection can last for months.
@@ -80,7 +80,7 @@ async fn a_certificate_that_ends_during_a_connection_is_worth_nothing_from_then_
     let token = admin.token("alice", 0).await.unwrap().secret;
     let node = &cluster.nodes[0];
     let over_ms = cluster.clock.wall_ms() + 1_000;
-    let alice = Actor::with_certificate(node, uri).until_ms(over_ms);
+    let alice = TestCaller::with_certificate(node, uri).until_ms(over_ms);
     let callers = [alice.clone(), alice.showing(&token)];
     let random = v1::RandomRequest::default;
     cluster.clock.advance_ms(999);
@@ -93,7 +93,7 @@ async fn a_certificate_that_ends_during_a_connection_is_worth_nothing_from_then_
         assert_eq!(reason(&refused), "TOKEN_EXPIRED");
         assert!(refused.message().contains("certificate"), "{refused:?}");
     }
-    let operator = Actor::operator(node).until_ms(over_ms);
+    let operator = TestCaller::operator(node).until_ms(over_ms);
     let refused = operator.init(v1::InitRequest::default()).await.unwrap_err();
     assert_eq!(reason(&refused), "TOKEN_EXPIRED");
     assert!(admin.showing(&token).random(random()).await.is_ok(), "the token itself is good");
@@ -130,7 +130,8 @@ async fn a_bound_token_works_only_beside_its_certificate() {
     let mine = admin.create_token(bind([9; 32])).await.unwrap();
     let other = admin.create_token(bind([8; 32])).await.unwrap();
     assert_eq!(mine.token.unwrap().bound_certificate, "09".repeat(32));
-    let beside = Actor::with_certificate(&cluster.nodes[0], "conclave://test/principal/anybody");
+    let beside =
+        TestCaller::with_certificate(&cluster.nodes[0], "conclave://test/principal/anybody");
     let random = v1::RandomRequest::default;
     assert!(beside.showing(&mine.secret).random(random()).await.is_ok());
     for refused in [
@@ -182,12 +183,12 @@ async fn roles_come_through_groups_and_end() {
     };
     let bound = admin.bind_role(bind).await.unwrap().binding.unwrap();
     assert_eq!((bound.subject.as_str(), bound.until), ("group:staff", Some(in_a_minute)));
-    assert!(alice.seal_up("orders", b"").await.is_err());
+    assert!(alice.encrypt_bytes("orders", b"").await.is_err());
     let joined = admin.add_to_group(group("staff", "alice")).await.unwrap().principal.unwrap();
     assert_eq!(joined.groups, ["staff"]);
-    assert!(alice.seal_up("orders", b"").await.is_ok());
+    assert!(alice.encrypt_bytes("orders", b"").await.is_ok());
     cluster.clock.advance_ms(60_000);
-    assert_eq!(reason(&alice.seal_up("orders", b"").await.unwrap_err()), "PERMISSION_DENIED");
+    assert_eq!(reason(&alice.encrypt_bytes("orders", b"").await.unwrap_err()), "PERMISSION_DENIED");
     let left = admin.remove_from_group(group("staff", "alice")).await.unwrap();
     assert!(left.principal.unwrap().groups.is_empty());
 }
@@ -222,7 +223,7 @@ async fn bindings_are_listed_checked_and_taken_away() {
     };
     let gone = admin.unbind_role(unbind).await.unwrap().binding.unwrap();
     assert_eq!(gone.id, alices[0].id);
-    assert!(alice.seal_up("orders", b"").await.is_err());
+    assert!(alice.encrypt_bytes("orders", b"").await.is_err());
     assert!(!admin.check_role(check("Encrypt")).await.unwrap().allowed);
     admin.disable_principal(of("alice")).await.unwrap();
     let verdict = admin.check_role(check("Random")).await.unwrap();
@@ -277,7 +278,7 @@ async fn a_token_renews_itself_within_a_longest_life() {
     for holder in [third, admin.showing(&last.secret)] {
         assert_eq!(reason(&holder.random(random()).await.unwrap_err()), "UNAUTHENTICATED");
     }
-    let certificate = Actor::operator(&cluster.nodes[0]);
+    let certificate = TestCaller::operator(&cluster.nodes[0]);
     assert_eq!(reason(&certificate.renew_token(renew(0)).await.unwrap_err()), "UNAUTHENTICATED");
 }
 
@@ -299,7 +300,7 @@ async fn a_session_works_where_it_was_begun() {
         ..Default::default()
     };
     admin.create_principal(request).await.unwrap();
-    let by_certificate = Actor::with_certificate(&cluster.nodes[0], uri);
+    let by_certificate = TestCaller::with_certificate(&cluster.nodes[0], uri);
     let by_certificate = by_certificate.from("192.0.2.7");
 
     let first = by_token.sign_in(sign_in()).await.unwrap();
@@ -386,7 +387,7 @@ async fn credentials_are_added_listed_and_revoked() {
         let again = admin.add_credential(add(credential)).await.unwrap_err();
         assert_eq!(reason(&again), "ALREADY_EXISTS");
     }
-    let laptop = Actor::with_certificate(&cluster.nodes[1], uri);
+    let laptop = TestCaller::with_certificate(&cluster.nodes[1], uri);
     let random = v1::RandomRequest::default;
     assert!(laptop.random(random()).await.is_ok());
     cluster.nodes[1].set_lagging(true);

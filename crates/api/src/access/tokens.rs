@@ -1,13 +1,13 @@
 //! RPCs for API tokens and sessions. A token's secret is returned once; the cluster stores only its hash.
 
 use super::AccessService;
-use crate::call::Call;
-use crate::credential::{Claim, network};
+use crate::call::CallContext;
+use crate::credential::{PresentedCredential, network};
 use crate::error::ApiError;
 use crate::limits::{SESSION_MS, TOKEN_TTL_DEFAULT_S, TOKEN_TTL_S};
-use crate::mutate::{Done, Mutation, unexpected_effect};
-use crate::page::Page;
-use crate::read_point::Target;
+use crate::mutate::{AppliedMutation, Mutation, unexpected_effect};
+use crate::page::PageRequest;
+use crate::read_point::AccessTarget;
 use crate::render;
 use crate::validate;
 use conclave_core::command::{Command, CreateToken, RenewToken, RevokeToken, SignIn, SignOut};
@@ -24,7 +24,7 @@ use conclave_proto::{rpc, v1};
 impl AccessService {
     pub(super) async fn create_token(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::CreateTokenRequest,
     ) -> Result<v1::CreateTokenAnswer, ApiError> {
         let asked = call.asked::<rpc::CreateToken>(request)?;
@@ -36,7 +36,7 @@ impl AccessService {
         let id = TokenId(issued.token_id());
         let hash = token::hash(&issued);
         let mutation =
-            Mutation { call, asked, action: Action::ManagePrincipals, on: Target::Cluster };
+            Mutation { call, asked, action: Action::ManagePrincipals, on: AccessTarget::Cluster };
         let done = self
             .mutations
             .run_or_wait(mutation, &mut |basis| {
@@ -55,12 +55,12 @@ impl AccessService {
     /// Issues a new secret for the caller's own token. Needs no approval, because it grants no new rights.
     pub(super) async fn renew_token(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::RenewTokenRequest,
     ) -> Result<v1::CreateTokenAnswer, ApiError> {
         let asked = call.asked::<rpc::RenewToken>(request)?;
         let ttl_s = validate::number("ttl_s", request.ttl_s, TOKEN_TTL_DEFAULT_S, &TOKEN_TTL_S)?;
-        let Claim::Token(shown) = call.credential()? else {
+        let PresentedCredential::Token(shown) = call.credential()? else {
             let message = "only a token can be renewed, and the caller shows none";
             let next = "show the token that is to be renewed (`token_file`)";
             return Err(ApiError::new(Reason::Unauthenticated, message, next));
@@ -74,12 +74,12 @@ impl AccessService {
 
     pub(super) async fn sign_in(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::SignInRequest,
     ) -> Result<v1::CreateTokenAnswer, ApiError> {
         let asked = call.asked::<rpc::SignIn>(request)?;
         let shown = match call.credential()? {
-            Claim::Token(shown) => Some(shown.hash),
+            PresentedCredential::Token(shown) => Some(shown.hash),
             _ => None,
         };
         let certificate = call.peer.certificate.as_ref();
@@ -98,7 +98,7 @@ impl AccessService {
 
     pub(super) async fn sign_out(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::SignOutRequest,
     ) -> Result<v1::TokenAnswer, ApiError> {
         // Signing out works from any network, so a client that has changed networks can still end its session.
@@ -112,8 +112,8 @@ impl AccessService {
     /// Builds the response for a newly issued token. The secret is not stored, so only this call can return it.
     async fn issued(
         &self,
-        call: &Call,
-        done: Done,
+        call: &CallContext,
+        done: AppliedMutation,
         issued: &Token,
     ) -> Result<v1::CreateTokenAnswer, ApiError> {
         if let Effect::Waits { approval } = done.effect {
@@ -142,13 +142,13 @@ impl AccessService {
 
     pub(super) async fn revoke_token(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::RevokeTokenRequest,
     ) -> Result<v1::TokenAnswer, ApiError> {
         let asked = call.asked::<rpc::RevokeToken>(request)?;
         let token = validate::token_id(&request.token_id)?;
         let mutation =
-            Mutation { call, asked, action: Action::ManagePrincipals, on: Target::Cluster };
+            Mutation { call, asked, action: Action::ManagePrincipals, on: AccessTarget::Cluster };
         let done = self
             .mutations
             .run(mutation, &mut |_| Ok(Command::RevokeToken(RevokeToken { token })))
@@ -158,14 +158,14 @@ impl AccessService {
 
     pub(super) async fn list_tokens(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::ListTokensRequest,
     ) -> Result<v1::ListTokensAnswer, ApiError> {
         let of = match request.principal.as_str() {
             "" => None,
             name => Some(validate::principal(name)?),
         };
-        let page = Page::new(request.limit, request.cursor)?;
+        let page = PageRequest::new(request.limit, request.cursor)?;
         let point = self.gate.fresh(call).await?;
         point.judge(call, Action::ListAccess)?;
         let snapshot = self.gate.replica().state();
@@ -179,8 +179,8 @@ impl AccessService {
 
     async fn token_answer(
         &self,
-        call: &Call,
-        done: Done,
+        call: &CallContext,
+        done: AppliedMutation,
     ) -> Result<(v1::TokenAnswer, TokenRecord), ApiError> {
         let Effect::Token { token, .. } = done.effect else { return Err(unexpected_effect()) };
         let snapshot = self.gate.state_at(done.index, &call.deadline).await?;

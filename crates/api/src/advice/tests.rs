@@ -1,6 +1,7 @@
 use super::after;
 use conclave_core::lifecycle::{
-    Denied, KeyAction, KeyState, PolicyProblem, Preset, Situation, allowed, transition,
+    DeletionPolicyError, DeletionPreset, KeyAction, KeyState, LifecycleStatus, TransitionError,
+    allowed, transition,
 };
 use conclave_core::outcome::{Refusal, VersionProblem};
 use conclave_core::roles::Action;
@@ -11,12 +12,12 @@ use std::collections::BTreeMap;
 #[test]
 fn every_refused_action_is_told_what_to_do_next() {
     let mut table = String::new();
-    for preset in Preset::ALL {
+    for preset in DeletionPreset::ALL {
         let policy = preset.policy();
         for (name, at) in situations() {
             let refused = KeyAction::ALL
                 .into_iter()
-                .filter(|action| transition(&policy, at, *action) == Err(Denied::State));
+                .filter(|action| transition(&policy, at, *action) == Err(TransitionError::State));
             let mut next = BTreeMap::<_, Vec<String>>::new();
             let allowed = allowed(&policy, at);
             for action in refused {
@@ -33,9 +34,9 @@ fn every_refused_action_is_told_what_to_do_next() {
 }
 
 /// Returns the test cases: key state, whether the key has expired, and its state when deletion was requested.
-fn situations() -> [(&'static str, Situation); 6] {
+fn situations() -> [(&'static str, LifecycleStatus); 6] {
     use KeyState::{Deactivated, Destroyed, Disabled, Enabled, PendingDeletion};
-    let at = |state, expired, asked_from| Situation { state, expired, asked_from };
+    let at = |state, expired, asked_from| LifecycleStatus { state, expired, asked_from };
     [
         ("Enabled", at(Enabled, false, Enabled)),
         ("Disabled", at(Disabled, false, Disabled)),
@@ -50,11 +51,11 @@ fn situations() -> [(&'static str, Situation); 6] {
 #[test]
 fn what_each_problem_of_a_policy_a_version_or_a_role_says() {
     let policies = [
-        PolicyProblem::RestoreAfterPurge,
-        PolicyProblem::FloorAfterPurge,
-        PolicyProblem::TooLong,
-        PolicyProblem::UnderFloor { floor_ms: 86_400_000 },
-        PolicyProblem::Shortened,
+        DeletionPolicyError::RestoreAfterPurge,
+        DeletionPolicyError::FloorAfterPurge,
+        DeletionPolicyError::TooLong,
+        DeletionPolicyError::UnderFloor { floor_ms: 86_400_000 },
+        DeletionPolicyError::Shortened,
     ];
     let versions =
         [VersionProblem::Newest, VersionProblem::AlreadyEnabled, VersionProblem::AlreadyDisabled];

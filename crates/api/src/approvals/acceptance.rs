@@ -1,13 +1,13 @@
 //! RPCs that list and accept approvers whose role or credential is newer than an approval policy.
 
 use super::ApprovalsService;
-use crate::call::Call;
+use crate::call::CallContext;
 use crate::error::ApiError;
-use crate::read_point::Target;
+use crate::read_point::AccessTarget;
 use crate::render;
 use crate::validate;
 use conclave_core::approvals::acceptance::Entitlement;
-use conclave_core::approvals::roster::Roster;
+use conclave_core::approvals::roster::ApproverRoster;
 use conclave_core::command::{AcceptApprovers, Command, Scope};
 use conclave_core::limits::ENTITLEMENTS_PER_COMMAND;
 use conclave_core::roles::Action;
@@ -17,7 +17,7 @@ use conclave_proto::{rpc, v1};
 impl ApprovalsService {
     pub(super) async fn list_unaccepted_approvers(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::ListUnacceptedApproversRequest,
     ) -> Result<v1::ListUnacceptedApproversAnswer, ApiError> {
         let selector = validate::scope(&request.scope)?;
@@ -25,8 +25,8 @@ impl ApprovalsService {
         let after = validate::position(&request.cursor)?;
         let point = self.gate.fresh(call).await?;
         let snapshot = self.gate.replica().state();
-        let (state, on) = (State(&*snapshot), Target::Scope(&selector));
-        point.judge_on(call, Action::ListAccess, &state, on)?;
+        let (state, on) = (State(&*snapshot), AccessTarget::Scope(&selector));
+        point.authorize_on(call, Action::ListAccess, &state, on)?;
         let scope = point.scope(call, &state, &selector).ok_or_else(|| on.missing(call))?;
         let mut all = unaccepted(&state, scope, point.now.rights_ms())?;
         all.retain(|it| position(it) > after);
@@ -44,7 +44,7 @@ impl ApprovalsService {
 
     pub(super) async fn accept_approvers(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::AcceptApproversRequest,
     ) -> Result<v1::ApprovalPolicyAnswer, ApiError> {
         if !(1..=ENTITLEMENTS_PER_COMMAND).contains(&request.principals.len()) {
@@ -77,7 +77,9 @@ impl ApprovalsService {
 
 fn unaccepted(state: &State<'_>, scope: Scope, now_ms: u64) -> Result<Vec<Entitlement>, ApiError> {
     match scope {
-        Scope::Instance(_) | Scope::Key(_) => Ok(Roster::read(state, now_ms).unaccepted(scope)),
+        Scope::Instance(_) | Scope::Key(_) => {
+            Ok(ApproverRoster::read(state, now_ms).unaccepted(scope))
+        }
         Scope::Cluster | Scope::Ring(..) => {
             Err(ApiError::field("scope", "approvers are accepted for instance:I or key:K"))
         }

@@ -1,17 +1,17 @@
 //! Listing, setting and removing approval policies.
 
 use super::ApprovalsService;
-use crate::call::Call;
+use crate::call::CallContext;
 use crate::error::ApiError;
 use crate::mutate::{Mutation, unexpected_effect};
-use crate::read_point::{ReadPoint, Target};
+use crate::read_point::{AccessTarget, ReadPoint};
 use crate::render;
 use crate::validate::{self, ScopeSelector};
 use crate::visibility::Visibility;
 use conclave_core::access::Resource;
-use conclave_core::approvals::Need;
+use conclave_core::approvals::ApprovalNeed;
 use conclave_core::approvals::policy::ApprovalPolicy;
-use conclave_core::approvals::roster::Roster;
+use conclave_core::approvals::roster::ApproverRoster;
 use conclave_core::command::{Command, Scope, SetApprovalPolicy};
 use conclave_core::features;
 use conclave_core::model::InstanceRecord;
@@ -24,7 +24,7 @@ use conclave_proto::{rpc, v1};
 impl ApprovalsService {
     pub(super) async fn list_approval_policies(
         &self,
-        call: &Call,
+        call: &CallContext,
         _: &v1::ListApprovalPoliciesRequest,
     ) -> Result<v1::ListApprovalPoliciesAnswer, ApiError> {
         let point = self.gate.fresh(call).await?;
@@ -34,9 +34,10 @@ impl ApprovalsService {
         let sight = Visibility::of(&held, Action::GetInstance, &state);
         let of_instances = state.instances().into_iter().filter_map(|instance| {
             let policy = instance.approvals.filter(|_| sight.has_whole(instance.id))?;
-            Some(Need::of(Scope::Instance(instance.id), policy))
+            Some(ApprovalNeed::of(Scope::Instance(instance.id), policy))
         });
-        let of_cluster = state.approval_policy().map(|policy| Need::of(Scope::Cluster, policy));
+        let of_cluster =
+            state.approval_policy().map(|policy| ApprovalNeed::of(Scope::Cluster, policy));
         Ok(v1::ListApprovalPoliciesAnswer {
             policies: listed(&point, &state, of_cluster.into_iter().chain(of_instances)),
             log_index: StateRead::applied_index(&*snapshot),
@@ -45,7 +46,7 @@ impl ApprovalsService {
 
     pub(super) async fn list_key_approval_policies(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::ListKeyApprovalPoliciesRequest,
     ) -> Result<v1::ListKeyApprovalPoliciesAnswer, ApiError> {
         let limit = validate::limit(request.limit)?;
@@ -64,7 +65,8 @@ impl ApprovalsService {
         let page: Vec<_> = entries.filter(is_visible).take(limit).collect();
         let last = page.last().filter(|_| page.len() == limit);
         let next_cursor = last.map_or_else(String::new, |it| render::access::hex(&it.position));
-        let needs = page.into_iter().map(|entry| Need::of(Scope::Key(entry.key), entry.policy));
+        let needs =
+            page.into_iter().map(|entry| ApprovalNeed::of(Scope::Key(entry.key), entry.policy));
         Ok(v1::ListKeyApprovalPoliciesAnswer {
             policies: listed(&point, &state, needs),
             next_cursor,
@@ -73,7 +75,7 @@ impl ApprovalsService {
 
     pub(super) async fn get_approval_policy(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::GetApprovalPolicyRequest,
     ) -> Result<v1::ApprovalPolicyAnswer, ApiError> {
         let selector = validate::scope(&request.scope)?;
@@ -81,13 +83,13 @@ impl ApprovalsService {
         let snapshot = self.gate.replica().state();
         let state = State(&*snapshot);
         let (action, on) = match &selector {
-            ScopeSelector::Cluster => (Action::Status, Target::Cluster),
-            ScopeSelector::Key(key) => (Action::GetKey, Target::Key(key)),
+            ScopeSelector::Cluster => (Action::Status, AccessTarget::Cluster),
+            ScopeSelector::Key(key) => (Action::GetKey, AccessTarget::Key(key)),
             ScopeSelector::Instance(_) | ScopeSelector::Ring(_) => {
-                (Action::GetInstance, Target::Scope(&selector))
+                (Action::GetInstance, AccessTarget::Scope(&selector))
             }
         };
-        point.judge_on(call, action, &state, on)?;
+        point.authorize_on(call, action, &state, on)?;
         let scope = point.scope(call, &state, &selector).ok_or_else(|| on.missing(call))?;
         let found = stored(&state, scope);
         Ok(v1::ApprovalPolicyAnswer {
@@ -99,7 +101,7 @@ impl ApprovalsService {
 
     pub(super) async fn set_approval_policy(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::SetApprovalPolicyRequest,
     ) -> Result<v1::ApprovalPolicyAnswer, ApiError> {
         let policy = Some(validate::approval_policy(request)?);
@@ -116,7 +118,7 @@ impl ApprovalsService {
 
     pub(super) async fn remove_approval_policy(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::RemoveApprovalPolicyRequest,
     ) -> Result<v1::ApprovalPolicyAnswer, ApiError> {
         let command = |_: &State<'_>, scope| {
@@ -130,14 +132,14 @@ impl ApprovalsService {
     /// Runs a command that changes a scope's approval policy, and returns the resulting policy.
     pub(super) async fn change_policy<R: Rpc<Request: Change>>(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &R::Request,
         scope: &str,
         command: &(dyn Fn(&State<'_>, Scope) -> Result<Command, ApiError> + Sync),
     ) -> Result<v1::ApprovalPolicyAnswer, ApiError> {
         let asked = call.asked::<R>(request)?;
         let scope = validate::scope(scope)?;
-        let (action, on) = (Action::SetApprovalPolicy, Target::Scope(&scope));
+        let (action, on) = (Action::SetApprovalPolicy, AccessTarget::Scope(&scope));
         let mut changed = None;
         let done = self
             .mutations
@@ -196,15 +198,15 @@ fn own_policies<'a>(
 fn listed(
     point: &ReadPoint,
     state: &State<'_>,
-    needs: impl Iterator<Item = Need>,
+    needs: impl Iterator<Item = ApprovalNeed>,
 ) -> Vec<v1::ApprovalPolicy> {
-    let roster = std::cell::LazyCell::new(|| Roster::read(state, point.now.rights_ms()));
+    let roster = std::cell::LazyCell::new(|| ApproverRoster::read(state, point.now.rights_ms()));
     // As in the unsatisfiable-policy alarm, count the approvers of a key's policy at instance scope.
-    let widened = |need: &Need| {
+    let widened = |need: &ApprovalNeed| {
         let instance = Resource::of_scope(state, need.place).instance();
-        Need { place: instance.map_or(Scope::Cluster, Scope::Instance), ..need.clone() }
+        ApprovalNeed { place: instance.map_or(Scope::Cluster, Scope::Instance), ..need.clone() }
     };
-    let shown = |need: Need| v1::ApprovalPolicy {
+    let shown = |need: ApprovalNeed| v1::ApprovalPolicy {
         missing_approvers: roster.shortfall(&widened(&need)) as u32,
         ..render::approvals::policy(state, &point.view, need.place, &need.policy)
     };

@@ -1,13 +1,13 @@
 mod review;
 
-use crate::testing::{Actor, FakeCluster, reason, request_id};
+use crate::testing::{FakeCluster, TestCaller, reason, request_id};
 use conclave_proto::v1;
 use std::sync::Arc;
 use tonic::Status;
 use tonic_types::StatusExt;
 
 /// Sets up an upgraded cluster with admin, Writer wendy, Managers mary and max, and key `orders` under a policy.
-async fn company() -> (Arc<FakeCluster>, [Actor; 4]) {
+async fn company() -> (Arc<FakeCluster>, [TestCaller; 4]) {
     let (cluster, admin, _) = FakeCluster::unsealed(2).await;
     cluster.upgrade();
     let wendy = admin.colleague("wendy", "Writer").await;
@@ -224,7 +224,7 @@ async fn an_export_is_agreed_to_for_one_version() {
     };
     let first = waits(&export(0).await.unwrap_err());
     mary.approve(agree(&first)).await.unwrap();
-    mary.rotate_key(Actor::of_key("mobile")).await.unwrap();
+    mary.rotate_key(TestCaller::of_key("mobile")).await.unwrap();
     assert_ne!(waits(&export(0).await.unwrap_err()), first, "that is another version");
     assert_eq!(export(1).await.unwrap().version, 1);
     // Importing a version needs approval too, because the importer knows its key material.

@@ -1,12 +1,14 @@
 //! Incremental reading of all audit logs in order, each resumed from the position in the caller's cursor.
 
 use super::{ask_others, read_changes, read_uses};
-use crate::call::Call;
+use crate::call::CallContext;
 use crate::error::ApiError;
-use crate::gate::Gate;
-use crate::seal::message::{Ask, Reply};
-use conclave_core::codec::{self, Stored};
-use conclave_core::journal::search::{Places, Portion, Reading, Search};
+use crate::gate::NodeContext;
+use crate::seal::message::{SealPeerReply, SealRequest_};
+use conclave_core::codec::{self, Encodable};
+use conclave_core::journal::search::{
+    AuditReadPage, AuditReadRequest, AuditSearchQuery, JournalCursors,
+};
 use conclave_core::replica::{Member, Unavailable};
 use conclave_core::state::State;
 use minicbor::{Decode, Encode};
@@ -14,28 +16,28 @@ use std::collections::BTreeMap;
 
 /// The read position in every audit log. Clients treat it as opaque and send it back unchanged.
 #[derive(Default, Encode, Decode)]
-struct Next {
+struct AuditCursor {
     /// Sequence number of the next control-plane audit record; `None` on the first request.
     #[n(0)]
     change: Option<u64>,
     /// Data-plane log positions by member id. A node that rejoins under a new member id is read from the start.
     #[n(1)]
-    uses: BTreeMap<u64, Places>,
+    uses: BTreeMap<u64, JournalCursors>,
 }
 
-impl Stored for Next {}
+impl Encodable for AuditCursor {}
 
 /// Returns the next records, the cursor to resume from, the unreachable nodes and the nodes with damaged records.
 pub(super) async fn read(
-    gate: &Gate,
-    call: &Call,
-    search: Search,
+    gate: &NodeContext,
+    call: &CallContext,
+    search: AuditSearchQuery,
     after: &[u8],
     only_new: bool,
-) -> Result<(Portion, Vec<u8>, Vec<u32>, Vec<u32>), ApiError> {
+) -> Result<(AuditReadPage, Vec<u8>, Vec<u32>, Vec<u32>), ApiError> {
     let next = match after {
-        [] => Next::default(),
-        given => codec::decode::<Next>(given).map_err(|_| {
+        [] => AuditCursor::default(),
+        given => codec::decode::<AuditCursor>(given).map_err(|_| {
             ApiError::field("after", "it must be `next` of an answer to this call, or nothing")
         })?,
     };
@@ -43,8 +45,8 @@ pub(super) async fn read(
     let shares =
         u32::try_from(gate.replica().members().len()).unwrap_or(u32::MAX).saturating_add(1);
     let limit = (search.limit / shares).max(1);
-    let search = Search { limit, ..search };
-    let reading = |member: u64| Reading {
+    let search = AuditSearchQuery { limit, ..search };
+    let reading = |member: u64| AuditReadRequest {
         search: search.clone(),
         places: next.uses.get(&member).cloned(),
         only_new,
@@ -56,9 +58,10 @@ pub(super) async fn read(
         ask_others(
             gate,
             call,
-            |member| Ask::ReadUses(reading(member.member)),
+            |member| SealRequest_::ReadUses(reading(member.member)),
             |node, reply| match reply {
-                Reply::ReadUses(portion) if portion.can_be_of(node, &search) => Some(portion),
+                SealPeerReply::ReadUses(portion) if portion.can_be_of(node, &search) =>
+                    Some(portion),
                 _ => None,
             },
         )
@@ -77,17 +80,17 @@ pub(super) async fn read(
             Err(_) => missing.push(member.node_id),
         }
     }
-    let next = Next { change: Some(change), uses };
+    let next = AuditCursor { change: Some(change), uses };
     Ok((all, codec::encode(&next), missing, damaged))
 }
 
 /// Returns control-plane audit records, from the state or (if older) local files, and the next sequence number.
 async fn changes(
-    gate: &Gate,
-    search: &Search,
+    gate: &NodeContext,
+    search: &AuditSearchQuery,
     next: Option<u64>,
     only_new: bool,
-) -> Result<(Portion, u64), ApiError> {
+) -> Result<(AuditReadPage, u64), ApiError> {
     let files = &gate.config.audit.files;
     let (mut next, in_state) = {
         let snapshot = gate.replica().state();
@@ -113,7 +116,7 @@ async fn changes(
             records
         }
     };
-    let mut portion = Portion { is_end: records.is_empty(), ..Portion::default() };
+    let mut portion = AuditReadPage { is_end: records.is_empty(), ..AuditReadPage::default() };
     for record in records {
         if portion.records.len() >= search.limit as usize {
             break;

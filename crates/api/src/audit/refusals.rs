@@ -2,19 +2,19 @@
 //!
 //! Any client can cause these records, so they go into a separate log that has a fixed share of the disk space.
 
-use crate::call::{Call, Object};
+use crate::call::{AuditTarget, CallContext};
 use crate::error::ApiError;
-use crate::gate::Gate;
+use crate::gate::NodeContext;
 use crate::identity::PeerIdentity;
 use conclave_core::ids::PrincipalId;
-use conclave_core::journal::{Details, Operation, Use, Verdict};
+use conclave_core::journal::{AuditOutcome, JournalRecord, Operation, OptionalAuditFields};
 use conclave_formats::Reason;
 use http::Extensions;
 use tonic::Code;
 
-impl Gate {
+impl NodeContext {
     /// Records that the RPC `name` was refused, unless the control-plane audit log already has the outcome.
-    pub(crate) fn note_refusal(&self, call: &Call, name: &str, error: &ApiError) {
+    pub(crate) fn audit_refusal(&self, call: &CallContext, name: &str, error: &ApiError) {
         if call.is_in_chain() {
             return;
         }
@@ -25,13 +25,23 @@ impl Gate {
     }
 
     /// Records a refusal that occurred before the request's metadata was parsed.
-    pub(crate) fn note_early_refusal(&self, extensions: &Extensions, name: &str, error: &ApiError) {
+    pub(crate) fn audit_early_refusal(
+        &self,
+        extensions: &Extensions,
+        name: &str,
+        error: &ApiError,
+    ) {
         let source = extensions.get().and_then(PeerIdentity::address);
         self.record_refusal(name, error, |refused| refused.details.source = source);
     }
 
     /// Adds the caller, and the key or instance concerned, to the audit record of an unsuccessful call.
-    pub(crate) fn attribute(&self, call: &Call, error: &ApiError, record: &mut Use) {
+    pub(crate) fn attribute(
+        &self,
+        call: &CallContext,
+        error: &ApiError,
+        record: &mut JournalRecord,
+    ) {
         // Field validation runs before authentication, so the caller may still have to be identified here.
         let identified = || {
             if error.code() == Code::Unauthenticated {
@@ -44,29 +54,34 @@ impl Gate {
         record.principal = call.principal().or_else(identified).unwrap_or(PrincipalId::NOBODY);
         match call.object() {
             _ if record.key.is_some() => {}
-            Some(Object::Key(key)) => record.key = Some(key),
-            Some(Object::Instance(instance)) => record.details.instance = Some(instance),
+            Some(AuditTarget::Key(key)) => record.key = Some(key),
+            Some(AuditTarget::Instance(instance)) => record.details.instance = Some(instance),
             None => {}
         }
     }
 
-    fn record_refusal(&self, name: &str, error: &ApiError, complete: impl FnOnce(&mut Use)) {
+    fn record_refusal(
+        &self,
+        name: &str,
+        error: &ApiError,
+        complete: impl FnOnce(&mut JournalRecord),
+    ) {
         let Some(journal) = &self.config.audit.refusals else { return };
-        if verdict(error) != Verdict::Refused {
+        if verdict(error) != AuditOutcome::Refused {
             return;
         }
-        let mut refused = Use {
+        let mut refused = JournalRecord {
             at_ms: self.clock.wall_ms(),
             index: self.view.load().index(),
             principal: PrincipalId::NOBODY,
             operation: Operation::Call,
             key: None,
             version: None,
-            verdict: Verdict::Refused,
-            reason: Some(Use::reason_of(name, error.reason_text()).into()),
+            verdict: AuditOutcome::Refused,
+            reason: Some(JournalRecord::reason_of(name, error.reason_text()).into()),
             request: None,
             bytes: 0,
-            details: Details::default(),
+            details: OptionalAuditFields::default(),
         };
         complete(&mut refused);
         // Ignore write errors: the audit log reports them itself, and the refused call had no effect.
@@ -75,15 +90,15 @@ impl Gate {
 }
 
 /// Classifies an error for the audit log: `Failed` if the node could not serve the call, otherwise `Refused`.
-pub(crate) fn verdict(error: &ApiError) -> Verdict {
+pub(crate) fn verdict(error: &ApiError) -> AuditOutcome {
     match error.code() {
-        Code::Unavailable | Code::DeadlineExceeded | Code::Internal => Verdict::Failed,
-        _ => Verdict::Refused,
+        Code::Unavailable | Code::DeadlineExceeded | Code::Internal => AuditOutcome::Failed,
+        _ => AuditOutcome::Refused,
     }
 }
 
 /// Returns whether a caller without any rights could cause this record. Such records must not displace real uses.
-pub(crate) fn is_unprivileged(record: &Use, error: &ApiError) -> bool {
+pub(crate) fn is_unprivileged(record: &JournalRecord, error: &ApiError) -> bool {
     use Reason::{PermissionDenied, TokenExpired, Unauthenticated};
     // Index 0 means that the call failed before its credential was checked.
     record.index == 0

@@ -1,9 +1,9 @@
-use crate::testing::{Actor, FakeCluster, FakeJournal, reason, request_id};
+use crate::testing::{FakeCluster, FakeJournal, TestCaller, reason, request_id};
 use conclave_core::ids::{KeyId, PrincipalId};
 use conclave_proto::v1;
 use std::sync::{Arc, OnceLock};
 
-async fn actions(who: &Actor, request: v1::ListAuditRequest) -> Vec<(String, String)> {
+async fn actions(who: &TestCaller, request: v1::ListAuditRequest) -> Vec<(String, String)> {
     let found = who.list_audit(request).await.unwrap();
     assert!(found.missing_nodes.is_empty());
     found.records.into_iter().map(|record| (record.principal, record.action)).collect()
@@ -52,7 +52,7 @@ async fn whoever_is_refused_leaves_a_record_on_the_node() {
     wendy.disable_key(disable()).await.unwrap_err();
     admin.disable_key(disable()).await.unwrap();
     admin.disable_key(disable()).await.unwrap_err();
-    Actor::nobody(&cluster.nodes[0]).disable_key(disable()).await.unwrap_err();
+    TestCaller::nobody(&cluster.nodes[0]).disable_key(disable()).await.unwrap_err();
     cluster.submit(1, "no share").await.unwrap_err();
     let recorded = refusals().take();
     let names: Vec<_> = recorded.iter().map(|one| one.names()).collect();
@@ -68,7 +68,10 @@ async fn whoever_is_refused_leaves_a_record_on_the_node() {
 }
 
 /// Reads the audit log to its end. Returns the recorded actions in order, and the request that resumes reading.
-async fn read(who: &Actor, request: v1::ReadAuditRequest) -> (Vec<String>, v1::ReadAuditRequest) {
+async fn read(
+    who: &TestCaller,
+    request: v1::ReadAuditRequest,
+) -> (Vec<String>, v1::ReadAuditRequest) {
     let (mut actions, mut next) = (Vec::new(), request);
     loop {
         let answer = who.read_audit(next.clone()).await.unwrap();

@@ -1,6 +1,6 @@
 //! The alarm for a cluster that has keys and no recent backup.
 
-use crate::reports::{Reports, answers, is_sealed};
+use crate::reports::{MemberReports, answers, is_sealed};
 use conclave_core::alarms::AlarmKind;
 use conclave_core::features;
 use conclave_core::limits::HOUR_MS;
@@ -16,7 +16,7 @@ const RECENT_HOURS: u64 = 26;
 /// reports [`AlarmKind::BackupFails`]. A sealed cluster writes no backups, but its keys do not change either.
 pub(crate) fn missing(
     state: &State<'_>,
-    reports: &Reports,
+    reports: &MemberReports,
     now_ms: u64,
 ) -> Option<(AlarmKind, String, String)> {
     let machine = state.machine();

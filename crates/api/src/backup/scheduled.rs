@@ -1,14 +1,14 @@
 //! Scheduled backups. The backup writer gets its data here: first a full copy of the state, then increments that hold
 //! the log entries applied since.
 
-use super::{Backups, Complete, Opener};
-use crate::call::Call;
+use super::{BackupKeyIds, BackupManager, SignedBackup};
+use crate::call::CallContext;
 use crate::error::ApiError;
 use crate::limits::READY_TIMEOUT;
-use crate::mutate::{Basis, Mutation, Mutations, unexpected_effect};
-use crate::read_point::Target;
+use crate::mutate::{Mutation, MutationPipeline, PrepareContext, unexpected_effect};
+use crate::read_point::AccessTarget;
 use crate::render::timestamp;
-use conclave_core::backup::{Point, Signature};
+use conclave_core::backup::{BackupIncrement, BackupSignature};
 use conclave_core::command::{Command, ScheduleBackups};
 use conclave_core::journal::Operation;
 use conclave_core::limits::{DAY_MS, FOLDER_BYTES};
@@ -24,45 +24,45 @@ use std::sync::Arc;
 
 /// Allowed backup interval in seconds. Below a minute, copying the state would dominate the node's work; above a year,
 /// the unit is probably wrong.
-const EVERY_S: RangeInclusive<u64> = 60..=365 * DAY_MS / 1_000;
+const BACKUP_INTERVAL_RANGE_S: RangeInclusive<u64> = 60..=365 * DAY_MS / 1_000;
 /// Allowed number of backup files to retain. The maximum is more than an operator would look through.
-const KEEP: RangeInclusive<u32> = 1..=10_000;
+const RETAINED_BACKUPS_RANGE: RangeInclusive<u32> = 1..=10_000;
 /// Maximum bytes of log entries in one backup increment, unless a single entry is larger.
-const POINT_BYTES: usize = 16 << 20;
+const MAX_INCREMENT_BYTES: usize = 16 << 20;
 
 /// Callback that lists the backup files that this node would delete under a schedule, at a given cluster time.
-pub type Preview = Box<
+pub type BackupPruningPreview = Box<
     dyn Fn(BackupSchedule, u64) -> BoxFuture<'static, Result<Vec<String>, String>> + Send + Sync,
 >;
 
 /// A scheduled backup that this node has written.
 #[derive(Clone, Debug)]
-pub struct Written {
+pub struct WrittenBackup {
     /// Path of the backup file.
     pub file: String,
     /// The position up to which the file is current.
-    pub end: End,
+    pub end: BackupPosition,
 }
 
 /// The position up to which a backup is current, with the data needed to append the next increment.
 #[derive(Clone, Debug)]
-pub struct End {
+pub struct BackupPosition {
     index: u64,
     at_ms: u64,
     /// Number of control-plane audit records at this position. Every change increments it.
     audited: u64,
-    opener: Opener,
-    signature: Signature,
+    opener: BackupKeyIds,
+    signature: BackupSignature,
 }
 
 /// A full backup of the state, to be read in chunks.
-pub struct Whole {
-    complete: Complete,
+pub struct FullBackup {
+    complete: SignedBackup,
     /// The position up to which this backup is current.
-    pub end: End,
+    pub end: BackupPosition,
 }
 
-impl Whole {
+impl FullBackup {
     /// Returns the size of the backup in bytes.
     pub fn length(&self) -> u64 {
         self.complete.length()
@@ -78,16 +78,16 @@ impl Whole {
 }
 
 /// The next step needed to bring a scheduled backup up to date.
-pub enum Next {
+pub enum BackupStep {
     /// The backup is up to date.
     Nothing,
     /// Append these bytes; the backup is then current up to the given position.
-    Point(Vec<u8>, End),
+    Point(Vec<u8>, BackupPosition),
     /// The backup cannot be extended, for example because the log entries are gone. Take a new full backup.
     Whole,
 }
 
-impl Backups {
+impl BackupManager {
     /// Returns the cluster's backup schedule, or `None` if no backups are scheduled.
     pub fn schedule(&self) -> Option<BackupSchedule> {
         State(&*self.gate.replica().state()).machine().backups
@@ -105,39 +105,39 @@ impl Backups {
     ///
     /// # Errors
     /// Fails if the node is sealed, or its disk has failed or is full.
-    pub async fn whole(&self) -> Result<Whole, ApiError> {
+    pub async fn whole(&self) -> Result<FullBackup, ApiError> {
         // Read the counter before the copy: a change in between is at worst backed up twice, never missed.
         let audited = State(&*self.gate.replica().state()).machine().next_audit;
         let complete = self.make().await?;
         self.record(self.copy_record(Operation::WriteBackup, &complete))?;
         let header = &complete.header;
-        let end = End {
+        let end = BackupPosition {
             index: header.index,
             at_ms: header.at_ms,
             audited,
-            opener: Opener(header.epoch, Some(header.command_key)),
+            opener: BackupKeyIds(header.epoch, Some(header.command_key)),
             signature: complete.signature,
         };
-        Ok(Whole { complete, end })
+        Ok(FullBackup { complete, end })
     }
 
     /// Returns the increment that holds the changes after `end`, or reports that a full backup is needed.
     ///
     /// # Errors
     /// Fails if the node is sealed.
-    pub async fn next(&self, end: &End) -> Result<Next, ApiError> {
+    pub async fn next(&self, end: &BackupPosition) -> Result<BackupStep, ApiError> {
         let replica = self.gate.replica();
         let audited = State(&*replica.state()).machine().next_audit;
         if audited == end.audited {
-            return Ok(Next::Nothing);
+            return Ok(BackupStep::Nothing);
         }
-        let entries = replica.entries_after(end.index, POINT_BYTES).await;
+        let entries = replica.entries_after(end.index, MAX_INCREMENT_BYTES).await;
         let seal = &self.seal()?;
-        let Some(entries) = entries.filter(|_| Opener::of(seal) == end.opener) else {
-            return Ok(Next::Whole);
+        let Some(entries) = entries.filter(|_| BackupKeyIds::of(seal) == end.opener) else {
+            return Ok(BackupStep::Whole);
         };
-        let Some((first, _)) = entries.first() else { return Ok(Next::Nothing) };
-        let point = Point {
+        let Some((first, _)) = entries.first() else { return Ok(BackupStep::Nothing) };
+        let point = BackupIncrement {
             at_ms: self.gate.clock.wall_ms(),
             first: *first,
             entries: entries.iter().map(|(_, entry)| entry.to_vec().into()).collect(),
@@ -148,16 +148,19 @@ impl Backups {
         // If not all entries fitted, keep the old counter so that the next call returns the rest.
         let is_all = replica.state().applied_index() <= index;
         let audited = if is_all { audited } else { end.audited };
-        Ok(Next::Point(bytes, End { index, at_ms: point.at_ms, audited, signature, ..end.clone() }))
+        Ok(BackupStep::Point(
+            bytes,
+            BackupPosition { index, at_ms: point.at_ms, audited, signature, ..end.clone() },
+        ))
     }
 
     /// Records this node's newest scheduled backup; `None` if the node no longer writes any.
-    pub fn note(&self, written: Option<Written>) {
+    pub fn note(&self, written: Option<WrittenBackup>) {
         self.written.store(written.map(Arc::new));
     }
 
     /// Sets the callback that previews which backup files a schedule would delete. Later calls are ignored.
-    pub fn preview_with(&self, preview: Preview) {
+    pub fn set_pruning_preview(&self, preview: BackupPruningPreview) {
         self.preview.get_or_init(|| preview);
     }
 
@@ -167,23 +170,23 @@ impl Backups {
         (key.changed_at <= written.end.index).then(|| self.shown(&written))
     }
 
-    fn shown(&self, Written { file, end }: &Written) -> v1::Backup {
+    fn shown(&self, WrittenBackup { file, end }: &WrittenBackup) -> v1::Backup {
         let (node, file) = (self.gate.config.node_id, file.clone());
         v1::Backup { node, file, until: Some(timestamp(end.at_ms)) }
     }
 
     pub(crate) async fn set_schedule(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::ScheduleBackupsRequest,
-        mutations: &Mutations,
+        mutations: &MutationPipeline,
     ) -> Result<v1::BackupScheduleAnswer, ApiError> {
         let asked = call.asked::<rpc::ScheduleBackups>(request)?;
         let schedule = request.schedule.as_ref().map(checked).transpose()?;
-        let (action, on) = (Action::ManageMembers, Target::Cluster);
+        let (action, on) = (Action::ManageMembers, AccessTarget::Cluster);
         let mutation = Mutation { call, asked, action, on };
         let command = ScheduleBackups { schedule };
-        let prepare = &mut |_: &Basis<'_>| Ok(Command::ScheduleBackups(command.clone()));
+        let prepare = &mut |_: &PrepareContext<'_>| Ok(Command::ScheduleBackups(command.clone()));
         let done = mutations.run(mutation, prepare).await?;
         let Effect::BackupsScheduled = done.effect else { return Err(unexpected_effect()) };
         let (log_index, replayed) = (done.index, done.replayed);
@@ -193,7 +196,7 @@ impl Backups {
 
     pub(crate) async fn preview_schedule(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::PreviewBackupScheduleRequest,
     ) -> Result<v1::PreviewBackupScheduleAnswer, ApiError> {
         let point = self.gate.fresh(call).await?;
@@ -226,7 +229,7 @@ impl Backups {
 
     pub(crate) async fn get_schedule(
         &self,
-        call: &Call,
+        call: &CallContext,
     ) -> Result<v1::BackupScheduleAnswer, ApiError> {
         self.gate.fresh(call).await?.judge(call, Action::ManageMembers)?;
         let state = self.gate.replica().state();
@@ -244,10 +247,10 @@ impl Backups {
 
 fn checked(schedule: &v1::BackupSchedule) -> Result<BackupSchedule, ApiError> {
     let v1::BackupSchedule { every_s, keep, folder } = schedule;
-    if !EVERY_S.contains(every_s) {
+    if !BACKUP_INTERVAL_RANGE_S.contains(every_s) {
         return Err(ApiError::field("every_s", "a backup can be made every minute to every year"));
     }
-    if !KEEP.contains(keep) {
+    if !RETAINED_BACKUPS_RANGE.contains(keep) {
         return Err(ApiError::field("keep", "a node can keep 1 to 10000 backups"));
     }
     if !Path::new(folder).is_absolute() || folder.len() > FOLDER_BYTES {

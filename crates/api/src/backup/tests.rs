@@ -1,11 +1,11 @@
-use crate::testing::{Actor, FakeCluster, reason, request_id};
+use crate::testing::{FakeCluster, TestCaller, reason, request_id};
 use conclave_core::alarms::AlarmKind;
-use conclave_core::backup::{Header, HeaderError};
+use conclave_core::backup::{BackupFormatError, BackupHeader};
 use conclave_core::limits::HOUR_MS;
 use conclave_proto::v1;
 use std::sync::Arc;
 
-async fn cluster() -> (Arc<FakeCluster>, Actor) {
+async fn cluster() -> (Arc<FakeCluster>, TestCaller) {
     let cluster = FakeCluster::new(1);
     cluster.upgrade();
     let (cluster, admin, _) = cluster.opened().await;
@@ -31,7 +31,9 @@ async fn a_backup_comes_in_parts_and_begins_with_a_header_that_is_signed() {
     }
     let read = |bytes: &[u8]| {
         let mut rest = bytes;
-        Header::read(|count| Ok::<_, HeaderError>(rest.split_off(..count).unwrap().to_vec()))
+        BackupHeader::read(|count| {
+            Ok::<_, BackupFormatError>(rest.split_off(..count).unwrap().to_vec())
+        })
     };
     let (header, _) = read(&bytes).unwrap();
     let length = bytes.len() - header.state_bytes as usize;
@@ -90,7 +92,7 @@ async fn a_state_that_was_made_up_is_never_unsealed() {
     cluster.upgrade();
     let (cluster, _, shares) = cluster.opened().await;
     let node = &cluster.nodes[0];
-    node.start_on_a_forged(|seal| seal.command_key.as_mut().unwrap().public = [7; 32]);
+    node.restart_with_forged_seal(|seal| seal.command_key.as_mut().unwrap().public = [7; 32]);
     for share in &shares[..2] {
         cluster.submit(1, share).await.unwrap();
     }
@@ -99,7 +101,7 @@ async fn a_state_that_was_made_up_is_never_unsealed() {
 }
 
 /// Returns the message of the `backup_missing` alarm, if it is active.
-async fn missing(actor: &Actor) -> Option<String> {
+async fn missing(actor: &TestCaller) -> Option<String> {
     let status = actor.status(v1::StatusRequest::default()).await.unwrap();
     let mut alarms = status.cluster.unwrap().alarms.into_iter();
     alarms.find(|alarm| alarm.kind == "backup_missing").map(|alarm| alarm.text)

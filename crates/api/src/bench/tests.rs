@@ -1,4 +1,4 @@
-use crate::testing::{Actor, FakeCluster, reason};
+use crate::testing::{FakeCluster, TestCaller, reason};
 use conclave_formats::limits::MAX_PLAINTEXT;
 use conclave_proto::v1;
 use conclave_proto::v1::EchoDepth;
@@ -14,7 +14,7 @@ const DEPTHS: [EchoDepth; 6] = [
     EchoDepth::Audited,
 ];
 
-async fn echo(actor: &Actor, depth: EchoDepth) -> Result<(), String> {
+async fn echo(actor: &TestCaller, depth: EchoDepth) -> Result<(), String> {
     let request = v1::EchoRequest {
         payload: b"payload".to_vec(),
         depth: depth.into(),
@@ -26,7 +26,7 @@ async fn echo(actor: &Actor, depth: EchoDepth) -> Result<(), String> {
 }
 
 /// Calls `Echo` at each depth and returns the results.
-async fn all_depths(actor: &Actor) -> [Result<(), String>; 6] {
+async fn all_depths(actor: &TestCaller) -> [Result<(), String>; 6] {
     let mut answers = [const { Ok(()) }; 6];
     for (answer, depth) in answers.iter_mut().zip(DEPTHS) {
         *answer = echo(actor, depth).await;
@@ -46,7 +46,7 @@ async fn each_depth_does_what_it_says() {
     let ok = || Ok(());
     assert_eq!(all_depths(&admin).await, [ok(), ok(), ok(), ok(), ok(), ok()]);
 
-    let nobody = Actor::nobody(&cluster.nodes[0]);
+    let nobody = TestCaller::nobody(&cluster.nodes[0]);
     let unknown = || refused("UNAUTHENTICATED");
     assert_eq!(
         all_depths(&nobody).await,
@@ -57,10 +57,10 @@ async fn each_depth_does_what_it_says() {
     let denied = || refused("PERMISSION_DENIED");
     assert_eq!(all_depths(&colleague).await, [ok(), ok(), ok(), denied(), denied(), denied()]);
 
-    admin.disable_key(Actor::of_key("orders")).await.unwrap();
+    admin.disable_key(TestCaller::of_key("orders")).await.unwrap();
     let off = || refused("KEY_STATE");
     assert_eq!(all_depths(&admin).await, [ok(), ok(), ok(), off(), off(), off()]);
-    admin.enable_key(Actor::of_key("orders")).await.unwrap();
+    admin.enable_key(TestCaller::of_key("orders")).await.unwrap();
 
     cluster.quorum.store(false, Ordering::SeqCst);
     let alone = || refused("NO_QUORUM");

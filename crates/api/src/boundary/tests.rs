@@ -1,6 +1,6 @@
 //! Tests that send complete HTTP requests through the gRPC routes.
 
-use crate::testing::{Actor, FakeCluster, fact, reason};
+use crate::testing::{FakeCluster, TestCaller, fact, reason};
 use conclave_proto::v1;
 use conclave_proto::v1::crypto_client::CryptoClient;
 use conclave_proto::v1::operator_client::OperatorClient;
@@ -12,9 +12,9 @@ use tower::ServiceExt;
 
 /// Adapts the routes to a client channel, so that requests are served in process without a socket.
 #[derive(Clone)]
-struct Wire(Routes);
+struct InProcessChannel(Routes);
 
-impl tower::Service<Request<Body>> for Wire {
+impl tower::Service<Request<Body>> for InProcessChannel {
     type Response = Response<Body>;
     type Error = std::convert::Infallible;
     type Future = futures::future::BoxFuture<'static, Result<Self::Response, Self::Error>>;
@@ -35,11 +35,11 @@ impl tower::Service<Request<Body>> for Wire {
     }
 }
 
-async fn wire() -> (Wire, Actor, std::sync::Arc<FakeCluster>) {
+async fn wire() -> (InProcessChannel, TestCaller, std::sync::Arc<FakeCluster>) {
     let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     admin.key("orders").await;
     let routes = cluster.nodes[0].services().routes(cluster.nodes[0].journal.clone());
-    (Wire(routes), admin, cluster)
+    (InProcessChannel(routes), admin, cluster)
 }
 
 #[tokio::test]
@@ -86,7 +86,7 @@ async fn bytes_that_are_no_message_are_an_invalid_argument() {
 #[tokio::test]
 async fn reflection_is_for_those_who_are_known() {
     let (wire, admin, _cluster) = wire().await;
-    let ask = |actor: Option<&Actor>| {
+    let ask = |actor: Option<&TestCaller>| {
         let mut request = Request::builder()
             .method("POST")
             .uri("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo")

@@ -2,9 +2,9 @@
 //! independently, but the items share one read barrier and one audit log write.
 
 use super::CryptoService;
-use crate::call::Call;
+use crate::call::CallContext;
 use crate::error::ApiError;
-use crate::journaled::{Draft, Unrecorded};
+use crate::journaled::{AuditDraft, Unaudited};
 use conclave_core::journal::Operation;
 use conclave_proto::dispatch::MAX_ITEMS;
 use conclave_proto::v1;
@@ -18,9 +18,9 @@ impl CryptoService {
         &self,
         request: Request<v1::BatchEncryptRequest>,
     ) -> Result<Response<v1::BatchEncryptAnswer>, Status> {
-        let (items, request) = self.taken_out("BatchEncrypt", request, |all| all.items)?;
+        let (items, request) = self.split_batch("BatchEncrypt", request, |all| all.items)?;
         let run = async |item: v1::EncryptRequest| {
-            let draft = Draft::new(Operation::Encrypt, item.plaintext.len());
+            let draft = AuditDraft::new(Operation::Encrypt, item.plaintext.len());
             self.one_of(&request, draft, async |call, draft| self.encrypt(call, item, draft).await)
                 .await
         };
@@ -37,9 +37,9 @@ impl CryptoService {
         &self,
         request: Request<v1::BatchDecryptRequest>,
     ) -> Result<Response<v1::BatchDecryptAnswer>, Status> {
-        let (items, request) = self.taken_out("BatchDecrypt", request, |all| all.items)?;
+        let (items, request) = self.split_batch("BatchDecrypt", request, |all| all.items)?;
         let run = async |item: v1::DecryptRequest| {
-            let draft = Draft::new(Operation::Decrypt, item.ciphertext.len());
+            let draft = AuditDraft::new(Operation::Decrypt, item.ciphertext.len());
             self.one_of(&request, draft, async |call, draft| self.decrypt(call, item, draft).await)
                 .await
         };
@@ -56,8 +56,8 @@ impl CryptoService {
     async fn one_of<T>(
         &self,
         request: &Request<()>,
-        mut draft: Draft,
-        use_it: impl AsyncFnOnce(&Call, &mut Draft) -> Result<Unrecorded<T>, ApiError>,
+        mut draft: AuditDraft,
+        use_it: impl AsyncFnOnce(&CallContext, &mut AuditDraft) -> Result<Unaudited<T>, ApiError>,
     ) -> Result<T, ApiError> {
         let outcome = match draft.requested(request).and_then(|()| self.gate.call(request)) {
             Ok(call) => {
@@ -70,7 +70,7 @@ impl CryptoService {
     }
 
     /// Splits a batch request into its items and its metadata, and checks the number of items.
-    fn taken_out<R, I>(
+    fn split_batch<R, I>(
         &self,
         name: &str,
         request: Request<R>,
@@ -81,7 +81,7 @@ impl CryptoService {
         if !(1..=MAX_ITEMS).contains(&items.len()) {
             let allowed = format!("{} items were given, allowed are 1 to {MAX_ITEMS}", items.len());
             let error = ApiError::field("items", allowed);
-            self.gate.note_early_refusal(&extensions, name, &error);
+            self.gate.audit_early_refusal(&extensions, name, &error);
             return Err(error);
         }
         Ok((items, Request::from_parts(metadata, extensions, ())))

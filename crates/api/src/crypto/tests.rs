@@ -1,4 +1,4 @@
-use crate::testing::{Actor, FakeCluster, fact, reason, request_id};
+use crate::testing::{FakeCluster, TestCaller, fact, reason, request_id};
 use conclave_core::journal::Operation;
 use conclave_formats::limits::{MAX_ASSOCIATED_DATA, MAX_PLAINTEXT};
 use conclave_proto::v1;
@@ -39,12 +39,12 @@ async fn what_one_node_encrypts_every_node_decrypts() {
 async fn old_versions_decrypt_and_new_data_goes_under_the_primary_one() {
     let (_, admin, _) = FakeCluster::unsealed(1).await;
     admin.key("orders").await;
-    let old = admin.seal_up("orders", b"old").await.unwrap();
-    admin.rotate_key(Actor::of_key("orders")).await.unwrap();
+    let old = admin.encrypt_bytes("orders", b"old").await.unwrap();
+    admin.rotate_key(TestCaller::of_key("orders")).await.unwrap();
     let new = admin.encrypt(encrypt(b"new", b"")).await.unwrap();
     assert_eq!(new.version, 2);
-    assert_eq!(admin.open_up(&old).await.unwrap(), b"old");
-    assert_eq!(admin.open_up(&new.ciphertext).await.unwrap(), b"new");
+    assert_eq!(admin.decrypt_bytes(&old).await.unwrap(), b"old");
+    assert_eq!(admin.decrypt_bytes(&new.ciphertext).await.unwrap(), b"new");
 }
 
 #[tokio::test]
@@ -52,7 +52,7 @@ async fn what_is_encrypted_again_is_under_the_newest_version() {
     let (_, admin, _) = FakeCluster::unsealed(1).await;
     admin.key("orders").await;
     let old = admin.encrypt(encrypt(b"plain", b"aad")).await.unwrap().ciphertext;
-    admin.rotate_key(Actor::of_key("orders")).await.unwrap();
+    admin.rotate_key(TestCaller::of_key("orders")).await.unwrap();
     let rewrap = |associated_data: &[u8], key: &str| v1::RewrapRequest {
         ciphertext: old.clone(),
         associated_data: associated_data.to_vec(),
@@ -69,7 +69,7 @@ async fn what_is_encrypted_again_is_under_the_newest_version() {
     let refused = async |request| reason(&admin.rewrap(request).await.unwrap_err());
     assert_eq!(refused(rewrap(b"dad", "")).await, "CIPHERTEXT_INVALID");
     assert_eq!(refused(rewrap(b"aad", "other")).await, "CIPHERTEXT_WRONG_KEY");
-    admin.disable_key(Actor::of_key("orders")).await.unwrap();
+    admin.disable_key(TestCaller::of_key("orders")).await.unwrap();
     assert_eq!(refused(rewrap(b"aad", "")).await, "KEY_STATE");
 }
 
@@ -96,12 +96,12 @@ async fn material_leaves_only_where_it_may() {
         (reason(&refused), fact(&refused, "problem")),
         ("KEY_KIND".into(), "NotExportable".into())
     );
-    let refused = admin.seal_up("secret", b"x").await.unwrap_err();
+    let refused = admin.encrypt_bytes("secret", b"x").await.unwrap_err();
     assert_eq!((reason(&refused), fact(&refused, "problem")), ("KEY_KIND".into(), "Secret".into()));
 
     let first = admin.export_key(export("secret", 0)).await.unwrap();
     assert_eq!((first.material.len(), first.version, &first.algorithm[..]), (32, 1, "secret"));
-    admin.rotate_key(Actor::of_key("secret")).await.unwrap();
+    admin.rotate_key(TestCaller::of_key("secret")).await.unwrap();
     let second = admin.export_key(export("secret", 0)).await.unwrap();
     assert_eq!(second.version, 2);
     assert_ne!(second.material, first.material);
@@ -146,7 +146,7 @@ async fn a_ciphertext_names_its_key() {
     let (_, admin, _) = FakeCluster::unsealed(1).await;
     let key = admin.key("orders").await;
     admin.key("invoices").await;
-    let made = admin.seal_up("orders", b"plain").await.unwrap();
+    let made = admin.encrypt_bytes("orders", b"plain").await.unwrap();
     for only in [key.as_str(), "orders"] {
         assert!(admin.decrypt(decrypt(&made, b"", only)).await.is_ok());
     }
@@ -156,24 +156,24 @@ async fn a_ciphertext_names_its_key() {
     assert_eq!(reason(&unknown), "NOT_FOUND");
     let mut foreign = made;
     foreign[10] ^= 1;
-    assert_eq!(reason(&admin.open_up(&foreign).await.unwrap_err()), "NOT_FOUND");
+    assert_eq!(reason(&admin.decrypt_bytes(&foreign).await.unwrap_err()), "NOT_FOUND");
 }
 
 #[tokio::test]
 async fn a_disabled_key_neither_encrypts_nor_decrypts() {
     let (_, admin, _) = FakeCluster::unsealed(1).await;
     admin.key("orders").await;
-    let made = admin.seal_up("orders", b"plain").await.unwrap();
-    admin.disable_key(Actor::of_key("orders")).await.unwrap();
-    let refused = admin.open_up(&made).await.unwrap_err();
+    let made = admin.encrypt_bytes("orders", b"plain").await.unwrap();
+    admin.disable_key(TestCaller::of_key("orders")).await.unwrap();
+    let refused = admin.decrypt_bytes(&made).await.unwrap_err();
     assert_eq!(reason(&refused), "KEY_STATE");
     assert_eq!(
         (fact(&refused, "state"), fact(&refused, "action")),
         ("Disabled".into(), "Decrypt".into())
     );
     assert_eq!(refused.code(), tonic::Code::FailedPrecondition);
-    admin.enable_key(Actor::of_key("orders")).await.unwrap();
-    assert_eq!(admin.open_up(&made).await.unwrap(), b"plain");
+    admin.enable_key(TestCaller::of_key("orders")).await.unwrap();
+    assert_eq!(admin.decrypt_bytes(&made).await.unwrap(), b"plain");
 }
 
 #[tokio::test]
@@ -183,9 +183,9 @@ async fn too_much_is_too_large_and_says_how_much_is_allowed() {
     let plaintext = admin.encrypt(encrypt(&vec![0; MAX_PLAINTEXT + 1], b"")).await.unwrap_err();
     let data = vec![0; MAX_ASSOCIATED_DATA + 1];
     let associated = admin.encrypt(encrypt(b"", &data)).await.unwrap_err();
-    let mut long = admin.seal_up("orders", &vec![0; MAX_PLAINTEXT]).await.unwrap();
+    let mut long = admin.encrypt_bytes("orders", &vec![0; MAX_PLAINTEXT]).await.unwrap();
     long.push(0);
-    let ciphertext = admin.open_up(&long).await.unwrap_err();
+    let ciphertext = admin.decrypt_bytes(&long).await.unwrap_err();
     for (refused, limit) in [(plaintext, 65_536), (associated, 65_536), (ciphertext, 65_590)] {
         assert_eq!(reason(&refused), "TOO_LARGE");
         assert_eq!(fact(&refused, "limit"), limit.to_string());
@@ -223,7 +223,7 @@ async fn random_bytes_need_a_credential_and_nothing_else() {
     }
     cluster.nodes[0].restart();
     assert!(nobody.random(v1::RandomRequest { bytes: 8 }).await.is_ok());
-    let anonymous = Actor::nobody(&cluster.nodes[0]);
+    let anonymous = TestCaller::nobody(&cluster.nodes[0]);
     let refused = anonymous.random(v1::RandomRequest { bytes: 8 }).await.unwrap_err();
     assert_eq!(reason(&refused), "UNAUTHENTICATED");
 }
@@ -233,10 +233,10 @@ async fn a_sealed_and_an_uninitialized_node_say_so() {
     let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     admin.key("orders").await;
     cluster.nodes[0].restart();
-    assert_eq!(reason(&admin.seal_up("orders", b"").await.unwrap_err()), "SEALED");
+    assert_eq!(reason(&admin.encrypt_bytes("orders", b"").await.unwrap_err()), "SEALED");
     let empty = FakeCluster::new(1);
     let early = admin.at(&empty.nodes[0]);
-    assert_eq!(reason(&early.seal_up("orders", b"").await.unwrap_err()), "NOT_INITIALIZED");
+    assert_eq!(reason(&early.encrypt_bytes("orders", b"").await.unwrap_err()), "NOT_INITIALIZED");
 }
 
 #[tokio::test]

@@ -1,4 +1,4 @@
-use crate::diagnose::{Diagnose, Finding, Level};
+use crate::diagnose::{DiagnosticFinding, FindingSeverity, HostCheckHook};
 use crate::testing::{FakeCluster, reason};
 use conclave_core::alarms::AlarmKind;
 use conclave_proto::v1;
@@ -8,8 +8,13 @@ use std::sync::Arc;
 async fn a_node_tells_what_it_finds_and_what_is_wrong_elsewhere() {
     let cluster = FakeCluster::of(2, |config| {
         let what = "disk_sync";
-        let found = Finding { what, level: Level::Ok, text: "fast".to_owned(), next: "" };
-        config.diagnose = Diagnose(Some(Arc::new(move || vec![found.clone()])));
+        let found = DiagnosticFinding {
+            what,
+            level: FindingSeverity::Ok,
+            text: "fast".to_owned(),
+            next: "",
+        };
+        config.diagnose = HostCheckHook(Some(Arc::new(move || vec![found.clone()])));
     });
     let (cluster, admin, _) = cluster.opened().await;
     let olga = admin.colleague("olga", "Operator").await;

@@ -1,11 +1,11 @@
 //! RPCs that create, delete and list key rings.
 
 use super::InstancesService;
-use crate::call::Call;
+use crate::call::CallContext;
 use crate::error::ApiError;
 use crate::mutate::{Mutation, unexpected_effect};
-use crate::page::Page;
-use crate::read_point::Target;
+use crate::page::PageRequest;
+use crate::read_point::AccessTarget;
 use crate::render;
 use crate::validate;
 use crate::visibility::Visibility;
@@ -22,13 +22,13 @@ use conclave_proto::{rpc, v1};
 impl InstancesService {
     pub(super) async fn create_key_ring(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::KeyRingRequest,
     ) -> Result<v1::KeyRingAnswer, ApiError> {
         let asked = call.asked::<rpc::CreateKeyRing>(request)?;
         let name = validate::group_name(&request.name)?;
         let id = RingId(random_uuid(&*self.entropy));
-        let (action, on) = (Action::ManageRings, Target::Here);
+        let (action, on) = (Action::ManageRings, AccessTarget::Here);
         let done = self
             .mutations
             .run(Mutation { call, asked, action, on }, &mut |basis| {
@@ -49,7 +49,7 @@ impl InstancesService {
 
     pub(super) async fn delete_key_ring(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::DeleteKeyRingRequest,
     ) -> Result<v1::DeletedAnswer, ApiError> {
         let asked = call.asked::<rpc::DeleteKeyRing>(request)?;
@@ -58,7 +58,7 @@ impl InstancesService {
         }
         let selector = validate::ring(&request.ring)?;
         let force = request.force;
-        let (action, on) = (Action::ManageRings, Target::Ring(&selector));
+        let (action, on) = (Action::ManageRings, AccessTarget::Ring(&selector));
         let done = self
             .mutations
             .run(Mutation { call, asked, action, on }, &mut |basis| {
@@ -74,10 +74,10 @@ impl InstancesService {
     /// Lists the key rings of an instance that the caller's roles permit reading.
     pub(super) async fn list_key_rings(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::ListKeyRingsRequest,
     ) -> Result<v1::ListKeyRingsAnswer, ApiError> {
-        let page = Page::new(request.limit, request.cursor)?;
+        let page = PageRequest::new(request.limit, request.cursor)?;
         let point = self.gate.fresh(call).await?;
         let snapshot = self.gate.replica().state();
         let state = State(&*snapshot);

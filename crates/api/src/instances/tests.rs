@@ -1,4 +1,4 @@
-use crate::testing::{Actor, FakeCluster, HOUR, fact, reason, refusal, request_id, time};
+use crate::testing::{FakeCluster, HOUR, TestCaller, fact, reason, refusal, request_id, time};
 use conclave_proto::v1;
 
 fn soft_delete() -> v1::PolicyChange {
@@ -22,18 +22,18 @@ fn delete_ring(ring: &str, force: bool) -> v1::DeleteKeyRingRequest {
     v1::DeleteKeyRingRequest { request_id: request_id(), ring: ring.to_owned(), force }
 }
 
-async fn get(actor: &Actor, instance: &str) -> v1::Instance {
+async fn get(actor: &TestCaller, instance: &str) -> v1::Instance {
     let request = v1::GetInstanceRequest { instance: instance.to_owned() };
     actor.get_instance(request).await.unwrap().instance.unwrap()
 }
 
-async fn names(actor: &Actor) -> Vec<String> {
+async fn names(actor: &TestCaller) -> Vec<String> {
     let list = actor.list_instances(v1::ListInstancesRequest::default()).await.unwrap();
     list.instances.into_iter().map(|instance| instance.name).collect()
 }
 
 /// Returns the name and key count of each key ring.
-async fn rings(actor: &Actor) -> Vec<(String, u64)> {
+async fn rings(actor: &TestCaller) -> Vec<(String, u64)> {
     let list = actor.list_key_rings(v1::ListKeyRingsRequest::default()).await.unwrap();
     list.rings.into_iter().map(|ring| (ring.name, ring.keys)).collect()
 }
@@ -100,7 +100,7 @@ async fn counts_follow_keys_and_versions() {
     for key in ["one", "two", "three"] {
         there.key(key).await;
     }
-    let of = Actor::of_key;
+    let of = TestCaller::of_key;
     there.rotate_key(of("one")).await.unwrap();
     assert_eq!(counts(&get(&admin, "team").await), [(3, 4), (0, 0), (0, 0), (0, 0), (0, 0)]);
     there.disable_key(of("one")).await.unwrap();
@@ -123,7 +123,7 @@ async fn an_instance_goes_when_its_keys_are_gone() {
     let refused = |status: tonic::Status| reason(&status);
     assert_eq!(refused(admin.delete_instance(of("team")).await.unwrap_err()), "NOT_EMPTY");
     there.delete("orders", false).await.unwrap();
-    there.delete_now(Actor::of_key("orders")).await.unwrap();
+    there.delete_now(TestCaller::of_key("orders")).await.unwrap();
     // An Administrator may not purge keys; that also requires the role KeyPurge.
     let denied = admin.delete_instance(of("team")).await.unwrap_err();
     assert_eq!(reason(&denied), "PERMISSION_DENIED");
@@ -195,7 +195,7 @@ async fn rings_hold_keys_and_go_when_they_are_empty() {
         assert_eq!(reason(&full), "NOT_EMPTY");
     }
     admin.delete("orders", false).await.unwrap();
-    admin.delete_now(Actor::of_key("orders")).await.unwrap();
+    admin.delete_now(TestCaller::of_key("orders")).await.unwrap();
     let without = admin.delete_key_ring(delete_ring(&ring.id, false)).await.unwrap_err();
     assert_eq!(reason(&without), "NOT_EMPTY");
     let request = delete_ring("payroll", true);

@@ -1,5 +1,5 @@
 use super::*;
-use crate::testing::{Actor, FakeCluster, reason, request_id};
+use crate::testing::{FakeCluster, TestCaller, reason, request_id};
 use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
 use conclave_proto::v1;
 use data_encoding::BASE64URL_NOPAD;
@@ -13,14 +13,14 @@ const URL: &str = "https://shop.okta.example";
 const START_S: u64 = 1_798_761_600;
 
 /// A key pair that signs test JWTs.
-struct Signer {
+struct TestJwtSigner {
     id: &'static str,
     pair: Ed25519KeyPair,
 }
 
-impl Signer {
-    fn new(id: &'static str, seed: u8) -> Signer {
-        Signer { id, pair: Ed25519KeyPair::from_seed_unchecked(&[seed; 32]).unwrap() }
+impl TestJwtSigner {
+    fn new(id: &'static str, seed: u8) -> TestJwtSigner {
+        TestJwtSigner { id, pair: Ed25519KeyPair::from_seed_unchecked(&[seed; 32]).unwrap() }
     }
 
     fn jwk(&self) -> Value {
@@ -35,7 +35,7 @@ impl Signer {
     }
 }
 
-fn key_set(signers: &[&Signer]) -> String {
+fn key_set(signers: &[&TestJwtSigner]) -> String {
     json!({"keys": signers.iter().map(|signer| signer.jwk()).collect::<Vec<_>>()}).to_string()
 }
 
@@ -60,7 +60,7 @@ fn issuer(jwks: String) -> v1::AddIssuerRequest {
 }
 
 /// Sets up a cluster with an issuer whose subject `alice@shop` maps to the Reader alice. Also returns the admin.
-async fn company(jwks: String) -> (Arc<FakeCluster>, Actor) {
+async fn company(jwks: String) -> (Arc<FakeCluster>, TestCaller) {
     let (cluster, admin, _) = FakeCluster::unsealed(2).await;
     cluster.upgrade();
     admin.add_issuer(issuer(jwks)).await.unwrap();
@@ -75,13 +75,13 @@ async fn company(jwks: String) -> (Arc<FakeCluster>, Actor) {
     (cluster, admin)
 }
 
-async fn random(actor: &Actor) -> Result<(), Status> {
+async fn random(actor: &TestCaller) -> Result<(), Status> {
     actor.random(v1::RandomRequest::default()).await.map(drop)
 }
 
 #[tokio::test]
 async fn a_jwt_stands_for_its_subject_if_everything_about_it_is_right() {
-    let (signer, other) = (Signer::new("a", 1), Signer::new("a", 2));
+    let (signer, other) = (TestJwtSigner::new("a", 1), TestJwtSigner::new("a", 2));
     let (cluster, admin) = company(key_set(&[&signer])).await;
     let good = signer.sign(&claims("sub", json!("alice@shop")));
     random(&admin.showing(&good)).await.unwrap();
@@ -119,7 +119,7 @@ async fn a_jwt_stands_for_its_subject_if_everything_about_it_is_right() {
 
 #[tokio::test]
 async fn groups_of_a_jwt_give_roles_and_are_not_groups_of_the_cluster() {
-    let signer = Signer::new("a", 1);
+    let signer = TestJwtSigner::new("a", 1);
     let (_, admin) = company(key_set(&[&signer])).await;
     let alice = admin.showing(&signer.sign(&claims("sub", json!("alice@shop"))));
     let create = || v1::CreateKeyRequest { request_id: request_id(), ..Default::default() };
@@ -153,7 +153,7 @@ async fn groups_of_a_jwt_give_roles_and_are_not_groups_of_the_cluster() {
 
 #[tokio::test]
 async fn who_is_revoked_is_out_at_once_on_every_node() {
-    let signer = Signer::new("a", 1);
+    let signer = TestJwtSigner::new("a", 1);
     let shown = signer.sign(&claims("sub", json!("alice@shop")));
     let id = "jwt:okta:alice@shop".to_owned();
     for by_issuer in [false, true] {
@@ -211,12 +211,12 @@ fn fetch(_: String) -> Pin<Box<dyn Future<Output = Result<String, String>> + Sen
 #[tokio::test]
 async fn fetched_keys_are_renewed_and_outlive_their_issuer_for_a_day() {
     const MINUTE_MS: u64 = 60_000;
-    let (old, new) = (Signer::new("old", 1), Signer::new("new", 2));
+    let (old, new) = (TestJwtSigner::new("old", 1), TestJwtSigner::new("new", 2));
     let (cluster, _) = company(String::new()).await;
     let view = cluster.nodes[0].shared().gate.view.load_full();
-    let issuers = Arc::new(Issuers::new(fetch, cluster.clock.clone()));
+    let issuers = Arc::new(JwtVerifier::new(fetch, cluster.clock.clone()));
     // Returns whether a JWT from this signer is accepted, and the number of key fetches so far.
-    let shows = async |signer: &Signer| {
+    let shows = async |signer: &TestJwtSigner| {
         let exp = json!(START_S + 1_000_000);
         let jwt = Jwt::parse(&signer.sign(&claims("exp", exp))).unwrap();
         issuers.prepare(&view, &jwt, Duration::from_secs(1)).await;

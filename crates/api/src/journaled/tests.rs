@@ -1,6 +1,6 @@
 use super::*;
 use crate::readiness::NotReady;
-use crate::testing::{Actor, FakeCluster, FakeJournal, reason, request_id as fresh_id};
+use crate::testing::{FakeCluster, FakeJournal, TestCaller, reason, request_id as fresh_id};
 use conclave_formats::ciphertext::Envelope;
 use conclave_proto::v1;
 use futures::future::{join_all, poll_immediate};
@@ -17,9 +17,9 @@ fn encrypt(plaintext: &[u8]) -> v1::EncryptRequest {
 }
 
 /// A summary of an audit record: operation, verdict, reason, whether it has a key, version and byte count.
-type Told = (&'static str, &'static str, String, bool, Option<u32>, u64);
+type AuditRecordSummary = (&'static str, &'static str, String, bool, Option<u32>, u64);
 
-fn told(recorded: &Use) -> Told {
+fn told(recorded: &JournalRecord) -> AuditRecordSummary {
     (
         recorded.operation.as_str(),
         recorded.verdict.as_str(),
@@ -36,12 +36,12 @@ async fn every_operation_leaves_one_record() {
     admin.key("orders").await;
     let made = admin.encrypt(encrypt(SECRET)).await.unwrap().ciphertext;
     let size = made.len() as u64;
-    admin.open_up(&made).await.unwrap();
+    admin.decrypt_bytes(&made).await.unwrap();
     let ask = v1::GenerateDataKeyRequest { key: "orders".to_owned(), ..Default::default() };
     admin.generate_data_key(ask).await.unwrap();
     admin.random(v1::RandomRequest { bytes: 7 }).await.unwrap();
     let records = journal(&cluster).take();
-    let ok = |name, known: Option<u32>, bytes| -> Told {
+    let ok = |name, known: Option<u32>, bytes| -> AuditRecordSummary {
         (name, "ok", String::new(), known.is_some(), known, bytes)
     };
     let expected = [
@@ -68,25 +68,25 @@ async fn refused_and_failed_calls_are_recorded_with_who_asked() {
     let mut changed = made.clone();
     *changed.last_mut().unwrap() ^= 1;
     let colleague = admin.colleague("carl", "").await;
-    let nobody = Actor::nobody(&cluster.nodes[0]);
-    let wrong = Actor::with_token(&cluster.nodes[0], "no token");
+    let nobody = TestCaller::nobody(&cluster.nodes[0]);
+    let wrong = TestCaller::with_token(&cluster.nodes[0], "no token");
     let early = admin.clone().with_metadata("grpc-timeout", "soon");
     journal(&cluster).take();
 
     let _ = nobody.encrypt(encrypt(SECRET)).await.unwrap_err();
-    let _ = wrong.open_up(&made).await.unwrap_err();
+    let _ = wrong.decrypt_bytes(&made).await.unwrap_err();
     let _ = colleague.encrypt(encrypt(SECRET)).await.unwrap_err();
     let _ = early.random(v1::RandomRequest { bytes: 1 }).await.unwrap_err();
-    let _ = admin.open_up(&changed).await.unwrap_err();
-    let _ = admin.seal_up("nothing", b"").await.unwrap_err();
-    admin.disable_key(Actor::of_key("orders")).await.unwrap();
-    let _ = admin.open_up(&made).await.unwrap_err();
+    let _ = admin.decrypt_bytes(&changed).await.unwrap_err();
+    let _ = admin.encrypt_bytes("nothing", b"").await.unwrap_err();
+    admin.disable_key(TestCaller::of_key("orders")).await.unwrap();
+    let _ = admin.decrypt_bytes(&made).await.unwrap_err();
     cluster.quorum.store(false, std::sync::atomic::Ordering::SeqCst);
     let _ = admin.encrypt(encrypt(b"")).await.unwrap_err();
 
     let records = journal(&cluster).take();
     let (long, cipher) = (SECRET.len() as u64, made.len() as u64);
-    let expected: [Told; 8] = [
+    let expected: [AuditRecordSummary; 8] = [
         ("Encrypt", "refused", "UNAUTHENTICATED".into(), false, None, long),
         ("Decrypt", "refused", "UNAUTHENTICATED".into(), false, None, cipher),
         ("Encrypt", "refused", "PERMISSION_DENIED".into(), true, None, long),
@@ -108,8 +108,8 @@ async fn no_record_holds_a_plaintext() {
     let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     admin.key("orders").await;
     let made = admin.encrypt(encrypt(SECRET)).await.unwrap().ciphertext;
-    admin.open_up(&made).await.unwrap();
-    let mut position = conclave_core::journal::Position::START;
+    admin.decrypt_bytes(&made).await.unwrap();
+    let mut position = conclave_core::journal::HashChainPosition::START;
     let mut bytes = position.head.to_vec();
     for recorded in journal(&cluster).take() {
         conclave_core::journal::append_frame(&mut bytes, &mut position, &recorded);
@@ -140,8 +140,8 @@ async fn without_a_journal_nothing_is_answered_and_the_node_says_so() {
     let services = cluster.nodes[0].services();
     journal(&cluster).set_blocked(true);
     assert_eq!(reason(&admin.encrypt(encrypt(SECRET)).await.unwrap_err()), "AUDIT_BLOCKED");
-    assert_eq!(reason(&admin.open_up(&made).await.unwrap_err()), "AUDIT_BLOCKED");
-    let nobody = Actor::nobody(&cluster.nodes[0]);
+    assert_eq!(reason(&admin.decrypt_bytes(&made).await.unwrap_err()), "AUDIT_BLOCKED");
+    let nobody = TestCaller::nobody(&cluster.nodes[0]);
     let refused = nobody.encrypt(encrypt(SECRET)).await.unwrap_err();
     assert_eq!(
         (reason(&refused), refused.code()),
@@ -149,12 +149,12 @@ async fn without_a_journal_nothing_is_answered_and_the_node_says_so() {
     );
     assert_eq!(services.readiness().await, Err(NotReady::AuditBlocked));
     // Key management still works, because it does not use the data-plane audit log.
-    admin.disable_key(Actor::of_key("orders")).await.unwrap();
-    admin.enable_key(Actor::of_key("orders")).await.unwrap();
+    admin.disable_key(TestCaller::of_key("orders")).await.unwrap();
+    admin.enable_key(TestCaller::of_key("orders")).await.unwrap();
 
     journal(&cluster).set_blocked(false);
     assert_eq!(services.readiness().await, Ok(()));
-    assert_eq!(admin.open_up(&made).await.unwrap(), SECRET);
+    assert_eq!(admin.decrypt_bytes(&made).await.unwrap(), SECRET);
 }
 
 /// Many calls on one runtime pass their read barrier together and must share one audit log write.
@@ -185,8 +185,8 @@ async fn calls_of_one_turn_share_a_write() {
 #[tokio::test]
 async fn a_batch_is_written_when_its_first_caller_goes_away() {
     let file = Arc::new(FakeJournal::default());
-    let journaled = Journaled::new(file.clone(), None, Arc::default(), Arc::default());
-    let recorded = || Draft::new(Operation::Random, 1).recorded;
+    let journaled = JournalWriter::new(file.clone(), None, Arc::default(), Arc::default());
+    let recorded = || AuditDraft::new(Operation::Random, 1).recorded;
     let mut first = Box::pin(journaled.record(recorded()));
     let mut second = Box::pin(journaled.record(recorded()));
     assert_eq!(poll_immediate(&mut first).await, None);
@@ -202,17 +202,17 @@ async fn a_batch_is_written_when_its_first_caller_goes_away() {
 async fn whoever_is_refused_has_a_record_elsewhere() {
     let [uses, refusals] = [(), ()].map(|()| Arc::new(FakeJournal::default()));
     let journaled =
-        Journaled::new(uses.clone(), Some(refusals.clone()), Arc::default(), Arc::default());
+        JournalWriter::new(uses.clone(), Some(refusals.clone()), Arc::default(), Arc::default());
     let clock = crate::testing::ManualClock::new();
     for (reason, is_judged, counts) in [
         (conclave_formats::Reason::Unauthenticated, true, [0, 1]),
         (conclave_formats::Reason::InvalidArgument, false, [0, 1]),
         (conclave_formats::Reason::KeyState, true, [1, 0]),
     ] {
-        let outcome: Result<Unrecorded<()>, _> = Err(ApiError::new(reason, "no", "go away"));
-        let mut draft = Draft::new(Operation::Encrypt, 1);
+        let outcome: Result<Unaudited<()>, _> = Err(ApiError::new(reason, "no", "go away"));
+        let mut draft = AuditDraft::new(Operation::Encrypt, 1);
         draft.by(PrincipalId(Uuid::from_u128(1)));
-        draft.judged_at(is_judged.into());
+        draft.set_view_index(is_judged.into());
         let ended = draft.ends(&clock, outcome);
         journaled.outcome(ended).await.unwrap_err();
         assert_eq!([uses.take().len(), refusals.take().len()], counts, "{reason:?}");

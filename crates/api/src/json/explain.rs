@@ -6,23 +6,24 @@ use data_encoding::{BASE64, BASE64URL};
 use prost_reflect::{EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor};
 use serde_json::Value;
 
-use super::refused::Refused;
+use super::refused::ConnectError;
 
 /// Maximum size in bytes of a body that is parsed a second time to produce a detailed error.
-const LONGEST: usize = 64 * 1024;
+const MAX_EXPLAINED_BODY_BYTES: usize = 64 * 1024;
 
 /// Maximum number of characters of an unknown field name that an error echoes.
-const LONGEST_NAME: usize = 60;
+const MAX_ECHOED_NAME_CHARS: usize = 60;
 
 /// Builds the error response for a JSON body that failed to parse as `message` with `error`.
 pub(super) fn explain(
     message: &MessageDescriptor,
     json: &[u8],
     error: &serde_json::Error,
-) -> Refused {
+) -> ConnectError {
     let place =
         |error: &serde_json::Error| format!("line {}, column {}", error.line(), error.column());
-    let read = (json.len() <= LONGEST).then(|| serde_json::from_slice::<Value>(json));
+    let read =
+        (json.len() <= MAX_EXPLAINED_BODY_BYTES).then(|| serde_json::from_slice::<Value>(json));
     let sentence = match read {
         Some(Err(error)) => {
             return wrong("body", format!("the JSON is broken at {}", place(&error)));
@@ -36,15 +37,15 @@ pub(super) fn explain(
     wrong(&field, what)
 }
 
-fn wrong(field: &str, what: String) -> Refused {
+fn wrong(field: &str, what: String) -> ConnectError {
     let next = "correct it and send the request again; /openapi.json describes every call";
     ApiError::field(field, what).with_next(next).into()
 }
 
 /// The path of an invalid field, and a description of the problem.
-type Wrong = (String, String);
+type JsonFieldError = (String, String);
 
-fn in_message(message: &MessageDescriptor, value: &Value, path: &str) -> Option<Wrong> {
+fn in_message(message: &MessageDescriptor, value: &Value, path: &str) -> Option<JsonFieldError> {
     let at = |name: &str| if path.is_empty() { name.to_owned() } else { format!("{path}.{name}") };
     let here = || if path.is_empty() { "body".to_owned() } else { path.to_owned() };
     if message.full_name().starts_with("google.protobuf.") {
@@ -65,7 +66,7 @@ fn in_message(message: &MessageDescriptor, value: &Value, path: &str) -> Option<
             let known: Vec<&str> = fields.iter().map(FieldDescriptor::json_name).collect();
             let meant = nearest(name, &known);
             let meant = meant.map(|meant| format!(" (did you mean {meant}?)")).unwrap_or_default();
-            let name: String = name.chars().take(LONGEST_NAME).collect();
+            let name: String = name.chars().take(MAX_ECHOED_NAME_CHARS).collect();
             let all = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
             return Some((at(&name), format!("there is no such field{meant}; allowed: {all}")));
         };
@@ -77,7 +78,7 @@ fn in_message(message: &MessageDescriptor, value: &Value, path: &str) -> Option<
     None
 }
 
-fn in_field(field: &FieldDescriptor, value: &Value, path: &str) -> Option<Wrong> {
+fn in_field(field: &FieldDescriptor, value: &Value, path: &str) -> Option<JsonFieldError> {
     let needs = |what: &str| Some((path.to_owned(), what.to_owned()));
     match (value, field.kind()) {
         (Value::Null, _) => None,
@@ -95,7 +96,7 @@ fn in_field(field: &FieldDescriptor, value: &Value, path: &str) -> Option<Wrong>
     }
 }
 
-fn in_value(field: &FieldDescriptor, value: &Value, path: &str) -> Option<Wrong> {
+fn in_value(field: &FieldDescriptor, value: &Value, path: &str) -> Option<JsonFieldError> {
     let text = value.as_str();
     let is_base64 = |text: &str| {
         let plain = text.trim_end_matches('=');

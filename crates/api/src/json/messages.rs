@@ -2,7 +2,7 @@
 
 use super::explain::explain;
 use super::items;
-use super::refused::Refused;
+use super::refused::ConnectError;
 use crate::error::ApiError;
 use conclave_proto::dispatch::too_many_items;
 use http::HeaderValue;
@@ -18,50 +18,50 @@ const HEADER: usize = 5;
 
 /// The encoding of the message in an HTTP body.
 #[derive(Clone, Copy)]
-pub(super) enum Codec {
+pub(super) enum BodyEncoding {
     Json,
     /// Binary protobuf, the default of generated Connect clients.
     Binary,
 }
 
-impl Codec {
-    pub(super) const ALL: [Codec; 2] = [Codec::Json, Codec::Binary];
+impl BodyEncoding {
+    pub(super) const ALL: [BodyEncoding; 2] = [BodyEncoding::Json, BodyEncoding::Binary];
 
     pub(super) fn content_type(self) -> &'static str {
         match self {
-            Codec::Json => "application/json",
-            Codec::Binary => "application/proto",
+            BodyEncoding::Json => "application/json",
+            BodyEncoding::Binary => "application/proto",
         }
     }
 }
 
-impl From<Codec> for HeaderValue {
-    fn from(codec: Codec) -> HeaderValue {
+impl From<BodyEncoding> for HeaderValue {
+    fn from(codec: BodyEncoding) -> HeaderValue {
         HeaderValue::from_static(codec.content_type())
     }
 }
 
 /// The request and response message descriptors of one RPC.
-pub(super) struct Form {
+pub(super) struct RpcMessageTypes {
     request: MessageDescriptor,
     answer: MessageDescriptor,
 }
 
-impl Form {
-    pub(super) fn of(method: &MethodDescriptor) -> Form {
-        Form { request: method.input(), answer: method.output() }
+impl RpcMessageTypes {
+    pub(super) fn of(method: &MethodDescriptor) -> RpcMessageTypes {
+        RpcMessageTypes { request: method.input(), answer: method.output() }
     }
 
     /// Converts an HTTP request body to a gRPC frame.
-    pub(super) fn read(&self, codec: Codec, body: &[u8]) -> Result<Bytes, Refused> {
+    pub(super) fn read(&self, codec: BodyEncoding, body: &[u8]) -> Result<Bytes, ConnectError> {
         let mut framed;
         match codec {
-            Codec::Json => {
+            BodyEncoding::Json => {
                 let message = self.read_json(body)?;
                 framed = frame(message.encoded_len());
                 message.encode_raw(&mut framed);
             }
-            Codec::Binary => {
+            BodyEncoding::Binary => {
                 framed = frame(body.len());
                 framed.extend_from_slice(body);
             }
@@ -70,7 +70,7 @@ impl Form {
     }
 
     /// Parses a JSON request body. An empty body is treated as an empty message.
-    fn read_json(&self, json: &[u8]) -> Result<DynamicMessage, Refused> {
+    fn read_json(&self, json: &[u8]) -> Result<DynamicMessage, ConnectError> {
         let json = if json.is_empty() { b"{}" } else { json };
         if items::has_too_many(json) {
             return Err(ApiError::field("items", too_many_items()).into());
@@ -84,19 +84,19 @@ impl Form {
     }
 
     /// Converts a gRPC response frame to an HTTP response body.
-    pub(super) fn write(&self, codec: Codec, framed: &Bytes) -> Result<Bytes, Refused> {
+    pub(super) fn write(&self, codec: BodyEncoding, framed: &Bytes) -> Result<Bytes, ConnectError> {
         if framed.len() < HEADER {
             return Err(broken());
         }
         let message = framed.slice(HEADER..);
         match codec {
-            Codec::Json => self.write_json(&message),
-            Codec::Binary => Ok(message),
+            BodyEncoding::Json => self.write_json(&message),
+            BodyEncoding::Binary => Ok(message),
         }
     }
 
     /// Encodes a response as JSON. Fields with default values are included, so that scripts can rely on every field.
-    fn write_json(&self, message: &[u8]) -> Result<Bytes, Refused> {
+    fn write_json(&self, message: &[u8]) -> Result<Bytes, ConnectError> {
         let decoded = DynamicMessage::decode(self.answer.clone(), message).map_err(|_| broken())?;
         let options = SerializeOptions::new().skip_default_fields(false);
         let mut json = Vec::with_capacity(2 * message.len());
@@ -114,6 +114,6 @@ fn frame(length: usize) -> Vec<u8> {
     framed
 }
 
-fn broken() -> Refused {
+fn broken() -> ConnectError {
     Status::internal("the answer could not be written").into()
 }

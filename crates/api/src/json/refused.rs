@@ -18,57 +18,72 @@ use tonic_types::pb::{ErrorInfo, RetryInfo};
 const TYPE: &str = "type.googleapis.com/";
 
 /// An error response in the Connect protocol: an HTTP status and the gRPC status to render as JSON.
-pub(super) struct Refused {
+pub(super) struct ConnectError {
     http: StatusCode,
     status: Status,
     /// The value of the `Allow` header, if the request used the wrong HTTP method.
     allowed: Option<&'static str>,
 }
 
-impl Refused {
-    fn new(http: StatusCode, reason: Reason, message: String, next: impl Into<String>) -> Refused {
+impl ConnectError {
+    fn new(
+        http: StatusCode,
+        reason: Reason,
+        message: String,
+        next: impl Into<String>,
+    ) -> ConnectError {
         let error = ApiError::new(reason, message, next.into());
-        Refused { http, status: error.into(), allowed: None }
+        ConnectError { http, status: error.into(), allowed: None }
     }
 
     /// Returns a 404 error for an unknown path, suggesting the closest RPC path if there is one.
-    pub(super) fn unknown<'a>(path: &str, calls: impl Iterator<Item = &'a String>) -> Refused {
+    pub(super) fn unknown<'a>(path: &str, calls: impl Iterator<Item = &'a String>) -> ConnectError {
         let calls: Vec<&str> = calls.map(String::as_str).collect();
         let next = match nearest(path, &calls) {
             Some(call) => format!("did you mean {call}? All calls are in /openapi.json"),
             None => "all calls are in /openapi.json".to_owned(),
         };
         let message = "there is no such path here".to_owned();
-        Refused::new(StatusCode::NOT_FOUND, Reason::NotFound, message, next)
+        ConnectError::new(StatusCode::NOT_FOUND, Reason::NotFound, message, next)
     }
 
-    pub(super) fn method(given: &Method, allowed: &'static str) -> Refused {
+    pub(super) fn method(given: &Method, allowed: &'static str) -> ConnectError {
         let message = format!("this path takes {allowed}, not {given}");
         let next = match allowed {
             "POST" => "send a POST with a JSON object as the body",
             _ => "send a GET without a body",
         };
         let (http, reason) = (StatusCode::METHOD_NOT_ALLOWED, Reason::InvalidArgument);
-        Refused { allowed: Some(allowed), ..Refused::new(http, reason, message, next) }
+        ConnectError { allowed: Some(allowed), ..ConnectError::new(http, reason, message, next) }
     }
 
-    pub(super) fn content_type() -> Refused {
+    pub(super) fn content_type() -> ConnectError {
         let message = "the body must be JSON".to_owned();
         let next = "set the header `content-type: application/json`";
-        Refused::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, Reason::InvalidArgument, message, next)
+        ConnectError::new(
+            StatusCode::UNSUPPORTED_MEDIA_TYPE,
+            Reason::InvalidArgument,
+            message,
+            next,
+        )
     }
 
-    pub(super) fn encoding() -> Refused {
+    pub(super) fn encoding() -> ConnectError {
         let message = "the body must not be compressed".to_owned();
         let next = "leave the header `content-encoding` out, and send the JSON as it is";
-        Refused::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, Reason::InvalidArgument, message, next)
+        ConnectError::new(
+            StatusCode::UNSUPPORTED_MEDIA_TYPE,
+            Reason::InvalidArgument,
+            message,
+            next,
+        )
     }
 
-    pub(super) fn too_large(bytes: usize) -> Refused {
+    pub(super) fn too_large(bytes: usize) -> ConnectError {
         ApiError::too_large("the body", bytes, MAX_MESSAGE).into()
     }
 
-    pub(super) fn timeout() -> Refused {
+    pub(super) fn timeout() -> ConnectError {
         ApiError::field(
             "connect-timeout-ms",
             "a whole number of milliseconds is needed, with at most 8 digits",
@@ -94,21 +109,21 @@ impl Refused {
     }
 }
 
-impl From<Status> for Refused {
-    fn from(status: Status) -> Refused {
-        Refused { http: http_status(status.code()), status, allowed: None }
+impl From<Status> for ConnectError {
+    fn from(status: Status) -> ConnectError {
+        ConnectError { http: http_status(status.code()), status, allowed: None }
     }
 }
 
-impl From<ApiError> for Refused {
-    fn from(error: ApiError) -> Refused {
+impl From<ApiError> for ConnectError {
+    fn from(error: ApiError) -> ConnectError {
         Status::from(error).into()
     }
 }
 
 /// Converts a failure to receive a body into an error response.
-impl From<StdError> for Refused {
-    fn from(error: StdError) -> Refused {
+impl From<StdError> for ConnectError {
+    fn from(error: StdError) -> ConnectError {
         Status::from_error(error).into()
     }
 }

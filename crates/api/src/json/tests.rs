@@ -1,9 +1,9 @@
 //! Checks that every RPC responds identically over JSON and gRPC. Two clusters with the same random seed receive the
 //! same requests, one over each protocol.
 
-use super::Front;
-use crate::testing::{Actor, FakeCluster};
-use conclave_core::journal::Use;
+use super::HttpFrontend;
+use crate::testing::{FakeCluster, TestCaller};
+use conclave_core::journal::JournalRecord;
 use conclave_proto::PUBLIC_DESCRIPTORS;
 use conclave_proto::v1::{RandomAnswer, RandomRequest};
 use data_encoding::BASE64_NOPAD;
@@ -25,18 +25,18 @@ use tower::ServiceExt;
 use uuid::Uuid;
 
 /// A test cluster with its HTTP front end and an admin client.
-struct Side {
-    front: Front,
-    admin: Actor,
+struct ProtocolTestCluster {
+    front: HttpFrontend,
+    admin: TestCaller,
     cluster: Arc<FakeCluster>,
 }
 
-impl Side {
-    async fn new() -> Side {
+impl ProtocolTestCluster {
+    async fn new() -> ProtocolTestCluster {
         let (cluster, admin, _) = FakeCluster::unsealed(1).await;
         let node = &cluster.nodes[0];
-        let front = Front::new(node.services().routes(node.journal.clone()));
-        Side { front, admin, cluster }
+        let front = HttpFrontend::new(node.services().routes(node.journal.clone()));
+        ProtocolTestCluster { front, admin, cluster }
     }
 
     async fn ask(&self, path: &str, kind: &str, body: Vec<u8>) -> Response<Body> {
@@ -50,7 +50,7 @@ impl Side {
     }
 
     /// Returns the side effects of a call: the replicated log and the data-plane audit records.
-    fn traces(&self) -> (String, Vec<Use>) {
+    fn traces(&self) -> (String, Vec<JournalRecord>) {
         let entries = format!("{:?}", self.cluster.entries_after(0));
         (entries, self.cluster.nodes[0].journal.take())
     }
@@ -65,7 +65,7 @@ fn convert(extensions: tonic::Extensions) -> http::Extensions {
 }
 
 /// The code, message and details of an error.
-type Refusal = (Code, String, Vec<String>);
+type ComparableError = (Code, String, Vec<String>);
 
 /// Formats an error detail for comparison. Metadata entries are sorted, because their order is arbitrary.
 fn detail(kind: &str, value: &[u8]) -> String {
@@ -79,10 +79,10 @@ fn detail(kind: &str, value: &[u8]) -> String {
 }
 
 async fn by_grpc(
-    side: &Side,
+    side: &ProtocolTestCluster,
     method: &MethodDescriptor,
     message: &DynamicMessage,
-) -> Result<DynamicMessage, Refusal> {
+) -> Result<DynamicMessage, ComparableError> {
     let encoded = message.encode_to_vec();
     let length = u32::try_from(encoded.len()).unwrap().to_be_bytes();
     let body = [&[0][..], &length, &encoded].concat();
@@ -103,10 +103,10 @@ async fn by_grpc(
 }
 
 async fn by_json(
-    side: &Side,
+    side: &ProtocolTestCluster,
     method: &MethodDescriptor,
     message: &DynamicMessage,
-) -> Result<DynamicMessage, Refusal> {
+) -> Result<DynamicMessage, ComparableError> {
     let body = serde_json::to_vec(message).unwrap();
     let (parts, body) = side.ask(&path_of(method), "application/json", body).await.into_parts();
     assert_eq!(parts.headers["content-type"], "application/json");
@@ -131,7 +131,7 @@ fn path_of(method: &MethodDescriptor) -> String {
 
 /// The kind of values with which a generated request is populated.
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Filling {
+enum FieldValueStrategy {
     Nothing,
     /// Plausible values that a real caller would send.
     Fitting,
@@ -139,9 +139,9 @@ enum Filling {
     Hostile,
 }
 
-fn filled(message: &MessageDescriptor, filling: Filling, depth: u32) -> DynamicMessage {
+fn filled(message: &MessageDescriptor, filling: FieldValueStrategy, depth: u32) -> DynamicMessage {
     let mut filled = DynamicMessage::new(message.clone());
-    if filling == Filling::Nothing || depth > 3 {
+    if filling == FieldValueStrategy::Nothing || depth > 3 {
         return filled;
     }
     if message.full_name() == "google.protobuf.Timestamp" {
@@ -163,8 +163,8 @@ fn filled(message: &MessageDescriptor, filling: Filling, depth: u32) -> DynamicM
     filled
 }
 
-fn value(field: &FieldDescriptor, filling: Filling, depth: u32) -> Value {
-    let is_hostile = filling == Filling::Hostile;
+fn value(field: &FieldDescriptor, filling: FieldValueStrategy, depth: u32) -> Value {
+    let is_hostile = filling == FieldValueStrategy::Hostile;
     let number = if is_hostile { u64::MAX } else { 86_400 };
     match field.kind() {
         Kind::Message(entry) if field.is_map() => {
@@ -198,7 +198,7 @@ fn text(name: &str) -> String {
     }
 }
 
-fn shown(answer: Result<DynamicMessage, Refusal>) -> Result<String, Refusal> {
+fn shown(answer: Result<DynamicMessage, ComparableError>) -> Result<String, ComparableError> {
     answer.map(|message| serde_json::to_string(&message).unwrap())
 }
 
@@ -210,13 +210,15 @@ async fn every_call_answers_over_json_what_it_answers_over_grpc() {
     let create = methods.iter().find(|method| method.name() == "CreateKey").unwrap();
     let mut done = 0;
     for method in &methods {
-        let (grpc, json) = (Side::new().await, Side::new().await);
+        let (grpc, json) = (ProtocolTestCluster::new().await, ProtocolTestCluster::new().await);
         let mut first = DynamicMessage::new(create.input());
         first.set_field_by_name("request_id", Value::String(Uuid::from_u128(1 << 91).to_string()));
         first.set_field_by_name("alias", Value::String("orders".to_owned()));
         let expected = shown(by_grpc(&grpc, create, &first).await);
         assert_eq!(shown(by_json(&json, create, &first).await), expected);
-        for filling in [Filling::Nothing, Filling::Hostile, Filling::Fitting] {
+        for filling in
+            [FieldValueStrategy::Nothing, FieldValueStrategy::Hostile, FieldValueStrategy::Fitting]
+        {
             let message = filled(&method.input(), filling, 0);
             let expected = shown(by_grpc(&grpc, method, &message).await);
             let answer = shown(by_json(&json, method, &message).await);
@@ -231,7 +233,7 @@ async fn every_call_answers_over_json_what_it_answers_over_grpc() {
 /// Generated Connect clients send binary protobuf, but still receive errors as JSON.
 #[tokio::test]
 async fn a_body_may_be_the_message_itself() {
-    let side = Side::new().await;
+    let side = ProtocolTestCluster::new().await;
     let ask = |request: RandomRequest| {
         side.ask("/conclave.v1.Crypto/Random", "application/proto", request.encode_to_vec())
     };
@@ -251,7 +253,7 @@ async fn a_body_may_be_the_message_itself() {
 /// The error must explain the problem without echoing the offending value.
 #[tokio::test]
 async fn a_body_that_does_not_fit_is_explained() {
-    let side = Side::new().await;
+    let side = ProtocolTestCluster::new().await;
     let deep = format!("{}1{}", "[".repeat(5_000), "]".repeat(5_000));
     let cases = [
         (
@@ -277,7 +279,7 @@ async fn a_body_that_does_not_fit_is_explained() {
 
 #[tokio::test]
 async fn what_is_no_call_is_not_found() {
-    let side = Side::new().await;
+    let side = ProtocolTestCluster::new().await;
     let cases = [
         ("/conclave.v1.Keys/GetKy", "application/json", StatusCode::NOT_FOUND),
         ("/", "text/plain", StatusCode::NOT_FOUND),

@@ -1,9 +1,9 @@
 //! Enforces key usage limits. A node encrypts only within a block of uses that it has reserved through the log.
 
-use super::KeyUse;
-use crate::call::Call;
+use super::KeyUseManager;
+use crate::call::CallContext;
 use crate::error::ApiError;
-use crate::hot::HotKey;
+use crate::hot::RecordCacheKey;
 use crate::limits::{RECORDS_PER_SHARD, SHARDS};
 use conclave_core::command::{Command, ReserveUses, RotateAtLimit, RotateKey};
 use conclave_core::entry::Caller;
@@ -17,26 +17,26 @@ use parking_lot::Mutex;
 use std::collections::BTreeMap;
 
 /// The key uses that this node has reserved but not made yet. Held only in memory; lost ones still count as used.
-pub(super) struct Blocks(Vec<Shard>);
+pub(super) struct UsageReservations(Vec<ReservationShard>);
 
 /// The primary version and usage limit for which a reservation is valid.
-type Term = (u32, Option<UsageLimit>);
+type ReservationScope = (u32, Option<UsageLimit>);
 
 #[derive(Default)]
-struct Shard {
+struct ReservationShard {
     /// For each key: the version and limit of its reservation, and the number of uses left.
-    left: Mutex<BTreeMap<KeyId, (Term, u64)>>,
+    left: Mutex<BTreeMap<KeyId, (ReservationScope, u64)>>,
     /// Held while a block of uses is requested, so that one reservation serves all waiting calls.
     turn: tokio::sync::Mutex<()>,
 }
 
-impl Default for Blocks {
-    fn default() -> Blocks {
-        Blocks((0..SHARDS).map(|_| Shard::default()).collect())
+impl Default for UsageReservations {
+    fn default() -> UsageReservations {
+        UsageReservations((0..SHARDS).map(|_| ReservationShard::default()).collect())
     }
 }
 
-impl Blocks {
+impl UsageReservations {
     /// Consumes one reserved use if the key has a usage limit. Returns false if no reserved use is left.
     pub(super) fn take(&self, key: &KeyRecord) -> bool {
         self.take_some(key, 1)
@@ -64,14 +64,14 @@ impl Blocks {
         all.insert(key.id, (term(key), uses));
     }
 
-    fn shard(&self, key: KeyId) -> &Shard {
+    fn shard(&self, key: KeyId) -> &ReservationShard {
         &self.0[key.spread() % SHARDS]
     }
 }
 
-impl KeyUse {
+impl KeyUseManager {
     /// Reserves the next block of uses, or rotates the key if it rotates at its limit. The caller then reauthorizes.
-    pub(super) async fn reserve(&self, call: &Call, id: KeyId) -> Result<(), ApiError> {
+    pub(super) async fn reserve(&self, call: &CallContext, id: KeyId) -> Result<(), ApiError> {
         let late = || ApiError::no_quorum("the node could not reserve a use of the key in time");
         let turn =
             tokio::time::timeout(call.deadline.remaining(), self.blocks.shard(id).turn.lock())
@@ -93,7 +93,7 @@ impl KeyUse {
                     imported: None,
                 }))
             }
-            0 => return Err(used_up(&key, limit)),
+            0 => return Err(usage_limit_error(&key, limit)),
         };
         let applied =
             self.mutations.propose_own(Caller::Cluster, command, call.deadline.remaining()).await;
@@ -122,11 +122,11 @@ impl KeyUse {
     }
 }
 
-fn term(key: &KeyRecord) -> Term {
+fn term(key: &KeyRecord) -> ReservationScope {
     (key.primary_version, key.usage_limit)
 }
 
-fn used_up(key: &KeyRecord, limit: UsageLimit) -> ApiError {
+fn usage_limit_error(key: &KeyRecord, limit: UsageLimit) -> ApiError {
     let (version, uses) = (key.primary_version, limit.uses);
     let message = format!(
         "version {version} of the key has reached its limit of {uses} encryptions; it still decrypts"

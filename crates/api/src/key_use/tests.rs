@@ -1,70 +1,70 @@
 mod time;
 
 use super::*;
-use crate::services::Shared;
-use crate::testing::{Actor, FakeCluster, fact, reason};
+use crate::services::NodeComponents;
+use crate::testing::{FakeCluster, TestCaller, fact, reason};
 use conclave_proto::v1;
 use std::sync::atomic::Ordering;
 
-const ENCRYPT: Purpose = Purpose::Encrypt { bytes: 0 };
+const ENCRYPT: KeyUsePurpose = KeyUsePurpose::Encrypt { bytes: 0 };
 
 /// A cluster whose follower, node 3, has warm caches after serving an administrator and a reader.
-struct Follower {
+struct NodeApplyObserver {
     cluster: Arc<FakeCluster>,
-    admin: Actor,
+    admin: TestCaller,
     /// The administrator at node 3.
-    there: Actor,
+    there: TestCaller,
     /// A principal with the role Reader, at node 3.
-    reader: Actor,
+    reader: TestCaller,
     key: String,
 }
 
 /// Returns a cluster whose follower applies new entries only when a read barrier requires them.
-async fn lagging_follower() -> Follower {
+async fn lagging_follower() -> NodeApplyObserver {
     let (cluster, admin, _) = FakeCluster::unsealed(3).await;
     let key = admin.key("orders").await;
     let there = admin.at(&cluster.nodes[2]);
     let reader = admin.colleague("reader", "Reader").await.at(&cluster.nodes[2]);
-    there.seal_up(&key, b"warm").await.unwrap();
-    reader.seal_up(&key, b"warm").await.unwrap();
+    there.encrypt_bytes(&key, b"warm").await.unwrap();
+    reader.encrypt_bytes(&key, b"warm").await.unwrap();
     cluster.nodes[2].set_lagging(true);
-    Follower { cluster, admin, there, reader, key }
+    NodeApplyObserver { cluster, admin, there, reader, key }
 }
 
-fn draft() -> Draft {
-    Draft::new(conclave_core::journal::Operation::Encrypt, 0)
+fn draft() -> AuditDraft {
+    AuditDraft::new(conclave_core::journal::Operation::Encrypt, 0)
 }
 
 async fn use_after_disable() -> Result<Vec<u8>, tonic::Status> {
-    let Follower { admin, there, key, .. } = lagging_follower().await;
-    admin.disable_key(Actor::of_key(&key)).await.unwrap();
-    there.seal_up(&key, b"too late").await
+    let NodeApplyObserver { admin, there, key, .. } = lagging_follower().await;
+    admin.disable_key(TestCaller::of_key(&key)).await.unwrap();
+    there.encrypt_bytes(&key, b"too late").await
 }
 
 /// Uses a key on a follower that learned of the key's disabling through a snapshot.
 async fn use_after_install() -> Result<Vec<u8>, tonic::Status> {
-    let Follower { cluster, admin, there, key, .. } = lagging_follower().await;
-    admin.disable_key(Actor::of_key(&key)).await.unwrap();
+    let NodeApplyObserver { cluster, admin, there, key, .. } = lagging_follower().await;
+    admin.disable_key(TestCaller::of_key(&key)).await.unwrap();
     cluster.nodes[2].install_newest();
-    there.seal_up(&key, b"too late").await
+    there.encrypt_bytes(&key, b"too late").await
 }
 
 async fn use_after_revocation() -> Result<Vec<u8>, tonic::Status> {
-    let Follower { admin, reader, key, .. } = lagging_follower().await;
+    let NodeApplyObserver { admin, reader, key, .. } = lagging_follower().await;
     let principal = "reader".to_owned();
     let request = v1::PrincipalRequest { request_id: crate::testing::request_id(), principal };
     admin.disable_principal(request).await.unwrap();
-    reader.seal_up(&key, b"too late").await
+    reader.encrypt_bytes(&key, b"too late").await
 }
 
 async fn use_after_seal() -> Result<Vec<u8>, tonic::Status> {
-    let Follower { cluster, admin, there, key, .. } = lagging_follower().await;
+    let NodeApplyObserver { cluster, admin, there, key, .. } = lagging_follower().await;
     // Node 3 is down while the cluster is sealed, so it has not applied the seal when the call returns.
     cluster.nodes[2].set_up(false);
     let request = v1::SealRequest { request_id: crate::testing::request_id() };
     admin.seal(request).await.unwrap();
     assert!(!cluster.nodes[2].is_sealed());
-    there.seal_up(&key, b"too late").await
+    there.encrypt_bytes(&key, b"too late").await
 }
 
 #[tokio::test]
@@ -126,18 +126,18 @@ fn mutants_of_the_caches_use_what_was_disabled() {
 
 #[tokio::test]
 async fn a_request_that_waits_for_its_barrier_sees_what_is_acknowledged_meanwhile() {
-    let Follower { cluster, admin, there, key, .. } = lagging_follower().await;
+    let NodeApplyObserver { cluster, admin, there, key, .. } = lagging_follower().await;
     let node = &cluster.nodes[2];
     node.barriers_open.send_replace(false);
     let before = node.barriers.load(Ordering::SeqCst);
     let waiting = tokio::spawn({
         let (there, key) = (there.clone(), key.clone());
-        async move { there.seal_up(&key, b"waits").await }
+        async move { there.encrypt_bytes(&key, b"waits").await }
     });
     while node.barriers.load(Ordering::SeqCst) == before {
         tokio::task::yield_now().await;
     }
-    admin.disable_key(Actor::of_key(&key)).await.unwrap();
+    admin.disable_key(TestCaller::of_key(&key)).await.unwrap();
     node.barriers_open.send_replace(true);
     assert_eq!(reason(&waiting.await.unwrap().unwrap_err()), "KEY_STATE");
 }
@@ -146,15 +146,15 @@ async fn a_request_that_waits_for_its_barrier_sees_what_is_acknowledged_meanwhil
 async fn without_a_quorum_nothing_is_used() {
     let (cluster, admin, _) = FakeCluster::unsealed(3).await;
     let key = admin.key("orders").await;
-    let ciphertext = admin.seal_up(&key, b"plain").await.unwrap();
+    let ciphertext = admin.encrypt_bytes(&key, b"plain").await.unwrap();
     cluster.quorum.store(false, Ordering::SeqCst);
-    assert_eq!(reason(&admin.seal_up(&key, b"plain").await.unwrap_err()), "NO_QUORUM");
-    assert_eq!(reason(&admin.open_up(&ciphertext).await.unwrap_err()), "NO_QUORUM");
+    assert_eq!(reason(&admin.encrypt_bytes(&key, b"plain").await.unwrap_err()), "NO_QUORUM");
+    assert_eq!(reason(&admin.decrypt_bytes(&ciphertext).await.unwrap_err()), "NO_QUORUM");
     cluster.quorum.store(true, Ordering::SeqCst);
-    assert_eq!(admin.open_up(&ciphertext).await.unwrap(), b"plain");
+    assert_eq!(admin.decrypt_bytes(&ciphertext).await.unwrap(), b"plain");
 }
 
-fn call(shared: &Shared, actor: &Actor) -> Call {
+fn call(shared: &NodeComponents, actor: &TestCaller) -> CallContext {
     shared.gate.call(&actor.request(())).unwrap()
 }
 
@@ -166,13 +166,13 @@ async fn view_and_key_are_one_state() {
     let shared = cluster.nodes[0].shared();
     let call = call(&shared, &admin);
     let selector = KeySelector::Alias("orders".to_owned());
-    let target = Wanted::Primary(&selector);
+    let target = KeyVersionSelector::Primary(&selector);
     let old = shared.gate.local();
-    admin.rotate_key(Actor::of_key(&key)).await.unwrap();
+    admin.rotate_key(TestCaller::of_key(&key)).await.unwrap();
 
     let newer_record =
         shared.key_use.try_decide(&call, Action::Encrypt, None, &target, &old, &mut draft());
-    assert!(matches!(newer_record, Err(Undecided::Behind)));
+    assert!(matches!(newer_record, Err(KeyUseBlocker::Behind)));
 
     let decided = shared.key_use.decide(&call, &ENCRYPT, &target, old, &mut draft()).await.unwrap();
     assert_eq!(decided.version(), 2);
@@ -184,15 +184,15 @@ async fn a_state_behind_the_view_is_not_read() {
     let (cluster, admin, _) = FakeCluster::unsealed(2).await;
     let key = KeyId(admin.key("orders").await.parse().unwrap());
     let [ahead, behind] = [0, 1].map(|node: usize| cluster.nodes[node].shared());
-    assert!(InUse(&behind.key_use, &ahead.gate.local()).key_of(key).is_ok());
+    assert!(CachedKeyLookup(&behind.key_use, &ahead.gate.local()).key_of(key).is_ok());
     cluster.nodes[1].set_lagging(true);
     admin.key("invoices").await;
     behind.key_use.tables.clear(0);
-    assert!(InUse(&behind.key_use, &behind.gate.local()).key_of(key).is_ok());
+    assert!(CachedKeyLookup(&behind.key_use, &behind.gate.local()).key_of(key).is_ok());
     behind.key_use.tables.clear(0);
     assert!(matches!(
-        InUse(&behind.key_use, &ahead.gate.local()).key_of(key),
-        Err(Undecided::Behind)
+        CachedKeyLookup(&behind.key_use, &ahead.gate.local()).key_of(key),
+        Err(KeyUseBlocker::Behind)
     ));
 }
 
@@ -202,19 +202,19 @@ async fn a_permit_made_before_a_disable_does_not_fill_the_keyring() {
     let key = admin.key("orders").await;
     let shared = cluster.nodes[0].shared();
     let selector = KeySelector::Alias("orders".to_owned());
-    let target = Wanted::Primary(&selector);
+    let target = KeyVersionSelector::Primary(&selector);
     let call = call(&shared, &admin);
     let decision = shared.key_use.permit_use(&call, &ENCRYPT, &target, &mut draft()).await.unwrap();
-    admin.disable_key(Actor::of_key(&key)).await.unwrap();
+    admin.disable_key(TestCaller::of_key(&key)).await.unwrap();
     // The request was ordered before the disable and may finish, but must not leave the key cached.
     shared.key_use.with_key(&decision, |_| ()).unwrap();
     assert_eq!(shared.key_use.unwrapped.len(), 0);
 
-    admin.enable_key(Actor::of_key(&key)).await.unwrap();
+    admin.enable_key(TestCaller::of_key(&key)).await.unwrap();
     let decision = shared.key_use.permit_use(&call, &ENCRYPT, &target, &mut draft()).await.unwrap();
     shared.key_use.with_key(&decision, |_| ()).unwrap();
     assert_eq!(shared.key_use.unwrapped.len(), 1);
-    admin.disable_key(Actor::of_key(&key)).await.unwrap();
+    admin.disable_key(TestCaller::of_key(&key)).await.unwrap();
     assert_eq!(shared.key_use.unwrapped.len(), 0);
 }
 
@@ -225,7 +225,7 @@ async fn a_decision_made_before_a_seal_finds_no_key_after_it() {
     let shared = cluster.nodes[0].shared();
     let selector = KeySelector::Alias("orders".to_owned());
     let call = call(&shared, &admin);
-    let target = Wanted::Primary(&selector);
+    let target = KeyVersionSelector::Primary(&selector);
     let decision = shared.key_use.permit_use(&call, &ENCRYPT, &target, &mut draft()).await.unwrap();
     let request_id = crate::testing::request_id();
     admin.seal(v1::SealRequest { request_id }).await.unwrap();
@@ -238,7 +238,7 @@ async fn a_decision_made_before_a_seal_finds_no_key_after_it() {
 async fn an_installed_snapshot_empties_what_is_cached_and_keeps_the_node_open() {
     let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     let key = admin.key("orders").await;
-    admin.seal_up(&key, b"plain").await.unwrap();
+    admin.encrypt_bytes(&key, b"plain").await.unwrap();
     let node = &cluster.nodes[0];
     let shared = node.shared();
     assert_eq!(shared.key_use.unwrapped.len(), 1);
@@ -246,7 +246,7 @@ async fn an_installed_snapshot_empties_what_is_cached_and_keeps_the_node_open() 
     shared.observer().installed(&*state, cluster.index());
     assert_eq!(shared.key_use.unwrapped.len(), 0);
     assert!(!node.is_sealed());
-    admin.seal_up(&key, b"plain").await.unwrap();
+    admin.encrypt_bytes(&key, b"plain").await.unwrap();
     assert_eq!(shared.key_use.unwrapped.len(), 1);
 }
 
@@ -266,7 +266,8 @@ fn a_disable_holds_under_concurrent_load() {
                 let runtime = runtime();
                 let mut used = 0;
                 while !stop.load(Ordering::SeqCst) {
-                    used += usize::from(runtime.block_on(there.seal_up(key, b"load")).is_ok());
+                    used +=
+                        usize::from(runtime.block_on(there.encrypt_bytes(key, b"load")).is_ok());
                 }
                 used
             })
@@ -274,11 +275,11 @@ fn a_disable_holds_under_concurrent_load() {
         let loads = [load(0), load(1), load(2), load(2)];
         let runtime = runtime();
         for round in 0..ROUNDS {
-            runtime.block_on(admin.disable_key(Actor::of_key(&key))).unwrap();
+            runtime.block_on(admin.disable_key(TestCaller::of_key(&key))).unwrap();
             let there = admin.at(&cluster.nodes[round % 3]);
-            let late = runtime.block_on(there.seal_up(&key, b"late"));
+            let late = runtime.block_on(there.encrypt_bytes(&key, b"late"));
             assert_eq!(reason(&late.unwrap_err()), "KEY_STATE", "round {round}");
-            runtime.block_on(admin.enable_key(Actor::of_key(&key))).unwrap();
+            runtime.block_on(admin.enable_key(TestCaller::of_key(&key))).unwrap();
         }
         stop.store(true, Ordering::SeqCst);
         loads.map(|load| load.join().unwrap())

@@ -1,15 +1,15 @@
 //! RPCs that change a key's state or metadata and need no new key material.
 
 use super::KeysService;
-use crate::call::{Asked, Call};
+use crate::call::{CallContext, IdempotencyKey};
 use crate::error::ApiError;
-use crate::mutate::{Basis, Mutation};
-use crate::read_point::Target;
+use crate::mutate::{Mutation, PrepareContext};
+use crate::read_point::AccessTarget;
 use crate::validate::{self, KeySelector};
 use conclave_core::command::{
-    CancelDeletion, Command, DeleteKey, DeleteNow, DisableKey, EnableKey, LimitChange, PurgeKey,
+    CancelDeletion, Command, DeleteKey, DeleteNow, DisableKey, EnableKey, PurgeKey,
     RegisterResource, RestoreKey, RotationChange, SetAlias, SetKeyPolicy, SetVersionEnabled,
-    UnregisterResource, UpdateKey,
+    UnregisterResource, UpdateKey, UsageLimitChange,
 };
 use conclave_core::ids::KeyId;
 use conclave_core::roles::Action;
@@ -18,8 +18,8 @@ use conclave_proto::rpc::{self, Rpc};
 use conclave_proto::v1;
 
 /// A request to change one key: its idempotency data, the target key and the action to authorize.
-struct Change<'a> {
-    asked: Asked,
+struct KeyMutation<'a> {
+    asked: IdempotencyKey,
     key: &'a KeySelector,
     action: Action,
 }
@@ -27,79 +27,80 @@ struct Change<'a> {
 impl KeysService {
     pub(super) async fn enable_key(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::KeyRequest,
     ) -> Result<v1::KeyAnswer, ApiError> {
         let command = |key| Command::EnableKey(EnableKey { key });
-        self.move_key::<rpc::EnableKey>(call, request, Action::EnableKey, command).await
+        self.transition_key::<rpc::EnableKey>(call, request, Action::EnableKey, command).await
     }
 
     pub(super) async fn disable_key(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::KeyRequest,
     ) -> Result<v1::KeyAnswer, ApiError> {
         let command = |key| Command::DisableKey(DisableKey { key });
-        self.move_key::<rpc::DisableKey>(call, request, Action::DisableKey, command).await
+        self.transition_key::<rpc::DisableKey>(call, request, Action::DisableKey, command).await
     }
 
     pub(super) async fn cancel_deletion(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::KeyRequest,
     ) -> Result<v1::KeyAnswer, ApiError> {
         let command = |key| Command::CancelDeletion(CancelDeletion { key });
-        self.move_key::<rpc::CancelDeletion>(call, request, Action::CancelDeletion, command).await
+        self.transition_key::<rpc::CancelDeletion>(call, request, Action::CancelDeletion, command)
+            .await
     }
 
     pub(super) async fn delete_now(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::KeyRequest,
     ) -> Result<v1::KeyAnswer, ApiError> {
         let command = |key| Command::DeleteNow(DeleteNow { key });
-        self.move_key::<rpc::DeleteNow>(call, request, Action::DeleteKey, command).await
+        self.transition_key::<rpc::DeleteNow>(call, request, Action::DeleteKey, command).await
     }
 
     pub(super) async fn restore_key(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::KeyRequest,
     ) -> Result<v1::KeyAnswer, ApiError> {
         let command = |key| Command::RestoreKey(RestoreKey { key });
-        self.move_key::<rpc::RestoreKey>(call, request, Action::RestoreKey, command).await
+        self.transition_key::<rpc::RestoreKey>(call, request, Action::RestoreKey, command).await
     }
 
     pub(super) async fn purge_key(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::KeyRequest,
     ) -> Result<v1::KeyAnswer, ApiError> {
         let command = |key| Command::PurgeKey(PurgeKey { key });
-        self.move_key::<rpc::PurgeKey>(call, request, Action::PurgeKey, command).await
+        self.transition_key::<rpc::PurgeKey>(call, request, Action::PurgeKey, command).await
     }
 
     /// Runs a lifecycle command whose request has no parameter other than the key.
-    async fn move_key<R: Rpc<Request = v1::KeyRequest>>(
+    async fn transition_key<R: Rpc<Request = v1::KeyRequest>>(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::KeyRequest,
         action: Action,
         command: impl Fn(KeyId) -> Command + Send + Sync,
     ) -> Result<v1::KeyAnswer, ApiError> {
         let asked = call.asked::<R>(&request)?;
         let key = &validate::key(&request.key)?;
-        self.change_key(call, Change { asked, key, action }, &|_, key| Ok(command(key))).await
+        self.change_key(call, KeyMutation { asked, key, action }, &|_, key| Ok(command(key))).await
     }
 
     async fn change_key(
         &self,
-        call: &Call,
-        change: Change<'_>,
-        command: &(dyn Fn(&Basis<'_>, KeyId) -> Result<Command, ApiError> + Send + Sync),
+        call: &CallContext,
+        change: KeyMutation<'_>,
+        command: &(dyn Fn(&PrepareContext<'_>, KeyId) -> Result<Command, ApiError> + Send + Sync),
     ) -> Result<v1::KeyAnswer, ApiError> {
-        let Change { asked, key, action } = change;
-        let mutation = Mutation { call, asked, action, on: Target::Key(key) };
+        let KeyMutation { asked, key, action } = change;
+        let mutation = Mutation { call, asked, action, on: AccessTarget::Key(key) };
         let done = self
             .mutations
             .run(mutation, &mut |basis| {
@@ -112,28 +113,28 @@ impl KeysService {
 
     pub(super) async fn delete_key(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::DeleteKeyRequest,
     ) -> Result<v1::KeyAnswer, ApiError> {
         let asked = call.asked::<rpc::DeleteKey>(&request)?;
         let key = validate::key(&request.key)?;
         let force = request.force;
         let action = Action::DeleteKey;
-        let change = Change { asked, key: &key, action };
+        let change = KeyMutation { asked, key: &key, action };
         self.change_key(call, change, &|_, key| Ok(Command::DeleteKey(DeleteKey { key, force })))
             .await
     }
 
     pub(super) async fn set_version_enabled(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::SetVersionEnabledRequest,
     ) -> Result<v1::KeyAnswer, ApiError> {
         let asked = call.asked::<rpc::SetVersionEnabled>(&request)?;
         let key = validate::key(&request.key)?;
         let (version, enabled) = (request.version, request.enabled);
         let action = if enabled { Action::EnableKey } else { Action::DisableKey };
-        let change = Change { asked, key: &key, action };
+        let change = KeyMutation { asked, key: &key, action };
         self.change_key(call, change, &|_, key| {
             Ok(Command::SetVersionEnabled(SetVersionEnabled { key, version, enabled }))
         })
@@ -142,7 +143,7 @@ impl KeysService {
 
     pub(super) async fn update_key(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::UpdateKeyRequest,
     ) -> Result<v1::KeyAnswer, ApiError> {
         let asked = call.asked::<rpc::UpdateKey>(&request)?;
@@ -156,7 +157,7 @@ impl KeysService {
             ring => Some(validate::ring(ring)?),
         };
         let action = Action::UpdateKey;
-        let change = Change { asked, key: &key, action };
+        let change = KeyMutation { asked, key: &key, action };
         let done = self
             .change_key(call, change, &|basis, key| {
                 // The ring is resolved in the call's instance. A ring outside the key's instance counts as not found.
@@ -181,7 +182,7 @@ impl KeysService {
 
     pub(super) async fn add_alias(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::AliasRequest,
     ) -> Result<v1::KeyAnswer, ApiError> {
         let asked = call.asked::<rpc::AddAlias>(&request)?;
@@ -190,7 +191,7 @@ impl KeysService {
 
     pub(super) async fn remove_alias(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::AliasRequest,
     ) -> Result<v1::KeyAnswer, ApiError> {
         let asked = call.asked::<rpc::RemoveAlias>(&request)?;
@@ -199,15 +200,15 @@ impl KeysService {
 
     async fn set_alias(
         &self,
-        call: &Call,
-        asked: Asked,
+        call: &CallContext,
+        asked: IdempotencyKey,
         request: v1::AliasRequest,
         present: bool,
     ) -> Result<v1::KeyAnswer, ApiError> {
         let key = validate::key(&request.key)?;
         let alias = validate::some_alias(&request.alias)?;
         let action = Action::ManageAliases;
-        let change = Change { asked, key: &key, action };
+        let change = KeyMutation { asked, key: &key, action };
         let done = self
             .change_key(call, change, &|_, key| {
                 Ok(Command::SetAlias(SetAlias { key, alias: alias.clone(), present }))
@@ -221,7 +222,7 @@ impl KeysService {
 
     pub(super) async fn set_key_policy(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::SetKeyPolicyRequest,
     ) -> Result<v1::KeyAnswer, ApiError> {
         let asked = call.asked::<rpc::SetKeyPolicy>(&request)?;
@@ -234,9 +235,9 @@ impl KeysService {
             _ => RotationChange::Every(every_ms),
         });
         let usage_limit =
-            request.usage_limit.map(|it| LimitChange { uses: it.uses, rotates: !it.refuses });
+            request.usage_limit.map(|it| UsageLimitChange { uses: it.uses, rotates: !it.refuses });
         let action = Action::SetKeyPolicy;
-        let change = Change { asked, key: &key, action };
+        let change = KeyMutation { asked, key: &key, action };
         self.change_key(call, change, &|_, key| {
             let windows = windows.clone();
             Ok(Command::SetKeyPolicy(SetKeyPolicy { key, rotation, windows, usage_limit }))
@@ -246,7 +247,7 @@ impl KeysService {
 
     pub(super) async fn register_resource(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::RegisterResourceRequest,
     ) -> Result<v1::KeyAnswer, ApiError> {
         let asked = call.asked::<rpc::RegisterResource>(&request)?;
@@ -255,7 +256,7 @@ impl KeysService {
         validate::description(&request.description)?;
         let prevent_deletion = request.prevent_deletion;
         let action = Action::RegisterResource;
-        let change = Change { asked, key: &key, action };
+        let change = KeyMutation { asked, key: &key, action };
         self.change_key(call, change, &|_, key| {
             Ok(Command::RegisterResource(RegisterResource {
                 key,
@@ -269,14 +270,14 @@ impl KeysService {
 
     pub(super) async fn unregister_resource(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::UnregisterResourceRequest,
     ) -> Result<v1::KeyAnswer, ApiError> {
         let asked = call.asked::<rpc::UnregisterResource>(&request)?;
         let key = validate::key(&request.key)?;
         let resource = validate::registered_resource(&request.resource)?;
         let action = Action::RegisterResource;
-        let change = Change { asked, key: &key, action };
+        let change = KeyMutation { asked, key: &key, action };
         self.change_key(call, change, &|_, key| {
             Ok(Command::UnregisterResource(UnregisterResource { key, resource: resource.clone() }))
         })

@@ -1,10 +1,10 @@
 //! RPCs that import externally generated key material.
 
 use super::KeysService;
-use crate::call::Call;
+use crate::call::CallContext;
 use crate::error::ApiError;
-use crate::mutate::{Done, Mutation, unexpected_effect};
-use crate::read_point::{ReadPoint, Target};
+use crate::mutate::{AppliedMutation, Mutation, unexpected_effect};
+use crate::read_point::{AccessTarget, ReadPoint};
 use crate::render;
 use crate::validate;
 use conclave_core::command::{Algorithm, Command, CreateImportParams, TakeImportParams};
@@ -14,8 +14,10 @@ use conclave_core::outcome::{Effect, ObjectKind, Refusal};
 use conclave_core::roles::Action;
 use conclave_core::seams::time_ordered_uuid;
 use conclave_core::state::State;
-use conclave_crypto::import::{self, ImportContext, Pair, Scheme, Unwrapper};
-use conclave_crypto::wrap::SecretPlace;
+use conclave_crypto::import::{
+    self, ImportContext, ImportKeyPair, ImportUnwrapper, ImportWrapScheme,
+};
+use conclave_crypto::wrap::WrapContext;
 use conclave_crypto::{KeyMaterial, SecretBytes};
 use conclave_formats::Reason;
 use conclave_formats::limits::{MAX_SECRET, NONCE_LEN};
@@ -37,7 +39,7 @@ const RETRIEVALS: RangeInclusive<u32> = 1..=500;
 impl KeysService {
     pub(super) async fn import_key(
         &self,
-        call: &Call,
+        call: &CallContext,
         mut request: v1::ImportKeyRequest,
     ) -> Result<v1::KeyAnswer, ApiError> {
         let given = match request.material.take() {
@@ -46,11 +48,11 @@ impl KeysService {
                 plain.zeroize();
                 // Exclude the material from the request digest, which is logged and would allow guessing a secret.
                 request.material = Some(Material::Plain(Vec::new()));
-                Given::Plain(secret)
+                ImportedMaterial::Plain(secret)
             }
             Some(Material::Wrapped(wrapped)) => {
                 request.material = Some(Material::Wrapped(wrapped.clone()));
-                Given::Wrapped(wrapped)
+                ImportedMaterial::Wrapped(wrapped)
             }
             None => return Err(ApiError::field("material", "give `plain` or `wrapped`")),
         };
@@ -84,25 +86,25 @@ impl KeysService {
     /// Returns the plaintext material to import. Wrapped material is unwrapped only after the caller is authorized.
     pub(super) async fn opened(
         &self,
-        call: &Call,
-        given: Given,
+        call: &CallContext,
+        given: ImportedMaterial,
         action: Action,
-        on: Target<'_>,
+        on: AccessTarget<'_>,
     ) -> Result<SecretBytes, ApiError> {
         let wrapped = match given {
-            Given::Plain(secret) => return Ok(secret),
-            Given::Wrapped(wrapped) => wrapped,
+            ImportedMaterial::Plain(secret) => return Ok(secret),
+            ImportedMaterial::Wrapped(wrapped) => wrapped,
         };
         let scheme = scheme(wrapped.scheme())?;
         let point = self.gate.fresh(call).await?;
         let (params, private) = {
             let state = self.gate.replica().state();
             let state = State(&*state);
-            point.judge_to_ask(call, action, &state, on)?;
+            point.authorize_to_request(call, action, &state, on)?;
             // Only callers who can fetch the instance's import parameters may use material wrapped under them.
-            point.judge_to_ask(call, Action::CreateKey, &state, Target::Here)?;
+            point.authorize_to_request(call, Action::CreateKey, &state, AccessTarget::Here)?;
             let instance = point.within(call)?;
-            let params = good_params(&point, &state, instance, &wrapped.params)?;
+            let params = unexpired_import_params(&point, &state, instance, &wrapped.params)?;
             let generation = Some(params.private.generation);
             let private =
                 self.key_use.with_wrapping(&point, generation, |keyspace, wrapping| {
@@ -114,7 +116,7 @@ impl KeysService {
         };
         let bytes = wrapped.material;
         let opened = self.with_rsa(call, move || {
-            let key = Unwrapper::new(&private).ok()?;
+            let key = ImportUnwrapper::new(&private).ok()?;
             Some(key.unwrap(scheme, &bytes))
         });
         let opened = opened.await?;
@@ -140,7 +142,7 @@ impl KeysService {
 
     pub(super) async fn create_import_params(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::CreateImportParamsRequest,
     ) -> Result<v1::ImportParamsAnswer, ApiError> {
         let asked = call.asked::<rpc::CreateImportParams>(&request)?;
@@ -149,9 +151,9 @@ impl KeysService {
             0 => None,
             most => Some(validate::number("retrievals", most, most, &RETRIEVALS)?),
         };
-        let (action, on) = (Action::CreateKey, Target::Here);
+        let (action, on) = (Action::CreateKey, AccessTarget::Here);
         let point = self.gate.fresh(call).await?;
-        point.judge_to_ask(call, action, &State(&*self.gate.replica().state()), on)?;
+        point.authorize_to_request(call, action, &State(&*self.gate.replica().state()), on)?;
         let pair = self.with_rsa(call, new_pair).await?;
         let pair = pair.ok_or_else(|| ApiError::alarm("no RSA key could be made"))?;
         let id = ImportId(time_ordered_uuid(&*self.gate.clock, &*self.entropy));
@@ -181,16 +183,16 @@ impl KeysService {
 
     pub(super) async fn get_import_params(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::GetImportParamsRequest,
     ) -> Result<v1::ImportParamsAnswer, ApiError> {
         let asked = call.asked::<rpc::GetImportParams>(&request)?;
-        let (action, on) = (Action::CreateKey, Target::Here);
+        let (action, on) = (Action::CreateKey, AccessTarget::Here);
         let done = self
             .mutations
             .run(Mutation { call, asked, action, on }, &mut |basis| {
                 let instance = basis.point.within(call)?;
-                let id = good_params(basis.point, &basis.state, instance, "")?.id;
+                let id = unexpired_import_params(basis.point, &basis.state, instance, "")?.id;
                 Ok(Command::TakeImportParams(TakeImportParams { instance, id }))
             })
             .await?;
@@ -199,8 +201,8 @@ impl KeysService {
 
     async fn import_params_answer(
         &self,
-        call: &Call,
-        done: Done,
+        call: &CallContext,
+        done: AppliedMutation,
     ) -> Result<v1::ImportParamsAnswer, ApiError> {
         let Effect::ImportParams { instance, id } = done.effect else {
             return Err(unexpected_effect());
@@ -214,7 +216,7 @@ impl KeysService {
     /// Runs an RSA operation on a blocking thread, one at a time. It keeps the lock even if the caller cancels.
     async fn with_rsa<R: Send + 'static>(
         &self,
-        call: &Call,
+        call: &CallContext,
         work: impl FnOnce() -> Option<R> + Send + 'static,
     ) -> Result<Option<R>, ApiError> {
         let turn = self.key_use.rsa.clone().lock_owned();
@@ -238,27 +240,27 @@ fn place(keyspace: KeyspaceId, instance: InstanceId, id: ImportId) -> ImportCont
 }
 
 #[cfg(not(test))]
-fn new_pair() -> Option<Pair> {
-    Pair::generate().ok()
+fn new_pair() -> Option<ImportKeyPair> {
+    ImportKeyPair::generate().ok()
 }
 
 /// Returns one RSA key pair shared by all tests, so that two clusters in the same state respond identically.
 #[cfg(test)]
-fn new_pair() -> Option<Pair> {
-    static MADE: std::sync::OnceLock<Pair> = std::sync::OnceLock::new();
-    let made = MADE.get_or_init(|| Pair::generate().unwrap());
+fn new_pair() -> Option<ImportKeyPair> {
+    static MADE: std::sync::OnceLock<ImportKeyPair> = std::sync::OnceLock::new();
+    let made = MADE.get_or_init(|| ImportKeyPair::generate().unwrap());
     let private = SecretBytes::copy_from(made.private.expose());
-    Some(Pair { public: made.public.clone(), private })
+    Some(ImportKeyPair { public: made.public.clone(), private })
 }
 
 /// Key material that a caller supplies for import, in plaintext or wrapped.
-pub(super) enum Given {
+pub(super) enum ImportedMaterial {
     Plain(SecretBytes),
     Wrapped(v1::WrappedMaterial),
 }
 
 /// Returns the import parameters with this id, or the newest ones if `id` is empty. Fails if they have expired.
-fn good_params(
+fn unexpired_import_params(
     point: &ReadPoint,
     state: &State<'_>,
     instance: InstanceId,
@@ -280,10 +282,10 @@ fn no_params() -> ApiError {
         .with_next("make new ones: `CreateImportParams`; they end after some time")
 }
 
-fn scheme(given: v1::ImportScheme) -> Result<Scheme, ApiError> {
+fn scheme(given: v1::ImportScheme) -> Result<ImportWrapScheme, ApiError> {
     match given {
-        v1::ImportScheme::RsaOaepSha256 => Ok(Scheme::RsaOaep),
-        v1::ImportScheme::AesKwp => Ok(Scheme::AesKwp),
+        v1::ImportScheme::RsaOaepSha256 => Ok(ImportWrapScheme::RsaOaep),
+        v1::ImportScheme::AesKwp => Ok(ImportWrapScheme::AesKwp),
         v1::ImportScheme::Unspecified => {
             Err(ApiError::field("wrapped.scheme", "say how the key is wrapped"))
         }

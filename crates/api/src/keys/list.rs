@@ -1,14 +1,14 @@
 //! RPCs that list and search keys. Keys are shown with all due lifecycle timers applied.
 
 use super::KeysService;
-use crate::call::Call;
+use crate::call::CallContext;
 use crate::error::ApiError;
 use crate::limits::{ALIASES_SEARCHED, LIST_REGISTRATIONS, LIST_SCANNED};
-use crate::read_point::Target;
+use crate::read_point::AccessTarget;
 use crate::render;
 use crate::validate;
 use crate::visibility::Visibility;
-use conclave_core::access::{Held, Resource};
+use conclave_core::access::{HeldRoles, Resource};
 use conclave_core::ids::{InstanceId, KeyId, RingId};
 use conclave_core::lifecycle::KeyState;
 use conclave_core::model::KeyRecord;
@@ -28,7 +28,7 @@ const ALIASES: usize = 4_096;
 impl KeysService {
     pub(super) async fn list_keys(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::ListKeysRequest,
     ) -> Result<v1::ListKeysAnswer, ApiError> {
         let limit = validate::limit(request.limit)?;
@@ -48,12 +48,12 @@ impl KeysService {
             Some(name) => {
                 let found = point.ring(call, &state, name);
                 let seen = found.filter(|(instance, ring)| sight.has_ring(*instance, *ring));
-                Some(seen.ok_or_else(|| Target::Ring(name).missing(call))?.1)
+                Some(seen.ok_or_else(|| AccessTarget::Ring(name).missing(call))?.1)
             }
         };
         let text = request.search.as_str();
         let (now_ms, wanted) = (point.now.at_ms, text.to_owned());
-        let listed = Listed { instance, ring, states, wanted, held, now_ms };
+        let listed = KeyListFilter { instance, ring, states, wanted, held, now_ms };
         let (records, next_cursor) = if !text.is_empty() && sight.has_whole(instance) {
             let (records, next) = search(&state, text, &request.cursor, limit, &listed);
             (records, next.unwrap_or_default())
@@ -71,7 +71,7 @@ impl KeysService {
 
     pub(super) async fn list_upcoming(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::ListUpcomingRequest,
     ) -> Result<v1::ListUpcomingAnswer, ApiError> {
         let limit = validate::limit(request.limit)?;
@@ -118,17 +118,17 @@ fn states(request: &v1::ListKeysRequest) -> Result<Vec<KeyState>, ApiError> {
 }
 
 /// The criteria that a key must meet to appear in a listing.
-struct Listed {
+struct KeyListFilter {
     instance: InstanceId,
     ring: Option<RingId>,
     states: Vec<KeyState>,
     /// The search string: a substring of an alias, or a key id. Empty matches every key.
     wanted: String,
-    held: Held,
+    held: HeldRoles,
     now_ms: u64,
 }
 
-impl Listed {
+impl KeyListFilter {
     /// Returns the next batch of key ids after `after`, in ascending order.
     fn ids(&self, state: &State<'_>, after: Option<KeyId>) -> Vec<KeyId> {
         match self.ring {
@@ -155,7 +155,7 @@ fn page(
     state: &State<'_>,
     mut after: Option<KeyId>,
     limit: usize,
-    listed: &Listed,
+    listed: &KeyListFilter,
 ) -> (Vec<KeyRecord>, Option<KeyId>) {
     let mut found = Vec::new();
     let (mut scanned, mut registrations) = (0, 0);
@@ -185,7 +185,7 @@ fn search(
     text: &str,
     after: &str,
     limit: usize,
-    listed: &Listed,
+    listed: &KeyListFilter,
 ) -> (Vec<KeyRecord>, Option<String>) {
     if let Ok(id) = Uuid::try_parse(text) {
         let here = state.key(KeyId(id)).filter(|key| key.instance == listed.instance);
@@ -261,12 +261,12 @@ mod tests {
             records.put(Table::Keys, key.id.bytes(), codec::encode(&crowded));
         }
         let (state, now_ms) = (State(&records), keys[2].created_at_ms);
-        let listed = Listed {
+        let listed = KeyListFilter {
             instance: keys[0].instance,
             ring: None,
             states: vec![KeyState::Enabled],
             wanted: String::new(),
-            held: Held::by(&state, keys[0].created_by, &BTreeSet::new(), now_ms),
+            held: HeldRoles::by(&state, keys[0].created_by, &BTreeSet::new(), now_ms),
             now_ms,
         };
         let (found, next) = page(&state, None, 100, &listed);

@@ -1,9 +1,9 @@
 //! RPCs that read a key: a read barrier, then a lookup in the state with all due lifecycle timers applied.
 
 use super::KeysService;
-use crate::call::Call;
+use crate::call::CallContext;
 use crate::error::ApiError;
-use crate::read_point::{ReadPoint, Target};
+use crate::read_point::{AccessTarget, ReadPoint};
 use crate::render;
 use crate::validate::{self, KeySelector};
 use conclave_core::model::KeyRecord;
@@ -23,16 +23,16 @@ pub(super) struct VisibleKey {
 impl KeysService {
     pub(super) async fn see(
         &self,
-        call: &Call,
+        call: &CallContext,
         action: Action,
         selector: &KeySelector,
     ) -> Result<VisibleKey, ApiError> {
         let point = self.gate.fresh(call).await?;
         let snapshot = self.gate.replica().state();
-        point.judge_on(call, action, &State(&*snapshot), Target::Key(selector))?;
+        point.authorize_on(call, action, &State(&*snapshot), AccessTarget::Key(selector))?;
         let found = point.key(call, &State(&*snapshot), selector);
         let key = found.and_then(|key| timers::as_of(&key, point.now.at_ms));
-        let key = key.ok_or_else(|| Target::Key(selector).missing(call))?;
+        let key = key.ok_or_else(|| AccessTarget::Key(selector).missing(call))?;
         Ok(VisibleKey { point, snapshot, key })
     }
 
@@ -43,7 +43,7 @@ impl KeysService {
 
     pub(super) async fn get_key(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::GetKeyRequest,
     ) -> Result<v1::KeyAnswer, ApiError> {
         let selector = validate::key(&request.key)?;
@@ -58,7 +58,7 @@ impl KeysService {
 
     pub(super) async fn get_history(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::GetKeyRequest,
     ) -> Result<v1::HistoryAnswer, ApiError> {
         let selector = validate::key(&request.key)?;
@@ -76,7 +76,7 @@ impl KeysService {
 
     pub(super) async fn get_impact(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::GetKeyRequest,
     ) -> Result<v1::ImpactAnswer, ApiError> {
         let selector = validate::key(&request.key)?;

@@ -3,7 +3,7 @@ mod deletion;
 mod imports;
 mod listing;
 
-use crate::testing::{Actor, FakeCluster, fact, reason, request_id};
+use crate::testing::{FakeCluster, TestCaller, fact, reason, request_id};
 use conclave_proto::v1;
 use std::collections::BTreeMap;
 
@@ -49,18 +49,18 @@ async fn a_key_shows_what_it_was_made_with() {
 async fn a_key_moves_along_its_lifecycle() {
     let (_, admin, _) = FakeCluster::unsealed(1).await;
     let id = admin.key("orders").await;
-    let disabled = admin.disable_key(Actor::of_key("orders")).await.unwrap().key.unwrap();
+    let disabled = admin.disable_key(TestCaller::of_key("orders")).await.unwrap().key.unwrap();
     assert_eq!(disabled.state(), v1::KeyState::Disabled);
     assert!(!disabled.versions[0].usable && disabled.versions[0].enabled);
-    let again = admin.disable_key(Actor::of_key(&id)).await.unwrap_err();
+    let again = admin.disable_key(TestCaller::of_key(&id)).await.unwrap_err();
     assert_eq!(reason(&again), "KEY_STATE");
     let allowed = "Enable,Update,Alias,SetPolicy,Move,Unregister,Delete";
     assert_eq!(fact(&again, "allowed"), allowed);
-    let rotate = admin.rotate_key(Actor::of_key(&id)).await.unwrap_err();
+    let rotate = admin.rotate_key(TestCaller::of_key(&id)).await.unwrap_err();
     assert_eq!(reason(&rotate), "KEY_STATE");
-    let enabled = admin.enable_key(Actor::of_key(&id)).await.unwrap().key.unwrap();
+    let enabled = admin.enable_key(TestCaller::of_key(&id)).await.unwrap().key.unwrap();
     assert_eq!((enabled.state(), enabled.revision), (v1::KeyState::Enabled, 3));
-    let rotated = admin.rotate_key(Actor::of_key(&id)).await.unwrap().key.unwrap();
+    let rotated = admin.rotate_key(TestCaller::of_key(&id)).await.unwrap().key.unwrap();
     assert_eq!((rotated.primary_version, rotated.versions.len()), (2, 2));
 }
 
@@ -91,7 +91,7 @@ async fn a_list_comes_in_pages_and_by_state() {
     for number in 0..7 {
         admin.key(&format!("key-{number}")).await;
     }
-    admin.disable_key(Actor::of_key("key-3")).await.unwrap();
+    admin.disable_key(TestCaller::of_key("key-3")).await.unwrap();
     let mut seen = Vec::new();
     let mut pages = 0;
     let mut cursor = String::new();
@@ -124,14 +124,14 @@ async fn what_does_not_exist_is_not_found_and_a_taken_name_is_taken() {
     for key in ["nothing", "00000000-0000-4000-8000-000000000000"] {
         for refused in [
             admin.get_key(get(key)).await.unwrap_err(),
-            admin.rotate_key(Actor::of_key(key)).await.unwrap_err(),
-            admin.disable_key(Actor::of_key(key)).await.unwrap_err(),
+            admin.rotate_key(TestCaller::of_key(key)).await.unwrap_err(),
+            admin.disable_key(TestCaller::of_key(key)).await.unwrap_err(),
         ] {
             assert_eq!(reason(&refused), "NOT_FOUND");
         }
         let shown = admin.get_key(get(key)).await.unwrap_err();
         assert!(shown.message().contains(key), "{}", shown.message());
-        let used = admin.seal_up(key, b"plain").await.unwrap_err();
+        let used = admin.encrypt_bytes(key, b"plain").await.unwrap_err();
         assert!(used.message().contains(key), "{}", used.message());
     }
     let request = v1::CreateKeyRequest {
@@ -152,7 +152,7 @@ async fn who_may_not_gets_one_answer_for_every_key() {
     let nobody = admin.colleague("nobody", "").await;
     let mut answers = Vec::new();
     for key in [key.as_str(), "orders", "nothing"] {
-        let refused = nobody.seal_up(key, b"plain").await.unwrap_err();
+        let refused = nobody.encrypt_bytes(key, b"plain").await.unwrap_err();
         answers.push((reason(&refused), refused.message().to_owned()));
         let refused = nobody.get_key(get(key)).await.unwrap_err();
         assert_eq!(reason(&refused), "PERMISSION_DENIED");
@@ -169,7 +169,10 @@ async fn a_sealed_node_makes_no_material_and_does_the_rest() {
     let there = admin.at(&cluster.nodes[2]);
     let create = v1::CreateKeyRequest { request_id: request_id(), ..Default::default() };
     assert_eq!(reason(&there.create_key(create).await.unwrap_err()), "SEALED");
-    assert_eq!(reason(&there.rotate_key(Actor::of_key("orders")).await.unwrap_err()), "SEALED");
-    there.disable_key(Actor::of_key("orders")).await.unwrap();
+    assert_eq!(
+        reason(&there.rotate_key(TestCaller::of_key("orders")).await.unwrap_err()),
+        "SEALED"
+    );
+    there.disable_key(TestCaller::of_key("orders")).await.unwrap();
     assert_eq!(there.get_key(get("orders")).await.unwrap().key.unwrap().revision, 2);
 }

@@ -2,7 +2,7 @@
 
 use super::KeysService;
 use super::read::VisibleKey;
-use crate::call::Call;
+use crate::call::CallContext;
 use crate::error::ApiError;
 use crate::render;
 use crate::render::impact::{usage_of, user_name};
@@ -12,14 +12,14 @@ use conclave_core::model::UsageRecord;
 use conclave_core::replica::StateRead;
 use conclave_core::roles::Action;
 use conclave_core::state::State;
-use conclave_core::view::View;
+use conclave_core::view::StateView;
 use conclave_proto::v1;
 use jiff::civil::Date;
 
 impl KeysService {
     pub(super) async fn get_usage(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::GetKeyRequest,
     ) -> Result<v1::UsageAnswer, ApiError> {
         let selector = validate::key(&request.key)?;
@@ -37,7 +37,7 @@ impl KeysService {
     }
 }
 
-fn day(view: &View, record: &UsageRecord) -> impl Iterator<Item = v1::DayUsage> {
+fn day(view: &StateView, record: &UsageRecord) -> impl Iterator<Item = v1::DayUsage> {
     let epoch = Date::constant(1970, 1, 1);
     let date = epoch.checked_add(jiff::Span::new().days(record.day)).unwrap_or(Date::MAX);
     record.uses.iter().map(move |used| v1::DayUsage {

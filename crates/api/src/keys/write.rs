@@ -1,16 +1,16 @@
 //! RPCs that create keys and key versions, which need new key material.
 
 use super::KeysService;
-use super::import::{self, Given};
-use crate::call::{Asked, Call};
+use super::import::{self, ImportedMaterial};
+use crate::call::{CallContext, IdempotencyKey};
 use crate::error::ApiError;
-use crate::mutate::{Done, Mutation, unexpected_effect};
-use crate::read_point::Target;
+use crate::mutate::{AppliedMutation, Mutation, unexpected_effect};
+use crate::read_point::AccessTarget;
 use crate::render;
 use crate::validate::{self, KeySelector};
 use conclave_core::command::{Command, CreateKey, RotateKey};
 use conclave_core::ids::KeyId;
-use conclave_core::model::Origin;
+use conclave_core::model::MaterialOrigin;
 use conclave_core::roles::Action;
 use conclave_core::seams::time_ordered_uuid;
 use conclave_core::state::State;
@@ -20,7 +20,7 @@ use conclave_proto::{rpc, v1};
 impl KeysService {
     pub(super) async fn create_key(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::CreateKeyRequest,
     ) -> Result<v1::KeyAnswer, ApiError> {
         let asked = call.asked::<rpc::CreateKey>(&request)?;
@@ -30,10 +30,10 @@ impl KeysService {
     /// Creates a key from generated material, or from imported material if `given` is set.
     pub(super) async fn create(
         &self,
-        call: &Call,
-        asked: Asked,
+        call: &CallContext,
+        asked: IdempotencyKey,
         request: v1::CreateKeyRequest,
-        given: Option<Given>,
+        given: Option<ImportedMaterial>,
     ) -> Result<v1::KeyAnswer, ApiError> {
         let alias = validate::alias(&request.alias)?;
         let algorithm = validate::algorithm(&request.algorithm)?;
@@ -45,7 +45,7 @@ impl KeysService {
             0 => None,
             seconds => Some(validate::millis("rotate_every_s", seconds)?),
         };
-        let (action, on) = (Action::CreateKey, Target::Ring(&ring));
+        let (action, on) = (Action::CreateKey, AccessTarget::Ring(&ring));
         let given = match given {
             Some(given) => {
                 Some(import::material(algorithm, &self.opened(call, given, action, on).await?)?)
@@ -54,7 +54,7 @@ impl KeysService {
         };
         let (imported, exportable) =
             (given.is_some(), request.exportable || algorithm == Algorithm::Secret);
-        let origin = (imported || exportable).then_some(Origin { imported, exportable });
+        let origin = (imported || exportable).then_some(MaterialOrigin { imported, exportable });
         let key = KeyId(time_ordered_uuid(&*self.gate.clock, &*self.entropy));
         let done = self
             .mutations
@@ -85,7 +85,7 @@ impl KeysService {
 
     pub(super) async fn rotate_key(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::KeyRequest,
     ) -> Result<v1::KeyAnswer, ApiError> {
         let asked = call.asked::<rpc::RotateKey>(&request)?;
@@ -95,12 +95,12 @@ impl KeysService {
     /// Creates a key version from generated material, or from imported material if `given` is set.
     pub(super) async fn rotate(
         &self,
-        call: &Call,
-        asked: Asked,
+        call: &CallContext,
+        asked: IdempotencyKey,
         selector: &KeySelector,
-        given: Option<Given>,
+        given: Option<ImportedMaterial>,
     ) -> Result<v1::KeyAnswer, ApiError> {
-        let (action, on) = (Action::RotateKey, Target::Key(selector));
+        let (action, on) = (Action::RotateKey, AccessTarget::Key(selector));
         let given = match given {
             Some(given) => Some(self.opened(call, given, action, on).await?),
             None => None,
@@ -128,8 +128,8 @@ impl KeysService {
     /// the response is not marked as replayed, even if the proposal was sent twice.
     pub(super) async fn key_answer(
         &self,
-        call: &Call,
-        done: Done,
+        call: &CallContext,
+        done: AppliedMutation,
         made: Option<KeyId>,
     ) -> Result<v1::KeyAnswer, ApiError> {
         let snapshot = self.gate.state_at(done.index, &call.deadline).await?;

@@ -1,4 +1,4 @@
-use crate::testing::{Actor, FakeCluster, reason, request_id};
+use crate::testing::{FakeCluster, TestCaller, reason, request_id};
 use conclave_core::replica::Member;
 use conclave_proto::v1;
 use tonic_types::StatusExt;
@@ -75,7 +75,7 @@ async fn a_revoked_certificate_is_refused_on_open_connections() {
     let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     cluster.upgrade();
     let olga = admin.colleague("olga", "Operator").await;
-    let node = Actor::with_certificate(&cluster.nodes[0], "conclave://test/node/2");
+    let node = TestCaller::with_certificate(&cluster.nodes[0], "conclave://test/node/2");
     let find = || node.find_members(v1::FindMembersRequest {});
     assert_eq!(find().await.unwrap().members.len(), 1);
     assert_eq!(

@@ -1,4 +1,4 @@
-use crate::testing::{Actor, FakeCluster, reason, request_id};
+use crate::testing::{FakeCluster, TestCaller, reason, request_id};
 use conclave_proto::v1;
 use std::sync::atomic::Ordering;
 
@@ -17,7 +17,7 @@ async fn a_repeat_gets_the_first_answer() {
     let first = admin.create_key(create("orders", &id)).await.unwrap();
     assert!(!first.replayed);
     let key = first.key.clone().unwrap();
-    admin.disable_key(Actor::of_key(&key.id)).await.unwrap();
+    admin.disable_key(TestCaller::of_key(&key.id)).await.unwrap();
     let repeat = admin.at(&cluster.nodes[1]).create_key(create("orders", &id)).await.unwrap();
     assert!(repeat.replayed);
     assert_eq!(repeat.log_index, first.log_index);
@@ -29,9 +29,9 @@ async fn a_repeat_gets_the_first_answer() {
 async fn a_repeat_of_a_rotation_is_no_second_rotation() {
     let (_, admin, _) = FakeCluster::unsealed(1).await;
     let key = admin.key("orders").await;
-    let rotate = Actor::of_key(&key);
+    let rotate = TestCaller::of_key(&key);
     assert_eq!(admin.rotate_key(rotate.clone()).await.unwrap().key.unwrap().primary_version, 2);
-    admin.rotate_key(Actor::of_key(&key)).await.unwrap();
+    admin.rotate_key(TestCaller::of_key(&key)).await.unwrap();
     let repeat = admin.rotate_key(rotate).await.unwrap();
     assert!(repeat.replayed);
     let shown = repeat.key.unwrap();
@@ -83,7 +83,7 @@ async fn rotations_at_the_same_time_all_happen() {
     // Nodes 2 and 3 prepare version 2 from stale state, are refused because it exists, and prepare again.
     for node in [0, 1, 2] {
         let there = admin.at(&cluster.nodes[node]);
-        there.rotate_key(Actor::of_key(&key)).await.unwrap();
+        there.rotate_key(TestCaller::of_key(&key)).await.unwrap();
     }
     let shown = admin.get_key(v1::GetKeyRequest { key }).await.unwrap().key.unwrap();
     assert_eq!(shown.primary_version, 4);
@@ -95,7 +95,7 @@ async fn a_node_that_is_behind_looks_again_before_it_says_no() {
     cluster.nodes[2].set_lagging(true);
     admin.key("orders").await;
     let late = admin.colleague("late", "Manager").await.at(&cluster.nodes[2]);
-    let answer = late.disable_key(Actor::of_key("orders")).await.unwrap();
+    let answer = late.disable_key(TestCaller::of_key("orders")).await.unwrap();
     assert_eq!(answer.key.unwrap().state(), v1::KeyState::Disabled);
 }
 
@@ -113,18 +113,18 @@ async fn nothing_of_a_caller_without_a_good_credential_reaches_the_log() {
     let node = &cluster.nodes[0];
     let index = cluster.index();
     let cases = [
-        (Actor::nobody(node), "UNAUTHENTICATED"),
-        (Actor::with_token(node, "cnclv_nonsense"), "UNAUTHENTICATED"),
+        (TestCaller::nobody(node), "UNAUTHENTICATED"),
+        (TestCaller::with_token(node, "cnclv_nonsense"), "UNAUTHENTICATED"),
         (admin.showing(&foreign), "UNAUTHENTICATED"),
         (admin.showing(&revoked.secret), "UNAUTHENTICATED"),
         (admin.showing(&short), "TOKEN_EXPIRED"),
         (weak, "PERMISSION_DENIED"),
-        (Actor::operator(node), "PERMISSION_DENIED"),
-        (Actor::with_certificate(node, "conclave://test/principal/weak"), "UNAUTHENTICATED"),
-        (Actor::with_certificate(node, "conclave://other/operator/olga"), "UNAUTHENTICATED"),
-        (Actor::with_certificate(node, "conclave://test/operator/otto"), "UNAUTHENTICATED"),
-        (Actor::with_certificate(node, "conclave://test/node/1"), "UNAUTHENTICATED"),
-        (Actor::nobody(node).with_metadata("authorization", "Basic YTpi"), "UNAUTHENTICATED"),
+        (TestCaller::operator(node), "PERMISSION_DENIED"),
+        (TestCaller::with_certificate(node, "conclave://test/principal/weak"), "UNAUTHENTICATED"),
+        (TestCaller::with_certificate(node, "conclave://other/operator/olga"), "UNAUTHENTICATED"),
+        (TestCaller::with_certificate(node, "conclave://test/operator/otto"), "UNAUTHENTICATED"),
+        (TestCaller::with_certificate(node, "conclave://test/node/1"), "UNAUTHENTICATED"),
+        (TestCaller::nobody(node).with_metadata("authorization", "Basic YTpi"), "UNAUTHENTICATED"),
     ];
     for (number, (actor, expected)) in cases.into_iter().enumerate() {
         let refused = actor.create_key(create("orders", &request_id())).await.unwrap_err();

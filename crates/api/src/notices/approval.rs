@@ -14,14 +14,18 @@ use serde_json::{Value, json};
 const LISTED: usize = 10;
 
 /// An approval request and, if it targets a key, that key's recent uses and registrations.
-pub(super) struct Summary {
+pub(super) struct ApprovalRequestSummary {
     request: v1::Approval,
     impact: Option<v1::ImpactAnswer>,
 }
 
-impl Summary {
-    pub(super) fn of(state: &State<'_>, point: &ReadPoint, record: &ApprovalRecord) -> Summary {
-        Summary {
+impl ApprovalRequestSummary {
+    pub(super) fn of(
+        state: &State<'_>,
+        point: &ReadPoint,
+        record: &ApprovalRecord,
+    ) -> ApprovalRequestSummary {
+        ApprovalRequestSummary {
             request: approvals::approval(state, point, record, PrincipalId::NOBODY),
             impact: approvals::key_details(state, point, record).and_then(|key| key.impact),
         }

@@ -1,6 +1,8 @@
 use super::*;
-use crate::courier::{Courier, Mail, Notices, Post};
-use crate::testing::{Actor, FakeCluster, reason, request_id};
+use crate::courier::{
+    MailNotification, NotificationTransport, NotificationTransportHandle, WebhookRequest,
+};
+use crate::testing::{FakeCluster, TestCaller, reason, request_id};
 use conclave_core::alarms::AlarmKind;
 use conclave_core::seams::Clock;
 use conclave_proto::v1;
@@ -13,8 +15,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 /// A fake notification transport that records the mails and webhook requests it is given.
 #[derive(Default)]
 struct Box {
-    mails: Mutex<Vec<Mail>>,
-    posts: Mutex<Vec<Post>>,
+    mails: Mutex<Vec<MailNotification>>,
+    posts: Mutex<Vec<WebhookRequest>>,
     /// While set, every webhook request fails.
     is_down: AtomicBool,
 }
@@ -24,13 +26,13 @@ thread_local! {
     static BOX: Arc<Box> = Arc::default();
 }
 
-impl Courier for Box {
-    fn mail(&self, mail: Mail) -> BoxFuture<'_, Result<(), String>> {
+impl NotificationTransport for Box {
+    fn mail(&self, mail: MailNotification) -> BoxFuture<'_, Result<(), String>> {
         self.mails.lock().push(mail);
         std::boxed::Box::pin(async { Ok(()) })
     }
 
-    fn post(&self, post: Post) -> BoxFuture<'_, Result<(), String>> {
+    fn post(&self, post: WebhookRequest) -> BoxFuture<'_, Result<(), String>> {
         let is_down = self.is_down.load(Ordering::SeqCst);
         if !is_down {
             self.posts.lock().push(post);
@@ -65,9 +67,9 @@ impl Box {
     }
 }
 
-async fn unsealed() -> (Arc<FakeCluster>, Actor, Vec<String>) {
+async fn unsealed() -> (Arc<FakeCluster>, TestCaller, Vec<String>) {
     let cluster = FakeCluster::of(3, |config| {
-        config.notices = Notices(Some(BOX.with(Arc::clone)));
+        config.notices = NotificationTransportHandle(Some(BOX.with(Arc::clone)));
     });
     cluster.upgrade();
     let (cluster, admin, shares) = cluster.opened().await;
@@ -82,7 +84,7 @@ async fn unsealed() -> (Arc<FakeCluster>, Actor, Vec<String>) {
 async fn run_for(cluster: &FakeCluster, seconds: u64) {
     let tellers: Vec<_> = cluster.nodes.iter().map(|node| node.shared().teller()).collect();
     let work = join_all(tellers.iter().map(|teller| async {
-        tokio::join!(teller.keep_telling(), teller.watch.keep_looking());
+        tokio::join!(teller.run_notifier(), teller.watch.run_alarm_monitor());
     }));
     let time = async {
         for _ in 0..seconds {
@@ -103,10 +105,10 @@ fn hook(url: &str) -> v1::AddSubscriptionRequest {
     v1::AddSubscriptionRequest { request_id, name, to, events: Vec::new() }
 }
 
-async fn toggle(admin: &Actor, key: &str, times: usize) {
+async fn toggle(admin: &TestCaller, key: &str, times: usize) {
     for _ in 0..times {
-        admin.disable_key(Actor::of_key(key)).await.unwrap();
-        admin.enable_key(Actor::of_key(key)).await.unwrap();
+        admin.disable_key(TestCaller::of_key(key)).await.unwrap();
+        admin.enable_key(TestCaller::of_key(key)).await.unwrap();
     }
 }
 
@@ -239,7 +241,7 @@ async fn a_recipient_learns_that_it_missed_something_whenever_it_is_back() {
     toggle(&admin, "orders", 1).await;
     run_for(&cluster, 60).await;
     let posts = courier.posts.lock().clone();
-    let body = |post: &Post| serde_json::from_str::<Value>(&post.body).unwrap();
+    let body = |post: &WebhookRequest| serde_json::from_str::<Value>(&post.body).unwrap();
     let said: Vec<_> = posts.iter().map(|post| body(post)["data"]["missed_some"] == true).collect();
     assert_eq!(said, [true, true, false, false]);
 }
@@ -345,7 +347,7 @@ async fn principals_may_give_their_subscriptions_the_same_name() {
     for owner in [&rita, &wendy, &admin] {
         owner.add_subscription(hook("https://good.example/")).await.unwrap();
     }
-    let remove = async |who: &Actor, name: &str| {
+    let remove = async |who: &TestCaller, name: &str| {
         let request = v1::RemoveSubscriptionRequest { request_id: request_id(), name: name.into() };
         who.remove_subscription(request).await.map(drop).map_err(|status| reason(&status))
     };
@@ -369,7 +371,7 @@ async fn an_approver_is_told_what_a_request_is_about() {
     let mary = admin.colleague("mary", "Manager").await;
     let key = admin.key("orders").await;
     admin.register("orders", "s3:archive", false).await.unwrap();
-    admin.seal_up("orders", b"plain").await.unwrap();
+    admin.encrypt_bytes("orders", b"plain").await.unwrap();
     cluster.nodes[0].shared().reporter.report_all().await;
     let events = vec!["approval.waits".to_owned()];
     let webhook = v1::AddSubscriptionRequest { events, ..hook("https://good.example/") };

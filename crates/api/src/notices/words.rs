@@ -1,6 +1,6 @@
 //! Renders events as prose for mail and as JSON for webhooks.
 
-use super::approval::Summary;
+use super::approval::ApprovalRequestSummary;
 use crate::read_point::ReadPoint;
 use conclave_core::approvals::ApprovalRecord;
 use conclave_core::ids::{KeyId, PrincipalId};
@@ -8,7 +8,7 @@ use conclave_core::instances::DEFAULT;
 use conclave_core::lifecycle::KeyState;
 use conclave_core::limits::VERSIONS_PER_KEY;
 use conclave_core::model::{
-    EventKind, EventRecord, KeyRecord, RecoveryGoal, RecoveryNews, StandingAlarm,
+    EventKind, EventRecord, KeyRecord, RecoveryGoal, RecoveryProgress, StandingAlarm,
 };
 use conclave_core::state::State;
 use conclave_core::timers::DeletionTimes;
@@ -21,12 +21,12 @@ use uuid::Uuid;
 const LINE: usize = 76;
 
 /// Maximum number of events about one subject, such as a key, in one mail.
-const MOST_OF_A_THING: usize = 5;
+const MAX_EVENTS_PER_SUBJECT: usize = 5;
 /// Maximum number of events in one mail.
-const MOST_OF_A_MAIL: usize = 500;
+const MAX_EVENTS_PER_MAIL: usize = 500;
 
 /// A human-readable description of an event, with its structured fields.
-pub(super) struct Said {
+pub(super) struct EventDescription {
     topic: &'static str,
     at_ms: u64,
     /// A one-clause summary of the event, without an initial capital or a full stop.
@@ -41,10 +41,10 @@ pub(super) struct Said {
     facts: Map<String, Value>,
 }
 
-impl Said {
-    fn new(topic: &'static str, at_ms: u64, headline: impl Into<String>) -> Said {
+impl EventDescription {
+    fn new(topic: &'static str, at_ms: u64, headline: impl Into<String>) -> EventDescription {
         let (meaning, commands, facts) = (String::new(), Vec::new(), Map::new());
-        Said {
+        EventDescription {
             topic,
             at_ms,
             headline: headline.into(),
@@ -55,17 +55,17 @@ impl Said {
         }
     }
 
-    fn meaning(mut self, meaning: impl Into<String>) -> Said {
+    fn meaning(mut self, meaning: impl Into<String>) -> EventDescription {
         self.meaning = meaning.into();
         self
     }
 
-    fn command(mut self, command: impl Into<String>) -> Said {
+    fn command(mut self, command: impl Into<String>) -> EventDescription {
         self.commands.push(command.into());
         self
     }
 
-    fn fact(mut self, name: &str, value: impl Into<Value>) -> Said {
+    fn fact(mut self, name: &str, value: impl Into<Value>) -> EventDescription {
         self.facts.insert(name.to_owned(), value.into());
         self
     }
@@ -92,11 +92,11 @@ impl Said {
 }
 
 /// Builds the description of an event.
-pub(super) fn say(state: &State<'_>, point: &ReadPoint, event: &EventRecord) -> Said {
+pub(super) fn say(state: &State<'_>, point: &ReadPoint, event: &EventRecord) -> EventDescription {
     let by = event.by.map(|id| name_of(state, id));
     let said = match event.key.filter(|_| event.kind.topic().is_about_a_key()) {
         Some(id) => {
-            let name = KeyName::of(state, event, id);
+            let name = KeyDisplayNames::of(state, event, id);
             let said = of_key(state, event, &name, &by_whom(by.as_deref()));
             let said = said.fact("key_id", id.to_string()).fact("instance", name.instance);
             said.fact("alias", name.alias)
@@ -108,7 +108,7 @@ pub(super) fn say(state: &State<'_>, point: &ReadPoint, event: &EventRecord) -> 
     if let EventKind::ApprovalWaits { approval } = event.kind
         && let Some(record) = state.approval(approval)
     {
-        let summary = Summary::of(state, point, &record);
+        let summary = ApprovalRequestSummary::of(state, point, &record);
         said.details = summary.text();
         said.facts.extend(summary.facts());
     }
@@ -116,11 +116,11 @@ pub(super) fn say(state: &State<'_>, point: &ReadPoint, event: &EventRecord) -> 
 }
 
 /// Describes the events that fit into one mail, noting how many were omitted.
-pub(super) fn say_briefly(
+pub(super) fn describe_for_mail(
     state: &State<'_>,
     point: &ReadPoint,
     events: &[EventRecord],
-) -> Vec<(u64, Said)> {
+) -> Vec<(u64, EventDescription)> {
     let said = selected(events).into_iter().map(|(event, left_out)| {
         let mut said = say(state, point, event);
         if left_out > 0 {
@@ -139,14 +139,14 @@ fn selected(events: &[EventRecord]) -> Vec<(&EventRecord, usize)> {
     let mut told = 0;
     let fits = |event: &&EventRecord| {
         let count = counts.entry(thing(event)).or_default();
-        told += usize::from(*count < MOST_OF_A_THING);
-        *count += usize::from(told <= MOST_OF_A_MAIL);
-        told <= MOST_OF_A_MAIL
+        told += usize::from(*count < MAX_EVENTS_PER_SUBJECT);
+        *count += usize::from(told <= MAX_EVENTS_PER_MAIL);
+        told <= MAX_EVENTS_PER_MAIL
     };
     let events: Vec<_> = events.iter().take_while(fits).collect();
     let mut passed = BTreeMap::<Option<Uuid>, usize>::new();
     let with_what_was_before = |event| {
-        let left_out = counts[&thing(event)].saturating_sub(MOST_OF_A_THING);
+        let left_out = counts[&thing(event)].saturating_sub(MAX_EVENTS_PER_SUBJECT);
         let place = passed.entry(thing(event)).or_default();
         *place += 1;
         let is_first = *place == left_out + 1;
@@ -165,8 +165,8 @@ fn thing(event: &EventRecord) -> Option<Uuid> {
 }
 
 /// Builds the description for a test notification.
-pub(super) fn test(name: &str, now_ms: u64) -> Said {
-    Said::new("test", now_ms, format!("this is a test of the subscription {name}"))
+pub(super) fn test(name: &str, now_ms: u64) -> EventDescription {
+    EventDescription::new("test", now_ms, format!("this is a test of the subscription {name}"))
         .meaning("Nothing has happened.")
 }
 
@@ -179,7 +179,7 @@ fn name_of(state: &State<'_>, id: PrincipalId) -> String {
 }
 
 /// The names by which a notification refers to a key.
-struct KeyName {
+struct KeyDisplayNames {
     present: Option<KeyRecord>,
     alias: Option<String>,
     instance: Option<String>,
@@ -189,8 +189,8 @@ struct KeyName {
     short: String,
 }
 
-impl KeyName {
-    fn of(state: &State<'_>, event: &EventRecord, id: KeyId) -> KeyName {
+impl KeyDisplayNames {
+    fn of(state: &State<'_>, event: &EventRecord, id: KeyId) -> KeyDisplayNames {
         let present = state.key(id);
         let alias = present.as_ref().and_then(|key| key.aliases.first().cloned());
         let instance = event.instance.and_then(|id| state.instance(id)).map(|found| found.name);
@@ -203,13 +203,19 @@ impl KeyName {
             }
             None => (format!("the key {id}"), id.to_string()),
         };
-        KeyName { present, alias, instance, full, short }
+        KeyDisplayNames { present, alias, instance, full, short }
     }
 }
 
-fn of_key(state: &State<'_>, event: &EventRecord, name: &KeyName, by: &str) -> Said {
-    let KeyName { full, short, .. } = name;
-    let said = |headline: String| Said::new(event.kind.topic().name(), event.at_ms, headline);
+fn of_key(
+    state: &State<'_>,
+    event: &EventRecord,
+    name: &KeyDisplayNames,
+    by: &str,
+) -> EventDescription {
+    let KeyDisplayNames { full, short, .. } = name;
+    let said =
+        |headline: String| EventDescription::new(event.kind.topic().name(), event.at_ms, headline);
     match &event.kind {
         EventKind::StateChanged { from, to } => {
             let names = |state: Option<KeyState>| state.map(|state| state.to_string());
@@ -258,13 +264,14 @@ fn of_key(state: &State<'_>, event: &EventRecord, name: &KeyName, by: &str) -> S
 /// Describes a key's transition from one lifecycle state to another.
 fn changed(
     event: &EventRecord,
-    name: &KeyName,
+    name: &KeyDisplayNames,
     change: (Option<KeyState>, Option<KeyState>),
     by: &str,
-) -> Said {
+) -> EventDescription {
     use KeyState::{Deactivated, Destroyed, Disabled, Enabled, PendingDeletion};
-    let KeyName { full, short, present, .. } = name;
-    let said = |headline: String| Said::new(event.kind.topic().name(), event.at_ms, headline);
+    let KeyDisplayNames { full, short, present, .. } = name;
+    let said =
+        |headline: String| EventDescription::new(event.kind.topic().name(), event.at_ms, headline);
     let deletion = present.as_ref().and_then(|key| Some((key, key.deletion.as_ref()?)));
     let times =
         deletion.map(|(key, deletion)| DeletionTimes::of(key, deletion)).unwrap_or_default();
@@ -308,8 +315,9 @@ fn changed(
     }
 }
 
-fn of_cluster(state: &State<'_>, event: &EventRecord, by: &str) -> Said {
-    let said = |headline: String| Said::new(event.kind.topic().name(), event.at_ms, headline);
+fn of_cluster(state: &State<'_>, event: &EventRecord, by: &str) -> EventDescription {
+    let said =
+        |headline: String| EventDescription::new(event.kind.topic().name(), event.at_ms, headline);
     match &event.kind {
         EventKind::ApprovalWaits { approval } => {
             let record = state.approval(*approval);
@@ -349,9 +357,14 @@ fn of_cluster(state: &State<'_>, event: &EventRecord, by: &str) -> Said {
     }
 }
 
-fn recovery(event: &EventRecord, goal: RecoveryGoal, news: RecoveryNews, by: &str) -> Said {
+fn recovery(
+    event: &EventRecord,
+    goal: RecoveryGoal,
+    news: RecoveryProgress,
+    by: &str,
+) -> EventDescription {
     let said = |headline: &str, stage: &str| {
-        let said = Said::new(event.kind.topic().name(), event.at_ms, headline);
+        let said = EventDescription::new(event.kind.topic().name(), event.at_ms, headline);
         said.fact("recovery_id", goal.id().to_string()).fact("stage", stage)
     };
     let what = match goal {
@@ -361,23 +374,23 @@ fn recovery(event: &EventRecord, goal: RecoveryGoal, news: RecoveryNews, by: &st
         }
     };
     match news {
-        RecoveryNews::Begun { due_at_ms } => {
+        RecoveryProgress::Begun { due_at_ms } => {
             said("custodians have started a recovery of authority", "begun")
                 .meaning(format!("On {} it {what}, unless a Manager stops it.", minute(due_at_ms)))
                 .command("conclave operator recover status")
                 .command("conclave operator recover stop")
                 .fact("due_at", time(due_at_ms))
         }
-        RecoveryNews::Stopped => {
+        RecoveryProgress::Stopped => {
             said(&format!("the recovery of authority was stopped{by}"), "stopped")
         }
-        RecoveryNews::Done => said("the recovery of authority has taken effect", "done")
+        RecoveryProgress::Done => said("the recovery of authority has taken effect", "done")
             .meaning(format!("It {what}.")),
     }
 }
 
 fn waiting(state: &State<'_>, event: &EventRecord, record: &ApprovalRecord) -> (String, String) {
-    let on = event.key.map(|id| format!(" for {}", KeyName::of(state, event, id).full));
+    let on = event.key.map(|id| format!(" for {}", KeyDisplayNames::of(state, event, id).full));
     let who = name_of(state, record.requested_by);
     let headline = format!("{}{} waits for your approval", record.name, on.unwrap_or_default());
     let meaning = format!(
@@ -398,13 +411,13 @@ fn about(alarm: &StandingAlarm) -> String {
 }
 
 /// The principal or subscription that a mail is for. The footer uses its name to explain how to change delivery.
-pub(super) enum Reader<'a> {
+pub(super) enum MailRecipient<'a> {
     Principal(&'a str),
     Subscription(&'a str),
 }
 
 /// Returns the subject line of a mail about these events.
-pub(super) fn subject(cluster: &str, said: &[Said]) -> String {
+pub(super) fn subject(cluster: &str, said: &[EventDescription]) -> String {
     let first = said.first().map_or_else(String::new, |said| capital(&said.headline));
     match said.len() {
         0 | 1 => format!("[conclave {cluster}] {first}"),
@@ -413,7 +426,12 @@ pub(super) fn subject(cluster: &str, said: &[Said]) -> String {
 }
 
 /// Returns the body of a mail about these events.
-pub(super) fn mail(cluster: &str, to: &Reader<'_>, said: &[Said], has_missed: bool) -> String {
+pub(super) fn mail(
+    cluster: &str,
+    to: &MailRecipient<'_>,
+    said: &[EventDescription],
+    has_missed: bool,
+) -> String {
     let mut text = String::new();
     if has_missed {
         text.push_str(&wrapped(
@@ -438,11 +456,11 @@ pub(super) fn mail(cluster: &str, to: &Reader<'_>, said: &[Said], has_missed: bo
     // The standard signature separator: mail clients dim the text after it and omit it from replies.
     text.push_str("-- \n");
     let (why, command) = match to {
-        Reader::Principal(name) => (
+        MailRecipient::Principal(name) => (
             "because of your roles there. An Administrator can change your address".to_owned(),
             format!("principal update {name} --email ADDRESS"),
         ),
-        Reader::Subscription(name) => (
+        MailRecipient::Subscription(name) => (
             format!("because of the subscription {name}. To end it"),
             format!("notify remove {name}"),
         ),
@@ -537,7 +555,7 @@ mod tests {
         let mut told = Vec::new();
         while told.len() < events.len() {
             let mail = selected(&events[told.len()..]);
-            assert!(mail.len() <= MOST_OF_A_MAIL);
+            assert!(mail.len() <= MAX_EVENTS_PER_MAIL);
             told.extend(mail.into_iter().map(|(event, _)| event.seq));
         }
         assert_eq!(told, (0..1_200).collect::<Vec<_>>());

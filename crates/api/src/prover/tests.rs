@@ -1,4 +1,4 @@
-use crate::testing::{Actor, FakeCluster, reason, request_id};
+use crate::testing::{FakeCluster, TestCaller, reason, request_id};
 use conclave_core::command::{Command, Seal};
 use conclave_core::entry::{Caller, CredentialRef, Proposal};
 use conclave_core::ids::RequestId;
@@ -8,7 +8,7 @@ use conclave_proto::v1;
 use std::sync::Arc;
 
 /// Returns an unsealed cluster that has had a command key since its initialization.
-async fn proving(nodes: u32) -> (Arc<FakeCluster>, Actor, Vec<String>) {
+async fn proving(nodes: u32) -> (Arc<FakeCluster>, TestCaller, Vec<String>) {
     let cluster = FakeCluster::new(nodes);
     cluster.upgrade();
     cluster.opened().await

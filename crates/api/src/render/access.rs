@@ -7,7 +7,7 @@ use conclave_core::ids::{InstanceId, PrincipalId};
 use conclave_core::issuers::IssuerRecord;
 use conclave_core::model::{BindingRecord, PrincipalRecord, TokenRecord};
 use conclave_core::state::State;
-use conclave_core::view::View;
+use conclave_core::view::StateView;
 use conclave_proto::v1;
 use std::fmt::Write;
 
@@ -68,7 +68,7 @@ pub(crate) fn token(state: &State<'_>, record: &TokenRecord) -> v1::Token {
 }
 
 /// Renders a role binding.
-pub(crate) fn binding(state: &State<'_>, view: &View, record: &BindingRecord) -> v1::Binding {
+pub(crate) fn binding(state: &State<'_>, view: &StateView, record: &BindingRecord) -> v1::Binding {
     let Grant { role, subject, scope } = &record.grant;
     v1::Binding {
         id: record.id.to_string(),
@@ -83,7 +83,7 @@ pub(crate) fn binding(state: &State<'_>, view: &View, record: &BindingRecord) ->
 }
 
 /// Formats a scope. Instances and rings are shown by name, or by id if they no longer exist.
-pub(super) fn scope_text(state: &State<'_>, view: &View, scope: Scope) -> String {
+pub(super) fn scope_text(state: &State<'_>, view: &StateView, scope: Scope) -> String {
     let instance_name = |id: InstanceId| {
         view.instance(id).map_or_else(|| id.to_string(), |instance| instance.name.clone())
     };

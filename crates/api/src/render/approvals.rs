@@ -8,27 +8,27 @@ use super::timestamp;
 use crate::read_point::ReadPoint;
 use conclave_core::access::{Authenticated, Resource};
 use conclave_core::approvals::acceptance::Entitlement;
-use conclave_core::approvals::policy::{ApprovalPolicy, Covered};
-use conclave_core::approvals::statement::Signature;
+use conclave_core::approvals::policy::{ApprovalPolicy, CoveredActions};
+use conclave_core::approvals::statement::ApproverSignature;
 use conclave_core::approvals::{self, Approval, ApprovalRecord, ApprovalState};
 use conclave_core::command::Scope;
 use conclave_core::ids::{KeyId, PrincipalId};
 use conclave_core::roles::Action;
 use conclave_core::state::State;
 use conclave_core::timers;
-use conclave_core::view::View;
+use conclave_core::view::StateView;
 use conclave_proto::v1;
 
 /// Renders a scope's approval policy: the actions that it covers and who must approve them.
 pub(crate) fn policy(
     state: &State<'_>,
-    view: &View,
+    view: &StateView,
     scope: Scope,
     policy: &ApprovalPolicy,
 ) -> v1::ApprovalPolicy {
     let (preset, actions) = match &policy.covered {
-        Covered::Preset(preset) => (preset.to_string(), Vec::new()),
-        Covered::Actions(actions) => {
+        CoveredActions::Preset(preset) => (preset.to_string(), Vec::new()),
+        CoveredActions::Actions(actions) => {
             (String::new(), actions.iter().map(ToString::to_string).collect())
         }
     };
@@ -45,7 +45,7 @@ pub(crate) fn policy(
 }
 
 /// Renders an approver's role or credential that has not been accepted yet.
-pub(crate) fn entitlement(view: &View, entitlement: &Entitlement) -> v1::Entitlement {
+pub(crate) fn entitlement(view: &StateView, entitlement: &Entitlement) -> v1::Entitlement {
     v1::Entitlement {
         principal: name_of(view, entitlement.principal),
         index: entitlement.index,
@@ -70,7 +70,7 @@ pub(crate) fn approval(
     let agreement = |approval: &Approval| v1::Agreement {
         principal: name_of(view, approval.principal),
         at: Some(timestamp(approval.at_ms)),
-        signature: approval.signature.map(|Signature { key, signature }| v1::Signature {
+        signature: approval.signature.map(|ApproverSignature { key, signature }| v1::Signature {
             key: key.to_vec(),
             signature: signature.to_vec(),
         }),

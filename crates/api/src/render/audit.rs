@@ -3,21 +3,25 @@
 use super::access::scope_text;
 use super::keys::{approver, name_of};
 use super::timestamp;
-use conclave_core::audit::JournalEnd;
+use conclave_core::audit::JournalHead;
 use conclave_core::command::Scope;
-use conclave_core::facts::Facts;
+use conclave_core::facts::AuditFacts;
 use conclave_core::ids::{InstanceId, KeyId, PrincipalId};
-use conclave_core::journal::Verdict;
-use conclave_core::journal::search::Record;
+use conclave_core::journal::AuditOutcome;
+use conclave_core::journal::search::AuditSearchRecord;
 use conclave_core::state::State;
-use conclave_core::view::{NoRecords, View};
+use conclave_core::view::{NoRecords, StateView};
 use conclave_proto::v1;
 use std::collections::BTreeMap;
 
 /// Renders audit records with the current instance name and aliases of their keys.
-pub(crate) fn records(state: &State<'_>, view: &View, records: &[Record]) -> Vec<v1::AuditRecord> {
+pub(crate) fn records(
+    state: &State<'_>,
+    view: &StateView,
+    records: &[AuditSearchRecord],
+) -> Vec<v1::AuditRecord> {
     let mut names = BTreeMap::new();
-    let named = |one: &Record| {
+    let named = |one: &AuditSearchRecord| {
         let of_key = |id| names.entry(id).or_insert_with(|| key_names(state, view, id)).clone();
         let (key_instance, key_aliases) = one.key.map(of_key).unwrap_or_default();
         v1::AuditRecord { key_instance, key_aliases, ..record(state, view, one) }
@@ -26,11 +30,11 @@ pub(crate) fn records(state: &State<'_>, view: &View, records: &[Record]) -> Vec
 }
 
 /// Renders a record for an audit sink. Omits key names to avoid a state read, since a sink receives every key use.
-pub(crate) fn for_sink(view: &View, one: &Record) -> v1::AuditRecord {
+pub(crate) fn for_sink(view: &StateView, one: &AuditSearchRecord) -> v1::AuditRecord {
     record(&State(&NoRecords), view, one)
 }
 
-fn record(state: &State<'_>, view: &View, record: &Record) -> v1::AuditRecord {
+fn record(state: &State<'_>, view: &StateView, record: &AuditSearchRecord) -> v1::AuditRecord {
     let facts = record.about.clone().unwrap_or_default();
     let (node, thread) = record.chain.map_or((0, 0), |chain| (chain.node, chain.worker));
     let principal = Some(record.principal).filter(|id| *id != PrincipalId::NOBODY);
@@ -47,9 +51,9 @@ fn record(state: &State<'_>, view: &View, record: &Record) -> v1::AuditRecord {
         key_id: record.key.map(|key| key.to_string()).unwrap_or_default(),
         version: record.version.unwrap_or_default(),
         verdict: match record.verdict {
-            Verdict::Ok => v1::AuditVerdict::Ok,
-            Verdict::Refused => v1::AuditVerdict::Refused,
-            Verdict::Failed => v1::AuditVerdict::Failed,
+            AuditOutcome::Ok => v1::AuditVerdict::Ok,
+            AuditOutcome::Refused => v1::AuditVerdict::Refused,
+            AuditOutcome::Failed => v1::AuditVerdict::Failed,
         }
         .into(),
         reason: record.reason.clone().unwrap_or_default(),
@@ -58,7 +62,7 @@ fn record(state: &State<'_>, view: &View, record: &Record) -> v1::AuditRecord {
         principal_id: principal.map(|id| id.to_string()).unwrap_or_default(),
         chains: record.journals.iter().flatten().map(chain_end).collect(),
         about_text: facts_text(state, view, &facts),
-        source: facts.0.get(Facts::SOURCE).cloned().unwrap_or_default(),
+        source: facts.0.get(AuditFacts::SOURCE).cloned().unwrap_or_default(),
         approved_by: facts.approvers().map(|id| approver(view, id)).collect(),
         about: facts.0,
         key_aliases: Vec::new(),
@@ -67,7 +71,7 @@ fn record(state: &State<'_>, view: &View, record: &Record) -> v1::AuditRecord {
 }
 
 /// Returns a key's instance name and aliases; both are empty for a purged key.
-fn key_names(state: &State<'_>, view: &View, id: KeyId) -> (String, Vec<String>) {
+fn key_names(state: &State<'_>, view: &StateView, id: KeyId) -> (String, Vec<String>) {
     let names = state
         .key(id)
         .and_then(|key| Some((view.instance(key.instance)?.name.clone(), key.aliases)));
@@ -75,7 +79,7 @@ fn key_names(state: &State<'_>, view: &View, id: KeyId) -> (String, Vec<String>)
 }
 
 /// Formats the record details that have no field of their own, with names instead of ids for existing objects.
-fn facts_text(state: &State<'_>, view: &View, facts: &Facts) -> String {
+fn facts_text(state: &State<'_>, view: &StateView, facts: &AuditFacts) -> String {
     let named = |name: &str, value: &str| match (name, value.split_once(':')) {
         ("principal", _) => Some(name_of(view, PrincipalId(value.parse().ok()?))),
         ("instance", _) => Some(view.instance(InstanceId(value.parse().ok()?))?.name.clone()),
@@ -88,14 +92,16 @@ fn facts_text(state: &State<'_>, view: &View, facts: &Facts) -> String {
         }
         _ => None,
     };
-    let shown =
-        facts.0.iter().filter(|(name, _)| *name != Facts::SOURCE && *name != Facts::APPROVED_BY);
+    let shown = facts
+        .0
+        .iter()
+        .filter(|(name, _)| *name != AuditFacts::SOURCE && *name != AuditFacts::APPROVED_BY);
     let shown = shown
         .map(|(name, value)| format!("{name}={}", named(name, value).as_ref().unwrap_or(value)));
     shown.collect::<Vec<_>>().join(" ")
 }
 
-fn chain_end(end: &JournalEnd) -> v1::AuditChainEnd {
+fn chain_end(end: &JournalHead) -> v1::AuditChainEnd {
     v1::AuditChainEnd {
         member: end.member,
         node: end.node,

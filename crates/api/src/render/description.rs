@@ -2,7 +2,7 @@
 
 use super::rfc3339;
 use conclave_core::approvals::ApprovalRecord;
-use conclave_core::approvals::description::{Names, describe};
+use conclave_core::approvals::description::{NameResolver, describe};
 use conclave_core::command::Command;
 use conclave_core::ids::{InstanceId, KeyId, PrincipalId, RingId};
 use conclave_core::limits::REOPEN_MS;
@@ -42,7 +42,7 @@ struct StateNames<'a> {
     instance: Option<InstanceId>,
 }
 
-impl Names for StateNames<'_> {
+impl NameResolver for StateNames<'_> {
     fn time(&self, at_ms: u64) -> String {
         rfc3339(at_ms).unwrap_or_else(|| "after the year 9999".to_owned())
     }

@@ -8,7 +8,7 @@ use conclave_core::lifecycle::{self, KeyAction};
 use conclave_core::limits::DAY_MS;
 use conclave_core::model::{KeyRecord, UsageRecord};
 use conclave_core::state::State;
-use conclave_core::view::View;
+use conclave_core::view::StateView;
 use conclave_proto::v1;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -39,7 +39,7 @@ pub(crate) fn usage_of(state: &State<'_>, key: KeyId, now_ms: u64, days: u32) ->
 }
 
 /// Returns the principal name for a usage record; empty for uses that were counted without a principal.
-pub(crate) fn user_name(view: &View, principal: PrincipalId) -> String {
+pub(crate) fn user_name(view: &StateView, principal: PrincipalId) -> String {
     match principal {
         PrincipalId::NOBODY => String::new(),
         known => keys::name_of(view, known),
@@ -47,7 +47,7 @@ pub(crate) fn user_name(view: &View, principal: PrincipalId) -> String {
 }
 
 /// Returns a key's recent uses by principal and operation, most recent first.
-fn recent(state: &State<'_>, view: &View, key: KeyId, now_ms: u64) -> Vec<v1::RecentUse> {
+fn recent(state: &State<'_>, view: &StateView, key: KeyId, now_ms: u64) -> Vec<v1::RecentUse> {
     let mut by_kind = BTreeMap::<(PrincipalId, Operation), (u64, u64)>::new();
     for record in usage_of(state, key, now_ms, RECENT_DAYS) {
         for used in record.uses {

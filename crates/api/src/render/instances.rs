@@ -5,11 +5,15 @@ use super::timestamp;
 use conclave_core::lifecycle::KeyState;
 use conclave_core::model::{InstanceRecord, Quota, RingRecord};
 use conclave_core::state::State;
-use conclave_core::view::View;
+use conclave_core::view::StateView;
 use conclave_proto::v1;
 
 /// Renders an instance with its number of keys and versions in each state.
-pub(crate) fn instance(state: &State<'_>, view: &View, record: &InstanceRecord) -> v1::Instance {
+pub(crate) fn instance(
+    state: &State<'_>,
+    view: &StateView,
+    record: &InstanceRecord,
+) -> v1::Instance {
     let counts = state.counts(record.id);
     let each = KeyState::ALL.into_iter().zip(counts.keys.into_iter().zip(counts.versions));
     v1::Instance {
@@ -38,12 +42,12 @@ pub(crate) fn instance(state: &State<'_>, view: &View, record: &InstanceRecord) 
 }
 
 /// Renders only the id and name of an instance, for a caller who can see only part of it.
-pub(crate) fn instance_of_a_part(record: &InstanceRecord) -> v1::Instance {
+pub(crate) fn partly_visible_instance(record: &InstanceRecord) -> v1::Instance {
     v1::Instance { id: record.id.to_string(), name: record.name.clone(), ..v1::Instance::default() }
 }
 
 /// Renders a key ring.
-pub(crate) fn ring(view: &View, record: &RingRecord) -> v1::KeyRing {
+pub(crate) fn ring(view: &StateView, record: &RingRecord) -> v1::KeyRing {
     v1::KeyRing {
         id: record.id.to_string(),
         name: record.name.clone(),

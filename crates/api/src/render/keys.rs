@@ -1,9 +1,9 @@
 //! Converts keys and key versions to API messages.
 
 use super::timestamp;
-use conclave_core::access::AccessFacts;
+use conclave_core::access::AccessLookup;
 use conclave_core::ids::{KeyId, PrincipalId};
-use conclave_core::lifecycle::{DeletionPolicy, KeyState, RestoreTo};
+use conclave_core::lifecycle::{DeletionPolicy, KeyState, RestoredKeyState};
 use conclave_core::model::{
     Deletion, HistoryRecord, ImportParams, KeyRecord, RegistrationRecord, Rotation, VersionRecord,
 };
@@ -11,7 +11,7 @@ use conclave_core::outcome::Effect;
 use conclave_core::roles::Action;
 use conclave_core::state::State;
 use conclave_core::timers::DeletionTimes;
-use conclave_core::view::View;
+use conclave_core::view::StateView;
 use conclave_proto::v1;
 
 /// Returns the id of the key that a mutation changed, and the key as it was right afterwards (`None` if purged).
@@ -19,7 +19,7 @@ use conclave_proto::v1;
 /// therefore shows the same values.
 pub(crate) fn key_after(
     state: &State<'_>,
-    view: &View,
+    view: &StateView,
     effect: &Effect,
 ) -> Option<(KeyId, Option<v1::Key>)> {
     let (key, lifecycle, primary_version, revision) = match effect {
@@ -38,7 +38,7 @@ pub(crate) fn key_after(
 }
 
 /// Renders a key with all its versions in `state`.
-pub(crate) fn key(state: &State<'_>, view: &View, record: KeyRecord) -> v1::Key {
+pub(crate) fn key(state: &State<'_>, view: &StateView, record: KeyRecord) -> v1::Key {
     let versions = state.versions(record.id);
     key_of(state, view, record, versions)
 }
@@ -56,7 +56,7 @@ pub(crate) fn key_state(state: KeyState) -> v1::KeyState {
 
 fn key_of(
     state: &State<'_>,
-    view: &View,
+    view: &StateView,
     record: KeyRecord,
     versions: Vec<VersionRecord>,
 ) -> v1::Key {
@@ -103,12 +103,12 @@ fn key_of(
 }
 
 /// Returns a principal's name, or its id if the principal no longer exists.
-pub(crate) fn name_of(view: &View, id: PrincipalId) -> String {
+pub(crate) fn name_of(view: &StateView, id: PrincipalId) -> String {
     view.principal(id).map_or_else(|| id.to_string(), |record| record.name)
 }
 
 /// Returns an approver's name, or `(custodians)` for approval by recovery. Principal names cannot have parentheses.
-pub(super) fn approver(view: &View, id: PrincipalId) -> String {
+pub(super) fn approver(view: &StateView, id: PrincipalId) -> String {
     if id == PrincipalId::NOBODY { "(custodians)".to_owned() } else { name_of(view, id) }
 }
 
@@ -132,7 +132,7 @@ fn rotation(rotation: &Rotation) -> v1::Rotation {
     }
 }
 
-fn deletion(view: &View, key: &KeyRecord, deletion: &Deletion) -> v1::Deletion {
+fn deletion(view: &StateView, key: &KeyRecord, deletion: &Deletion) -> v1::Deletion {
     let times = DeletionTimes::of(key, deletion);
     v1::Deletion {
         requested_at: Some(timestamp(deletion.requested_at_ms)),
@@ -159,8 +159,8 @@ pub(crate) fn policy(policy: &DeletionPolicy) -> v1::DeletionPolicy {
         rotate_while_disabled: policy.rotate_while_disabled,
         rotate_while_pending: policy.rotate_while_pending,
         restore_to: match policy.restore_to {
-            RestoreTo::AskedFrom => v1::RestoreTo::Prior.into(),
-            RestoreTo::Enabled => v1::RestoreTo::Enabled.into(),
+            RestoredKeyState::AskedFrom => v1::RestoreTo::Prior.into(),
+            RestoredKeyState::Enabled => v1::RestoreTo::Enabled.into(),
         },
         disable_deactivated: policy.disable_deactivated,
         enable_cooldown_s: policy.enable_cooldown_ms / 1_000,
@@ -173,14 +173,14 @@ pub(crate) fn policy(policy: &DeletionPolicy) -> v1::DeletionPolicy {
 /// Renders the resources that are registered as protected by a key.
 pub(crate) fn registrations(
     state: &State<'_>,
-    view: &View,
+    view: &StateView,
     key: &KeyRecord,
 ) -> Vec<v1::Registration> {
     let found = if key.registrations == 0 { Vec::new() } else { state.registrations(key.id) };
     found.into_iter().map(|registration| registered(view, registration)).collect()
 }
 
-fn registered(view: &View, record: RegistrationRecord) -> v1::Registration {
+fn registered(view: &StateView, record: RegistrationRecord) -> v1::Registration {
     v1::Registration {
         resource: record.resource,
         description: record.description,
@@ -192,7 +192,7 @@ fn registered(view: &View, record: RegistrationRecord) -> v1::Registration {
 }
 
 /// Renders an entry of a key's history.
-pub(crate) fn history(view: &View, record: HistoryRecord) -> v1::HistoryEntry {
+pub(crate) fn history(view: &StateView, record: HistoryRecord) -> v1::HistoryEntry {
     let by_itself = record.principal == PrincipalId::NOBODY;
     let state = |state: Option<KeyState>| state.map_or(v1::KeyState::Unspecified, key_state).into();
     v1::HistoryEntry {

@@ -1,18 +1,18 @@
 use super::*;
-use crate::limits::TURN_MS;
-use crate::testing::{Actor, DAY, FakeCluster, request_id, time};
+use crate::limits::NODE_STAGGER_MS;
+use crate::testing::{DAY, FakeCluster, TestCaller, request_id, time};
 use conclave_proto::v1;
 use futures::future::join_all;
 use std::sync::Arc;
 
 /// Sets up an administrator and a key `orders` that rotates daily. The rotation task is not running yet.
-async fn scheduled(nodes: u32) -> (Arc<FakeCluster>, Actor, Vec<String>) {
+async fn scheduled(nodes: u32) -> (Arc<FakeCluster>, TestCaller, Vec<String>) {
     let (cluster, admin, shares) = FakeCluster::unsealed(nodes).await;
     daily(&admin, "orders").await;
     (cluster, admin, shares)
 }
 
-async fn daily(actor: &Actor, alias: &str) -> KeyId {
+async fn daily(actor: &TestCaller, alias: &str) -> KeyId {
     let request = v1::CreateKeyRequest {
         request_id: request_id(),
         alias: alias.to_owned(),
@@ -24,12 +24,12 @@ async fn daily(actor: &Actor, alias: &str) -> KeyId {
 
 /// Runs the rotation task on all nodes while every clock advances by `ms`.
 async fn run_for(cluster: &FakeCluster, ms: u64) {
-    let step = LOOK_EVERY.as_millis() as u64;
+    let step = POLL_INTERVAL.as_millis() as u64;
     let nodes: Vec<_> = cluster.nodes.iter().map(|node| node.shared().rotations()).collect();
-    let nodes = join_all(nodes.iter().map(Rotations::keep_rotating));
+    let nodes = join_all(nodes.iter().map(KeyRotationScheduler::keep_rotating));
     let time = async {
         for _ in 0..ms.div_ceil(step) {
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             cluster.clock.advance_ms(step);
             tokio::task::yield_now().await;
         }
@@ -40,7 +40,7 @@ async fn run_for(cluster: &FakeCluster, ms: u64) {
     }
 }
 
-async fn version(actor: &Actor, key: &str) -> u32 {
+async fn version(actor: &TestCaller, key: &str) -> u32 {
     actor.look(key).await.unwrap().primary_version
 }
 
@@ -65,8 +65,8 @@ async fn what_is_due_is_rotated_once() {
     // The new version is usable immediately on every node.
     for node in &cluster.nodes {
         let there = admin.at(node);
-        let ciphertext = there.seal_up("orders", b"plain").await.unwrap();
-        assert_eq!(there.open_up(&ciphertext).await.unwrap(), b"plain");
+        let ciphertext = there.encrypt_bytes("orders", b"plain").await.unwrap();
+        assert_eq!(there.decrypt_bytes(&ciphertext).await.unwrap(), b"plain");
     }
 }
 
@@ -94,10 +94,10 @@ async fn another_node_takes_over_a_little_later() {
     cluster.nodes[0].restart();
     cluster.clock.advance_ms(DAY);
     let index = cluster.index();
-    run_for(&cluster, 2 * TURN_MS - 1_000).await;
+    run_for(&cluster, 2 * NODE_STAGGER_MS - 1_000).await;
     assert_eq!((version(&admin, "orders").await, cluster.index()), (1, index));
     // Each `run_for` restarts the staggered delay.
-    run_for(&cluster, 2 * TURN_MS + 1_500).await;
+    run_for(&cluster, 2 * NODE_STAGGER_MS + 1_500).await;
     assert_eq!((version(&admin, "orders").await, cluster.index()), (2, index + 1));
 }
 
@@ -126,12 +126,12 @@ async fn a_schedule_goes_on_where_the_policy_says_so() {
     let there = admin.in_instance("soft");
     daily(&there, "orders").await;
     for actor in [&admin, &there] {
-        actor.disable_key(Actor::of_key("orders")).await.unwrap();
+        actor.disable_key(TestCaller::of_key("orders")).await.unwrap();
     }
     cluster.clock.advance_ms(DAY);
     run_for(&cluster, 2_000).await;
     assert_eq!((version(&admin, "orders").await, version(&there, "orders").await), (2, 1));
-    there.enable_key(Actor::of_key("orders")).await.unwrap();
+    there.enable_key(TestCaller::of_key("orders")).await.unwrap();
     run_for(&cluster, 2_000).await;
     assert_eq!((version(&admin, "orders").await, version(&there, "orders").await), (2, 2));
 }
@@ -152,7 +152,7 @@ async fn a_schedule_follows_cluster_time() {
 async fn a_full_key_stops_its_schedule() {
     let (cluster, admin, _) = scheduled(1).await;
     for _ in 1..100 {
-        admin.rotate_key(Actor::of_key("orders")).await.unwrap();
+        admin.rotate_key(TestCaller::of_key("orders")).await.unwrap();
     }
     cluster.clock.advance_ms(DAY);
     run_for(&cluster, 5_000).await;

@@ -1,17 +1,17 @@
 //! Background steps that unsealed nodes take after custodians have acted: activate a new wrapping key, rewrap stored
 //! secrets and complete a recovery. All progress is replicated, so any node can resume another node's work.
 
-use super::Ceremonies;
-use super::next_key::Ready;
+use super::CeremonyCoordinator;
+use super::next_key::NextKeyReadiness;
 use crate::error::ApiError;
 use crate::limits::RECORD_TIMEOUT;
 use crate::read_point::ReadPoint;
-use conclave_core::command::{Advance, AdvanceRenewal, Command, CompleteRecovery};
+use conclave_core::command::{AdvanceRenewal, Command, CompleteRecovery, RenewalStep};
 use conclave_core::entry::Caller;
 use conclave_core::limits::HOUR_MS;
-use conclave_core::model::{Renewal, Rewrap, SealRecord, Stage};
+use conclave_core::model::{Renewal, RenewalPhase, RewrapState, SealRecord};
 use conclave_core::outcome::Outcome;
-use conclave_core::rewrap::{self, Cursor};
+use conclave_core::rewrap::{self, RewrapCursor};
 use conclave_core::state::State;
 use conclave_crypto::renewal;
 use std::collections::BTreeMap;
@@ -19,24 +19,24 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 /// Polling interval while waiting for custodians, for a delay to pass or for another node.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Delay before retrying a failed step.
-const AFTER_A_FAILURE: Duration = Duration::from_secs(2);
+const STEP_RETRY_DELAY: Duration = Duration::from_secs(2);
 /// After each step, the node pauses for this multiple of the step's duration, so a busy cluster rewraps more slowly.
-const RESTS: u32 = 9;
+const STEP_PAUSE_FACTOR: u32 = 9;
 /// Maximum pause between steps. With a longer one, the next node would take over the work.
-const LONGEST_REST: Duration = Duration::from_secs(1);
+const MAX_STEP_PAUSE: Duration = Duration::from_secs(1);
 /// How long activation of a new wrapping key waits for members that lack it. Those members are then sealed.
-const PATIENCE_MS: u64 = 10_000;
+const KEY_DISTRIBUTION_TIMEOUT_MS: u64 = 10_000;
 /// How long the old wrapping key is kept after rewrapping, for in-flight calls that have read an old record.
-const LAST_CALLS_MS: u64 = 500;
+const OLD_KEY_GRACE_MS: u64 = 500;
 /// How long a node must have been unsealed during a recovery's delay before it completes the recovery. A recovery
 /// cannot be stopped while the cluster is sealed.
-const SERVED_MS: u64 = HOUR_MS;
+const MIN_UNSEALED_BEFORE_RECOVERY_MS: u64 = HOUR_MS;
 
 /// The progress of a renewal or recovery that this node has observed since it was unsealed.
 #[derive(Default)]
-pub(super) struct Seen {
+pub(super) struct ObservedCeremonyProgress {
     /// The last observed renewal record, and the monotonic time since which it has been unchanged.
     renewal: Option<(Renewal, u64)>,
     /// Whether this node committed the renewal's previous step.
@@ -49,21 +49,23 @@ pub(super) fn has_work(seal: &SealRecord) -> bool {
     seal.renewal.is_some() || seal.delayed_recovery().is_some()
 }
 
-impl Ceremonies {
+impl CeremonyCoordinator {
     /// Runs the loop that advances renewals and recoveries. Never returns.
     pub(crate) async fn keep_advancing(&self) {
         loop {
-            let (mut seen, mut pause) = (Seen::default(), Duration::ZERO);
+            let (mut seen, mut pause) = (ObservedCeremonyProgress::default(), Duration::ZERO);
             // Read the state, not the view, which is updated only just after this task is woken.
             while State(&*self.gate.replica().state()).seal().is_some_and(|seal| has_work(&seal)) {
                 sleep(pause).await;
                 let begun = Instant::now();
                 pause = match self.advance(&mut seen).await {
-                    Ok(()) if seen.drives => (begun.elapsed() * RESTS).min(LONGEST_REST),
-                    Ok(()) => LOOK_EVERY,
+                    Ok(()) if seen.drives => {
+                        (begun.elapsed() * STEP_PAUSE_FACTOR).min(MAX_STEP_PAUSE)
+                    }
+                    Ok(()) => POLL_INTERVAL,
                     Err(error) => {
                         tracing::debug!(%error, "a renewal or a recovery has to wait");
-                        AFTER_A_FAILURE
+                        STEP_RETRY_DELAY
                     }
                 };
             }
@@ -72,10 +74,13 @@ impl Ceremonies {
     }
 
     /// Takes the next step of a renewal or recovery, if one is due and it is this node's turn.
-    pub(super) async fn advance(&self, seen: &mut Seen) -> Result<(), ApiError> {
+    pub(super) async fn advance(
+        &self,
+        seen: &mut ObservedCeremonyProgress,
+    ) -> Result<(), ApiError> {
         let point = self.gate.local();
         let Some(seal) = point.view.seal().filter(|_| self.key_use.seal.is_open()) else {
-            *seen = Seen::default();
+            *seen = ObservedCeremonyProgress::default();
             return Ok(());
         };
         self.complete_recovery(&point, seal, seen).await?;
@@ -86,33 +91,37 @@ impl Ceremonies {
         let waited_ms =
             now_ms.saturating_sub(seen.renewal.get_or_insert((renewal.clone(), now_ms)).1);
         let by = match &renewal.stage {
-            _ if seal.renewal_at(point.now.rights_ms()).is_none() => Advance::Expire,
+            _ if seal.renewal_at(point.now.rights_ms()).is_none() => RenewalStep::Expire,
             _ if self.key_use.seal.lacks_next(seal) => {
                 // Start the wait for other members only once this node has the next key itself.
                 seen.renewal = None;
                 return self.fetch_next_key(seal).await;
             }
-            Stage::Collecting | Stage::Proving { .. } => return Ok(()),
-            _ if !drove && waited_ms < self.gate.turn_ms().await => return Ok(()),
-            Stage::Distributing(_) => match self.ready().await {
-                Ready::Majority if waited_ms < PATIENCE_MS => return Ok(()),
-                Ready::All | Ready::Majority => Advance::UseKey,
+            RenewalPhase::Collecting | RenewalPhase::Proving { .. } => return Ok(()),
+            _ if !drove && waited_ms < self.gate.stagger_delay_ms().await => return Ok(()),
+            RenewalPhase::Distributing(_) => match self.ready().await {
+                NextKeyReadiness::Majority if waited_ms < KEY_DISTRIBUTION_TIMEOUT_MS => {
+                    return Ok(());
+                }
+                NextKeyReadiness::All | NextKeyReadiness::Majority => RenewalStep::UseKey,
                 // This node may be the partitioned one, so restart the wait for other members.
-                Ready::TooFew => {
+                NextKeyReadiness::TooFew => {
                     seen.renewal = None;
                     return Ok(());
                 }
             },
-            Stage::Rewrapping(Rewrap { cursor: Some(from), .. }) => self.rewrap_page(seal, from)?,
-            Stage::Rewrapping(_) if waited_ms >= LAST_CALLS_MS => Advance::RetireKey,
-            Stage::Rewrapping(_) => return Ok(()),
+            RenewalPhase::Rewrapping(RewrapState { cursor: Some(from), .. }) => {
+                self.rewrap_page(seal, from)?
+            }
+            RenewalPhase::Rewrapping(_) if waited_ms >= OLD_KEY_GRACE_MS => RenewalStep::RetireKey,
+            RenewalPhase::Rewrapping(_) => return Ok(()),
         };
         seen.drives =
             self.give(Command::AdvanceRenewal(AdvanceRenewal { renewal: renewal.id, by })).await?;
         Ok(())
     }
 
-    fn rewrap_page(&self, seal: &SealRecord, from: &Cursor) -> Result<Advance, ApiError> {
+    fn rewrap_page(&self, seal: &SealRecord, from: &RewrapCursor) -> Result<RenewalStep, ApiError> {
         let records = self.gate.replica().state();
         let (state, generation) = (State(&*records), seal.wrapping_generation());
         let mut wrapped = BTreeMap::new();
@@ -128,25 +137,25 @@ impl Ceremonies {
             })?;
             wrapped.insert(holder.key.into(), moved);
         }
-        Ok(Advance::Rewrap { from: from.clone(), wrapped })
+        Ok(RenewalStep::Rewrap { from: from.clone(), wrapped })
     }
 
     async fn complete_recovery(
         &self,
         point: &ReadPoint,
         seal: &SealRecord,
-        seen: &mut Seen,
+        seen: &mut ObservedCeremonyProgress,
     ) -> Result<(), ApiError> {
         let Some((recovery, due_ms)) = seal.delayed_recovery() else {
             seen.delay_ms = None;
             return Ok(());
         };
         let since_ms = *seen.delay_ms.get_or_insert(point.now.at_ms);
-        if point.now.at_ms > due_ms.max(since_ms + SERVED_MS) {
+        if point.now.at_ms > due_ms.max(since_ms + MIN_UNSEALED_BEFORE_RECOVERY_MS) {
             let command = CompleteRecovery { recovery: recovery.goal.id() };
             if !self.give(Command::CompleteRecovery(command)).await? {
                 // The recovery cannot be completed now; retry in a minute.
-                seen.delay_ms = Some(point.now.at_ms - SERVED_MS + 60_000);
+                seen.delay_ms = Some(point.now.at_ms - MIN_UNSEALED_BEFORE_RECOVERY_MS + 60_000);
             }
         }
         Ok(())

@@ -1,9 +1,9 @@
 //! The collector's side of a ceremony: records valid shares and holds them until the threshold is reached.
 
-use super::Ceremonies;
-use super::message::{Reply, not_signed, unexpected};
+use super::CeremonyCoordinator;
+use super::message::{SealPeerReply, share_handover_error, unexpected};
 use super::share::check;
-use super::{Collection, Taken, handover_context, share_unknown};
+use super::{CollectedShares, ShareReceipt, handover_context, share_unknown};
 use crate::deadline::Deadline;
 use crate::error::ApiError;
 use crate::limits::MAX_DEADLINE;
@@ -16,7 +16,7 @@ use conclave_core::outcome::{Effect, Outcome, Refusal};
 use conclave_core::replica::ProposeError;
 use conclave_core::seams::random_uuid;
 use conclave_crypto::commitment::sign;
-use conclave_crypto::handover::{self, HandoverContext, HandoverKey, Purpose};
+use conclave_crypto::handover::{self, HandoverContext, HandoverKey, HandoverPurpose};
 use conclave_crypto::share::Share;
 use conclave_proto::v1;
 use prost::Message;
@@ -26,27 +26,27 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::OwnedMutexGuard;
 
-/// The lock guard that permits processing one share; see [`super::Ceremonies`].
-pub(super) type Turn = OwnedMutexGuard<()>;
+/// The lock guard that permits processing one share; see [`super::CeremonyCoordinator`].
+pub(super) type ShareLockGuard = OwnedMutexGuard<()>;
 
 /// The deadline and source of the call that submitted a share, possibly through another node.
 #[derive(Clone, Copy)]
-pub(super) struct Submission<'a> {
+pub(super) struct ShareSubmission<'a> {
     pub(super) deadline: &'a Deadline,
     /// The custodian's address.
     pub(super) source: Option<IpAddr>,
 }
 
 /// The result of giving a share to the local collector.
-pub(super) enum Collected {
-    Taken(Taken),
+pub(super) enum CollectShareOutcome {
+    Taken(ShareReceipt),
     /// The ceremony changed concurrently. The share is handed back so that the caller can route it again.
     Again(Share),
 }
 
-impl Ceremonies {
+impl CeremonyCoordinator {
     /// Acquires the lock that serializes share processing.
-    pub(super) async fn turn(&self, deadline: &Deadline) -> Result<Turn, ApiError> {
+    pub(super) async fn turn(&self, deadline: &Deadline) -> Result<ShareLockGuard, ApiError> {
         let turn = self.turn.clone().lock_owned();
         tokio::time::timeout(deadline.remaining(), turn).await.map_err(|_| {
             ApiError::no_quorum("another share is being worked on; this one was not looked at")
@@ -57,25 +57,25 @@ impl Ceremonies {
     /// Accepts a verified share. Reaching the threshold unseals the cluster or generates a renewal's new keys.
     pub(super) async fn collect(
         self: &Arc<Self>,
-        turn: Turn,
-        submission: Submission<'_>,
+        turn: ShareLockGuard,
+        submission: ShareSubmission<'_>,
         seal: Arc<SealRecord>,
         share: Share,
         replaces: Option<CeremonyId>,
         renewal: Option<CeremonyId>,
-    ) -> Result<Collected, ApiError> {
+    ) -> Result<CollectShareOutcome, ApiError> {
         let ceremony = match replaces {
             Some(_) => None,
             None => self.current_ceremony(&seal, share.index())?,
         };
         let id = ceremony.unwrap_or_else(|| CeremonyId(random_uuid(&*self.entropy)));
         match self.record(submission, &seal, id, &share, replaces, renewal).await? {
-            Recorded::Yes => {}
-            Recorded::Repeated(_) if ceremony.is_some() => {}
-            Recorded::Repeated(refusal) => return Err(refusal.into()),
-            Recorded::Elsewhere => {
+            RecordShareOutcome::Yes => {}
+            RecordShareOutcome::Repeated(_) if ceremony.is_some() => {}
+            RecordShareOutcome::Repeated(refusal) => return Err(refusal.into()),
+            RecordShareOutcome::Elsewhere => {
                 self.drop_collection(id);
-                return Ok(Collected::Again(share));
+                return Ok(CollectShareOutcome::Again(share));
             }
         }
         if ceremony.is_none() {
@@ -87,9 +87,9 @@ impl Ceremonies {
             Some(collection) => {
                 self.finish(turn, submission.deadline, seal, collection, renewal).await?
             }
-            None => Taken::default(),
+            None => ShareReceipt::default(),
         };
-        Ok(Collected::Taken(Taken { have, needed, ..done }))
+        Ok(CollectShareOutcome::Taken(ShareReceipt { have, needed, ..done }))
     }
 
     /// Returns the running ceremony if this node is its collector. Fails if the share with `index` has already been
@@ -112,13 +112,13 @@ impl Ceremonies {
 
     async fn record(
         &self,
-        Submission { deadline, source }: Submission<'_>,
+        ShareSubmission { deadline, source }: ShareSubmission<'_>,
         seal: &SealRecord,
         ceremony: CeremonyId,
         share: &Share,
         replaces: Option<CeremonyId>,
         renewal: Option<CeremonyId>,
-    ) -> Result<Recorded, ApiError> {
+    ) -> Result<RecordShareOutcome, ApiError> {
         let mut command = RecordShare {
             ceremony,
             collector: self.gate.replica().member_id(),
@@ -147,15 +147,15 @@ impl Ceremonies {
             .await
             .map_err(|error| share_unknown(error.message().to_owned()))?;
         match applied.outcome {
-            Outcome::Done(Effect::ShareRecorded { .. }) => Ok(Recorded::Yes),
+            Outcome::Done(Effect::ShareRecorded { .. }) => Ok(RecordShareOutcome::Yes),
             Outcome::Done(_) => Err(crate::mutate::unexpected_effect()),
             Outcome::Refused(refusal @ Refusal::ShareRepeated { .. }) => {
-                Ok(Recorded::Repeated(refusal))
+                Ok(RecordShareOutcome::Repeated(refusal))
             }
             // The ceremony state has changed since the command was built and signed.
             Outcome::Refused(
                 Refusal::CeremonyElsewhere { .. } | Refusal::CeremonyOver | Refusal::NotProven,
-            ) => Ok(Recorded::Elsewhere),
+            ) => Ok(RecordShareOutcome::Elsewhere),
             Outcome::Refused(refusal) => Err(refusal.into()),
         }
     }
@@ -164,7 +164,7 @@ impl Ceremonies {
     fn open_collection(self: &Arc<Self>, seal: &SealRecord, ceremony: CeremonyId) {
         let key = HandoverKey::generate(&*self.entropy);
         let (seal_generation, shares) = (seal.generation, Vec::new());
-        *self.collection.lock() = Some(Collection { ceremony, seal_generation, key, shares });
+        *self.collection.lock() = Some(CollectedShares { ceremony, seal_generation, key, shares });
         let context = Arc::downgrade(self);
         tokio::spawn(async move {
             tokio::time::sleep(Duration::from_millis(CEREMONY_MS)).await;
@@ -180,7 +180,7 @@ impl Ceremonies {
         ceremony: CeremonyId,
         share: Share,
         needed: u8,
-    ) -> Result<(u8, Option<Collection>), ApiError> {
+    ) -> Result<(u8, Option<CollectedShares>), ApiError> {
         let mut collection = self.collection.lock();
         let mine = collection.as_mut().filter(|mine| mine.ceremony == ceremony);
         // A seal or another ceremony intervened, so this share is wiped like the others.
@@ -192,14 +192,18 @@ impl Ceremonies {
     }
 
     /// Returns the collector's signed public key, to which peers encrypt the shares that they forward.
-    pub(super) fn offer_ceremony_key(&self, ceremony: CeremonyId, seal_generation: u64) -> Reply {
+    pub(super) fn offer_ceremony_key(
+        &self,
+        ceremony: CeremonyId,
+        seal_generation: u64,
+    ) -> SealPeerReply {
         let Some(context) = self.share_context(ceremony, seal_generation) else {
-            return Reply::NotCollecting;
+            return SealPeerReply::NotCollecting;
         };
         let collection = self.collection.lock();
         match collection.as_ref().filter(|mine| mine.ceremony == ceremony) {
-            Some(mine) => Reply::key(&mine.key.offer(&self.node_key, &context)),
-            None => Reply::NotCollecting,
+            Some(mine) => SealPeerReply::key(&mine.key.offer(&self.node_key, &context)),
+            None => SealPeerReply::NotCollecting,
         }
     }
 
@@ -212,33 +216,35 @@ impl Ceremonies {
         timeout_ms: u64,
         reply_key: Option<[u8; 32]>,
         source: Option<IpAddr>,
-    ) -> Result<Reply, ApiError> {
+    ) -> Result<SealPeerReply, ApiError> {
         let timeout = Duration::from_millis(timeout_ms).min(MAX_DEADLINE);
         let deadline = Deadline::after(&self.gate.clock, timeout);
         let turn = self.turn(&deadline).await?;
         let Some(context) = self.share_context(ceremony, seal_generation) else {
-            return Ok(Reply::NotCollecting);
+            return Ok(SealPeerReply::NotCollecting);
         };
         let Some(share) = self.open_share(ceremony, &context, sealed)? else {
-            return Ok(Reply::NotCollecting);
+            return Ok(SealPeerReply::NotCollecting);
         };
         let view = self.gate.view.load_full();
         let seal = view.seal().ok_or_else(ApiError::not_initialized)?.clone();
         check(&seal, None, &share)?;
         let Some(running) = seal.ceremony.clone().filter(|running| running.id == ceremony) else {
-            return Ok(Reply::NotCollecting);
+            return Ok(SealPeerReply::NotCollecting);
         };
-        let submission = Submission { deadline: &deadline, source };
+        let submission = ShareSubmission { deadline: &deadline, source };
         let collected = self.collect(turn, submission, seal, share, None, running.renewal).await?;
-        let Collected::Taken(Taken { have, needed, left_sealed, dealt }) = collected else {
-            return Ok(Reply::NotCollecting);
+        let CollectShareOutcome::Taken(ShareReceipt { have, needed, left_sealed, dealt }) =
+            collected
+        else {
+            return Ok(SealPeerReply::NotCollecting);
         };
-        let context = HandoverContext { purpose: Purpose::NewShares, ..context };
+        let context = HandoverContext { purpose: HandoverPurpose::NewShares, ..context };
         let plain =
             v1::SubmitShareAnswer { new_shares: dealt, ..Default::default() }.encode_to_vec();
         let dealt = reply_key.map(|key| handover::seal_to(&key, &context, &plain));
-        let dealt = dealt.transpose().map_err(not_signed)?;
-        Ok(Reply::Taken { have, needed, left_sealed: Some(left_sealed), dealt })
+        let dealt = dealt.transpose().map_err(share_handover_error)?;
+        Ok(SealPeerReply::Taken { have, needed, left_sealed: Some(left_sealed), dealt })
     }
 
     /// Returns whether this node holds the shares of a ceremony or is currently processing a share.
@@ -256,7 +262,7 @@ impl Ceremonies {
         let Some(mine) = collection.as_ref().filter(|mine| mine.ceremony == ceremony) else {
             return Ok(None);
         };
-        let bytes = mine.key.open(context, sealed).map_err(not_signed)?;
+        let bytes = mine.key.open(context, sealed).map_err(share_handover_error)?;
         Share::from_bytes(&bytes).map(Some).map_err(|_| unexpected())
     }
 
@@ -266,12 +272,18 @@ impl Ceremonies {
         let seal = view.seal().filter(|seal| seal.generation == seal_generation)?;
         let receiver = self.gate.replica().member_id();
         self.collects(ceremony).then(|| {
-            handover_context(Purpose::Share, seal.keyspace, ceremony, receiver, seal_generation)
+            handover_context(
+                HandoverPurpose::Share,
+                seal.keyspace,
+                ceremony,
+                receiver,
+                seal_generation,
+            )
         })
     }
 }
 
-enum Recorded {
+enum RecordShareOutcome {
     Yes,
     /// The state already records this share. If this node is the collector but does not hold it, the response to an
     /// earlier proposal was lost, and the share is accepted now.

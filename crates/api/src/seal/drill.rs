@@ -1,13 +1,13 @@
 //! Share proofs: a custodian signs a challenge with a share, to prove possession or to vote, without revealing it.
 
-use super::Ceremonies;
+use super::CeremonyCoordinator;
 use super::share::{check_header, damaged, is_bad_share, wrong};
-use crate::call::Call;
+use crate::call::CallContext;
 use crate::error::ApiError;
 use crate::render::timestamp;
 use crate::validate;
-use conclave_core::canonical::Canonical;
-use conclave_core::command::{Challenge, Command, Intent, ProveShare};
+use conclave_core::canonical::CanonicalHasher;
+use conclave_core::command::{Command, CustodianIntent, ProveShare, ShareProofChallenge};
 use conclave_core::entry::Caller;
 use conclave_core::model::{RecoveryGoal, SealRecord};
 use conclave_core::outcome::{Effect, Outcome, Refusal};
@@ -17,11 +17,11 @@ use conclave_formats::share_text::ShareHeader;
 use conclave_proto::v1;
 use std::sync::Arc;
 
-impl Ceremonies {
+impl CeremonyCoordinator {
     /// Issues a challenge for a share to sign. It is not stored, because this node can derive it again.
     pub(crate) async fn challenge(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::GetChallengeRequest,
     ) -> Result<v1::GetChallengeAnswer, ApiError> {
         let header = ShareHeader::parse(&request.header).map_err(damaged)?;
@@ -37,14 +37,14 @@ impl Ceremonies {
     /// Verifies and records a share proof. Needs no login, so invalid proofs are rate limited and never reach the log.
     pub(crate) async fn drill(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::DrillRequest,
-        intent: Option<Intent>,
+        intent: Option<CustodianIntent>,
     ) -> Result<v1::DrillAnswer, ApiError> {
         let proof = self.proof_in(request, intent)?;
         let is_signed = |seal: &Arc<SealRecord>| proof.check_signature(seal).is_ok();
         let seems_bad = !self.gate.view.load().seal().is_some_and(is_signed);
-        let counted = if seems_bad { Some(self.count_bad(call)?) } else { None };
+        let counted = if seems_bad { Some(self.count_invalid_share(call)?) } else { None };
         let answer = self.examine_proof(call, &proof).await;
         if let Some(counted) = counted
             && !answer.as_ref().err().and_then(ApiError::reason).is_some_and(is_bad_share)
@@ -52,7 +52,7 @@ impl Ceremonies {
             self.take_back(counted);
         }
         answer?;
-        call.peer.standing.vouch();
+        call.peer.standing.mark_authenticated();
         let (epoch, index) = (proof.epoch, proof.index.into());
         let command = Command::ProveShare(proof);
         let applied = self.mutations.propose_for(call, Caller::Custodian, command).await.map_err(
@@ -76,12 +76,12 @@ impl Ceremonies {
     /// Verifies and records a share proof that carries a decision, such as cancelling a rekey or starting a recovery.
     pub(crate) async fn submit_proof(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::SubmitProofRequest,
     ) -> Result<v1::DrillAnswer, ApiError> {
         let intent = intent(request.intent)?;
         // A sealed cluster sends no notifications, so the recovery's delay would pass unnoticed.
-        if matches!(intent, Intent::StartRecovery(_) | Intent::Recover(_))
+        if matches!(intent, CustodianIntent::StartRecovery(_) | CustodianIntent::Recover(_))
             && !self.key_use.seal.is_open()
         {
             return Err(ApiError::sealed());
@@ -92,9 +92,9 @@ impl Ceremonies {
     fn proof_in(
         &self,
         request: &v1::DrillRequest,
-        intent: Option<Intent>,
+        intent: Option<CustodianIntent>,
     ) -> Result<ProveShare, ApiError> {
-        let challenge = Challenge::from_bytes(&request.challenge).ok_or_else(over)?;
+        let challenge = ShareProofChallenge::from_bytes(&request.challenge).ok_or_else(over)?;
         if challenge != self.challenge_at(challenge.at_ms) {
             return Err(over());
         }
@@ -104,7 +104,7 @@ impl Ceremonies {
     }
 
     /// Checks a proof's signature and freshness against the current seal record, after a read barrier.
-    async fn examine_proof(&self, call: &Call, proof: &ProveShare) -> Result<(), ApiError> {
+    async fn examine_proof(&self, call: &CallContext, proof: &ProveShare) -> Result<(), ApiError> {
         let point = self.gate.barrier(call.deadline.remaining()).await?.point;
         let seal = confirmed(point.view.seal())?;
         match proof.check_signature(&seal) {
@@ -115,32 +115,36 @@ impl Ceremonies {
         }
     }
 
-    fn challenge_at(&self, at_ms: u64) -> Challenge {
-        let secret =
-            Canonical::new("conclave challenge v1").bytes(&self.challenges).number(at_ms).finish();
-        Challenge { at_ms, secret }
+    fn challenge_at(&self, at_ms: u64) -> ShareProofChallenge {
+        let secret = CanonicalHasher::new("conclave challenge v1")
+            .bytes(&self.challenges)
+            .number(at_ms)
+            .finish();
+        ShareProofChallenge { at_ms, secret }
     }
 }
 
-fn intent(given: Option<v1::submit_proof_request::Intent>) -> Result<Intent, ApiError> {
+fn intent(given: Option<v1::submit_proof_request::Intent>) -> Result<CustodianIntent, ApiError> {
     use v1::submit_proof_request::Intent as Given;
     Ok(
         match given.ok_or_else(|| ApiError::field("intent", "say what the share has signed for"))? {
-            Given::Cancel(id) => Intent::Cancel(validate::ceremony("cancel", &id)?),
-            Given::NewShare(id) => Intent::NewShare(validate::ceremony("new_share", &id)?),
-            Given::SignRecovery(id) => Intent::Recover(validate::ceremony("sign_recovery", &id)?),
+            Given::Cancel(id) => CustodianIntent::Cancel(validate::ceremony("cancel", &id)?),
+            Given::NewShare(id) => CustodianIntent::NewShare(validate::ceremony("new_share", &id)?),
+            Given::SignRecovery(id) => {
+                CustodianIntent::Recover(validate::ceremony("sign_recovery", &id)?)
+            }
             Given::StopRecovery(id) => {
-                Intent::StopRecovery(validate::ceremony("stop_recovery", &id)?)
+                CustodianIntent::StopRecovery(validate::ceremony("stop_recovery", &id)?)
             }
             Given::RecoverApproval(id) => {
-                Intent::StartRecovery(RecoveryGoal::Approval(validate::approval_id(&id)?))
+                CustodianIntent::StartRecovery(RecoveryGoal::Approval(validate::approval_id(&id)?))
             }
             Given::RecoverAdmin(token) => {
                 let hash = token
                     .sha256
                     .try_into()
                     .map_err(|_| ApiError::field("sha256", "32 bytes are needed"))?;
-                Intent::StartRecovery(RecoveryGoal::Admin {
+                CustodianIntent::StartRecovery(RecoveryGoal::Admin {
                     token: validate::token_id(&token.id)?,
                     hash,
                 })

@@ -1,40 +1,40 @@
 //! Completes a ceremony at the threshold: recovers the root key briefly, unseals the nodes and records the unseal.
 
-use super::Ceremonies;
-use super::collect::Turn;
-use super::{Collection, Taken};
+use super::CeremonyCoordinator;
+use super::collect::ShareLockGuard;
+use super::{CollectedShares, ShareReceipt};
 use crate::deadline::Deadline;
 use crate::error::ApiError;
-use crate::limits::{RECORD_PAUSE, RECORD_TIMEOUT};
+use crate::limits::{RECORD_TIMEOUT, UNSEAL_RECORD_RETRY_DELAY};
 use conclave_core::command::{Command, CompleteUnseal};
 use conclave_core::entry::Caller;
 use conclave_core::ids::CeremonyId;
-use conclave_core::model::{SealRecord, Stage};
+use conclave_core::model::{RenewalPhase, SealRecord};
 use conclave_core::outcome::{Outcome, Refusal};
 use conclave_core::replica::ProposeError;
 use conclave_crypto::commitment::sign;
-use conclave_crypto::renewal::Root;
+use conclave_crypto::renewal::EpochRootKey;
 use conclave_crypto::share::Share;
 use conclave_crypto::{WrappingKey, command_key, dealing, wrapping_keys};
 use std::sync::Arc;
 use std::time::Duration;
 
-impl Ceremonies {
+impl CeremonyCoordinator {
     /// Unseals the cluster or generates a renewal's keys. Runs as a separate task, so that a custodian who disconnects
     /// cannot leave it half done. Holds the share lock throughout, so that no other share starts a second ceremony.
     pub(super) async fn finish(
         self: &Arc<Self>,
-        turn: Turn,
+        turn: ShareLockGuard,
         deadline: &Deadline,
         seal: Arc<SealRecord>,
-        collection: Collection,
+        collection: CollectedShares,
         renewal: Option<CeremonyId>,
-    ) -> Result<Taken, ApiError> {
+    ) -> Result<ShareReceipt, ApiError> {
         let context = self.clone();
         let timeout = deadline.remaining();
         let task = tokio::spawn(async move {
             let opened = match renewal {
-                None => context.open_cluster(&seal, collection, timeout).await,
+                None => context.unseal_cluster(&seal, collection, timeout).await,
                 Some(id) => context.stage(&seal, collection, id, timeout).await,
             };
             drop(turn);
@@ -51,24 +51,26 @@ impl Ceremonies {
         }
     }
 
-    async fn open_cluster(
+    async fn unseal_cluster(
         self: &Arc<Self>,
         seal: &SealRecord,
-        collection: Collection,
+        collection: CollectedShares,
         timeout: Duration,
-    ) -> Result<Taken, ApiError> {
+    ) -> Result<ShareReceipt, ApiError> {
         let deadline = Deadline::after(&self.gate.clock, timeout);
         let ceremony = collection.ceremony;
         let (root, keys) = recover(seal, &collection.shares)?;
         // Also recover a pending wrapping key, which all nodes may have lost in restarts.
         let next = match seal.renewal.as_ref().map(|renewal| &renewal.stage) {
-            Some(Stage::Distributing(next)) => root.open(&next.wrapped).ok().map(|key| (next, key)),
+            Some(RenewalPhase::Distributing(next)) => {
+                root.open(&next.wrapped).ok().map(|key| (next, key))
+            }
             _ => None,
         };
         drop(root);
         let encoded = wrapping_keys::encode(&keys.iter().collect::<Vec<_>>())
             .ok_or_else(|| ApiError::alarm("the wrapping keys are not in order"))?;
-        let fact = self.proven_fact(seal, &collection, &keys);
+        let fact = self.signed_unseal_command(seal, &collection, &keys);
         drop(collection);
         // Unseal this node first, so that the custodians' work is not lost if the hand-over fails.
         self.key_use
@@ -83,14 +85,14 @@ impl Ceremonies {
             self.key_use.seal.keep_next(next, key);
         }
         self.record_unseal(fact, &deadline).await?;
-        Ok(Taken { left_sealed, ..Taken::default() })
+        Ok(ShareReceipt { left_sealed, ..ShareReceipt::default() })
     }
 
     /// Builds the `CompleteUnseal` command. If supported, signs it with the shares and adds a missing command key.
-    fn proven_fact(
+    fn signed_unseal_command(
         &self,
         seal: &SealRecord,
-        collection: &Collection,
+        collection: &CollectedShares,
         keys: &[WrappingKey],
     ) -> CompleteUnseal {
         let (keyspace, epoch, shares) = (seal.keyspace.0, seal.epoch, &collection.shares);
@@ -117,7 +119,7 @@ impl Ceremonies {
         fact: CompleteUnseal,
         deadline: &Deadline,
     ) -> Result<(), ApiError> {
-        match self.propose_fact(&fact, deadline.remaining()).await {
+        match self.propose_unseal_command(&fact, deadline.remaining()).await {
             Ok(outcome) => recorded(outcome),
             Err(error) => {
                 tracing::warn!(%error, "the unseal is not recorded yet");
@@ -129,8 +131,8 @@ impl Ceremonies {
 
     async fn record_later(self: Arc<Self>, fact: CompleteUnseal) {
         while self.is_running(fact.ceremony) {
-            tokio::time::sleep(RECORD_PAUSE).await;
-            if let Ok(outcome) = self.propose_fact(&fact, RECORD_TIMEOUT).await {
+            tokio::time::sleep(UNSEAL_RECORD_RETRY_DELAY).await;
+            if let Ok(outcome) = self.propose_unseal_command(&fact, RECORD_TIMEOUT).await {
                 tracing::info!(recorded = recorded(outcome).is_ok(), "the unseal is recorded");
                 return;
             }
@@ -144,7 +146,7 @@ impl Ceremonies {
         running.is_some_and(|running| running.id == ceremony)
     }
 
-    async fn propose_fact(
+    async fn propose_unseal_command(
         &self,
         fact: &CompleteUnseal,
         timeout: Duration,
@@ -159,13 +161,13 @@ impl Ceremonies {
 pub(super) fn recover(
     seal: &SealRecord,
     shares: &[Share],
-) -> Result<(Root, Vec<WrappingKey>), ApiError> {
+) -> Result<(EpochRootKey, Vec<WrappingKey>), ApiError> {
     let (keyspace_id, epoch) = (seal.keyspace.0, seal.epoch);
     let root = dealing::recover(keyspace_id, epoch, seal.threshold, shares, &seal.check_value);
     let root = root.map_err(|_| {
         ApiError::alarm("shares that fit their commitments do not give the root key")
     })?;
-    let root = Root { key: root, keyspace_id, epoch };
+    let root = EpochRootKey { key: root, keyspace_id, epoch };
     let keys: Result<Vec<_>, _> = seal.wrapping_keys.iter().map(|key| root.open(key)).collect();
     let keys =
         keys.map_err(|_| ApiError::alarm("a wrapping key does not open under the root key"))?;

@@ -1,6 +1,6 @@
 //! Fault injection for the simulator: a Byzantine member that hands over forged keys. Not in release builds.
 
-use super::Ceremonies;
+use super::CeremonyCoordinator;
 use crate::Services;
 use conclave_crypto::{WrappingKey, wrapping_keys};
 use std::sync::atomic::Ordering;
@@ -13,7 +13,7 @@ impl Services {
     }
 }
 
-impl Ceremonies {
+impl CeremonyCoordinator {
     /// Returns forged wrapping keys with the same generations as `encoded`, if fault injection is on.
     pub(super) fn forged(&self, encoded: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
         let known =

@@ -1,53 +1,60 @@
 //! Forwards a share to the node that collects for the running ceremony, encrypted to that node's ceremony key.
 
-use super::Ceremonies;
-use super::collect::Submission;
-use super::message::{Ask, Reply, not_signed, unexpected};
-use super::{Taken, handover_context, share_unknown};
+use super::CeremonyCoordinator;
+use super::collect::ShareSubmission;
+use super::message::{SealPeerReply, SealRequest_, share_handover_error, unexpected};
+use super::{ShareReceipt, handover_context, share_unknown};
 use crate::deadline::Deadline;
 use crate::error::ApiError;
-use crate::limits::{COLLECTOR_ASKED_MS, COLLECTOR_TIMEOUT, REPORT_TIMEOUT};
+use crate::limits::{COLLECTOR_STATUS_TTL_MS, COLLECTOR_TIMEOUT, REPORT_TIMEOUT};
 use conclave_core::ids::{CeremonyId, MemberId};
 use conclave_core::model::SealRecord;
 use conclave_core::replica::Member;
-use conclave_crypto::handover::{self, HandoverContext, HandoverKey, HandoverOffer, Purpose};
+use conclave_crypto::handover::{
+    self, HandoverContext, HandoverKey, HandoverOffer, HandoverPurpose,
+};
 use conclave_crypto::share::Share;
 use conclave_proto::v1;
 use prost::Message;
 
 /// The result of forwarding a share to the collector.
-pub(super) enum Forwarded {
-    Taken(Taken),
+pub(super) enum ForwardShareOutcome {
+    Taken(ShareReceipt),
     /// The collector is unreachable or has lost its shares. The string gives the reason.
     Lost(String),
 }
 
-impl Ceremonies {
+impl CeremonyCoordinator {
     /// Encrypts a verified share and forwards it to the collector. This node keeps no copy.
     pub(super) async fn forward(
         &self,
-        Submission { deadline, source }: Submission<'_>,
+        ShareSubmission { deadline, source }: ShareSubmission<'_>,
         seal: &SealRecord,
         collector: MemberId,
         ceremony: CeremonyId,
         share: &Share,
-    ) -> Result<Forwarded, ApiError> {
+    ) -> Result<ForwardShareOutcome, ApiError> {
         let Some(member) = self.member(collector) else {
-            return Ok(Forwarded::Lost("the collector is no longer a member".to_owned()));
+            return Ok(ForwardShareOutcome::Lost("the collector is no longer a member".to_owned()));
         };
-        let context =
-            handover_context(Purpose::Share, seal.keyspace, ceremony, collector, seal.generation);
+        let context = handover_context(
+            HandoverPurpose::Share,
+            seal.keyspace,
+            ceremony,
+            collector,
+            seal.generation,
+        );
         let offer = match self.collector_key(deadline, &member, ceremony, seal.generation).await? {
             Ok(offer) => offer,
-            Err(why) => return Ok(Forwarded::Lost(why)),
+            Err(why) => return Ok(ForwardShareOutcome::Lost(why)),
         };
-        offer.verify(&member.node_key, &context).map_err(not_signed)?;
+        offer.verify(&member.node_key, &context).map_err(share_handover_error)?;
         let sealed = handover::seal_to(&offer.public_key, &context, &share.to_bytes())
-            .map_err(not_signed)?;
+            .map_err(share_handover_error)?;
         let renewal = seal.ceremony.as_ref().and_then(|running| running.renewal);
         let reply_key = renewal.map(|_| HandoverKey::generate(&*self.entropy));
         let timeout = deadline.remaining();
-        let ask = Ask::Share {
+        let ask = SealRequest_::Share {
             ceremony,
             seal_generation: seal.generation,
             sealed,
@@ -58,17 +65,17 @@ impl Ceremonies {
         let answer = self.gate.replica().send_seal_message(collector, ask.encode(), timeout).await;
         // The outcome is unknown: the collector may have accepted the share and then failed.
         let answer = answer.map_err(|error| share_unknown(error.to_string()))?;
-        match Reply::decode(&answer) {
-            Some(Reply::Taken { have, needed, left_sealed, dealt }) => {
+        match SealPeerReply::decode(&answer) {
+            Some(SealPeerReply::Taken { have, needed, left_sealed, dealt }) => {
                 let dealt = match reply_key.zip(dealt) {
                     Some((key, sealed)) => new_shares(&key, context, &sealed)?,
                     None => Vec::new(),
                 };
                 let left_sealed = left_sealed.unwrap_or_default();
-                Ok(Forwarded::Taken(Taken { have, needed, left_sealed, dealt }))
+                Ok(ForwardShareOutcome::Taken(ShareReceipt { have, needed, left_sealed, dealt }))
             }
-            Some(Reply::NotCollecting) => Ok(Forwarded::Lost(lost(&member))),
-            Some(Reply::Refused(error)) => Err(error.into()),
+            Some(SealPeerReply::NotCollecting) => Ok(ForwardShareOutcome::Lost(lost(&member))),
+            Some(SealPeerReply::Refused(error)) => Err(error.into()),
             _ => Err(unexpected()),
         }
     }
@@ -81,7 +88,7 @@ impl Ceremonies {
         ceremony: CeremonyId,
         seal_generation: u64,
     ) -> Result<Result<HandoverOffer, String>, ApiError> {
-        let ask = Ask::CeremonyKey { ceremony, seal_generation }.encode();
+        let ask = SealRequest_::CeremonyKey { ceremony, seal_generation }.encode();
         let timeout = deadline.at_most(COLLECTOR_TIMEOUT);
         let answer =
             self.gate.replica().send_seal_message(MemberId(member.member), ask, timeout).await;
@@ -89,8 +96,8 @@ impl Ceremonies {
             let id = member.node_id;
             return Ok(Err(format!("node {id} collected the shares and does not answer")));
         };
-        match Reply::decode(&answer) {
-            Some(Reply::NotCollecting) => Ok(Err(lost(member))),
+        match SealPeerReply::decode(&answer) {
+            Some(SealPeerReply::NotCollecting) => Ok(Err(lost(member))),
             Some(reply) => reply.into_offer().map(Ok),
             None => Err(unexpected()),
         }
@@ -103,7 +110,7 @@ impl Ceremonies {
         let Some(running) = running else { return false };
         if let Some((id, is_lost, at_ms)) = *last
             && id == running.id
-            && self.gate.clock.elapsed_ms() < at_ms + COLLECTOR_ASKED_MS
+            && self.gate.clock.elapsed_ms() < at_ms + COLLECTOR_STATUS_TTL_MS
         {
             return is_lost;
         }
@@ -111,9 +118,12 @@ impl Ceremonies {
         let is_lost = if running.collector == replica.member_id() {
             !self.is_collecting(running.id)
         } else {
-            let ask = Ask::Collects(running.id).encode();
+            let ask = SealRequest_::Collects(running.id).encode();
             let answer = replica.send_seal_message(running.collector, ask, REPORT_TIMEOUT).await;
-            matches!(answer.as_deref().map(Reply::decode), Err(_) | Ok(Some(Reply::Whether(false))))
+            matches!(
+                answer.as_deref().map(SealPeerReply::decode),
+                Err(_) | Ok(Some(SealPeerReply::Whether(false)))
+            )
         };
         *last = Some((running.id, is_lost, self.gate.clock.elapsed_ms()));
         is_lost
@@ -134,7 +144,7 @@ fn new_shares(
     of_share: HandoverContext,
     sealed: &[u8],
 ) -> Result<Vec<v1::DealtShare>, ApiError> {
-    let context = HandoverContext { purpose: Purpose::NewShares, ..of_share };
-    let plain = key.open(&context, sealed).map_err(not_signed)?;
+    let context = HandoverContext { purpose: HandoverPurpose::NewShares, ..of_share };
+    let plain = key.open(&context, sealed).map_err(share_handover_error)?;
     Ok(v1::SubmitShareAnswer::decode(&plain[..]).map_err(|_| unexpected())?.new_shares)
 }

@@ -1,9 +1,9 @@
 //! Hands the wrapping keys to sealed members. Each member receives them encrypted to an ephemeral key that it signed
 //! with its node key, bound to the ceremony, its member id and the seal generation.
 
-use super::Ceremonies;
-use super::message::{Ask, Reply, unexpected};
-use super::{OfferedKey, handover_context};
+use super::CeremonyCoordinator;
+use super::message::{SealPeerReply, SealRequest_, unexpected};
+use super::{OfferedHandoverKey, handover_context};
 use crate::error::ApiError;
 use crate::limits::{CATCH_UP_TIMEOUT, HANDOVER_TIMEOUT, REPORT_TIMEOUT};
 use conclave_core::command::WrappedMaterial;
@@ -15,7 +15,9 @@ use conclave_core::records::{RecordsRead, Table};
 use conclave_core::replica::Member;
 use conclave_core::state::{State, key_id_of};
 use conclave_crypto::command_key::CommandSigner;
-use conclave_crypto::handover::{self, HandoverContext, HandoverKey, HandoverOffer, Purpose};
+use conclave_crypto::handover::{
+    self, HandoverContext, HandoverKey, HandoverOffer, HandoverPurpose,
+};
 use conclave_crypto::wrap::{self, MaterialContext};
 use conclave_crypto::{WrappingKey, wrapping_keys};
 use futures::future::join_all;
@@ -25,9 +27,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Maximum number of key versions scanned to find wrapped material on which to test received wrapping keys.
-const SAMPLED: usize = 1_000;
+const MAX_VERSIONS_SAMPLED: usize = 1_000;
 
-impl Ceremonies {
+impl CeremonyCoordinator {
     /// On the collector: unseals all sealed members concurrently. Returns the reason for each one that stays sealed.
     pub(super) async fn hand_over_to_all(
         &self,
@@ -70,15 +72,23 @@ impl Ceremonies {
         encoded: &[u8],
     ) -> Result<(), ApiError> {
         let (id, seal_generation) = (MemberId(member.member), seal.generation);
-        let context =
-            handover_context(Purpose::WrappingKeys, seal.keyspace, ceremony, id, seal_generation);
-        let offer = self.ask(id, &Ask::HandoverKey { ceremony, seal_generation }).await?;
+        let context = handover_context(
+            HandoverPurpose::WrappingKeys,
+            seal.keyspace,
+            ceremony,
+            id,
+            seal_generation,
+        );
+        let offer = self.ask(id, &SealRequest_::HandoverKey { ceremony, seal_generation }).await?;
         let offer = offer.into_offer()?;
         offer.verify(&member.node_key, &context).map_err(failed)?;
         let sealed = self.seal_keys(&offer, &context, encoded)?;
-        match self.ask(id, &Ask::WrappingKeys { ceremony, seal_generation, sealed }).await? {
-            Reply::Opened => Ok(()),
-            Reply::Refused(error) => Err(error.into()),
+        match self
+            .ask(id, &SealRequest_::WrappingKeys { ceremony, seal_generation, sealed })
+            .await?
+        {
+            SealPeerReply::Opened => Ok(()),
+            SealPeerReply::Refused(error) => Err(error.into()),
             _ => Err(unexpected()),
         }
     }
@@ -97,10 +107,14 @@ impl Ceremonies {
         handover::seal_to(&offer.public_key, context, encoded).map_err(failed)
     }
 
-    pub(super) async fn ask(&self, member: MemberId, ask: &Ask) -> Result<Reply, ApiError> {
+    pub(super) async fn ask(
+        &self,
+        member: MemberId,
+        ask: &SealRequest_,
+    ) -> Result<SealPeerReply, ApiError> {
         let answer =
             self.gate.replica().send_seal_message(member, ask.encode(), HANDOVER_TIMEOUT).await?;
-        Reply::decode(&answer).ok_or_else(unexpected)
+        SealPeerReply::decode(&answer).ok_or_else(unexpected)
     }
 
     /// On a sealed member: generates an ephemeral key and offers it to the collector of the running ceremony.
@@ -109,18 +123,23 @@ impl Ceremonies {
         from: MemberId,
         ceremony: CeremonyId,
         seal_generation: u64,
-    ) -> Result<Reply, ApiError> {
+    ) -> Result<SealPeerReply, ApiError> {
         if self.key_use.seal.is_open() {
             return Err(Refusal::CeremonyOver.into());
         }
         let seal = self.ceremony_of(from, ceremony, seal_generation, CATCH_UP_TIMEOUT).await?;
         let me = self.gate.replica().member_id();
-        let context =
-            handover_context(Purpose::WrappingKeys, seal.keyspace, ceremony, me, seal_generation);
+        let context = handover_context(
+            HandoverPurpose::WrappingKeys,
+            seal.keyspace,
+            ceremony,
+            me,
+            seal_generation,
+        );
         let key = HandoverKey::generate(&*self.entropy);
         let offer = key.offer(&self.node_key, &context);
-        *self.offered.lock() = Some(OfferedKey { context, collector: from, key });
-        Ok(Reply::key(&offer))
+        *self.offered.lock() = Some(OfferedHandoverKey { context, collector: from, key });
+        Ok(SealPeerReply::key(&offer))
     }
 
     /// On a sealed member: decrypts and verifies the wrapping keys, then unseals. The offered key is single-use.
@@ -130,7 +149,7 @@ impl Ceremonies {
         ceremony: CeremonyId,
         seal_generation: u64,
         sealed: &[u8],
-    ) -> Result<Reply, ApiError> {
+    ) -> Result<SealPeerReply, ApiError> {
         let offered = self.offered.lock().take_if(|offered| {
             offered.collector == from
                 && offered.context.ceremony_id == ceremony.0
@@ -148,7 +167,7 @@ impl Ceremonies {
             .open(seal_generation, seal.keyspace, keys)
             .map_err(|_| ApiError::from(Refusal::CeremonyOver))?;
         tracing::info!(%ceremony, generation = seal_generation, "unsealed by a hand-over");
-        Ok(Reply::Opened)
+        Ok(SealPeerReply::Opened)
     }
 
     /// Returns the seal record if `from` is the collector of this ceremony and seal generation. Waits for a read
@@ -202,7 +221,8 @@ pub(super) fn check_keys(
         };
         return if keys.iter().all(opens) { Ok(()) } else { Err(wrong()) };
     }
-    let some = records.range(Table::Versions, Bound::Unbounded, Bound::Unbounded, SAMPLED);
+    let some =
+        records.range(Table::Versions, Bound::Unbounded, Bound::Unbounded, MAX_VERSIONS_SAMPLED);
     let Some((context, material)) = some.iter().find_map(|(place, _)| sample(records, seal, place))
     else {
         return Ok(());

@@ -1,14 +1,14 @@
 //! Cluster initialization: generates the root key, splits it into shares and keeps only their commitments.
 
-use super::Ceremonies;
+use super::CeremonyCoordinator;
 use super::deal::{check_recipients, hand_out, share_plan};
-use crate::call::Call;
+use crate::call::CallContext;
 use crate::credential;
 use crate::deadline::Deadline;
 use crate::error::ApiError;
 use crate::limits::{
-    ADMIN_TTL_DEFAULT_S, FEATURES_PAUSE, FEATURES_WITHIN, PREPARE_ATTEMPTS, REPORT_TIMEOUT,
-    SHARES_DEFAULT, THRESHOLD_DEFAULT, TOKEN_TTL_S,
+    ADMIN_TTL_DEFAULT_S, FEATURE_LEVEL_POLL_INTERVAL, FEATURE_LEVEL_TIMEOUT, PREPARE_ATTEMPTS,
+    REPORT_TIMEOUT, SHARES_DEFAULT, THRESHOLD_DEFAULT, TOKEN_TTL_S,
 };
 use crate::read_point::ReadPoint;
 use crate::render::timestamp;
@@ -24,7 +24,7 @@ use conclave_core::seal::ADMIN;
 use conclave_core::seams::random_uuid;
 use conclave_core::state::State;
 use conclave_crypto::dealing;
-use conclave_crypto::renewal::Root;
+use conclave_crypto::renewal::EpochRootKey;
 use conclave_crypto::shamir::SharePlan;
 use conclave_crypto::{WrappingKey, command_key, token};
 use conclave_formats::Reason;
@@ -36,7 +36,7 @@ use conclave_proto::v1;
 const FIRST_GENERATION: u32 = 1;
 
 /// The validated parameters of an `Init` request.
-struct Plan {
+struct InitParameters {
     shares: SharePlan,
     /// One age recipient per share, or empty to return the shares unencrypted.
     recipients: Vec<String>,
@@ -45,26 +45,26 @@ struct Plan {
 }
 
 /// The command, shares and admin token of one init attempt. All are discarded unless the command is accepted.
-struct Prepared {
+struct PreparedInit {
     command: InitializeSeal,
     shares: Vec<v1::DealtShare>,
     admin: Token,
 }
 
-impl Ceremonies {
+impl CeremonyCoordinator {
     /// Generates the root key, splits it into shares and returns them. This node keeps neither the key nor the shares.
     pub(crate) async fn init(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: v1::InitRequest,
     ) -> Result<v1::InitAnswer, ApiError> {
         let caller = Caller::Operator { name: self.initializer(call)? };
         let plan = self.plan(request)?;
-        self.refuse_before_the_cluster().await?;
+        self.check_cluster_formed().await?;
         self.wait_for_features(&call.deadline).await?;
         for _ in 0..PREPARE_ATTEMPTS {
             let point = self.gate.barrier(call.deadline.remaining()).await?.point;
-            let Prepared { command, shares, admin } = self.prepare_init(&point, &plan)?;
+            let PreparedInit { command, shares, admin } = self.prepare_init(&point, &plan)?;
             let (keyspace, epoch) = (command.keyspace, command.epoch);
             let command = Command::InitializeSeal(command);
             let applied = self.mutations.propose_for(call, caller.clone(), command).await;
@@ -93,7 +93,7 @@ impl Ceremonies {
 
     /// Fails immediately if a new cluster is still waiting for nodes that are not running, because waiting longer would
     /// not start them.
-    async fn refuse_before_the_cluster(&self) -> Result<(), ApiError> {
+    async fn check_cluster_formed(&self) -> Result<(), ApiError> {
         let replica = self.gate.replica();
         if replica.report(None, REPORT_TIMEOUT).await.cluster_id.is_some() {
             return Ok(());
@@ -121,7 +121,7 @@ impl Ceremonies {
         let reports = replica.report_all(None, REPORT_TIMEOUT).await;
         let levels = reports.into_iter().filter_map(|(_, report)| report.ok());
         let supported = levels.map(|report| report.feature_level.unwrap_or(1)).min();
-        let patience = Deadline::after(&self.gate.clock, deadline.at_most(FEATURES_WITHIN));
+        let patience = Deadline::after(&self.gate.clock, deadline.at_most(FEATURE_LEVEL_TIMEOUT));
         while Some(State(&*replica.state()).machine().feature_level()) < supported {
             if patience.is_over() {
                 let error = "the nodes have not agreed on the feature level of the new cluster yet";
@@ -129,20 +129,20 @@ impl Ceremonies {
                     "check that all nodes run and reach each other, then initialize again: `Init`";
                 return Err(ApiError::no_quorum(error).with_next(next));
             }
-            tokio::time::sleep(FEATURES_PAUSE).await;
+            tokio::time::sleep(FEATURE_LEVEL_POLL_INTERVAL).await;
         }
         Ok(())
     }
 
     /// Returns the caller's operator name. Only an operator certificate that the configuration accepts may initialize.
-    fn initializer(&self, call: &Call) -> Result<String, ApiError> {
+    fn initializer(&self, call: &CallContext) -> Result<String, ApiError> {
         match credential::operator_of(&call.peer, &self.gate.config, &*self.gate.clock)? {
             Some(name) => Ok(name),
             None => Err(Refusal::WrongCaller.into()),
         }
     }
 
-    fn plan(&self, request: v1::InitRequest) -> Result<Plan, ApiError> {
+    fn plan(&self, request: v1::InitRequest) -> Result<InitParameters, ApiError> {
         let (given, default) =
             ((request.shares, request.threshold), (SHARES_DEFAULT, THRESHOLD_DEFAULT));
         let shares = share_plan(given, default, request.allow_single_share)?;
@@ -159,10 +159,14 @@ impl Ceremonies {
             return Err(ApiError::field("admin_never_expires", sentence));
         }
         let ttl_ms = (!request.admin_never_expires).then_some(ttl_s * 1_000);
-        Ok(Plan { shares, recipients: request.recipients, ttl_ms })
+        Ok(InitParameters { shares, recipients: request.recipients, ttl_ms })
     }
 
-    fn prepare_init(&self, point: &ReadPoint, plan: &Plan) -> Result<Prepared, ApiError> {
+    fn prepare_init(
+        &self,
+        point: &ReadPoint,
+        plan: &InitParameters,
+    ) -> Result<PreparedInit, ApiError> {
         let before = point.view.seal();
         if before.is_some_and(|seal| seal.confirmed) {
             return Err(Refusal::AlreadyInitialized.into());
@@ -173,7 +177,7 @@ impl Ceremonies {
         let dealing = dealing::deal(&*self.entropy, keyspace.0, epoch, plan.shares);
         let wrapping_key = WrappingKey::generate(&*self.entropy, FIRST_GENERATION);
         let wrapped =
-            Root { key: dealing.root, keyspace_id: keyspace.0, epoch }.wrap(&wrapping_key);
+            EpochRootKey { key: dealing.root, keyspace_id: keyspace.0, epoch }.wrap(&wrapping_key);
         let level = State(&*self.gate.replica().state()).machine().feature_level();
         let command_key = (level >= features::PROOFS)
             .then(|| command_key::generate(&*self.entropy, keyspace.0, &[wrapping_key]));
@@ -189,7 +193,7 @@ impl Ceremonies {
             instance: InstanceId(random_uuid(&*self.entropy)),
             command_key,
         };
-        Ok(Prepared { command, shares: hand_out(&dealing.shares, &plan.recipients)?, admin })
+        Ok(PreparedInit { command, shares: hand_out(&dealing.shares, &plan.recipients)?, admin })
     }
 
     fn first_admin(&self, token: &Token, ttl_ms: Option<u64>) -> FirstAdmin {

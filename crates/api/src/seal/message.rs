@@ -2,9 +2,11 @@
 //! additionally encrypted to an ephemeral key.
 
 use crate::error::ApiError;
-use conclave_core::codec::{self, Stored};
+use conclave_core::codec::{self, Encodable};
 use conclave_core::ids::CeremonyId;
-use conclave_core::journal::search::{Found, Portion, Reading, Search};
+use conclave_core::journal::search::{
+    AuditReadPage, AuditReadRequest, AuditSearchQuery, AuditSearchResult,
+};
 use conclave_crypto::handover::HandoverOffer;
 use conclave_formats::Reason;
 use minicbor::{Decode, Encode};
@@ -12,7 +14,7 @@ use std::collections::BTreeMap;
 
 /// A seal ceremony or audit request that one member sends to another.
 #[derive(Debug, Encode, Decode)]
-pub(crate) enum Ask {
+pub(crate) enum SealRequest_ {
     /// Requests the collector's public key, to which forwarded shares are encrypted.
     #[n(0)]
     CeremonyKey {
@@ -69,10 +71,10 @@ pub(crate) enum Ask {
     },
     /// Searches the receiver's data-plane audit log, newest record first.
     #[n(5)]
-    Uses(#[n(0)] Search),
+    Uses(#[n(0)] AuditSearchQuery),
     /// Reads the receiver's data-plane audit log in log order.
     #[n(6)]
-    ReadUses(#[n(0)] Reading),
+    ReadUses(#[n(0)] AuditReadRequest),
     /// Queries whether the collector still holds the shares of this ceremony.
     #[n(7)]
     Collects(#[n(0)] CeremonyId),
@@ -94,7 +96,7 @@ pub(crate) enum Ask {
 
 /// A member's response to a seal ceremony or audit request.
 #[derive(Debug, Encode, Decode)]
-pub(crate) enum Reply {
+pub(crate) enum SealPeerReply {
     /// A public key, signed by the node for this ceremony, member and seal generation.
     #[n(0)]
     Key {
@@ -126,10 +128,10 @@ pub(crate) enum Reply {
     WrappingKeys(#[cbor(n(0), with = "minicbor::bytes")] Vec<u8>),
     /// The result of an audit log search.
     #[n(6)]
-    Uses(#[n(0)] Found),
+    Uses(#[n(0)] AuditSearchResult),
     /// The records from a sequential read of the audit log.
     #[n(7)]
-    ReadUses(#[n(0)] Portion),
+    ReadUses(#[n(0)] AuditReadPage),
     /// The result of a yes/no query.
     #[n(8)]
     Whether(#[n(0)] bool),
@@ -151,47 +153,47 @@ pub(crate) struct WireError {
     metadata: BTreeMap<String, String>,
 }
 
-impl Stored for Ask {}
+impl Encodable for SealRequest_ {}
 
-impl Stored for Reply {}
+impl Encodable for SealPeerReply {}
 
-impl Ask {
+impl SealRequest_ {
     pub(crate) fn encode(&self) -> Vec<u8> {
         codec::encode(self)
     }
 
     /// Decodes a request. Returns `None` if the bytes are corrupt or from an incompatible release.
-    pub(crate) fn decode(bytes: &[u8]) -> Option<Ask> {
+    pub(crate) fn decode(bytes: &[u8]) -> Option<SealRequest_> {
         codec::decode(bytes).ok()
     }
 }
 
-impl Reply {
+impl SealPeerReply {
     pub(crate) fn encode(&self) -> Vec<u8> {
         codec::encode(self)
     }
 
     /// Decodes a response. Returns `None` if the bytes are corrupt or from an incompatible release.
-    pub(crate) fn decode(bytes: &[u8]) -> Option<Reply> {
+    pub(crate) fn decode(bytes: &[u8]) -> Option<SealPeerReply> {
         codec::decode(bytes).ok()
     }
 
-    pub(crate) fn refused(error: &ApiError) -> Reply {
-        Reply::Refused(error.into())
+    pub(crate) fn refused(error: &ApiError) -> SealPeerReply {
+        SealPeerReply::Refused(error.into())
     }
 
-    pub(crate) fn key(offer: &HandoverOffer) -> Reply {
-        Reply::Key { public_key: offer.public_key, signature: offer.signature.to_vec() }
+    pub(crate) fn key(offer: &HandoverOffer) -> SealPeerReply {
+        SealPeerReply::Key { public_key: offer.public_key, signature: offer.signature.to_vec() }
     }
 
-    /// Extracts the key offer from a [`Reply::Key`]. Any other response becomes an error.
+    /// Extracts the key offer from a [`SealPeerReply::Key`]. Any other response becomes an error.
     pub(crate) fn into_offer(self) -> Result<HandoverOffer, ApiError> {
         match self {
-            Reply::Key { public_key, signature } => {
+            SealPeerReply::Key { public_key, signature } => {
                 let signature = signature.try_into().map_err(|_| unexpected())?;
                 Ok(HandoverOffer { public_key, signature })
             }
-            Reply::Refused(error) => Err(error.into()),
+            SealPeerReply::Refused(error) => Err(error.into()),
             _ => Err(unexpected()),
         }
     }
@@ -228,7 +230,7 @@ impl From<WireError> for ApiError {
 }
 
 /// Logs and converts a failure to verify, encrypt or decrypt a hand-over of shares.
-pub(super) fn not_signed(error: conclave_crypto::handover::HandoverError) -> ApiError {
+pub(super) fn share_handover_error(error: conclave_crypto::handover::HandoverError) -> ApiError {
     tracing::error!(%error, "a hand-over between members failed");
     ApiError::no_quorum(format!("the collector cannot be given the share: {error}"))
         .with_next("check that all nodes run the same release, then submit the share again")
@@ -248,11 +250,14 @@ mod tests {
 
     #[test]
     fn damaged_messages_are_no_messages() {
-        let ask = Ask::HandoverKey { ceremony: CeremonyId(uuid::Uuid::nil()), seal_generation: 1 };
+        let ask = SealRequest_::HandoverKey {
+            ceremony: CeremonyId(uuid::Uuid::nil()),
+            seal_generation: 1,
+        };
         let bytes = ask.encode();
-        assert!(Ask::decode(&bytes).is_some());
-        assert!(Ask::decode(&bytes[..bytes.len() - 1]).is_none());
-        assert!(Ask::decode(&[]).is_none());
-        assert!(Reply::decode(&[9, 9, 9]).is_none());
+        assert!(SealRequest_::decode(&bytes).is_some());
+        assert!(SealRequest_::decode(&bytes[..bytes.len() - 1]).is_none());
+        assert!(SealRequest_::decode(&[]).is_none());
+        assert!(SealPeerReply::decode(&[9, 9, 9]).is_none());
     }
 }

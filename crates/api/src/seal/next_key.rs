@@ -1,27 +1,29 @@
 //! Distributes the next wrapping key among unsealed members before it is activated, so that none stops serving.
 
 use super::handover::failed;
-use super::message::{Ask, Reply, unexpected};
-use super::{Ceremonies, handover_context};
+use super::message::{SealPeerReply, SealRequest_, unexpected};
+use super::{CeremonyCoordinator, handover_context};
 use crate::error::ApiError;
 use crate::limits::CATCH_UP_TIMEOUT;
 use conclave_core::ids::MemberId;
 use conclave_core::model::{NextWrappingKey, SealRecord};
 use conclave_core::outcome::{CeremonyProblem, Refusal};
 use conclave_core::replica::Member;
-use conclave_crypto::handover::{self, HandoverContext, HandoverKey, HandoverOffer, Purpose};
+use conclave_crypto::handover::{
+    self, HandoverContext, HandoverKey, HandoverOffer, HandoverPurpose,
+};
 use conclave_crypto::renewal::{pack, unpack};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 
 /// How many members would be unaffected if the next wrapping key were activated now.
-pub(super) enum Ready {
+pub(super) enum NextKeyReadiness {
     All,
     Majority,
     TooFew,
 }
 
-impl Ceremonies {
+impl CeremonyCoordinator {
     /// Requests the next wrapping key from all other members, and stores the first valid response.
     pub(super) async fn fetch_next_key(&self, seal: &SealRecord) -> Result<(), ApiError> {
         let (next, context) = next_for(seal, self.gate.replica().member_id())?;
@@ -29,10 +31,10 @@ impl Ceremonies {
         let HandoverOffer { public_key, signature } = key.offer(&self.node_key, &context);
         let proof =
             self.key_use.seal.sign(seal, &request(&public_key)).ok_or_else(ApiError::sealed)?;
-        let ask = Ask::NextKey { public_key, signature, proof };
+        let ask = SealRequest_::NextKey { public_key, signature, proof };
         let mut replies = self.ask_others(&ask);
         while let Some((_, reply)) = replies.next().await {
-            let Ok(Reply::WrappingKeys(sealed)) = reply else { continue };
+            let Ok(SealPeerReply::WrappingKeys(sealed)) = reply else { continue };
             let Ok(packed) = key.open(&context, &sealed) else { continue };
             let held = &self.key_use.seal;
             let unpacked =
@@ -53,7 +55,7 @@ impl Ceremonies {
         to: MemberId,
         offer: &HandoverOffer,
         proof: &[u8; 64],
-    ) -> Result<Reply, ApiError> {
+    ) -> Result<SealPeerReply, ApiError> {
         let point = self.gate.barrier(CATCH_UP_TIMEOUT).await?.point;
         let seal = point.view.seal().ok_or_else(ApiError::not_initialized)?;
         let (next, context) = next_for(seal, to)?;
@@ -73,19 +75,19 @@ impl Ceremonies {
         let packed = packed.ok_or_else(ApiError::sealed)?;
         tracing::info!(node = member.node_id, "a member gets the next wrapping key");
         handover::seal_to(&offer.public_key, &context, &packed)
-            .map(Reply::WrappingKeys)
+            .map(SealPeerReply::WrappingKeys)
             .map_err(failed)
     }
 
     /// Polls the other members to find how many have the next wrapping key or are sealed anyway.
-    pub(super) async fn ready(&self) -> Ready {
-        let mut others: Vec<_> = self.ask_others(&Ask::LacksNextKey).collect().await;
-        others.retain(|(_, reply)| !matches!(reply, Ok(Reply::Whether(false))));
+    pub(super) async fn ready(&self) -> NextKeyReadiness {
+        let mut others: Vec<_> = self.ask_others(&SealRequest_::LacksNextKey).collect().await;
+        others.retain(|(_, reply)| !matches!(reply, Ok(SealPeerReply::Whether(false))));
         let voters = self.gate.replica().members().iter().filter(|it| it.voter).count();
         match others.iter().filter(|(member, _)| member.voter).count() {
-            _ if others.is_empty() => Ready::All,
-            missing if 2 * missing < voters => Ready::Majority,
-            _ => Ready::TooFew,
+            _ if others.is_empty() => NextKeyReadiness::All,
+            missing if 2 * missing < voters => NextKeyReadiness::Majority,
+            _ => NextKeyReadiness::TooFew,
         }
     }
 
@@ -97,8 +99,8 @@ impl Ceremonies {
 
     fn ask_others(
         &self,
-        ask: &Ask,
-    ) -> FuturesUnordered<impl Future<Output = (Member, Result<Reply, ApiError>)>> {
+        ask: &SealRequest_,
+    ) -> FuturesUnordered<impl Future<Output = (Member, Result<SealPeerReply, ApiError>)>> {
         let replica = self.gate.replica();
         let others = replica.members().into_iter().filter(|it| it.member != replica.member_id().0);
         others
@@ -124,6 +126,12 @@ fn next_for(
     let (id, next) = next.ok_or(CeremonyProblem::NotRunning)?;
     Ok((
         next,
-        handover_context(Purpose::NextWrappingKey, seal.keyspace, id, receiver, seal.generation),
+        handover_context(
+            HandoverPurpose::NextWrappingKey,
+            seal.keyspace,
+            id,
+            receiver,
+            seal.generation,
+        ),
     ))
 }

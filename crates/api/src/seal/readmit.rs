@@ -1,9 +1,9 @@
 //! Readmission (peer-assisted unseal): a restarted member gets the wrapping keys from an unsealed one, if both are
 //! configured to allow it. If all members have restarted, custodians must unseal the cluster.
 
-use super::Ceremonies;
+use super::CeremonyCoordinator;
 use super::handover::{check_keys, failed};
-use super::message::{Ask, Reply, unexpected};
+use super::message::{SealPeerReply, SealRequest_, unexpected};
 use crate::error::ApiError;
 use crate::limits::{CATCH_UP_TIMEOUT, HANDOVER_TIMEOUT, REPORT_TIMEOUT};
 use conclave_core::command::{Command, ReadmitMember};
@@ -12,21 +12,21 @@ use conclave_core::ids::MemberId;
 use conclave_core::model::SealRecord;
 use conclave_core::mutants::Mutant;
 use conclave_core::outcome::Outcome;
-use conclave_core::replica::Started;
-use conclave_crypto::handover::{HandoverContext, HandoverKey, HandoverOffer, Purpose};
+use conclave_core::replica::MemberIncarnation;
+use conclave_crypto::handover::{HandoverContext, HandoverKey, HandoverOffer, HandoverPurpose};
 use conclave_crypto::wrapping_keys;
 use conclave_formats::Reason;
 use std::time::Duration;
 use uuid::Uuid;
 
 /// Interval at which a sealed member requests the wrapping keys.
-const ASK_EVERY: Duration = Duration::from_millis(250);
+const READMISSION_POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Delay after a refused request. It is long because only an operator can remove the cause.
-const AFTER_A_REFUSAL: Duration = Duration::from_secs(30);
+const READMISSION_REFUSAL_BACKOFF: Duration = Duration::from_secs(30);
 
-impl Ceremonies {
+impl CeremonyCoordinator {
     /// Runs the loop that requests the wrapping keys from peers whenever this member is sealed. Never returns.
-    pub(crate) async fn keep_asking_back_in(&self) {
+    pub(crate) async fn run_peer_assisted_unseal(&self) {
         if self.gate.config.readmissions_per_day == 0 {
             return std::future::pending().await;
         }
@@ -34,11 +34,11 @@ impl Ceremonies {
         let mut key = HandoverKey::generate(&*self.entropy);
         let mut refused: Option<String> = None;
         loop {
-            tokio::time::sleep(ASK_EVERY).await;
+            tokio::time::sleep(READMISSION_POLL_INTERVAL).await;
             if self.gate.attached().is_none() || self.key_use.seal.is_open() {
                 continue;
             }
-            match self.ask_back_in(&key).await {
+            match self.request_readmission(&key).await {
                 Ok(true) => {
                     key = HandoverKey::generate(&*self.entropy);
                     refused = None;
@@ -52,14 +52,14 @@ impl Ceremonies {
                         tracing::warn!(%error, "the node did not get the wrapping keys, and stays sealed; it asks again, or custodians unseal it");
                     }
                     refused = Some(text);
-                    tokio::time::sleep(AFTER_A_REFUSAL).await;
+                    tokio::time::sleep(READMISSION_REFUSAL_BACKOFF).await;
                 }
             }
         }
     }
 
     /// Tries each unsealed peer. Returns false if there is none, init is unconfirmed or this node is not a voter.
-    async fn ask_back_in(&self, key: &HandoverKey) -> Result<bool, ApiError> {
+    async fn request_readmission(&self, key: &HandoverKey) -> Result<bool, ApiError> {
         let replica = self.gate.replica();
         let me = replica.member_id();
         if !replica.members().iter().any(|member| member.member == me.0 && member.voter) {
@@ -78,12 +78,14 @@ impl Ceremonies {
         let context = context(seal, me);
         let HandoverOffer { public_key, signature } = key.offer(&self.node_key, &context);
         let (seal_generation, signature) = (seal.generation, signature.to_vec());
-        let ask = Ask::Readmit { seal_generation, public_key, signature };
+        let ask = SealRequest_::Readmit { seal_generation, public_key, signature };
         let mut answer = Ok(false);
         for member in open {
             answer = match self.ask(member, &ask).await {
-                Ok(Reply::WrappingKeys(sealed)) => self.open_with(seal, key, &context, &sealed),
-                Ok(Reply::Refused(error)) => Err(error.into()),
+                Ok(SealPeerReply::WrappingKeys(sealed)) => {
+                    self.open_with(seal, key, &context, &sealed)
+                }
+                Ok(SealPeerReply::Refused(error)) => Err(error.into()),
                 Ok(_) => Err(unexpected()),
                 Err(error) => Err(error),
             };
@@ -126,19 +128,19 @@ impl Ceremonies {
     /// On the unsealed member: returns the encrypted wrapping keys once a `ReadmitMember` command has committed.
     pub(super) async fn readmit(
         &self,
-        from: Started,
+        from: MemberIncarnation,
         seal_generation: u64,
         offer: &HandoverOffer,
-    ) -> Result<Reply, ApiError> {
+    ) -> Result<SealPeerReply, ApiError> {
         let per_day = self.gate.config.readmissions_per_day;
         if per_day == 0 {
-            return Err(not_here("seal.readmission is off on the node that was asked"));
+            return Err(readmission_refused("seal.readmission is off on the node that was asked"));
         }
         let point = self.gate.barrier(CATCH_UP_TIMEOUT).await?.point;
         let seal = point.view.seal().ok_or_else(ApiError::not_initialized)?;
         let members = self.gate.replica().members();
         let member = members.iter().find(|member| member.member == from.member.0 && member.voter);
-        let member = member.ok_or_else(|| not_here("the node has no vote"))?;
+        let member = member.ok_or_else(|| readmission_refused("the node has no vote"))?;
         offer.verify(&member.node_key, &context(seal, from.member)).map_err(failed)?;
         let readmit = ReadmitMember {
             member: from.member,
@@ -157,14 +159,14 @@ impl Ceremonies {
         let keys = keys.ok_or_else(|| ApiError::no_quorum("the node that was asked is sealed"))?;
         let sealed = self.seal_keys(offer, &context(seal, from.member), &keys)?;
         tracing::info!(node = member.node_id, "a member that has restarted gets the wrapping keys");
-        Ok(Reply::WrappingKeys(sealed))
+        Ok(SealPeerReply::WrappingKeys(sealed))
     }
 }
 
 /// Builds the context that binds a readmission hand-over. There is no ceremony, so the ceremony id is nil.
 fn context(seal: &SealRecord, receiver: MemberId) -> HandoverContext {
     HandoverContext {
-        purpose: Purpose::Readmission,
+        purpose: HandoverPurpose::Readmission,
         keyspace_id: seal.keyspace.0,
         ceremony_id: Uuid::nil(),
         member_id: receiver.0,
@@ -172,6 +174,6 @@ fn context(seal: &SealRecord, receiver: MemberId) -> HandoverContext {
     }
 }
 
-fn not_here(why: &'static str) -> ApiError {
+fn readmission_refused(why: &'static str) -> ApiError {
     ApiError::new(Reason::Sealed, why, "custodians unseal the node: conclave operator unseal")
 }

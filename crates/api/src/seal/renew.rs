@@ -2,20 +2,20 @@
 
 use super::deal::{check_recipients, hand_out, share_plan};
 use super::finish::recover;
-use super::{Ceremonies, Collection, Taken};
-use crate::call::{Asked, Call};
+use super::{CeremonyCoordinator, CollectedShares, ShareReceipt};
+use crate::call::{CallContext, IdempotencyKey};
 use crate::error::ApiError;
-use crate::mutate::{Basis, Done, Mutation, Prepare, unexpected_effect};
-use crate::read_point::Target;
+use crate::mutate::{AppliedMutation, Mutation, PrepareCommand, PrepareContext, unexpected_effect};
+use crate::read_point::AccessTarget;
 use crate::validate;
 use conclave_core::command::{Command, EndRenewal, StageRenewal, StartRenewal, StopRecovery};
 use conclave_core::entry::Caller;
 use conclave_core::ids::CeremonyId;
-use conclave_core::model::{NewShares, NextEpoch, SealRecord};
+use conclave_core::model::{NextEpoch, RekeyParams, SealRecord};
 use conclave_core::outcome::{Effect, Outcome};
 use conclave_core::roles::Action;
 use conclave_crypto::commitment::sign;
-use conclave_crypto::renewal::Root;
+use conclave_crypto::renewal::EpochRootKey;
 use conclave_crypto::shamir::SharePlan;
 use conclave_crypto::share::Share;
 use conclave_crypto::{WrappingKey, dealing};
@@ -23,14 +23,14 @@ use conclave_proto::{rpc, v1};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-impl Ceremonies {
+impl CeremonyCoordinator {
     pub(crate) async fn rekey(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::RekeyRequest,
     ) -> Result<v1::CeremonyAnswer, ApiError> {
         let asked = call.asked::<rpc::Rekey>(request)?;
-        let mut prepare = |basis: &Basis<'_>| {
+        let mut prepare = |basis: &PrepareContext<'_>| {
             let seal = basis.point.view.seal().ok_or_else(ApiError::not_initialized)?;
             let present = (seal.shares().into(), seal.threshold.into());
             let plan = share_plan(
@@ -40,7 +40,7 @@ impl Ceremonies {
             )?;
             check_recipients(&request.recipients, plan.shares())?;
             let recipients = request.recipients.iter().map(|it| it.trim().to_owned()).collect();
-            let shares = NewShares {
+            let shares = RekeyParams {
                 shares: plan.shares(),
                 threshold: plan.threshold(),
                 recipients,
@@ -53,7 +53,7 @@ impl Ceremonies {
 
     pub(crate) async fn rotate_wrapping_key(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::RotateWrappingKeyRequest,
     ) -> Result<v1::CeremonyAnswer, ApiError> {
         let asked = call.asked::<rpc::RotateWrappingKey>(request)?;
@@ -63,7 +63,7 @@ impl Ceremonies {
 
     pub(crate) async fn end_renewal(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::EndRenewalRequest,
     ) -> Result<v1::CeremonyAnswer, ApiError> {
         let asked = call.asked::<rpc::EndRenewal>(request)?;
@@ -75,7 +75,7 @@ impl Ceremonies {
 
     pub(crate) async fn stop_recovery(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: &v1::StopRecoveryRequest,
     ) -> Result<v1::CeremonyAnswer, ApiError> {
         let asked = call.asked::<rpc::StopRecovery>(request)?;
@@ -89,11 +89,11 @@ impl Ceremonies {
 
     async fn administer(
         &self,
-        call: &Call,
-        asked: Asked,
-        prepare: &mut Prepare<'_>,
+        call: &CallContext,
+        asked: IdempotencyKey,
+        prepare: &mut PrepareCommand<'_>,
     ) -> Result<v1::CeremonyAnswer, ApiError> {
-        let mutation = Mutation { call, asked, action: Action::Seal, on: Target::Cluster };
+        let mutation = Mutation { call, asked, action: Action::Seal, on: AccessTarget::Cluster };
         answer(self.mutations.run(mutation, prepare).await?)
     }
 
@@ -101,10 +101,10 @@ impl Ceremonies {
     pub(super) async fn stage(
         &self,
         seal: &SealRecord,
-        collection: Collection,
+        collection: CollectedShares,
         renewal: CeremonyId,
         timeout: Duration,
-    ) -> Result<Taken, ApiError> {
+    ) -> Result<ShareReceipt, ApiError> {
         let (command, dealt) = self.make_keys(seal, collection, renewal)?;
         let command = Command::StageRenewal(command);
         let applied = self.mutations.propose_own(Caller::Custodian, command, timeout).await;
@@ -113,7 +113,7 @@ impl Ceremonies {
             ApiError::outcome_unknown(error.to_string()).with_next(next)
         })?;
         match applied.outcome {
-            Outcome::Done(_) => Ok(Taken { dealt, ..Taken::default() }),
+            Outcome::Done(_) => Ok(ShareReceipt { dealt, ..ShareReceipt::default() }),
             Outcome::Refused(refusal) => Err(refusal.into()),
         }
     }
@@ -122,10 +122,10 @@ impl Ceremonies {
     fn make_keys(
         &self,
         seal: &SealRecord,
-        collection: Collection,
+        collection: CollectedShares,
         renewal: CeremonyId,
     ) -> Result<(StageRenewal, Vec<v1::DealtShare>), ApiError> {
-        let Collection { ceremony, shares, .. } = collection;
+        let CollectedShares { ceremony, shares, .. } = collection;
         let (old_root, keys) = recover(seal, &shares)?;
         let (root, epoch, dealt) = match seal.renewal.as_ref().and_then(|it| it.shares.as_ref()) {
             None => (old_root, None, Vec::new()),
@@ -150,9 +150,9 @@ impl Ceremonies {
     fn deal(
         &self,
         seal: &SealRecord,
-        plan: &NewShares,
+        plan: &RekeyParams,
         keys: &[WrappingKey],
-    ) -> Result<(Root, NextEpoch, Vec<v1::DealtShare>), ApiError> {
+    ) -> Result<(EpochRootKey, NextEpoch, Vec<v1::DealtShare>), ApiError> {
         let broken = || ApiError::alarm("the new shares do not give the new root key");
         let (keyspace_id, epoch) = (seal.keyspace.0, seal.next_epoch());
         let numbers =
@@ -162,7 +162,7 @@ impl Ceremonies {
         let tried: Vec<_> = tried.filter_map(|it| Share::from_text(&it.to_text()).ok()).collect();
         let key =
             dealing::recover(keyspace_id, epoch, plan.threshold, &tried, &dealing.check_value);
-        let root = Root { key: key.map_err(|_| broken())?, keyspace_id, epoch };
+        let root = EpochRootKey { key: key.map_err(|_| broken())?, keyspace_id, epoch };
         let next = NextEpoch {
             epoch,
             commitments: dealing.commitments,
@@ -182,7 +182,9 @@ fn excluded(seal: &SealRecord, given: &[u32]) -> Result<BTreeSet<u8>, ApiError> 
     all.filter(|all| all.len() <= spare.into()).ok_or_else(|| ApiError::field("excluded", allowed))
 }
 
-fn answer(Done { index, replayed, effect }: Done) -> Result<v1::CeremonyAnswer, ApiError> {
+fn answer(
+    AppliedMutation { index, replayed, effect }: AppliedMutation,
+) -> Result<v1::CeremonyAnswer, ApiError> {
     let Effect::Ceremony(id) = effect else { return Err(unexpected_effect()) };
     Ok(v1::CeremonyAnswer { id: id.to_string(), log_index: index, replayed })
 }

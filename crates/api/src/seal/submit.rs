@@ -1,17 +1,17 @@
 //! The `SubmitShare` RPC: verifies a custodian's share and routes it to the node that collects the shares.
 
-use super::collect::{Collected, Submission};
-use super::forward::Forwarded;
+use super::collect::{CollectShareOutcome, ShareSubmission};
+use super::forward::ForwardShareOutcome;
 use super::share::{check, damaged, damaged_share, is_bad_share};
-use super::{Ceremonies, Taken};
-use crate::call::Call;
+use super::{CeremonyCoordinator, ShareReceipt};
+use crate::call::CallContext;
 use crate::deadline::Deadline;
 use crate::error::ApiError;
 use crate::identity::network_of;
 use crate::limits::{BAD_SHARES_PER_SECOND, PREPARE_ATTEMPTS, REPORT_TIMEOUT};
 use crate::read_point::ReadPoint;
 use conclave_core::ids::{CeremonyId, MemberId};
-use conclave_core::model::{SealRecord, Stage};
+use conclave_core::model::{RenewalPhase, SealRecord};
 use conclave_core::outcome::{CeremonyProblem, Refusal};
 use conclave_core::roles::Action;
 use conclave_crypto::share::Share;
@@ -24,7 +24,7 @@ use std::time::Duration;
 use zeroize::Zeroizing;
 
 /// The node that should collect a submitted share.
-enum Route {
+enum ShareRoute {
     /// This node. `replaces` names an earlier ceremony that is abandoned, for example because its shares are lost.
     Here { replaces: Option<CeremonyId>, restarted: String },
     /// The collector of the running ceremony.
@@ -32,25 +32,25 @@ enum Route {
 }
 
 /// A charge against the invalid-share rate limit, kept so that it can be refunded.
-pub(super) struct BadShare {
+pub(super) struct InvalidShareCharge {
     source: Option<IpAddr>,
     now_ms: u64,
 }
 
-impl Ceremonies {
+impl CeremonyCoordinator {
     /// Handles a submitted share. Needs no login, so invalid shares are rate limited by source address. Valid shares
     /// bypass the limit, because a custodian may have the same address as an attacker.
     pub(crate) async fn submit_share(
         self: &Arc<Self>,
-        call: &Call,
+        call: &CallContext,
         text: Zeroizing<String>,
         renewal: Option<CeremonyId>,
     ) -> Result<v1::SubmitShareAnswer, ApiError> {
         if self.is_good(&text) {
-            call.peer.standing.vouch();
+            call.peer.standing.mark_authenticated();
             return self.submit(call, &text, renewal).await;
         }
-        let counted = self.count_bad(call)?;
+        let counted = self.count_invalid_share(call)?;
         // Verify before taking the share lock, so that invalid shares do not delay valid ones.
         let answer = match self.examine(call, &text).await {
             Ok(()) => self.submit(call, &text, renewal).await,
@@ -63,15 +63,18 @@ impl Ceremonies {
     }
 
     /// Counts a share that appears to be invalid against the rate limit of its source address.
-    pub(super) fn count_bad(&self, call: &Call) -> Result<BadShare, ApiError> {
+    pub(super) fn count_invalid_share(
+        &self,
+        call: &CallContext,
+    ) -> Result<InvalidShareCharge, ApiError> {
         let source = call.peer.source.map(|address| network_of(address.ip()));
         let now_ms = self.gate.clock.elapsed_ms();
         self.bad_shares.count(source, now_ms).map_err(too_many)?;
-        Ok(BadShare { source, now_ms })
+        Ok(InvalidShareCharge { source, now_ms })
     }
 
     /// Refunds the rate limit charge for a share that did not turn out to be invalid.
-    pub(super) fn take_back(&self, counted: BadShare) {
+    pub(super) fn take_back(&self, counted: InvalidShareCharge) {
         self.bad_shares.take_back(&counted.source, counted.now_ms);
     }
 
@@ -83,7 +86,7 @@ impl Ceremonies {
     }
 
     /// Verifies a share against the current seal record, after a read barrier.
-    async fn examine(&self, call: &Call, text: &str) -> Result<(), ApiError> {
+    async fn examine(&self, call: &CallContext, text: &str) -> Result<(), ApiError> {
         let text = ShareText::parse(text).map_err(damaged)?;
         let share = Share::from_text(&text).map_err(|error| damaged_share(error.to_string()))?;
         let point = self.gate.barrier(call.deadline.remaining()).await?.point;
@@ -93,7 +96,7 @@ impl Ceremonies {
 
     async fn submit(
         self: &Arc<Self>,
-        call: &Call,
+        call: &CallContext,
         text: &str,
         renewal: Option<CeremonyId>,
     ) -> Result<v1::SubmitShareAnswer, ApiError> {
@@ -103,7 +106,7 @@ impl Ceremonies {
         drop(text);
         let mut lost: Option<(CeremonyId, String)> = None;
         let mut share = Some(share);
-        let submission = Submission { deadline: &call.deadline, source: call.peer.address() };
+        let submission = ShareSubmission { deadline: &call.deadline, source: call.peer.address() };
         for _ in 0..PREPARE_ATTEMPTS {
             let turn = self.turn(&call.deadline).await?;
             let point = self.gate.barrier(call.deadline.remaining()).await?.point;
@@ -116,22 +119,22 @@ impl Ceremonies {
                 None => return Ok(self.not_needed(&seal, &header)),
             }
             match self.route(&point, &seal, lost.as_ref(), renewal) {
-                Route::Here { replaces, restarted } => {
+                ShareRoute::Here { replaces, restarted } => {
                     match self.collect(turn, submission, seal, given, replaces, renewal).await? {
-                        Collected::Taken(taken) => {
+                        CollectShareOutcome::Taken(taken) => {
                             return Ok(self.answer(call, &header, taken, restarted).await);
                         }
-                        Collected::Again(given) => share = Some(given),
+                        CollectShareOutcome::Again(given) => share = Some(given),
                     }
                 }
-                Route::There { collector, ceremony } => {
+                ShareRoute::There { collector, ceremony } => {
                     // Release the lock first: the collector takes its own, and two nodes could deadlock.
                     drop(turn);
                     match self.forward(submission, &seal, collector, ceremony, &given).await? {
-                        Forwarded::Taken(taken) => {
+                        ForwardShareOutcome::Taken(taken) => {
                             return Ok(self.answer(call, &header, taken, String::new()).await);
                         }
-                        Forwarded::Lost(why) => {
+                        ForwardShareOutcome::Lost(why) => {
                             lost = Some((ceremony, why));
                             share = Some(given);
                         }
@@ -143,12 +146,14 @@ impl Ceremonies {
     }
 
     /// Returns whether an unseal ceremony would have any effect.
-    async fn needs_unseal(&self, call: &Call, seal: &SealRecord) -> bool {
+    async fn needs_unseal(&self, call: &CallContext, seal: &SealRecord) -> bool {
         // A cluster from an older release gets its command key from an unseal, even if no node is sealed.
         let lacks_command_key = seal.command_key.is_none() && self.are_shares_signed(seal);
         // An unseal also recovers the next wrapping key if all nodes that held it have restarted.
-        let is_due =
-            matches!(seal.renewal.as_ref().map(|it| &it.stage), Some(Stage::Distributing(_)));
+        let is_due = matches!(
+            seal.renewal.as_ref().map(|it| &it.stage),
+            Some(RenewalPhase::Distributing(_))
+        );
         lacks_command_key
             || is_due && self.key_use.seal.lacks_next(seal)
             || !self.key_use.seal.is_open()
@@ -158,7 +163,7 @@ impl Ceremonies {
     /// Checks that this caller may submit a share for the renewal `id` on this node now.
     async fn may_renew(
         &self,
-        call: &Call,
+        call: &CallContext,
         point: &ReadPoint,
         seal: &SealRecord,
         id: CeremonyId,
@@ -195,13 +200,13 @@ impl Ceremonies {
         seal: &SealRecord,
         lost: Option<&(CeremonyId, String)>,
         renewal: Option<CeremonyId>,
-    ) -> Route {
+    ) -> ShareRoute {
         let Some(running) = &seal.ceremony else {
-            return Route::Here { replaces: None, restarted: String::new() };
+            return ShareRoute::Here { replaces: None, restarted: String::new() };
         };
         let replace = |why: &str| {
             let restarted = format!("{why}; the shares given before must be given again");
-            Route::Here { replaces: Some(running.id), restarted }
+            ShareRoute::Here { replaces: Some(running.id), restarted }
         };
         if point.now.rights_ms() >= running.expires_at_ms {
             return replace("the ceremony before this one has expired");
@@ -213,10 +218,10 @@ impl Ceremonies {
             return replace(why);
         }
         if running.collector != self.gate.replica().member_id() {
-            return Route::There { collector: running.collector, ceremony: running.id };
+            return ShareRoute::There { collector: running.collector, ceremony: running.id };
         }
         if self.collects(running.id) {
-            return Route::Here { replaces: None, restarted: String::new() };
+            return ShareRoute::Here { replaces: None, restarted: String::new() };
         }
         replace("this node collected the shares and no longer has them")
     }
@@ -241,9 +246,9 @@ impl Ceremonies {
 
     async fn answer(
         &self,
-        call: &Call,
+        call: &CallContext,
         header: &ShareHeader,
-        Taken { have, needed, mut left_sealed, dealt }: Taken,
+        ShareReceipt { have, needed, mut left_sealed, dealt }: ShareReceipt,
         restarted: String,
     ) -> v1::SubmitShareAnswer {
         let timeout = call.deadline.at_most(REPORT_TIMEOUT);

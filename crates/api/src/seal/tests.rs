@@ -1,6 +1,6 @@
-use super::message::{Ask, Reply};
+use super::message::{SealPeerReply, SealRequest_};
 use super::*;
-use crate::testing::{Actor, FakeCluster, fact, reason, request_id};
+use crate::testing::{FakeCluster, TestCaller, fact, reason, request_id};
 use conclave_formats::Reason;
 use conclave_proto::v1;
 use std::sync::atomic::Ordering;

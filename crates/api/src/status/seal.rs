@@ -2,13 +2,19 @@
 
 use crate::read_point::ReadPoint;
 use crate::render::timestamp;
-use crate::reports::{Reports, answers};
-use conclave_core::model::{CeremonyRecord, Recovery, RecoveryGoal, Renewal, SealRecord, Stage};
+use crate::reports::{MemberReports, answers};
+use conclave_core::model::{
+    CeremonyRecord, Recovery, RecoveryGoal, Renewal, RenewalPhase, SealRecord,
+};
 use conclave_proto::v1;
 use std::collections::BTreeSet;
 
 /// Returns the public part of the seal status, which custodians need and can read without a login.
-pub(super) fn public(seal: &SealRecord, point: &ReadPoint, reports: &Reports) -> v1::SealStatus {
+pub(super) fn public(
+    seal: &SealRecord,
+    point: &ReadPoint,
+    reports: &MemberReports,
+) -> v1::SealStatus {
     let now_ms = point.now.rights_ms();
     v1::SealStatus {
         epoch: seal.epoch,
@@ -21,7 +27,11 @@ pub(super) fn public(seal: &SealRecord, point: &ReadPoint, reports: &Reports) ->
     }
 }
 
-pub(super) fn full(seal: &SealRecord, point: &ReadPoint, reports: &Reports) -> v1::SealStatus {
+pub(super) fn full(
+    seal: &SealRecord,
+    point: &ReadPoint,
+    reports: &MemberReports,
+) -> v1::SealStatus {
     let custodian = |(index, proven): (u32, Option<u64>)| v1::Custodian {
         index,
         last_proven_at: proven.map(timestamp),
@@ -38,7 +48,7 @@ pub(super) fn full(seal: &SealRecord, point: &ReadPoint, reports: &Reports) -> v
     }
 }
 
-fn ceremony(seal: &SealRecord, running: &CeremonyRecord, reports: &Reports) -> v1::Ceremony {
+fn ceremony(seal: &SealRecord, running: &CeremonyRecord, reports: &MemberReports) -> v1::Ceremony {
     let node = reports.iter().find(|(member, _)| member.member == running.collector.0);
     let kind = match running.renewal.and(seal.renewal.as_ref()) {
         Some(renewal) => kind(renewal),
@@ -58,10 +68,10 @@ fn ceremony(seal: &SealRecord, running: &CeremonyRecord, reports: &Reports) -> v
 
 fn renewal(renewal: &Renewal) -> v1::Renewal {
     let (stage, proven) = match &renewal.stage {
-        Stage::Collecting => ("collecting", None),
-        Stage::Proving { proven, .. } => ("proving", Some(proven)),
-        Stage::Distributing(_) => ("distributing", None),
-        Stage::Rewrapping(_) => ("rewrapping", None),
+        RenewalPhase::Collecting => ("collecting", None),
+        RenewalPhase::Proving { proven, .. } => ("proving", Some(proven)),
+        RenewalPhase::Distributing(_) => ("distributing", None),
+        RenewalPhase::Rewrapping(_) => ("rewrapping", None),
     };
     let plan = renewal.shares.as_ref();
     v1::Renewal {

@@ -1,5 +1,5 @@
 use super::*;
-use crate::testing::{Actor, FakeCluster, reason};
+use crate::testing::{FakeCluster, TestCaller, reason};
 use std::sync::atomic::Ordering;
 
 #[tokio::test]
@@ -7,7 +7,7 @@ async fn without_credentials_there_is_the_short_form() {
     let (cluster, init) = FakeCluster::initialized(3).await;
     let share = init.shares[1].text.clone();
     cluster.submit(2, &share).await.unwrap();
-    let status = Actor::nobody(&cluster.nodes[0]).status(v1::StatusRequest::default()).await;
+    let status = TestCaller::nobody(&cluster.nodes[0]).status(v1::StatusRequest::default()).await;
     let status = status.unwrap();
     let ceremony = status.seal.clone().unwrap().ceremony.unwrap();
     assert_eq!((ceremony.kind.as_str(), ceremony.collector), ("init", 2));
@@ -35,7 +35,7 @@ async fn without_credentials_there_is_the_short_form() {
 #[tokio::test]
 async fn before_init_the_operator_sees_the_nodes() {
     let cluster = FakeCluster::new(3);
-    let status = Actor::operator(&cluster.nodes[0]).status(v1::StatusRequest::default()).await;
+    let status = TestCaller::operator(&cluster.nodes[0]).status(v1::StatusRequest::default()).await;
     let status = status.unwrap();
     let shown = status.cluster.unwrap();
     assert!(!shown.initialized && shown.sealed && !status.short_form);
@@ -75,9 +75,9 @@ async fn a_bad_credential_is_an_error_and_not_the_short_form() {
     cluster.clock.advance_ms(60_000);
     let node = &cluster.nodes[0];
     for (actor, expected) in [
-        (Actor::with_token(node, "cnclv_x"), "UNAUTHENTICATED"),
-        (Actor::with_certificate(node, "conclave://test/principal/x"), "UNAUTHENTICATED"),
-        (Actor::with_certificate(node, "conclave://test/operator/otto"), "UNAUTHENTICATED"),
+        (TestCaller::with_token(node, "cnclv_x"), "UNAUTHENTICATED"),
+        (TestCaller::with_certificate(node, "conclave://test/principal/x"), "UNAUTHENTICATED"),
+        (TestCaller::with_certificate(node, "conclave://test/operator/otto"), "UNAUTHENTICATED"),
         (admin.showing(&short), "TOKEN_EXPIRED"),
     ] {
         let refused = actor.status(v1::StatusRequest::default()).await.unwrap_err();
@@ -90,7 +90,7 @@ async fn whoever_holds_no_role_sees_what_everybody_sees() {
     let (cluster, admin, _) = FakeCluster::unsealed(3).await;
     let without_role = admin.colleague("nobody", "").await;
     let seen = without_role.status(v1::StatusRequest::default()).await.unwrap();
-    let nobody = Actor::nobody(&cluster.nodes[0]).status(v1::StatusRequest::default()).await;
+    let nobody = TestCaller::nobody(&cluster.nodes[0]).status(v1::StatusRequest::default()).await;
     assert_eq!(seen, nobody.unwrap());
     assert!(seen.short_form && seen.cluster.unwrap().quorum);
 }
@@ -111,7 +111,7 @@ async fn without_a_quorum_status_still_answers() {
     let gone = v1::NodeState::Unreachable;
     assert_eq!(states, [v1::NodeState::Leader, gone, gone]);
     assert_eq!((status.nodes[1].sealed, status.nodes[1].applied_index), (None, None));
-    let short = Actor::nobody(&cluster.nodes[0]).status(Default::default()).await.unwrap();
+    let short = TestCaller::nobody(&cluster.nodes[0]).status(Default::default()).await.unwrap();
     assert!(short.short_form && !short.cluster.unwrap().quorum);
 }
 

@@ -1,16 +1,16 @@
 use super::*;
-use crate::testing::{Actor, FakeCluster};
+use crate::testing::{FakeCluster, TestCaller};
 use conclave_proto::v1;
 use std::sync::atomic::Ordering;
 
-async fn unsealed() -> (Arc<FakeCluster>, Actor, Vec<String>) {
+async fn unsealed() -> (Arc<FakeCluster>, TestCaller, Vec<String>) {
     let cluster = FakeCluster::new(2);
     cluster.upgrade();
     cluster.opened().await
 }
 
 /// Returns a key's replicated usage counts, each formatted as `operation version count`.
-async fn counted(actor: &Actor, key: &str) -> Vec<String> {
+async fn counted(actor: &TestCaller, key: &str) -> Vec<String> {
     let request = v1::GetKeyRequest { key: key.to_owned() };
     let days = actor.get_usage(request).await.unwrap().days.into_iter();
     days.map(|day| format!("{} {} {}", day.operation, day.version, day.count)).collect()
@@ -23,10 +23,10 @@ async fn each_use_that_was_granted_counts_once_even_if_an_answer_is_lost() {
     let there = admin.at(&cluster.nodes[1]);
     let mut ciphertext = Vec::new();
     for who in [&admin, &admin, &there] {
-        ciphertext = who.seal_up("orders", b"plain").await.unwrap();
+        ciphertext = who.encrypt_bytes("orders", b"plain").await.unwrap();
     }
-    there.open_up(&ciphertext).await.unwrap();
-    admin.seal_up("unknown", b"plain").await.unwrap_err();
+    there.decrypt_bytes(&ciphertext).await.unwrap();
+    admin.encrypt_bytes("unknown", b"plain").await.unwrap_err();
     assert_eq!(counted(&admin, "orders").await, [""; 0], "nobody has reported");
 
     cluster.lose_answer.store(true, Ordering::SeqCst);
@@ -46,7 +46,7 @@ async fn each_use_that_was_granted_counts_once_even_if_an_answer_is_lost() {
 async fn what_was_counted_before_a_seal_follows_after_the_unseal() {
     let (cluster, admin, shares) = unsealed().await;
     admin.key("orders").await;
-    admin.seal_up("orders", b"plain").await.unwrap();
+    admin.encrypt_bytes("orders", b"plain").await.unwrap();
     let reporter = cluster.nodes[0].shared().reporter;
     admin.seal(v1::SealRequest { request_id: crate::testing::request_id() }).await.unwrap();
     reporter.report_all().await;
@@ -62,14 +62,14 @@ async fn what_does_not_fit_into_one_report_comes_with_the_next() {
     let (cluster, _, _) = unsealed().await;
     let keys = COUNTS_PER_ENTRY + 5;
     let key = |n: usize| KeyId(uuid::Uuid::from_u128(n as u128 + 1));
-    let used = |n| Use {
+    let used = |n| JournalRecord {
         at_ms: 0,
         index: 0,
         principal: PrincipalId::NOBODY,
         operation: Operation::Encrypt,
         key: Some(key(n)),
         version: Some(1),
-        verdict: Verdict::Ok,
+        verdict: AuditOutcome::Ok,
         reason: None,
         request: None,
         bytes: 0,
@@ -81,7 +81,7 @@ async fn what_does_not_fit_into_one_report_comes_with_the_next() {
     let before = cluster.index();
     shared.reporter.report_all().await;
     assert_eq!(cluster.index(), before + 2);
-    let many: Vec<_> = (0..MOST_WAITING + 9).map(used).collect();
+    let many: Vec<_> = (0..MAX_UNREPORTED_COUNTERS + 9).map(used).collect();
     assert_eq!(shared.gate.tally.add(&many), 8, "the newest one waits for the next one");
     let known: Vec<_> = (0..9).map(|_| used(1)).collect();
     assert_eq!(shared.gate.tally.add(&known), 1, "what has a place is counted on");

@@ -39,7 +39,7 @@ pub(crate) fn request_id() -> String {
 
 /// A test client with its credentials, connected to one node.
 #[derive(Clone)]
-pub(crate) struct Actor {
+pub(crate) struct TestCaller {
     /// Keeps the cluster alive, because nodes hold only a weak reference to it.
     _cluster: Arc<FakeCluster>,
     node: Arc<FakeNode>,
@@ -88,10 +88,10 @@ impl FakeNode {
     }
 }
 
-/// Generates one `Actor` method per RPC, which takes the request and returns the response or error status.
+/// Generates one `TestCaller` method per RPC, which takes the request and returns the response or error status.
 macro_rules! calls {
     ($service:ident; $($method:ident($request:ident) -> $answer:ident: $rpc:ident;)*) => {
-        impl Actor {
+        impl TestCaller {
             $(
                 pub(crate) async fn $method(
                     &self,
@@ -114,15 +114,15 @@ conclave_proto::audit_calls! { calls audit }
 conclave_proto::events_calls! { calls events }
 conclave_proto::bench_calls! { calls bench }
 
-impl Actor {
+impl TestCaller {
     /// Creates a client without a credential.
-    pub(crate) fn nobody(node: &Arc<FakeNode>) -> Actor {
+    pub(crate) fn nobody(node: &Arc<FakeNode>) -> TestCaller {
         let (token, peer, metadata) = (None, PeerIdentity::default(), Vec::new());
-        Actor { _cluster: node.cluster(), node: node.clone(), token, peer, metadata }
+        TestCaller { _cluster: node.cluster(), node: node.clone(), token, peer, metadata }
     }
 
     /// Creates a client that presents a certificate with this SAN URI.
-    pub(crate) fn with_certificate(node: &Arc<FakeNode>, uri: &str) -> Actor {
+    pub(crate) fn with_certificate(node: &Arc<FakeNode>, uri: &str) -> TestCaller {
         let name = Some(CertName::parse(uri).unwrap());
         let certificate = Some(CertificateIdentity {
             name,
@@ -131,43 +131,43 @@ impl Actor {
             over_ms: u64::MAX,
         });
         let peer = PeerIdentity { certificate, ..PeerIdentity::default() };
-        Actor { peer, ..Actor::nobody(node) }
+        TestCaller { peer, ..TestCaller::nobody(node) }
     }
 
     /// Sets the expiry time of the client's certificate.
-    pub(crate) fn until_ms(mut self, over_ms: u64) -> Actor {
+    pub(crate) fn until_ms(mut self, over_ms: u64) -> TestCaller {
         self.peer.certificate.as_mut().expect("shows one").over_ms = over_ms;
         self
     }
 
     /// Sets the client's source address.
-    pub(crate) fn from(mut self, address: &str) -> Actor {
+    pub(crate) fn from(mut self, address: &str) -> TestCaller {
         self.peer.source = Some(format!("{address}:4711").parse().expect("an address"));
         self
     }
 
     /// Creates a client with the operator certificate that the test configuration accepts.
-    pub(crate) fn operator(node: &Arc<FakeNode>) -> Actor {
-        Actor::with_certificate(node, &format!("conclave://{CLUSTER}/operator/olga"))
+    pub(crate) fn operator(node: &Arc<FakeNode>) -> TestCaller {
+        TestCaller::with_certificate(node, &format!("conclave://{CLUSTER}/operator/olga"))
     }
 
     /// Creates a client that presents an API token.
-    pub(crate) fn with_token(node: &Arc<FakeNode>, token: &str) -> Actor {
-        Actor { token: Some(token.to_owned()), ..Actor::nobody(node) }
+    pub(crate) fn with_token(node: &Arc<FakeNode>, token: &str) -> TestCaller {
+        TestCaller { token: Some(token.to_owned()), ..TestCaller::nobody(node) }
     }
 
     /// Returns a copy of this client that calls another node.
-    pub(crate) fn at(&self, node: &Arc<FakeNode>) -> Actor {
-        Actor { node: node.clone(), ..self.clone() }
+    pub(crate) fn at(&self, node: &Arc<FakeNode>) -> TestCaller {
+        TestCaller { node: node.clone(), ..self.clone() }
     }
 
     /// Returns a copy of this client that presents another token.
-    pub(crate) fn showing(&self, token: &str) -> Actor {
-        Actor { token: Some(token.to_owned()), ..self.clone() }
+    pub(crate) fn showing(&self, token: &str) -> TestCaller {
+        TestCaller { token: Some(token.to_owned()), ..self.clone() }
     }
 
     /// Adds a metadata entry to all of the client's requests.
-    pub(crate) fn with_metadata(mut self, name: &'static str, value: &str) -> Actor {
+    pub(crate) fn with_metadata(mut self, name: &'static str, value: &str) -> TestCaller {
         self.metadata.push((name, value.to_owned()));
         self
     }
@@ -193,16 +193,16 @@ impl FakeCluster {
     }
 
     async fn init(&self, request: v1::InitRequest) -> v1::InitAnswer {
-        Actor::operator(&self.nodes[0]).init(request).await.unwrap()
+        TestCaller::operator(&self.nodes[0]).init(request).await.unwrap()
     }
 
     /// Creates an unsealed cluster. Also returns an administrator client at node 1, and the shares.
-    pub(crate) async fn unsealed(count: u32) -> (Arc<FakeCluster>, Actor, Vec<String>) {
+    pub(crate) async fn unsealed(count: u32) -> (Arc<FakeCluster>, TestCaller, Vec<String>) {
         FakeCluster::new(count).opened().await
     }
 
     /// Initializes and unseals this cluster. Also returns an administrator client and the shares.
-    pub(crate) async fn opened(self: Arc<Self>) -> (Arc<FakeCluster>, Actor, Vec<String>) {
+    pub(crate) async fn opened(self: Arc<Self>) -> (Arc<FakeCluster>, TestCaller, Vec<String>) {
         let cluster = self;
         let request = v1::InitRequest { admin_ttl_s: YEAR_S, ..Default::default() };
         let init = cluster.init(request).await;
@@ -210,7 +210,7 @@ impl FakeCluster {
         for share in &shares[..3] {
             cluster.submit(1, share).await.unwrap();
         }
-        let admin = Actor::with_token(&cluster.nodes[0], &init.admin_token);
+        let admin = TestCaller::with_token(&cluster.nodes[0], &init.admin_token);
         (cluster, admin, shares)
     }
 
@@ -222,12 +222,12 @@ impl FakeCluster {
     ) -> Result<v1::SubmitShareAnswer, Status> {
         let request =
             v1::SubmitShareRequest { share: share.to_owned(), renewal: Default::default() };
-        Actor::nobody(&self.nodes[node - 1]).submit_share(request).await
+        TestCaller::nobody(&self.nodes[node - 1]).submit_share(request).await
     }
 }
 
 /// Shortcuts for the calls that most tests need.
-impl Actor {
+impl TestCaller {
     /// Creates a key and returns its id.
     pub(crate) async fn key(&self, alias: &str) -> String {
         let request = v1::CreateKeyRequest {
@@ -239,7 +239,11 @@ impl Actor {
     }
 
     /// Encrypts `plaintext` under a key without associated data.
-    pub(crate) async fn seal_up(&self, key: &str, plaintext: &[u8]) -> Result<Vec<u8>, Status> {
+    pub(crate) async fn encrypt_bytes(
+        &self,
+        key: &str,
+        plaintext: &[u8],
+    ) -> Result<Vec<u8>, Status> {
         let request = v1::EncryptRequest {
             key: key.to_owned(),
             plaintext: plaintext.to_vec(),
@@ -249,7 +253,7 @@ impl Actor {
     }
 
     /// Decrypts without associated data.
-    pub(crate) async fn open_up(&self, ciphertext: &[u8]) -> Result<Vec<u8>, Status> {
+    pub(crate) async fn decrypt_bytes(&self, ciphertext: &[u8]) -> Result<Vec<u8>, Status> {
         let request = v1::DecryptRequest { ciphertext: ciphertext.to_vec(), ..Default::default() };
         self.decrypt(request).await.map(|answer| answer.plaintext)
     }
@@ -260,7 +264,7 @@ impl Actor {
     }
 
     /// Creates a principal with a role and a token, and returns a client for it.
-    pub(crate) async fn colleague(&self, name: &str, role: &str) -> Actor {
+    pub(crate) async fn colleague(&self, name: &str, role: &str) -> TestCaller {
         let request = v1::CreatePrincipalRequest {
             request_id: request_id(),
             name: name.to_owned(),
@@ -297,14 +301,14 @@ impl Actor {
     }
 
     /// Creates a principal with a token and a role in `scope`, and returns a client for it.
-    pub(crate) async fn colleague_in(&self, scope: &str, name: &str, role: &str) -> Actor {
+    pub(crate) async fn colleague_in(&self, scope: &str, name: &str, role: &str) -> TestCaller {
         let colleague = self.colleague(name, "").await;
         self.bind_in(scope, role, name).await.unwrap();
         colleague
     }
 
     /// Returns a copy of this client that selects `instance` instead of the default instance.
-    pub(crate) fn in_instance(&self, instance: &str) -> Actor {
+    pub(crate) fn in_instance(&self, instance: &str) -> TestCaller {
         self.clone().with_metadata("x-conclave-instance", instance)
     }
 

@@ -1,7 +1,7 @@
 //! Test helpers that drive rekeys, wrapping-key rotations and recoveries.
 
-use super::{Actor, FakeCluster, request_id};
-use conclave_core::command::{Challenge, Intent, ProveShare};
+use super::{FakeCluster, TestCaller, request_id};
+use conclave_core::command::{CustodianIntent, ProveShare, ShareProofChallenge};
 use conclave_core::ids::{CeremonyId, KeyspaceId};
 use conclave_core::model::{RecoveryGoal, SealRecord};
 use conclave_core::state::State;
@@ -15,7 +15,7 @@ use tonic::Status;
 
 impl FakeCluster {
     /// Creates an unsealed cluster at this release's feature level.
-    pub(crate) async fn current(count: u32) -> (Arc<FakeCluster>, Actor, Vec<String>) {
+    pub(crate) async fn current(count: u32) -> (Arc<FakeCluster>, TestCaller, Vec<String>) {
         let cluster = FakeCluster::new(count);
         cluster.upgrade();
         cluster.opened().await
@@ -42,7 +42,7 @@ impl FakeCluster {
     }
 
     /// Runs a wrapping-key rotation to completion.
-    pub(crate) async fn rotate_wrapping_key(&self, admin: &Actor, shares: &[String]) {
+    pub(crate) async fn rotate_wrapping_key(&self, admin: &TestCaller, shares: &[String]) {
         let generation = self.seal().wrapping_generation();
         admin.give(admin.start_rotation().await.unwrap(), &shares[..3]).await.unwrap();
         self.work_for_ms(25_000).await;
@@ -54,24 +54,28 @@ impl FakeCluster {
     }
 
     /// Submits a proof for `intent` from each share, a moment apart.
-    pub(crate) async fn sign(&self, shares: &[String], intent: Intent) -> Result<(), Status> {
+    pub(crate) async fn sign(
+        &self,
+        shares: &[String],
+        intent: CustodianIntent,
+    ) -> Result<(), Status> {
         use v1::submit_proof_request::Intent as Wire;
         let wire = match intent {
-            Intent::Cancel(id) => Wire::Cancel(id.to_string()),
-            Intent::NewShare(id) => Wire::NewShare(id.to_string()),
-            Intent::Recover(id) => Wire::SignRecovery(id.to_string()),
-            Intent::StopRecovery(id) => Wire::StopRecovery(id.to_string()),
-            Intent::StartRecovery(RecoveryGoal::Approval(id)) => {
+            CustodianIntent::Cancel(id) => Wire::Cancel(id.to_string()),
+            CustodianIntent::NewShare(id) => Wire::NewShare(id.to_string()),
+            CustodianIntent::Recover(id) => Wire::SignRecovery(id.to_string()),
+            CustodianIntent::StopRecovery(id) => Wire::StopRecovery(id.to_string()),
+            CustodianIntent::StartRecovery(RecoveryGoal::Approval(id)) => {
                 Wire::RecoverApproval(id.to_string())
             }
-            Intent::StartRecovery(RecoveryGoal::Admin { token, hash }) => {
+            CustodianIntent::StartRecovery(RecoveryGoal::Admin { token, hash }) => {
                 Wire::RecoverAdmin(v1::RecoveryToken {
                     id: token.to_string(),
                     sha256: hash.to_vec(),
                 })
             }
         };
-        let nobody = Actor::nobody(&self.nodes[0]);
+        let nobody = TestCaller::nobody(&self.nodes[0]);
         for share in shares {
             self.clock.advance_ms(1);
             let proof = Some(nobody.signed(share, Some(intent)).await?);
@@ -84,24 +88,24 @@ impl FakeCluster {
 
     /// Starts a recovery and signs it with enough shares to reach the threshold.
     pub(crate) async fn recover(&self, shares: &[String], goal: RecoveryGoal) {
-        self.sign(&shares[..1], Intent::StartRecovery(goal)).await.unwrap();
-        self.sign(&shares[1..3], Intent::Recover(goal.id())).await.unwrap();
+        self.sign(&shares[..1], CustodianIntent::StartRecovery(goal)).await.unwrap();
+        self.sign(&shares[1..3], CustodianIntent::Recover(goal.id())).await.unwrap();
     }
 }
 
-impl Actor {
+impl TestCaller {
     /// Fetches a challenge and returns the request in which a custodian submits the share's signature of it.
     pub(crate) async fn signed(
         &self,
         share: &str,
-        intent: Option<Intent>,
+        intent: Option<CustodianIntent>,
     ) -> Result<v1::DrillRequest, Status> {
         let text = ShareText::parse(share).unwrap();
         let (epoch, index) = (text.header().epoch, text.header().index);
         let asked =
             self.get_challenge(v1::GetChallengeRequest { header: text.header().line() }).await?;
         let keyspace = KeyspaceId(asked.keyspace_id.parse().unwrap());
-        let challenge = Challenge::from_bytes(&asked.challenge).unwrap();
+        let challenge = ShareProofChallenge::from_bytes(&asked.challenge).unwrap();
         let message =
             ProveShare { epoch, index, challenge, intent, signature: [0; 64] }.message(keyspace);
         let signature =

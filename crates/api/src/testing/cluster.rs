@@ -1,11 +1,11 @@
 //! A fake cluster without Raft: one shared log, which nodes apply either immediately or only on a read barrier.
 
 use super::clock::ManualClock;
-use super::node::{FakeNode, Settings};
+use super::node::{ConfigOverride, FakeNode};
 use conclave_core::apply::apply;
 use conclave_core::command::{Command, RaiseFeatureLevel, Tick};
 use conclave_core::digest::StateDigest;
-use conclave_core::entry::{Caller, Entry, Proposal, Stamp};
+use conclave_core::entry::{Caller, Entry, EntryTime, Proposal};
 use conclave_core::features;
 use conclave_core::ids::{MemberId, RequestId};
 use conclave_core::outcome::Applied;
@@ -21,7 +21,7 @@ pub(crate) const CLUSTER: &str = "test";
 
 /// A captured seal protocol message and its recipient.
 #[derive(Clone)]
-pub(crate) struct Sent {
+pub(crate) struct SentSealMessage {
     pub(crate) to: MemberId,
     pub(crate) message: Vec<u8>,
 }
@@ -43,12 +43,12 @@ pub(crate) struct FakeCluster {
     pub(crate) lose_quorum_after: AtomicU64,
     /// A future that runs before the next proposal commits, to simulate a concurrent request that wins the race.
     pub(crate) overtaken: Mutex<Option<BoxFuture<'static, ()>>>,
-    pub(crate) sent: Mutex<Vec<Sent>>,
-    committed: Mutex<Committed>,
+    pub(crate) sent: Mutex<Vec<SentSealMessage>>,
+    committed: Mutex<CommittedLogState>,
 }
 
 #[derive(Default)]
-struct Committed {
+struct CommittedLogState {
     log: Vec<Entry>,
     records: MemoryRecords,
     digest: StateDigest,
@@ -66,7 +66,7 @@ impl FakeCluster {
     }
 
     /// Creates an uninitialized cluster of `count` nodes, with `settings` applied to each node's configuration.
-    pub(crate) fn of(count: u32, settings: Settings) -> Arc<FakeCluster> {
+    pub(crate) fn of(count: u32, settings: ConfigOverride) -> Arc<FakeCluster> {
         let clock = Arc::new(ManualClock::new());
         let cluster = Arc::new_cyclic(|cluster: &Weak<FakeCluster>| FakeCluster {
             nodes: (1..=count).map(|id| FakeNode::new(id, settings, &clock, cluster)).collect(),
@@ -109,7 +109,7 @@ impl FakeCluster {
     pub(crate) fn commit(&self, proposal: Proposal) -> Applied {
         let applied = {
             let mut committed = self.committed.lock();
-            let Committed { log, records, digest } = &mut *committed;
+            let CommittedLogState { log, records, digest } = &mut *committed;
             let entry = Entry { stamp: self.time_after(records), proposal };
             log.push(entry.clone());
             apply(records, digest, log.len() as u64, &entry).0
@@ -124,11 +124,11 @@ impl FakeCluster {
     }
 
     /// Returns the leader's current cluster time.
-    pub(crate) fn time(&self) -> Stamp {
+    pub(crate) fn time(&self) -> EntryTime {
         self.time_after(&self.committed.lock().records)
     }
 
-    fn time_after(&self, records: &MemoryRecords) -> Stamp {
+    fn time_after(&self, records: &MemoryRecords) -> EntryTime {
         let before = State(records).machine().time();
         let now = before.later(self.clock.wall_ms(), self.clock_rate.load(Ordering::SeqCst));
         now.seen_at(self.clock.wall_ms() + self.ahead_ms.load(Ordering::SeqCst))
@@ -167,7 +167,7 @@ impl FakeCluster {
     }
 
     /// Returns the seal protocol messages that were sent to `node`.
-    pub(crate) fn messages_to(&self, node: u32) -> Vec<Sent> {
+    pub(crate) fn messages_to(&self, node: u32) -> Vec<SentSealMessage> {
         let member = self.nodes[node as usize - 1].member_id();
         let sent = self.sent.lock();
         sent.iter().filter(|sent| sent.to == member).cloned().collect()

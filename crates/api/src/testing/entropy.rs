@@ -1,6 +1,6 @@
 //! A deterministic, seeded entropy source for tests.
 
-use conclave_core::canonical::Canonical;
+use conclave_core::canonical::CanonicalHasher;
 use conclave_core::seams::Entropy;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -19,7 +19,8 @@ impl Entropy for SeededEntropy {
     fn fill(&self, buffer: &mut [u8]) {
         for chunk in buffer.chunks_mut(32) {
             let block = self.drawn.fetch_add(1, Ordering::SeqCst);
-            let bytes = Canonical::new("test entropy").number(self.seed).number(block).finish();
+            let bytes =
+                CanonicalHasher::new("test entropy").number(self.seed).number(block).finish();
             chunk.copy_from_slice(&bytes[..chunk.len()]);
         }
     }

@@ -1,13 +1,13 @@
 //! An in-memory audit log for tests, whose writes can be made to fail.
 
-use conclave_core::journal::{JournalBlocked, Use, UseJournal};
+use conclave_core::journal::{AuditJournal, JournalBlocked, JournalRecord};
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 #[derive(Default)]
 pub(crate) struct FakeJournal {
     /// The records written so far, one inner vector per write.
-    writes: Mutex<Vec<Vec<Use>>>,
+    writes: Mutex<Vec<Vec<JournalRecord>>>,
     blocked: AtomicBool,
 }
 
@@ -23,13 +23,13 @@ impl FakeJournal {
     }
 
     /// Drains the log and returns its records.
-    pub(crate) fn take(&self) -> Vec<Use> {
+    pub(crate) fn take(&self) -> Vec<JournalRecord> {
         std::mem::take(&mut *self.writes.lock()).into_iter().flatten().collect()
     }
 }
 
-impl UseJournal for FakeJournal {
-    fn append(&self, uses: &[Use]) -> Result<(), JournalBlocked> {
+impl AuditJournal for FakeJournal {
+    fn append(&self, uses: &[JournalRecord]) -> Result<(), JournalBlocked> {
         if self.is_blocked() {
             return Err(JournalBlocked);
         }

@@ -1,23 +1,23 @@
 //! A node of the fake cluster: real services over a fake replica.
 
 use super::clock::ManualClock;
-use super::cluster::{CLUSTER, FakeCluster, Sent};
+use super::cluster::{CLUSTER, FakeCluster, SentSealMessage};
 use super::entropy::SeededEntropy;
 use super::journal::FakeJournal;
 use crate::config::ApiConfig;
-use crate::journaled::Journaled;
-use crate::services::{Services, Shared};
+use crate::journaled::JournalWriter;
+use crate::services::{NodeComponents, Services};
 use conclave_core::alarms::Alarms;
 use conclave_core::apply::apply;
 use conclave_core::digest::StateDigest;
-use conclave_core::entry::{Proposal, Stamp};
+use conclave_core::entry::{EntryTime, Proposal};
 use conclave_core::ids::MemberId;
 use conclave_core::model::SealRecord;
 use conclave_core::outcome::Applied;
 use conclave_core::records::{MemoryRecords, Record, RecordsRead, Table};
 use conclave_core::replica::{
-    Barrier, BoxFuture, Member, NodeReport, NodeRole, PeerSeal, ProposeError, Replica, Started,
-    StateCopy, StateRead, Unavailable,
+    Barrier, BoxFuture, Member, MemberIncarnation, NodeReport, NodeRole, PeerSealHandler,
+    ProposeError, Replica, StateRead, StateSnapshotFile, Unavailable,
 };
 use conclave_core::seams::Clock;
 use conclave_core::state::{State, StateMut};
@@ -32,15 +32,15 @@ use tokio::sync::watch;
 use uuid::Uuid;
 
 /// A function that customizes the default configuration of a test node.
-pub(crate) type Settings = fn(&mut ApiConfig);
+pub(crate) type ConfigOverride = fn(&mut ApiConfig);
 
 pub(crate) struct FakeNode {
     id: u32,
-    settings: Settings,
+    settings: ConfigOverride,
     clock: Arc<ManualClock>,
     cluster: Weak<FakeCluster>,
-    running: RwLock<Running>,
-    state: Mutex<Applying>,
+    running: RwLock<VolatileNodeState>,
+    state: Mutex<FakeStateMachine>,
     up: AtomicBool,
     lagging: AtomicBool,
     /// Read barriers block while this is false.
@@ -57,13 +57,13 @@ pub(crate) struct FakeNode {
 
 /// The in-memory parts of a fake node, which a restart discards.
 #[derive(Clone)]
-struct Running {
-    shared: Shared,
+struct VolatileNodeState {
+    shared: NodeComponents,
     services: Option<Services>,
-    journaled: Option<Arc<Journaled>>,
+    journaled: Option<Arc<JournalWriter>>,
 }
 
-struct Applying {
+struct FakeStateMachine {
     records: MemoryRecords,
     digest: StateDigest,
     index: u64,
@@ -77,7 +77,7 @@ impl FakeNode {
 
     pub(super) fn new(
         id: u32,
-        settings: Settings,
+        settings: ConfigOverride,
         clock: &Arc<ManualClock>,
         cluster: &Weak<FakeCluster>,
     ) -> Arc<FakeNode> {
@@ -86,12 +86,12 @@ impl FakeNode {
             settings,
             clock: clock.clone(),
             cluster: cluster.clone(),
-            running: RwLock::new(Running {
+            running: RwLock::new(VolatileNodeState {
                 shared: shared(id, settings, 0, clock),
                 services: None,
                 journaled: None,
             }),
-            state: Mutex::new(Applying {
+            state: Mutex::new(FakeStateMachine {
                 records: MemoryRecords::default(),
                 digest: StateDigest::default(),
                 index: 0,
@@ -122,7 +122,7 @@ impl FakeNode {
     /// Simulates a process restart, which only the replicated state survives.
     pub(crate) fn restart(self: &Arc<Self>) {
         let restarts = self.restarts.fetch_add(1, Ordering::SeqCst) as u64 + 1;
-        let fresh = Running {
+        let fresh = VolatileNodeState {
             shared: shared(self.id, self.settings, restarts, &self.clock),
             services: None,
             journaled: None,
@@ -133,7 +133,7 @@ impl FakeNode {
     }
 
     /// Restarts the node on a seal record that `change` has tampered with, as if its files had been modified.
-    pub(crate) fn start_on_a_forged(self: &Arc<Self>, change: impl FnOnce(&mut SealRecord)) {
+    pub(crate) fn restart_with_forged_seal(self: &Arc<Self>, change: impl FnOnce(&mut SealRecord)) {
         {
             let records = &mut self.state.lock().records;
             let mut seal = State(records).seal().unwrap();
@@ -143,11 +143,11 @@ impl FakeNode {
         self.restart();
     }
 
-    pub(crate) fn shared(&self) -> Shared {
+    pub(crate) fn shared(&self) -> NodeComponents {
         self.running.read().shared.clone()
     }
 
-    pub(crate) fn journaled(&self) -> Arc<Journaled> {
+    pub(crate) fn journaled(&self) -> Arc<JournalWriter> {
         self.running.read().journaled.clone().unwrap()
     }
 
@@ -155,7 +155,7 @@ impl FakeNode {
         self.running.read().services.clone().unwrap()
     }
 
-    pub(crate) fn peer_seal(&self) -> Arc<dyn PeerSeal> {
+    pub(crate) fn peer_seal(&self) -> Arc<dyn PeerSealHandler> {
         self.running.read().shared.peer_seal()
     }
 
@@ -192,7 +192,7 @@ impl FakeNode {
         let mut state = self.state.lock();
         let observer = self.running.read().shared.observer();
         for (index, entry) in self.cluster().entries_after(state.index) {
-            let Applying { records, digest, .. } = &mut *state;
+            let FakeStateMachine { records, digest, .. } = &mut *state;
             let (_, changes) = apply(records, digest, index, &entry);
             observer.applied(records, index, &changes.touched);
             state.index = index;
@@ -203,7 +203,7 @@ impl FakeNode {
     pub(crate) fn install_newest(&self) {
         let mut state = self.state.lock();
         let (records, digest, index) = self.cluster().newest();
-        *state = Applying { records, digest, index };
+        *state = FakeStateMachine { records, digest, index };
         let observer = self.running.read().shared.observer();
         observer.installed(&state.records, index);
     }
@@ -247,7 +247,12 @@ impl FakeNode {
     }
 }
 
-fn shared(id: u32, settings: Settings, restarts: u64, clock: &Arc<ManualClock>) -> Shared {
+fn shared(
+    id: u32,
+    settings: ConfigOverride,
+    restarts: u64,
+    clock: &Arc<ManualClock>,
+) -> NodeComponents {
     let mut config = ApiConfig {
         operators: vec!["olga".to_owned()],
         version: "test".to_owned(),
@@ -256,7 +261,7 @@ fn shared(id: u32, settings: Settings, restarts: u64, clock: &Arc<ManualClock>) 
     };
     settings(&mut config);
     let entropy = SeededEntropy::new(u64::from(id) + restarts * 1_000);
-    Shared::new(config, clock.clone(), Arc::new(entropy), node_key(id))
+    NodeComponents::new(config, clock.clone(), Arc::new(entropy), node_key(id))
 }
 
 fn node_key(id: u32) -> NodeKey {
@@ -266,12 +271,12 @@ fn node_key(id: u32) -> NodeKey {
 struct FakeReplica(Arc<FakeNode>);
 
 /// A fake state copy with dummy contents of a realistic length.
-struct Copied {
+struct FakeStateCopy {
     index: u64,
     bytes: Vec<u8>,
 }
 
-impl StateCopy for Copied {
+impl StateSnapshotFile for FakeStateCopy {
     fn index(&self) -> u64 {
         self.index
     }
@@ -330,13 +335,13 @@ impl Replica for FakeReplica {
         })
     }
 
-    fn time(&self) -> Stamp {
+    fn time(&self) -> EntryTime {
         self.0.cluster().time()
     }
 
     fn state(&self) -> Box<dyn StateRead> {
         let state = self.0.state.lock();
-        Box::new(Snapshot { records: state.records.clone(), index: state.index })
+        Box::new(FakeStateSnapshot { records: state.records.clone(), index: state.index })
     }
 
     fn members(&self) -> Vec<Member> {
@@ -351,9 +356,9 @@ impl Replica for FakeReplica {
         self.0.member_id()
     }
 
-    fn copy_state(&self) -> BoxFuture<'_, std::io::Result<Arc<dyn StateCopy>>> {
+    fn copy_state(&self) -> BoxFuture<'_, std::io::Result<Arc<dyn StateSnapshotFile>>> {
         let index = self.0.state.lock().index;
-        Box::pin(async move { Ok(Arc::new(Copied { index, bytes: self.0.copied() }) as _) })
+        Box::pin(async move { Ok(Arc::new(FakeStateCopy { index, bytes: self.0.copied() }) as _) })
     }
 
     fn report(&self, _: Option<u64>, _: Duration) -> BoxFuture<'_, NodeReport> {
@@ -388,8 +393,8 @@ impl Replica for FakeReplica {
         Box::pin(async move {
             let cluster = self.0.cluster();
             let start = self.0.restarts.load(Ordering::SeqCst) as u64 + 1;
-            let from = Started { member: self.0.member_id(), start };
-            cluster.sent.lock().push(Sent { to, message: message.clone() });
+            let from = MemberIncarnation { member: self.0.member_id(), start };
+            cluster.sent.lock().push(SentSealMessage { to, message: message.clone() });
             match cluster.node_of(to) {
                 Some(node) if node.is_up() => Ok(node.peer_seal().answer(from, message).await),
                 _ => Err(Unavailable::Unreachable("down".to_owned())),
@@ -398,12 +403,12 @@ impl Replica for FakeReplica {
     }
 }
 
-struct Snapshot {
+struct FakeStateSnapshot {
     records: MemoryRecords,
     index: u64,
 }
 
-impl RecordsRead for Snapshot {
+impl RecordsRead for FakeStateSnapshot {
     fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
         self.records.get(table, key)
     }
@@ -419,7 +424,7 @@ impl RecordsRead for Snapshot {
     }
 }
 
-impl StateRead for Snapshot {
+impl StateRead for FakeStateSnapshot {
     fn applied_index(&self) -> u64 {
         self.index
     }

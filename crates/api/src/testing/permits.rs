@@ -1,13 +1,13 @@
 //! Builds `UsePermit` values for tests of code that requires one.
 
-use conclave_core::access::{AccessFacts, Resource, authenticate, authorize};
+use conclave_core::access::{AccessLookup, Resource, authenticate, authorize};
 use conclave_core::command::{Algorithm, Grant, Scope, Subject, WrappedMaterial};
 use conclave_core::entry::{Caller, CredentialRef};
 use conclave_core::ids::{InstanceId, KeyId, PrincipalId, RingId, TokenId};
 use conclave_core::lifecycle::{DeletionPolicy, KeyState};
 use conclave_core::model::{BindingRecord, KeyRecord, PrincipalRecord, TokenRecord, VersionRecord};
 use conclave_core::roles::{Action, Role};
-use conclave_core::usage::{Consent, UsePermit, permit_use};
+use conclave_core::usage::{ApprovalClearance, UsePermit, permit_use};
 use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
 
@@ -15,9 +15,9 @@ const SOMEBODY: PrincipalId = PrincipalId(Uuid::from_u128(1));
 const URI: &str = "conclave://test/principal/somebody";
 
 /// Fake access data with a single principal that may encrypt.
-struct Facts;
+struct FakeAccessFacts;
 
-impl AccessFacts for Facts {
+impl AccessLookup for FakeAccessFacts {
     fn principal(&self, id: PrincipalId) -> Option<PrincipalRecord> {
         (id == SOMEBODY).then(|| PrincipalRecord {
             id,
@@ -64,10 +64,10 @@ impl AccessFacts for Facts {
 pub(crate) fn permit(key: KeyId, version: u32, changed_at: u64) -> UsePermit {
     let credential = CredentialRef::Certificate(URI.to_owned(), None);
     let caller = Caller::Principal { principal: SOMEBODY, credential };
-    let who = authenticate(&Facts, &caller, 0).unwrap();
+    let who = authenticate(&FakeAccessFacts, &caller, 0).unwrap();
     let record = record(key, version, changed_at);
     let on = Resource::of_key(&record);
-    let authorized = authorize(&Facts, &who, Action::Encrypt, on, 0).unwrap();
+    let authorized = authorize(&FakeAccessFacts, &who, Action::Encrypt, on, 0).unwrap();
     let material = Some(WrappedMaterial { generation: 1, wrapped: Vec::new() });
     let version = VersionRecord {
         version,
@@ -77,7 +77,7 @@ pub(crate) fn permit(key: KeyId, version: u32, changed_at: u64) -> UsePermit {
         changed_at,
         reserved: None,
     };
-    let consent = Consent::free(None, &record, Action::Encrypt).unwrap();
+    let consent = ApprovalClearance::free(None, &record, Action::Encrypt).unwrap();
     permit_use(authorized, consent, &record, &version, None, 0).unwrap()
 }
 

@@ -3,8 +3,8 @@
 use super::role;
 use crate::error::ApiError;
 use conclave_core::approvals::ApprovalState;
-use conclave_core::approvals::policy::{ApprovalPolicy, Covered, Quorum};
-use conclave_core::approvals::statement::Signature;
+use conclave_core::approvals::policy::{ApprovalPolicy, ApprovalQuorum, CoveredActions};
+use conclave_core::approvals::statement::ApproverSignature;
 use conclave_core::ids::ApprovalId;
 use conclave_core::roles::Action;
 use conclave_proto::v1;
@@ -16,21 +16,21 @@ pub(crate) fn approval_policy(
 ) -> Result<ApprovalPolicy, ApiError> {
     let covered = match (given.preset.as_str(), given.actions.as_slice()) {
         ("", []) => return Err(ApiError::field("preset", "a preset or actions are needed")),
-        ("", actions) => Covered::Actions(
+        ("", actions) => CoveredActions::Actions(
             actions.iter().map(|name| guarded(name)).collect::<Result<BTreeSet<_>, _>>()?,
         ),
         (preset, []) => {
             let preset = preset.parse().map_err(|error| ApiError::field("preset", error))?;
-            Covered::Preset(preset)
+            CoveredActions::Preset(preset)
         }
         _ => return Err(ApiError::field("actions", "give a preset or actions, not both")),
     };
     let mut policy = ApprovalPolicy::dual(covered);
     match (given.approvers, &policy.covered) {
-        (0, Covered::Preset(_)) => {}
+        (0, CoveredActions::Preset(_)) => {}
         (approvers, _) => {
-            let quorum = u8::try_from(approvers).ok().and_then(Quorum::new);
-            let allowed = format!("allowed are 2 to {}", Quorum::MOST);
+            let quorum = u8::try_from(approvers).ok().and_then(ApprovalQuorum::new);
+            let allowed = format!("allowed are 2 to {}", ApprovalQuorum::MOST);
             policy.quorum = quorum.ok_or_else(|| ApiError::field("approvers", allowed))?;
         }
     }
@@ -63,14 +63,16 @@ pub(crate) fn approval_id(text: &str) -> Result<ApprovalId, ApiError> {
     id.map_err(|_| ApiError::field("id", "the id (UUID) of a request for approvals is needed"))
 }
 
-pub(crate) fn signature(given: Option<&v1::Signature>) -> Result<Option<Signature>, ApiError> {
+pub(crate) fn signature(
+    given: Option<&v1::Signature>,
+) -> Result<Option<ApproverSignature>, ApiError> {
     let Some(given) = given else { return Ok(None) };
     let sized = |field: &str, bytes: &[u8], length: usize| {
         ApiError::field(field, format!("{length} bytes are needed, {} were given", bytes.len()))
     };
     let key = given.key.as_slice().try_into();
     let signature = given.signature.as_slice().try_into();
-    Ok(Some(Signature {
+    Ok(Some(ApproverSignature {
         key: key.map_err(|_| sized("signature.key", &given.key, 32))?,
         signature: signature.map_err(|_| sized("signature.signature", &given.signature, 64))?,
     }))

@@ -1,7 +1,7 @@
 //! Validates the request fields that change a key deletion policy.
 
 use crate::error::ApiError;
-use conclave_core::lifecycle::{PolicyChange, Preset, RestoreTo};
+use conclave_core::lifecycle::{DeletionPolicyChange, DeletionPreset, RestoredKeyState};
 use conclave_proto::v1;
 
 /// Converts seconds to milliseconds, failing on overflow.
@@ -11,11 +11,13 @@ pub(crate) fn millis(field: &str, seconds: u64) -> Result<u64, ApiError> {
         .ok_or_else(|| ApiError::field(field, "a number of seconds that fits a window is needed"))
 }
 
-pub(crate) fn policy_change(given: Option<&v1::PolicyChange>) -> Result<PolicyChange, ApiError> {
-    let Some(given) = given else { return Ok(PolicyChange::default()) };
+pub(crate) fn policy_change(
+    given: Option<&v1::PolicyChange>,
+) -> Result<DeletionPolicyChange, ApiError> {
+    let Some(given) = given else { return Ok(DeletionPolicyChange::default()) };
     let window =
         |name: &str, seconds: Option<u64>| seconds.map(|seconds| millis(name, seconds)).transpose();
-    Ok(PolicyChange {
+    Ok(DeletionPolicyChange {
         preset: preset(&given.preset)?,
         grace_ms: window("grace_s", given.grace_s)?,
         restore_window_ms: window("restore_window_s", given.restore_window_s)?,
@@ -33,17 +35,17 @@ pub(crate) fn policy_change(given: Option<&v1::PolicyChange>) -> Result<PolicyCh
     })
 }
 
-fn preset(text: &str) -> Result<Option<Preset>, ApiError> {
+fn preset(text: &str) -> Result<Option<DeletionPreset>, ApiError> {
     if text.is_empty() {
         return Ok(None);
     }
     text.parse().map(Some).map_err(|error| ApiError::field("preset", error))
 }
 
-fn restore_to(number: i32) -> Result<RestoreTo, ApiError> {
+fn restore_to(number: i32) -> Result<RestoredKeyState, ApiError> {
     match v1::RestoreTo::try_from(number) {
-        Ok(v1::RestoreTo::Prior) => Ok(RestoreTo::AskedFrom),
-        Ok(v1::RestoreTo::Enabled) => Ok(RestoreTo::Enabled),
+        Ok(v1::RestoreTo::Prior) => Ok(RestoredKeyState::AskedFrom),
+        Ok(v1::RestoreTo::Enabled) => Ok(RestoredKeyState::Enabled),
         _ => Err(ApiError::field(
             "restore_to",
             "allowed are RESTORE_TO_PRIOR and RESTORE_TO_ENABLED",

@@ -1,6 +1,6 @@
 //! Tests the error that a caller gets for each invalid field of each mutation.
 
-use crate::testing::{Actor, FakeCluster, fact, reason, request_id};
+use crate::testing::{FakeCluster, TestCaller, fact, reason, request_id};
 use conclave_proto::v1;
 use prost_types::Timestamp;
 use std::collections::BTreeMap;
@@ -377,7 +377,7 @@ async fn wrong_fields_of_access_requests() {
 #[tokio::test]
 async fn wrong_fields_of_init() {
     let cluster = FakeCluster::new(1);
-    let olga = Actor::operator(&cluster.nodes[0]);
+    let olga = TestCaller::operator(&cluster.nodes[0]);
     let init = v1::InitRequest::default;
     let bad = [
         ("shares", v1::InitRequest { shares: 256, ..init() }),

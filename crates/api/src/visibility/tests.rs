@@ -1,6 +1,6 @@
 //! Tests that objects outside the scope of a caller's roles are indistinguishable from nonexistent ones.
 
-use crate::testing::{Actor, FakeCluster, Told, reason, request_id};
+use crate::testing::{FakeCluster, ObservedError, TestCaller, reason, request_id};
 use conclave_proto::v1;
 use std::sync::Arc;
 use tonic::Status;
@@ -8,31 +8,31 @@ use tonic::Status;
 const UNKNOWN: &str = "00000000-0000-4000-8000-000000000000";
 
 /// A fixture with keys in three different rings across two instances, each with a ciphertext.
-struct World {
+struct VisibilityFixture {
     _cluster: Arc<FakeCluster>,
-    admin: Actor,
+    admin: TestCaller,
     /// The key `orders` in the ring `payroll` of the default instance.
-    orders: Key,
+    orders: KeyWithCiphertext,
     /// The key `hidden` in the ring `default` of the default instance.
-    hidden: Key,
+    hidden: KeyWithCiphertext,
     /// The key `orders` in the instance `team`.
-    team: Key,
+    team: KeyWithCiphertext,
 }
 
-struct Key {
+struct KeyWithCiphertext {
     id: String,
     ciphertext: Vec<u8>,
 }
 
-async fn world() -> World {
+async fn world() -> VisibilityFixture {
     let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     admin.ring("payroll").await;
     admin.instance("team", v1::PolicyChange::default()).await;
     let of = async |id: String| {
-        let ciphertext = admin.seal_up(&id, b"plain").await.unwrap();
-        Key { id, ciphertext }
+        let ciphertext = admin.encrypt_bytes(&id, b"plain").await.unwrap();
+        KeyWithCiphertext { id, ciphertext }
     };
-    World {
+    VisibilityFixture {
         orders: of(admin.key_in("payroll", "orders").await).await,
         hidden: of(admin.key("hidden").await).await,
         team: of(admin.in_instance("team").key("orders").await).await,
@@ -50,10 +50,10 @@ fn under(key: &str, ciphertext: &[u8]) -> Vec<u8> {
 }
 
 /// Calls every RPC that takes a key, and returns each result with its full error.
-async fn answers(actor: &Actor, key: &str) -> Vec<(&'static str, Result<(), Told>)> {
+async fn answers(actor: &TestCaller, key: &str) -> Vec<(&'static str, Result<(), ObservedError>)> {
     let given = || key.to_owned();
     let get = || v1::GetKeyRequest { key: given() };
-    let of = || Actor::of_key(key);
+    let of = || TestCaller::of_key(key);
     let alias = || v1::AliasRequest { request_id: request_id(), key: given(), alias: "new".into() };
     let data_key = v1::GenerateDataKeyRequest { key: given(), ..Default::default() };
     let update =
@@ -71,9 +71,10 @@ async fn answers(actor: &Actor, key: &str) -> Vec<(&'static str, Result<(), Told
         key: given(),
         resource: "crn:1".to_owned(),
     };
-    let told = |result: Result<(), Status>| result.map_err(|status| Told::of(&status, key));
+    let told =
+        |result: Result<(), Status>| result.map_err(|status| ObservedError::of(&status, key));
     vec![
-        ("Encrypt", told(actor.seal_up(key, b"").await.map(drop))),
+        ("Encrypt", told(actor.encrypt_bytes(key, b"").await.map(drop))),
         ("GenerateDataKey", told(actor.generate_data_key(data_key).await.map(drop))),
         ("GetKey", told(actor.get_key(get()).await.map(drop))),
         ("GetHistory", told(actor.get_history(get()).await.map(drop))),
@@ -96,13 +97,13 @@ async fn answers(actor: &Actor, key: &str) -> Vec<(&'static str, Result<(), Told
     ]
 }
 
-async fn decrypted(actor: &Actor, ciphertext: &[u8], only: &str) -> Result<Vec<u8>, Status> {
+async fn decrypted(actor: &TestCaller, ciphertext: &[u8], only: &str) -> Result<Vec<u8>, Status> {
     let (ciphertext, key) = (ciphertext.to_vec(), only.to_owned());
     let request = v1::DecryptRequest { ciphertext, key, ..Default::default() };
     actor.decrypt(request).await.map(|answer| answer.plaintext)
 }
 
-async fn listed(actor: &Actor, ring: &str) -> Result<Vec<String>, Status> {
+async fn listed(actor: &TestCaller, ring: &str) -> Result<Vec<String>, Status> {
     let request = v1::ListKeysRequest { ring: ring.to_owned(), ..Default::default() };
     let mut ids: Vec<_> =
         actor.list_keys(request).await?.keys.into_iter().map(|key| key.id).collect();
@@ -111,7 +112,7 @@ async fn listed(actor: &Actor, ring: &str) -> Result<Vec<String>, Status> {
 }
 
 /// Returns the ring scope and the key scope that contain only the key `orders`.
-fn scopes(world: &World) -> [String; 2] {
+fn scopes(world: &VisibilityFixture) -> [String; 2] {
     ["ring:payroll".to_owned(), format!("key:{}", world.orders.id)]
 }
 
@@ -143,7 +144,7 @@ async fn a_reader_of_a_part_uses_and_sees_what_is_in_it() {
 #[tokio::test]
 async fn what_a_part_does_not_hold_answers_as_what_does_not_exist() {
     let world = world().await;
-    let World { admin, orders, hidden, team, .. } = &world;
+    let VisibilityFixture { admin, orders, hidden, team, .. } = &world;
     let mut number = 0;
     for role in ["Reader", "Manager", "KeyPurge", "Auditor"] {
         for scope in scopes(&world) {
@@ -171,7 +172,7 @@ async fn what_a_part_does_not_hold_answers_as_what_does_not_exist() {
 #[tokio::test]
 async fn a_ciphertext_of_an_unseen_key_is_one_of_no_key() {
     let world = world().await;
-    let World { admin, orders, hidden, team, .. } = &world;
+    let VisibilityFixture { admin, orders, hidden, team, .. } = &world;
     for (number, scope) in scopes(&world).into_iter().enumerate() {
         let reader = admin.colleague_in(&scope, &format!("reader-{number}"), "Reader").await;
         let of_none = under(UNKNOWN, &hidden.ciphertext);
@@ -179,28 +180,31 @@ async fn a_ciphertext_of_an_unseen_key_is_one_of_no_key() {
         assert_eq!(reason(&never), "NOT_FOUND");
         for key in [hidden, team] {
             let told = decrypted(&reader, &key.ciphertext, "").await.unwrap_err();
-            assert_eq!(Told::of(&told, &key.id), Told::of(&never, UNKNOWN));
+            assert_eq!(ObservedError::of(&told, &key.id), ObservedError::of(&never, UNKNOWN));
             // Naming an invisible key must give the same error as naming a nonexistent one.
             for ciphertext in [&orders.ciphertext, &key.ciphertext, &of_none] {
                 let unseen = decrypted(&reader, ciphertext, &key.id).await.unwrap_err();
                 let absent = decrypted(&reader, ciphertext, UNKNOWN).await.unwrap_err();
-                assert_eq!(Told::of(&unseen, &key.id), Told::of(&absent, UNKNOWN));
+                assert_eq!(
+                    ObservedError::of(&unseen, &key.id),
+                    ObservedError::of(&absent, UNKNOWN)
+                );
                 assert_eq!(reason(&absent), "NOT_FOUND");
             }
             // If the caller names a visible key, the error must not reveal whether the ciphertext's key exists.
             let wrong = decrypted(&reader, &key.ciphertext, &orders.id).await.unwrap_err();
             let none = decrypted(&reader, &of_none, &orders.id).await.unwrap_err();
             assert_eq!(reason(&wrong), "CIPHERTEXT_WRONG_KEY");
-            assert_eq!(Told::of(&wrong, "\0"), Told::of(&none, "\0"));
+            assert_eq!(ObservedError::of(&wrong, "\0"), ObservedError::of(&none, "\0"));
         }
         let unseen = decrypted(&reader, &orders.ciphertext, "hidden").await.unwrap_err();
         let absent = decrypted(&reader, &orders.ciphertext, "absent").await.unwrap_err();
-        assert_eq!(Told::of(&unseen, "hidden"), Told::of(&absent, "absent"));
+        assert_eq!(ObservedError::of(&unseen, "hidden"), ObservedError::of(&absent, "absent"));
     }
 }
 
 /// Calls every RPC that takes a key ring, and returns the errors.
-async fn answers_on_ring(actor: &Actor, ring: &str) -> Vec<(&'static str, Told)> {
+async fn answers_on_ring(actor: &TestCaller, ring: &str) -> Vec<(&'static str, ObservedError)> {
     let given = || ring.to_owned();
     let create =
         v1::CreateKeyRequest { request_id: request_id(), ring: given(), ..Default::default() };
@@ -212,7 +216,7 @@ async fn answers_on_ring(actor: &Actor, ring: &str) -> Vec<(&'static str, Told)>
         ..Default::default()
     };
     let scope = format!("ring:{ring}");
-    let told = |refused: Status| Told::of(&refused, ring);
+    let told = |refused: Status| ObservedError::of(&refused, ring);
     vec![
         ("ListKeys", told(listed(actor, ring).await.unwrap_err())),
         ("CreateKey", told(actor.create_key(create).await.unwrap_err())),
@@ -223,7 +227,10 @@ async fn answers_on_ring(actor: &Actor, ring: &str) -> Vec<(&'static str, Told)>
 }
 
 /// Calls every RPC that takes an instance or lists its contents, and returns the errors.
-async fn answers_on_instance(actor: &Actor, instance: &str) -> Vec<(&'static str, Told)> {
+async fn answers_on_instance(
+    actor: &TestCaller,
+    instance: &str,
+) -> Vec<(&'static str, ObservedError)> {
     let there = actor.in_instance(instance);
     let rings = v1::ListKeyRingsRequest::default();
     let get = v1::GetInstanceRequest { instance: instance.to_owned() };
@@ -231,7 +238,7 @@ async fn answers_on_instance(actor: &Actor, instance: &str) -> Vec<(&'static str
     let ring = v1::KeyRingRequest { request_id: request_id(), name: "new".to_owned() };
     let create = v1::CreateKeyRequest { request_id: request_id(), ..Default::default() };
     let scope = format!("instance:{instance}");
-    let told = |refused: Status| Told::of(&refused, instance);
+    let told = |refused: Status| ObservedError::of(&refused, instance);
     vec![
         ("ListKeys", told(listed(&there, "").await.unwrap_err())),
         ("ListKeys of a ring", told(listed(&there, "default").await.unwrap_err())),
@@ -247,7 +254,7 @@ async fn answers_on_instance(actor: &Actor, instance: &str) -> Vec<(&'static str
 #[tokio::test]
 async fn rings_and_instances_outside_are_unknown_too() {
     let world = world().await;
-    let World { admin, orders, .. } = &world;
+    let VisibilityFixture { admin, orders, .. } = &world;
     admin.ring("empty").await;
     let mut number = 0;
     for role in ["Reader", "Manager"] {
@@ -279,13 +286,13 @@ async fn rings_and_instances_outside_are_unknown_too() {
 #[tokio::test]
 async fn a_reader_of_an_instance_has_all_of_it_and_nothing_else() {
     let world = world().await;
-    let World { admin, orders, team, .. } = &world;
+    let VisibilityFixture { admin, orders, team, .. } = &world;
     let reader = admin.colleague_in("instance:team", "reader", "Reader").await;
     let there = reader.in_instance("team");
     assert_eq!(listed(&there, "").await.unwrap(), [team.id.as_str()]);
     assert_eq!(listed(&there, "default").await.unwrap(), [team.id.as_str()]);
     assert_eq!(there.look("orders").await.unwrap().id, team.id);
-    assert!(there.seal_up("orders", b"").await.is_ok());
+    assert!(there.encrypt_bytes("orders", b"").await.is_ok());
     assert_eq!(decrypted(&reader, &team.ciphertext, "").await.unwrap(), b"plain");
     assert_eq!(reason(&listed(&reader, "").await.unwrap_err()), "NOT_FOUND");
     let by_id = answers(&reader, UNKNOWN).await;
@@ -304,9 +311,9 @@ async fn a_reader_of_an_instance_has_all_of_it_and_nothing_else() {
 #[tokio::test]
 async fn a_key_that_is_moved_away_goes_out_of_sight() {
     let world = world().await;
-    let World { admin, orders, .. } = &world;
+    let VisibilityFixture { admin, orders, .. } = &world;
     let reader = admin.colleague_in("ring:payroll", "reader", "Reader").await;
-    assert!(reader.seal_up("orders", b"").await.is_ok());
+    assert!(reader.encrypt_bytes("orders", b"").await.is_ok());
     let request = v1::UpdateKeyRequest {
         request_id: request_id(),
         key: "orders".to_owned(),
@@ -323,7 +330,7 @@ async fn a_key_that_is_moved_away_goes_out_of_sight() {
 #[tokio::test]
 async fn without_any_role_everything_is_denied() {
     let world = world().await;
-    let World { admin, orders, .. } = &world;
+    let VisibilityFixture { admin, orders, .. } = &world;
     let nobody = admin.colleague("nobody", "").await;
     for actor in [&nobody, &nobody.in_instance("team"), &nobody.in_instance("nowhere")] {
         let of_unknown = answers(actor, UNKNOWN).await;
@@ -357,7 +364,7 @@ async fn without_any_role_everything_is_denied() {
 #[tokio::test]
 async fn bindings_name_their_part() {
     let world = world().await;
-    let World { admin, orders, .. } = &world;
+    let VisibilityFixture { admin, orders, .. } = &world;
     admin.colleague("alice", "").await;
     let key = format!("key:{}", orders.id);
     let table = [

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use conclave_client::{Error, Reason, v1};
-use conclave_core::approvals::description::{Names, describe};
-use conclave_core::approvals::policy::Quorum;
-use conclave_core::approvals::statement::{Signature, Statement};
+use conclave_core::approvals::description::{NameResolver, describe};
+use conclave_core::approvals::policy::ApprovalQuorum;
+use conclave_core::approvals::statement::{ApprovalStatement, ApproverSignature};
 use conclave_core::codec;
 use conclave_core::command::Command;
 use conclave_core::ids::{ApprovalId, KeyspaceId, PrincipalId};
@@ -16,9 +16,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use uuid::Uuid;
 
-use crate::failure::Failure;
-use crate::files::{self, Existing, OutFile};
-use crate::output::{Answer, Outcome};
+use crate::failure::CliError;
+use crate::files::{self, OutFile, OverwritePolicy};
+use crate::output::{CliResult, CommandOutput};
 use crate::signing;
 use crate::table;
 
@@ -26,7 +26,7 @@ const FORMAT: &str = "conclave approval bundle v1";
 
 /// The file written by `approval show --bundle`. The signatures cover all but the names and the description.
 #[derive(Debug, Serialize, Deserialize)]
-struct Bundle {
+struct ApprovalBundle {
     format: String,
     approval: Uuid,
     keyspace: Uuid,
@@ -38,11 +38,11 @@ struct Bundle {
     expires_at_ms: u64,
     /// Hex digest of the key state and policies that the approvals depend on.
     basis: String,
-    signatures: Vec<Signed>,
+    signatures: Vec<BundleSignature>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-struct Signed {
+struct BundleSignature {
     principal: String,
     /// The Ed25519 public key, in hexadecimal.
     key: String,
@@ -51,27 +51,29 @@ struct Signed {
 }
 
 /// Builds the statement that approvers sign from the request's fields: the node's own digest is not trusted.
-pub(super) fn statement(approval: &v1::Approval) -> Option<Statement> {
+pub(super) fn statement(approval: &v1::Approval) -> Option<ApprovalStatement> {
     let given = approval.statement.as_ref()?;
-    Some(Statement {
+    Some(ApprovalStatement {
         keyspace: KeyspaceId(given.keyspace.parse().ok()?),
         approval: ApprovalId(approval.id.parse().ok()?),
         command: given.command.clone(),
         requested_by: PrincipalId(given.requested_by.parse().ok()?),
-        quorum: Quorum::new(u8::try_from(given.approvers).ok()?)?,
+        quorum: ApprovalQuorum::new(u8::try_from(given.approvers).ok()?)?,
         expires_at_ms: given.expires_at_ms,
         basis: given.basis.as_slice().try_into().ok()?,
     })
 }
 
 /// Describes the command with all of its parameters. Uses only the signed bytes, so objects appear as ids.
-pub(super) fn command(statement: &Statement) -> Option<String> {
-    codec::decode::<Command>(&statement.command).ok().map(|command| describe(&command, &Ids))
+pub(super) fn command(statement: &ApprovalStatement) -> Option<String> {
+    codec::decode::<Command>(&statement.command)
+        .ok()
+        .map(|command| describe(&command, &IdOnlyNames))
 }
 
-struct Ids;
+struct IdOnlyNames;
 
-impl Names for Ids {
+impl NameResolver for IdOnlyNames {
     fn time(&self, at_ms: u64) -> String {
         let time = i64::try_from(at_ms).ok().and_then(|ms| Timestamp::from_millisecond(ms).ok());
         time.map_or_else(|| "after the year 9999".to_owned(), |time| time.to_string())
@@ -79,23 +81,23 @@ impl Names for Ids {
 }
 
 /// The error for a node of an older release, which does not return the statement that approvers sign.
-pub(super) fn unsaid() -> Error {
+pub(super) fn missing_statement_error() -> Error {
     let text = "the node does not say what approvers agree to";
     Error::new(Reason::ApprovalDenied, text, "upgrade all nodes, then try again")
 }
 
 /// Writes the signed approvals of a request to a file.
-pub(super) fn write(approval: &v1::Approval, path: &Path) -> Result<(), Failure> {
-    let statement = statement(approval).ok_or_else(unsaid)?;
+pub(super) fn write(approval: &v1::Approval, path: &Path) -> Result<(), CliError> {
+    let statement = statement(approval).ok_or_else(missing_statement_error)?;
     let signed = approval.agreements.iter().filter_map(|agreement| {
         let signature = agreement.signature.as_ref()?;
-        Some(Signed {
+        Some(BundleSignature {
             principal: agreement.principal.clone(),
             key: HEXLOWER.encode(&signature.key),
             signature: BASE64.encode(&signature.signature),
         })
     });
-    let bundle = Bundle {
+    let bundle = ApprovalBundle {
         format: FORMAT.to_owned(),
         approval: statement.approval.0,
         keyspace: statement.keyspace.0,
@@ -108,21 +110,22 @@ pub(super) fn write(approval: &v1::Approval, path: &Path) -> Result<(), Failure>
         signatures: signed.collect(),
     };
     let text = serde_json::to_string_pretty(&bundle).unwrap_or_default();
-    let mut file = OutFile::create(path, Existing::Replace)?;
+    let mut file = OutFile::create(path, OverwritePolicy::Replace)?;
     file.write(text.as_bytes())?;
     file.write(b"\n")?;
-    file.finish(Existing::Replace)?;
+    file.finish(OverwritePolicy::Replace)?;
     Ok(())
 }
 
 /// Verifies the signatures in a bundle against the trusted public keys in the file `trust`.
-pub(super) fn verify(bundle: &Path, trust: &Path) -> Outcome {
+pub(super) fn verify(bundle: &Path, trust: &Path) -> CliResult {
     let path = bundle;
     let damaged = || {
         let text = format!("{} is not a bundle of signed approvals", path.display());
-        Failure::usage(text, "write one: conclave approval show ID --bundle FILE")
+        CliError::usage(text, "write one: conclave approval show ID --bundle FILE")
     };
-    let bundle: Bundle = serde_json::from_slice(&files::read(path)?).map_err(|_| damaged())?;
+    let bundle: ApprovalBundle =
+        serde_json::from_slice(&files::read(path)?).map_err(|_| damaged())?;
     let known = trusted(trust)?;
     let (statement, signatures) = parts(&bundle).ok_or_else(damaged)?;
     let mut approvers = BTreeSet::new();
@@ -157,25 +160,25 @@ pub(super) fn verify(bundle: &Path, trust: &Path) -> Outcome {
         "valid": true, "approval": approval, "keyspace": keyspace, "command": command,
         "command_name": name, "digest": digest, "signed_by": names, "needed": needed,
     });
-    Ok(Answer::new(json, text))
+    Ok(CommandOutput::new(json, text))
 }
 
-fn refused(text: String, next: &str) -> Failure {
+fn refused(text: String, next: &str) -> CliError {
     Error::new(Reason::ApprovalDenied, text, next).into()
 }
 
-fn parts(bundle: &Bundle) -> Option<(Statement, Vec<Signature>)> {
-    let statement = Statement {
+fn parts(bundle: &ApprovalBundle) -> Option<(ApprovalStatement, Vec<ApproverSignature>)> {
+    let statement = ApprovalStatement {
         keyspace: KeyspaceId(bundle.keyspace),
         approval: ApprovalId(bundle.approval),
         command: BASE64.decode(bundle.command.as_bytes()).ok()?,
         requested_by: PrincipalId(bundle.requested_by),
-        quorum: Quorum::new(bundle.approvers)?,
+        quorum: ApprovalQuorum::new(bundle.approvers)?,
         expires_at_ms: bundle.expires_at_ms,
         basis: HEXLOWER.decode(bundle.basis.as_bytes()).ok()?.try_into().ok()?,
     };
-    let signature = |signed: &Signed| {
-        Some(Signature {
+    let signature = |signed: &BundleSignature| {
+        Some(ApproverSignature {
             key: HEXLOWER.decode(signed.key.as_bytes()).ok()?.try_into().ok()?,
             signature: BASE64.decode(signed.signature.as_bytes()).ok()?.try_into().ok()?,
         })
@@ -185,7 +188,7 @@ fn parts(bundle: &Bundle) -> Option<(Statement, Vec<Signature>)> {
 }
 
 /// Reads signer names by public key from an ssh-keygen `allowed_signers` file (`NAME ssh-ed25519 KEY` lines).
-fn trusted(path: &Path) -> Result<BTreeMap<[u8; 32], String>, Failure> {
+fn trusted(path: &Path) -> Result<BTreeMap<[u8; 32], String>, CliError> {
     let content = files::read(path)?;
     let text = String::from_utf8_lossy(&content);
     let mut known = BTreeMap::new();
@@ -200,7 +203,7 @@ fn trusted(path: &Path) -> Result<BTreeMap<[u8; 32], String>, Failure> {
         });
         let (key, name) = found.ok_or_else(|| {
             let text = format!("line {number} of {} names no Ed25519 key", path.display());
-            Failure::usage(text, "write: NAME ssh-ed25519 AAAA…, as the .pub file has it")
+            CliError::usage(text, "write: NAME ssh-ed25519 AAAA…, as the .pub file has it")
         })?;
         known.insert(key, name);
     }

@@ -4,8 +4,8 @@ use clap::Args;
 use conclave_client::{Client, v1};
 use serde_json::{Value, json};
 
-use crate::globals::Globals;
-use crate::output::{Answer, Outcome};
+use crate::globals::GlobalArgs;
+use crate::output::{CliResult, CommandOutput};
 use crate::table;
 
 /// Where approvers are accepted.
@@ -28,7 +28,7 @@ pub struct AcceptArgs {
     only: Vec<u64>,
 }
 
-pub(super) async fn list(arg: TenantScope, client: &Client) -> Outcome {
+pub(super) async fn list(arg: TenantScope, client: &Client) -> CliResult {
     let mut request = v1::ListUnacceptedApproversRequest {
         scope: arg.scope,
         limit: 1_000,
@@ -46,10 +46,10 @@ pub(super) async fn list(arg: TenantScope, client: &Client) -> Outcome {
     let each = |it: &v1::Entitlement| json!({"principal": it.principal, "index": it.index, "description": it.description});
     let json = json!({"unaccepted": all.iter().map(each).collect::<Vec<Value>>()});
     let rows = all.into_iter().map(|it| [it.principal, it.index.to_string(), it.description]);
-    Ok(Answer::new(json, table::table(["PRINCIPAL", "INDEX", "NOT ACCEPTED"], rows)))
+    Ok(CommandOutput::new(json, table::table(["PRINCIPAL", "INDEX", "NOT ACCEPTED"], rows)))
 }
 
-pub(super) async fn accept(args: AcceptArgs, globals: &Globals, client: &Client) -> Outcome {
+pub(super) async fn accept(args: AcceptArgs, globals: &GlobalArgs, client: &Client) -> CliResult {
     let request = v1::AcceptApproversRequest {
         request_id: globals.request_id(),
         scope: args.place.scope.clone(),

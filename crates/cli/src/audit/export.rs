@@ -11,10 +11,10 @@ use conclave_client::v1;
 use prost_types::Timestamp;
 use serde_json::json;
 
-use super::{PAGE, Since, nodes_text, parse_since, record_json};
-use crate::failure::Failure;
-use crate::globals::Globals;
-use crate::output::{self, Answer, Outcome};
+use super::{PAGE, SinceArg, nodes_text, parse_since, record_json};
+use crate::failure::CliError;
+use crate::globals::GlobalArgs;
+use crate::output::{self, CliResult, CommandOutput};
 use crate::values::{counted, parse_time, time_json};
 
 /// Arguments of `audit export`.
@@ -25,20 +25,20 @@ pub struct ExportArgs {
     out: PathBuf,
     /// Only records from then on: a time, or a duration such as 30d; otherwise all
     #[arg(long, value_name = "WHEN", value_parser = parse_since)]
-    from: Option<Since>,
+    from: Option<SinceArg>,
     /// Only records from before this time
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     to: Option<Timestamp>,
 }
 
-pub(super) async fn run(args: ExportArgs, globals: &Globals) -> Outcome {
+pub(super) async fn run(args: ExportArgs, globals: &GlobalArgs) -> CliResult {
     let ExportArgs { out, from, to } = args;
     if fs::symlink_metadata(&out).is_ok() {
         let what = format!("{} already exists and is never overwritten", out.display());
-        return Err(Failure::usage(what, "move it away, or give another path"));
+        return Err(CliError::usage(what, "move it away, or give another path"));
     }
     let parent = out.parent().filter(|parent| !parent.as_os_str().is_empty());
-    let failed = |error: std::io::Error| Failure::file(&out, "written", &error);
+    let failed = |error: std::io::Error| CliError::file(&out, "written", &error);
     // Write to a temporary directory, which is removed if the export does not complete.
     let folder = tempfile::Builder::new()
         .prefix(".conclave-")
@@ -46,7 +46,7 @@ pub(super) async fn run(args: ExportArgs, globals: &Globals) -> Outcome {
         .map_err(failed)?;
     let client = globals.client()?;
     let filter = v1::ListAuditRequest {
-        from: from.map(Since::time),
+        from: from.map(SinceArg::time),
         before: to,
         limit: u32::try_from(PAGE).unwrap_or_default(),
         anchors: true,
@@ -54,10 +54,10 @@ pub(super) async fn run(args: ExportArgs, globals: &Globals) -> Outcome {
     };
     let mut request =
         v1::ReadAuditRequest { filter: Some(filter), after: Vec::new(), only_new: false };
-    let made_at = Since::Ago(0).time();
+    let made_at = SinceArg::Ago(0).time();
     let mut files = BTreeMap::new();
     // The file of the control-plane audit log is created even if it will be empty.
-    files.insert((0, 0), Lines::create(folder.path(), 0, 0).map_err(failed)?);
+    files.insert((0, 0), AuditExportFile::create(folder.path(), 0, 0).map_err(failed)?);
     let mut damaged = BTreeSet::new();
     let missing = loop {
         let answer = client.read_audit(request.clone()).await?;
@@ -66,9 +66,8 @@ pub(super) async fn run(args: ExportArgs, globals: &Globals) -> Outcome {
             let (node, thread) = (record.node, record.thread);
             let file = match files.entry((node, thread)) {
                 Entry::Occupied(entry) => entry.into_mut(),
-                Entry::Vacant(entry) => {
-                    entry.insert(Lines::create(folder.path(), node, thread).map_err(failed)?)
-                }
+                Entry::Vacant(entry) => entry
+                    .insert(AuditExportFile::create(folder.path(), node, thread).map_err(failed)?),
             };
             writeln!(file.file, "{}", record_json(record)).map_err(failed)?;
             file.count += 1;
@@ -80,7 +79,7 @@ pub(super) async fn run(args: ExportArgs, globals: &Globals) -> Outcome {
     };
     let records: u64 = files.values().map(|lines| lines.count).sum();
     let mut counts = BTreeMap::new();
-    for Lines { name, file, count } in files.into_values() {
+    for AuditExportFile { name, file, count } in files.into_values() {
         counts.insert(name, count);
         let file = file.into_inner().map_err(|error| failed(error.into_error()))?;
         file.sync_all().map_err(failed)?;
@@ -111,21 +110,21 @@ pub(super) async fn run(args: ExportArgs, globals: &Globals) -> Outcome {
         "damaged_nodes": damaged,
     });
     let text = format!("{} in {}", counted(records, "record"), out.display());
-    Ok(Answer::new(json, text))
+    Ok(CommandOutput::new(json, text))
 }
 
 /// One JSON Lines file of an audit export, with its record count.
-struct Lines {
+struct AuditExportFile {
     name: String,
     file: BufWriter<File>,
     count: u64,
 }
 
-impl Lines {
-    fn create(folder: &Path, node: u32, thread: u32) -> std::io::Result<Lines> {
+impl AuditExportFile {
+    fn create(folder: &Path, node: u32, thread: u32) -> std::io::Result<AuditExportFile> {
         let name = file_name(node, thread);
         let file = BufWriter::new(File::create_new(folder.join(&name))?);
-        Ok(Lines { name, file, count: 0 })
+        Ok(AuditExportFile { name, file, count: 0 })
     }
 }
 

@@ -8,19 +8,19 @@ use clap::Args;
 use conclave_client::{Client, v1};
 use tokio::time::sleep;
 
-use super::{Filter, PAGE, line, nodes_text, record_json};
-use crate::failure::Failure;
-use crate::globals::{Format, Globals};
-use crate::output::{self, Answer, Outcome};
+use super::{AuditFilterArgs, PAGE, line, nodes_text, record_json};
+use crate::failure::CliError;
+use crate::globals::{GlobalArgs, OutputFormat};
+use crate::output::{self, CliResult, CommandOutput};
 
 /// Interval between polls for new audit records.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Arguments of `audit tail`.
 #[derive(Debug, Args)]
 pub struct TailArgs {
     #[command(flatten)]
-    filter: Filter,
+    filter: AuditFilterArgs,
     /// How many
     #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..=PAGE as i64))]
     lines: u32,
@@ -29,7 +29,7 @@ pub struct TailArgs {
     pub(super) follow: bool,
 }
 
-pub(super) async fn run(args: TailArgs, globals: &Globals) -> Outcome {
+pub(super) async fn run(args: TailArgs, globals: &GlobalArgs) -> CliResult {
     let client = globals.client()?;
     let filter = args.filter.request();
     // Start following before listing, so no record is missed. Records returned by both are deduplicated.
@@ -43,25 +43,25 @@ pub(super) async fn run(args: TailArgs, globals: &Globals) -> Outcome {
     page.records.reverse();
     let (mut missing, mut damaged) = (Vec::new(), page.damaged_nodes);
     super::warn_damaged(&damaged);
-    tell_missing(&mut missing, page.missing_nodes);
+    warn_missing_nodes(&mut missing, page.missing_nodes);
     print(&page.records, globals)?;
     let mut shown: BTreeSet<_> = page.records.into_iter().map(|record| record.hash).collect();
     if !args.follow {
-        return Ok(Answer::written());
+        return Ok(CommandOutput::written());
     }
     loop {
         let mut next = next(&client, &reading).await?;
         next.records.retain(|record| !shown.remove(&record.hash));
         next.records.sort_by_key(|record| record.at.map(|at| (at.seconds, at.nanos)));
         print(&next.records, globals)?;
-        tell_missing(&mut missing, next.missing_nodes);
+        warn_missing_nodes(&mut missing, next.missing_nodes);
         if next.damaged_nodes.iter().any(|node| !damaged.contains(node)) {
             super::warn_damaged(&next.damaged_nodes);
             damaged.extend(next.damaged_nodes);
         }
         reading.after = next.next;
         if next.is_end {
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 }
@@ -70,7 +70,7 @@ pub(super) async fn run(args: TailArgs, globals: &Globals) -> Outcome {
 async fn next(
     client: &Client,
     reading: &v1::ReadAuditRequest,
-) -> Result<v1::ReadAuditAnswer, Failure> {
+) -> Result<v1::ReadAuditAnswer, CliError> {
     let mut is_waiting = false;
     loop {
         match client.read_audit(reading.clone()).await {
@@ -81,7 +81,7 @@ async fn next(
                         error.message
                     ));
                 }
-                sleep(LOOK_EVERY).await;
+                sleep(POLL_INTERVAL).await;
             }
             answer => return Ok(answer?),
         }
@@ -89,25 +89,25 @@ async fn next(
 }
 
 /// Warns about nodes whose audit records are missing, but only when that set of nodes changes.
-fn tell_missing(known: &mut Vec<u32>, missing: Vec<u32>) {
+fn warn_missing_nodes(known: &mut Vec<u32>, missing: Vec<u32>) {
     if missing != *known && !missing.is_empty() {
         output::warn(&format!("uses are missing of {}", nodes_text(&missing)));
     }
     *known = missing;
 }
 
-fn print(records: &[v1::AuditRecord], globals: &Globals) -> Result<(), Failure> {
+fn print(records: &[v1::AuditRecord], globals: &GlobalArgs) -> Result<(), CliError> {
     let lines = records.iter().map(|record| match globals.output {
-        Format::Json => format!("{}\n", record_json(record)),
+        OutputFormat::Json => format!("{}\n", record_json(record)),
         // Use typical column widths, because the widths of future records are unknown.
-        Format::Table => {
+        OutputFormat::Table => {
             let [time, who, action, about, outcome, node, source] = line(record);
             let text = format!(
                 "{time:<24}  {who:<10}  {action:<15}  {about}  {outcome}  {node}  {source}"
             );
-            format!("{}\n", output::spelled_out(text.trim_end()))
+            format!("{}\n", output::escape_hidden_chars(text.trim_end()))
         }
     });
     output::to_stdout(lines.collect::<String>().as_bytes())
-        .map_err(|error| Failure::file(Path::new("stdout"), "written", &error))
+        .map_err(|error| CliError::file(Path::new("stdout"), "written", &error))
 }

@@ -8,11 +8,11 @@ use conclave_formats::limits::MIN_DATA_KEY;
 use serde_json::json;
 use zeroize::Zeroizing;
 
-use crate::failure::Failure;
-use crate::files::{Existing, OutFile};
-use crate::globals::Globals;
+use crate::failure::CliError;
+use crate::files::{OutFile, OverwritePolicy};
+use crate::globals::GlobalArgs;
 use crate::input::AadArgs;
-use crate::output::{Answer, Outcome};
+use crate::output::{CliResult, CommandOutput};
 use crate::table;
 
 /// Maximum length of a data key in bytes (the API's limit).
@@ -37,18 +37,18 @@ pub struct DataKeyArgs {
     wrapped_out: PathBuf,
 }
 
-pub(crate) async fn run(args: DataKeyArgs, globals: &Globals) -> Outcome {
+pub(crate) async fn run(args: DataKeyArgs, globals: &GlobalArgs) -> CliResult {
     let client = globals.client()?;
     let aad = args.aad.bytes()?;
     if args.plain_out.as_ref() == Some(&args.wrapped_out) {
-        return Err(Failure::usage(
+        return Err(CliError::usage(
             "--plain-out and --wrapped-out name the same file",
             "give two different files",
         ));
     }
-    let mut wrapped_file = OutFile::create(&args.wrapped_out, Existing::Replace)?;
+    let mut wrapped_file = OutFile::create(&args.wrapped_out, OverwritePolicy::Replace)?;
     let plain_file = match &args.plain_out {
-        Some(path) => Some(OutFile::create(path, Existing::Replace)?),
+        Some(path) => Some(OutFile::create(path, OverwritePolicy::Replace)?),
         None => None,
     };
     let answer = client.generate_data_key(&args.key, args.bytes, aad).await?;
@@ -57,10 +57,10 @@ pub(crate) async fn run(args: DataKeyArgs, globals: &Globals) -> Outcome {
     wrapped_file.write(format!("{wrapped}\n").as_bytes())?;
     if let Some(mut file) = plain_file {
         file.write(&plain)?;
-        file.finish(Existing::Replace)?;
+        file.finish(OverwritePolicy::Replace)?;
     }
     // Finish the wrapped key last. If that fails, remove the plaintext key, which is useless without it.
-    if let Err(failure) = wrapped_file.finish(Existing::Replace) {
+    if let Err(failure) = wrapped_file.finish(OverwritePolicy::Replace) {
         if let Some(path) = &args.plain_out {
             std::fs::remove_file(path).ok();
         }
@@ -73,5 +73,5 @@ pub(crate) async fn run(args: DataKeyArgs, globals: &Globals) -> Outcome {
         ("wrapped", args.wrapped_out.display().to_string()),
         ("plain", args.plain_out.map(|path| path.display().to_string()).unwrap_or_default()),
     ]);
-    Ok(Answer::new(json, text))
+    Ok(CommandOutput::new(json, text))
 }

@@ -15,11 +15,11 @@ use data_encoding::BASE64;
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
-use super::Target;
-use crate::failure::Failure;
-use crate::globals::Globals;
-use crate::input::{AadArgs, Input, Start};
-use crate::output::{Answer, Outcome};
+use super::OutputTarget;
+use crate::failure::CliError;
+use crate::globals::GlobalArgs;
+use crate::input::{AadArgs, Input, InputPrefix};
+use crate::output::{CliResult, CommandOutput};
 
 /// Maximum size of a text-form ciphertext in bytes: the longest envelope plus ample surrounding whitespace.
 const MAX_TEXT: usize = ciphertext::TEXT_PREFIX.len() + MAX_ENVELOPE.div_ceil(3) * 4 + 4096;
@@ -42,44 +42,46 @@ pub struct DecryptArgs {
     key: Option<String>,
 }
 
-pub(crate) async fn run(args: DecryptArgs, globals: &Globals) -> Outcome {
+pub(crate) async fn run(args: DecryptArgs, globals: &GlobalArgs) -> CliResult {
     let client = globals.client()?;
     let aad = args.aad.bytes()?;
     let input = Input::open(args.file.as_deref())?;
-    let target = Target::open(args.out.as_deref())?;
+    let target = OutputTarget::open(args.out.as_deref())?;
     let key = args.key.as_deref();
-    let envelope = match Given::read(input).await? {
-        Given::Stream(start, rest) => {
+    let envelope = match CiphertextInput::read(input).await? {
+        CiphertextInput::Stream(start, rest) => {
             let (stream, _cancel) = rest.stream(start);
             return decrypt_stream(&client, key, aad, stream, target, globals).await;
         }
-        Given::Envelope(envelope, _) => envelope,
+        CiphertextInput::Envelope(envelope, _) => envelope,
     };
     let answer = client.decrypt(envelope, aad, key).await?;
     let plain = Zeroizing::new(answer.plaintext);
-    let of_file = matches!(target, Target::File(_));
+    let of_file = matches!(target, OutputTarget::File(_));
     if !of_file && globals.json() {
         let text = Value::from(BASE64.encode(&plain));
-        return Ok(Answer::new(shape(text, &answer.key_id, answer.version), ""));
+        return Ok(CommandOutput::new(shape(text, &answer.key_id, answer.version), ""));
     }
     target.put(&plain)?;
     Ok(done(of_file, &answer.key_id, answer.version))
 }
 
 /// A ciphertext read from the input, in any supported format.
-pub(super) enum Given {
+pub(super) enum CiphertextInput {
     /// The binary envelope, and the format (text or binary) in which it was read.
     Envelope(Vec<u8>, Form),
     /// A streaming ciphertext: the bytes already read, and the remaining input.
     Stream(Zeroizing<Vec<u8>>, Input),
 }
 
-impl Given {
-    pub(super) async fn read(input: Input) -> Result<Given, Failure> {
+impl CiphertextInput {
+    pub(super) async fn read(input: Input) -> Result<CiphertextInput, CliError> {
         let (start, rest) = match input.start(MAX_TEXT).await? {
-            Start::Whole(bytes) => (bytes, Input::empty()),
-            Start::Partial(bytes, rest) if Form::of(&bytes) == Some(Form::Stream) => (bytes, rest),
-            Start::Partial(bytes, _) => {
+            InputPrefix::Whole(bytes) => (bytes, Input::empty()),
+            InputPrefix::Partial(bytes, rest) if Form::of(&bytes) == Some(Form::Stream) => {
+                (bytes, rest)
+            }
+            InputPrefix::Partial(bytes, _) => {
                 let why = match Form::of(&bytes) {
                     Some(_) => "it is longer than any ciphertext of this format",
                     None => UNKNOWN_FORM,
@@ -88,19 +90,19 @@ impl Given {
             }
         };
         let (envelope, form) = match Form::of(&start) {
-            Some(Form::Stream) => return Ok(Given::Stream(start, rest)),
+            Some(Form::Stream) => return Ok(CiphertextInput::Stream(start, rest)),
             Some(Form::Binary) => (start.to_vec(), Form::Binary),
             Some(Form::Text) => (envelope_of_text(&start)?, Form::Text),
             None => return Err(invalid(UNKNOWN_FORM)),
         };
         Envelope::decode(&envelope).map_err(|error| invalid(&error.to_string()))?;
-        Ok(Given::Envelope(envelope, form))
+        Ok(CiphertextInput::Envelope(envelope, form))
     }
 }
 
 /// Returns the part of an encrypted file that the cluster decrypts: the envelope, or a stream's wrapped data key.
-pub(crate) async fn envelope_of(path: &Path) -> Result<Vec<u8>, Failure> {
-    let (Start::Whole(start) | Start::Partial(start, _)) =
+pub(crate) async fn envelope_of(path: &Path) -> Result<Vec<u8>, CliError> {
+    let (InputPrefix::Whole(start) | InputPrefix::Partial(start, _)) =
         Input::open(Some(path))?.start(MAX_TEXT).await?;
     match Form::of(&start) {
         Some(Form::Stream) => Ok(header_of(&start)?.wrapped_data_key),
@@ -111,7 +113,7 @@ pub(crate) async fn envelope_of(path: &Path) -> Result<Vec<u8>, Failure> {
 }
 
 /// Parses the header that precedes the chunks of a streaming ciphertext.
-pub(super) fn header_of(start: &[u8]) -> Result<StreamHeader, Failure> {
+pub(super) fn header_of(start: &[u8]) -> Result<StreamHeader, CliError> {
     StreamHeader::read_from(&mut &start[..]).map_err(|error| invalid(&error.to_string()))
 }
 
@@ -119,41 +121,45 @@ async fn decrypt_stream(
     client: &Client,
     key: Option<&str>,
     aad: Vec<u8>,
-    stream: crate::input::Stream,
-    target: Target,
-    globals: &Globals,
-) -> Outcome {
-    let of_file = matches!(target, Target::File(_));
+    stream: crate::input::InputStream,
+    target: OutputTarget,
+    globals: &GlobalArgs,
+) -> CliResult {
+    let of_file = matches!(target, OutputTarget::File(_));
     if of_file || !globals.json() {
         let writer = target.writer()?;
         let (summary, _) = client.decrypt_stream(key, aad, stream, writer).await?;
         target.finish()?;
         return Ok(done(of_file, &summary.key_id.to_string(), summary.version));
     }
-    let kept = Kept::new();
+    let kept = PlaintextBuffer::new();
     let outcome = client.decrypt_stream(key, aad, stream, kept.clone()).await;
     // Check for overflow first: the stream would report it only as a generic write error.
     let Some(plain) = kept.take() else { return Err(too_large()) };
     let (summary, _) = outcome?;
     let text = Value::from(BASE64.encode(&plain));
-    Ok(Answer::new(shape(text, &summary.key_id.to_string(), summary.version), ""))
+    Ok(CommandOutput::new(shape(text, &summary.key_id.to_string(), summary.version), ""))
 }
 
-fn done(of_file: bool, key_id: &str, version: u32) -> Answer {
-    if of_file { Answer::new(shape(Value::Null, key_id, version), "") } else { Answer::written() }
+fn done(of_file: bool, key_id: &str, version: u32) -> CommandOutput {
+    if of_file {
+        CommandOutput::new(shape(Value::Null, key_id, version), "")
+    } else {
+        CommandOutput::written()
+    }
 }
 
 fn shape(plaintext: Value, key_id: &str, version: u32) -> Value {
     json!({"plaintext": plaintext, "key_id": key_id, "version": version})
 }
 
-fn envelope_of_text(bytes: &[u8]) -> Result<Vec<u8>, Failure> {
+fn envelope_of_text(bytes: &[u8]) -> Result<Vec<u8>, CliError> {
     let text = std::str::from_utf8(bytes)
         .map_err(|_| invalid("it contains characters that no ciphertext has"))?;
     ciphertext::bytes_of_text(text).map_err(|error| invalid(&error.to_string()))
 }
 
-fn invalid(why: &str) -> Failure {
+fn invalid(why: &str) -> CliError {
     Error::new(
         Reason::CiphertextInvalid,
         format!("the input is not a valid ciphertext: {why}"),
@@ -162,7 +168,7 @@ fn invalid(why: &str) -> Failure {
     .into()
 }
 
-fn too_large() -> Failure {
+fn too_large() -> CliError {
     Error::new(
         Reason::TooLarge,
         format!("the plaintext has more than {MAX_PLAINTEXT} bytes, the limit of JSON output"),
@@ -173,39 +179,39 @@ fn too_large() -> Failure {
 
 /// A writer that buffers plaintext in memory, up to the size limit of JSON output.
 #[derive(Clone)]
-struct Kept(Arc<Mutex<Content>>);
+struct PlaintextBuffer(Arc<Mutex<PlaintextBufferState>>);
 
-enum Content {
+enum PlaintextBufferState {
     Fits(Zeroizing<Vec<u8>>),
     TooMuch,
 }
 
-impl Kept {
+impl PlaintextBuffer {
     fn new() -> Self {
         let room = Zeroizing::new(Vec::with_capacity(MAX_PLAINTEXT));
-        Kept(Arc::new(Mutex::new(Content::Fits(room))))
+        PlaintextBuffer(Arc::new(Mutex::new(PlaintextBufferState::Fits(room))))
     }
 
     /// Takes the buffered plaintext; `None` if it exceeded the limit.
     fn take(&self) -> Option<Zeroizing<Vec<u8>>> {
         let mut content = self.0.lock();
-        match std::mem::replace(&mut *content, Content::TooMuch) {
-            Content::Fits(bytes) => Some(bytes),
-            Content::TooMuch => None,
+        match std::mem::replace(&mut *content, PlaintextBufferState::TooMuch) {
+            PlaintextBufferState::Fits(bytes) => Some(bytes),
+            PlaintextBufferState::TooMuch => None,
         }
     }
 }
 
-impl Write for Kept {
+impl Write for PlaintextBuffer {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let mut content = self.0.lock();
-        if let Content::Fits(kept) = &mut *content
+        if let PlaintextBufferState::Fits(kept) = &mut *content
             && kept.len() + bytes.len() <= MAX_PLAINTEXT
         {
             kept.extend_from_slice(bytes);
             return Ok(bytes.len());
         }
-        *content = Content::TooMuch;
+        *content = PlaintextBufferState::TooMuch;
         Err(io::Error::other("more than JSON output holds"))
     }
 
@@ -220,10 +226,10 @@ mod tests {
 
     #[test]
     fn json_output_keeps_up_to_its_limit() {
-        let mut kept = Kept::new();
+        let mut kept = PlaintextBuffer::new();
         kept.write_all(&[7; MAX_PLAINTEXT]).unwrap();
         assert_eq!(kept.take().unwrap().len(), MAX_PLAINTEXT);
-        let mut kept = Kept::new();
+        let mut kept = PlaintextBuffer::new();
         kept.write_all(&[7; MAX_PLAINTEXT]).unwrap();
         assert!(kept.write_all(&[7]).is_err());
         assert!(kept.take().is_none());

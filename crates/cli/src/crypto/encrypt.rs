@@ -9,11 +9,11 @@ use conclave_formats::limits::MAX_PLAINTEXT;
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
-use super::Target;
-use crate::failure::Failure;
-use crate::globals::Globals;
-use crate::input::{AadArgs, Input, Start};
-use crate::output::{self, Answer, Outcome};
+use super::OutputTarget;
+use crate::failure::CliError;
+use crate::globals::GlobalArgs;
+use crate::input::{AadArgs, Input, InputPrefix};
+use crate::output::{self, CliResult, CommandOutput};
 
 /// Arguments of `encrypt`.
 #[derive(Debug, Args)]
@@ -39,21 +39,23 @@ enum CipherFormat {
     Binary,
 }
 
-pub(crate) async fn run(args: EncryptArgs, globals: &Globals) -> Outcome {
+pub(crate) async fn run(args: EncryptArgs, globals: &GlobalArgs) -> CliResult {
     let client = globals.client()?;
     let aad = args.aad.bytes()?;
     let input = Input::open(args.file.as_deref())?;
-    let target = Target::open(args.out.as_deref())?;
+    let target = OutputTarget::open(args.out.as_deref())?;
     let (start, rest) = match input.start(MAX_PLAINTEXT).await? {
-        Start::Whole(plain) if args.format != Some(CipherFormat::Binary) => {
+        InputPrefix::Whole(plain) if args.format != Some(CipherFormat::Binary) => {
             let answer = client.encrypt(&args.key, take(plain), aad).await?;
             return put_text(&answer, target, globals);
         }
-        Start::Whole(plain) => (plain, Input::empty()),
-        Start::Partial(..) if args.format == Some(CipherFormat::Text) => return Err(too_large()),
-        Start::Partial(plain, rest) => (plain, rest),
+        InputPrefix::Whole(plain) => (plain, Input::empty()),
+        InputPrefix::Partial(..) if args.format == Some(CipherFormat::Text) => {
+            return Err(too_large());
+        }
+        InputPrefix::Partial(plain, rest) => (plain, rest),
     };
-    if matches!(target, Target::Stdout) {
+    if matches!(target, OutputTarget::Stdout) {
         stdout_must_take_binary(globals)?;
     }
     let (stream, _cancel) = rest.stream(start);
@@ -62,25 +64,25 @@ pub(crate) async fn run(args: EncryptArgs, globals: &Globals) -> Outcome {
     target.finish()?;
     Ok(if args.out.is_some() {
         let json = shape(Value::Null, &summary.key_id.to_string(), summary.version, "binary");
-        Answer::new(json, "")
+        CommandOutput::new(json, "")
     } else {
-        Answer::written()
+        CommandOutput::written()
     })
 }
 
-fn put_text(answer: &v1::EncryptAnswer, target: Target, globals: &Globals) -> Outcome {
+fn put_text(answer: &v1::EncryptAnswer, target: OutputTarget, globals: &GlobalArgs) -> CliResult {
     let text = ciphertext::text_of(&answer.ciphertext);
     let json = shape(Value::from(text.as_str()), &answer.key_id, answer.version, "text");
     let line = format!("{text}\n");
     match target {
-        Target::File(_) => {
+        OutputTarget::File(_) => {
             target.put(line.as_bytes())?;
-            Ok(Answer::new(json, ""))
+            Ok(CommandOutput::new(json, ""))
         }
-        Target::Stdout if globals.json() => Ok(Answer::new(json, "")),
-        Target::Stdout => {
+        OutputTarget::Stdout if globals.json() => Ok(CommandOutput::new(json, "")),
+        OutputTarget::Stdout => {
             target.put(line.as_bytes())?;
-            Ok(Answer::written())
+            Ok(CommandOutput::written())
         }
     }
 }
@@ -94,7 +96,7 @@ fn take(mut bytes: Zeroizing<Vec<u8>>) -> Vec<u8> {
     std::mem::take(&mut *bytes)
 }
 
-fn too_large() -> Failure {
+fn too_large() -> CliError {
     Error::new(
         Reason::TooLarge,
         format!("the text format holds at most {MAX_PLAINTEXT} bytes, and the input is longer"),
@@ -104,7 +106,7 @@ fn too_large() -> Failure {
 }
 
 /// Fails if stdout cannot accept binary output, because JSON was requested or stdout is a terminal.
-fn stdout_must_take_binary(globals: &Globals) -> Result<(), Failure> {
+fn stdout_must_take_binary(globals: &GlobalArgs) -> Result<(), CliError> {
     if globals.json() {
         return Err(Error::new(
             Reason::TooLarge,
@@ -114,7 +116,7 @@ fn stdout_must_take_binary(globals: &Globals) -> Result<(), Failure> {
         .into());
     }
     if output::stdout_is_terminal() {
-        return Err(Failure::usage(
+        return Err(CliError::usage(
             "the binary format is not written to a terminal",
             "give a file with --out, or redirect stdout",
         ));

@@ -8,9 +8,9 @@ use data_encoding::BASE64;
 use serde_json::json;
 use zeroize::Zeroizing;
 
-use super::Target;
-use crate::globals::Globals;
-use crate::output::{Answer, Outcome};
+use super::OutputTarget;
+use crate::globals::GlobalArgs;
+use crate::output::{CliResult, CommandOutput};
 
 /// Arguments of `random`.
 #[derive(Debug, Args)]
@@ -24,14 +24,14 @@ pub struct RandomArgs {
     out: Option<PathBuf>,
 }
 
-pub(crate) async fn run(args: RandomArgs, globals: &Globals) -> Outcome {
+pub(crate) async fn run(args: RandomArgs, globals: &GlobalArgs) -> CliResult {
     let client = globals.client()?;
-    let target = Target::open(args.out.as_deref())?;
+    let target = OutputTarget::open(args.out.as_deref())?;
     let bytes = Zeroizing::new(client.random(args.bytes).await?);
-    if matches!(target, Target::File(_)) {
+    if matches!(target, OutputTarget::File(_)) {
         target.put(&bytes)?;
-        return Ok(Answer::new(json!({ "bytes": null }), ""));
+        return Ok(CommandOutput::new(json!({ "bytes": null }), ""));
     }
     let text = BASE64.encode(&bytes);
-    Ok(Answer::new(json!({ "bytes": text }), text.as_str()))
+    Ok(CommandOutput::new(json!({ "bytes": text }), text.as_str()))
 }

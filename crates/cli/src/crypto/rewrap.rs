@@ -7,12 +7,12 @@ use conclave_formats::ciphertext;
 use conclave_formats::form::Form;
 use serde_json::{Value, json};
 
-use super::Target;
-use super::decrypt::{Given, header_of};
-use crate::failure::Failure;
-use crate::globals::Globals;
+use super::OutputTarget;
+use super::decrypt::{CiphertextInput, header_of};
+use crate::failure::CliError;
+use crate::globals::GlobalArgs;
 use crate::input::{AadArgs, Input};
-use crate::output::{Answer, Outcome};
+use crate::output::{CliResult, CommandOutput};
 
 /// Arguments of `rewrap`.
 #[derive(Debug, Args)]
@@ -29,17 +29,17 @@ pub struct RewrapArgs {
     key: Option<String>,
 }
 
-pub(crate) async fn run(args: RewrapArgs, globals: &Globals) -> Outcome {
+pub(crate) async fn run(args: RewrapArgs, globals: &GlobalArgs) -> CliResult {
     let client = globals.client()?;
     let aad = args.aad.bytes()?;
     let input = Input::open(args.file.as_deref())?;
-    let target = Target::open(args.out.as_deref())?;
+    let target = OutputTarget::open(args.out.as_deref())?;
     let key = args.key.as_deref();
-    let (envelope, form) = match Given::read(input).await? {
-        Given::Envelope(envelope, form) => (envelope, form),
-        Given::Stream(start, rest) => {
-            if matches!(target, Target::Stdout) {
-                return Err(Failure::usage(
+    let (envelope, form) = match CiphertextInput::read(input).await? {
+        CiphertextInput::Envelope(envelope, form) => (envelope, form),
+        CiphertextInput::Stream(start, rest) => {
+            if matches!(target, OutputTarget::Stdout) {
+                return Err(CliError::usage(
                     "a long file is good only when all of it has been encrypted again",
                     "name a file with --out",
                 ));
@@ -48,7 +48,7 @@ pub(crate) async fn run(args: RewrapArgs, globals: &Globals) -> Outcome {
             let new_key = header_of(&start)?.key_id.to_string();
             let (stream, _cancel) = rest.stream(start);
             let (reader, writer) = std::io::pipe().map_err(|error| {
-                Failure::usage(format!("no pipe can be made: {error}"), "close other programs")
+                CliError::usage(format!("no pipe can be made: {error}"), "close other programs")
             })?;
             let decrypts = async {
                 let (old, pipe) = client.decrypt_stream(key, aad.clone(), stream, writer).await?;
@@ -60,7 +60,7 @@ pub(crate) async fn run(args: RewrapArgs, globals: &Globals) -> Outcome {
             let (old, (new, _)) = tokio::try_join!(decrypts, encrypts)?;
             target.finish()?;
             let shown = shape(Value::Null, &new_key, new.version, old.version, "binary");
-            return Ok(Answer::new(shown, ""));
+            return Ok(CommandOutput::new(shown, ""));
         }
     };
     let answer = client.rewrap(envelope, aad, key).await?;
@@ -73,14 +73,14 @@ pub(crate) async fn run(args: RewrapArgs, globals: &Globals) -> Outcome {
     };
     let json = shape(text, &answer.key_id, answer.version, answer.from_version, format);
     match target {
-        Target::Stdout if globals.json() => return Ok(Answer::new(json, "")),
-        Target::Stdout => {
+        OutputTarget::Stdout if globals.json() => return Ok(CommandOutput::new(json, "")),
+        OutputTarget::Stdout => {
             target.put(&bytes)?;
-            return Ok(Answer::written());
+            return Ok(CommandOutput::written());
         }
-        Target::File(_) => target.put(&bytes)?,
+        OutputTarget::File(_) => target.put(&bytes)?,
     }
-    Ok(Answer::new(json, ""))
+    Ok(CommandOutput::new(json, ""))
 }
 
 fn shape(ciphertext: Value, key_id: &str, version: u32, from: u32, format: &str) -> Value {

@@ -3,7 +3,7 @@
 use clap::{Args, Subcommand};
 use conclave_client::{Client, Error, v1};
 
-use crate::globals::Globals;
+use crate::globals::GlobalArgs;
 use crate::values::parse_label;
 
 /// Arguments of `key update`.
@@ -38,7 +38,7 @@ pub struct VersionArgs {
 
 /// Verbs of `key alias`.
 #[derive(Debug, Subcommand)]
-pub enum AliasVerb {
+pub enum AliasSubcommand {
     /// Add an alias to a key
     Add(AliasArgs),
     /// Remove an alias from a key; another key can then use it
@@ -55,7 +55,7 @@ pub struct AliasArgs {
 }
 
 impl UpdateArgs {
-    pub(super) fn request(self, globals: &Globals) -> v1::UpdateKeyRequest {
+    pub(super) fn request(self, globals: &GlobalArgs) -> v1::UpdateKeyRequest {
         v1::UpdateKeyRequest {
             request_id: globals.request_id(),
             key: self.key,
@@ -68,15 +68,19 @@ impl UpdateArgs {
 }
 
 impl VersionArgs {
-    pub(super) fn request(self, enabled: bool, globals: &Globals) -> v1::SetVersionEnabledRequest {
+    pub(super) fn request(
+        self,
+        enabled: bool,
+        globals: &GlobalArgs,
+    ) -> v1::SetVersionEnabledRequest {
         let VersionArgs { key, version } = self;
         v1::SetVersionEnabledRequest { request_id: globals.request_id(), key, version, enabled }
     }
 }
 
 pub(super) async fn alias(
-    verb: AliasVerb,
-    globals: &Globals,
+    verb: AliasSubcommand,
+    globals: &GlobalArgs,
     client: &Client,
 ) -> Result<v1::KeyAnswer, Error> {
     let request = |AliasArgs { key, alias }| v1::AliasRequest {
@@ -85,7 +89,7 @@ pub(super) async fn alias(
         alias,
     };
     match verb {
-        AliasVerb::Add(args) => client.add_alias(request(args)).await,
-        AliasVerb::Remove(args) => client.remove_alias(request(args)).await,
+        AliasSubcommand::Add(args) => client.add_alias(request(args)).await,
+        AliasSubcommand::Remove(args) => client.remove_alias(request(args)).await,
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::Args;
 use conclave_client::v1;
 
-use crate::globals::Globals;
+use crate::globals::GlobalArgs;
 use crate::values::{parse_duration, parse_label, parse_time};
 
 /// Arguments of `key create`.
@@ -44,7 +44,7 @@ pub(super) struct NewKeyArgs {
 }
 
 impl CreateArgs {
-    pub(super) fn request(self, globals: &Globals) -> v1::CreateKeyRequest {
+    pub(super) fn request(self, globals: &GlobalArgs) -> v1::CreateKeyRequest {
         let CreateArgs { new, rotate_every } = self;
         v1::CreateKeyRequest {
             request_id: globals.request_id(),

@@ -4,13 +4,13 @@ use clap::Args;
 use conclave_client::{Client, Error, Reason, v1};
 
 use super::question;
-use crate::confirm::Question;
-use crate::failure::Failure;
-use crate::globals::Globals;
+use crate::confirm::ConfirmationPrompt;
+use crate::failure::CliError;
+use crate::globals::GlobalArgs;
 
 /// A key, and whether to ask.
 #[derive(Debug, Args)]
-pub struct SureArgs {
+pub struct ConfirmedKeyArgs {
     /// Key id (UUID) or alias
     key: String,
     /// Do not ask for confirmation
@@ -22,46 +22,62 @@ pub struct SureArgs {
 #[derive(Debug, Args)]
 pub struct DeleteArgs {
     #[command(flatten)]
-    sure: SureArgs,
+    sure: ConfirmedKeyArgs,
     /// Delete the key even if resources are registered, unless one was registered with --prevent-deletion
     #[arg(long)]
     force: bool,
 }
 
-type Done = Result<v1::KeyAnswer, Failure>;
+type KeyCommandResult = Result<v1::KeyAnswer, CliError>;
 
-pub(super) async fn disable(args: SureArgs, globals: &Globals, client: &Client) -> Done {
+pub(super) async fn disable(
+    args: ConfirmedKeyArgs,
+    globals: &GlobalArgs,
+    client: &Client,
+) -> KeyCommandResult {
     args.ask("key disable", client, question::disable).await?;
     Ok(client.disable_key(args.request(globals)).await?)
 }
 
-pub(super) async fn delete(args: DeleteArgs, globals: &Globals, client: &Client) -> Done {
+pub(super) async fn delete(
+    args: DeleteArgs,
+    globals: &GlobalArgs,
+    client: &Client,
+) -> KeyCommandResult {
     let DeleteArgs { sure, force } = args;
     sure.ask("key delete", client, |key, impact| question::delete(key, impact, force)).await?;
     let v1::KeyRequest { request_id, key } = sure.request(globals);
     Ok(client.delete_key(v1::DeleteKeyRequest { request_id, key, force }).await?)
 }
 
-pub(super) async fn delete_now(args: SureArgs, globals: &Globals, client: &Client) -> Done {
+pub(super) async fn delete_now(
+    args: ConfirmedKeyArgs,
+    globals: &GlobalArgs,
+    client: &Client,
+) -> KeyCommandResult {
     args.ask("key delete-now", client, question::delete_now).await?;
     Ok(client.delete_now(args.request(globals)).await?)
 }
 
-pub(super) async fn purge(args: SureArgs, globals: &Globals, client: &Client) -> Done {
+pub(super) async fn purge(
+    args: ConfirmedKeyArgs,
+    globals: &GlobalArgs,
+    client: &Client,
+) -> KeyCommandResult {
     args.ask("key purge", client, question::purge).await?;
     Ok(client.purge_key(args.request(globals)).await?)
 }
 
-impl SureArgs {
+impl ConfirmedKeyArgs {
     /// Shows the key and the command's impact, and asks for confirmation, unless `--yes` was given.
     async fn ask(
         &self,
         command: &str,
         client: &Client,
         text: impl Fn(&v1::Key, &v1::ImpactAnswer) -> String,
-    ) -> Result<(), Failure> {
-        let question = Question { yes: self.yes, command };
-        question.must_be_answerable()?;
+    ) -> Result<(), CliError> {
+        let question = ConfirmationPrompt { yes: self.yes, command };
+        question.ensure_can_confirm()?;
         if self.yes {
             return Ok(());
         }
@@ -81,7 +97,7 @@ impl SureArgs {
         Ok((key, client.get_impact(&self.key).await?))
     }
 
-    fn request(self, globals: &Globals) -> v1::KeyRequest {
+    fn request(self, globals: &GlobalArgs) -> v1::KeyRequest {
         v1::KeyRequest { request_id: globals.request_id(), key: self.key }
     }
 }

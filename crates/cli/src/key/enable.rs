@@ -4,18 +4,18 @@ use clap::Args;
 use conclave_client::{Client, Error, Reason, v1};
 use serde_json::{Value, json};
 
-use crate::confirm::Question;
+use crate::confirm::ConfirmationPrompt;
 use crate::exit;
-use crate::failure::Failure;
-use crate::globals::Globals;
-use crate::output::{self, Answer, Outcome};
+use crate::failure::CliError;
+use crate::globals::GlobalArgs;
+use crate::output::{self, CliResult, CommandOutput};
 use crate::table;
 use crate::values::counted;
 
 /// Page size for listing keys. Responses are limited in size, and a key can have many versions and registrations.
 const PAGE: u32 = 100;
 /// Maximum number of keys listed before the confirmation prompt; a longer list would bury the prompt.
-const SHOWN: usize = 20;
+const MAX_LISTED_KEYS: usize = 20;
 
 /// Arguments of `key enable`.
 #[derive(Debug, Args)]
@@ -39,7 +39,7 @@ struct DisabledKey {
 
 /// The per-key results of `key enable --all`.
 #[derive(Default)]
-struct Report {
+struct EnableAllReport {
     enabled: Vec<DisabledKey>,
     /// Keys whose enabling is waiting for approval, each with the id of its approval request.
     waiting: Vec<(DisabledKey, String)>,
@@ -49,14 +49,14 @@ struct Report {
 }
 
 /// Enables all disabled keys. If one key is refused, the remaining keys are still tried.
-pub(super) async fn all(yes: bool, globals: &Globals, client: &Client) -> Outcome {
-    let question = Question { yes, command: "key enable --all" };
-    question.must_be_answerable()?;
+pub(super) async fn all(yes: bool, globals: &GlobalArgs, client: &Client) -> CliResult {
+    let question = ConfirmationPrompt { yes, command: "key enable --all" };
+    question.ensure_can_confirm()?;
     let keys = find(globals, client).await?;
     if !keys.is_empty() {
         question.ask(&question_text(&keys)).await?;
     }
-    let mut report = Report::default();
+    let mut report = EnableAllReport::default();
     let mut keys = keys.into_iter();
     for key in keys.by_ref() {
         // The request id is left empty, so the client generates a new one for each key.
@@ -79,11 +79,11 @@ pub(super) async fn all(yes: bool, globals: &Globals, client: &Client) -> Outcom
         }
     }
     report.skipped.extend(keys);
-    Ok(Answer::new(report.json(), report.text()).with_code(report.exit_code()))
+    Ok(CommandOutput::new(report.json(), report.text()).with_code(report.exit_code()))
 }
 
 /// Lists the disabled keys in `--instance` or, without it, in all instances whose keys the caller may list.
-async fn find(globals: &Globals, client: &Client) -> Result<Vec<DisabledKey>, Failure> {
+async fn find(globals: &GlobalArgs, client: &Client) -> Result<Vec<DisabledKey>, CliError> {
     if globals.instance.as_deref().is_some_and(|instance| !instance.is_empty()) {
         return Ok(list(client).await?);
     }
@@ -126,11 +126,11 @@ async fn list(client: &Client) -> Result<Vec<DisabledKey>, Error> {
 fn question_text(keys: &[DisabledKey]) -> String {
     let rows = keys
         .iter()
-        .take(SHOWN)
+        .take(MAX_LISTED_KEYS)
         .map(|key| [key.instance.clone(), key.id.clone(), key.aliases.join(",")]);
     let mut text = table::table(["INSTANCE", "ID", "ALIASES"], rows);
-    if keys.len() > SHOWN {
-        text += &format!("and {} more\n", keys.len() - SHOWN);
+    if keys.len() > MAX_LISTED_KEYS {
+        text += &format!("and {} more\n", keys.len() - MAX_LISTED_KEYS);
     }
     let count = counted(keys.len() as u64, "disabled key");
     format!("{text}{count} will be enabled, including any that somebody disabled on purpose.")
@@ -146,7 +146,7 @@ impl DisabledKey {
     }
 }
 
-impl Report {
+impl EnableAllReport {
     fn json(&self) -> Value {
         let with = |key: &DisabledKey, name: &str, value: Value| {
             let mut json = key.json();

@@ -4,11 +4,11 @@ use conclave_client::{Client, v1};
 use serde_json::{Value, json};
 
 use super::state_name;
-use crate::output::{Answer, Outcome};
+use crate::output::{CliResult, CommandOutput};
 use crate::table;
 use crate::values::{text_json, time_json, time_text};
 
-pub(super) async fn run(key: &str, client: &Client) -> Outcome {
+pub(super) async fn run(key: &str, client: &Client) -> CliResult {
     let history = client.get_history(key).await?;
     let entries: Vec<Value> = history.entries.iter().map(entry_json).collect();
     let json = json!({
@@ -17,7 +17,7 @@ pub(super) async fn run(key: &str, client: &Client) -> Outcome {
         "aliases": history.aliases,
         "log_index": history.log_index,
     });
-    Ok(Answer::new(json, heading(&history) + &text(&history.entries)))
+    Ok(CommandOutput::new(json, heading(&history) + &text(&history.entries)))
 }
 
 fn heading(history: &v1::HistoryAnswer) -> String {

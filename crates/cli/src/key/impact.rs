@@ -5,13 +5,13 @@ use serde_json::{Value, json};
 
 use super::registration::{registrations_json, registrations_text};
 use super::usage::{recent_json, recent_text};
-use crate::output::{Answer, Outcome};
+use crate::output::{CliResult, CommandOutput};
 use crate::table;
 use crate::values::{time_json, time_text};
 
-pub(super) async fn run(key: &str, client: &Client) -> Outcome {
+pub(super) async fn run(key: &str, client: &Client) -> CliResult {
     let impact = client.get_impact(key).await?;
-    Ok(Answer::new(impact_json(&impact), impact_text(&impact)))
+    Ok(CommandOutput::new(impact_json(&impact), impact_text(&impact)))
 }
 
 pub(crate) fn impact_json(impact: &v1::ImpactAnswer) -> Value {

@@ -12,10 +12,10 @@ use serde_json::json;
 use zeroize::Zeroizing;
 
 use super::create::NewKeyArgs;
-use crate::failure::Failure;
-use crate::files::{self, Existing, OutFile};
-use crate::globals::Globals;
-use crate::output::{Answer, Outcome};
+use crate::failure::CliError;
+use crate::files::{self, OutFile, OverwritePolicy};
+use crate::globals::GlobalArgs;
+use crate::output::{CliResult, CommandOutput};
 use crate::table;
 use crate::values::{time_json, time_text};
 
@@ -26,10 +26,10 @@ const PEM_LINE: usize = 64;
 
 /// Arguments of `key import-params`.
 #[derive(Debug, Args)]
-pub struct ParamsArgs {
+pub struct ImportParamsArgs {
     /// How the key will be wrapped: `aes-kwp` takes secrets of more than 446 bytes, too
-    #[arg(long, value_enum, default_value_t = Scheme::RsaOaepSha256)]
-    scheme: Scheme,
+    #[arg(long, value_enum, default_value_t = ImportSchemeArg::RsaOaepSha256)]
+    scheme: ImportSchemeArg,
     /// Write the public key to this file, as PEM
     #[arg(long, value_name = "FILE")]
     out: PathBuf,
@@ -37,7 +37,7 @@ pub struct ParamsArgs {
 
 /// How a key is wrapped for the way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Scheme {
+enum ImportSchemeArg {
     /// RSA-OAEP with SHA-256
     RsaOaepSha256,
     /// An AES-256 key with RSA-OAEP and SHA-256, then the key under it with AES-KWP (RFC 5649)
@@ -70,8 +70,12 @@ pub struct ExportArgs {
     out: PathBuf,
 }
 
-pub(super) async fn params(args: ParamsArgs, globals: &Globals, client: &Client) -> Outcome {
-    let mut file = OutFile::create(&args.out, Existing::Replace)?;
+pub(super) async fn params(
+    args: ImportParamsArgs,
+    globals: &GlobalArgs,
+    client: &Client,
+) -> CliResult {
+    let mut file = OutFile::create(&args.out, OverwritePolicy::Replace)?;
     let request = v1::CreateImportParamsRequest {
         request_id: globals.request_id(),
         valid_s: 0,
@@ -88,7 +92,7 @@ pub(super) async fn params(args: ParamsArgs, globals: &Globals, client: &Client)
     }
     text.push_str("-----END PUBLIC KEY-----\n");
     file.write(text.as_bytes())?;
-    file.finish(Existing::Replace)?;
+    file.finish(OverwritePolicy::Replace)?;
     let json = json!({"params": {
         "id": params.id,
         "scheme": scheme,
@@ -100,14 +104,14 @@ pub(super) async fn params(args: ParamsArgs, globals: &Globals, client: &Client)
         ("scheme", scheme),
         ("good until", until),
     ]);
-    Ok(Answer::new(json, shown))
+    Ok(CommandOutput::new(json, shown))
 }
 
 pub(super) async fn import(
     args: ImportArgs,
-    globals: &Globals,
+    globals: &GlobalArgs,
     client: &Client,
-) -> Result<v1::KeyAnswer, Failure> {
+) -> Result<v1::KeyAnswer, CliError> {
     let (params, scheme) = read_params(&args.params)?;
     let material = files::read(&args.wrapped_file)?;
     let wrapped = v1::WrappedMaterial {
@@ -132,12 +136,12 @@ pub(super) async fn import(
     Ok(client.import_key(request).await?)
 }
 
-pub(super) async fn export(args: ExportArgs, client: &Client) -> Outcome {
-    let mut file = OutFile::create(&args.out, Existing::Replace)?;
+pub(super) async fn export(args: ExportArgs, client: &Client) -> CliResult {
+    let mut file = OutFile::create(&args.out, OverwritePolicy::Replace)?;
     let answer = client.export_key(&args.key).await?;
     let material = Zeroizing::new(answer.material);
     file.write(&material)?;
-    file.finish(Existing::Replace)?;
+    file.finish(OverwritePolicy::Replace)?;
     let json = json!({
         "key_id": answer.key_id,
         "version": answer.version,
@@ -151,18 +155,18 @@ pub(super) async fn export(args: ExportArgs, client: &Client) -> Outcome {
         ("algorithm", answer.algorithm),
         ("file", args.out.display().to_string()),
     ]);
-    Ok(Answer::new(json, shown))
+    Ok(CommandOutput::new(json, shown))
 }
 
 /// Reads the parameter id and the wrapping scheme from an import parameters file.
-fn read_params(path: &std::path::Path) -> Result<(String, v1::ImportScheme), Failure> {
+fn read_params(path: &std::path::Path) -> Result<(String, v1::ImportScheme), CliError> {
     let bytes = files::read(path)?;
     let text = String::from_utf8_lossy(&bytes);
     let mut words = text.split_whitespace();
     let (magic, id, scheme) = (words.next(), words.next(), words.next());
     let known = [
-        (Scheme::RsaOaepSha256, v1::ImportScheme::RsaOaepSha256),
-        (Scheme::AesKwp, v1::ImportScheme::AesKwp),
+        (ImportSchemeArg::RsaOaepSha256, v1::ImportScheme::RsaOaepSha256),
+        (ImportSchemeArg::AesKwp, v1::ImportScheme::AesKwp),
     ];
     let scheme = known.into_iter().find(|(name, _)| scheme == Some(&scheme_name(*name)));
     match (magic, id, scheme) {
@@ -177,6 +181,6 @@ fn read_params(path: &std::path::Path) -> Result<(String, v1::ImportScheme), Fai
 }
 
 /// Returns the command-line name of the wrapping scheme.
-fn scheme_name(scheme: Scheme) -> String {
+fn scheme_name(scheme: ImportSchemeArg) -> String {
     scheme.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
 }

@@ -5,9 +5,9 @@ use conclave_client::{Client, v1};
 use serde_json::{Value, json};
 
 use super::json::key as key_json;
-use super::state::{STATES, State};
+use super::state::{KeyStateArg, STATES};
 use super::text;
-use crate::output::{Answer, Outcome};
+use crate::output::{CliResult, CommandOutput};
 use crate::table;
 use crate::values::text_json;
 
@@ -19,7 +19,7 @@ pub struct ListArgs {
     ring: String,
     /// Only keys in one of these states [default: all but Destroyed]
     #[arg(long = "state", value_name = "STATE[,…]", value_delimiter = ',', value_enum)]
-    states: Vec<State>,
+    states: Vec<KeyStateArg>,
     /// Keys in every state, including Destroyed
     #[arg(long, conflicts_with = "states")]
     all: bool,
@@ -34,7 +34,7 @@ pub struct ListArgs {
     cursor: String,
 }
 
-pub(super) async fn run(args: ListArgs, client: &Client) -> Outcome {
+pub(super) async fn run(args: ListArgs, client: &Client) -> CliResult {
     let states = match args.all {
         true => STATES.to_vec(),
         false => args.states.into_iter().map(v1::KeyState::from).collect(),
@@ -47,7 +47,7 @@ pub(super) async fn run(args: ListArgs, client: &Client) -> Outcome {
         search: args.search,
     };
     let page = client.list_keys(request).await?;
-    Ok(Answer::new(list_json(&page), list_text(&page)))
+    Ok(CommandOutput::new(list_json(&page), list_text(&page)))
 }
 
 fn list_json(page: &v1::ListKeysAnswer) -> Value {

@@ -5,10 +5,10 @@ use conclave_client::{Client, v1};
 
 use super::answer_of;
 use crate::approval_policy;
-use crate::confirm::Question;
-use crate::globals::Globals;
-use crate::output::Outcome;
-use crate::policy::{WINDOW_FLAGS, WindowArgs};
+use crate::confirm::ConfirmationPrompt;
+use crate::globals::GlobalArgs;
+use crate::output::CliResult;
+use crate::policy::{DeletionWindowArgs, WINDOW_FLAGS};
 use crate::values::parse_duration;
 
 /// Arguments of `key policy`.
@@ -28,7 +28,7 @@ pub struct PolicyArgs {
     #[arg(long, value_parser = ["rotate", "refuse"], requires = "max_uses")]
     at_limit: Option<String>,
     #[command(flatten)]
-    windows: WindowArgs,
+    windows: DeletionWindowArgs,
     /// Two principals must agree before this key is deleted. Nobody can undo this. It cannot be combined with
     /// other changes
     #[arg(long, conflicts_with = "rotate_every", conflicts_with = "max_uses", conflicts_with_all = WINDOW_FLAGS)]
@@ -38,7 +38,7 @@ pub struct PolicyArgs {
     yes: bool,
 }
 
-pub(super) async fn run(args: PolicyArgs, globals: &Globals, client: &Client) -> Outcome {
+pub(super) async fn run(args: PolicyArgs, globals: &GlobalArgs, client: &Client) -> CliResult {
     if args.dual_auth {
         return dual_auth(args, globals, client).await;
     }
@@ -53,9 +53,9 @@ pub(super) async fn run(args: PolicyArgs, globals: &Globals, client: &Client) ->
     Ok(answer_of(&client.set_key_policy(request).await?))
 }
 
-async fn dual_auth(args: PolicyArgs, globals: &Globals, client: &Client) -> Outcome {
-    let question = Question { yes: args.yes, command: "key policy --dual-auth" };
-    question.must_be_answerable()?;
+async fn dual_auth(args: PolicyArgs, globals: &GlobalArgs, client: &Client) -> CliResult {
+    let question = ConfirmationPrompt { yes: args.yes, command: "key policy --dual-auth" };
+    question.ensure_can_confirm()?;
     let impact =
         "From now on two principals must agree before this key is deleted. Nobody can undo this.";
     question.ask(impact).await?;

@@ -40,7 +40,7 @@ pub(super) fn delete(key: &v1::Key, impact: &v1::ImpactAnswer, force: bool) -> S
         present(key),
         recent_text(impact),
         registrations(impact),
-        in_the_way(obstacles),
+        blockers_text(obstacles),
         after_destruction(key, purged),
     )
 }
@@ -60,7 +60,7 @@ pub(super) fn delete_now(key: &v1::Key, impact: &v1::ImpactAnswer) -> String {
         present(key),
         recent_text(impact),
         registrations(impact),
-        in_the_way(obstacles),
+        blockers_text(obstacles),
         after_destruction(key, None),
     )
 }
@@ -132,7 +132,7 @@ fn registrations(impact: &v1::ImpactAnswer) -> String {
     text
 }
 
-fn in_the_way<'a>(obstacles: impl Iterator<Item = &'a str>) -> String {
+fn blockers_text<'a>(obstacles: impl Iterator<Item = &'a str>) -> String {
     match obstacles.collect::<Vec<_>>() {
         none if none.is_empty() => String::new(),
         some => format!("Blocked by: {}.\n", some.join(", ")),

@@ -4,7 +4,7 @@ use clap::Args;
 use conclave_client::v1;
 use serde_json::{Value, json};
 
-use crate::globals::Globals;
+use crate::globals::GlobalArgs;
 use crate::table;
 use crate::values::{counted, text_json, time_json, time_text, yes_no};
 
@@ -33,7 +33,7 @@ pub struct UnregisterArgs {
 }
 
 impl RegisterArgs {
-    pub(super) fn request(self, globals: &Globals) -> v1::RegisterResourceRequest {
+    pub(super) fn request(self, globals: &GlobalArgs) -> v1::RegisterResourceRequest {
         v1::RegisterResourceRequest {
             request_id: globals.request_id(),
             key: self.key,
@@ -45,7 +45,7 @@ impl RegisterArgs {
 }
 
 impl UnregisterArgs {
-    pub(super) fn request(self, globals: &Globals) -> v1::UnregisterResourceRequest {
+    pub(super) fn request(self, globals: &GlobalArgs) -> v1::UnregisterResourceRequest {
         let UnregisterArgs { key, resource } = self;
         v1::UnregisterResourceRequest { request_id: globals.request_id(), key, resource }
     }

@@ -27,7 +27,7 @@ pub(crate) fn state_name(state: KeyState) -> Option<&'static str> {
 /// A state on the command line.
 #[derive(Debug, Clone, Copy, ValueEnum)]
 #[value(rename_all = "PascalCase")]
-pub(super) enum State {
+pub(super) enum KeyStateArg {
     Enabled,
     Disabled,
     Deactivated,
@@ -35,14 +35,14 @@ pub(super) enum State {
     Destroyed,
 }
 
-impl From<State> for KeyState {
-    fn from(state: State) -> Self {
+impl From<KeyStateArg> for KeyState {
+    fn from(state: KeyStateArg) -> Self {
         match state {
-            State::Enabled => KeyState::Enabled,
-            State::Disabled => KeyState::Disabled,
-            State::Deactivated => KeyState::Deactivated,
-            State::PendingDeletion => KeyState::PendingDeletion,
-            State::Destroyed => KeyState::Destroyed,
+            KeyStateArg::Enabled => KeyState::Enabled,
+            KeyStateArg::Disabled => KeyState::Disabled,
+            KeyStateArg::Deactivated => KeyState::Deactivated,
+            KeyStateArg::PendingDeletion => KeyState::PendingDeletion,
+            KeyStateArg::Destroyed => KeyState::Destroyed,
         }
     }
 }
@@ -53,7 +53,7 @@ mod tests {
 
     #[test]
     fn each_state_is_written_the_same_in_flags_and_results() {
-        let flags: Vec<_> = State::value_variants().to_vec();
+        let flags: Vec<_> = KeyStateArg::value_variants().to_vec();
         assert_eq!(flags.iter().map(|flag| KeyState::from(*flag)).collect::<Vec<_>>(), STATES);
         for flag in flags {
             let written = flag.to_possible_value().unwrap();

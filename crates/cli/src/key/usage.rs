@@ -3,14 +3,14 @@
 use conclave_client::{Client, v1};
 use serde_json::{Value, json};
 
-use crate::output::{Answer, Outcome};
+use crate::output::{CliResult, CommandOutput};
 use crate::table;
 use crate::values::{text_json, time_json, time_text};
 
 /// Maximum number of recent uses shown before a confirmation prompt; a longer list would bury the prompt.
-const SHOWN: usize = 10;
+const MAX_LISTED_USES: usize = 10;
 
-pub(super) async fn run(key: &str, client: &Client) -> Outcome {
+pub(super) async fn run(key: &str, client: &Client) -> CliResult {
     let usage = client.get_usage(key).await?;
     let days: Vec<Value> = usage.days.iter().map(day_json).collect();
     let json = json!({
@@ -19,7 +19,7 @@ pub(super) async fn run(key: &str, client: &Client) -> Outcome {
         "data_keys": usage.data_keys,
         "log_index": usage.log_index,
     });
-    Ok(Answer::new(json, text(&usage)))
+    Ok(CommandOutput::new(json, text(&usage)))
 }
 
 fn day_json(day: &v1::DayUsage) -> Value {
@@ -70,12 +70,12 @@ pub(super) fn recent_text(impact: &v1::ImpactAnswer) -> String {
     if impact.recent.is_empty() {
         return "Nobody has used it in the last 30 days.\n".to_owned();
     }
-    let rows = impact.recent.iter().take(SHOWN).map(|used| {
+    let rows = impact.recent.iter().take(MAX_LISTED_USES).map(|used| {
         let last = time_text(used.last_at.as_ref()).unwrap_or_default();
         [who(&used.principal), used.operation.clone(), used.count.to_string(), last]
     });
     let mut text = table::table(["USED BY", "OPERATION", "IN 30 DAYS", "LAST"], rows);
-    let more = impact.recent.len().saturating_sub(SHOWN);
+    let more = impact.recent.len().saturating_sub(MAX_LISTED_USES);
     if more > 0 {
         text.push_str(&format!("and {more} more: conclave key impact {}\n", impact.key_id));
     }

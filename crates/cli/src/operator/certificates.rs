@@ -7,9 +7,9 @@ use conclave_client::v1;
 use serde_json::json;
 
 use crate::certificate;
-use crate::confirm::Question;
-use crate::globals::Globals;
-use crate::output::{Answer, Outcome};
+use crate::confirm::ConfirmationPrompt;
+use crate::globals::GlobalArgs;
+use crate::output::{CliResult, CommandOutput};
 use crate::values::{time_json, time_text};
 
 /// Arguments of `operator revoke-certificate`.
@@ -23,9 +23,9 @@ pub struct RevokeArgs {
 }
 
 /// Reloads the certificates one node at a time and stops at the first failure, so later nodes keep theirs.
-pub(super) async fn reload(globals: &Globals) -> Outcome {
+pub(super) async fn reload(globals: &GlobalArgs) -> CliResult {
     let (mut nodes, mut text) = (Vec::new(), String::new());
-    for client in globals.client_of_each()? {
+    for client in globals.client_per_node()? {
         let answer = client.reload().await?;
         let expires = time_text(answer.certificate_expires_at.as_ref()).unwrap_or_default();
         text.push_str(&format!("node {}: the certificate expires {expires}\n", answer.node));
@@ -34,12 +34,12 @@ pub(super) async fn reload(globals: &Globals) -> Outcome {
             "certificate_expires_at": time_json(answer.certificate_expires_at.as_ref()),
         }));
     }
-    Ok(Answer::new(json!({"nodes": nodes}), text))
+    Ok(CommandOutput::new(json!({"nodes": nodes}), text))
 }
 
-pub(super) async fn revoke(args: &RevokeArgs, globals: &Globals) -> Outcome {
-    let question = Question { yes: args.yes, command: "operator revoke-certificate" };
-    question.must_be_answerable()?;
+pub(super) async fn revoke(args: &RevokeArgs, globals: &GlobalArgs) -> CliResult {
+    let question = ConfirmationPrompt { yes: args.yes, command: "operator revoke-certificate" };
+    question.ensure_can_confirm()?;
     let certificate = certificate::read(&args.file)?;
     let whose = certificate.names.join(", ");
     let impact =
@@ -52,5 +52,5 @@ pub(super) async fn revoke(args: &RevokeArgs, globals: &Globals) -> Outcome {
     };
     let answer = globals.client()?.revoke_certificate(request).await?;
     let json = json!({"log_index": answer.log_index, "replayed": answer.replayed});
-    Ok(Answer::new(json, format!("the certificate of {whose} is refused")))
+    Ok(CommandOutput::new(json, format!("the certificate of {whose} is refused")))
 }

@@ -5,9 +5,9 @@ use conclave_client::v1;
 use conclave_core::alarms::AlarmKind;
 use serde_json::json;
 
-use crate::confirm::Question;
-use crate::globals::Globals;
-use crate::output::{Answer, Outcome};
+use crate::confirm::ConfirmationPrompt;
+use crate::globals::GlobalArgs;
+use crate::output::{CliResult, CommandOutput};
 
 /// Arguments of `operator confirm-restore`.
 #[derive(Debug, Args)]
@@ -17,9 +17,9 @@ pub struct ConfirmArgs {
     yes: bool,
 }
 
-pub(super) async fn run(args: &ConfirmArgs, globals: &Globals) -> Outcome {
-    let question = Question { yes: args.yes, command: "operator confirm-restore" };
-    question.must_be_answerable()?;
+pub(super) async fn run(args: &ConfirmArgs, globals: &GlobalArgs) -> CliResult {
+    let question = ConfirmationPrompt { yes: args.yes, command: "operator confirm-restore" };
+    question.ensure_can_confirm()?;
     let client = globals.client()?;
     let alarms = client.status(None).await?.cluster.unwrap_or_default().alarms;
     let waiting = alarms.iter().find(|alarm| alarm.kind == AlarmKind::RestoreUnconfirmed.as_str());
@@ -32,5 +32,5 @@ pub(super) async fn run(args: &ConfirmArgs, globals: &Globals) -> Outcome {
     let request = v1::ConfirmRestoreRequest { request_id: globals.request_id() };
     let answer = client.confirm_restore(request).await?;
     let json = json!({"log_index": answer.log_index, "replayed": answer.replayed});
-    Ok(Answer::new(json, "the restore is confirmed: all deletion timers run"))
+    Ok(CommandOutput::new(json, "the restore is confirmed: all deletion timers run"))
 }

@@ -5,34 +5,37 @@ use std::time::Duration;
 
 use conclave_client::v1::submit_proof_request::Intent as Wire;
 use conclave_client::{Client, Error, Reason, v1};
-use conclave_core::command::{Challenge, Intent, ProveShare};
+use conclave_core::command::{CustodianIntent, ProveShare, ShareProofChallenge};
 use conclave_core::ids::{CeremonyId, KeyspaceId};
 use conclave_core::model::RecoveryGoal;
 use conclave_formats::share_text::ShareText;
 use data_encoding::BASE64;
 
-use crate::failure::Failure;
-use crate::globals::Globals;
-use crate::offline::{Offline, Work};
+use crate::failure::CliError;
+use crate::globals::GlobalArgs;
+use crate::offline::{OfflineRunner, OfflineTask};
 use crate::output;
 
 /// Maximum attempts to sign a challenge: one address may front several nodes, and each knows only its own.
 const ATTEMPTS: u32 = 5;
 /// Interval between status polls while waiting for a ceremony to progress.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The client of a custodian (a share holder), who needs no credentials and signs locally with the share.
-pub(super) struct Custodian {
+pub(super) struct CustodianClient {
     pub(super) client: Client,
-    offline: Offline,
+    offline: OfflineRunner,
 }
 
-impl Custodian {
-    pub(super) fn new(globals: &Globals, offline: Offline) -> Result<Custodian, Failure> {
-        Ok(Custodian { client: globals.client_without_login()?, offline })
+impl CustodianClient {
+    pub(super) fn new(
+        globals: &GlobalArgs,
+        offline: OfflineRunner,
+    ) -> Result<CustodianClient, CliError> {
+        Ok(CustodianClient { client: globals.client_without_login()?, offline })
     }
 
-    pub(super) async fn seal(&self) -> Result<v1::SealStatus, Failure> {
+    pub(super) async fn seal(&self) -> Result<v1::SealStatus, CliError> {
         Ok(seal(&self.client).await?)
     }
 
@@ -40,8 +43,8 @@ impl Custodian {
     pub(super) async fn sign(
         &self,
         share: ShareText,
-        intent: Option<Intent>,
-    ) -> Result<v1::DrillAnswer, Failure> {
+        intent: Option<CustodianIntent>,
+    ) -> Result<v1::DrillAnswer, CliError> {
         let share = Rc::new(share);
         for _ in 1..ATTEMPTS {
             match self.sign_once(&share, intent).await {
@@ -55,17 +58,18 @@ impl Custodian {
     async fn sign_once(
         &self,
         share: &Rc<ShareText>,
-        intent: Option<Intent>,
-    ) -> Result<v1::DrillAnswer, Failure> {
+        intent: Option<CustodianIntent>,
+    ) -> Result<v1::DrillAnswer, CliError> {
         let header = share.header();
         let asked = self.client.get_challenge(header.line()).await?;
         let keyspace = asked.keyspace_id.parse().map_err(|_| not_understood())?;
-        let challenge = Challenge::from_bytes(&asked.challenge).ok_or_else(not_understood)?;
+        let challenge =
+            ShareProofChallenge::from_bytes(&asked.challenge).ok_or_else(not_understood)?;
         let (epoch, index) = (header.epoch, header.index);
         let unsigned = ProveShare { epoch, index, challenge, intent, signature: [0; 64] };
         let message = unsigned.message(KeyspaceId(keyspace));
         let (signature, _) =
-            (self.offline)(Work::Sign { share: share.clone(), keyspace, message }).await?;
+            (self.offline)(OfflineTask::Sign { share: share.clone(), keyspace, message }).await?;
         let signature = signature.as_str().and_then(|text| BASE64.decode(text.as_bytes()).ok());
         let proof = v1::DrillRequest {
             epoch,
@@ -97,7 +101,7 @@ pub(super) async fn seal(client: &Client) -> Result<v1::SealStatus, Error> {
 pub(super) async fn follow(
     client: &Client,
     progress: impl Fn(&v1::SealStatus) -> Option<String>,
-) -> Result<v1::SealStatus, Failure> {
+) -> Result<v1::SealStatus, CliError> {
     let mut shown = String::new();
     loop {
         let line = match seal(client).await {
@@ -114,28 +118,30 @@ pub(super) async fn follow(
             output::note(&line);
             shown = line;
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 /// Parses a ceremony id returned by a node.
-pub(super) fn id(text: &str) -> Result<CeremonyId, Failure> {
+pub(super) fn id(text: &str) -> Result<CeremonyId, CliError> {
     text.parse().map(CeremonyId).map_err(|_| not_understood())
 }
 
-fn not_understood() -> Failure {
+fn not_understood() -> CliError {
     let text = "this program does not understand the answer of the node";
     Error::new(Reason::FeatureLevel, text, "use the release that the node runs").into()
 }
 
-fn wire(intent: Intent) -> Wire {
+fn wire(intent: CustodianIntent) -> Wire {
     match intent {
-        Intent::Cancel(id) => Wire::Cancel(id.to_string()),
-        Intent::NewShare(id) => Wire::NewShare(id.to_string()),
-        Intent::Recover(id) => Wire::SignRecovery(id.to_string()),
-        Intent::StopRecovery(id) => Wire::StopRecovery(id.to_string()),
-        Intent::StartRecovery(RecoveryGoal::Approval(id)) => Wire::RecoverApproval(id.to_string()),
-        Intent::StartRecovery(RecoveryGoal::Admin { token, hash }) => {
+        CustodianIntent::Cancel(id) => Wire::Cancel(id.to_string()),
+        CustodianIntent::NewShare(id) => Wire::NewShare(id.to_string()),
+        CustodianIntent::Recover(id) => Wire::SignRecovery(id.to_string()),
+        CustodianIntent::StopRecovery(id) => Wire::StopRecovery(id.to_string()),
+        CustodianIntent::StartRecovery(RecoveryGoal::Approval(id)) => {
+            Wire::RecoverApproval(id.to_string())
+        }
+        CustodianIntent::StartRecovery(RecoveryGoal::Admin { token, hash }) => {
             Wire::RecoverAdmin(v1::RecoveryToken { id: token.to_string(), sha256: hash.to_vec() })
         }
     }

@@ -4,14 +4,14 @@ use conclave_client::v1;
 use serde_json::{Value, json};
 
 use crate::exit;
-use crate::globals::Globals;
-use crate::output::{Answer, Outcome};
+use crate::globals::GlobalArgs;
+use crate::output::{CliResult, CommandOutput};
 use crate::table;
 
 /// Has each node run its own diagnostics. An unavailable node is reported as a finding too.
-pub(super) async fn run(globals: &Globals) -> Outcome {
+pub(super) async fn run(globals: &GlobalArgs) -> CliResult {
     let mut found: Vec<(String, v1::Finding)> = Vec::new();
-    for (client, addr) in globals.client_of_each()?.iter().zip(globals.addrs()) {
+    for (client, addr) in globals.client_per_node()?.iter().zip(globals.addrs()) {
         match client.diagnose().await {
             Ok(answer) => {
                 let node = answer.node.to_string();
@@ -50,7 +50,7 @@ pub(super) async fn run(globals: &Globals) -> Outcome {
     });
     let text = table::table(["NODE", "LEVEL", "WHAT", "FOUND"], rows);
     let is_bad = found.iter().any(|(_, finding)| finding.level() == v1::FindingLevel::Error);
-    let answer = Answer::new(json!({"findings": json}), text);
+    let answer = CommandOutput::new(json!({"findings": json}), text);
     Ok(answer.with_code(if is_bad { exit::REFUSED } else { exit::DONE }))
 }
 

@@ -6,11 +6,11 @@ use clap::Args;
 use conclave_client::v1;
 use serde_json::json;
 
-use super::custodian::Custodian;
-use super::given::Given;
-use crate::globals::Globals;
-use crate::offline::Offline;
-use crate::output::{Answer, Outcome};
+use super::custodian::CustodianClient;
+use super::given::ShareInputArgs;
+use crate::globals::GlobalArgs;
+use crate::offline::OfflineRunner;
+use crate::output::{CliResult, CommandOutput};
 
 /// Arguments of `operator drill`.
 #[derive(Debug, Args)]
@@ -20,12 +20,18 @@ pub struct DrillArgs {
     share_file: Option<PathBuf>,
 }
 
-pub(super) async fn run(args: &DrillArgs, globals: &Globals, offline: Offline) -> Outcome {
-    let custodian = Custodian::new(globals, offline)?;
-    let share = Given { share_files: args.share_file.iter().cloned().collect() }.read_one().await?;
+pub(super) async fn run(
+    args: &DrillArgs,
+    globals: &GlobalArgs,
+    offline: OfflineRunner,
+) -> CliResult {
+    let custodian = CustodianClient::new(globals, offline)?;
+    let share = ShareInputArgs { share_files: args.share_file.iter().cloned().collect() }
+        .read_one()
+        .await?;
     let v1::DrillAnswer { index, epoch, .. } = custodian.sign(share, None).await?;
     let text = format!(
         "share {index} of epoch {epoch} is good\nThe share was not sent: it signed a challenge on this machine.\n"
     );
-    Ok(Answer::new(json!({ "index": index, "good": true, "epoch": epoch }), text))
+    Ok(CommandOutput::new(json!({ "index": index, "good": true, "epoch": epoch }), text))
 }

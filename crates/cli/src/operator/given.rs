@@ -8,10 +8,10 @@ use conclave_formats::limits::{MAX_SHARE_TEXT, MAX_SHARES};
 use conclave_formats::share_text::{ShareText, ShareTextError};
 use zeroize::Zeroizing;
 
-use crate::failure::Failure;
-use crate::input::{Input, Start};
+use crate::failure::CliError;
+use crate::input::{Input, InputPrefix};
 use crate::output;
-use crate::prompt::{self, Hidden};
+use crate::prompt::{self, NoEchoGuard};
 
 /// Maximum size of a share file, in bytes.
 const MAX_FILE: usize = MAX_SHARES as usize * MAX_SHARE_TEXT;
@@ -20,21 +20,21 @@ const NUMBERED_LINES: usize = 3;
 
 /// Where the shares of a command come from.
 #[derive(Debug, Args)]
-pub struct Given {
+pub struct ShareInputArgs {
     /// File with one or more shares, separated by blank lines; `-`: stdin. May be given several times.
     /// Without this option you type one share on the terminal; it is not shown
     #[arg(long = "share-file", value_name = "FILE")]
     pub(super) share_files: Vec<PathBuf>,
 }
 
-impl Given {
+impl ShareInputArgs {
     /// Fails if there is neither a share file nor a terminal. Call before contacting any node.
-    pub(super) fn check(&self) -> Result<(), Failure> {
+    pub(super) fn check(&self) -> Result<(), CliError> {
         if self.share_files.is_empty() { needs_terminal() } else { Ok(()) }
     }
 
     /// Reads and validates all shares, so that a damaged one is found before any is used.
-    pub(super) async fn read(&self) -> Result<Vec<ShareText>, Failure> {
+    pub(super) async fn read(&self) -> Result<Vec<ShareText>, CliError> {
         self.check()?;
         let mut shares = Vec::new();
         for file in &self.share_files {
@@ -47,35 +47,35 @@ impl Given {
     }
 
     /// Reads exactly one share, for actions that a single custodian performs.
-    pub(super) async fn read_one(&self) -> Result<ShareText, Failure> {
+    pub(super) async fn read_one(&self) -> Result<ShareText, CliError> {
         let mut shares = self.read().await?;
         let only = shares.pop().filter(|_| shares.is_empty());
-        only.ok_or_else(|| Failure::usage("several shares were given", "give only your own share"))
+        only.ok_or_else(|| CliError::usage("several shares were given", "give only your own share"))
     }
 }
 
 /// Fails unless there is a terminal on which a share can be typed.
-fn needs_terminal() -> Result<(), Failure> {
-    if output::can_ask() {
+fn needs_terminal() -> Result<(), CliError> {
+    if output::can_prompt() {
         return Ok(());
     }
-    Err(Failure::usage(
+    Err(CliError::usage(
         "there is no terminal to type a share on",
         "give --share-file FILE, or --share-file - and the share on stdin",
     ))
 }
 
 /// Reads the shares in a file, or from stdin if `path` is `-`.
-async fn in_file(path: &Path) -> Result<Vec<ShareText>, Failure> {
+async fn in_file(path: &Path) -> Result<Vec<ShareText>, CliError> {
     let name = if path == Path::new("-") { "stdin".to_owned() } else { path.display().to_string() };
-    let Start::Whole(bytes) = Input::open(Some(path))?.start(MAX_FILE).await? else {
+    let InputPrefix::Whole(bytes) = Input::open(Some(path))?.start(MAX_FILE).await? else {
         return Err(damaged(&format!("{name} is longer than {MAX_SHARES} shares can be")));
     };
     parse_shares(&name, &bytes)
 }
 
 /// Parses the shares in `bytes` and validates each line. `name` identifies the source in errors.
-fn parse_shares(name: &str, bytes: &[u8]) -> Result<Vec<ShareText>, Failure> {
+fn parse_shares(name: &str, bytes: &[u8]) -> Result<Vec<ShareText>, CliError> {
     let text = std::str::from_utf8(bytes)
         .map_err(|_| damaged(&format!("{name} does not contain shares in text form")))?;
     if text.starts_with("-----BEGIN AGE") {
@@ -89,10 +89,10 @@ fn parse_shares(name: &str, bytes: &[u8]) -> Result<Vec<ShareText>, Failure> {
 
 /// Asks for one share on the terminal. Each line is checked as soon as it is typed; a wrong line has to be
 /// typed again.
-async fn on_terminal() -> Result<ShareText, Failure> {
-    let _hidden = Hidden::start()?;
+async fn on_terminal() -> Result<ShareText, CliError> {
+    let _hidden = NoEchoGuard::start()?;
     output::note("Type the share, line by line; it is not shown.");
-    let mut typed = Typed::new();
+    let mut typed = TypedShareLines::new();
     loop {
         let place = typed.next();
         match typed.take(place, ask_line(place).await?) {
@@ -103,7 +103,7 @@ async fn on_terminal() -> Result<ShareText, Failure> {
     }
 }
 
-async fn ask_line(place: usize) -> Result<Zeroizing<String>, Failure> {
+async fn ask_line(place: usize) -> Result<Zeroizing<String>, CliError> {
     let question = match place {
         0 => "first line (conclave-share-v1 …): ".to_owned(),
         number => format!("line {number:02}: "),
@@ -119,15 +119,18 @@ async fn ask_line(place: usize) -> Result<Zeroizing<String>, Failure> {
 }
 
 /// The lines of a share typed so far. An empty line has yet to be typed, or was wrong and must be retyped.
-struct Typed {
+struct TypedShareLines {
     lines: [Zeroizing<String>; NUMBERED_LINES + 1],
     /// The number of the line that most recently failed validation.
     wrong: Option<u8>,
 }
 
-impl Typed {
+impl TypedShareLines {
     fn new() -> Self {
-        Typed { lines: std::array::from_fn(|_| Zeroizing::new(String::new())), wrong: None }
+        TypedShareLines {
+            lines: std::array::from_fn(|_| Zeroizing::new(String::new())),
+            wrong: None,
+        }
     }
 
     /// Returns the index of the line to type next.
@@ -182,7 +185,7 @@ impl Typed {
             }
             E::Header | E::Version | E::HeaderNumbers => self.clear(0),
             E::TooLong | E::LineCount { .. } | E::HeaderCheck | E::Whole | E::Index => {
-                *self = Typed::new();
+                *self = TypedShareLines::new();
             }
         }
         format!("{error}.")
@@ -201,7 +204,7 @@ fn is_numbered(line: &str) -> bool {
     first.len() <= 2 && first.bytes().all(|c| c.is_ascii_digit())
 }
 
-fn damaged(what: &str) -> Failure {
+fn damaged(what: &str) -> CliError {
     Error::new(
         Reason::ShareDamaged,
         what,
@@ -256,7 +259,7 @@ mod tests {
 
     /// Enters `lines` at successive prompts. Returns the line indexes prompted for, and the share if it is complete.
     fn typed(lines: &[&str]) -> (Vec<usize>, Option<ShareText>) {
-        let (mut typed, mut asked) = (Typed::new(), Vec::new());
+        let (mut typed, mut asked) = (TypedShareLines::new(), Vec::new());
         for line in lines {
             asked.push(typed.next());
             let taken = typed.take(typed.next(), Zeroizing::new((*line).to_owned()));

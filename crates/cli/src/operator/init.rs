@@ -10,10 +10,10 @@ use serde_json::json;
 use zeroize::Zeroize;
 
 use super::shares::{self, ShareFiles};
-use crate::failure::Failure;
-use crate::files::{Existing, OutFile};
-use crate::globals::Globals;
-use crate::output::{Answer, Outcome};
+use crate::failure::CliError;
+use crate::files::{OutFile, OverwritePolicy};
+use crate::globals::GlobalArgs;
+use crate::output::{CliResult, CommandOutput};
 use crate::values::{counted, parse_duration, time_text};
 
 /// Arguments of `operator init`.
@@ -49,12 +49,12 @@ pub struct InitArgs {
     allow_single_share: bool,
 }
 
-pub(super) async fn run(args: InitArgs, globals: &Globals) -> Outcome {
+pub(super) async fn run(args: InitArgs, globals: &GlobalArgs) -> CliResult {
     check(&args, shares::can_show(globals))?;
     let client = globals.client()?;
     let share_files = open_share_files(&args)?;
     let token_file = match &args.token_out {
-        Some(path) => Some(OutFile::create(path, Existing::Keep)?),
+        Some(path) => Some(OutFile::create(path, OverwritePolicy::Keep)?),
         None => None,
     };
     let mut answer = client.init(request(&args)).await?;
@@ -64,42 +64,42 @@ pub(super) async fn run(args: InitArgs, globals: &Globals) -> Outcome {
     let outcome = hand_out(&args, &answer, share_files, token_file).await;
     answer.shares.iter_mut().for_each(|share| share.text.zeroize());
     answer.admin_token.zeroize();
-    outcome.map_err(not_kept)
+    outcome.map_err(shares_not_saved_error)
 }
 
 /// Refuses options that contradict each other, or that would write a secret where it could be left behind.
-fn check(args: &InitArgs, terminal: bool) -> Result<(), Failure> {
+fn check(args: &InitArgs, terminal: bool) -> Result<(), CliError> {
     if args.threshold > args.shares {
-        return Err(Failure::usage(
+        return Err(CliError::usage(
             format!("--threshold {} is more than --shares {}", args.threshold, args.shares),
             "choose a threshold between 2 and the number of shares",
         ));
     }
     if args.threshold == 1 && !args.allow_single_share {
-        return Err(Failure::usage(
+        return Err(CliError::usage(
             "with --threshold 1 any single share unseals the cluster",
             "choose at least 2, or add --allow-single-share",
         ));
     }
     let recipients = args.recipients.len();
     if recipients != 0 && recipients as u64 != u64::from(args.shares) {
-        return Err(Failure::usage(
+        return Err(CliError::usage(
             format!("{recipients} recipients were given for {} shares", args.shares),
             "give one --recipient for each share",
         ));
     }
     let to_terminal = args.shares_dir.is_none() && args.recipients.is_empty();
     if to_terminal && !terminal {
-        return Err(Failure::usage(
+        return Err(CliError::usage(
             "shares are shown only on a terminal, never in a pipe, a redirected file or JSON",
             "give --shares-dir DIR, or one --recipient for each share",
         ));
     }
     if args.qr && !to_terminal {
-        return Err(Failure::usage("--qr needs shares shown on a terminal", "leave out --qr"));
+        return Err(CliError::usage("--qr needs shares shown on a terminal", "leave out --qr"));
     }
     if args.token_out.is_none() && !terminal {
-        return Err(Failure::usage(
+        return Err(CliError::usage(
             "the administrator's token is shown only on a terminal, never in a pipe or JSON",
             "give --token-out FILE",
         ));
@@ -107,7 +107,7 @@ fn check(args: &InitArgs, terminal: bool) -> Result<(), Failure> {
     Ok(())
 }
 
-fn open_share_files(args: &InitArgs) -> Result<Option<ShareFiles>, Failure> {
+fn open_share_files(args: &InitArgs) -> Result<Option<ShareFiles>, CliError> {
     let encrypted = !args.recipients.is_empty();
     let ending = if encrypted { "age" } else { "txt" };
     match &args.shares_dir {
@@ -133,7 +133,7 @@ async fn hand_out(
     answer: &v1::InitAnswer,
     share_files: Option<ShareFiles>,
     token_file: Option<OutFile>,
-) -> Outcome {
+) -> CliResult {
     let shown = shares::hand_out(share_files, &answer.shares, args.qr).await?;
     let token_path = match token_file {
         Some(file) => Some(write_token(file, &answer.admin_token)?),
@@ -149,13 +149,13 @@ async fn hand_out(
         "admin_expires_at": time_text(answer.admin_expires_at.as_ref()),
         "log_index": answer.log_index,
     });
-    Ok(Answer::new(json, summary(answer, &shown, token_path.as_deref())))
+    Ok(CommandOutput::new(json, summary(answer, &shown, token_path.as_deref())))
 }
 
-pub(super) fn write_token(mut file: OutFile, token: &str) -> Result<PathBuf, Failure> {
+pub(super) fn write_token(mut file: OutFile, token: &str) -> Result<PathBuf, CliError> {
     file.write(token.as_bytes())?;
     file.write(b"\n")?;
-    file.finish(Existing::Keep)
+    file.finish(OverwritePolicy::Keep)
 }
 
 fn summary(answer: &v1::InitAnswer, shares: &[String], token: Option<&Path>) -> String {
@@ -181,7 +181,7 @@ fn summary(answer: &v1::InitAnswer, shares: &[String], token: Option<&Path>) -> 
 }
 
 /// Returns the error for shares that were created but not saved. Harmless: no unseal has confirmed them yet.
-fn not_kept(failure: Failure) -> Failure {
+fn shares_not_saved_error(failure: CliError) -> CliError {
     let error = failure.error();
     Error::new(
         error.reason.clone(),
@@ -191,7 +191,7 @@ fn not_kept(failure: Failure) -> Failure {
     .into()
 }
 
-fn wrong_count(found: usize) -> Failure {
+fn wrong_count(found: usize) -> CliError {
     Error::new(
         Reason::Other("INTERNAL".into()),
         format!("the node returned {found} shares, not the number that was requested"),
@@ -207,14 +207,14 @@ mod tests {
     use super::*;
 
     #[derive(Parser)]
-    struct Line {
+    struct InitTestCli {
         #[command(flatten)]
         args: InitArgs,
     }
 
     fn parsed(line: &str) -> InitArgs {
         let words = std::iter::once("init").chain(line.split_ascii_whitespace());
-        Line::try_parse_from(words).unwrap().args
+        InitTestCli::try_parse_from(words).unwrap().args
     }
 
     #[test]

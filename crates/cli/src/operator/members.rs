@@ -7,17 +7,17 @@ use conclave_client::{Client, v1};
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
-use crate::confirm::Question;
-use crate::files::{Existing, OutFile};
-use crate::globals::Globals;
-use crate::output::{Answer, Outcome};
+use crate::confirm::ConfirmationPrompt;
+use crate::files::{OutFile, OverwritePolicy};
+use crate::globals::GlobalArgs;
+use crate::output::{CliResult, CommandOutput};
 use crate::status;
 use crate::table;
 use crate::values::{time_json, time_text};
 
 /// Verbs of `operator members`.
 #[derive(Debug, Subcommand)]
-pub enum MembersVerb {
+pub enum MembersSubcommand {
     /// List the nodes that take part
     List,
     /// Let a new node take part, or one that has lost its data
@@ -27,7 +27,7 @@ pub enum MembersVerb {
     /// Remove a node for good: its certificates are refused, and its number is never used again
     Remove(RemoveArgs),
     /// Let another node lead
-    TransferLeader(LeaderArgs),
+    TransferLeader(TransferLeaderArgs),
 }
 
 /// Arguments of `operator members add`.
@@ -66,31 +66,31 @@ pub struct RemoveArgs {
 
 /// Arguments of `operator members transfer-leader`.
 #[derive(Debug, Args)]
-pub struct LeaderArgs {
+pub struct TransferLeaderArgs {
     /// Number of the node that is to lead [default: one that can]
     #[arg(value_name = "NODE")]
     node: Option<u32>,
 }
 
-pub(super) async fn run(verb: MembersVerb, globals: &Globals) -> Outcome {
+pub(super) async fn run(verb: MembersSubcommand, globals: &GlobalArgs) -> CliResult {
     let client = globals.client()?;
     match verb {
-        MembersVerb::List => {
+        MembersSubcommand::List => {
             let (json, text) = members(&client).await?;
-            Ok(Answer::new(json!({"members": json}), text))
+            Ok(CommandOutput::new(json!({"members": json}), text))
         }
-        MembersVerb::Add(AddArgs { node, token_out: None, member }) => {
+        MembersSubcommand::Add(AddArgs { node, token_out: None, member }) => {
             add(node, member.unwrap_or_default(), globals, &client).await
         }
-        MembersVerb::Add(AddArgs { node, token_out: Some(path), .. }) => {
+        MembersSubcommand::Add(AddArgs { node, token_out: Some(path), .. }) => {
             invite(node, path, globals, &client).await
         }
-        MembersVerb::Promote(NodeArg { node }) => {
+        MembersSubcommand::Promote(NodeArg { node }) => {
             change(node, v1::MemberChange::Voter, globals, &client).await
         }
-        MembersVerb::Remove(RemoveArgs { node, yes }) => {
-            let question = Question { yes, command: "operator members remove" };
-            question.must_be_answerable()?;
+        MembersSubcommand::Remove(RemoveArgs { node, yes }) => {
+            let question = ConfirmationPrompt { yes, command: "operator members remove" };
+            question.ensure_can_confirm()?;
             question
                 .ask(&format!(
                     "Node {node} is removed for good: its certificates are refused, and no other node can have its \
@@ -99,13 +99,13 @@ pub(super) async fn run(verb: MembersVerb, globals: &Globals) -> Outcome {
                 .await?;
             change(node, v1::MemberChange::Removed, globals, &client).await
         }
-        MembersVerb::TransferLeader(LeaderArgs { node }) => {
+        MembersSubcommand::TransferLeader(TransferLeaderArgs { node }) => {
             change(node.unwrap_or(0), v1::MemberChange::Leader, globals, &client).await
         }
     }
 }
 
-async fn add(node: u32, member_id: String, globals: &Globals, client: &Client) -> Outcome {
+async fn add(node: u32, member_id: String, globals: &GlobalArgs, client: &Client) -> CliResult {
     let request = v1::AddMemberRequest { request_id: globals.request_id(), node, member_id };
     let answer = client.add_member(request).await?;
     let json = json!({
@@ -117,11 +117,11 @@ async fn add(node: u32, member_id: String, globals: &Globals, client: &Client) -
         "node {node} catches up as member {}, and votes then if it did before; see `conclave status`",
         answer.member_id
     );
-    Ok(Answer::new(json, text))
+    Ok(CommandOutput::new(json, text))
 }
 
-async fn invite(node: u32, path: PathBuf, globals: &Globals, client: &Client) -> Outcome {
-    let mut file = OutFile::create(&path, Existing::Keep)?;
+async fn invite(node: u32, path: PathBuf, globals: &GlobalArgs, client: &Client) -> CliResult {
+    let mut file = OutFile::create(&path, OverwritePolicy::Keep)?;
     let request = v1::InviteMemberRequest { request_id: globals.request_id(), node };
     let answer = client.invite_member(request).await?;
     let token = Zeroizing::new(answer.token);
@@ -130,7 +130,7 @@ async fn invite(node: u32, path: PathBuf, globals: &Globals, client: &Client) ->
     }
     file.write(token.as_bytes())?;
     file.write(b"\n")?;
-    let path = file.finish(Existing::Keep)?;
+    let path = file.finish(OverwritePolicy::Keep)?;
     let json = json!({
         "member": {"id": node, "token_file": path.display().to_string(),
             "token_expires_at": time_json(answer.expires_at.as_ref())},
@@ -143,10 +143,15 @@ async fn invite(node: u32, path: PathBuf, globals: &Globals, client: &Client) ->
         path.display(),
         time_text(answer.expires_at.as_ref()).unwrap_or_default(),
     );
-    Ok(Answer::new(json, text))
+    Ok(CommandOutput::new(json, text))
 }
 
-async fn change(node: u32, to: v1::MemberChange, globals: &Globals, client: &Client) -> Outcome {
+async fn change(
+    node: u32,
+    to: v1::MemberChange,
+    globals: &GlobalArgs,
+    client: &Client,
+) -> CliResult {
     let request = v1::ChangeMemberRequest { request_id: globals.request_id(), node, to: to.into() };
     let answer = client.change_member(request).await?;
     let (listed, table) = members(client).await?;
@@ -170,7 +175,7 @@ async fn change(node: u32, to: v1::MemberChange, globals: &Globals, client: &Cli
             format!("{waits}\n\n{table}")
         }
     };
-    Ok(Answer::new(json, text))
+    Ok(CommandOutput::new(json, text))
 }
 
 /// Lists the cluster members, as JSON and as a table.

@@ -4,10 +4,10 @@ use conclave_client::{Error, Reason};
 use qrcode::QrCode;
 use qrcode::render::unicode::Dense1x2;
 
-use crate::failure::Failure;
+use crate::failure::CliError;
 
 /// Renders `text` as a QR code in half-block characters, inverted for the dark background of most terminals.
-pub(super) fn render(text: &str) -> Result<String, Failure> {
+pub(super) fn render(text: &str) -> Result<String, CliError> {
     let code = QrCode::new(text.as_bytes()).map_err(|error| {
         let reason = Reason::Other("INTERNAL".into());
         Error::new(reason, format!("cannot create a QR code: {error}"), "leave out --qr")

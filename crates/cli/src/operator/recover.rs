@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use aws_lc_rs::digest::{SHA256, digest};
 use clap::{Args, Subcommand};
 use conclave_client::{Error, Reason, v1};
-use conclave_core::command::Intent;
+use conclave_core::command::CustodianIntent;
 use conclave_core::ids::{ApprovalId, TokenId};
 use conclave_core::model::RecoveryGoal;
 use conclave_formats::token::{SECRET_LEN, Token};
@@ -13,19 +13,19 @@ use serde_json::json;
 use uuid::Uuid;
 use zeroize::Zeroizing;
 
-use super::custodian::{self, Custodian};
-use super::given::Given;
+use super::custodian::{self, CustodianClient};
+use super::given::ShareInputArgs;
 use super::init::write_token;
-use crate::failure::Failure;
-use crate::files::{Existing, OutFile};
-use crate::globals::Globals;
-use crate::offline::Offline;
-use crate::output::{self, Outcome};
+use crate::failure::CliError;
+use crate::files::{OutFile, OverwritePolicy};
+use crate::globals::GlobalArgs;
+use crate::offline::OfflineRunner;
+use crate::output::{self, CliResult};
 use crate::status::seal;
 
 /// Verbs of `operator recover`.
 #[derive(Debug, Subcommand)]
-pub enum RecoverVerb {
+pub enum RecoverSubcommand {
     /// A custodian starts a recovery. The share signs this, and is not sent
     Start(StartArgs),
     /// Another custodian signs for it; with the last one needed the public delay of 24 hours begins
@@ -55,7 +55,7 @@ pub struct StartArgs {
     #[arg(long, value_name = "ID")]
     approval: Option<Uuid>,
     #[command(flatten)]
-    given: Given,
+    given: ShareInputArgs,
 }
 
 /// Arguments of `recover prove`.
@@ -65,7 +65,7 @@ pub struct SignArgs {
     #[arg(long, value_name = "ID")]
     id: Option<Uuid>,
     #[command(flatten)]
-    given: Given,
+    given: ShareInputArgs,
 }
 
 /// Arguments of `recover stop`.
@@ -78,17 +78,23 @@ pub struct StopArgs {
     with_share: bool,
 }
 
-pub(super) async fn run(verb: RecoverVerb, globals: &Globals, offline: Offline) -> Outcome {
-    let custodian = Custodian::new(globals, offline)?;
+pub(super) async fn run(
+    verb: RecoverSubcommand,
+    globals: &GlobalArgs,
+    offline: OfflineRunner,
+) -> CliResult {
+    let custodian = CustodianClient::new(globals, offline)?;
     let (json, mut text) = match verb {
-        RecoverVerb::Start(args) => start(&custodian, &args).await?,
-        RecoverVerb::Prove(args) => {
+        RecoverSubcommand::Start(args) => start(&custodian, &args).await?,
+        RecoverSubcommand::Prove(args) => {
             (json!({"id": sign(&custodian, &args, true).await?}), String::new())
         }
-        RecoverVerb::Stop(args) if args.with_share || !args.sign.given.share_files.is_empty() => {
+        RecoverSubcommand::Stop(args)
+            if args.with_share || !args.sign.given.share_files.is_empty() =>
+        {
             (json!({"id": sign(&custodian, &args.sign, false).await?}), String::new())
         }
-        RecoverVerb::Stop(args) => {
+        RecoverSubcommand::Stop(args) => {
             let id = chosen(custodian.seal().await?, args.sign.id)?.id;
             let request = v1::StopRecoveryRequest { request_id: globals.request_id(), id };
             (
@@ -96,7 +102,7 @@ pub(super) async fn run(verb: RecoverVerb, globals: &Globals, offline: Offline) 
                 "stopped\n".to_owned(),
             )
         }
-        RecoverVerb::Status => (json!({}), String::new()),
+        RecoverSubcommand::Status => (json!({}), String::new()),
     };
     let now = match custodian.seal().await {
         // The action itself succeeded, so a failure to read the seal status afterwards is not an error.
@@ -110,17 +116,19 @@ pub(super) async fn run(verb: RecoverVerb, globals: &Globals, offline: Offline) 
 }
 
 async fn start(
-    custodian: &Custodian,
+    custodian: &CustodianClient,
     args: &StartArgs,
-) -> Result<(serde_json::Value, String), Failure> {
+) -> Result<(serde_json::Value, String), CliError> {
     let (goal, token) = match args.approval {
         Some(id) => (RecoveryGoal::Approval(ApprovalId(id)), None),
         None => {
             let (goal, token) = new_token()?;
-            (goal, Some((OutFile::create(&args.token_out, Existing::Keep)?, token)))
+            (goal, Some((OutFile::create(&args.token_out, OverwritePolicy::Keep)?, token)))
         }
     };
-    custodian.sign(args.given.read_one().await?, Some(Intent::StartRecovery(goal))).await?;
+    custodian
+        .sign(args.given.read_one().await?, Some(CustodianIntent::StartRecovery(goal)))
+        .await?;
     let path = token.map(|(file, token)| write_token(file, &token.encode())).transpose()?;
     // Compute the id locally, so that a malicious node cannot get the other custodians to sign for its own token.
     let id = goal.id().to_string();
@@ -135,7 +143,7 @@ async fn start(
 }
 
 /// Generates an Administrator recovery token locally; the cluster receives only the hash of its secret.
-fn new_token() -> Result<(RecoveryGoal, Token), Failure> {
+fn new_token() -> Result<(RecoveryGoal, Token), CliError> {
     let mut secret = Box::new(Zeroizing::new([0; SECRET_LEN]));
     aws_lc_rs::rand::fill(&mut secret[..]).map_err(|_| {
         Error::new(Reason::LocalFile, "this machine gives no random numbers", "use another machine")
@@ -147,14 +155,18 @@ fn new_token() -> Result<(RecoveryGoal, Token), Failure> {
 }
 
 /// Signs for or against a recovery with the given shares, stopping at the threshold. Returns the recovery's id.
-async fn sign(custodian: &Custodian, args: &SignArgs, is_for: bool) -> Result<String, Failure> {
+async fn sign(
+    custodian: &CustodianClient,
+    args: &SignArgs,
+    is_for: bool,
+) -> Result<String, CliError> {
     args.given.check()?;
     let now = custodian.seal().await?;
     let (needed, recovery) = (now.threshold as usize, chosen(now, args.id)?);
     let id = custodian::id(&recovery.id)?;
     let (intent, word, have) = match is_for {
-        true => (Intent::Recover(id), "for", recovery.signed.len()),
-        false => (Intent::StopRecovery(id), "against", recovery.against.len()),
+        true => (CustodianIntent::Recover(id), "for", recovery.signed.len()),
+        false => (CustodianIntent::StopRecovery(id), "against", recovery.against.len()),
     };
     output::note(&format!("You sign {word} the {}", seal::goal(&recovery)));
     for share in args.given.read().await?.into_iter().take(needed.saturating_sub(have).max(1)) {
@@ -164,13 +176,13 @@ async fn sign(custodian: &Custodian, args: &SignArgs, is_for: bool) -> Result<St
     Ok(recovery.id)
 }
 
-fn chosen(now: v1::SealStatus, id: Option<Uuid>) -> Result<v1::Recovery, Failure> {
+fn chosen(now: v1::SealStatus, id: Option<Uuid>) -> Result<v1::Recovery, CliError> {
     let mut named =
         now.recoveries.into_iter().filter(|it| id.is_none_or(|id| id.to_string() == it.id));
     let see = "see which there are: conclave operator recover status";
     match (named.next(), named.next()) {
         (Some(only), None) => Ok(only),
         (None, _) => Err(Error::new(Reason::NotFound, "no such recovery is under way", see).into()),
-        _ => Err(Failure::usage("several recoveries are under way", format!("give --id; {see}"))),
+        _ => Err(CliError::usage("several recoveries are under way", format!("give --id; {see}"))),
     }
 }

@@ -4,20 +4,20 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use conclave_client::{Client, Error, Reason, v1};
-use conclave_core::command::Intent;
+use conclave_core::command::CustodianIntent;
 use conclave_formats::limits::MAX_SHARES;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use super::custodian::{self, Custodian};
-use super::given::Given;
+use super::custodian::{self, CustodianClient};
+use super::given::ShareInputArgs;
 use super::shares::{self, ShareFiles};
 use super::unseal::report;
-use crate::confirm::Question;
-use crate::failure::Failure;
-use crate::globals::Globals;
-use crate::offline::Offline;
-use crate::output::{self, Answer, Outcome};
+use crate::confirm::ConfirmationPrompt;
+use crate::failure::CliError;
+use crate::globals::GlobalArgs;
+use crate::offline::OfflineRunner;
+use crate::output::{self, CliResult, CommandOutput};
 use crate::status::seal::{self, REKEY, ROTATE};
 
 /// Default directory for new encrypted shares. The current directory is avoided: it may hold the old shares.
@@ -25,13 +25,13 @@ const NEW_SHARES: &str = "new-shares";
 
 /// Verbs of `operator rekey`.
 #[derive(Debug, Subcommand)]
-pub enum RekeyVerb {
+pub enum RekeySubcommand {
     /// An Administrator says which shares there are to be
     Start(StartArgs),
     /// A custodian gives an old share; whoever gives the last one gets the new shares, to hand them out
-    Share(DealArgs),
+    Share(RekeyShareArgs),
     /// A new custodian proves that the new share has arrived; with the last proof the old shares stop working
-    Prove(Given),
+    Prove(ShareInputArgs),
     /// Switch to the new shares though not all are proven. An Administrator asks, and a Manager must agree
     Finish,
     /// Show how far it is, and what comes next
@@ -42,7 +42,7 @@ pub enum RekeyVerb {
 
 /// Verbs of `operator rotate-wrapping-key`.
 #[derive(Debug, Subcommand)]
-pub enum RotateVerb {
+pub enum RotateWrappingKeySubcommand {
     /// An Administrator asks the custodians for their shares
     Start,
     /// A custodian gives a share; after the last one the nodes rewrap everything in the background
@@ -81,7 +81,7 @@ pub struct StartArgs {
 #[derive(Debug, Args)]
 pub struct ShareArgs {
     #[command(flatten)]
-    given: Given,
+    given: ShareInputArgs,
     /// Send nothing unless the ceremony has this id, which the Administrator has told you
     #[arg(long, value_name = "ID")]
     id: Option<Uuid>,
@@ -89,7 +89,7 @@ pub struct ShareArgs {
 
 /// Arguments of `rekey share`.
 #[derive(Debug, Args)]
-pub struct DealArgs {
+pub struct RekeyShareArgs {
     #[command(flatten)]
     share: ShareArgs,
     /// Directory for the new shares, one file (0600) for each. Without this option encrypted shares go to ./new-shares,
@@ -116,57 +116,73 @@ pub struct StatusArgs {
 #[derive(Debug, Args)]
 pub struct CancelArgs {
     #[command(flatten)]
-    given: Given,
+    given: ShareInputArgs,
     /// Without a share: an Administrator asks, and a Manager must agree
     #[arg(long, conflicts_with = "share_files")]
     by_approval: bool,
 }
 
-pub(super) async fn rekey(verb: RekeyVerb, globals: &Globals, offline: Offline) -> Outcome {
-    let at = Terminal { kind: REKEY, globals, custodian: Custodian::new(globals, offline)? };
+pub(super) async fn rekey(
+    verb: RekeySubcommand,
+    globals: &GlobalArgs,
+    offline: OfflineRunner,
+) -> CliResult {
+    let at = RenewalCommands {
+        kind: REKEY,
+        globals,
+        custodian: CustodianClient::new(globals, offline)?,
+    };
     match verb {
-        RekeyVerb::Start(args) => at.start_rekey(args).await,
-        RekeyVerb::Share(args) => at.deal(&args).await,
-        RekeyVerb::Prove(given) => at.prove(&given).await,
-        RekeyVerb::Finish => {
+        RekeySubcommand::Start(args) => at.start_rekey(args).await,
+        RekeySubcommand::Share(args) => at.deal(&args).await,
+        RekeySubcommand::Prove(given) => at.prove(&given).await,
+        RekeySubcommand::Finish => {
             let renewal = at.proving().await?;
             at.end(renewal.id, renewal.epoch).await
         }
-        RekeyVerb::Status(args) => at.status(args.wait).await,
-        RekeyVerb::Cancel(args) => at.cancel(&args).await,
+        RekeySubcommand::Status(args) => at.status(args.wait).await,
+        RekeySubcommand::Cancel(args) => at.cancel(&args).await,
     }
 }
 
-pub(super) async fn rotate(verb: RotateVerb, globals: &Globals, offline: Offline) -> Outcome {
-    let at = Terminal { kind: ROTATE, globals, custodian: Custodian::new(globals, offline)? };
+pub(super) async fn rotate(
+    verb: RotateWrappingKeySubcommand,
+    globals: &GlobalArgs,
+    offline: OfflineRunner,
+) -> CliResult {
+    let at = RenewalCommands {
+        kind: ROTATE,
+        globals,
+        custodian: CustodianClient::new(globals, offline)?,
+    };
     match verb {
-        RotateVerb::Start => {
+        RotateWrappingKeySubcommand::Start => {
             let request = v1::RotateWrappingKeyRequest { request_id: globals.request_id() };
             let id = globals.client()?.rotate_wrapping_key(request).await?.id;
             Ok(at.done(json!({"id": id}), "").await)
         }
-        RotateVerb::Share(args) => {
+        RotateWrappingKeySubcommand::Share(args) => {
             args.given.check()?;
             let answer =
                 give(&at.custodian.client, &at.running(args.id).await?, &args.given).await?;
             Ok(at.done(given_json(&answer), "").await)
         }
-        RotateVerb::Status(args) => at.status(args.wait).await,
-        RotateVerb::Cancel(args) => at.cancel(&args).await,
+        RotateWrappingKeySubcommand::Status(args) => at.status(args.wait).await,
+        RotateWrappingKeySubcommand::Cancel(args) => at.cancel(&args).await,
     }
 }
 
 /// Runs the CLI side of one kind of renewal ceremony: a rekey or a wrapping-key rotation.
-struct Terminal<'a> {
+struct RenewalCommands<'a> {
     kind: &'static str,
-    globals: &'a Globals,
-    custodian: Custodian,
+    globals: &'a GlobalArgs,
+    custodian: CustodianClient,
 }
 
-impl Terminal<'_> {
-    async fn start_rekey(&self, args: StartArgs) -> Outcome {
-        let question = Question { yes: args.yes, command: "operator rekey start" };
-        question.must_be_answerable()?;
+impl RenewalCommands<'_> {
+    async fn start_rekey(&self, args: StartArgs) -> CliResult {
+        let question = ConfirmationPrompt { yes: args.yes, command: "operator rekey start" };
+        question.ensure_can_confirm()?;
         question.ask("The cluster gets a new root key and new shares. The present shares stop working when all new ones are proven.").await?;
         let request = v1::RekeyRequest {
             request_id: self.globals.request_id(),
@@ -180,7 +196,7 @@ impl Terminal<'_> {
         Ok(self.done(json!({"id": id}), "").await)
     }
 
-    async fn deal(&self, args: &DealArgs) -> Outcome {
+    async fn deal(&self, args: &RekeyShareArgs) -> CliResult {
         args.share.given.check()?;
         let renewal = self.running(args.share.id).await?;
         if renewal.epoch != 0 && !args.again {
@@ -197,7 +213,7 @@ impl Terminal<'_> {
         let dir = args.shares_dir.as_deref().or((!is_plain).then_some(Path::new(NEW_SHARES)));
         if dir.is_none() && !shares::can_show(self.globals) {
             let text = "new shares are shown only on a terminal, never in a pipe, a redirected file or JSON";
-            return Err(Failure::usage(text, "give --shares-dir DIR"));
+            return Err(CliError::usage(text, "give --shares-dir DIR"));
         }
         let ending = if is_plain { "txt" } else { "age" };
         let files = dir.map(|dir| ShareFiles::create(dir, renewal.shares, ending)).transpose()?;
@@ -218,9 +234,9 @@ impl Terminal<'_> {
         Ok(self.done(json, &text).await)
     }
 
-    async fn prove(&self, given: &Given) -> Outcome {
+    async fn prove(&self, given: &ShareInputArgs) -> CliResult {
         given.check()?;
-        let intent = Intent::NewShare(custodian::id(&self.proving().await?.id)?);
+        let intent = CustodianIntent::NewShare(custodian::id(&self.proving().await?.id)?);
         let mut proven = Vec::new();
         for share in given.read().await? {
             let index = self.custodian.sign(share, Some(intent)).await?.index;
@@ -232,12 +248,12 @@ impl Terminal<'_> {
         Ok(self.done(json!({"proven": proven}), "").await)
     }
 
-    async fn cancel(&self, args: &CancelArgs) -> Outcome {
+    async fn cancel(&self, args: &CancelArgs) -> CliResult {
         let renewal = self.running(None).await?;
         if args.by_approval {
             return self.end(renewal.id, 0).await;
         }
-        let intent = Intent::Cancel(custodian::id(&renewal.id)?);
+        let intent = CustodianIntent::Cancel(custodian::id(&renewal.id)?);
         self.custodian.sign(args.given.read_one().await?, Some(intent)).await?;
         let mut text = "cancelled; the shares from before stay valid\n".to_owned();
         if renewal.epoch != 0 {
@@ -246,14 +262,14 @@ impl Terminal<'_> {
         Ok(self.done(json!({"cancelled": renewal.id}), &text).await)
     }
 
-    async fn end(&self, id: String, accept_epoch: u32) -> Outcome {
+    async fn end(&self, id: String, accept_epoch: u32) -> CliResult {
         let request =
             v1::EndRenewalRequest { request_id: self.globals.request_id(), id, accept_epoch };
         let id = self.globals.client()?.end_renewal(request).await?.id;
         Ok(self.done(json!({"id": id}), "").await)
     }
 
-    async fn status(&self, waits: bool) -> Outcome {
+    async fn status(&self, waits: bool) -> CliResult {
         // Prefer the authenticated client: only authenticated callers see the key counts of the rewrap progress.
         let client = match self.globals.client() {
             Ok(client) if client.status(None).await.is_ok() => client,
@@ -274,7 +290,7 @@ impl Terminal<'_> {
     }
 
     /// Returns the running rekey or rotation (per `kind`). Fails unless it awaits custodians and matches `id`.
-    async fn running(&self, id: Option<Uuid>) -> Result<v1::Renewal, Failure> {
+    async fn running(&self, id: Option<Uuid>) -> Result<v1::Renewal, CliError> {
         let verb = seal::verb(self.kind);
         let renewal = self.custodian.seal().await?.renewal.filter(|it| it.kind == self.kind);
         let (reason, text, next) = match renewal {
@@ -298,7 +314,7 @@ impl Terminal<'_> {
         Err(Error::new(reason, text, next).into())
     }
 
-    async fn proving(&self) -> Result<v1::Renewal, Failure> {
+    async fn proving(&self) -> Result<v1::Renewal, CliError> {
         let next = "custodians give their old shares first: conclave operator rekey share";
         let dealt = Some(self.running(None).await?).filter(|it| it.epoch != 0);
         Ok(dealt
@@ -306,7 +322,7 @@ impl Terminal<'_> {
     }
 
     /// Builds the output of a completed step, followed by the ceremony's progress if a node can report it.
-    async fn done(&self, json: Value, text: &str) -> Answer {
+    async fn done(&self, json: Value, text: &str) -> CommandOutput {
         seal::answer(self.custodian.seal().await.ok().as_ref(), json, text)
     }
 }
@@ -315,8 +331,8 @@ impl Terminal<'_> {
 async fn give(
     client: &Client,
     renewal: &v1::Renewal,
-    given: &Given,
-) -> Result<v1::SubmitShareAnswer, Failure> {
+    given: &ShareInputArgs,
+) -> Result<v1::SubmitShareAnswer, CliError> {
     output::note(&format!("You give your share for the {}", seal::plan(renewal)));
     let mut answer = v1::SubmitShareAnswer::default();
     for share in given.read().await? {

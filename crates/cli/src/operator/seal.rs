@@ -5,9 +5,9 @@ use conclave_client::v1;
 use serde_json::json;
 
 use super::{members_json, members_text};
-use crate::confirm::Question;
-use crate::globals::Globals;
-use crate::output::{Answer, Outcome};
+use crate::confirm::ConfirmationPrompt;
+use crate::globals::GlobalArgs;
+use crate::output::{CliResult, CommandOutput};
 use crate::values::counted;
 
 /// Arguments of `operator seal`.
@@ -18,16 +18,16 @@ pub struct SealArgs {
     yes: bool,
 }
 
-pub(super) async fn run(args: &SealArgs, globals: &Globals) -> Outcome {
-    let question = Question { yes: args.yes, command: "operator seal" };
-    question.must_be_answerable()?;
+pub(super) async fn run(args: &SealArgs, globals: &GlobalArgs) -> CliResult {
+    let question = ConfirmationPrompt { yes: args.yes, command: "operator seal" };
+    question.ensure_can_confirm()?;
     let client = globals.client()?;
     if !args.yes {
         question.ask(&impact(&client.status(None).await?)).await?;
     }
     let answer = client.seal(v1::SealRequest { request_id: globals.request_id() }).await?;
     let json = json!({"members": members_json(&answer.members), "log_index": answer.log_index});
-    Ok(Answer::new(json, members_text(&answer.members)))
+    Ok(CommandOutput::new(json, members_text(&answer.members)))
 }
 
 fn impact(status: &v1::StatusAnswer) -> String {

@@ -6,9 +6,9 @@ use conclave_client::v1::DealtShare;
 use zeroize::Zeroizing;
 
 use super::qr;
-use crate::failure::Failure;
-use crate::files::{self, Existing, OutFile};
-use crate::globals::Globals;
+use crate::failure::CliError;
+use crate::files::{self, OutFile, OverwritePolicy};
+use crate::globals::GlobalArgs;
 use crate::output;
 use crate::prompt;
 
@@ -20,22 +20,23 @@ pub(super) struct ShareFiles {
 
 impl ShareFiles {
     /// Opens `share-1.ENDING` to `share-N.ENDING` in `dir`, creating `dir` with mode 0700 if necessary.
-    pub(super) fn create(dir: &Path, count: u32, ending: &str) -> Result<Self, Failure> {
+    pub(super) fn create(dir: &Path, count: u32, ending: &str) -> Result<Self, CliError> {
         files::make_private_dir(dir)?;
-        let open =
-            |index| OutFile::create(&dir.join(format!("share-{index}.{ending}")), Existing::Keep);
+        let open = |index| {
+            OutFile::create(&dir.join(format!("share-{index}.{ending}")), OverwritePolicy::Keep)
+        };
         Ok(ShareFiles { files: (1..=count).map(open).collect::<Result<_, _>>()? })
     }
 
     /// Writes each share to its file. If one write fails, the files already written are removed.
-    fn write(self, shares: &[DealtShare]) -> Result<Vec<PathBuf>, Failure> {
+    fn write(self, shares: &[DealtShare]) -> Result<Vec<PathBuf>, CliError> {
         let mut written: Vec<PathBuf> = Vec::new();
         for (mut file, share) in self.files.into_iter().zip(shares) {
             let outcome = file.write(share.text.as_bytes()).and_then(|()| {
                 let newline: &[u8] = if share.text.ends_with('\n') { b"" } else { b"\n" };
                 file.write(newline)
             });
-            match outcome.and_then(|()| file.finish(Existing::Keep)) {
+            match outcome.and_then(|()| file.finish(OverwritePolicy::Keep)) {
                 Ok(path) => written.push(path),
                 Err(failure) => {
                     written.iter().for_each(|path| drop(std::fs::remove_file(path)));
@@ -48,8 +49,8 @@ impl ShareFiles {
 }
 
 /// Whether secrets may be printed: only on an interactive terminal, never to a pipe, a file or JSON output.
-pub(super) fn can_show(globals: &Globals) -> bool {
-    output::stdout_is_terminal() && output::can_ask() && !globals.json()
+pub(super) fn can_show(globals: &GlobalArgs) -> bool {
+    output::stdout_is_terminal() && output::can_prompt() && !globals.json()
 }
 
 /// Writes the shares to `files` and returns the paths or, without files, shows the shares on the terminal.
@@ -57,7 +58,7 @@ pub(super) async fn hand_out(
     files: Option<ShareFiles>,
     shares: &[DealtShare],
     with_qr: bool,
-) -> Result<Vec<String>, Failure> {
+) -> Result<Vec<String>, CliError> {
     match files {
         Some(files) => {
             Ok(files.write(shares)?.iter().map(|path| path.display().to_string()).collect())
@@ -68,7 +69,7 @@ pub(super) async fn hand_out(
 
 /// Shows the shares on the terminal one by one. The screen is cleared after each, so that each custodian
 /// sees only their own.
-async fn show(shares: &[DealtShare], with_qr: bool) -> Result<(), Failure> {
+async fn show(shares: &[DealtShare], with_qr: bool) -> Result<(), CliError> {
     for share in shares {
         // Prompt first, so that the previous custodian, who just pressed Enter, does not see the next share.
         let call = format!(
@@ -86,7 +87,7 @@ async fn show(shares: &[DealtShare], with_qr: bool) -> Result<(), Failure> {
             page.push_str(&qr::render(&share.text)?);
             page.push('\n');
         }
-        let _shown = OnScreen;
+        let _shown = ClearScreenGuard;
         print(&page)?;
         prompt::line("Written down and checked? Press Enter to clear the screen. ").await?;
     }
@@ -95,18 +96,18 @@ async fn show(shares: &[DealtShare], with_qr: bool) -> Result<(), Failure> {
 
 /// A guard held while a share is shown on the terminal. Dropping it, also on Ctrl-C, clears the screen and the
 /// scrollback buffer.
-struct OnScreen;
+struct ClearScreenGuard;
 
-impl Drop for OnScreen {
+impl Drop for ClearScreenGuard {
     fn drop(&mut self) {
         // Ignore errors: if the terminal cannot be written to, it is no longer being read.
         print("\x1b[2J\x1b[3J\x1b[H").ok();
     }
 }
 
-fn print(text: &str) -> Result<(), Failure> {
+fn print(text: &str) -> Result<(), CliError> {
     output::to_stdout(text.as_bytes())
-        .map_err(|error| Failure::file(Path::new("the terminal"), "written", &error))
+        .map_err(|error| CliError::file(Path::new("the terminal"), "written", &error))
 }
 
 #[cfg(test)]

@@ -8,16 +8,16 @@ use clap::{Args, Subcommand};
 use conclave_client::{Client, Error, v1};
 use serde_json::json;
 
-use crate::confirm::Question;
-use crate::files::{Existing, OutFile};
-use crate::globals::Globals;
-use crate::offline::{Offline, Work};
-use crate::output::{Answer, Outcome};
+use crate::confirm::ConfirmationPrompt;
+use crate::files::{OutFile, OverwritePolicy};
+use crate::globals::GlobalArgs;
+use crate::offline::{OfflineRunner, OfflineTask};
+use crate::output::{CliResult, CommandOutput};
 use crate::values::{parse_time, time_json, time_text};
 
 /// Verbs of `operator snapshot`.
 #[derive(Debug, Subcommand)]
-pub enum SnapshotVerb {
+pub enum SnapshotSubcommand {
     /// Save a backup of the whole cluster to a file
     Save(SaveArgs),
     /// Show of which cluster a backup is, from when, and which shares open it
@@ -81,26 +81,35 @@ pub struct RecoverArgs {
     yes: bool,
 }
 
-pub(super) async fn run(verb: SnapshotVerb, globals: &Globals, offline: Offline) -> Outcome {
+pub(super) async fn run(
+    verb: SnapshotSubcommand,
+    globals: &GlobalArgs,
+    offline: OfflineRunner,
+) -> CliResult {
     let work = match verb {
-        SnapshotVerb::Save(SaveArgs { out }) => return save(&out, globals, offline).await,
-        SnapshotVerb::Schedule(args) => return schedule::run(args, globals).await,
-        SnapshotVerb::Inspect(FileArg { file }) => Work::Inspect { file },
-        SnapshotVerb::Verify(FileArg { file }) => Work::Verify { file },
-        SnapshotVerb::Restore(RestoreArgs { file, data_dir, ledgers, accept_ledger_as_of }) => {
+        SnapshotSubcommand::Save(SaveArgs { out }) => return save(&out, globals, offline).await,
+        SnapshotSubcommand::Schedule(args) => return schedule::run(args, globals).await,
+        SnapshotSubcommand::Inspect(FileArg { file }) => OfflineTask::Inspect { file },
+        SnapshotSubcommand::Verify(FileArg { file }) => OfflineTask::Verify { file },
+        SnapshotSubcommand::Restore(RestoreArgs {
+            file,
+            data_dir,
+            ledgers,
+            accept_ledger_as_of,
+        }) => {
             let accepted_s = accept_ledger_as_of.map(|time| time.seconds);
-            Work::Restore { file, data_dir, ledgers, accepted_s }
+            OfflineTask::Restore { file, data_dir, ledgers, accepted_s }
         }
     };
     let (json, text) = offline(work).await?;
-    Ok(Answer::new(json, text))
+    Ok(CommandOutput::new(json, text))
 }
 
 /// Downloads a backup from the first node that can create one, verifies it and saves it to `out`.
-async fn save(out: &Path, globals: &Globals, offline: Offline) -> Outcome {
-    let mut file = OutFile::create(out, Existing::Replace)?;
+async fn save(out: &Path, globals: &GlobalArgs, offline: OfflineRunner) -> CliResult {
+    let mut file = OutFile::create(out, OverwritePolicy::Replace)?;
     let mut refused = None;
-    for client in globals.client_of_each()? {
+    for client in globals.client_per_node()? {
         let first = match client.read_backup(v1::ReadBackupRequest::default()).await {
             Ok(first) => first,
             Err(error) => {
@@ -109,8 +118,8 @@ async fn save(out: &Path, globals: &Globals, offline: Offline) -> Outcome {
             }
         };
         let last = fetch(&client, first, |part| file.write(part)).await?;
-        offline(Work::Verify { file: file.path().to_owned() }).await?;
-        let path = file.finish(Existing::Replace)?.display().to_string();
+        offline(OfflineTask::Verify { file: file.path().to_owned() }).await?;
+        let path = file.finish(OverwritePolicy::Replace)?.display().to_string();
         let made_at = last.made_at.as_ref();
         let json = json!({"backup": {
             "file": path,
@@ -121,7 +130,7 @@ async fn save(out: &Path, globals: &Globals, offline: Offline) -> Outcome {
         let made_at = time_text(made_at).unwrap_or_default();
         let text =
             format!("{path} holds the cluster as of {made_at} (log index {})", last.log_index);
-        return Ok(Answer::new(json, text));
+        return Ok(CommandOutput::new(json, text));
     }
     let nobody =
         || Error::new(conclave_client::Reason::Unreachable, "no address was given", "set `addrs`");
@@ -132,8 +141,8 @@ async fn save(out: &Path, globals: &Globals, offline: Offline) -> Outcome {
 async fn fetch(
     client: &Client,
     mut answer: v1::ReadBackupAnswer,
-    mut write: impl FnMut(&[u8]) -> Result<(), crate::failure::Failure>,
-) -> Result<v1::ReadBackupAnswer, crate::failure::Failure> {
+    mut write: impl FnMut(&[u8]) -> Result<(), crate::failure::CliError>,
+) -> Result<v1::ReadBackupAnswer, crate::failure::CliError> {
     let mut offset = 0;
     loop {
         write(&answer.data)?;
@@ -146,13 +155,14 @@ async fn fetch(
     }
 }
 
-pub(super) async fn recover_quorum(args: RecoverArgs, offline: Offline) -> Outcome {
+pub(super) async fn recover_quorum(args: RecoverArgs, offline: OfflineRunner) -> CliResult {
     let RecoverArgs { data_dir, ledgers, yes } = args;
-    let question = Question { yes, command: "operator recover-quorum" };
-    question.must_be_answerable()?;
+    let question = ConfirmationPrompt { yes, command: "operator recover-quorum" };
+    question.ensure_can_confirm()?;
     let (_, impact) =
-        offline(Work::Survey { data_dir: data_dir.clone(), ledgers: ledgers.clone() }).await?;
+        offline(OfflineTask::Survey { data_dir: data_dir.clone(), ledgers: ledgers.clone() })
+            .await?;
     question.ask(&impact).await?;
-    let (json, text) = offline(Work::RecoverQuorum { data_dir, ledgers }).await?;
-    Ok(Answer::new(json, text))
+    let (json, text) = offline(OfflineTask::RecoverQuorum { data_dir, ledgers }).await?;
+    Ok(CommandOutput::new(json, text))
 }

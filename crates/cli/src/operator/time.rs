@@ -4,9 +4,9 @@ use clap::Args;
 use conclave_client::{Error, Reason, v1};
 use serde_json::json;
 
-use crate::confirm::Question;
-use crate::globals::Globals;
-use crate::output::{Answer, Outcome};
+use crate::confirm::ConfirmationPrompt;
+use crate::globals::GlobalArgs;
+use crate::output::{CliResult, CommandOutput};
 use crate::values::{time_json, time_text};
 
 /// Arguments of `operator accept-time`.
@@ -17,9 +17,9 @@ pub struct AcceptArgs {
     yes: bool,
 }
 
-pub(super) async fn accept(args: &AcceptArgs, globals: &Globals) -> Outcome {
-    let question = Question { yes: args.yes, command: "operator accept-time" };
-    question.must_be_answerable()?;
+pub(super) async fn accept(args: &AcceptArgs, globals: &GlobalArgs) -> CliResult {
+    let question = ConfirmationPrompt { yes: args.yes, command: "operator accept-time" };
+    question.ensure_can_confirm()?;
     let client = globals.client()?;
     let status = client.status(None).await?;
     if status.short_form {
@@ -35,7 +35,7 @@ pub(super) async fn accept(args: &AcceptArgs, globals: &Globals) -> Outcome {
     let now = cluster.cluster_time.as_ref();
     let Some(v1::TimeJump { held_s: ahead_s, .. }) = cluster.time_jump else {
         let json = json!({"cluster_time": time_json(now), "log_index": null, "replayed": false});
-        return Ok(Answer::new(
+        return Ok(CommandOutput::new(
             json,
             "cluster time follows the clocks: there is nothing to accept",
         ));
@@ -57,5 +57,5 @@ pub(super) async fn accept(args: &AcceptArgs, globals: &Globals) -> Outcome {
         "replayed": answer.replayed,
     });
     let at = time_text(answer.cluster_time.as_ref()).unwrap_or_default();
-    Ok(Answer::new(json, format!("cluster time goes on from {at}")))
+    Ok(CommandOutput::new(json, format!("cluster time goes on from {at}")))
 }

@@ -2,16 +2,16 @@
 
 use clap::Args;
 use conclave_client::{Client, Error, Reason, v1};
-use conclave_core::command::Intent;
+use conclave_core::command::CustodianIntent;
 use serde_json::json;
 
-use super::custodian::{self, Custodian};
-use super::given::Given;
+use super::custodian::{self, CustodianClient};
+use super::given::ShareInputArgs;
 use super::{members_json, members_text};
-use crate::failure::Failure;
-use crate::globals::Globals;
-use crate::offline::Offline;
-use crate::output::{self, Answer, Outcome};
+use crate::failure::CliError;
+use crate::globals::GlobalArgs;
+use crate::offline::OfflineRunner;
+use crate::output::{self, CliResult, CommandOutput};
 use crate::status::seal::{ceremony_text, seal_text};
 use crate::values::counted;
 
@@ -19,7 +19,7 @@ use crate::values::counted;
 #[derive(Debug, Args)]
 pub struct UnsealArgs {
     #[command(flatten)]
-    given: Given,
+    given: ShareInputArgs,
     /// Stay, and show each share that other custodians give, until the ceremony is over
     #[arg(long)]
     wait: bool,
@@ -28,9 +28,13 @@ pub struct UnsealArgs {
     cancel: bool,
 }
 
-pub(super) async fn run(args: &UnsealArgs, globals: &Globals, offline: Offline) -> Outcome {
+pub(super) async fn run(
+    args: &UnsealArgs,
+    globals: &GlobalArgs,
+    offline: OfflineRunner,
+) -> CliResult {
     args.given.check()?;
-    let custodian = Custodian::new(globals, offline)?;
+    let custodian = CustodianClient::new(globals, offline)?;
     let client = &custodian.client;
     if args.given.share_files.is_empty() {
         show_progress(client).await;
@@ -52,7 +56,7 @@ pub(super) async fn run(args: &UnsealArgs, globals: &Globals, offline: Offline) 
     if args.wait && answer.accepted && answer.have < answer.needed {
         answer = wait(client, answer).await?;
     }
-    Ok(Answer::new(answer_json(&answer), answer_text(&answer)))
+    Ok(CommandOutput::new(answer_json(&answer), answer_text(&answer)))
 }
 
 /// Returns the unseal or init ceremony that is in progress, if any.
@@ -60,20 +64,22 @@ fn running(seal: &v1::SealStatus) -> Option<&v1::Ceremony> {
     seal.ceremony.as_ref().filter(|it| matches!(it.kind.as_str(), "unseal" | "init"))
 }
 
-async fn cancel(custodian: &Custodian, given: &Given) -> Outcome {
+async fn cancel(custodian: &CustodianClient, given: &ShareInputArgs) -> CliResult {
     let seal = custodian.seal().await?;
     let none = || Error::new(Reason::NotFound, "no unseal is under way", "nothing is needed");
     let id = &running(&seal).ok_or_else(none)?.id;
-    custodian.sign(given.read_one().await?, Some(Intent::Cancel(custodian::id(id)?))).await?;
+    custodian
+        .sign(given.read_one().await?, Some(CustodianIntent::Cancel(custodian::id(id)?)))
+        .await?;
     let text = "the unseal is cancelled, and its shares are forgotten\nnext: to begin again, all give their shares: conclave operator unseal\n";
-    Ok(Answer::new(json!({"cancelled": id}), text))
+    Ok(CommandOutput::new(json!({"cancelled": id}), text))
 }
 
 /// Waits while the ceremony holds the submitted share. Fails unless all nodes are unsealed afterwards.
 async fn wait(
     client: &Client,
     mine: v1::SubmitShareAnswer,
-) -> Result<v1::SubmitShareAnswer, Failure> {
+) -> Result<v1::SubmitShareAnswer, CliError> {
     let has_it = |it: &&v1::Ceremony| it.accepted.contains(&mine.index) && !it.collector_lost;
     // The ceremony remains briefly after its last share arrives; print no progress during that time.
     let text = |it: &v1::Ceremony| {

@@ -40,14 +40,14 @@ pub fn init(dir: &Path, cluster: &str) -> Result<CertFiles, Error> {
 }
 
 /// A cluster's CA, loaded from `ca.pem` and `ca.key`.
-pub(super) struct Authority {
+pub(super) struct ClusterCa {
     pub(super) cluster: String,
     pub(super) issuer: Issuer<'static, KeyPair>,
     /// Expiry time of the CA certificate, in seconds since the Unix epoch.
     pub(super) ends_s: i64,
 }
 
-impl Authority {
+impl ClusterCa {
     /// Reads `ca.pem` and `ca.key` in `dir`.
     pub(super) fn read(dir: &Path) -> Result<Self, Error> {
         let cert_path = dir.join("ca.pem");
@@ -74,7 +74,7 @@ impl Authority {
         }
         let der = section.contents.clone().into();
         let issuer = Issuer::from_ca_cert_der(&der, key).map_err(|error| internal(&error))?;
-        Ok(Authority { cluster, issuer, ends_s })
+        Ok(ClusterCa { cluster, issuer, ends_s })
     }
 }
 

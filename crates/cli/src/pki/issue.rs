@@ -8,12 +8,12 @@ use conclave_formats::names::{self, CertName};
 use jiff::Timestamp;
 use rcgen::{ExtendedKeyUsagePurpose, KeyUsagePurpose, SanType};
 
-use super::authority::{self, Authority};
+use super::authority::{self, ClusterCa};
 use super::{CertFiles, internal, write_pair};
 
 /// The holder of a certificate to be issued.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Subject {
+pub enum CertificateSubject {
     /// A node, which uses the certificate both as a TLS server and as a client of its peers.
     Node {
         /// The `node.id` in the node's configuration, starting at 1.
@@ -33,8 +33,8 @@ pub enum Subject {
 /// # Errors
 /// `INVALID_ARGUMENT` for an invalid name or host, for a CA that is unusable or would expire first, or if one of the
 /// files exists; `LOCAL_FILE` if a file cannot be read or written.
-pub fn issue(dir: &Path, subject: &Subject, days: u32) -> Result<CertFiles, Error> {
-    let authority = Authority::read(dir)?;
+pub fn issue(dir: &Path, subject: &CertificateSubject, days: u32) -> Result<CertFiles, Error> {
+    let authority = ClusterCa::read(dir)?;
     check_end(&authority, days)?;
     let (stem, name) = subject.names(&authority.cluster)?;
     let mut params = authority::params(&authority.cluster, &stem, days)?;
@@ -42,7 +42,7 @@ pub fn issue(dir: &Path, subject: &Subject, days: u32) -> Result<CertFiles, Erro
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
     params.use_authority_key_identifier_extension = true;
-    if let Subject::Node { hosts, .. } = subject {
+    if let CertificateSubject::Node { hosts, .. } = subject {
         params.extended_key_usages.push(ExtendedKeyUsagePurpose::ServerAuth);
         for host in hosts {
             params.subject_alt_names.push(host_san(host)?);
@@ -53,23 +53,23 @@ pub fn issue(dir: &Path, subject: &Subject, days: u32) -> Result<CertFiles, Erro
     write_pair(dir, &stem, &cert.pem(), &authority::pem_of(&key))
 }
 
-impl Subject {
+impl CertificateSubject {
     /// Returns the file name stem, which is also the certificate's common name, and the identity for its URI SAN.
     fn names(&self, cluster: &str) -> Result<(String, CertName), Error> {
         let cluster = cluster.to_owned();
         match self {
-            Subject::Node { id: 0, .. } => Err(wrong("node ids start from 1")),
-            Subject::Node { hosts, .. } if hosts.is_empty() => {
+            CertificateSubject::Node { id: 0, .. } => Err(wrong("node ids start from 1")),
+            CertificateSubject::Node { hosts, .. } if hosts.is_empty() => {
                 Err(wrong("a node needs at least one host"))
             }
-            Subject::Node { id, .. } => {
+            CertificateSubject::Node { id, .. } => {
                 Ok((format!("node-{id}"), CertName::Node { cluster, id: *id }))
             }
-            Subject::Operator(name) => {
+            CertificateSubject::Operator(name) => {
                 checked_name(name)?;
                 Ok((name.clone(), CertName::Operator { cluster, name: name.clone() }))
             }
-            Subject::Principal(name) => {
+            CertificateSubject::Principal(name) => {
                 checked_name(name)?;
                 Ok((name.clone(), CertName::Principal { cluster, name: name.clone() }))
             }
@@ -77,7 +77,7 @@ impl Subject {
     }
 }
 
-fn check_end(authority: &Authority, days: u32) -> Result<(), Error> {
+fn check_end(authority: &ClusterCa, days: u32) -> Result<(), Error> {
     let left_s = authority.ends_s - Timestamp::now().as_second();
     let left_days = left_s / (24 * 60 * 60);
     if i64::from(days) <= left_days {

@@ -28,8 +28,8 @@ fn names(cert: &X509Certificate<'_>) -> Vec<String> {
         .collect()
 }
 
-fn node(id: u64) -> Subject {
-    Subject::Node { id, hosts: vec!["kms-1.example.org".into(), "127.0.0.1".into()] }
+fn node(id: u64) -> CertificateSubject {
+    CertificateSubject::Node { id, hosts: vec!["kms-1.example.org".into(), "127.0.0.1".into()] }
 }
 
 #[test]
@@ -62,8 +62,8 @@ fn a_node_certificate_names_node_and_hosts_and_serves_both_sides() {
 fn operators_and_principals_are_clients_only() {
     let dir = tempfile::tempdir().unwrap();
     init(dir.path(), "demo").unwrap();
-    let operator = issue(dir.path(), &Subject::Operator("eve".into()), 1).unwrap();
-    let principal = issue(dir.path(), &Subject::Principal("app".into()), 1).unwrap();
+    let operator = issue(dir.path(), &CertificateSubject::Operator("eve".into()), 1).unwrap();
+    let principal = issue(dir.path(), &CertificateSubject::Principal("app".into()), 1).unwrap();
     for (path, uri) in [
         (operator.cert, "uri conclave://demo/operator/eve"),
         (principal.cert, "uri conclave://demo/principal/app"),
@@ -99,15 +99,15 @@ fn wrong_input_is_refused_by_name() {
     assert_eq!(issue(dir.path(), &node(1), 1).unwrap_err().reason, Reason::LocalFile);
     assert!(init(dir.path(), "Demo Cluster").is_err());
     init(dir.path(), "demo").unwrap();
-    let no_host = Subject::Node { id: 1, hosts: vec![] };
-    let bad_host = Subject::Node { id: 1, hosts: vec!["a b".into()] };
+    let no_host = CertificateSubject::Node { id: 1, hosts: vec![] };
+    let bad_host = CertificateSubject::Node { id: 1, hosts: vec!["a b".into()] };
     let wrong = [
         (no_host, 1, "at least one host"),
         (bad_host, 1, "`a b` is neither"),
         (node(0), 1, "from 1"),
-        (Subject::Operator("E/ve".into()), 1, "principal has 1 to"),
-        (Subject::Operator("..".into()), 1, "clash"),
-        (Subject::Principal("ca".into()), 1, "clash"),
+        (CertificateSubject::Operator("E/ve".into()), 1, "principal has 1 to"),
+        (CertificateSubject::Operator("..".into()), 1, "clash"),
+        (CertificateSubject::Principal("ca".into()), 1, "clash"),
         (node(1), 4000, "more days"),
     ];
     for (subject, days, text) in wrong {

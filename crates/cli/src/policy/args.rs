@@ -6,10 +6,10 @@ use conclave_client::v1;
 
 use crate::values::parse_seconds;
 
-/// Argument ids of the [`WindowArgs`] flags, for clap groups that require at least one of them.
+/// Argument ids of the [`DeletionWindowArgs`] flags, for clap groups that require at least one of them.
 pub(crate) const WINDOW_FLAGS: [&str; 4] = ["grace", "restore_window", "purge_floor", "auto_purge"];
 
-/// Names of the flags of [`DeletionPolicyArgs`], without those of [`WindowArgs`].
+/// Names of the flags of [`DeletionPolicyArgs`], without those of [`DeletionWindowArgs`].
 pub(crate) const POLICY_FLAGS: [&str; 10] = [
     "preset",
     "delete_now",
@@ -25,7 +25,7 @@ pub(crate) const POLICY_FLAGS: [&str; 10] = [
 
 /// The four windows of a policy.
 #[derive(Debug, Args)]
-pub(crate) struct WindowArgs {
+pub(crate) struct DeletionWindowArgs {
     /// Grace period: time from the deletion request until the key is destroyed; 0s: none
     #[arg(long, value_name = "DURATION", value_parser = parse_seconds)]
     grace: Option<u64>,
@@ -47,7 +47,7 @@ pub(crate) struct DeletionPolicyArgs {
     #[arg(long, value_parser = PossibleValuesParser::new(["layered", "scheduled", "soft-delete"]))]
     preset: Option<String>,
     #[command(flatten)]
-    windows: WindowArgs,
+    windows: DeletionWindowArgs,
     /// Whether `key delete-now` can skip the rest of the grace period
     #[arg(long, value_name = "yes|no", value_parser = switch())]
     delete_now: Option<bool>,
@@ -59,7 +59,7 @@ pub(crate) struct DeletionPolicyArgs {
     rotate_pending: Option<bool>,
     /// The state a restored key returns to; prior: the state before the deletion request
     #[arg(long, value_enum)]
-    restore_to: Option<RestoreTo>,
+    restore_to: Option<RestoreToArg>,
     /// Whether a Deactivated key can be disabled
     #[arg(long, value_name = "yes|no", value_parser = switch())]
     disable_deactivated: Option<bool>,
@@ -78,12 +78,12 @@ pub(crate) struct DeletionPolicyArgs {
 }
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
-enum RestoreTo {
+enum RestoreToArg {
     Prior,
     Enabled,
 }
 
-impl WindowArgs {
+impl DeletionWindowArgs {
     /// Returns the policy change that the flags describe, or `None` if no flag was given.
     pub(crate) fn change(&self) -> Option<v1::PolicyChange> {
         let change = v1::PolicyChange {
@@ -101,8 +101,8 @@ impl DeletionPolicyArgs {
     /// Returns the policy change that the flags describe, or `None` if no flag was given.
     pub(crate) fn change(self) -> Option<v1::PolicyChange> {
         let restore_to = self.restore_to.map(|state| match state {
-            RestoreTo::Prior => v1::RestoreTo::Prior.into(),
-            RestoreTo::Enabled => v1::RestoreTo::Enabled.into(),
+            RestoreToArg::Prior => v1::RestoreTo::Prior.into(),
+            RestoreToArg::Enabled => v1::RestoreTo::Enabled.into(),
         });
         let change = v1::PolicyChange {
             preset: self.preset.unwrap_or_default(),
@@ -132,14 +132,14 @@ mod tests {
     use super::*;
 
     #[derive(Parser)]
-    struct Line {
+    struct PolicyTestCli {
         #[command(flatten)]
         policy: DeletionPolicyArgs,
     }
 
     fn change(line: &str) -> Option<v1::PolicyChange> {
         let words = std::iter::once("x").chain(line.split_ascii_whitespace());
-        Line::try_parse_from(words).unwrap().policy.change()
+        PolicyTestCli::try_parse_from(words).unwrap().policy.change()
     }
 
     #[test]

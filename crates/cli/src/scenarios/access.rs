@@ -2,11 +2,11 @@
 
 use serde_json::{Value, json};
 
-use super::World;
+use super::CliTestEnv;
 
 #[tokio::test]
 async fn a_token_goes_to_its_file_alone() {
-    let world = World::new().await;
+    let world = CliTestEnv::new().await;
     let line = "token create app --ttl 90s --token-out @t --bind-cert @pki/ca.pem -o json";
     let ran = world.run(line).await;
     let token = &ran.json()["token"];
@@ -22,7 +22,7 @@ async fn a_token_goes_to_its_file_alone() {
 
 #[tokio::test]
 async fn principals_roles_and_checks() {
-    let world = World::new().await;
+    let world = CliTestEnv::new().await;
     world.fake.state().principals = 3;
     let json = world.run("principal list -o json").await.json();
     let names: Vec<&Value> =

@@ -2,11 +2,11 @@
 
 use serde_json::{Value, json};
 
-use super::{World, pattern};
+use super::{CliTestEnv, pattern};
 
 #[tokio::test]
 async fn small_data_becomes_one_line_of_text_and_comes_back() {
-    let world = World::new().await;
+    let world = CliTestEnv::new().await;
     world.run("key create orders").await;
     for len in [0, 1, 1024, 65_536] {
         world.write("plain", pattern(len));
@@ -23,7 +23,7 @@ async fn small_data_becomes_one_line_of_text_and_comes_back() {
 
 #[tokio::test]
 async fn large_data_becomes_a_stream_and_comes_back() {
-    let world = World::new().await;
+    let world = CliTestEnv::new().await;
     world.run("key create orders").await;
     for (len, flag) in
         [(65_537, ""), (1_000_000, ""), (0, "--format binary"), (9, "--format binary")]
@@ -45,7 +45,7 @@ async fn large_data_becomes_a_stream_and_comes_back() {
 
 #[tokio::test]
 async fn what_is_encrypted_again_keeps_its_form_and_comes_back() {
-    let world = World::new().await;
+    let world = CliTestEnv::new().await;
     world.run("key create orders").await;
     for (len, format) in [(9, "text"), (9, "binary"), (300_000, "binary")] {
         world.write("plain", pattern(len));
@@ -72,7 +72,7 @@ async fn what_is_encrypted_again_keeps_its_form_and_comes_back() {
 
 #[tokio::test]
 async fn json_holds_small_results() {
-    let world = World::new().await;
+    let world = CliTestEnv::new().await;
     world.run("key create orders").await;
     world.write("plain", "hello");
     let json = world.run("encrypt orders @plain -o json").await.json();
@@ -96,7 +96,7 @@ async fn json_holds_small_results() {
 
 #[tokio::test]
 async fn what_is_not_authentic_leaves_nothing() {
-    let world = World::new().await;
+    let world = CliTestEnv::new().await;
     world.run("key create orders").await;
     world.run("key create other").await;
     world.write("small", "x");
@@ -135,7 +135,7 @@ async fn what_is_not_authentic_leaves_nothing() {
 
 #[tokio::test]
 async fn a_disabled_key_leaves_no_file() {
-    let world = World::new().await;
+    let world = CliTestEnv::new().await;
     world.run("key create orders").await;
     world.run("key disable orders --yes").await;
     world.write("big", pattern(100_000));
@@ -149,7 +149,7 @@ async fn a_disabled_key_leaves_no_file() {
 #[tokio::test]
 async fn a_data_key_goes_to_files_and_comes_back_from_its_wrapping() {
     use std::os::unix::fs::PermissionsExt;
-    let world = World::new().await;
+    let world = CliTestEnv::new().await;
     world.run("key create orders").await;
     let line = "data-key orders --bytes 48 --plain-out @p --wrapped-out @w --aad a -o json";
     let json = world.run(line).await.json();
@@ -163,7 +163,7 @@ async fn a_data_key_goes_to_files_and_comes_back_from_its_wrapping() {
 
 #[tokio::test]
 async fn random_bytes_are_base64_or_raw() {
-    let world = World::new().await;
+    let world = CliTestEnv::new().await;
     assert_eq!(world.run("random --bytes 3").await.stdout, "BgYG\n");
     assert_eq!(world.run("random --bytes 3 -o json").await.json(), json!({"bytes": "BgYG"}));
     assert_eq!(world.run("random --out @r").await.stdout, "");

@@ -2,15 +2,15 @@
 
 use serde_json::{Value, json};
 
-use super::World;
+use super::CliTestEnv;
 
-async fn state(world: &World, line: &str) -> Value {
+async fn state(world: &CliTestEnv, line: &str) -> Value {
     world.run(&format!("{line} -o json")).await.json()["key"]["state"].clone()
 }
 
 #[tokio::test]
 async fn a_key_goes_and_comes_back_and_goes() {
-    let world = World::new().await;
+    let world = CliTestEnv::new().await;
     let id = world.run("key create orders -o json").await.json()["key"]["id"].clone();
     let deleted = world.run("key delete orders --yes -o json").await.json();
     assert_eq!(deleted["key"]["state"], "PendingDeletion");
@@ -35,7 +35,7 @@ async fn a_key_goes_and_comes_back_and_goes() {
 
 #[tokio::test]
 async fn a_purge_for_people_names_the_id() {
-    let world = World::new().await;
+    let world = CliTestEnv::new().await;
     let id = world.run("key create orders -o json").await.json()["key"]["id"].clone();
     assert_eq!(
         world.run("key purge orders --yes").await.stdout,
@@ -45,7 +45,7 @@ async fn a_purge_for_people_names_the_id() {
 
 #[tokio::test]
 async fn registrations_hold_a_deletion_up() {
-    let world = World::new().await;
+    let world = CliTestEnv::new().await;
     world.run("key create orders").await;
     world.run("key register orders arn:disk/1 --description disk").await;
     let registered = world.run("key register orders arn:disk/2 --prevent-deletion -o json").await;
@@ -84,7 +84,7 @@ async fn registrations_hold_a_deletion_up() {
 
 #[tokio::test]
 async fn what_destroys_is_not_done_unasked() {
-    let world = World::new().await;
+    let world = CliTestEnv::new().await;
     world.run("key create orders").await;
     world.run("instance create prod").await;
     let calls = world.fake.state().named.len();

@@ -24,15 +24,15 @@ use v1::instances_server::InstancesServer;
 use v1::keys_server::KeysServer;
 use v1::operator_server::OperatorServer;
 
-use crate::pki::{self, Subject};
+use crate::pki::{self, CertificateSubject};
 
 pub(super) use operator::share;
 
-type Answer<T> = Result<Response<T>, Status>;
+type RpcResult<T> = Result<Response<T>, Status>;
 
 /// The in-memory state of the fake node.
 #[derive(Default)]
-pub(super) struct State {
+pub(super) struct FakeNodeState {
     pub(super) keys: Vec<v1::Key>,
     pub(super) instances: Vec<v1::Instance>,
     pub(super) rings: Vec<v1::KeyRing>,
@@ -45,24 +45,24 @@ pub(super) struct State {
 }
 
 #[derive(Clone, Default)]
-pub(super) struct Fake(Arc<Mutex<State>>);
+pub(super) struct FakeGrpcNode(Arc<Mutex<FakeNodeState>>);
 
-/// Implements the gRPC services by delegating to a [`Fake`].
-struct Served(Fake);
+/// Implements the gRPC services by delegating to a [`FakeGrpcNode`].
+struct FakeNodeService(FakeGrpcNode);
 
-impl Fake {
+impl FakeGrpcNode {
     /// Starts the fake node on a free port, with a CA and a node certificate that are created in `dir`.
-    pub(super) async fn serve(dir: &std::path::Path) -> (Fake, SocketAddr) {
+    pub(super) async fn serve(dir: &std::path::Path) -> (FakeGrpcNode, SocketAddr) {
         pki::init(dir, "test").unwrap();
-        let subject = Subject::Node { id: 1, hosts: vec!["127.0.0.1".into()] };
+        let subject = CertificateSubject::Node { id: 1, hosts: vec!["127.0.0.1".into()] };
         let files = pki::issue(dir, &subject, 1).unwrap();
         let read = |path| std::fs::read(path).unwrap();
         let identity = Identity::from_pem(read(files.cert), read(files.key));
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let addr = listener.local_addr().unwrap();
-        let fake = Fake::default();
+        let fake = FakeGrpcNode::default();
         let noted = fake.clone();
-        let served = || Served(fake.clone());
+        let served = || FakeNodeService(fake.clone());
         let server = Server::builder()
             .tls_config(ServerTlsConfig::new().identity(identity))
             .unwrap()
@@ -77,7 +77,7 @@ impl Fake {
         (fake, addr)
     }
 
-    pub(super) fn state(&self) -> MutexGuard<'_, State> {
+    pub(super) fn state(&self) -> MutexGuard<'_, FakeNodeState> {
         self.0.lock()
     }
 
@@ -88,7 +88,7 @@ impl Fake {
         Ok(call)
     }
 
-    fn called(&self) -> MutexGuard<'_, State> {
+    fn called(&self) -> MutexGuard<'_, FakeNodeState> {
         self.count();
         self.state()
     }
@@ -102,8 +102,8 @@ impl Fake {
 pub(super) const INDEX: u64 = 41;
 
 #[tonic::async_trait]
-impl Health for Fake {
-    async fn check(&self, _: Request<HealthCheckRequest>) -> Answer<HealthCheckResponse> {
+impl Health for FakeGrpcNode {
+    async fn check(&self, _: Request<HealthCheckRequest>) -> RpcResult<HealthCheckResponse> {
         let mut response = Response::new(HealthCheckResponse::default());
         response.metadata_mut().insert("x-conclave-index", INDEX.into());
         Ok(response)
@@ -111,7 +111,7 @@ impl Health for Fake {
 
     type WatchStream = tokio_stream::Empty<Result<HealthCheckResponse, Status>>;
 
-    async fn watch(&self, _: Request<HealthCheckRequest>) -> Answer<Self::WatchStream> {
+    async fn watch(&self, _: Request<HealthCheckRequest>) -> RpcResult<Self::WatchStream> {
         not_faked()
     }
 }
@@ -129,7 +129,7 @@ fn refuse(code: Code, reason: &str, facts: &[(&str, &str)]) -> Status {
     Status::with_error_details(code, format!("refused: {reason}"), details)
 }
 
-fn not_faked<T>() -> Answer<T> {
+fn not_faked<T>() -> RpcResult<T> {
     Err(Status::unimplemented("not part of this fake"))
 }
 

@@ -2,11 +2,11 @@
 
 use serde_json::json;
 
-use super::World;
+use super::CliTestEnv;
 
 #[tokio::test]
 async fn an_instance_lives() {
-    let world = World::new().await;
+    let world = CliTestEnv::new().await;
     let line = "instance create prod --preset soft-delete --grace 0s --restore-window 60d \
         --delete-now yes --restore-to prior -o json";
     let created = world.run(line).await.json();
@@ -49,7 +49,7 @@ async fn an_instance_lives() {
 
 #[tokio::test]
 async fn the_floor_is_shown_and_set() {
-    let world = World::new().await;
+    let world = CliTestEnv::new().await;
     let shown = world.run("instance floor -o json").await.json();
     assert_eq!(shown, json!({"floor_s": 0, "log_index": 20, "replayed": false}));
     let set = world.run("instance floor 72h -o json").await.json();
@@ -60,7 +60,7 @@ async fn the_floor_is_shown_and_set() {
 
 #[tokio::test]
 async fn a_key_ring_lives() {
-    let world = World::new().await;
+    let world = CliTestEnv::new().await;
     let ring = json!({"id": "id-of-billing", "name": "billing", "instance": null, "keys": 0,
         "created_at": null, "created_by": null});
     assert_eq!(
@@ -80,7 +80,7 @@ async fn a_key_ring_lives() {
 
 #[tokio::test]
 async fn every_call_names_the_instance_that_was_given() {
-    let world = World::new().await;
+    let world = CliTestEnv::new().await;
     world.run("key create orders").await;
     for line in [
         "key show orders",
@@ -103,7 +103,7 @@ async fn every_call_names_the_instance_that_was_given() {
 
 #[tokio::test]
 async fn an_instance_that_no_header_carries_is_refused_here() {
-    let world = World::new().await;
+    let world = CliTestEnv::new().await;
     for name in ["café", &"a".repeat(65)] {
         let ran = world.run(&format!("key list --instance {name}")).await;
         assert_eq!((ran.code, ran.reason.as_str()), (2, "INVALID_ARGUMENT"));

@@ -2,11 +2,11 @@
 
 use serde_json::{Value, json};
 
-use super::World;
+use super::CliTestEnv;
 
 #[tokio::test]
 async fn a_key_lives() {
-    let world = World::new().await;
+    let world = CliTestEnv::new().await;
     let created = world.run("key create orders --label env=prod -o json").await.json();
     assert_eq!(created["key"]["state"], "Enabled");
     assert_eq!(created["key"]["primary_version"], 1);
@@ -37,7 +37,7 @@ async fn a_key_lives() {
 
 #[tokio::test]
 async fn what_create_says_is_kept() {
-    let world = World::new().await;
+    let world = CliTestEnv::new().await;
     let line = "key create orders --ring billing --expires 2027-01-01T02:00:00+02:00 \
         --rotate-every 90d -o json";
     let key = &world.run(line).await.json()["key"];
@@ -54,7 +54,7 @@ async fn what_create_says_is_kept() {
 
 #[tokio::test]
 async fn lists_are_by_ring_and_state() {
-    let world = World::new().await;
+    let world = CliTestEnv::new().await;
     world.run("key create a --ring billing").await;
     world.run("key create b").await;
     world.run("key delete-now b --yes").await;
@@ -75,7 +75,7 @@ async fn lists_are_by_ring_and_state() {
 
 #[tokio::test]
 async fn versions_are_switched_and_shown() {
-    let world = World::new().await;
+    let world = CliTestEnv::new().await;
     world.run("key create orders").await;
     let off = world.run("key version-disable orders 1 -o json").await.json();
     assert_eq!(
@@ -93,7 +93,7 @@ async fn versions_are_switched_and_shown() {
 
 #[tokio::test]
 async fn a_key_has_several_names() {
-    let world = World::new().await;
+    let world = CliTestEnv::new().await;
     world.run("key create orders").await;
     let added = world.run("key alias add orders sales -o json").await.json();
     assert_eq!(added["key"]["aliases"], json!(["orders", "sales"]));
@@ -104,7 +104,7 @@ async fn a_key_has_several_names() {
 
 #[tokio::test]
 async fn a_policy_changes_only_what_is_said() {
-    let world = World::new().await;
+    let world = CliTestEnv::new().await;
     world.run("key create orders --rotate-every 90d").await;
     let line = "key policy orders --grace 96h --auto-purge 100d -o json";
     let key = &world.run(line).await.json()["key"];
@@ -121,7 +121,7 @@ async fn a_policy_changes_only_what_is_said() {
 
 #[tokio::test]
 async fn history_is_shown() {
-    let world = World::new().await;
+    let world = CliTestEnv::new().await;
     world.run("key create orders").await;
     assert_eq!(
         world.run("key history orders -o json").await.json(),

@@ -2,17 +2,17 @@
 
 use clap::{CommandFactory, Parser};
 
-use super::Line;
-use crate::globals::Format;
+use super::ScenarioCli;
+use crate::globals::OutputFormat;
 
 #[test]
 fn the_command_line_is_consistent() {
-    Line::command().debug_assert();
+    ScenarioCli::command().debug_assert();
 }
 
 #[test]
 fn help_names_what_exists_and_nothing_else() {
-    let command = Line::command();
+    let command = ScenarioCli::command();
     let names = |command: &clap::Command| -> Vec<String> {
         command.get_subcommands().map(|sub| sub.get_name().to_owned()).collect()
     };
@@ -198,7 +198,7 @@ fn wrong_command_lines_are_refused() {
         "status -o yaml",
     ] {
         let words = std::iter::once("conclave").chain(line.split(' '));
-        assert!(Line::try_parse_from(words).is_err(), "`{line}` was accepted");
+        assert!(ScenarioCli::try_parse_from(words).is_err(), "`{line}` was accepted");
     }
 }
 
@@ -206,9 +206,9 @@ fn wrong_command_lines_are_refused() {
 fn flags_stand_before_or_after_the_verb() {
     for line in ["--addr a:1,b:2 -o json status", "status --addr a:1,b:2 -o json"] {
         let words = std::iter::once("conclave").chain(line.split(' '));
-        let globals = Line::try_parse_from(words).unwrap().globals;
+        let globals = ScenarioCli::try_parse_from(words).unwrap().globals;
         assert_eq!(globals.addr, ["a:1", "b:2"]);
-        assert_eq!(globals.output, Format::Json);
+        assert_eq!(globals.output, OutputFormat::Json);
         assert_eq!(globals.timeout, conclave_client::DEFAULT_TIMEOUT);
     }
 }
@@ -232,7 +232,7 @@ fn any_one_flag_of_a_policy_is_enough() {
     let instances = windows.iter().chain(&others).map(|flag| ("instance", flag));
     for (noun, flag) in keys.chain(instances) {
         let line = format!("conclave {noun} policy orders {flag}");
-        assert!(Line::try_parse_from(line.split(' ')).is_ok(), "{line}");
+        assert!(ScenarioCli::try_parse_from(line.split(' ')).is_ok(), "{line}");
     }
 }
 
@@ -241,7 +241,7 @@ fn scopes_are_passed_through() {
     for scope in ["cluster", "instance:prod", "ring:billing", "key:orders"] {
         let line = format!("role bind Reader --principal a --scope {scope}");
         let words = std::iter::once("conclave").chain(line.split(' '));
-        assert!(Line::try_parse_from(words).is_ok(), "{scope}");
+        assert!(ScenarioCli::try_parse_from(words).is_ok(), "{scope}");
     }
 }
 
@@ -249,7 +249,7 @@ fn scopes_are_passed_through() {
 fn completions_know_the_verbs() {
     use clap_complete::Shell;
     for shell in [Shell::Bash, Shell::Zsh, Shell::Fish] {
-        let script = crate::completions::script(shell, &mut Line::command());
+        let script = crate::completions::script(shell, &mut ScenarioCli::command());
         for word in ["conclave", "unseal", "data-key", "cancel-deletion", "--token-file"] {
             // The fish completion script lists options without their leading dashes.
             assert!(script.contains(word.trim_start_matches('-')), "{shell} {word}");

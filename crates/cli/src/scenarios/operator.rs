@@ -2,12 +2,12 @@
 
 use serde_json::json;
 
-use super::World;
+use super::CliTestEnv;
 use super::fake::share;
 
 #[tokio::test]
 async fn init_writes_shares_and_token_and_overwrites_nothing() {
-    let world = World::new().await;
+    let world = CliTestEnv::new().await;
     let line = "operator init --shares-dir @s --token-out @admin -o json";
     let json = world.run(line).await.json();
     assert_eq!(json["cluster_id"], "c1");
@@ -22,7 +22,7 @@ async fn init_writes_shares_and_token_and_overwrites_nothing() {
 
 #[tokio::test]
 async fn unseal_sends_whole_shares_and_none_if_one_is_damaged() {
-    let world = World::new().await;
+    let world = CliTestEnv::new().await;
     world.write("one", share(1));
     world.write("two", format!("{}\n\n{}", share(3), share(5)));
     world.write("bad", share(2).replace("01 ", "01 7"));
@@ -43,14 +43,14 @@ async fn unseal_sends_whole_shares_and_none_if_one_is_damaged() {
 
 #[tokio::test]
 async fn seal_reports_each_member() {
-    let world = World::new().await;
+    let world = CliTestEnv::new().await;
     let json = world.run("operator seal --yes -o json").await.json();
     assert_eq!(json, json!({"members": [{"id": 1, "sealed": true, "why": null}], "log_index": 10}));
 }
 
 #[tokio::test]
 async fn status_passes_the_index_on() {
-    let world = World::new().await;
+    let world = CliTestEnv::new().await;
     let json = world.run("status --at-index 77 -o json").await.json();
     assert_eq!(json["cluster"]["term"], 77);
     assert_eq!(json["nodes"], json!([]));

@@ -48,7 +48,7 @@ fn alarm(alarm: &v1::Alarm) -> Value {
         "node": (alarm.node != 0).then_some(alarm.node),
         "since": time_json(alarm.since.as_ref()),
         "text": alarm.text,
-        "next": crate::advice::worded(&alarm.next),
+        "next": crate::advice::with_cli_names(&alarm.next),
     })
 }
 

@@ -3,7 +3,7 @@
 use conclave_client::v1;
 use serde_json::{Value, json};
 
-use crate::output::Answer;
+use crate::output::CommandOutput;
 use crate::values::{counted, text_json, time_json, time_text};
 
 /// The values of `Renewal::kind`: a rekey, or a rotation of the wrapping key.
@@ -11,10 +11,10 @@ pub(crate) const REKEY: &str = "rekey";
 pub(crate) const ROTATE: &str = "rotate";
 
 /// Builds a command's output from its own result (`json`, `text`) and the current seal status `now`.
-pub(crate) fn answer(now: Option<&v1::SealStatus>, mut json: Value, text: &str) -> Answer {
+pub(crate) fn answer(now: Option<&v1::SealStatus>, mut json: Value, text: &str) -> CommandOutput {
     json["seal"] = now.map(|now| seal_json(now, now.shares > 0)).into();
     let now = now.map_or_else(|| "next: see how far it is: conclave status".to_owned(), seal_text);
-    Answer::new(json, format!("{text}{now}\n"))
+    CommandOutput::new(json, format!("{text}{now}\n"))
 }
 
 /// Describes the seal's epoch and threshold, the progress of each ceremony, and the next step.

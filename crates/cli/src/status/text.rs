@@ -3,7 +3,7 @@
 use conclave_client::v1;
 
 use super::json;
-use crate::advice::worded;
+use crate::advice::with_cli_names;
 use crate::table;
 use crate::values::{counted, time_text};
 
@@ -19,7 +19,7 @@ pub(super) fn status(status: &v1::StatusAnswer) -> String {
         let since = time_text(since.as_ref()).unwrap_or_default();
         let whose = if *node == 0 { String::new() } else { format!(", node {node}") };
         text.push_str(&format!("alarm {kind}{whose}: {wrong} (since {since})\n"));
-        text.push_str(&format!("  next: {}\n", worded(next)));
+        text.push_str(&format!("  next: {}\n", with_cli_names(next)));
     }
     if !status.nodes.is_empty() {
         text.push('\n');
@@ -30,7 +30,7 @@ pub(super) fn status(status: &v1::StatusAnswer) -> String {
 
 fn headline(status: &v1::StatusAnswer, cluster: &v1::ClusterStatus) -> String {
     if !cluster.waits_for.is_empty() {
-        return not_begun(status, &cluster.waits_for);
+        return not_started_headline(status, &cluster.waits_for);
     }
     if !cluster.quorum {
         return no_quorum(status);
@@ -52,7 +52,7 @@ fn headline(status: &v1::StatusAnswer, cluster: &v1::ClusterStatus) -> String {
 }
 
 /// Returns the headline for a new cluster that has not started yet, naming the nodes it is waiting for.
-fn not_begun(status: &v1::StatusAnswer, waits_for: &[u32]) -> String {
+fn not_started_headline(status: &v1::StatusAnswer, waits_for: &[u32]) -> String {
     let missing = waits_for.iter().map(|id| {
         let node = status.nodes.iter().find(|node| node.id == *id);
         node.map_or_else(|| format!("node {id}"), named)

@@ -125,8 +125,8 @@ fn other_associated_data_another_key_and_a_short_key_are_noticed() {
 
 #[test]
 fn failing_readers_and_writers_are_local() {
-    struct Full;
-    impl Write for Full {
+    struct FullDiskWriter;
+    impl Write for FullDiskWriter {
         fn write(&mut self, _: &[u8]) -> std::io::Result<usize> {
             Err(std::io::Error::other("no space"))
         }
@@ -134,15 +134,15 @@ fn failing_readers_and_writers_are_local() {
             Ok(())
         }
     }
-    struct Broken;
-    impl Read for Broken {
+    struct BrokenReader;
+    impl Read for BrokenReader {
         fn read(&mut self, _: &mut [u8]) -> std::io::Result<usize> {
             Err(std::io::Error::other("gone"))
         }
     }
-    let error = encrypt(&data_key(), AAD, &b"x"[..], Full).unwrap_err();
+    let error = encrypt(&data_key(), AAD, &b"x"[..], FullDiskWriter).unwrap_err();
     assert_eq!((error.reason, error.message.contains("no space")), (Reason::LocalFile, true));
-    let error = encrypt(&data_key(), AAD, Broken, Vec::new()).unwrap_err();
+    let error = encrypt(&data_key(), AAD, BrokenReader, Vec::new()).unwrap_err();
     assert_eq!((error.reason, error.message.contains("gone")), (Reason::LocalFile, true));
 }
 
@@ -152,8 +152,8 @@ fn memory_is_bounded() {
     use std::cell::Cell;
     use std::rc::Rc;
 
-    struct Endless(Rc<Cell<usize>>, usize);
-    impl Read for Endless {
+    struct CountingReader(Rc<Cell<usize>>, usize);
+    impl Read for CountingReader {
         fn read(&mut self, buffer: &mut [u8]) -> std::io::Result<usize> {
             let count = buffer.len().min(self.1);
             self.1 -= count;
@@ -161,8 +161,8 @@ fn memory_is_bounded() {
             Ok(count)
         }
     }
-    struct Gauge(Rc<Cell<usize>>, usize);
-    impl Write for Gauge {
+    struct ReadAheadCheckingWriter(Rc<Cell<usize>>, usize);
+    impl Write for ReadAheadCheckingWriter {
         fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
             assert!(self.0.get() - self.1 <= 3 * STREAM_CHUNK as usize);
             self.1 += bytes.len().min(STREAM_CHUNK as usize);
@@ -174,7 +174,7 @@ fn memory_is_bounded() {
     }
     let read = Rc::new(Cell::new(0));
     let total = 200 * STREAM_CHUNK as usize;
-    let gauge = Gauge(Rc::clone(&read), 0);
-    encrypt(&data_key(), AAD, Endless(Rc::clone(&read), total), gauge).unwrap();
+    let gauge = ReadAheadCheckingWriter(Rc::clone(&read), 0);
+    encrypt(&data_key(), AAD, CountingReader(Rc::clone(&read), total), gauge).unwrap();
     assert_eq!(read.get(), total);
 }

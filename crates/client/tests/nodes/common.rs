@@ -102,8 +102,8 @@ impl Node {
         let server = Server::builder()
             .tls_config(tls)
             .unwrap()
-            .add_service(KeysServer::new(Served(script.clone())))
-            .add_service(OperatorServer::new(Served(script.clone())))
+            .add_service(KeysServer::new(ScriptedService(script.clone())))
+            .add_service(OperatorServer::new(ScriptedService(script.clone())))
             .add_service(HealthServer::new(script.clone()));
         let (stop, stopped) = oneshot::channel();
         let thread = std::thread::spawn(move || {
@@ -205,21 +205,24 @@ fn not_scripted<T>() -> Result<Response<T>, Status> {
     Err(Status::unimplemented("not scripted"))
 }
 
-type Answer<T> = Result<Response<T>, Status>;
+type ScriptedRpcResult<T> = Result<Response<T>, Status>;
 
 /// Implements the gRPC services by delegating to a [`Script`].
-struct Served(Script);
+struct ScriptedService(Script);
 
-conclave_proto::keys_calls! { served_in_part Keys for Served(Script) }
-conclave_proto::operator_calls! { served_in_part Operator for Served(Script) }
+conclave_proto::keys_calls! { served_in_part Keys for ScriptedService(Script) }
+conclave_proto::operator_calls! { served_in_part Operator for ScriptedService(Script) }
 
 impl Script {
-    async fn create_key(&self, r: Request<v1::CreateKeyRequest>) -> Answer<v1::KeyAnswer> {
+    async fn create_key(
+        &self,
+        r: Request<v1::CreateKeyRequest>,
+    ) -> ScriptedRpcResult<v1::KeyAnswer> {
         let metadata = r.metadata().clone();
         let log_index = self.play(r.into_inner().request_id, metadata).await?;
         Ok(with_index(v1::KeyAnswer { log_index, ..Default::default() }, log_index))
     }
-    async fn get_key(&self, r: Request<v1::GetKeyRequest>) -> Answer<v1::KeyAnswer> {
+    async fn get_key(&self, r: Request<v1::GetKeyRequest>) -> ScriptedRpcResult<v1::KeyAnswer> {
         let log_index = self.play(String::new(), r.metadata().clone()).await?;
         Ok(with_index(v1::KeyAnswer { log_index, ..Default::default() }, log_index))
     }
@@ -227,7 +230,10 @@ impl Script {
 
 #[tonic::async_trait]
 impl Health for Script {
-    async fn check(&self, _: Request<HealthCheckRequest>) -> Answer<HealthCheckResponse> {
+    async fn check(
+        &self,
+        _: Request<HealthCheckRequest>,
+    ) -> ScriptedRpcResult<HealthCheckResponse> {
         match self.index.load(Ordering::Relaxed) {
             0 => not_scripted(),
             index => Ok(with_index(HealthCheckResponse::default(), index)),
@@ -236,13 +242,13 @@ impl Health for Script {
 
     type WatchStream = tokio_stream::Empty<Result<HealthCheckResponse, Status>>;
 
-    async fn watch(&self, _: Request<HealthCheckRequest>) -> Answer<Self::WatchStream> {
+    async fn watch(&self, _: Request<HealthCheckRequest>) -> ScriptedRpcResult<Self::WatchStream> {
         not_scripted()
     }
 }
 
 impl Script {
-    async fn init(&self, r: Request<v1::InitRequest>) -> Answer<v1::InitAnswer> {
+    async fn init(&self, r: Request<v1::InitRequest>) -> ScriptedRpcResult<v1::InitAnswer> {
         let log_index = self.play(String::new(), r.metadata().clone()).await?;
         Ok(with_index(v1::InitAnswer { log_index, ..Default::default() }, log_index))
     }

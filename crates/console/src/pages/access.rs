@@ -1,13 +1,13 @@
 //! The access page: principals, role bindings and tokens.
 
-use crate::answer::Answer;
-use crate::frame::{Frame, Said};
-use crate::show::{Time, time};
-use crate::trouble::{Refused, Trouble};
-use crate::visit::{ROOT, Visit};
+use crate::answer::ConsoleResponse;
+use crate::frame::{FlashMessage, PageLayout};
+use crate::show::{HtmlTime, time};
+use crate::trouble::{ConsoleError, PageError};
+use crate::visit::{ConsoleRequest, ROOT};
 use askama::Template;
 use conclave_core::roles::Role;
-use conclave_proto::{Caller, rpc, v1};
+use conclave_proto::{InProcessClient, rpc, v1};
 use futures::try_join;
 
 /// Number of principals per page.
@@ -17,27 +17,27 @@ const LONG_PAGE: u32 = 500;
 
 #[derive(Template)]
 #[template(path = "access.html")]
-struct Access {
-    frame: Frame,
-    principals: Vec<Principal>,
+struct AccessPage {
+    frame: PageLayout,
+    principals: Vec<PrincipalRow>,
     next: Option<String>,
-    bindings: Vec<(v1::Binding, Option<Time>)>,
+    bindings: Vec<(v1::Binding, Option<HtmlTime>)>,
     next_bindings: Option<u64>,
-    tokens: Vec<Token>,
+    tokens: Vec<TokenRow>,
     next_tokens: Option<u64>,
     roles: Vec<String>,
     /// The submitted form values, shown again if the submission was rejected.
-    typed: Typed,
+    typed: RoleBindingForm,
 }
 
-struct Typed {
+struct RoleBindingForm {
     is_group: bool,
     subject: String,
     role: String,
     scope: String,
 }
 
-struct Principal {
+struct PrincipalRow {
     name: String,
     email: String,
     groups: String,
@@ -45,17 +45,17 @@ struct Principal {
     is_disabled: bool,
 }
 
-struct Token {
+struct TokenRow {
     id: String,
     principal: String,
     /// Whether this token is the current user's session.
     is_own: bool,
     kind: &'static str,
-    created: Option<Time>,
-    ends: Option<Time>,
+    created: Option<HtmlTime>,
+    ends: Option<HtmlTime>,
 }
 
-pub(super) async fn show(visit: &Visit) -> Result<Answer, Trouble> {
+pub(super) async fn show(visit: &ConsoleRequest) -> Result<ConsoleResponse, ConsoleError> {
     let cursor = visit.query("after").to_owned();
     let after = |name: &str| visit.query(name).parse().ok();
     let bindings = v1::ListBindingsRequest { limit: LONG_PAGE, cursor: after("roles-after") };
@@ -65,13 +65,13 @@ pub(super) async fn show(visit: &Visit) -> Result<Answer, Trouble> {
         ..Default::default()
     };
     let (frame, principals, bindings, tokens) = try_join!(
-        Frame::of(visit, "access"),
+        PageLayout::of(visit, "access"),
         visit.call::<rpc::ListPrincipals>(v1::ListPrincipalsRequest { limit: PAGE, cursor }),
         visit.call::<rpc::ListBindings>(bindings),
         visit.call::<rpc::ListTokens>(tokens),
     )?;
-    let now = Time::ms(visit.clock.wall_ms());
-    let principal = |it: v1::Principal| Principal {
+    let now = HtmlTime::ms(visit.clock.wall_ms());
+    let principal = |it: v1::Principal| PrincipalRow {
         name: it.name,
         email: it.email,
         groups: it.groups.join(", "),
@@ -85,7 +85,7 @@ pub(super) async fn show(visit: &Visit) -> Result<Answer, Trouble> {
         is_disabled: it.disabled,
     };
     let own = visit.session.map_or_else(String::new, |id| id.to_string());
-    let token = |it: v1::Token| Token {
+    let token = |it: v1::Token| TokenRow {
         is_own: it.id == own,
         kind: if it.session { "session" } else { "token" },
         created: time(it.created_at.as_ref()),
@@ -93,10 +93,10 @@ pub(super) async fn show(visit: &Visit) -> Result<Answer, Trouble> {
         id: it.id,
         principal: it.principal,
     };
-    let is_over = |it: &Token| it.ends.is_some() && it.ends <= now;
+    let is_over = |it: &TokenRow| it.ends.is_some() && it.ends <= now;
     let (next_bindings, next_tokens) = (bindings.next_cursor, tokens.next_cursor);
     let tokens = tokens.tokens.into_iter().filter(|it| !it.revoked).map(token);
-    Ok(Answer::page(&Access {
+    Ok(ConsoleResponse::page(&AccessPage {
         frame,
         principals: principals.principals.into_iter().map(principal).collect(),
         next: Some(principals.next_cursor).filter(|cursor| !cursor.is_empty()),
@@ -112,7 +112,7 @@ pub(super) async fn show(visit: &Visit) -> Result<Answer, Trouble> {
         next_bindings,
         next_tokens,
         roles: Role::ALL.map(|role| role.to_string()).into(),
-        typed: Typed {
+        typed: RoleBindingForm {
             is_group: visit.form("kind") == "group",
             subject: visit.form("subject").to_owned(),
             role: visit.form("role").to_owned(),
@@ -125,7 +125,7 @@ pub(super) async fn show(visit: &Visit) -> Result<Answer, Trouble> {
 }
 
 /// Returns the caller and scope for the form's role binding. A ring includes its instance: `ring:shop/billing`.
-fn place(visit: &Visit) -> Result<(Caller, String), Trouble> {
+fn place(visit: &ConsoleRequest) -> Result<(InProcessClient, String), ConsoleError> {
     let scope = visit.form("scope");
     let (caller, scope) = match scope.strip_prefix("ring:").and_then(|ring| ring.split_once('/')) {
         Some((instance, ring)) => (visit.within(instance)?, format!("ring:{ring}")),
@@ -134,12 +134,12 @@ fn place(visit: &Visit) -> Result<(Caller, String), Trouble> {
     Ok((visit.with_reason(&caller)?, scope))
 }
 
-pub(super) async fn change(visit: &Visit) -> Result<Answer, Trouble> {
+pub(super) async fn change(visit: &ConsoleRequest) -> Result<ConsoleResponse, ConsoleError> {
     let field = |name: &str| visit.form(name).to_owned();
     let said = match visit.form("do") {
         "revoke" => {
             let request = v1::RevokeTokenRequest { token_id: field("token"), ..Default::default() };
-            Said::done("revoked", visit.change::<rpc::RevokeToken>(request).await?.replayed)
+            FlashMessage::done("revoked", visit.change::<rpc::RevokeToken>(request).await?.replayed)
         }
         "bind" => {
             use v1::bind_role_request::Subject;
@@ -150,7 +150,7 @@ pub(super) async fn change(visit: &Visit) -> Result<Answer, Trouble> {
             let ((caller, scope), role) = (place(visit)?, field("role"));
             let request_id = field("request_id");
             let request = v1::BindRoleRequest { request_id, role, subject, scope, until: None };
-            Said::done("bound", caller.call::<rpc::BindRole>(request).await?.replayed)
+            FlashMessage::done("bound", caller.call::<rpc::BindRole>(request).await?.replayed)
         }
         "unbind" => {
             use v1::unbind_role_request::Subject;
@@ -162,9 +162,9 @@ pub(super) async fn change(visit: &Visit) -> Result<Answer, Trouble> {
             let ((caller, scope), role) = (place(visit)?, field("role"));
             let request_id = field("request_id");
             let request = v1::UnbindRoleRequest { request_id, role, subject, scope };
-            Said::done("unbound", caller.call::<rpc::UnbindRole>(request).await?.replayed)
+            FlashMessage::done("unbound", caller.call::<rpc::UnbindRole>(request).await?.replayed)
         }
-        _ => return Err(Refused::nothing_here().into()),
+        _ => return Err(PageError::nothing_here().into()),
     };
-    Ok(Answer::go(format!("{ROOT}/access?said={said}")))
+    Ok(ConsoleResponse::go(format!("{ROOT}/access?said={said}")))
 }

@@ -1,11 +1,11 @@
 //! The approvals pages: pending and finished approval requests.
 
 use super::recent_uses::RecentUses;
-use crate::answer::Answer;
-use crate::frame::{Frame, Said};
-use crate::show::{Described, Time, time};
-use crate::trouble::{Refused, Trouble};
-use crate::visit::{ROOT, Visit};
+use crate::answer::ConsoleResponse;
+use crate::frame::{FlashMessage, PageLayout};
+use crate::show::{HtmlDescription, HtmlTime, time};
+use crate::trouble::{ConsoleError, PageError};
+use crate::visit::{ConsoleRequest, ROOT};
 use askama::Template;
 use conclave_proto::{rpc, v1};
 use futures::try_join;
@@ -15,20 +15,20 @@ const PAGE: u32 = 200;
 
 #[derive(Template)]
 #[template(path = "approvals.html")]
-struct Approvals {
-    frame: Frame,
+struct ApprovalListPage {
+    frame: PageLayout,
     /// Open requests that are waiting for the current user's approval.
-    mine: Vec<Row>,
-    others: Vec<Row>,
-    over: Vec<Row>,
+    mine: Vec<ApprovalRow>,
+    others: Vec<ApprovalRow>,
+    over: Vec<ApprovalRow>,
     next: Option<String>,
 }
 
-struct Row {
+struct ApprovalRow {
     id: String,
-    what: Described,
+    what: HtmlDescription,
     by: String,
-    at: Option<Time>,
+    at: Option<HtmlTime>,
     state: String,
     agreed: usize,
     needed: u32,
@@ -37,12 +37,12 @@ struct Row {
 #[derive(Template)]
 #[template(path = "approval.html")]
 struct ApprovalPage {
-    frame: Frame,
+    frame: PageLayout,
     asked: v1::Approval,
-    what: Described,
-    at: Option<Time>,
-    until: Option<Time>,
-    agreements: Vec<(String, Option<Time>, bool)>,
+    what: HtmlDescription,
+    at: Option<HtmlTime>,
+    until: Option<HtmlTime>,
+    agreements: Vec<(String, Option<HtmlTime>, bool)>,
     missing: u32,
     is_own: bool,
     is_open: bool,
@@ -50,10 +50,10 @@ struct ApprovalPage {
     registrations: Vec<v1::Registration>,
 }
 
-fn row(asked: &v1::Approval) -> Row {
-    Row {
+fn row(asked: &v1::Approval) -> ApprovalRow {
+    ApprovalRow {
         id: asked.id.clone(),
-        what: Described::new(&asked.description),
+        what: HtmlDescription::new(&asked.description),
         by: asked.requested_by.clone(),
         at: time(asked.requested_at.as_ref()),
         state: asked.state.clone(),
@@ -68,11 +68,11 @@ fn agreed(asked: &v1::Approval) -> usize {
     asked.missing.map_or(given, |missing| asked.needed.saturating_sub(missing) as usize)
 }
 
-pub(super) async fn list(visit: &Visit) -> Result<Answer, Trouble> {
+pub(super) async fn list(visit: &ConsoleRequest) -> Result<ConsoleResponse, ConsoleError> {
     let cursor = visit.query("after").to_owned();
     let request = v1::ListApprovalsRequest { state: String::new(), limit: PAGE, cursor };
     let (frame, found) =
-        try_join!(Frame::of(visit, "approvals"), visit.call::<rpc::ListApprovals>(request))?;
+        try_join!(PageLayout::of(visit, "approvals"), visit.call::<rpc::ListApprovals>(request))?;
     let (open, mut over): (Vec<_>, Vec<_>) =
         found.approvals.iter().partition(|asked| asked.state == "open");
     let (mine, others): (Vec<_>, Vec<_>) =
@@ -81,21 +81,24 @@ pub(super) async fn list(visit: &Visit) -> Result<Answer, Trouble> {
     let next = Some(found.next_cursor.clone()).filter(|cursor| !cursor.is_empty());
     let rows = |asked: Vec<&v1::Approval>| asked.into_iter().map(row).collect();
     let (mine, others, over) = (rows(mine), rows(others), rows(over));
-    Ok(Answer::page(&Approvals { frame, mine, others, over, next }))
+    Ok(ConsoleResponse::page(&ApprovalListPage { frame, mine, others, over, next }))
 }
 
-pub(super) async fn show(visit: &Visit, id: &str) -> Result<Answer, Trouble> {
+pub(super) async fn show(
+    visit: &ConsoleRequest,
+    id: &str,
+) -> Result<ConsoleResponse, ConsoleError> {
     let request = v1::GetApprovalRequest { id: id.to_owned() };
     let (frame, found) =
-        try_join!(Frame::of(visit, "approvals"), visit.call::<rpc::GetApproval>(request))?;
+        try_join!(PageLayout::of(visit, "approvals"), visit.call::<rpc::GetApproval>(request))?;
     let mut asked = found.approval.unwrap_or_default();
     let impact = asked.key_details.take().and_then(|details| details.impact);
     let agreements = asked.agreements.iter().map(|agreement| {
         let is_signed = agreement.signature.is_some();
         (agreement.principal.clone(), time(agreement.at.as_ref()), is_signed)
     });
-    Ok(Answer::page(&ApprovalPage {
-        what: Described::new(&asked.description),
+    Ok(ConsoleResponse::page(&ApprovalPage {
+        what: HtmlDescription::new(&asked.description),
         at: time(asked.requested_at.as_ref()),
         until: time(asked.expires_at.as_ref()),
         agreements: agreements.collect(),
@@ -109,22 +112,25 @@ pub(super) async fn show(visit: &Visit, id: &str) -> Result<Answer, Trouble> {
     }))
 }
 
-pub(super) async fn decide(visit: &Visit, id: &str) -> Result<Answer, Trouble> {
+pub(super) async fn decide(
+    visit: &ConsoleRequest,
+    id: &str,
+) -> Result<ConsoleResponse, ConsoleError> {
     let request = || v1::DecideRequest { id: id.to_owned(), ..Default::default() };
     let said = match visit.form("do") {
         "approve" => {
             let request = v1::ApproveRequest { id: id.to_owned(), ..Default::default() };
-            Said::done("approved", visit.change::<rpc::Approve>(request).await?.replayed)
+            FlashMessage::done("approved", visit.change::<rpc::Approve>(request).await?.replayed)
         }
         "reject" => {
             let answer = visit.change::<rpc::RejectApproval>(request()).await?;
-            Said::done("rejected", answer.replayed)
+            FlashMessage::done("rejected", answer.replayed)
         }
         "withdraw" => {
             let answer = visit.change::<rpc::WithdrawApproval>(request()).await?;
-            Said::done("withdrawn", answer.replayed)
+            FlashMessage::done("withdrawn", answer.replayed)
         }
-        _ => return Err(Refused::nothing_here().into()),
+        _ => return Err(PageError::nothing_here().into()),
     };
-    Ok(Answer::go(format!("{ROOT}/approvals/{id}?said={said}")))
+    Ok(ConsoleResponse::go(format!("{ROOT}/approvals/{id}?said={said}")))
 }

@@ -1,10 +1,10 @@
 //! The audit log page and its export.
 
-use crate::answer::Answer;
-use crate::frame::Frame;
-use crate::show::{Time, time, urlencoded};
-use crate::trouble::{Refused, Trouble, words};
-use crate::visit::{ROOT, Visit};
+use crate::answer::ConsoleResponse;
+use crate::frame::PageLayout;
+use crate::show::{HtmlTime, time, urlencoded};
+use crate::trouble::{ConsoleError, PageError, words};
+use crate::visit::{ConsoleRequest, ROOT};
 use askama::Template;
 use conclave_core::roles::Action;
 use conclave_formats::Reason;
@@ -17,21 +17,21 @@ use serde_json::json;
 use tonic::body::Body;
 use tonic::codegen::Bytes;
 
-/// Number of audit records per page (`PAGE`) and per chunk of an export (`PORTION`).
+/// Number of audit records per page (`PAGE`) and per chunk of an export (`EXPORT_CHUNK_RECORDS`).
 const PAGE: u32 = 50;
-const PORTION: u32 = 1_000;
+const EXPORT_CHUNK_RECORDS: u32 = 1_000;
 
 #[derive(Template)]
 #[template(path = "audit.html")]
-struct Audit {
-    frame: Frame,
+struct AuditLogPage {
+    frame: PageLayout,
     /// The filter values from the query string, shown again in the form.
     who: String,
     key: String,
     action: String,
     from: String,
     until: String,
-    rows: Vec<Row>,
+    rows: Vec<AuditRow>,
     older: Option<String>,
     export: String,
     missing: String,
@@ -39,8 +39,8 @@ struct Audit {
     actions: Vec<String>,
 }
 
-struct Row {
-    at: Option<Time>,
+struct AuditRow {
+    at: Option<HtmlTime>,
     who: String,
     what: String,
     key: String,
@@ -57,7 +57,7 @@ struct Row {
 }
 
 /// Builds the audit request from the filters in the query string.
-fn filter(visit: &Visit, limit: u32) -> Result<v1::ListAuditRequest, Trouble> {
+fn filter(visit: &ConsoleRequest, limit: u32) -> Result<v1::ListAuditRequest, ConsoleError> {
     let before = match visit.query("before") {
         // The `until` date is inclusive, so end the range at the start of the next day.
         "" => day(visit.query("until"))?
@@ -87,22 +87,22 @@ fn named(words: &str) -> String {
     words.split_whitespace().map(capital).collect()
 }
 
-fn day(text: &str) -> Result<Option<Timestamp>, Trouble> {
+fn day(text: &str) -> Result<Option<Timestamp>, ConsoleError> {
     if text.is_empty() {
         return Ok(None);
     }
     let at = format!("{text}T00:00:00Z").parse::<jiff::Timestamp>();
-    let at = at.map_err(|_| Refused::field("A day is written like 2030-12-31."))?;
+    let at = at.map_err(|_| PageError::field("A day is written like 2030-12-31."))?;
     Ok(Some(Timestamp { seconds: at.as_second(), nanos: 0 }))
 }
 
-pub(super) async fn show(visit: &Visit) -> Result<Answer, Trouble> {
+pub(super) async fn show(visit: &ConsoleRequest) -> Result<ConsoleResponse, ConsoleError> {
     let request = filter(visit, PAGE)?;
     let (from, is_all) = (request.from, request.from.is_none());
-    let mut frame = Frame::of(visit, "audit").await?;
+    let mut frame = PageLayout::of(visit, "audit").await?;
     let found = match visit.call::<rpc::ListAudit>(request).await {
         // The user may read the audit log, so show the error (such as an unknown principal or key) on this page.
-        Err(Trouble::Refused(refused)) if frame.may.has("ReadAudit") => {
+        Err(ConsoleError::Refused(refused)) if frame.may.has("ReadAudit") => {
             frame.refused = Some(refused);
             v1::ListAuditAnswer::default()
         }
@@ -126,7 +126,7 @@ pub(super) async fn show(visit: &Visit) -> Result<Answer, Trouble> {
     });
     let silent: Vec<_> = found.missing_nodes.iter().map(u32::to_string).collect();
     let field = |name: &str| visit.query(name).to_owned();
-    Ok(Answer::page(&Audit {
+    Ok(ConsoleResponse::page(&AuditLogPage {
         frame,
         who: field("who"),
         key: field("key"),
@@ -141,9 +141,9 @@ pub(super) async fn show(visit: &Visit) -> Result<Answer, Trouble> {
     }))
 }
 
-fn row(record: &v1::AuditRecord) -> Row {
+fn row(record: &v1::AuditRecord) -> AuditRow {
     let waits = record.reason == Reason::ApprovalRequired.as_str();
-    Row {
+    AuditRow {
         at: time(record.at.as_ref()),
         who: record.principal.clone(),
         what: words(&record.action),
@@ -163,8 +163,8 @@ fn row(record: &v1::AuditRecord) -> Row {
 
 /// Exports all matching records as JSON Lines, streamed so that memory use stays bounded. If nodes are unreachable, a
 /// `missing_nodes` line says so.
-pub(super) async fn export(visit: &Visit) -> Result<Answer, Trouble> {
-    let filter = filter(visit, PORTION)?;
+pub(super) async fn export(visit: &ConsoleRequest) -> Result<ConsoleResponse, ConsoleError> {
+    let filter = filter(visit, EXPORT_CHUNK_RECORDS)?;
     let caller = visit.caller.clone();
     // Fetch the first chunk before starting the download, so that a permission error is shown as a page.
     let request = v1::ReadAuditRequest { filter: Some(filter.clone()), ..Default::default() };
@@ -189,7 +189,7 @@ pub(super) async fn export(visit: &Visit) -> Result<Answer, Trouble> {
         }
     });
     let body = Body::new(StreamBody::new(parts));
-    Ok(Answer::file("audit-records.jsonl", "application/jsonl", body))
+    Ok(ConsoleResponse::file("audit-records.jsonl", "application/jsonl", body))
 }
 
 fn line(record: &v1::AuditRecord) -> String {

@@ -1,10 +1,10 @@
 //! The cluster page: nodes, alarms, backups and seal status.
 
-use crate::answer::Answer;
-use crate::frame::Frame;
-use crate::show::{Time, span, time};
-use crate::trouble::{Refused, Trouble, in_words, sentence};
-use crate::visit::{ROOT, Visit};
+use crate::answer::ConsoleResponse;
+use crate::frame::PageLayout;
+use crate::show::{HtmlTime, span, time};
+use crate::trouble::{ConsoleError, PageError, in_words, sentence};
+use crate::visit::{ConsoleRequest, ROOT};
 use askama::Template;
 use conclave_proto::v1::NodeState;
 use conclave_proto::{rpc, v1};
@@ -12,20 +12,20 @@ use futures::try_join;
 
 #[derive(Template)]
 #[template(path = "cluster.html")]
-struct Cluster {
-    frame: Frame,
+struct ClusterPage {
+    frame: PageLayout,
     name: String,
-    health: Health,
-    alarms: Vec<Alarm>,
-    nodes: Vec<Node>,
+    health: HealthSummary,
+    alarms: Vec<AlarmRow>,
+    nodes: Vec<NodeRow>,
     seal: v1::SealStatus,
-    custodians: Vec<(u32, Option<Time>)>,
+    custodians: Vec<(u32, Option<HtmlTime>)>,
     /// The backup interval and the time that the newest backup covers; `None` if the user may not see them.
-    backups: Option<(Option<String>, Option<Time>)>,
-    time: Option<Time>,
+    backups: Option<(Option<String>, Option<HtmlTime>)>,
+    time: Option<HtmlTime>,
 }
 
-struct Node {
+struct NodeRow {
     id: u32,
     address: String,
     state: &'static str,
@@ -34,24 +34,24 @@ struct Node {
     /// Number of committed log entries that this node has not applied yet.
     behind: Option<u64>,
     version: String,
-    certificate: Option<Time>,
+    certificate: Option<HtmlTime>,
 }
 
 /// A one-sentence summary of the cluster's health.
-pub(super) struct Health {
+pub(super) struct HealthSummary {
     pub(super) is_good: bool,
     pub(super) sentence: String,
 }
 
 /// A cluster alarm prepared for display: the problem and the recommended next step.
-pub(super) struct Alarm {
+pub(super) struct AlarmRow {
     pub(super) text: String,
     pub(super) next: String,
-    pub(super) since: Option<Time>,
+    pub(super) since: Option<HtmlTime>,
 }
 
-impl Health {
-    pub(super) fn of(status: &v1::StatusAnswer) -> Health {
+impl HealthSummary {
+    pub(super) fn of(status: &v1::StatusAnswer) -> HealthSummary {
         let cluster = status.cluster.clone().unwrap_or_default();
         let voters = status.nodes.iter().filter(|node| node.voter);
         let silent = voters.clone().filter(|node| node.state() == NodeState::Unreachable).count();
@@ -72,17 +72,17 @@ impl Health {
             _ => sentence,
         };
         let is_good = cluster.quorum && silent == 0 && cluster.alarms.is_empty();
-        Health { is_good, sentence }
+        HealthSummary { is_good, sentence }
     }
 }
 
-impl Alarm {
-    pub(super) fn all(status: &v1::StatusAnswer) -> Vec<Alarm> {
+impl AlarmRow {
+    pub(super) fn all(status: &v1::StatusAnswer) -> Vec<AlarmRow> {
         let alarms = status.cluster.iter().flat_map(|cluster| &cluster.alarms);
         let alarm = |alarm: &v1::Alarm| {
             let whose =
                 if alarm.node == 0 { String::new() } else { format!("Node {}: ", alarm.node) };
-            Alarm {
+            AlarmRow {
                 text: format!("{whose}{}", sentence(&alarm.text)),
                 next: sentence(&in_words(&alarm.next)),
                 since: time(alarm.since.as_ref()),
@@ -92,9 +92,9 @@ impl Alarm {
     }
 }
 
-fn node(node: &v1::NodeStatus, newest: Option<u64>) -> Node {
+fn node(node: &v1::NodeStatus, newest: Option<u64>) -> NodeRow {
     let state = node.state();
-    Node {
+    NodeRow {
         id: node.id,
         address: node.api.clone(),
         state: match state {
@@ -116,9 +116,9 @@ fn node(node: &v1::NodeStatus, newest: Option<u64>) -> Node {
     }
 }
 
-pub(super) async fn show(visit: &Visit) -> Result<Answer, Trouble> {
+pub(super) async fn show(visit: &ConsoleRequest) -> Result<ConsoleResponse, ConsoleError> {
     let (frame, status) = try_join!(
-        Frame::of(visit, "cluster"),
+        PageLayout::of(visit, "cluster"),
         visit.call::<rpc::Status>(v1::StatusRequest::default()),
     )?;
     // Check the permission first: a denied call would add an audit record on every page load.
@@ -134,11 +134,11 @@ pub(super) async fn show(visit: &Visit) -> Result<Answer, Trouble> {
         (every, backups.newest.and_then(|newest| time(newest.until.as_ref())))
     });
     let proven = |it: &v1::Custodian| (it.index, time(it.last_proven_at.as_ref()));
-    Ok(Answer::page(&Cluster {
+    Ok(ConsoleResponse::page(&ClusterPage {
         frame,
         name: cluster.name,
-        health: Health::of(&status),
-        alarms: Alarm::all(&status),
+        health: HealthSummary::of(&status),
+        alarms: AlarmRow::all(&status),
         nodes: status.nodes.iter().map(|it| node(it, newest)).collect(),
         custodians: seal.custodians.iter().map(proven).collect(),
         seal,
@@ -150,29 +150,29 @@ pub(super) async fn show(visit: &Visit) -> Result<Answer, Trouble> {
 #[derive(Template)]
 #[template(path = "seal.html")]
 struct SealPage {
-    frame: Frame,
+    frame: PageLayout,
     name: String,
     threshold: u32,
 }
 
-async fn name_and_threshold(visit: &Visit) -> Result<(String, u32), Trouble> {
+async fn name_and_threshold(visit: &ConsoleRequest) -> Result<(String, u32), ConsoleError> {
     let status = visit.call::<rpc::Status>(v1::StatusRequest::default()).await?;
     let threshold = status.seal.map_or(0, |seal| seal.threshold);
     Ok((status.cluster.unwrap_or_default().name, threshold))
 }
 
 /// Shows the confirmation page for sealing the cluster.
-pub(super) async fn ask(visit: &Visit) -> Result<Answer, Trouble> {
+pub(super) async fn ask(visit: &ConsoleRequest) -> Result<ConsoleResponse, ConsoleError> {
     let (frame, (name, threshold)) =
-        try_join!(Frame::of(visit, "cluster"), name_and_threshold(visit))?;
-    Ok(Answer::page(&SealPage { frame, name, threshold }))
+        try_join!(PageLayout::of(visit, "cluster"), name_and_threshold(visit))?;
+    Ok(ConsoleResponse::page(&SealPage { frame, name, threshold }))
 }
 
-pub(super) async fn seal(visit: &Visit) -> Result<Answer, Trouble> {
+pub(super) async fn seal(visit: &ConsoleRequest) -> Result<ConsoleResponse, ConsoleError> {
     let (name, _) = name_and_threshold(visit).await?;
     if visit.form("name") != name {
-        return Err(Refused::wrong_name(&name).into());
+        return Err(PageError::wrong_name(&name).into());
     }
     visit.change::<rpc::Seal>(v1::SealRequest::default()).await?;
-    Ok(Answer::go(format!("{ROOT}/sign-in")))
+    Ok(ConsoleResponse::go(format!("{ROOT}/sign-in")))
 }

@@ -2,17 +2,17 @@
 
 use super::if_permitted;
 use super::recent_uses::RecentUses;
-use crate::answer::Answer;
-use crate::frame::{Frame, Permissions, Said, permissions};
-use crate::show::{Time, name_of, span, time};
-use crate::trouble::{Refused, Trouble};
-use crate::visit::{ROOT, Visit};
+use crate::answer::ConsoleResponse;
+use crate::frame::{FlashMessage, PageLayout, Permissions, permissions};
+use crate::show::{HtmlTime, name_of, span, time};
+use crate::trouble::{ConsoleError, PageError};
+use crate::visit::{ConsoleRequest, ROOT};
 use askama::Template;
 use conclave_proto::{rpc, v1};
 use futures::try_join;
 
 /// A lifecycle action on a key that the console offers, such as rotate or disable.
-struct Deed {
+struct KeyActionSpec {
     /// The action's segment in the URL path.
     code: &'static str,
     /// The button label.
@@ -28,8 +28,8 @@ struct Deed {
     said: &'static str,
 }
 
-const DEEDS: [Deed; 8] = [
-    Deed {
+const KEY_ACTIONS: [KeyActionSpec; 8] = [
+    KeyActionSpec {
         code: "enable",
         title: "Enable",
         action: "EnableKey",
@@ -38,7 +38,7 @@ const DEEDS: [Deed; 8] = [
         what: "It encrypts and decrypts again.",
         said: "enabled",
     },
-    Deed {
+    KeyActionSpec {
         code: "rotate",
         title: "Rotate",
         action: "RotateKey",
@@ -47,7 +47,7 @@ const DEEDS: [Deed; 8] = [
         what: "New data is encrypted under a new version. Older versions still decrypt.",
         said: "rotated",
     },
-    Deed {
+    KeyActionSpec {
         code: "cancel-deletion",
         title: "Cancel the deletion",
         action: "CancelDeletion",
@@ -56,7 +56,7 @@ const DEEDS: [Deed; 8] = [
         what: "It stays. Nothing is encrypted or decrypted with it until somebody enables it.",
         said: "cancelled",
     },
-    Deed {
+    KeyActionSpec {
         code: "restore",
         title: "Restore",
         action: "RestoreKey",
@@ -65,7 +65,7 @@ const DEEDS: [Deed; 8] = [
         what: "What it has encrypted can be decrypted again.",
         said: "restored",
     },
-    Deed {
+    KeyActionSpec {
         code: "disable",
         title: "Disable",
         action: "DisableKey",
@@ -74,7 +74,7 @@ const DEEDS: [Deed; 8] = [
         what: "Once the key is disabled, no node encrypts or decrypts with it.",
         said: "disabled",
     },
-    Deed {
+    KeyActionSpec {
         code: "delete",
         title: "Request deletion",
         action: "DeleteKey",
@@ -83,7 +83,7 @@ const DEEDS: [Deed; 8] = [
         what: "Nothing is encrypted or decrypted with it any more.",
         said: "deleted",
     },
-    Deed {
+    KeyActionSpec {
         code: "delete-now",
         title: "Delete immediately",
         action: "DeleteKey",
@@ -92,7 +92,7 @@ const DEEDS: [Deed; 8] = [
         what: "It is destroyed now, without the rest of its grace period.",
         said: "destroyed",
     },
-    Deed {
+    KeyActionSpec {
         code: "purge",
         title: "Purge",
         action: "PurgeKey",
@@ -104,7 +104,7 @@ const DEEDS: [Deed; 8] = [
 ];
 
 /// An action button on a key's page.
-pub(super) struct Choice {
+pub(super) struct KeyActionButton {
     pub(super) code: &'static str,
     pub(super) title: &'static str,
     pub(super) is_dangerous: bool,
@@ -112,46 +112,50 @@ pub(super) struct Choice {
 }
 
 /// Returns the buttons for the actions that the user may perform or request in the key's current state.
-pub(super) fn choices(may: &Permissions, allowed: &[String]) -> Vec<Choice> {
-    let is_possible = |deed: &&Deed| {
+pub(super) fn choices(may: &Permissions, allowed: &[String]) -> Vec<KeyActionButton> {
+    let is_possible = |deed: &&KeyActionSpec| {
         may.has(deed.action) && allowed.iter().any(|allowed| allowed == deed.allowed)
     };
-    let choice = |deed: &Deed| Choice {
+    let choice = |deed: &KeyActionSpec| KeyActionButton {
         code: deed.code,
         title: deed.title,
         is_dangerous: deed.is_dangerous,
         approvers: may.approvers(deed.action),
     };
-    DEEDS.iter().filter(is_possible).map(choice).collect()
+    KEY_ACTIONS.iter().filter(is_possible).map(choice).collect()
 }
 
 #[derive(Template)]
 #[template(path = "deed.html")]
-struct Ask {
-    frame: Frame,
-    deed: &'static Deed,
+struct ConfirmKeyActionPage {
+    frame: PageLayout,
+    deed: &'static KeyActionSpec,
     id: String,
     name: String,
     approvers: u32,
     /// Explains whether and how the action can be undone.
     way_back: String,
-    back_until: Option<Time>,
+    back_until: Option<HtmlTime>,
     uses: RecentUses,
     registrations: Vec<v1::Registration>,
 }
 
-fn find(code: &str) -> Result<&'static Deed, Trouble> {
-    let found = DEEDS.iter().find(|deed| deed.code == code);
-    found.ok_or_else(|| Refused::nothing_here().into())
+fn find(code: &str) -> Result<&'static KeyActionSpec, ConsoleError> {
+    let found = KEY_ACTIONS.iter().find(|deed| deed.code == code);
+    found.ok_or_else(|| PageError::nothing_here().into())
 }
 
-pub(super) async fn ask(visit: &Visit, key: &str, deed: &str) -> Result<Answer, Trouble> {
+pub(super) async fn ask(
+    visit: &ConsoleRequest,
+    key: &str,
+    deed: &str,
+) -> Result<ConsoleResponse, ConsoleError> {
     let deed = find(deed)?;
     let named = || v1::GetKeyRequest { key: key.to_owned() };
     let scope = format!("key:{key}");
     // A user with only the purge permission cannot read the key, so tolerate denied reads.
     let (frame, found, (_, may, _), impact) = try_join!(
-        Frame::of(visit, "keys"),
+        PageLayout::of(visit, "keys"),
         async { if_permitted(visit.call::<rpc::GetKey>(named()).await) },
         permissions(visit, &scope),
         async { if_permitted(visit.call::<rpc::GetImpact>(named()).await.map(Some)) },
@@ -160,7 +164,7 @@ pub(super) async fn ask(visit: &Visit, key: &str, deed: &str) -> Result<Answer, 
     let found = found.key.unwrap_or_else(|| v1::Key { id: key.to_owned(), ..Default::default() });
     let destroys = time(impact.destroys_at.as_ref());
     let (way_back, back_until) = way_back(deed, &found, destroys);
-    Ok(Answer::page(&Ask {
+    Ok(ConsoleResponse::page(&ConfirmKeyActionPage {
         frame,
         deed,
         id: found.id.clone(),
@@ -174,7 +178,11 @@ pub(super) async fn ask(visit: &Visit, key: &str, deed: &str) -> Result<Answer, 
 }
 
 /// Returns an explanation of how the action can be undone, and the deadline for that, if any.
-fn way_back(deed: &Deed, key: &v1::Key, destroys: Option<Time>) -> (String, Option<Time>) {
+fn way_back(
+    deed: &KeyActionSpec,
+    key: &v1::Key,
+    destroys: Option<HtmlTime>,
+) -> (String, Option<HtmlTime>) {
     let policy = key.deletion_policy.clone().unwrap_or_default();
     let restore = match policy.restore_window_s {
         0 => "Then it cannot be restored.".to_owned(),
@@ -191,14 +199,18 @@ fn way_back(deed: &Deed, key: &v1::Key, destroys: Option<Time>) -> (String, Opti
     }
 }
 
-pub(super) async fn act(visit: &Visit, key: &str, deed: &str) -> Result<Answer, Trouble> {
+pub(super) async fn act(
+    visit: &ConsoleRequest,
+    key: &str,
+    deed: &str,
+) -> Result<ConsoleResponse, ConsoleError> {
     let deed = find(deed)?;
     // A user with only the purge permission cannot read the key, so tolerate a denied read.
     let request = v1::GetKeyRequest { key: key.to_owned() };
     let found = if_permitted(visit.call::<rpc::GetKey>(request).await)?.key;
     let name = found.as_ref().map_or(key, name_of);
     if deed.is_dangerous && visit.form("name") != name {
-        return Err(Refused::wrong_name(name).into());
+        return Err(PageError::wrong_name(name).into());
     }
     let named = || v1::KeyRequest { key: key.to_owned(), ..Default::default() };
     let answer = match deed.code {
@@ -215,13 +227,13 @@ pub(super) async fn act(visit: &Visit, key: &str, deed: &str) -> Result<Answer, 
             visit.change::<rpc::DeleteKey>(request).await?
         }
     };
-    let said = Said::done(deed.said, answer.replayed);
+    let said = FlashMessage::done(deed.said, answer.replayed);
     match deed.code {
         // A purged key has no page, so redirect to the key list.
         "purge" => {
             let instance = found.map_or_else(String::new, |key| key.instance);
-            Ok(Answer::go(format!("{ROOT}/keys?instance={instance}&said={said}")))
+            Ok(ConsoleResponse::go(format!("{ROOT}/keys?instance={instance}&said={said}")))
         }
-        _ => Ok(Answer::go(format!("{ROOT}/keys/{key}?said={said}"))),
+        _ => Ok(ConsoleResponse::go(format!("{ROOT}/keys/{key}?said={said}"))),
     }
 }

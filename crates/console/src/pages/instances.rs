@@ -1,40 +1,40 @@
 //! The instance pages, which explain each deletion policy and compare it with the presets.
 
 use super::if_permitted;
-use crate::answer::Answer;
-use crate::frame::Frame;
-use crate::show::{Time, counted, span, time};
-use crate::trouble::{Trouble, words};
-use crate::visit::Visit;
+use crate::answer::ConsoleResponse;
+use crate::frame::PageLayout;
+use crate::show::{HtmlTime, counted, span, time};
+use crate::trouble::{ConsoleError, words};
+use crate::visit::ConsoleRequest;
 use askama::Template;
-use conclave_core::lifecycle::{DeletionPolicy, Preset, RestoreTo};
+use conclave_core::lifecycle::{DeletionPolicy, DeletionPreset, RestoredKeyState};
 use conclave_proto::{rpc, v1};
 use futures::try_join;
 
 #[derive(Template)]
 #[template(path = "instances.html")]
-struct Instances {
-    frame: Frame,
-    rows: Vec<Row>,
-    presets: Comparison,
+struct InstanceListPage {
+    frame: PageLayout,
+    rows: Vec<InstanceRow>,
+    presets: PolicyComparison,
 }
 
 #[derive(Template)]
 #[template(path = "instance.html")]
 struct InstancePage {
-    frame: Frame,
+    frame: PageLayout,
     name: String,
     keys: String,
-    created: Option<Time>,
+    created: Option<HtmlTime>,
     created_by: String,
-    closes: Option<Time>,
-    policy: Comparison,
+    closes: Option<HtmlTime>,
+    policy: PolicyComparison,
     rings: Vec<(String, String)>,
     /// The instance's approval policy: covered actions, number of approvers, and their required role.
     approvals: Option<(String, u32, String)>,
 }
 
-struct Row {
+struct InstanceRow {
     name: String,
     preset: String,
     keys: u64,
@@ -42,7 +42,7 @@ struct Row {
 }
 
 /// A table that compares deletion policies side by side.
-struct Comparison {
+struct PolicyComparison {
     names: Vec<String>,
     /// One row per setting: its name, its explanation, and its value in each policy.
     rows: Vec<(&'static str, &'static str, Vec<String>)>,
@@ -57,30 +57,37 @@ fn preset(instance: &v1::Instance) -> String {
     preset.filter(|name| !name.is_empty()).unwrap_or_else(|| "own windows".to_owned())
 }
 
-pub(super) async fn list(visit: &Visit) -> Result<Answer, Trouble> {
+pub(super) async fn list(visit: &ConsoleRequest) -> Result<ConsoleResponse, ConsoleError> {
     let (frame, found) = try_join!(
-        Frame::of(visit, "instances"),
+        PageLayout::of(visit, "instances"),
         visit.call::<rpc::ListInstances>(v1::ListInstancesRequest::default()),
     )?;
-    let row = |instance: &v1::Instance| Row {
+    let row = |instance: &v1::Instance| InstanceRow {
         name: instance.name.clone(),
         preset: preset(instance),
         keys: keys(instance),
         is_closed: instance.closing.is_some(),
     };
     let rows = found.instances.iter().map(row).collect();
-    Ok(Answer::page(&Instances { frame, rows, presets: Comparison::with(None) }))
+    Ok(ConsoleResponse::page(&InstanceListPage {
+        frame,
+        rows,
+        presets: PolicyComparison::with(None),
+    }))
 }
 
-pub(super) async fn show(visit: &Visit, name: &str) -> Result<Answer, Trouble> {
+pub(super) async fn show(
+    visit: &ConsoleRequest,
+    name: &str,
+) -> Result<ConsoleResponse, ConsoleError> {
     let within = visit.within(name)?;
     let policy = v1::GetApprovalPolicyRequest { scope: format!("instance:{name}") };
     let (frame, found, rings, approvals) = try_join!(
-        Frame::of(visit, "instances"),
+        PageLayout::of(visit, "instances"),
         visit.call::<rpc::GetInstance>(v1::GetInstanceRequest { instance: name.to_owned() }),
         async {
             let rings = within.call::<rpc::ListKeyRings>(v1::ListKeyRingsRequest::default()).await;
-            if_permitted(rings.map_err(Trouble::from))
+            if_permitted(rings.map_err(ConsoleError::from))
         },
         async { if_permitted(visit.call::<rpc::GetApprovalPolicy>(policy).await) },
     )?;
@@ -100,12 +107,12 @@ pub(super) async fn show(visit: &Visit, name: &str) -> Result<Answer, Trouble> {
     let closes = running.and_then(|closing| closing.ends_at.as_ref());
     let policy =
         instance.deletion_policy.as_ref().map(|policy| (preset(&instance), policy.clone()));
-    Ok(Answer::page(&InstancePage {
+    Ok(ConsoleResponse::page(&InstancePage {
         frame,
         keys: counted(keys(&instance), "key"),
         created: time(instance.created_at.as_ref()),
         closes: time(closes),
-        policy: Comparison::with(policy),
+        policy: PolicyComparison::with(policy),
         rings: rings.rings.into_iter().map(|it| (it.name, counted(it.keys, "key"))).collect(),
         approvals,
         name: instance.name,
@@ -113,27 +120,28 @@ pub(super) async fn show(visit: &Visit, name: &str) -> Result<Answer, Trouble> {
     }))
 }
 
-impl Comparison {
+impl PolicyComparison {
     /// Builds the comparison of all presets, preceded by the instance's own policy if one is given.
-    fn with(own: Option<(String, v1::DeletionPolicy)>) -> Comparison {
+    fn with(own: Option<(String, v1::DeletionPolicy)>) -> PolicyComparison {
         let own = own.map(|(name, policy)| (format!("this instance ({name})"), policy));
-        let presets =
-            Preset::ALL.into_iter().map(|it| (it.name().to_owned(), in_seconds(&it.policy())));
+        let presets = DeletionPreset::ALL
+            .into_iter()
+            .map(|it| (it.name().to_owned(), in_seconds(&it.policy())));
         let (names, policies): (Vec<_>, Vec<_>) = own.into_iter().chain(presets).unzip();
         let rows = windows()
             .map(|(name, meaning, value)| (name, meaning, policies.iter().map(value).collect()));
-        Comparison { names, rows: rows.into() }
+        PolicyComparison { names, rows: rows.into() }
     }
 }
 
-type Window = (&'static str, &'static str, fn(&v1::DeletionPolicy) -> String);
+type PolicySettingRow = (&'static str, &'static str, fn(&v1::DeletionPolicy) -> String);
 
 fn yes(is: bool) -> String {
     if is { "yes" } else { "no" }.to_owned()
 }
 
 /// Returns the deletion policy settings to show, each with a name, an explanation and a value formatter.
-fn windows() -> [Window; 9] {
+fn windows() -> [PolicySettingRow; 9] {
     [
         (
             "Grace period",
@@ -189,7 +197,7 @@ fn windows() -> [Window; 9] {
 /// Converts a preset's policy to its API form, which uses seconds instead of milliseconds.
 fn in_seconds(policy: &DeletionPolicy) -> v1::DeletionPolicy {
     let restore_to = match policy.restore_to {
-        RestoreTo::Enabled => v1::RestoreTo::Enabled,
+        RestoredKeyState::Enabled => v1::RestoreTo::Enabled,
         _ => v1::RestoreTo::Prior,
     };
     v1::DeletionPolicy {

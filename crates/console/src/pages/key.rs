@@ -1,12 +1,12 @@
 //! The page of one key: its properties, versions, history, usage and available actions.
 
-use super::deeds::{self, Choice};
+use super::deeds::{self, KeyActionButton};
 use super::{if_permitted, upcoming};
-use crate::answer::Answer;
-use crate::frame::{Frame, permissions};
-use crate::show::{State, Time, name_of, span, time};
-use crate::trouble::{Trouble, words};
-use crate::visit::Visit;
+use crate::answer::ConsoleResponse;
+use crate::frame::{PageLayout, permissions};
+use crate::show::{HtmlTime, KeyStateLabel, name_of, span, time};
+use crate::trouble::{ConsoleError, words};
+use crate::visit::ConsoleRequest;
 use askama::Template;
 use conclave_formats::Reason;
 use conclave_proto::{rpc, v1};
@@ -28,28 +28,28 @@ const WIDTH: usize = 20;
 #[derive(Template)]
 #[template(path = "key.html")]
 struct KeyPage {
-    frame: Frame,
+    frame: PageLayout,
     key: v1::Key,
     name: String,
-    state: State,
+    state: KeyStateLabel,
     facts: Vec<(&'static str, String)>,
-    created: Option<Time>,
-    used: Option<Time>,
-    choices: Vec<Choice>,
-    usage: Usage,
-    versions: Vec<Version>,
-    coming: Vec<(Time, &'static str, String)>,
-    past: Vec<Past>,
+    created: Option<HtmlTime>,
+    used: Option<HtmlTime>,
+    choices: Vec<KeyActionButton>,
+    usage: UsageChart,
+    versions: Vec<KeyVersionRow>,
+    coming: Vec<(HtmlTime, &'static str, String)>,
+    past: Vec<KeyHistoryRow>,
 }
 
-struct Version {
+struct KeyVersionRow {
     number: u32,
-    created: Option<Time>,
+    created: Option<HtmlTime>,
     state: &'static str,
 }
 
-struct Past {
-    at: Option<Time>,
+struct KeyHistoryRow {
+    at: Option<HtmlTime>,
     what: String,
     by: String,
     /// Whether the action was deferred because it required approval.
@@ -59,8 +59,8 @@ struct Past {
 }
 
 #[derive(Default)]
-struct Usage {
-    bars: Vec<Bar>,
+struct UsageChart {
+    bars: Vec<UsageChartBar>,
     /// The legend rows: colour index, principal, operation and use count.
     users: Vec<(usize, String, String, u64)>,
     total: u64,
@@ -68,7 +68,7 @@ struct Usage {
 }
 
 /// One segment of a stacked bar in the usage chart: the uses of one colour's principals on one day.
-struct Bar {
+struct UsageChartBar {
     x: usize,
     y: u64,
     height: u64,
@@ -77,11 +77,14 @@ struct Bar {
     count: u64,
 }
 
-pub(super) async fn show(visit: &Visit, key: &str) -> Result<Answer, Trouble> {
+pub(super) async fn show(
+    visit: &ConsoleRequest,
+    key: &str,
+) -> Result<ConsoleResponse, ConsoleError> {
     let named = || v1::GetKeyRequest { key: key.to_owned() };
     let scope = format!("key:{key}");
     let (frame, found, (_, may, allowed), history, usage) = try_join!(
-        Frame::of(visit, "keys"),
+        PageLayout::of(visit, "keys"),
         visit.call::<rpc::GetKey>(named()),
         permissions(visit, &scope),
         async { if_permitted(visit.call::<rpc::GetHistory>(named()).await) },
@@ -90,7 +93,7 @@ pub(super) async fn show(visit: &Visit, key: &str) -> Result<Answer, Trouble> {
     let (key, now_ms) = (found.key.unwrap_or_default(), visit.clock.wall_ms());
     let coming = upcoming::of(&key, now_ms).into_iter();
     let waits = Reason::ApprovalRequired.as_str();
-    let past = history.entries.into_iter().rev().take(HISTORY).map(|entry| Past {
+    let past = history.entries.into_iter().rev().take(HISTORY).map(|entry| KeyHistoryRow {
         at: time(entry.at.as_ref()),
         what: happened(&entry),
         by: entry.principal,
@@ -98,10 +101,10 @@ pub(super) async fn show(visit: &Visit, key: &str) -> Result<Answer, Trouble> {
         refused: if entry.refused == waits { String::new() } else { entry.refused },
         approvals: entry.approvals.join(", "),
     });
-    Ok(Answer::page(&KeyPage {
+    Ok(ConsoleResponse::page(&KeyPage {
         frame,
         name: name_of(&key).to_owned(),
-        state: State::of(&key),
+        state: KeyStateLabel::of(&key),
         facts: facts(&key),
         created: time(key.created_at.as_ref()),
         used: time(key.last_used_at.as_ref()),
@@ -142,7 +145,7 @@ fn happened(entry: &v1::HistoryEntry) -> String {
     }
 }
 
-fn version(version: &v1::KeyVersion, primary: u32) -> Version {
+fn version(version: &v1::KeyVersion, primary: u32) -> KeyVersionRow {
     let state = match version {
         it if it.erased => "erased",
         it if !it.enabled => "disabled",
@@ -150,7 +153,7 @@ fn version(version: &v1::KeyVersion, primary: u32) -> Version {
         it if it.version == primary => "encrypts and decrypts",
         _ => "decrypts",
     };
-    Version { number: version.version, created: time(version.created_at.as_ref()), state }
+    KeyVersionRow { number: version.version, created: time(version.created_at.as_ref()), state }
 }
 
 fn facts(key: &v1::Key) -> Vec<(&'static str, String)> {
@@ -178,8 +181,8 @@ fn facts(key: &v1::Key) -> Vec<(&'static str, String)> {
 }
 
 /// Builds the usage chart and its legend for the last `DAYS` days, grouped by day and principal.
-fn counted(usage: &v1::UsageAnswer, now_ms: u64) -> Usage {
-    let day = |back: u64| Time::ms(now_ms.saturating_sub(back * DAY_MS)).map(Time::day);
+fn counted(usage: &v1::UsageAnswer, now_ms: u64) -> UsageChart {
+    let day = |back: u64| HtmlTime::ms(now_ms.saturating_sub(back * DAY_MS)).map(HtmlTime::day);
     let days: Vec<_> = (0..DAYS).rev().map(|back| day(back).unwrap_or_default()).collect();
     let shown = || usage.days.iter().filter(|used| days.contains(&used.date));
     let mut users = BTreeMap::new();
@@ -208,7 +211,7 @@ fn counted(usage: &v1::UsageAnswer, now_ms: u64) -> Usage {
             // Round up, so that even a single use is visible.
             let height = (count * HEIGHT).div_ceil(most);
             y = y.saturating_sub(height);
-            Bar { x: at * WIDTH, y, height, colour, day: day.clone(), count: *count }
+            UsageChartBar { x: at * WIDTH, y, height, colour, day: day.clone(), count: *count }
         })
     });
     let mut rows: Vec<_> = users
@@ -217,5 +220,5 @@ fn counted(usage: &v1::UsageAnswer, now_ms: u64) -> Usage {
         .collect();
     rows.sort_by_key(|(.., count)| Reverse(*count));
     let total = counts.iter().map(sum).sum();
-    Usage { bars: bars.collect(), users: rows, total, data_keys: usage.data_keys }
+    UsageChart { bars: bars.collect(), users: rows, total, data_keys: usage.data_keys }
 }

@@ -1,11 +1,11 @@
 //! The list of keys, and the form for a new one.
 
 use super::if_permitted;
-use crate::answer::Answer;
-use crate::frame::{Frame, Permissions, permissions};
-use crate::show::{State, Time, name_of, time, urlencoded};
-use crate::trouble::{Refused, Trouble};
-use crate::visit::{ROOT, Visit};
+use crate::answer::ConsoleResponse;
+use crate::frame::{PageLayout, Permissions, permissions};
+use crate::show::{HtmlTime, KeyStateLabel, name_of, time, urlencoded};
+use crate::trouble::{ConsoleError, PageError};
+use crate::visit::{ConsoleRequest, ROOT};
 use askama::Template;
 use conclave_proto::{rpc, v1};
 use futures::try_join;
@@ -18,20 +18,20 @@ const DEFAULT: &str = "default";
 
 #[derive(Template)]
 #[template(path = "keys.html")]
-struct Keys {
-    frame: Frame,
-    here: Place,
+struct KeyListPage {
+    frame: PageLayout,
+    here: InstanceSelection,
     search: String,
     state: String,
-    states: [State; 5],
-    rows: Vec<Row>,
+    states: [KeyStateLabel; 5],
+    rows: Vec<KeyListRow>,
     /// The URL of the next page, if there is one.
     next: Option<String>,
     is_first: bool,
 }
 
 /// The selected instance and optional key ring, the available choices, and the user's permissions there.
-struct Place {
+struct InstanceSelection {
     instance: String,
     ring: String,
     instances: Vec<String>,
@@ -39,30 +39,34 @@ struct Place {
     may: Permissions,
 }
 
-struct Row {
+struct KeyListRow {
     id: String,
     name: String,
     others: String,
-    state: State,
+    state: KeyStateLabel,
     ring: String,
     version: u32,
-    used: Option<Time>,
+    used: Option<HtmlTime>,
     description: String,
 }
 
 #[derive(Template)]
 #[template(path = "new-key.html")]
-struct NewKey {
-    frame: Frame,
-    here: Place,
+struct NewKeyPage {
+    frame: PageLayout,
+    here: InstanceSelection,
     alias: String,
     description: String,
     rotate_days: String,
 }
 
-impl Place {
+impl InstanceSelection {
     /// Selects `instance` or, if it is empty, the default instance if visible, or else the first visible one.
-    async fn of(visit: &Visit, instance: &str, ring: &str) -> Result<Place, Trouble> {
+    async fn of(
+        visit: &ConsoleRequest,
+        instance: &str,
+        ring: &str,
+    ) -> Result<InstanceSelection, ConsoleError> {
         let found = visit.call::<rpc::ListInstances>(v1::ListInstancesRequest::default()).await;
         let instances: Vec<_> =
             if_permitted(found)?.instances.into_iter().map(|instance| instance.name).collect();
@@ -80,19 +84,25 @@ impl Place {
                 }
                 let rings =
                     within.call::<rpc::ListKeyRings>(v1::ListKeyRingsRequest::default()).await;
-                if_permitted(rings.map_err(Trouble::from))
+                if_permitted(rings.map_err(ConsoleError::from))
             },
             async { if_permitted(permissions(visit, &scope).await) },
         )?;
         let rings = rings.rings.into_iter().map(|ring| ring.name).collect();
-        Ok(Place { instance, ring: ring.to_owned(), instances, rings, may: permitted.1 })
+        Ok(InstanceSelection {
+            instance,
+            ring: ring.to_owned(),
+            instances,
+            rings,
+            may: permitted.1,
+        })
     }
 }
 
-pub(super) async fn list(visit: &Visit) -> Result<Answer, Trouble> {
+pub(super) async fn list(visit: &ConsoleRequest) -> Result<ConsoleResponse, ConsoleError> {
     let (instance, ring) = (visit.query("instance"), visit.query("ring"));
     let (search, state) = (visit.query("search"), visit.query("state"));
-    let wanted = State::ALL.into_iter().filter(|it| it.code() == state);
+    let wanted = KeyStateLabel::ALL.into_iter().filter(|it| it.code() == state);
     let request = v1::ListKeysRequest {
         states: wanted.map(|state| state.0.into()).collect(),
         limit: PAGE,
@@ -100,7 +110,8 @@ pub(super) async fn list(visit: &Visit) -> Result<Answer, Trouble> {
         ring: ring.to_owned(),
         search: search.to_owned(),
     };
-    let (frame, here) = try_join!(Frame::of(visit, "keys"), Place::of(visit, instance, ring))?;
+    let (frame, here) =
+        try_join!(PageLayout::of(visit, "keys"), InstanceSelection::of(visit, instance, ring))?;
     let found = visit.within(&here.instance)?.call::<rpc::ListKeys>(request).await?;
     let next = (!found.next_cursor.is_empty()).then(|| {
         let fields = [
@@ -115,24 +126,24 @@ pub(super) async fn list(visit: &Visit) -> Result<Answer, Trouble> {
             given.map(|(name, value)| format!("{name}={}", urlencoded(value))).collect();
         format!("{ROOT}/keys?{}", given.join("&"))
     });
-    Ok(Answer::page(&Keys {
+    Ok(ConsoleResponse::page(&KeyListPage {
         frame,
         here,
         search: search.to_owned(),
         state: state.to_owned(),
-        states: State::ALL,
+        states: KeyStateLabel::ALL,
         rows: found.keys.iter().map(row).collect(),
         next,
         is_first: visit.query("after").is_empty(),
     }))
 }
 
-fn row(key: &v1::Key) -> Row {
-    Row {
+fn row(key: &v1::Key) -> KeyListRow {
+    KeyListRow {
         id: key.id.clone(),
         name: name_of(key).to_owned(),
         others: key.aliases.get(1..).unwrap_or_default().join(", "),
-        state: State::of(key),
+        state: KeyStateLabel::of(key),
         ring: key.ring.clone(),
         version: key.primary_version,
         used: time(key.last_used_at.as_ref()),
@@ -140,24 +151,25 @@ fn row(key: &v1::Key) -> Row {
     }
 }
 
-pub(super) async fn new(visit: &Visit) -> Result<Answer, Trouble> {
+pub(super) async fn new(visit: &ConsoleRequest) -> Result<ConsoleResponse, ConsoleError> {
     // Prefer the submitted values, so that the form stays filled in after a rejected submission.
     let given = |name: &str| match visit.form(name) {
         "" => visit.query(name).to_owned(),
         typed => typed.to_owned(),
     };
     let (instance, ring) = (given("instance"), given("ring"));
-    let (frame, here) = try_join!(Frame::of(visit, "keys"), Place::of(visit, &instance, &ring))?;
+    let (frame, here) =
+        try_join!(PageLayout::of(visit, "keys"), InstanceSelection::of(visit, &instance, &ring))?;
     let (alias, description) = (given("alias"), given("description"));
     let rotate_days = given("rotate_days");
-    Ok(Answer::page(&NewKey { frame, here, alias, description, rotate_days }))
+    Ok(ConsoleResponse::page(&NewKeyPage { frame, here, alias, description, rotate_days }))
 }
 
-pub(super) async fn create(visit: &Visit) -> Result<Answer, Trouble> {
+pub(super) async fn create(visit: &ConsoleRequest) -> Result<ConsoleResponse, ConsoleError> {
     let days = match visit.form("rotate_days") {
         "" => 0,
         days => days.parse::<u64>().ok().filter(|days| *days <= 3_650).ok_or_else(|| {
-            Trouble::from(Refused::field(
+            ConsoleError::from(PageError::field(
                 "A key is rotated every so many days: a number up to 3650.",
             ))
         })?,
@@ -172,5 +184,5 @@ pub(super) async fn create(visit: &Visit) -> Result<Answer, Trouble> {
     };
     let caller = visit.with_reason(&visit.within(visit.form("instance"))?)?;
     let answer = caller.call::<rpc::CreateKey>(request).await?;
-    Ok(Answer::go(format!("{ROOT}/keys/{}?said=created", answer.key_id)))
+    Ok(ConsoleResponse::go(format!("{ROOT}/keys/{}?said=created", answer.key_id)))
 }

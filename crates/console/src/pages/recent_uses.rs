@@ -1,6 +1,6 @@
 //! The recent uses of a key, which people see before they confirm or approve a command on it.
 
-use crate::show::{Time, time};
+use crate::show::{HtmlTime, time};
 use crate::trouble::words;
 use conclave_proto::v1;
 
@@ -12,7 +12,7 @@ pub(super) struct RecentUses {
     /// Whether the user is allowed to see the key's usage.
     pub(super) is_known: bool,
     /// Principal, operation, last use and count.
-    pub(super) recent: Vec<(String, String, Option<Time>, u64)>,
+    pub(super) recent: Vec<(String, String, Option<HtmlTime>, u64)>,
     pub(super) data_keys: u64,
 }
 

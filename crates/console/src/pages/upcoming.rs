@@ -1,10 +1,10 @@
 //! Upcoming scheduled events of a key: rotation, expiry, destruction and purge.
 
-use crate::show::{Time, time};
+use crate::show::{HtmlTime, time};
 use conclave_proto::v1::{Key, KeyState};
 
 /// Returns the key's future events with their descriptions, earliest first.
-pub(super) fn of(key: &Key, now_ms: u64) -> Vec<(Time, &'static str)> {
+pub(super) fn of(key: &Key, now_ms: u64) -> Vec<(HtmlTime, &'static str)> {
     let deletion = key.deletion.clone().unwrap_or_default();
     let rotation = key.rotation.as_ref().filter(|rotation| rotation.on);
     let is_destroyed = key.state() == KeyState::Destroyed;
@@ -16,7 +16,7 @@ pub(super) fn of(key: &Key, now_ms: u64) -> Vec<(Time, &'static str)> {
         (deletion.purge_from.as_ref().filter(|_| is_destroyed), "It can be purged."),
         (deletion.purge_at.as_ref(), "It is purged."),
     ];
-    let now = Time::ms(now_ms);
+    let now = HtmlTime::ms(now_ms);
     let mut events: Vec<_> =
         events.into_iter().filter_map(|(at, what)| Some((time(at)?, what))).collect();
     events.retain(|(at, _)| Some(*at) > now);

@@ -5,12 +5,12 @@
 //! kinds need no acceptance, because the command that creates them already needs the policy's approval: a role bound
 //! inside the instance and, under the cluster's policy, all entitlements of a holder of a cluster-wide role.
 
-use super::needs::{Need, Source, bindings_with_groups, in_force_within};
-use super::statement::Signature;
-use super::{ApprovalRecord, Stake};
+use super::needs::{ApprovalNeed, ApprovalPolicySource, bindings_with_groups, in_force_within};
+use super::statement::ApproverSignature;
+use super::{ApprovalRecord, PrivilegeImpact};
 use crate::access::{Authenticated, Resource};
 use crate::caller::CredentialRef;
-use crate::codec::Stored;
+use crate::codec::Encodable;
 use crate::command::Command;
 use crate::credentials::Credential;
 use crate::features;
@@ -19,7 +19,7 @@ use crate::ids::{PrincipalId, TokenId};
 use crate::model::{BindingRecord, PrincipalRecord, TokenRecord};
 use crate::roles::Role;
 use crate::state::State;
-use crate::step::Step;
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -75,9 +75,9 @@ impl fmt::Display for EntitlementKind {
 /// The log indexes of a principal's entitlements that were accepted in an instance or for a key.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(transparent)]
-pub struct AcceptedRecord(#[n(0)] pub BTreeSet<u64>);
+pub struct AcceptedEntitlementsRecord(#[n(0)] pub BTreeSet<u64>);
 
-impl Stored for AcceptedRecord {}
+impl Encodable for AcceptedEntitlementsRecord {}
 
 /// Whether the cluster's feature level requires approvers to be accepted.
 pub(crate) fn is_required(state: &State<'_>) -> bool {
@@ -85,25 +85,29 @@ pub(crate) fn is_required(state: &State<'_>) -> bool {
 }
 
 /// The entitlements of one principal that one approval policy has accepted.
-pub(super) struct Accepted {
-    source: Source,
+pub(super) struct AcceptedEntitlements {
+    source: ApprovalPolicySource,
     /// Entitlements granted before this log index need no acceptance.
     from: u64,
     indexes: BTreeSet<u64>,
 }
 
-impl Accepted {
-    pub(super) fn by(state: &State<'_>, need: &Need, who: PrincipalId) -> Accepted {
+impl AcceptedEntitlements {
+    pub(super) fn by(
+        state: &State<'_>,
+        need: &ApprovalNeed,
+        who: PrincipalId,
+    ) -> AcceptedEntitlements {
         let upgraded_at = state.machine().acceptances_since;
         let from = match (need.source, upgraded_at) {
-            (Source::BuiltIn, _) | (_, None) => u64::MAX,
+            (ApprovalPolicySource::BuiltIn, _) | (_, None) => u64::MAX,
             // Before the upgrade, commands that granted entitlements needed the policy's approval themselves.
             (_, Some(upgraded_at)) => need.policy.set_at.unwrap_or(upgraded_at),
         };
         let instance = Resource::of_scope(state, need.place).instance().map(|id| id.0);
         let key = if let Scope::Key(id) = need.place { Some(id.0) } else { None };
         let indexes = instance.into_iter().chain(key).flat_map(|id| state.accepted(id, who).0);
-        Accepted { source: need.source, from, indexes: indexes.collect() }
+        AcceptedEntitlements { source: need.source, from, indexes: indexes.collect() }
     }
 
     /// Returns the unaccepted entitlements behind a vote cast through `binding` with `credentials`.
@@ -113,7 +117,7 @@ impl Accepted {
         binding: &BindingRecord,
         credentials: &[Entitlement],
     ) -> Vec<Entitlement> {
-        if self.source == Source::Cluster && binding.grant.scope == Scope::Cluster {
+        if self.source == ApprovalPolicySource::Cluster && binding.grant.scope == Scope::Cluster {
             return Vec::new();
         }
         let all = of_binding(who, binding).into_iter().chain(credentials.iter().cloned());
@@ -159,7 +163,7 @@ pub(super) fn of_call(
     state: &State<'_>,
     who: &PrincipalRecord,
     shown: &CredentialRef,
-    signature: Option<&Signature>,
+    signature: Option<&ApproverSignature>,
 ) -> Vec<Entitlement> {
     let mut found = match shown {
         CredentialRef::Token(id) => state.token(*id).as_ref().map(of_token).unwrap_or_default(),
@@ -191,7 +195,7 @@ fn each(
 
 /// The log indexes that a new login credential of `owner` inherits; `None` unless the owner creates it.
 pub(crate) fn inherited(
-    step: &Step<'_, '_>,
+    step: &ApplyContext,
     who: &Authenticated,
     owner: &PrincipalRecord,
 ) -> Option<BTreeSet<u64>> {
@@ -219,7 +223,7 @@ pub(crate) fn is_held(state: &State<'_>, entitlement: &Entitlement) -> bool {
 }
 
 /// Records entitlements as accepted in the instance, or for the key, with this id.
-pub(crate) fn accept(step: &mut Step<'_, '_>, id: Uuid, entitlements: &[Entitlement]) {
+pub(crate) fn accept(step: &mut ApplyContext, id: Uuid, entitlements: &[Entitlement]) {
     for entitlement in entitlements {
         let mut accepted = step.read().accepted(id, entitlement.principal);
         accepted.0.insert(entitlement.index);
@@ -229,9 +233,11 @@ pub(crate) fn accept(step: &mut Step<'_, '_>, id: Uuid, entitlements: &[Entitlem
 
 /// When approvers grant a first role to a principal that is newer than their policy, accepts that principal with the
 /// login credentials that it had at request time. Call this after the request has executed.
-pub(crate) fn accept_newcomer(step: &mut Step<'_, '_>, request: &ApprovalRecord) {
+pub(crate) fn accept_newcomer(step: &mut ApplyContext, request: &ApprovalRecord) {
     let state = step.read();
-    let (Stake::Role(role, scope), true) = (&request.stake, is_required(&state)) else { return };
+    let (PrivilegeImpact::Role(role, scope), true) = (&request.stake, is_required(&state)) else {
+        return;
+    };
     let Command::BindRole(bind) = request.command() else { return };
     let Subject::Principal(principal) = &bind.grant.subject else { return };
     let (id, place) = match *scope {
@@ -243,8 +249,8 @@ pub(crate) fn accept_newcomer(step: &mut Step<'_, '_>, request: &ApprovalRecord)
     let needs = in_force_within(&state, place);
     let all_have_agreed = needs.iter().all(|need| need.policy.counts(*role));
     // Otherwise an Administrator could unbind a known approver, create a token for it and request the role again.
-    let is_unknown = |need: &Need| {
-        let accepted = Accepted::by(&state, need, who.id);
+    let is_unknown = |need: &ApprovalNeed| {
+        let accepted = AcceptedEntitlements::by(&state, need, who.id);
         accepted.indexes.is_empty() && who.since.is_some_and(|since| since >= accepted.from)
     };
     if !all_have_agreed || !needs.iter().all(is_unknown) {

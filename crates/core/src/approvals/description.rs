@@ -1,6 +1,6 @@
 //! Human-readable descriptions of commands, for the people who approve or sign them.
 //!
-//! Nodes and offline verifiers use the same description and differ only in their [`Names`]. Every pattern below names
+//! Nodes and offline verifiers use the same description and differ only in their [`NameResolver`]. Every pattern below names
 //! all fields of its command, so a new command or field does not compile until it is described.
 
 mod settings;
@@ -9,12 +9,12 @@ use super::acceptance::Entitlement;
 use crate::command::*;
 use crate::ids::{InstanceId, KeyId, PrincipalId, RingId};
 use crate::member::RevokedCertificate;
-use crate::model::{Destination, Origin};
+use crate::model::{MaterialOrigin, NotificationDestination};
 use crate::replica::Member;
 use settings::{counted, duration, hex, list, quoted};
 
 /// Resolves ids to names in command descriptions. The defaults print ids, as an offline verifier must.
-pub trait Names {
+pub trait NameResolver {
     /// Formats a time given in milliseconds since the Unix epoch.
     fn time(&self, at_ms: u64) -> String;
 
@@ -42,8 +42,8 @@ pub trait Names {
 /// Describes a command with all parameters that affect what it does, as an imperative phrase in lower case.
 ///
 /// Free text appears in double quotes. Wrapped material and hashes of secrets are left out.
-pub fn describe(command: &Command, names: &dyn Names) -> String {
-    let words = Words(names);
+pub fn describe(command: &Command, names: &dyn NameResolver) -> String {
+    let words = CommandDescriber(names);
     match command {
         Command::CreateKey(command) => words.create_key(command),
         Command::RotateKey(RotateKey { key, version, material: _, imported }) => {
@@ -222,8 +222,8 @@ pub fn describe(command: &Command, names: &dyn Names) -> String {
         Command::AddSubscription(AddSubscription { id: _, name, to, topics }) => {
             let events = list(topics.iter().map(|topic| topic.name().to_owned()), "all events");
             let to = match to {
-                Destination::Webhook { host, wrapped: _ } => format!("a webhook on {host}"),
-                Destination::Mail(address) => address.clone(),
+                NotificationDestination::Webhook { host, wrapped: _ } => format!("a webhook on {host}"),
+                NotificationDestination::Mail(address) => address.clone(),
             };
             format!("add the subscription {name}, which sends {events} to {to}")
         }
@@ -301,10 +301,10 @@ pub fn describe(command: &Command, names: &dyn Names) -> String {
     }
 }
 
-/// Builds the phrases of a command description from [`Names`].
-struct Words<'a>(&'a dyn Names);
+/// Builds the phrases of a command description from [`NameResolver`].
+struct CommandDescriber<'a>(&'a dyn NameResolver);
 
-impl Words<'_> {
+impl CommandDescriber<'_> {
     fn key(&self, id: &KeyId) -> String {
         format!("key {}", self.0.key(*id))
     }
@@ -349,7 +349,7 @@ impl Words<'_> {
             material: _,
             origin,
         } = command;
-        let Origin { imported, exportable } = origin.unwrap_or_default();
+        let MaterialOrigin { imported, exportable } = origin.unwrap_or_default();
         let mut details = vec![format!("algorithm {}", algorithm.name())];
         details.extend(alias.iter().map(|alias| format!("alias {alias}")));
         details.extend(imported.then(|| "imported material".to_owned()));
@@ -378,17 +378,19 @@ impl Words<'_> {
     }
 }
 
-fn use_key(key: &str, purpose: &Purpose) -> String {
+fn use_key(key: &str, purpose: &KeyUsePurpose) -> String {
     match purpose {
-        Purpose::Encrypt { bytes } => format!("encrypt {bytes} bytes, once, with {key}"),
-        Purpose::DataKey { bytes } => format!("generate one data key of {bytes} bytes with {key}"),
-        Purpose::Decrypt { ciphertext } => {
+        KeyUsePurpose::Encrypt { bytes } => format!("encrypt {bytes} bytes, once, with {key}"),
+        KeyUsePurpose::DataKey { bytes } => {
+            format!("generate one data key of {bytes} bytes with {key}")
+        }
+        KeyUsePurpose::Decrypt { ciphertext } => {
             format!("decrypt, once, the ciphertext with SHA-256 {} with {key}", hex(ciphertext))
         }
-        Purpose::Rewrap { ciphertext } => {
+        KeyUsePurpose::Rewrap { ciphertext } => {
             format!("rewrap, once, the ciphertext with SHA-256 {} with {key}", hex(ciphertext))
         }
-        Purpose::Export { version } => {
+        KeyUsePurpose::Export { version } => {
             format!("export, once, the material of version {version} of {key}")
         }
     }

@@ -6,10 +6,10 @@ use crate::ids::InstanceId;
 use crate::keys;
 use crate::limits;
 use crate::model::{InstanceRecord, KeyRecord, PolicySweep};
-use crate::step::Step;
+use crate::step::ApplyContext;
 
 /// Starts building the index of key policies. Called by the entry that raises the feature level.
-pub(crate) fn start_index(step: &mut Step<'_, '_>) {
+pub(crate) fn start_index(step: &mut ApplyContext) {
     for instance in step.read().instances() {
         if instance.key_approvals.is_some() {
             start(step, instance, false);
@@ -19,20 +19,20 @@ pub(crate) fn start_index(step: &mut Step<'_, '_>) {
 }
 
 /// Extends the policy of an instance to its existing keys.
-pub(crate) fn cover_existing(step: &mut Step<'_, '_>, instance: InstanceRecord) {
+pub(crate) fn cover_existing(step: &mut ApplyContext, instance: InstanceRecord) {
     let id = instance.id;
     start(step, instance, true);
     sweep(step, id);
 }
 
-fn start(step: &mut Step<'_, '_>, instance: InstanceRecord, covers: bool) {
+fn start(step: &mut ApplyContext, instance: InstanceRecord, covers: bool) {
     let sweep = Some(PolicySweep { after: None, covers });
     step.state.put_instance(&InstanceRecord { sweep, ..instance });
     step.machine.sweeps_policies = Some(true);
 }
 
 /// Continues one sweep, if any is under way.
-pub(crate) fn sweep_next(step: &mut Step<'_, '_>) {
+pub(crate) fn sweep_next(step: &mut ApplyContext) {
     if step.machine.sweeps_policies.is_none() {
         return;
     }
@@ -47,7 +47,7 @@ pub(crate) fn sweep_next(step: &mut Step<'_, '_>) {
 }
 
 /// Processes the next batch of an instance's keys. Returns whether the sweep is finished.
-fn sweep(step: &mut Step<'_, '_>, id: InstanceId) -> bool {
+fn sweep(step: &mut ApplyContext, id: InstanceId) -> bool {
     let Some(mut instance) = step.read().instance(id) else { return true };
     let Some(PolicySweep { after, covers }) = instance.sweep else { return true };
     let ids = step.read().keys_of(id, after, limits::KEYS_PER_BULK);
@@ -71,7 +71,7 @@ fn sweep(step: &mut Step<'_, '_>, id: InstanceId) -> bool {
 /// The policy that a key needs to cover the actions of `wanted`; `None` if it covers them. A key's own policy keeps its
 /// approvers, since a mixture of two policies might have too few.
 fn extended(
-    step: &Step<'_, '_>,
+    step: &ApplyContext,
     key: &KeyRecord,
     wanted: &ApprovalPolicy,
 ) -> Option<ApprovalPolicy> {

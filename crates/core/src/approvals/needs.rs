@@ -1,7 +1,7 @@
 //! Determines which approval policies a command must satisfy.
 
-use super::policy::{ApprovalPolicy, Covered};
-use super::{Guarded, Stake, acceptance};
+use super::policy::{ApprovalPolicy, CoveredActions};
+use super::{GuardedCommand, PrivilegeImpact, acceptance};
 use crate::grant::{Scope, Subject};
 use crate::model::{BindingRecord, InstanceRecord, KeyRecord};
 use crate::mutants::Mutant;
@@ -10,18 +10,18 @@ use crate::state::State;
 
 /// An approval policy that a command must satisfy, with the scope in which it applies.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Need {
+pub struct ApprovalNeed {
     /// The policy.
     pub policy: ApprovalPolicy,
     /// The scope in which approvers must hold the policy's role.
     pub place: Scope,
     /// The owner of the policy.
-    pub source: Source,
+    pub source: ApprovalPolicySource,
 }
 
-/// The owner of the policy in a [`Need`].
+/// The owner of the policy in a [`ApprovalNeed`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Source {
+pub enum ApprovalPolicySource {
     /// The cluster-wide policy.
     Cluster,
     /// The policy of an instance or a key.
@@ -30,36 +30,43 @@ pub enum Source {
     BuiltIn,
 }
 
-impl Need {
+impl ApprovalNeed {
     /// Creates the requirement for the policy that is stored in the scope `place`.
-    pub fn of(place: Scope, policy: ApprovalPolicy) -> Need {
-        let source = if place == Scope::Cluster { Source::Cluster } else { Source::Tenant };
-        Need { policy, place, source }
+    pub fn of(place: Scope, policy: ApprovalPolicy) -> ApprovalNeed {
+        let source = if place == Scope::Cluster {
+            ApprovalPolicySource::Cluster
+        } else {
+            ApprovalPolicySource::Tenant
+        };
+        ApprovalNeed { policy, place, source }
     }
 }
 
 /// How many principals must agree to an action in a scope, the requester included; 0 if no approval is required. The
-/// [`Stake`] of a command can require more.
+/// [`PrivilegeImpact`] of a command can require more.
 pub fn approvers(state: &State<'_>, action: Action, scope: Scope) -> u8 {
-    let needs = needs(state, Guarded { action, scope, stake: &Stake::Nothing });
+    let needs = needs(state, GuardedCommand { action, scope, stake: &PrivilegeImpact::Nothing });
     needs.iter().map(|need| need.policy.quorum.get()).max().unwrap_or_default()
 }
 
 /// The policies that a command must satisfy.
-pub(super) fn needs(state: &State<'_>, command: Guarded<'_>) -> Vec<Need> {
+pub(super) fn needs(state: &State<'_>, command: GuardedCommand<'_>) -> Vec<ApprovalNeed> {
     if Mutant::NobodyIsAsked.active() {
         return Vec::new();
     }
-    let Guarded { action, scope, stake } = command;
+    let GuardedCommand { action, scope, stake } = command;
     let mut needs = in_force(state, scope, key_of(state, scope).as_ref());
     needs.retain(|need| need.policy.covers(action) || evades(stake, need));
     let counting = |role: Role, scope: Scope| {
         in_force_within(state, scope).into_iter().filter(move |need| need.policy.counts(role))
     };
     match stake {
-        Stake::Nothing | Stake::Material | Stake::Alias | Stake::Promise => {}
-        Stake::Role(role, scope) => needs.extend(counting(*role, *scope)),
-        Stake::As(subject) => {
+        PrivilegeImpact::Nothing
+        | PrivilegeImpact::Material
+        | PrivilegeImpact::Alias
+        | PrivilegeImpact::Promise => {}
+        PrivilegeImpact::Role(role, scope) => needs.extend(counting(*role, *scope)),
+        PrivilegeImpact::As(subject) => {
             let mut bindings = bindings_with_groups(state, subject);
             if acceptance::is_required(state) {
                 // Tenants control the other bindings, and must not be able to delay a cluster-wide command.
@@ -67,13 +74,15 @@ pub(super) fn needs(state: &State<'_>, command: Guarded<'_>) -> Vec<Need> {
             }
             needs.extend(bindings.iter().flat_map(|it| counting(it.grant.role, it.grant.scope)));
         }
-        Stake::Policy(scope) | Stake::Keys(scope) | Stake::AllKeys(scope) => {
+        PrivilegeImpact::Policy(scope)
+        | PrivilegeImpact::Keys(scope)
+        | PrivilegeImpact::AllKeys(scope) => {
             needs.extend(in_force_within(state, *scope));
         }
     }
-    if matches!(stake, Stake::Promise | Stake::AllKeys(_)) {
-        let policy = ApprovalPolicy::dual(Covered::Actions([action].into()));
-        needs.push(Need { policy, place: scope, source: Source::BuiltIn });
+    if matches!(stake, PrivilegeImpact::Promise | PrivilegeImpact::AllKeys(_)) {
+        let policy = ApprovalPolicy::dual(CoveredActions::Actions([action].into()));
+        needs.push(ApprovalNeed { policy, place: scope, source: ApprovalPolicySource::BuiltIn });
     }
     needs.sort();
     needs.dedup();
@@ -81,11 +90,13 @@ pub(super) fn needs(state: &State<'_>, command: Guarded<'_>) -> Vec<Need> {
 }
 
 /// Whether a command on a key would bypass a policy that does not cover the command's own action.
-fn evades(stake: &Stake, need: &Need) -> bool {
+fn evades(stake: &PrivilegeImpact, need: &ApprovalNeed) -> bool {
     match stake {
-        Stake::Material => need.policy.covers(Action::Decrypt),
+        PrivilegeImpact::Material => need.policy.covers(Action::Decrypt),
         // The cluster's policy also covers the key that gets the alias next, but that key's material may be known.
-        Stake::Alias => need.source == Source::Tenant || need.policy.covers(Action::Decrypt),
+        PrivilegeImpact::Alias => {
+            need.source == ApprovalPolicySource::Tenant || need.policy.covers(Action::Decrypt)
+        }
         _ => false,
     }
 }
@@ -95,17 +106,24 @@ pub(super) fn key_of(state: &State<'_>, scope: Scope) -> Option<KeyRecord> {
 }
 
 /// The policies that apply to the object that a scope names.
-pub(super) fn in_force(state: &State<'_>, scope: Scope, key: Option<&KeyRecord>) -> Vec<Need> {
+pub(super) fn in_force(
+    state: &State<'_>,
+    scope: Scope,
+    key: Option<&KeyRecord>,
+) -> Vec<ApprovalNeed> {
     let own = match scope {
         Scope::Cluster => None,
         Scope::Instance(id) | Scope::Ring(id, _) => state.instance(id).and_then(|it| it.approvals),
         Scope::Key(_) => key.and_then(|key| key.approvals.clone()),
     };
-    of_cluster(state, scope).into_iter().chain(own.map(|policy| Need::of(scope, policy))).collect()
+    of_cluster(state, scope)
+        .into_iter()
+        .chain(own.map(|policy| ApprovalNeed::of(scope, policy)))
+        .collect()
 }
 
 /// The policies that a command on a whole scope must satisfy. For an instance, this includes its keys' policies.
-pub(super) fn in_force_within(state: &State<'_>, scope: Scope) -> Vec<Need> {
+pub(super) fn in_force_within(state: &State<'_>, scope: Scope) -> Vec<ApprovalNeed> {
     let instances = match scope {
         Scope::Cluster if acceptance::is_required(state) => Vec::new(),
         Scope::Cluster => state.instances(),
@@ -117,7 +135,7 @@ pub(super) fn in_force_within(state: &State<'_>, scope: Scope) -> Vec<Need> {
         let unindexed = instance.key_approvals.unwrap_or_default();
         let of_keys = state.key_policy_classes(instance.id).into_iter().map(|entry| entry.policy);
         let policies = instance.approvals.into_iter().chain(unindexed).chain(of_keys);
-        policies.map(move |policy| Need::of(place, policy))
+        policies.map(move |policy| ApprovalNeed::of(place, policy))
     };
     of_cluster(state, scope)
         .into_iter()
@@ -125,8 +143,12 @@ pub(super) fn in_force_within(state: &State<'_>, scope: Scope) -> Vec<Need> {
         .collect()
 }
 
-fn of_cluster(state: &State<'_>, place: Scope) -> Option<Need> {
-    state.approval_policy().map(|policy| Need { policy, place, source: Source::Cluster })
+fn of_cluster(state: &State<'_>, place: Scope) -> Option<ApprovalNeed> {
+    state.approval_policy().map(|policy| ApprovalNeed {
+        policy,
+        place,
+        source: ApprovalPolicySource::Cluster,
+    })
 }
 
 /// The role bindings of a subject, including those of its groups that are stored in the cluster.

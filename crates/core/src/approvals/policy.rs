@@ -1,6 +1,6 @@
 //! Approval policies: which actions need the approval of several principals, and who may approve.
 
-use crate::codec::Stored;
+use crate::codec::Encodable;
 use crate::roles::{Action, Role};
 use minicbor::{Decode, Decoder, Encode, Encoder};
 use std::collections::BTreeSet;
@@ -9,17 +9,19 @@ use std::str::FromStr;
 
 /// The number of distinct principals that must approve, including the requester. Always at least two.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Quorum(u8);
+pub struct ApprovalQuorum(u8);
 
-impl Quorum {
+impl ApprovalQuorum {
     /// The smallest quorum.
-    pub const TWO: Quorum = Quorum(2);
+    pub const TWO: ApprovalQuorum = ApprovalQuorum(2);
     /// The largest quorum: more approvers are rarely available within one week.
     pub const MOST: u8 = 8;
 
     /// Returns `None` unless `principals` is between 2 and 8.
-    pub fn new(principals: u8) -> Option<Quorum> {
-        (Quorum::TWO.0..=Quorum::MOST).contains(&principals).then_some(Quorum(principals))
+    pub fn new(principals: u8) -> Option<ApprovalQuorum> {
+        (ApprovalQuorum::TWO.0..=ApprovalQuorum::MOST)
+            .contains(&principals)
+            .then_some(ApprovalQuorum(principals))
     }
 
     /// The number of principals.
@@ -28,7 +30,7 @@ impl Quorum {
     }
 }
 
-impl<C> Encode<C> for Quorum {
+impl<C> Encode<C> for ApprovalQuorum {
     fn encode<W: minicbor::encode::Write>(
         &self,
         to: &mut Encoder<W>,
@@ -38,10 +40,13 @@ impl<C> Encode<C> for Quorum {
     }
 }
 
-impl<'b, C> Decode<'b, C> for Quorum {
-    fn decode(from: &mut Decoder<'b>, _: &mut C) -> Result<Quorum, minicbor::decode::Error> {
+impl<'b, C> Decode<'b, C> for ApprovalQuorum {
+    fn decode(
+        from: &mut Decoder<'b>,
+        _: &mut C,
+    ) -> Result<ApprovalQuorum, minicbor::decode::Error> {
         let principals = from.u8()?;
-        Quorum::new(principals)
+        ApprovalQuorum::new(principals)
             .ok_or_else(|| minicbor::decode::Error::message("2 to 8 principals can be asked for"))
     }
 }
@@ -104,7 +109,7 @@ impl FromStr for ApprovalPreset {
 
 /// The actions that an approval policy covers.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
-pub enum Covered {
+pub enum CoveredActions {
     /// The actions of a preset.
     #[n(0)]
     Preset(#[n(0)] ApprovalPreset),
@@ -118,10 +123,10 @@ pub enum Covered {
 pub struct ApprovalPolicy {
     /// The actions that need approval.
     #[n(0)]
-    pub covered: Covered,
+    pub covered: CoveredActions,
     /// The number of principals that must approve, including the requester.
     #[n(1)]
-    pub quorum: Quorum,
+    pub quorum: ApprovalQuorum,
     /// The role that approvers other than the requester must hold.
     #[n(2)]
     pub role: Role,
@@ -137,15 +142,15 @@ pub struct ApprovalPolicy {
     pub set_at: Option<u64>,
 }
 
-impl Stored for ApprovalPolicy {}
+impl Encodable for ApprovalPolicy {}
 
 impl ApprovalPolicy {
     /// The default lifetime of a request: seven days, as in IBM Key Protect.
     pub const LIFE_MS: u64 = 7 * 24 * 3_600 * 1_000;
 
     /// A dual-control policy: the requester and one Manager must approve within seven days.
-    pub fn dual(covered: Covered) -> ApprovalPolicy {
-        let (quorum, role, life_ms) = (Quorum::TWO, Role::Manager, ApprovalPolicy::LIFE_MS);
+    pub fn dual(covered: CoveredActions) -> ApprovalPolicy {
+        let (quorum, role, life_ms) = (ApprovalQuorum::TWO, Role::Manager, ApprovalPolicy::LIFE_MS);
         ApprovalPolicy { covered, quorum, role, life_ms, signed: false, set_at: None }
     }
 
@@ -153,8 +158,8 @@ impl ApprovalPolicy {
     /// policy that covers decryption also covers export.
     pub fn covers(&self, action: Action) -> bool {
         match &self.covered {
-            Covered::Preset(preset) => preset.covers(action),
-            Covered::Actions(actions) => {
+            CoveredActions::Preset(preset) => preset.covers(action),
+            CoveredActions::Actions(actions) => {
                 let exports = action == Action::ExportKey && actions.contains(&Action::Decrypt);
                 exports || actions.contains(&action)
             }
@@ -179,7 +184,7 @@ impl ApprovalPolicy {
     pub fn with(&self, other: &ApprovalPolicy, level: u32) -> ApprovalPolicy {
         let covered = Action::known_at(level).filter(|it| self.covers(*it) || other.covers(*it));
         ApprovalPolicy {
-            covered: Covered::Actions(covered.collect()),
+            covered: CoveredActions::Actions(covered.collect()),
             quorum: self.quorum.max(other.quorum),
             signed: self.signed | other.signed,
             ..self.clone()
@@ -206,7 +211,7 @@ mod tests {
 
     #[test]
     fn whoever_guards_decryption_guards_exports() {
-        let guarding = |action| ApprovalPolicy::dual(Covered::Actions([action].into()));
+        let guarding = |action| ApprovalPolicy::dual(CoveredActions::Actions([action].into()));
         for (named, covers) in [(Action::Decrypt, true), (Action::Encrypt, false)] {
             assert_eq!(guarding(named).covers(Action::ExportKey), covers, "{named}");
         }
@@ -214,12 +219,12 @@ mod tests {
 
     #[test]
     fn policies_are_merged_of_what_all_members_know() {
-        let guarding = |preset| ApprovalPolicy::dual(Covered::Preset(preset));
+        let guarding = |preset| ApprovalPolicy::dual(CoveredActions::Preset(preset));
         let (most, least) =
             (guarding(ApprovalPreset::DualDestructive), guarding(ApprovalPreset::DualDelete));
         for level in [1, features::IMPORTS] {
             let merged = least.with(&most, level);
-            let Covered::Actions(actions) = &merged.covered else { panic!("{merged:?}") };
+            let CoveredActions::Actions(actions) = &merged.covered else { panic!("{merged:?}") };
             assert!(actions.iter().all(|action| action.since() <= level), "{actions:?}");
             assert!(merged.includes(&most, level));
         }

@@ -3,13 +3,13 @@
 use super::ApprovalRecord;
 use crate::features;
 use crate::ids::ApprovalId;
-use crate::step::Step;
+use crate::step::ApplyContext;
 
 /// Stores the requester's reason in an approval request.
 ///
 /// A requester who forgot the reason can repeat the command with one. A reason is never replaced, and never added after
 /// the first approval, so that the record shows what every approver could read.
-pub(crate) fn record(step: &mut Step<'_, '_>, id: ApprovalId, reason: &str) {
+pub(crate) fn record(step: &mut ApplyContext, id: ApprovalId, reason: &str) {
     if step.machine.feature_level() < features::APPROVAL_REASONS {
         return;
     }

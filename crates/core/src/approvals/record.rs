@@ -1,10 +1,10 @@
 //! The stored form of an approval request.
 
-use super::policy::Quorum;
-use super::stake::Stake;
-use super::statement::{Signature, Statement};
+use super::policy::ApprovalQuorum;
+use super::stake::PrivilegeImpact;
+use super::statement::{ApprovalStatement, ApproverSignature};
 use crate::caller::CredentialRef;
-use crate::codec::{self, Stored};
+use crate::codec::{self, Encodable};
 use crate::command::Command;
 use crate::grant::Scope;
 use crate::ids::{ApprovalId, KeyspaceId, PrincipalId, RequestId};
@@ -33,7 +33,7 @@ pub struct ApprovalRecord {
     pub scope: Scope,
     /// The command's privilege impact at request time.
     #[n(5)]
-    pub stake: Stake,
+    pub stake: PrivilegeImpact,
     /// The requester.
     #[n(6)]
     pub requested_by: PrincipalId,
@@ -45,7 +45,7 @@ pub struct ApprovalRecord {
     pub requested_index: u64,
     /// The quorum required at request time, including the requester.
     #[n(9)]
-    pub quorum: Quorum,
+    pub quorum: ApprovalQuorum,
     /// When the request expires, in milliseconds since the Unix epoch.
     #[n(10)]
     pub expires_at_ms: u64,
@@ -76,18 +76,18 @@ pub struct ApprovalRecord {
     /// Until when a custodian recovery keeps the request from expiring, in milliseconds since the Unix epoch.
     #[n(19)]
     pub held_until_ms: Option<u64>,
-    /// Why the requester wants the command. It is not part of the [`Statement`], so that clients of earlier releases
+    /// Why the requester wants the command. It is not part of the [`ApprovalStatement`], so that clients of earlier releases
     /// can still sign and verify.
     #[n(20)]
     pub reason: Option<String>,
 }
 
-impl Stored for ApprovalRecord {}
+impl Encodable for ApprovalRecord {}
 
 impl ApprovalRecord {
     /// Returns the statement that approvers sign, bound to the cluster with this keyspace.
-    pub fn statement(&self, keyspace: KeyspaceId) -> Statement {
-        Statement {
+    pub fn statement(&self, keyspace: KeyspaceId) -> ApprovalStatement {
+        ApprovalStatement {
             keyspace,
             approval: self.id,
             command: self.command.clone(),
@@ -128,7 +128,7 @@ pub struct Approval {
     pub at_ms: u64,
     /// The approver's signature, for a signed approval.
     #[n(2)]
-    pub signature: Option<Signature>,
+    pub signature: Option<ApproverSignature>,
     /// The approver's credential. If it is revoked, the approval no longer counts.
     #[n(3)]
     pub credential: CredentialRef,

@@ -5,21 +5,21 @@ use crate::access::Authenticated;
 use crate::ids::PrincipalId;
 use crate::outcome::Refusal;
 use crate::records::{Record, Records, RecordsRead, Table};
-use crate::rules::Rules;
+use crate::rules::CommandRules;
 use crate::state::StateMut;
-use crate::step::Step;
+use crate::step::ApplyContext;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
 /// # Errors
 /// The refusal that the command would get.
-pub(crate) fn rehearse(
-    step: &Step<'_, '_>,
+pub(crate) fn dry_run_command(
+    step: &ApplyContext,
     who: &Authenticated,
-    command: &dyn Rules,
+    command: &dyn CommandRules,
 ) -> Result<(), Refusal> {
-    let mut records = Overlay { under: &*step.state.0, changed: BTreeMap::new() };
-    let mut rehearsal = Step {
+    let mut records = DryRunRecords { under: &*step.state.0, changed: BTreeMap::new() };
+    let mut rehearsal = ApplyContext {
         state: &mut StateMut(&mut records),
         machine: &mut step.machine.clone(),
         key: step.key.clone(),
@@ -30,12 +30,12 @@ pub(crate) fn rehearse(
 }
 
 /// A copy-on-write layer over other records. `None` in `changed` marks a deleted record.
-struct Overlay<'a> {
+struct DryRunRecords<'a> {
     under: &'a dyn RecordsRead,
     changed: BTreeMap<(Table, Vec<u8>), Option<Vec<u8>>>,
 }
 
-impl RecordsRead for Overlay<'_> {
+impl RecordsRead for DryRunRecords<'_> {
     fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
         match self.changed.get(&(table, key.to_vec())) {
             Some(changed) => changed.clone(),
@@ -80,7 +80,7 @@ fn is_before(key: &[u8], to: Bound<&[u8]>) -> bool {
     }
 }
 
-impl Records for Overlay<'_> {
+impl Records for DryRunRecords<'_> {
     fn put(&mut self, table: Table, key: &[u8], value: Vec<u8>) {
         self.changed.insert((table, key.to_vec()), Some(value));
     }
@@ -103,7 +103,7 @@ mod tests {
             below.put(Table::Keys, &[key], vec![key]);
         }
         let (before, mut changed) = (below.clone(), below.clone());
-        let mut overlay = Overlay { under: &below, changed: BTreeMap::new() };
+        let mut overlay = DryRunRecords { under: &below, changed: BTreeMap::new() };
         for records in [&mut overlay as &mut dyn Records, &mut changed] {
             records.delete(Table::Keys, &[2]);
             records.put(Table::Keys, &[4], vec![44]);

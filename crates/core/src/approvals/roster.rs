@@ -1,7 +1,7 @@
 //! Finds the principals that could approve under a policy, and those that the policy has not accepted yet.
 
-use super::acceptance::{self, Accepted, Entitlement};
-use super::needs::{Need, bindings_with_groups, in_force_within};
+use super::acceptance::{self, AcceptedEntitlements, Entitlement};
+use super::needs::{ApprovalNeed, bindings_with_groups, in_force_within};
 use crate::access::Resource;
 use crate::credentials::Credential;
 use crate::grant::{Scope, Subject};
@@ -10,20 +10,20 @@ use crate::limits;
 use crate::model::{BindingRecord, PrincipalRecord, TokenRecord};
 use crate::outcome::Refusal;
 use crate::state::State;
-use crate::step::Step;
+use crate::step::ApplyContext;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The enabled principals with their bindings and tokens, read once for many policies.
-pub struct Roster<'a> {
+pub struct ApproverRoster<'a> {
     state: &'a State<'a>,
     principals: BTreeMap<PrincipalId, PrincipalRecord>,
     bindings: BTreeMap<Scope, Vec<(PrincipalId, BindingRecord)>>,
     tokens: BTreeMap<PrincipalId, Vec<TokenRecord>>,
 }
 
-impl<'a> Roster<'a> {
+impl<'a> ApproverRoster<'a> {
     /// Reads the roster as of `now_ms`, on the clock by which credentials and roles expire.
-    pub fn read(state: &'a State<'a>, now_ms: u64) -> Roster<'a> {
+    pub fn read(state: &'a State<'a>, now_ms: u64) -> ApproverRoster<'a> {
         let (mut principals, mut bindings) = (BTreeMap::new(), BTreeMap::<_, Vec<_>>::new());
         for who in state.principals(None, usize::MAX) {
             if who.disabled || who.until_ms.is_some() {
@@ -35,15 +35,15 @@ impl<'a> Roster<'a> {
             }
             principals.insert(who.id, who);
         }
-        Roster { state, principals, bindings, tokens: live_tokens(state, now_ms) }
+        ApproverRoster { state, principals, bindings, tokens: live_tokens(state, now_ms) }
     }
 
     /// How many approvers a cluster or instance policy lacks. Each needs an accepted role and login credential.
-    pub fn shortfall(&self, need: &Need) -> usize {
+    pub fn shortfall(&self, need: &ApprovalNeed) -> usize {
         let quorum = usize::from(need.policy.quorum.get());
         let mut able = BTreeSet::new();
         for (who, binding) in self.holders(need) {
-            let accepted = Accepted::by(self.state, need, who.id);
+            let accepted = AcceptedEntitlements::by(self.state, need, who.id);
             let counts = |it: &Vec<Entitlement>| accepted.lacks(who, binding, it).is_empty();
             if self.logins(who).iter().any(counts)
                 && (!need.policy.signed || signing_keys(self.state, who).iter().any(counts))
@@ -66,14 +66,18 @@ impl<'a> Roster<'a> {
             let Some(who) = self.principals.get(id) else { continue };
             let credentials = [self.logins(who), signing_keys(self.state, who)].concat().concat();
             for need in needs.iter().filter(|need| need.policy.counts(binding.grant.role)) {
-                found.extend(Accepted::by(self.state, need, *id).lacks(who, binding, &credentials));
+                found.extend(AcceptedEntitlements::by(self.state, need, *id).lacks(
+                    who,
+                    binding,
+                    &credentials,
+                ));
             }
         }
         found.into_iter().collect()
     }
 
     /// The bindings that make their holders approvers.
-    fn holders(&self, need: &Need) -> Vec<(&PrincipalRecord, &BindingRecord)> {
+    fn holders(&self, need: &ApprovalNeed) -> Vec<(&PrincipalRecord, &BindingRecord)> {
         let scopes = BTreeSet::from([Scope::Cluster, need.place]);
         let bound = scopes.iter().filter_map(|scope| self.bindings.get(scope)).flatten();
         let approving = bound.filter(|(_, binding)| need.policy.is_approver(binding.grant.role));
@@ -99,7 +103,7 @@ pub fn has_unsatisfiable_policy(state: &State<'_>, now_ms: u64) -> bool {
     if !acceptance::is_required(state) {
         return false;
     }
-    let roster = std::cell::LazyCell::new(|| Roster::read(state, now_ms));
+    let roster = std::cell::LazyCell::new(|| ApproverRoster::read(state, now_ms));
     let open = state.instances().into_iter().filter(|it| it.closing.is_none());
     let mut scopes = [Scope::Cluster].into_iter().chain(open.map(|it| Scope::Instance(it.id)));
     // A key's policy also guards the role bindings of its instance, so it needs its approvers there.
@@ -132,12 +136,12 @@ pub(super) fn live_tokens(
 }
 
 /// Refuses a new policy that has too few approvers. They do not need login credentials yet.
-pub(crate) fn check_satisfiable(step: &Step<'_, '_>, need: &Need) -> Result<(), Refusal> {
+pub(crate) fn check_satisfiable(step: &ApplyContext, need: &ApprovalNeed) -> Result<(), Refusal> {
     let (state, policy) = (step.read(), &need.policy);
     let on = Resource::of_scope(&state, need.place);
     let needed = policy.quorum.get();
     let is_able = |who: &PrincipalRecord| {
-        let accepted = Accepted::by(&state, need, who.id);
+        let accepted = AcceptedEntitlements::by(&state, need, who.id);
         let keys = if policy.signed { signing_keys(&state, who) } else { vec![Vec::new()] };
         bindings_with_groups(&state, &Subject::Principal(who.id)).iter().any(|binding| {
             binding.is_current(step.time.rights_ms())
@@ -149,12 +153,12 @@ pub(crate) fn check_satisfiable(step: &Step<'_, '_>, need: &Need) -> Result<(), 
     let mut approvers = Vec::new();
     let (mut after, mut looked_at) = (None, 0);
     while approvers.len() < needed.into() {
-        let page = state.principals(after, limits::PRINCIPALS_PER_LOOK);
+        let page = state.principals(after, limits::PRINCIPALS_PER_SCAN_PAGE);
         let Some(last) = page.last() else {
             return Err(Refusal::TooFewApprovers { needed, role: policy.role, approvers });
         };
         (after, looked_at) = (Some(last.id), looked_at + page.len());
-        if looked_at > limits::PRINCIPALS_LOOKED_AT {
+        if looked_at > limits::PRINCIPALS_SCANNED {
             // Stop searching: the check only guards against mistakes, and costs time on every replica.
             return Ok(());
         }

@@ -6,7 +6,7 @@ use minicbor::{Decode, Encode};
 
 /// A command's privilege impact: why it can need approval even if no policy covers its action.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub enum Stake {
+pub enum PrivilegeImpact {
     /// The command has no such impact.
     #[n(0)]
     Nothing,

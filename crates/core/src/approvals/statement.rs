@@ -1,14 +1,14 @@
 //! The statement that approvers sign. It can be verified offline, without a cluster.
 
-use super::policy::Quorum;
-use crate::canonical::Canonical;
+use super::policy::ApprovalQuorum;
+use crate::canonical::CanonicalHasher;
 use crate::ids::{ApprovalId, KeyspaceId, PrincipalId};
 use aws_lc_rs::signature::{ED25519, UnparsedPublicKey};
 use minicbor::{Decode, Encode};
 
 /// The content of a signed approval: the command with all parameters, its requester and its preconditions.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Statement {
+pub struct ApprovalStatement {
     /// The cluster's keyspace, which prevents replay in another cluster.
     pub keyspace: KeyspaceId,
     /// The id of the approval request.
@@ -18,17 +18,17 @@ pub struct Statement {
     /// The requester.
     pub requested_by: PrincipalId,
     /// The number of principals that must approve.
-    pub quorum: Quorum,
+    pub quorum: ApprovalQuorum,
     /// When the request expires, in milliseconds since the Unix epoch.
     pub expires_at_ms: u64,
     /// The hash of the request's preconditions, see [`super::ApprovalRecord::basis`].
     pub basis: [u8; 32],
 }
 
-impl Statement {
+impl ApprovalStatement {
     /// Returns a hash over all fields.
     pub fn digest(&self) -> [u8; 32] {
-        Canonical::new("conclave approval v1")
+        CanonicalHasher::new("conclave approval v1")
             .bytes(self.keyspace.bytes())
             .bytes(self.approval.bytes())
             .bytes(&self.command)
@@ -45,9 +45,9 @@ impl Statement {
     }
 }
 
-/// An approver's signature over a [`Statement`].
+/// An approver's signature over a [`ApprovalStatement`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Signature {
+pub struct ApproverSignature {
     /// The signer's Ed25519 public key.
     #[cbor(n(0), with = "minicbor::bytes")]
     pub key: [u8; 32],
@@ -56,9 +56,9 @@ pub struct Signature {
     pub signature: [u8; 64],
 }
 
-impl Signature {
+impl ApproverSignature {
     /// Whether this is a valid signature over `statement`.
-    pub fn is_of(&self, statement: &Statement) -> bool {
+    pub fn is_of(&self, statement: &ApprovalStatement) -> bool {
         let key = UnparsedPublicKey::new(&ED25519, &self.key);
         key.verify(&statement.message(), &self.signature).is_ok()
     }

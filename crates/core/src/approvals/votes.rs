@@ -1,9 +1,9 @@
 //! Determines which votes count for an approval request, and whether they reach the quorum.
 
-use super::acceptance::{self, Accepted, Entitlement};
-use super::needs::{Need, Source, bindings_with_groups};
-use super::statement::Signature;
-use super::{Approval, ApprovalRecord, may_ask};
+use super::acceptance::{self, AcceptedEntitlements, Entitlement};
+use super::needs::{ApprovalNeed, ApprovalPolicySource, bindings_with_groups};
+use super::statement::ApproverSignature;
+use super::{Approval, ApprovalRecord, may_request};
 use crate::access::{self, Authenticated, Resource};
 use crate::caller::{Caller, CredentialRef};
 use crate::credentials::Credential;
@@ -13,37 +13,37 @@ use crate::model::{BindingRecord, PrincipalRecord};
 use crate::mutants::Mutant;
 use crate::outcome::Refusal;
 use crate::roles::{Action, Role};
-use crate::stamp::Stamp;
+use crate::stamp::EntryTime;
 use crate::state::State;
-use crate::step::Step;
+use crate::step::ApplyContext;
 use std::collections::BTreeSet;
 
 /// A principal's vote on a request.
 #[derive(Clone, Copy)]
-struct Vote<'a> {
+struct ApprovalVote<'a> {
     state: &'a State<'a>,
-    now: Stamp,
+    now: EntryTime,
     request: &'a ApprovalRecord,
     who: &'a PrincipalRecord,
     /// The voter's credential; `None` when evaluating a vote that has not been cast yet.
     credential: Option<&'a CredentialRef>,
-    signature: Option<&'a Signature>,
+    signature: Option<&'a ApproverSignature>,
 }
 
 /// Whether a vote counts for one policy. The best verdict sorts first.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum Verdict {
+enum VoteValidity {
     Counts,
     NotAccepted(Entitlement),
     NoRole,
 }
 
-impl Vote<'_> {
+impl ApprovalVote<'_> {
     /// An approver needs the policy's role, and must have had it before the request.
-    fn as_approver(self, need: &Need) -> Verdict {
+    fn as_approver(self, need: &ApprovalNeed) -> VoteValidity {
         let before = |since: Option<u64>| since.is_none_or(|at| at < self.request.requested_index);
         if self.who.disabled || !before(self.who.since) {
-            return Verdict::NoRole;
+            return VoteValidity::NoRole;
         }
         let on = Resource::of_scope(self.state, need.place);
         self.through(need, |binding| {
@@ -59,12 +59,12 @@ impl Vote<'_> {
     }
 
     /// Checks the requester like a voter: its request counts as a vote, so a fake requester would replace an approver.
-    fn as_requester(self, need: &Need) -> Verdict {
-        if need.source == Source::BuiltIn || !acceptance::is_required(self.state) {
-            return Verdict::Counts;
+    fn as_requester(self, need: &ApprovalNeed) -> VoteValidity {
+        if need.source == ApprovalPolicySource::BuiltIn || !acceptance::is_required(self.state) {
+            return VoteValidity::Counts;
         }
         let on = Resource::of_scope(self.state, self.request.scope);
-        // Permission to create keys is enough to request a deletion, see `may_ask`.
+        // Permission to create keys is enough to request a deletion, see `may_request`.
         let action = match self.request.action {
             Action::DeleteKey => Action::CreateKey,
             other => other,
@@ -73,22 +73,27 @@ impl Vote<'_> {
     }
 
     /// The best verdict of the principal's current bindings that qualify.
-    fn through(self, need: &Need, qualifies: impl Fn(&BindingRecord) -> bool) -> Verdict {
-        let Vote { state, who, .. } = self;
+    fn through(
+        self,
+        need: &ApprovalNeed,
+        qualifies: impl Fn(&BindingRecord) -> bool,
+    ) -> VoteValidity {
+        let ApprovalVote { state, who, .. } = self;
         if self.credential.is_some_and(|it| issuer_changed(state, it, self.request.requested_index))
         {
-            return Verdict::NoRole;
+            return VoteValidity::NoRole;
         }
         let signature = self.signature.filter(|_| need.policy.signed);
         let shown = self.credential.map(|it| acceptance::of_call(state, who, it, signature));
-        let (shown, accepted) = (shown.unwrap_or_default(), Accepted::by(state, need, who.id));
+        let (shown, accepted) =
+            (shown.unwrap_or_default(), AcceptedEntitlements::by(state, need, who.id));
         let verdict = |binding: &BindingRecord| {
             let lacking = accepted.lacks(who, binding, &shown).into_iter().next();
-            lacking.map_or(Verdict::Counts, Verdict::NotAccepted)
+            lacking.map_or(VoteValidity::Counts, VoteValidity::NotAccepted)
         };
         let bindings = bindings_with_groups(state, &Subject::Principal(who.id));
         let current = bindings.iter().filter(|it| it.is_current(self.now.rights_ms()));
-        current.filter(|it| qualifies(it)).map(verdict).min().unwrap_or(Verdict::NoRole)
+        current.filter(|it| qualifies(it)).map(verdict).min().unwrap_or(VoteValidity::NoRole)
     }
 }
 
@@ -119,14 +124,14 @@ pub fn awaits(
     state: &State<'_>,
     who: &PrincipalRecord,
     request: &ApprovalRecord,
-    now: Stamp,
+    now: EntryTime,
 ) -> bool {
     let has_agreed = || request.approvals.iter().any(|approval| approval.principal == who.id);
-    let vote = Vote { state, now, request, who, credential: None, signature: None };
+    let vote = ApprovalVote { state, now, request, who, credential: None, signature: None };
     request.takes_votes(state, now.approvals_ms())
         && request.requested_by != who.id
         && !has_agreed()
-        && request.needs(state).iter().any(|need| vote.as_approver(need) == Verdict::Counts)
+        && request.needs(state).iter().any(|need| vote.as_approver(need) == VoteValidity::Counts)
 }
 
 /// Checks that the caller may approve or reject a request.
@@ -134,10 +139,10 @@ pub fn awaits(
 /// # Errors
 /// [`Refusal::NoApprover`] or [`Refusal::NotAccepted`].
 pub(crate) fn check_approver(
-    step: &Step<'_, '_>,
+    step: &ApplyContext,
     caller: &Authenticated,
     request: &ApprovalRecord,
-    signature: Option<&Signature>,
+    signature: Option<&ApproverSignature>,
 ) -> Result<(), Refusal> {
     let state = &step.read();
     check_session(state, caller)?;
@@ -159,12 +164,18 @@ pub(crate) fn check_approver(
     if since.is_some_and(|since| since >= request.requested_index) {
         return Err(refused());
     }
-    let vote =
-        Vote { state, now: step.time, request, who, credential: Some(credential), signature };
+    let vote = ApprovalVote {
+        state,
+        now: step.time,
+        request,
+        who,
+        credential: Some(credential),
+        signature,
+    };
     match needs.iter().map(|need| vote.as_approver(need)).min() {
-        Some(Verdict::Counts) => Ok(()),
-        Some(Verdict::NotAccepted(it)) => Err(Refusal::NotAccepted { what: it.kind }),
-        Some(Verdict::NoRole) | None => Err(refused()),
+        Some(VoteValidity::Counts) => Ok(()),
+        Some(VoteValidity::NotAccepted(it)) => Err(Refusal::NotAccepted { what: it.kind }),
+        Some(VoteValidity::NoRole) | None => Err(refused()),
     }
 }
 
@@ -173,19 +184,25 @@ pub(crate) fn check_approver(
 /// # Errors
 /// [`Refusal::NotAccepted`].
 pub(crate) fn check_requester(
-    step: &Step<'_, '_>,
+    step: &ApplyContext,
     caller: &Authenticated,
     request: &ApprovalRecord,
-    signature: Option<&Signature>,
+    signature: Option<&ApproverSignature>,
 ) -> Result<(), Refusal> {
     let state = &step.read();
     check_session(state, caller)?;
     let Some(who) = &state.principal(step.principal) else { return Ok(()) };
-    let vote =
-        Vote { state, now: step.time, request, who, credential: caller.credential(), signature };
+    let vote = ApprovalVote {
+        state,
+        now: step.time,
+        request,
+        who,
+        credential: caller.credential(),
+        signature,
+    };
     let needs = request.needs(state);
     match needs.iter().filter(|need| need.policy.signed).map(|need| vote.as_requester(need)).min() {
-        Some(Verdict::NotAccepted(it)) => Err(Refusal::NotAccepted { what: it.kind }),
+        Some(VoteValidity::NotAccepted(it)) => Err(Refusal::NotAccepted { what: it.kind }),
         _ => Ok(()),
     }
 }
@@ -195,9 +212,9 @@ pub(crate) fn check_requester(
 /// # Errors
 /// [`Refusal::Unsigned`] or [`Refusal::SignatureInvalid`].
 pub(crate) fn check_signature(
-    step: &Step<'_, '_>,
+    step: &ApplyContext,
     request: &ApprovalRecord,
-    signature: Option<&Signature>,
+    signature: Option<&ApproverSignature>,
 ) -> Result<(), Refusal> {
     let state = step.read();
     let Some(signature) = signature else {
@@ -212,29 +229,33 @@ pub(crate) fn check_signature(
 }
 
 /// Whether a signature is by a key that a principal had before the request was made, and still has.
-fn signs_with(who: &PrincipalRecord, request: &ApprovalRecord, signature: &Signature) -> bool {
+fn signs_with(
+    who: &PrincipalRecord,
+    request: &ApprovalRecord,
+    signature: &ApproverSignature,
+) -> bool {
     let since = who.added_at(&Credential::SigningKey(signature.key).id());
     since.is_some_and(|since| since < request.requested_index)
 }
 
 /// Whether a policy requires signatures, so that the requester must sign too.
-pub(crate) fn awaits_requester(step: &Step<'_, '_>, request: &ApprovalRecord) -> bool {
+pub(crate) fn awaits_requester(step: &ApplyContext, request: &ApprovalRecord) -> bool {
     request.needs(&step.read()).iter().any(|need| need.policy.signed)
 }
 
 /// Whether the requester is authorized without the groups that its JWT asserts, which an issuer could forge.
-fn asks_by_itself(state: &State<'_>, now: Stamp, request: &ApprovalRecord) -> bool {
+fn has_own_role(state: &State<'_>, now: EntryTime, request: &ApprovalRecord) -> bool {
     if request.credential.asserted().is_empty() {
         return true;
     }
     let on = Resource::of_scope(state, request.scope);
     access::on_behalf(state, request.requested_by, request.id, &BTreeSet::new())
-        .and_then(|who| may_ask(state, &who, request.action, on, now.rights_ms()))
+        .and_then(|who| may_request(state, &who, request.action, on, now.rights_ms()))
         .is_ok()
 }
 
 /// Whether every policy has enough votes, or a custodian recovery has replaced the missing ones.
-pub(crate) fn is_agreed(step: &Step<'_, '_>, request: &ApprovalRecord) -> bool {
+pub(crate) fn has_enough_approvals(step: &ApplyContext, request: &ApprovalRecord) -> bool {
     let is_recovered = request.recovered_at_ms.is_some();
     let missing = request.missing_votes(&step.read(), step.time);
     missing.is_some_and(|missing| missing == 0 || is_recovered)
@@ -242,8 +263,8 @@ pub(crate) fn is_agreed(step: &Step<'_, '_>, request: &ApprovalRecord) -> bool {
 
 impl ApprovalRecord {
     /// The largest number of votes that any applicable policy still lacks; `None` if no policy applies any more.
-    pub fn missing_votes(&self, state: &State<'_>, now: Stamp) -> Option<usize> {
-        let missing = |need: &Need| {
+    pub fn missing_votes(&self, state: &State<'_>, now: EntryTime) -> Option<usize> {
+        let missing = |need: &ApprovalNeed| {
             usize::from(need.policy.quorum.get()).saturating_sub(count(state, now, self, need))
         };
         self.needs(state).iter().map(missing).max()
@@ -252,24 +273,31 @@ impl ApprovalRecord {
 
 /// How many distinct principals agree now: the requester, and approvers who still qualify. Where the policy requires
 /// signatures, only those who have signed count.
-fn count(state: &State<'_>, now: Stamp, request: &ApprovalRecord, need: &Need) -> usize {
-    let (asks, signed) = (asks_by_itself(state, now, request), need.policy.signed);
+fn count(
+    state: &State<'_>,
+    now: EntryTime,
+    request: &ApprovalRecord,
+    need: &ApprovalNeed,
+) -> usize {
+    let (asks, signed) = (has_own_role(state, now, request), need.policy.signed);
     let mut agree: Vec<PrincipalId> = Vec::new();
     if let Some(who) = &state.principal(request.requested_by).filter(|_| asks && !signed) {
         let credential = Some(&request.credential);
-        let vote = Vote { state, now, request, who, credential, signature: None };
-        agree.extend((vote.as_requester(need) == Verdict::Counts).then_some(who.id));
+        let vote = ApprovalVote { state, now, request, who, credential, signature: None };
+        agree.extend((vote.as_requester(need) == VoteValidity::Counts).then_some(who.id));
     }
     for Approval { principal, signature, credential, .. } in &request.approvals {
         let found = state.principal(*principal);
-        let Some(who) = &found.filter(|_| access::still_has(state, *principal, credential)) else {
+        let Some(who) = &found.filter(|_| access::is_unrevoked(state, *principal, credential))
+        else {
             continue;
         };
         let signature = signature.as_ref();
-        let vote = Vote { state, now, request, who, credential: Some(credential), signature };
+        let vote =
+            ApprovalVote { state, now, request, who, credential: Some(credential), signature };
         let is_requester = asks && who.id == request.requested_by;
-        let counts = is_requester && vote.as_requester(need) == Verdict::Counts
-            || vote.as_approver(need) == Verdict::Counts;
+        let counts = is_requester && vote.as_requester(need) == VoteValidity::Counts
+            || vote.as_approver(need) == VoteValidity::Counts;
         let has_signed = signature.is_some_and(|signature| signs_with(who, request, signature));
         let is_new = !agree.contains(principal) || Mutant::SamePrincipal.active();
         if is_new && counts && (has_signed || !signed) {

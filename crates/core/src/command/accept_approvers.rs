@@ -1,17 +1,17 @@
 //! Accepting approvers who are newer than a policy.
 
 use crate::access::Authenticated;
-use crate::approvals::Stake;
+use crate::approvals::PrivilegeImpact;
 use crate::approvals::acceptance::{self, Entitlement};
-use crate::facts::Facts;
+use crate::facts::AuditFacts;
 use crate::grant::Scope;
 use crate::instances;
 use crate::keys;
 use crate::limits;
-use crate::outcome::{Bounded, Effect, ObjectKind, Refusal};
+use crate::outcome::{Effect, LimitKind, ObjectKind, Refusal};
 use crate::roles::Action;
-use crate::rules::{About, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 const NAME: &str = "AcceptApprovers";
@@ -28,32 +28,32 @@ pub struct AcceptApprovers {
     pub entitlements: Vec<Entitlement>,
 }
 
-impl Rules for AcceptApprovers {
-    fn about(&self) -> About {
+impl CommandRules for AcceptApprovers {
+    fn about(&self) -> CommandSpec {
         match self.scope {
-            Scope::Key(key) => About::of_key(NAME, Action::SetApprovalPolicy, key),
-            place => About::of_place(NAME, Action::SetApprovalPolicy, place),
+            Scope::Key(key) => CommandSpec::of_key(NAME, Action::SetApprovalPolicy, key),
+            place => CommandSpec::of_place(NAME, Action::SetApprovalPolicy, place),
         }
     }
 
-    fn stake(&self, _: &Step<'_, '_>) -> Stake {
-        Stake::Policy(self.scope)
+    fn stake(&self, _: &ApplyContext) -> PrivilegeImpact {
+        PrivilegeImpact::Policy(self.scope)
     }
 
-    fn facts(&self) -> Facts {
+    fn facts(&self) -> AuditFacts {
         let each = self.entitlements.iter().take(limits::ENTITLEMENTS_PER_COMMAND);
         let each = each.map(|it| format!("{}@{}", it.principal, it.index));
-        Facts::one("scope", self.scope).and("accepted", each.collect::<Vec<_>>().join(" "))
+        AuditFacts::one("scope", self.scope).and("accepted", each.collect::<Vec<_>>().join(" "))
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let id = match self.scope {
             Scope::Instance(id) => instances::find(step, id)?.id.0,
             Scope::Key(id) if step.key.is_some() => id.0,
             Scope::Key(_) => return Err(Refusal::NotFound { what: ObjectKind::Key }),
             Scope::Cluster | Scope::Ring(..) => return Err(Refusal::NothingToAccept),
         };
-        Bounded::Entitlements.check(self.entitlements.len(), limits::ENTITLEMENTS_PER_COMMAND)?;
+        LimitKind::Entitlements.check(self.entitlements.len(), limits::ENTITLEMENTS_PER_COMMAND)?;
         let is_held = |it: &Entitlement| acceptance::is_held(&step.read(), it);
         if self.entitlements.is_empty() || !self.entitlements.iter().all(is_held) {
             return Err(Refusal::NothingToAccept);

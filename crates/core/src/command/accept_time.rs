@@ -1,13 +1,13 @@
 //! Accepting a forward jump of the wall clocks.
 
 use crate::access::Authenticated;
-use crate::approvals::Stake;
+use crate::approvals::PrivilegeImpact;
 use crate::grant::Scope;
 use crate::mutants::Mutant;
 use crate::outcome::{Effect, Refusal};
 use crate::roles::Action;
-use crate::rules::{About, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Confirms that the wall clocks are right, and advances cluster time to match them.
@@ -18,17 +18,17 @@ pub struct AcceptTime {
     pub ahead_ms: u64,
 }
 
-impl Rules for AcceptTime {
-    fn about(&self) -> About {
-        About::of_place("AcceptTime", Action::SetDeletionFloor, Scope::Cluster)
+impl CommandRules for AcceptTime {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_place("AcceptTime", Action::SetDeletionFloor, Scope::Cluster)
     }
 
-    fn stake(&self, _: &Step<'_, '_>) -> Stake {
+    fn stake(&self, _: &ApplyContext) -> PrivilegeImpact {
         // The jump can destroy keys whose deletion was guaranteed to be reversible.
-        Stake::Promise
+        PrivilegeImpact::Promise
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let ahead_ms = match Mutant::AcceptedTwice.active() {
             true => self.ahead_ms,
             false => step.time.ahead_ms.unwrap_or(0).min(self.ahead_ms),
@@ -38,7 +38,7 @@ impl Rules for AcceptTime {
 }
 
 /// Advances cluster time by `ahead_ms` if a clock jump is unconfirmed. Otherwise it already follows the clocks.
-pub(super) fn follow(step: &mut Step<'_, '_>, ahead_ms: u64) -> Effect {
+pub(super) fn follow(step: &mut ApplyContext, ahead_ms: u64) -> Effect {
     if step.machine.held.take().is_some() || Mutant::AcceptedTwice.active() {
         step.machine.reach(step.time.skip(ahead_ms));
     }

@@ -1,17 +1,17 @@
 //! Adding a credential to a principal.
 
 use crate::access::Authenticated;
-use crate::approvals::{Stake, acceptance};
+use crate::approvals::{PrivilegeImpact, acceptance};
 use crate::credentials::{Credential, CredentialRecord};
-use crate::facts::Facts;
+use crate::facts::AuditFacts;
 use crate::grant::{Scope, Subject};
 use crate::ids::PrincipalId;
 use crate::limits;
-use crate::outcome::{Bounded, Effect, ObjectKind, Refusal};
+use crate::outcome::{Effect, LimitKind, ObjectKind, Refusal};
 use crate::principals;
 use crate::roles::Action;
-use crate::rules::{About, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Adds a credential other than a token to a principal. Tokens have their own command.
@@ -25,32 +25,32 @@ pub struct AddCredential {
     pub credential: Credential,
 }
 
-impl Rules for AddCredential {
-    fn about(&self) -> About {
-        About::of_place("AddCredential", Action::ManagePrincipals, Scope::Cluster)
+impl CommandRules for AddCredential {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_place("AddCredential", Action::ManagePrincipals, Scope::Cluster)
     }
 
-    fn stake(&self, step: &Step<'_, '_>) -> Stake {
+    fn stake(&self, step: &ApplyContext) -> PrivilegeImpact {
         // A signing key is the second factor that a token thief lacks, so adding one is subject to approval. Adding a
         // login credential for oneself grants no new privilege.
         if self.is_signing_key() && acceptance::is_required(&step.read()) {
-            return Stake::Policy(Scope::Cluster);
+            return PrivilegeImpact::Policy(Scope::Cluster);
         }
         match self.principal == step.principal {
-            true => Stake::Nothing,
-            false => Stake::As(Subject::Principal(self.principal)),
+            true => PrivilegeImpact::Nothing,
+            false => PrivilegeImpact::As(Subject::Principal(self.principal)),
         }
     }
 
-    fn facts(&self) -> Facts {
-        Facts::one("principal", self.principal)
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("principal", self.principal)
     }
 
-    fn gives_credentials(&self) -> bool {
+    fn issues_credentials(&self) -> bool {
         true
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, who: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
         let mut owner = principals::find(step.state, self.principal)?;
         let id = self.credential.id();
         if let Credential::Subject { issuer, .. } = &self.credential
@@ -61,10 +61,10 @@ impl Rules for AddCredential {
         if step.read().owner_of(&id).is_some() {
             return Err(Refusal::AlreadyExists { what: ObjectKind::Credential });
         }
-        Bounded::CertificateBytes.check(id.len(), limits::CERTIFICATE_URI_BYTES)?;
+        LimitKind::CertificateBytes.check(id.len(), limits::CERTIFICATE_URI_BYTES)?;
         let inherited = acceptance::inherited(step, who, &owner).filter(|_| !self.is_signing_key());
         let credentials = owner.credentials.get_or_insert_default();
-        Bounded::Credentials.check(credentials.len() + 1, limits::CREDENTIALS_PER_PRINCIPAL)?;
+        LimitKind::Credentials.check(credentials.len() + 1, limits::CREDENTIALS_PER_PRINCIPAL)?;
         let credential = self.credential.clone();
         credentials.push(CredentialRecord { credential, since: step.index, inherited });
         step.state.put_principal(&owner);

@@ -1,16 +1,16 @@
 //! Trusting a JWT issuer.
 
 use crate::access::Authenticated;
-use crate::approvals::{Stake, acceptance};
-use crate::facts::Facts;
+use crate::approvals::{PrivilegeImpact, acceptance};
+use crate::facts::AuditFacts;
 use crate::grant::Scope;
 use crate::issuers::IssuerRecord;
 use crate::limits;
-use crate::outcome::{Bounded, Effect, ObjectKind, Refusal};
+use crate::outcome::{Effect, LimitKind, ObjectKind, Refusal};
 use crate::roles::Action;
-use crate::rules::{About, Rules};
+use crate::rules::{CommandRules, CommandSpec};
 use crate::seal;
-use crate::step::Step;
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Adds an issuer of JWTs, or replaces the one with this name.
@@ -21,41 +21,41 @@ pub struct AddIssuer {
     pub issuer: IssuerRecord,
 }
 
-impl Rules for AddIssuer {
-    fn about(&self) -> About {
-        About::of_place("AddIssuer", Action::ManagePrincipals, Scope::Cluster)
+impl CommandRules for AddIssuer {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_place("AddIssuer", Action::ManagePrincipals, Scope::Cluster)
     }
 
-    fn stake(&self, _: &Step<'_, '_>) -> Stake {
+    fn stake(&self, _: &ApplyContext) -> PrivilegeImpact {
         // An issuer can authenticate as any principal that has, or later gets, a login with it.
-        Stake::Policy(Scope::Cluster)
+        PrivilegeImpact::Policy(Scope::Cluster)
     }
 
-    fn facts(&self) -> Facts {
-        Facts::one("issuer", &self.issuer.name)
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("issuer", &self.issuer.name)
     }
 
-    fn gives_credentials(&self) -> bool {
+    fn issues_credentials(&self) -> bool {
         true
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         seal::confirmed(step.state)?;
         let issuer = &self.issuer;
         // The name precedes a colon in credential ids, and credentials outlive their issuer.
-        let had_it = step.read().issuer_ever(&issuer.name);
+        let had_it = step.read().issuer_including_removed(&issuer.name);
         let is_anothers = had_it.as_ref().is_some_and(|former| former.url != issuer.url);
         if issuer.name.contains(':') || is_anothers {
             return Err(Refusal::IssuerName);
         }
-        Bounded::NameBytes.check(issuer.name.len(), limits::NAME_BYTES)?;
+        LimitKind::NameBytes.check(issuer.name.len(), limits::NAME_BYTES)?;
         let texts = issuer.url.len().max(issuer.audience.len());
-        Bounded::CertificateBytes.check(texts, limits::CERTIFICATE_URI_BYTES)?;
+        LimitKind::CertificateBytes.check(texts, limits::CERTIFICATE_URI_BYTES)?;
         let keys = issuer.keys.as_ref().map_or(0, String::len);
-        Bounded::IssuerKeysBytes.check(keys, limits::ISSUER_KEYS_BYTES)?;
+        LimitKind::IssuerKeysBytes.check(keys, limits::ISSUER_KEYS_BYTES)?;
         let mut others = step.read().issuers();
         others.retain(|other| other.name != issuer.name);
-        Bounded::Issuers.check(others.len() + 1, limits::ISSUERS)?;
+        LimitKind::Issuers.check(others.len() + 1, limits::ISSUERS)?;
         // With one issuer under two names, the same person could be two principals unnoticed.
         if others.iter().any(|other| other.url == issuer.url) {
             return Err(Refusal::AlreadyExists { what: ObjectKind::Issuer });

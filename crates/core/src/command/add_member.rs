@@ -1,13 +1,13 @@
 //! Adding a new node to the cluster.
 
 use crate::access::Authenticated;
-use crate::facts::Facts;
+use crate::facts::AuditFacts;
 use crate::grant::Scope;
 use crate::member::Member;
 use crate::outcome::{Effect, Refusal};
 use crate::roles::Action;
-use crate::rules::{About, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Adds a node to the desired membership. The current or a later leader then changes the Raft membership.
@@ -18,16 +18,16 @@ pub struct AddMember {
     pub member: Member,
 }
 
-impl Rules for AddMember {
-    fn about(&self) -> About {
-        About::of_place("AddMember", Action::ManageMembers, Scope::Cluster)
+impl CommandRules for AddMember {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_place("AddMember", Action::ManageMembers, Scope::Cluster)
     }
 
-    fn facts(&self) -> Facts {
-        Facts::one("node", self.member.node_id)
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("node", self.member.node_id)
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let mut members = step.read().members();
         // A node whose data was wiped again has a new member id, which replaces its pending entry.
         members.awaits(Member { voter: false, ..self.member.clone() }, step.index)?;

@@ -1,18 +1,18 @@
 //! Subscribing to events.
 
 use crate::access::Authenticated;
-use crate::facts::Facts;
+use crate::facts::AuditFacts;
 use crate::features;
 use crate::grant::Scope;
 use crate::ids::{PrincipalId, RecipientId};
 use crate::keys::rotation;
 use crate::limits;
-use crate::model::{DeliveryRecord, Destination, SubscriptionRecord};
-use crate::outcome::{Bounded, Effect, ObjectKind, Refusal};
+use crate::model::{DeliveryRecord, NotificationDestination, SubscriptionRecord};
+use crate::outcome::{Effect, LimitKind, ObjectKind, Refusal};
 use crate::roles::Action;
-use crate::rules::{About, Rules};
+use crate::rules::{CommandRules, CommandSpec};
 use crate::seal;
-use crate::step::Step;
+use crate::step::ApplyContext;
 use crate::topic::Topic;
 use minicbor::{Decode, Encode};
 use std::collections::BTreeSet;
@@ -28,30 +28,30 @@ pub struct AddSubscription {
     pub name: String,
     /// The webhook or mail address that receives the notifications.
     #[n(2)]
-    pub to: Destination,
+    pub to: NotificationDestination,
     /// The topics to deliver; empty means all topics.
     #[n(3)]
     pub topics: BTreeSet<Topic>,
 }
 
-impl Rules for AddSubscription {
-    fn about(&self) -> About {
-        About::of_place("AddSubscription", Action::Status, Scope::Cluster)
+impl CommandRules for AddSubscription {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_place("AddSubscription", Action::Status, Scope::Cluster)
     }
 
     fn since(&self) -> u32 {
         self.topics.iter().map(|topic| topic.since()).max().unwrap_or(1)
     }
 
-    fn facts(&self) -> Facts {
+    fn facts(&self) -> AuditFacts {
         let to = match &self.to {
-            Destination::Webhook { host, .. } => host,
-            Destination::Mail(address) => address,
+            NotificationDestination::Webhook { host, .. } => host,
+            NotificationDestination::Mail(address) => address,
         };
-        Facts::one("subscription", self.id).and("to", to)
+        AuditFacts::one("subscription", self.id).and("to", to)
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let seal = seal::confirmed(step.state)?;
         if step.principal == PrincipalId::NOBODY {
             // An operator certificate may read the status, but has no roles by which events could be filtered.
@@ -66,22 +66,22 @@ impl Rules for AddSubscription {
         {
             return Err(Refusal::AlreadyExists { what: ObjectKind::Subscription });
         }
-        Bounded::NameBytes.check(self.name.len(), limits::NAME_BYTES)?;
+        LimitKind::NameBytes.check(self.name.len(), limits::NAME_BYTES)?;
         match &self.to {
-            Destination::Webhook { host, wrapped } => {
-                Bounded::CertificateBytes.check(host.len(), limits::CERTIFICATE_URI_BYTES)?;
+            NotificationDestination::Webhook { host, wrapped } => {
+                LimitKind::CertificateBytes.check(host.len(), limits::CERTIFICATE_URI_BYTES)?;
                 rotation::accept_generation(&seal, wrapped)?;
             }
-            Destination::Mail(address) => {
-                Bounded::MailBytes.check(address.len(), limits::MAIL_BYTES)?;
+            NotificationDestination::Mail(address) => {
+                LimitKind::MailBytes.check(address.len(), limits::MAIL_BYTES)?;
             }
         }
         let all = step.read().subscriptions();
         if is_shared {
-            Bounded::Subscriptions.check(all.len() + 1, limits::SUBSCRIPTIONS)?;
+            LimitKind::Subscriptions.check(all.len() + 1, limits::SUBSCRIPTIONS)?;
         }
         let own = all.iter().filter(|it| it.owner == step.principal).count();
-        Bounded::OwnSubscriptions.check(own + 1, limits::SUBSCRIPTIONS_PER_PRINCIPAL)?;
+        LimitKind::OwnSubscriptions.check(own + 1, limits::SUBSCRIPTIONS_PER_PRINCIPAL)?;
         let next = DeliveryRecord::from(step.machine.next_event);
         step.state.put_delivery(self.id, &next);
         step.state.put_subscription(&SubscriptionRecord {

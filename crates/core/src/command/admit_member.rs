@@ -1,11 +1,11 @@
 //! Admitting a node that presents a join token.
 
 use crate::access::Authenticated;
-use crate::facts::Facts;
+use crate::facts::AuditFacts;
 use crate::member::Member;
 use crate::outcome::{Effect, ObjectKind, Refusal};
-use crate::rules::{About, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Adds a node that presented a valid join token to the desired membership, and consumes the token.
@@ -19,16 +19,16 @@ pub struct AdmitMember {
     pub hash: [u8; 32],
 }
 
-impl Rules for AdmitMember {
-    fn about(&self) -> About {
-        About::of_cluster("AdmitMember")
+impl CommandRules for AdmitMember {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_cluster("AdmitMember")
     }
 
-    fn facts(&self) -> Facts {
-        Facts::one("node", self.member.node_id)
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("node", self.member.node_id)
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let (mut members, node_id) = (step.read().members(), self.member.node_id);
         let its_own = members.invited.iter().position(|invited| {
             invited.node_id == node_id

@@ -1,14 +1,14 @@
 //! The automatic steps of a renewal (a rekey or wrapping-key rotation).
 
 use crate::access::Authenticated;
-use crate::facts::Facts;
+use crate::facts::AuditFacts;
 use crate::ids::CeremonyId;
-use crate::model::{NextWrappingKey, Rewrap, SealRecord, Stage};
+use crate::model::{NextWrappingKey, RenewalPhase, RewrapState, SealRecord};
 use crate::outcome::{Effect, Refusal};
-use crate::rewrap::{self, Cursor, Holders};
-use crate::rules::{About, Rules};
+use crate::rewrap::{self, RewrapCursor, WrappedRecordKind};
+use crate::rules::{CommandRules, CommandSpec};
 use crate::seal;
-use crate::step::Step;
+use crate::step::ApplyContext;
 use crate::wrapped::WrappedMaterial;
 use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
@@ -22,12 +22,12 @@ pub struct AdvanceRenewal {
     pub renewal: CeremonyId,
     /// The step to take.
     #[n(1)]
-    pub by: Advance,
+    pub by: RenewalStep,
 }
 
 /// A step of a rekey or wrapping-key rotation that needs no custodian.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub enum Advance {
+pub enum RenewalStep {
     /// Discards the staged keys because the custodians did not finish in time.
     #[n(0)]
     Expire,
@@ -39,7 +39,7 @@ pub enum Advance {
     Rewrap {
         /// Where the page begins.
         #[n(0)]
-        from: Cursor,
+        from: RewrapCursor,
         /// The page's rewrapped secrets, indexed by record key.
         #[n(1)]
         wrapped: BTreeMap<ByteVec, WrappedMaterial>,
@@ -49,38 +49,43 @@ pub enum Advance {
     RetireKey,
 }
 
-impl Rules for AdvanceRenewal {
-    fn about(&self) -> About {
-        About::of_cluster(match self.by {
-            Advance::Expire => "ExpireRenewal",
-            Advance::UseKey => "UseWrappingKey",
-            Advance::Rewrap { .. } => "RewrapSecrets",
-            Advance::RetireKey => "RetireWrappingKey",
+impl CommandRules for AdvanceRenewal {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_cluster(match self.by {
+            RenewalStep::Expire => "ExpireRenewal",
+            RenewalStep::UseKey => "UseWrappingKey",
+            RenewalStep::Rewrap { .. } => "RewrapSecrets",
+            RenewalStep::RetireKey => "RetireWrappingKey",
         })
     }
 
-    fn facts(&self) -> Facts {
-        Facts::one("ceremony", self.renewal)
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("ceremony", self.renewal)
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let mut seal = seal::confirmed(step.state)?;
         let running = seal.renewal.clone().filter(|it| it.id == self.renewal);
         let (generation, mut effect) = (seal.wrapping_generation(), Effect::Ceremony(self.renewal));
         match (&self.by, running.ok_or(Refusal::Superseded)?.stage) {
-            (Advance::Expire, _) if seal.renewal_at(step.time.rights_ms()).is_none() => {
+            (RenewalStep::Expire, _) if seal.renewal_at(step.time.rights_ms()).is_none() => {
                 seal.end_renewal()
             }
-            (Advance::UseKey, Stage::Distributing(key)) => use_key(step, &mut seal, key)?,
-            (Advance::Rewrap { from, wrapped }, Stage::Rewrapping(mut rewrap))
+            (RenewalStep::UseKey, RenewalPhase::Distributing(key)) => {
+                use_key(step, &mut seal, key)?
+            }
+            (RenewalStep::Rewrap { from, wrapped }, RenewalPhase::Rewrapping(mut rewrap))
                 if rewrap.cursor.as_ref() == Some(from) =>
             {
                 rewrap_page(step, &mut rewrap, generation, from, wrapped)?;
-                seal.enter(Stage::Rewrapping(rewrap), step.time.unscaled_ms);
+                seal.enter(RenewalPhase::Rewrapping(rewrap), step.time.unscaled_ms);
                 // Audit only the start and end of the rewrap, not each page.
                 effect = Effect::Ticked { keys: 0, lapsed: 0 };
             }
-            (Advance::RetireKey, Stage::Rewrapping(Rewrap { cursor: None, .. })) => {
+            (
+                RenewalStep::RetireKey,
+                RenewalPhase::Rewrapping(RewrapState { cursor: None, .. }),
+            ) => {
                 seal.wrapping_keys.retain(|key| key.generation == generation);
                 seal.end_renewal();
             }
@@ -92,7 +97,7 @@ impl Rules for AdvanceRenewal {
 }
 
 fn use_key(
-    step: &mut Step<'_, '_>,
+    step: &mut ApplyContext,
     seal: &mut SealRecord,
     key: NextWrappingKey,
 ) -> Result<(), Refusal> {
@@ -103,21 +108,22 @@ fn use_key(
     seal.wrapping_keys.push(key.wrapped);
     let state = step.read();
     let total = state.instances().iter().flat_map(|it| state.counts(it.id).versions).sum();
-    let rewrap = Rewrap { former_command_key, cursor: Some(Cursor::default()), done: 0, total };
-    seal.enter(Stage::Rewrapping(rewrap), step.time.unscaled_ms);
+    let rewrap =
+        RewrapState { former_command_key, cursor: Some(RewrapCursor::default()), done: 0, total };
+    seal.enter(RenewalPhase::Rewrapping(rewrap), step.time.unscaled_ms);
     Ok(())
 }
 
 /// Stores a rewrapped page. The cursor passes only records that no longer need the old key. Erased secrets stay erased.
 fn rewrap_page(
-    step: &mut Step<'_, '_>,
-    rewrap: &mut Rewrap,
+    step: &mut ApplyContext,
+    rewrap: &mut RewrapState,
     generation: u32,
-    from: &Cursor,
+    from: &RewrapCursor,
     wrapped: &BTreeMap<ByteVec, WrappedMaterial>,
 ) -> Result<(), Refusal> {
     let (page, next) = rewrap::page(&step.read(), from);
-    if from.among == Holders::Versions {
+    if from.among == WrappedRecordKind::Versions {
         rewrap.done += page.len() as u64;
     }
     let mut changes = Vec::new();

@@ -1,16 +1,16 @@
 //! Recording how much audit data the members have written to files.
 
 use crate::access::Authenticated;
-use crate::audit::{self, ANCHOR, JournalEnd, NewRecord};
-use crate::facts::Facts;
+use crate::audit::{self, ANCHOR, AuditRecordDraft, JournalHead};
+use crate::facts::AuditFacts;
 use crate::grant::Scope;
 use crate::outcome::{Effect, Refusal};
-use crate::rules::{About, ActsOn, GivenBy, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec, CommandTarget, RequiredCaller};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// The maximum number of data-plane audit log heads in one anchor record.
-const MOST_JOURNALS: usize = 1_000;
+const MAX_JOURNALS: usize = 1_000;
 
 /// Records how far the members have written their audit files, as reported to the leader.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -20,24 +20,34 @@ pub struct AnchorAudit {
     pub kept: u64,
     /// The heads of the data-plane audit logs that have grown.
     #[n(1)]
-    pub journals: Vec<JournalEnd>,
+    pub journals: Vec<JournalHead>,
 }
 
-impl Rules for AnchorAudit {
-    fn about(&self) -> About {
-        About { name: ANCHOR, given_by: GivenBy::Cluster, acts_on: ActsOn::Place(Scope::Cluster) }
+impl CommandRules for AnchorAudit {
+    fn about(&self) -> CommandSpec {
+        CommandSpec {
+            name: ANCHOR,
+            given_by: RequiredCaller::Cluster,
+            acts_on: CommandTarget::Place(Scope::Cluster),
+        }
     }
 
     /// Appends an audit record only if a data-plane log has grown, so an idle cluster does not fill its audit log.
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
-        audit::kept_elsewhere(step.machine, self.kept);
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
+        audit::note_archived(step.machine, self.kept);
         // More would make the record too large for an audit file. Correct members report a few dozen.
-        let journals: Vec<_> = self.journals.iter().take(MOST_JOURNALS).copied().collect();
+        let journals: Vec<_> = self.journals.iter().take(MAX_JOURNALS).copied().collect();
         if !journals.is_empty() {
             let (index, principal, request) = (step.index, step.principal, step.request);
             let (action, key, refused) = (ANCHOR, None, None);
-            let draft = NewRecord { index, principal, action, key, refused, request };
-            audit::append_with(step.state, step.machine, draft, Some(journals), Facts::default());
+            let draft = AuditRecordDraft { index, principal, action, key, refused, request };
+            audit::append_with(
+                step.state,
+                step.machine,
+                draft,
+                Some(journals),
+                AuditFacts::default(),
+            );
         }
         Ok(Effect::Ticked { keys: 0, lapsed: 0 })
     }

@@ -1,18 +1,18 @@
 //! Approving a pending request.
 
 use crate::access::Authenticated;
-use crate::approvals::statement::Signature;
+use crate::approvals::statement::ApproverSignature;
 use crate::approvals::{self, Approval, ApprovalRecord, ApprovalState};
 use crate::command::Command;
-use crate::facts::Facts;
+use crate::facts::AuditFacts;
 use crate::ids::ApprovalId;
 use crate::keys::rotation;
 use crate::mutants::Mutant;
 use crate::outcome::{Effect, Refusal};
 use crate::rewrap;
-use crate::rules::{About, ActsOn, GivenBy, Rules};
+use crate::rules::{CommandRules, CommandSpec, CommandTarget, RequiredCaller};
 use crate::seal;
-use crate::step::Step;
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Approves a request. If this completes the quorum, the requested command executes in the same log entry.
@@ -21,25 +21,25 @@ pub struct Approve {
     /// The request to approve.
     #[n(0)]
     pub approval: ApprovalId,
-    /// A signature over the [`crate::approvals::statement::Statement`] by one of the caller's signing keys.
+    /// A signature over the [`crate::approvals::statement::ApprovalStatement`] by one of the caller's signing keys.
     #[n(1)]
-    pub signature: Option<Signature>,
+    pub signature: Option<ApproverSignature>,
 }
 
-impl Rules for Approve {
-    fn about(&self) -> About {
-        About {
+impl CommandRules for Approve {
+    fn about(&self) -> CommandSpec {
+        CommandSpec {
             name: "Approve",
-            given_by: GivenBy::AnyPrincipal,
-            acts_on: ActsOn::Approval(self.approval),
+            given_by: RequiredCaller::AnyPrincipal,
+            acts_on: CommandTarget::Approval(self.approval),
         }
     }
 
-    fn facts(&self) -> Facts {
-        Facts::one("approval", self.approval)
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("approval", self.approval)
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, who: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
         let mut record = approvals::open(step, who, self.approval)?;
         if record.state == ApprovalState::Granted {
             return Err(Refusal::ApprovalOver { state: record.state.name().to_owned() });
@@ -48,7 +48,7 @@ impl Rules for Approve {
             // Voting has closed; only a custodian recovery keeps the request open.
             return Err(Refusal::ApprovalOver { state: ApprovalState::Expired.name().to_owned() });
         }
-        can_carry_out(step, &record)?;
+        check_executable(step, &record)?;
         let principal = step.principal;
         let is_requester = record.requested_by == principal;
         let has_agreed = record.approvals.iter().any(|approval| approval.principal == principal);
@@ -68,15 +68,18 @@ impl Rules for Approve {
         let signature = self.signature;
         record.approvals.push(Approval { principal, at_ms: step.now_ms, signature, credential });
         step.state.put_approval(&record);
-        let complete = approvals::is_agreed(step, &record);
+        let complete = approvals::has_enough_approvals(step, &record);
         Ok(Effect::Approval { approval: record.id, complete })
     }
 }
 
 /// Refuses the approval while the command would fail for a transient reason, which would waste the collected votes.
-pub(super) fn can_carry_out(step: &Step<'_, '_>, record: &ApprovalRecord) -> Result<(), Refusal> {
+pub(super) fn check_executable(
+    step: &ApplyContext,
+    record: &ApprovalRecord,
+) -> Result<(), Refusal> {
     if !matches!(record.command(), Command::AcceptTime(_)) {
-        step.can_count()?;
+        step.check_clock_confirmed()?;
     }
     match rewrap::in_request(&step.read(), record) {
         Some((_, wrapped)) => rotation::accept_generation(&seal::confirmed(step.state)?, &wrapped),

@@ -1,23 +1,23 @@
 //! Binding a role.
 
-use crate::access::{Authenticated, Held, Resource};
-use crate::approvals::{Stake, acceptance};
+use crate::access::{Authenticated, HeldRoles, Resource};
+use crate::approvals::{PrivilegeImpact, acceptance};
 use crate::bindings;
 use crate::caller::Caller;
 use crate::credentials::Credential;
-use crate::facts::Facts;
+use crate::facts::AuditFacts;
 use crate::grant::{Grant, Scope, Subject};
 use crate::ids::PrincipalId;
 use crate::limits;
 use crate::model::BindingRecord;
 use crate::mutants::Mutant;
-use crate::outcome::{Bounded, Effect, ObjectKind, Refusal};
+use crate::outcome::{Effect, LimitKind, ObjectKind, Refusal};
 use crate::principals;
 use crate::roles::Action;
-use crate::rules::{About, Rules};
+use crate::rules::{CommandRules, CommandSpec};
 use crate::seal;
 use crate::state::State;
-use crate::step::Step;
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 use uuid::Uuid;
 
@@ -35,24 +35,24 @@ pub struct BindRole {
     pub until_ms: Option<u64>,
 }
 
-impl Rules for BindRole {
-    fn about(&self) -> About {
-        About::of_place("BindRole", Action::BindRole, self.grant.scope)
+impl CommandRules for BindRole {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_place("BindRole", Action::BindRole, self.grant.scope)
     }
 
-    fn stake(&self, _: &Step<'_, '_>) -> Stake {
-        Stake::Role(self.grant.role, self.grant.scope)
+    fn stake(&self, _: &ApplyContext) -> PrivilegeImpact {
+        PrivilegeImpact::Role(self.grant.role, self.grant.scope)
     }
 
-    fn facts(&self) -> Facts {
+    fn facts(&self) -> AuditFacts {
         self.grant.facts()
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, who: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
         check_grant(step, who, &self.grant)?;
         scope_exists(&step.read(), self.grant.scope)?;
         if let Subject::Group(group) = &self.grant.subject {
-            Bounded::NameBytes.check(group.len(), limits::NAME_BYTES)?;
+            LimitKind::NameBytes.check(group.len(), limits::NAME_BYTES)?;
         }
         bindings::check_room(step, &self.grant)?;
         let (id, grant, until_ms) = (self.id, self.grant.clone(), self.until_ms);
@@ -70,7 +70,7 @@ impl Rules for BindRole {
 /// Checks that the subject exists and is not the caller (directly or through a group), and that the caller may grant
 /// the role.
 pub(super) fn check_grant(
-    step: &Step<'_, '_>,
+    step: &ApplyContext,
     who: &Authenticated,
     grant: &Grant,
 ) -> Result<(), Refusal> {
@@ -86,12 +86,12 @@ pub(super) fn check_grant(
     if oneself && !Mutant::SelfGrant.active() {
         return Err(Refusal::SelfGrant);
     }
-    let held = Held::of(&read, who, step.time.rights_ms());
+    let held = HeldRoles::of(&read, who, step.time.rights_ms());
     let on = Resource::of_scope(&read, grant.scope);
     if !held.on(on).any(|role| role.may_grant(grant.role)) {
         return Err(Refusal::GrantNotHeld { role: grant.role });
     }
-    if grant.role.is_for_the_cluster_only() && grant.scope != Scope::Cluster {
+    if grant.role.is_cluster_only() && grant.scope != Scope::Cluster {
         return Err(Refusal::RoleScope { role: grant.role });
     }
     seal::confirmed(step.state)?;

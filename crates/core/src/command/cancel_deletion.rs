@@ -6,8 +6,8 @@ use crate::keys::{decide, on_key};
 use crate::lifecycle::KeyAction;
 use crate::outcome::{Effect, Refusal};
 use crate::roles::Action;
-use crate::rules::{About, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Cancels the pending deletion of a key.
@@ -18,12 +18,12 @@ pub struct CancelDeletion {
     pub key: KeyId,
 }
 
-impl Rules for CancelDeletion {
-    fn about(&self) -> About {
-        About::of_key("CancelDeletion", Action::CancelDeletion, self.key)
+impl CommandRules for CancelDeletion {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_key("CancelDeletion", Action::CancelDeletion, self.key)
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         on_key(step, self, |step, key| decide(key, KeyAction::CancelDeletion, step.now_ms))
     }
 }

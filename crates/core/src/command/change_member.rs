@@ -1,13 +1,13 @@
 //! Promoting or removing a member, or transferring leadership to it.
 
 use crate::access::Authenticated;
-use crate::facts::Facts;
+use crate::facts::AuditFacts;
 use crate::grant::Scope;
 use crate::member::Member;
 use crate::outcome::{Effect, Refusal};
 use crate::roles::Action;
-use crate::rules::{About, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Records a desired change for a member, replacing any pending one. The current or a later leader then performs the
@@ -37,27 +37,27 @@ pub enum MemberChange {
     Leader,
 }
 
-impl Rules for ChangeMember {
-    fn about(&self) -> About {
+impl CommandRules for ChangeMember {
+    fn about(&self) -> CommandSpec {
         let name = match self.to {
             MemberChange::Voter => "PromoteMember",
             MemberChange::Removed => "RemoveMember",
             MemberChange::Leader => "TransferLeadership",
         };
-        About::of_place(name, Action::ManageMembers, Scope::Cluster)
+        CommandSpec::of_place(name, Action::ManageMembers, Scope::Cluster)
     }
 
-    fn facts(&self) -> Facts {
-        Facts::one("node", self.member.node_id)
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("node", self.member.node_id)
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let mut members = step.read().members();
         let wished = Member { voter: true, ..self.member.clone() };
         match self.to {
             MemberChange::Voter => members.awaits(wished, step.index)?,
             MemberChange::Removed => {
-                members.forget_wishes(&wished, step.index);
+                members.retire_pending_changes(&wished, step.index);
                 members.leaving.push(wished);
             }
             MemberChange::Leader => members.successor = Some(wished.member),

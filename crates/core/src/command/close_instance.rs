@@ -1,16 +1,16 @@
 //! Closing an instance with all of its keys.
 
 use crate::access::Authenticated;
-use crate::approvals::Stake;
-use crate::facts::Facts;
+use crate::approvals::PrivilegeImpact;
+use crate::facts::AuditFacts;
 use crate::grant::Scope;
 use crate::ids::InstanceId;
 use crate::instances;
-use crate::model::Closing;
+use crate::model::InstanceClosure;
 use crate::outcome::{Effect, ObjectKind, Refusal};
 use crate::roles::Action;
-use crate::rules::{About, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Closes an instance. Its keys become unusable at once, and are purged when the window for reopening has passed.
@@ -21,20 +21,24 @@ pub struct CloseInstance {
     pub instance: InstanceId,
 }
 
-impl Rules for CloseInstance {
-    fn about(&self) -> About {
-        About::of_place("CloseInstance", Action::DeleteInstance, Scope::Instance(self.instance))
+impl CommandRules for CloseInstance {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_place(
+            "CloseInstance",
+            Action::DeleteInstance,
+            Scope::Instance(self.instance),
+        )
     }
 
-    fn stake(&self, _: &Step<'_, '_>) -> Stake {
-        Stake::AllKeys(Scope::Instance(self.instance))
+    fn stake(&self, _: &ApplyContext) -> PrivilegeImpact {
+        PrivilegeImpact::AllKeys(Scope::Instance(self.instance))
     }
 
-    fn facts(&self) -> Facts {
-        Facts::one("instance", self.instance)
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("instance", self.instance)
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let instance = instances::find_open(step, self.instance)?;
         if instance.name == instances::DEFAULT {
             return Err(Refusal::Permanent { what: ObjectKind::Instance });
@@ -44,8 +48,8 @@ impl Rules for CloseInstance {
             let registrations = u32::try_from(protected).unwrap_or(u32::MAX);
             return Err(Refusal::Retention { registrations });
         }
-        step.can_count()?;
-        let closing = Closing {
+        step.check_clock_confirmed()?;
+        let closing = InstanceClosure {
             closed_at_ms: step.now_ms,
             closed_by: step.principal,
             ends_at_ms: instances::reopen_until_ms(step),
@@ -57,7 +61,7 @@ impl Rules for CloseInstance {
 }
 
 /// Counts the instance's keys under retention. Scans the keys only if the instance predates the stored counter.
-fn protected_keys(step: &Step<'_, '_>, id: InstanceId) -> u64 {
+fn protected_keys(step: &ApplyContext, id: InstanceId) -> u64 {
     let state = step.read();
     state.counts(id).protected.unwrap_or_else(|| {
         let keys = state.keys_of(id, None, usize::MAX).into_iter();

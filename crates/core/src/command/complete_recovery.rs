@@ -1,22 +1,22 @@
 //! Completing a custodian recovery whose public delay has passed without a veto.
 
-use super::approve::can_carry_out;
+use super::approve::check_executable;
 use crate::access::Authenticated;
-use crate::canonical::Canonical;
-use crate::facts::Facts;
+use crate::canonical::CanonicalHasher;
+use crate::facts::AuditFacts;
 use crate::grant::{Grant, Scope, Subject};
 use crate::ids::{ApprovalId, CeremonyId, PrincipalId, TokenId};
 use crate::limits;
 use crate::model::{
-    BindingRecord, EventKind, PrincipalRecord, RecoveryGoal, RecoveryNews, TokenRecord,
+    BindingRecord, EventKind, PrincipalRecord, RecoveryGoal, RecoveryProgress, TokenRecord,
 };
 use crate::mutants::Mutant;
 use crate::outcome::{Effect, Refusal};
 use crate::recovery;
 use crate::roles::Role;
-use crate::rules::{About, Rules};
+use crate::rules::{CommandRules, CommandSpec};
 use crate::seal;
-use crate::step::Step;
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 use std::collections::BTreeSet;
 
@@ -28,16 +28,16 @@ pub struct CompleteRecovery {
     pub recovery: CeremonyId,
 }
 
-impl Rules for CompleteRecovery {
-    fn about(&self) -> About {
-        About::of_cluster("CompleteRecovery")
+impl CommandRules for CompleteRecovery {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_cluster("CompleteRecovery")
     }
 
-    fn facts(&self) -> Facts {
-        Facts::one("ceremony", self.recovery)
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("ceremony", self.recovery)
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let mut seal = seal::confirmed(step.state)?;
         let goal = match seal.delayed_recovery().filter(|(it, _)| it.goal.id() == self.recovery) {
             Some((it, due_ms)) if step.now_ms > due_ms || Mutant::RecoversAtOnce.active() => {
@@ -47,9 +47,9 @@ impl Rules for CompleteRecovery {
         };
         let done = match goal {
             RecoveryGoal::Admin { token, hash } => add_admin(step, token, hash)?,
-            RecoveryGoal::Approval(request) => stand_in(step, request)?,
+            RecoveryGoal::Approval(request) => approve_by_recovery(step, request)?,
         };
-        let news = if done.is_some() { RecoveryNews::Done } else { RecoveryNews::Stopped };
+        let news = if done.is_some() { RecoveryProgress::Done } else { RecoveryProgress::Stopped };
         step.announce(None, EventKind::Recovery { goal, news });
         seal.recoveries = None;
         step.state.put_seal(&seal);
@@ -59,7 +59,7 @@ impl Rules for CompleteRecovery {
 
 /// Creates a new Administrator. An existing principal could have other roles, or credentials held by someone else.
 fn add_admin(
-    step: &mut Step<'_, '_>,
+    step: &mut ApplyContext,
     token: TokenId,
     hash: [u8; 32],
 ) -> Result<Option<Effect>, Refusal> {
@@ -67,7 +67,7 @@ fn add_admin(
         return Ok(None);
     }
     let (now_ms, since) = (step.time.rights_ms(), step.since());
-    let mut form = Canonical::new("conclave recovered admin v1");
+    let mut form = CanonicalHasher::new("conclave recovered admin v1");
     let principal = PrincipalId(form.number(step.index).number(now_ms).bytes(&hash).id());
     let name = format!("recovery-{:08x}", principal.0.as_fields().0);
     if step.read().principal_named(&name).is_some() {
@@ -114,12 +114,15 @@ fn add_admin(
 }
 
 /// Marks a request as approved by custodians. It then executes as after a final approval, with all checks repeated.
-fn stand_in(step: &mut Step<'_, '_>, approval: ApprovalId) -> Result<Option<Effect>, Refusal> {
+fn approve_by_recovery(
+    step: &mut ApplyContext,
+    approval: ApprovalId,
+) -> Result<Option<Effect>, Refusal> {
     if let Some(Scope::Key(key)) = step.read().approval(approval).map(|request| request.scope) {
         step.settle(key);
     }
     let Ok(mut request) = recovery::open_request(step, approval) else { return Ok(None) };
-    can_carry_out(step, &request).map_err(|_| Refusal::NotDue)?;
+    check_executable(step, &request).map_err(|_| Refusal::NotDue)?;
     request.recovered_at_ms = Some(step.now_ms);
     step.state.put_approval(&request);
     // Keep the request alive so that the requester has time to perform a granted key use.

@@ -4,12 +4,12 @@ use crate::access::Authenticated;
 use crate::codec;
 use crate::features;
 use crate::ids::CeremonyId;
-use crate::model::{Drills, EventKind, SealRecord};
+use crate::model::{EventKind, SealRecord, ShareDrillRecord};
 use crate::outcome::{Effect, Refusal};
 use crate::proof::CommandKey;
-use crate::rules::{About, Rules};
+use crate::rules::{CommandRules, CommandSpec};
 use crate::seal;
-use crate::step::Step;
+use crate::step::ApplyContext;
 use minicbor::bytes::ByteArray;
 use minicbor::{Decode, Encode};
 
@@ -43,12 +43,12 @@ impl CompleteUnseal {
     }
 }
 
-impl Rules for CompleteUnseal {
-    fn about(&self) -> About {
-        About::of_custodian("CompleteUnseal")
+impl CommandRules for CompleteUnseal {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_custodian("CompleteUnseal")
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let mut seal = seal::current(step.state, self.epoch)?;
         if seal.ceremony.as_ref().map(|running| running.id) != Some(self.ceremony) {
             return Err(Refusal::CeremonyOver);
@@ -64,7 +64,7 @@ impl Rules for CompleteUnseal {
             seal.command_key.clone_from(&self.command_key);
         }
         if step.machine.feature_level() >= features::DRILLS {
-            seal.drills.get_or_insert(Drills::since(step.time.unscaled_ms));
+            seal.drills.get_or_insert(ShareDrillRecord::since(step.time.unscaled_ms));
         }
         step.state.put_seal(&seal);
         step.announce(None, EventKind::Unsealed);

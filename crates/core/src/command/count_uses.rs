@@ -5,11 +5,11 @@ use crate::grant::Scope;
 use crate::ids::{KeyId, MemberId, PrincipalId};
 use crate::journal::Operation;
 use crate::limits;
-use crate::model::{HOURS, Report, Used, hour_of};
+use crate::model::{HOURS, OperationCount, UsageReportId, hour_of};
 use crate::mutants::Mutant;
 use crate::outcome::{Effect, Refusal};
-use crate::rules::{About, ActsOn, GivenBy, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec, CommandTarget, RequiredCaller};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 use std::collections::BTreeMap;
 
@@ -21,15 +21,15 @@ pub struct CountUses {
     pub member: MemberId,
     /// Identifies the report, for deduplication.
     #[n(1)]
-    pub report: Report,
+    pub report: UsageReportId,
     /// The usage counts in the report.
     #[n(2)]
-    pub counts: Vec<Count>,
+    pub counts: Vec<KeyUseCount>,
 }
 
 /// How often a principal used one key version for one operation within one hour.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Count {
+pub struct KeyUseCount {
     /// The key.
     #[n(0)]
     pub key: KeyId,
@@ -50,16 +50,16 @@ pub struct Count {
     pub last_ms: u64,
 }
 
-impl Rules for CountUses {
-    fn about(&self) -> About {
-        let acts_on = ActsOn::Place(Scope::Cluster);
-        About { name: "CountUses", given_by: GivenBy::Cluster, acts_on }
+impl CommandRules for CountUses {
+    fn about(&self) -> CommandSpec {
+        let acts_on = CommandTarget::Place(Scope::Cluster);
+        CommandSpec { name: "CountUses", given_by: RequiredCaller::Cluster, acts_on }
     }
 
     /// Writes no audit record, because each use is already in a data-plane audit log.
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let mut reports = step.read().reports();
-        let Report { process, number } = self.report;
+        let UsageReportId { process, number } = self.report;
         let last = reports.0.get(&self.member.0);
         let was_counted = last.is_some_and(|last| last.process == process && last.number >= number);
         if was_counted && !Mutant::ReportsCountTwice.active() {
@@ -72,7 +72,7 @@ impl Rules for CountUses {
             other.map(|member| reports.0.remove(&member));
         }
         step.state.put_reports(&reports);
-        let mut by_key = BTreeMap::<KeyId, Vec<&Count>>::new();
+        let mut by_key = BTreeMap::<KeyId, Vec<&KeyUseCount>>::new();
         for count in self.counts.iter().take(limits::COUNTS_PER_ENTRY) {
             by_key.entry(count.key).or_default().push(count);
         }
@@ -81,7 +81,7 @@ impl Rules for CountUses {
     }
 }
 
-fn add(step: &mut Step<'_, '_>, id: KeyId, counts: &[&Count]) {
+fn add(step: &mut ApplyContext, id: KeyId, counts: &[&KeyUseCount]) {
     // Keep no statistics for a purged key.
     let Some(key) = step.read().key(id) else { return };
     let mut last = step.read().last_use(id).unwrap_or_default();
@@ -94,10 +94,10 @@ fn add(step: &mut Step<'_, '_>, id: KeyId, counts: &[&Count]) {
         let day = hour / HOURS;
         let record = records.entry((day, version));
         let record = record.or_insert_with(|| step.read().usage_on(id, day, version));
-        let Count { principal, operation, count, .. } = **count;
-        record.add(Used { principal, operation, count, last_ms });
+        let KeyUseCount { principal, operation, count, .. } = **count;
+        record.add(OperationCount { principal, operation, count, last_ms });
         if operation == Operation::GenerateDataKey {
-            last.gave_out(hour, count);
+            last.count_data_keys(hour, count);
         }
         last.at_ms = last.at_ms.max(last_ms);
     }

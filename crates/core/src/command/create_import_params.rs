@@ -6,12 +6,12 @@ use crate::ids::{ImportId, InstanceId};
 use crate::instances;
 use crate::keys::rotation;
 use crate::limits;
-use crate::model::{ImportParams, Retrievals};
+use crate::model::{ImportParams, RetrievalLimit};
 use crate::outcome::{Effect, Refusal};
 use crate::roles::Action;
-use crate::rules::{About, Rules};
+use crate::rules::{CommandRules, CommandSpec};
 use crate::seal;
-use crate::step::Step;
+use crate::step::ApplyContext;
 use crate::wrapped::WrappedMaterial;
 use minicbor::{Decode, Encode};
 
@@ -41,17 +41,17 @@ pub struct CreateImportParams {
     pub retrievals: Option<u32>,
 }
 
-impl Rules for CreateImportParams {
-    fn about(&self) -> About {
+impl CommandRules for CreateImportParams {
+    fn about(&self) -> CommandSpec {
         let place = Scope::Instance(self.instance);
-        About::of_place("CreateImportParams", Action::CreateKey, place)
+        CommandSpec::of_place("CreateImportParams", Action::CreateKey, place)
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let seal = seal::confirmed(step.state)?;
         let instance = instances::find_open(step, self.instance)?.id;
         rotation::accept_generation(&seal, &self.private)?;
-        let expires_at_ms = step.end_of_right(self.life_ms)?;
+        let expires_at_ms = step.access_expiry_ms(self.life_ms)?;
         let now_ms = step.time.rights_ms();
         let (over, mut good): (Vec<_>, Vec<_>) = step
             .read()
@@ -62,7 +62,7 @@ impl Rules for CreateImportParams {
         for params in over.into_iter().chain(good.drain(..surplus)) {
             step.state.delete_import_params(instance, params.id);
         }
-        let retrievals = self.retrievals.map(|most| Retrievals { most, left: most });
+        let retrievals = self.retrievals.map(|most| RetrievalLimit { most, left: most });
         let params = ImportParams {
             id: self.id,
             public: self.public.clone(),

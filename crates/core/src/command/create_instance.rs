@@ -1,17 +1,17 @@
 //! Creating an instance.
 
 use crate::access::Authenticated;
-use crate::facts::Facts;
+use crate::facts::AuditFacts;
 use crate::grant::Scope;
 use crate::ids::InstanceId;
 use crate::instances;
-use crate::lifecycle::{DeletionPolicy, PolicyChange};
+use crate::lifecycle::{DeletionPolicy, DeletionPolicyChange};
 use crate::limits;
-use crate::outcome::{Bounded, Effect, ObjectKind, Refusal};
+use crate::outcome::{Effect, LimitKind, ObjectKind, Refusal};
 use crate::roles::Action;
-use crate::rules::{About, Rules};
+use crate::rules::{CommandRules, CommandSpec};
 use crate::seal;
-use crate::step::Step;
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Creates an instance, with the key ring `default`.
@@ -25,19 +25,19 @@ pub struct CreateInstance {
     pub name: String,
     /// The deletion policy that new keys copy, given as changes to the default policy.
     #[n(2)]
-    pub policy: PolicyChange,
+    pub policy: DeletionPolicyChange,
 }
 
-impl Rules for CreateInstance {
-    fn about(&self) -> About {
-        About::of_place("CreateInstance", Action::CreateInstance, Scope::Cluster)
+impl CommandRules for CreateInstance {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_place("CreateInstance", Action::CreateInstance, Scope::Cluster)
     }
 
-    fn facts(&self) -> Facts {
-        Facts::one("instance", self.id)
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("instance", self.id)
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         seal::confirmed(step.state)?;
         let (id, name) = (self.id, &self.name);
         let taken = step.read().instance(id).is_some() || step.read().tombstone(id.0).is_some();
@@ -46,9 +46,9 @@ impl Rules for CreateInstance {
         }
         let policy = self.policy.of(&DeletionPolicy::default());
         policy.check(step.machine.deletion_floor_ms).map_err(Refusal::PolicyInvalid)?;
-        Bounded::NameBytes.check(name.len(), limits::NAME_BYTES)?;
+        LimitKind::NameBytes.check(name.len(), limits::NAME_BYTES)?;
         let count = step.read().instances().len();
-        Bounded::Instances.check(count + 1, limits::INSTANCES as usize)?;
+        LimitKind::Instances.check(count + 1, limits::INSTANCES as usize)?;
         instances::add(step.state, step.now_ms, id, name, policy, step.principal);
         Ok(Effect::Instance(id))
     }

@@ -8,12 +8,12 @@ use crate::ids::{InstanceId, KeyId, RingId};
 use crate::instances;
 use crate::keys::{self, check_texts, rotation};
 use crate::lifecycle::KeyState;
-use crate::model::{KeyRecord, Origin};
-use crate::outcome::{Effect, KindProblem, ObjectKind, Refusal};
+use crate::model::{KeyRecord, MaterialOrigin};
+use crate::outcome::{Effect, KeyKindProblem, ObjectKind, Refusal};
 use crate::roles::Action;
-use crate::rules::{About, ActsOn, GivenBy, Rules};
+use crate::rules::{CommandRules, CommandSpec, CommandTarget, RequiredCaller};
 use crate::seal;
-use crate::step::Step;
+use crate::step::ApplyContext;
 use crate::wrapped::WrappedMaterial;
 use conclave_formats::Algorithm;
 use minicbor::{Decode, Encode};
@@ -54,15 +54,15 @@ pub struct CreateKey {
     pub material: WrappedMaterial,
     /// Whether the material is imported or exportable; `None` means generated and not exportable.
     #[n(10)]
-    pub origin: Option<Origin>,
+    pub origin: Option<MaterialOrigin>,
 }
 
-impl Rules for CreateKey {
-    fn about(&self) -> About {
-        About {
+impl CommandRules for CreateKey {
+    fn about(&self) -> CommandSpec {
+        CommandSpec {
             name: if self.is_imported() { "ImportKey" } else { "CreateKey" },
-            given_by: GivenBy::Principal(Action::CreateKey),
-            acts_on: ActsOn::NewKey(self.key, Scope::Ring(self.instance, self.ring)),
+            given_by: RequiredCaller::Principal(Action::CreateKey),
+            acts_on: CommandTarget::NewKey(self.key, Scope::Ring(self.instance, self.ring)),
         }
     }
 
@@ -71,7 +71,7 @@ impl Rules for CreateKey {
         if is_new { features::IMPORTS } else { 1 }
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let seal = seal::confirmed(step.state)?;
         let now_ms = step.now_ms;
         let instance = step.read().instance(self.instance);
@@ -88,7 +88,7 @@ impl Rules for CreateKey {
             is_free(step, self.instance, alias)?;
         }
         if self.is_imported() && self.rotate_every_ms.is_some() {
-            return Err(Refusal::KeyKind { problem: KindProblem::Imported });
+            return Err(Refusal::KeyKind { problem: KeyKindProblem::Imported });
         }
         let every_ms = self.rotate_every_ms.map(rotation::check_period).transpose()?;
         if self.expires_at_ms.is_some_and(|end| end <= now_ms) {

@@ -2,17 +2,17 @@
 
 use super::set_mail::set_mail;
 use crate::access::Authenticated;
-use crate::facts::Facts;
+use crate::facts::AuditFacts;
 use crate::features;
 use crate::grant::Scope;
 use crate::ids::PrincipalId;
 use crate::limits;
 use crate::model::PrincipalRecord;
-use crate::outcome::{Bounded, Effect, ObjectKind, Refusal};
+use crate::outcome::{Effect, LimitKind, ObjectKind, Refusal};
 use crate::roles::Action;
-use crate::rules::{About, Rules};
+use crate::rules::{CommandRules, CommandSpec};
 use crate::seal;
-use crate::step::Step;
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 use std::collections::BTreeSet;
 
@@ -33,24 +33,24 @@ pub struct CreatePrincipal {
     pub mail: Option<String>,
 }
 
-impl Rules for CreatePrincipal {
-    fn about(&self) -> About {
-        About::of_place("CreatePrincipal", Action::ManagePrincipals, Scope::Cluster)
+impl CommandRules for CreatePrincipal {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_place("CreatePrincipal", Action::ManagePrincipals, Scope::Cluster)
     }
 
     fn since(&self) -> u32 {
         self.mail.as_ref().map_or(1, |_| features::NOTICES)
     }
 
-    fn facts(&self) -> Facts {
-        Facts::one("principal", self.id)
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("principal", self.id)
     }
 
-    fn gives_credentials(&self) -> bool {
+    fn issues_credentials(&self) -> bool {
         true
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         seal::confirmed(step.state)?;
         let read = step.read();
         if read.principal(self.id).is_some() || read.principal_named(&self.name).is_some() {
@@ -59,9 +59,9 @@ impl Rules for CreatePrincipal {
         if self.certificate.as_ref().is_some_and(|uri| read.owner_of(uri).is_some()) {
             return Err(Refusal::AlreadyExists { what: ObjectKind::Certificate });
         }
-        Bounded::NameBytes.check(self.name.len(), limits::NAME_BYTES)?;
+        LimitKind::NameBytes.check(self.name.len(), limits::NAME_BYTES)?;
         let uri_len = self.certificate.as_ref().map_or(0, String::len);
-        Bounded::CertificateBytes.check(uri_len, limits::CERTIFICATE_URI_BYTES)?;
+        LimitKind::CertificateBytes.check(uri_len, limits::CERTIFICATE_URI_BYTES)?;
         let mut record = PrincipalRecord {
             id: self.id,
             name: self.name.clone(),

@@ -1,16 +1,16 @@
 //! Creating a key ring.
 
 use crate::access::Authenticated;
-use crate::facts::Facts;
+use crate::facts::AuditFacts;
 use crate::grant::Scope;
 use crate::ids::{InstanceId, RingId};
 use crate::instances;
 use crate::limits;
 use crate::model::RingRecord;
-use crate::outcome::{Bounded, Effect, ObjectKind, Refusal};
+use crate::outcome::{Effect, LimitKind, ObjectKind, Refusal};
 use crate::roles::Action;
-use crate::rules::{About, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Creates a key ring.
@@ -27,24 +27,24 @@ pub struct CreateRing {
     pub name: String,
 }
 
-impl Rules for CreateRing {
-    fn about(&self) -> About {
-        About::of_place("CreateRing", Action::ManageRings, Scope::Instance(self.instance))
+impl CommandRules for CreateRing {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_place("CreateRing", Action::ManageRings, Scope::Instance(self.instance))
     }
 
-    fn facts(&self) -> Facts {
-        Facts::one("ring", self.id)
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("ring", self.id)
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let (id, instance, name) = (self.id, self.instance, &self.name);
         let mut record = instances::find_open(step, instance)?;
         let taken = step.read().ring(instance, id).is_some();
         if taken || step.read().ring_named(instance, name).is_some() {
             return Err(Refusal::AlreadyExists { what: ObjectKind::Ring });
         }
-        Bounded::NameBytes.check(name.len(), limits::NAME_BYTES)?;
-        Bounded::Rings.check(record.rings as usize + 1, limits::RINGS_PER_INSTANCE as usize)?;
+        LimitKind::NameBytes.check(name.len(), limits::NAME_BYTES)?;
+        LimitKind::Rings.check(record.rings as usize + 1, limits::RINGS_PER_INSTANCE as usize)?;
         record.rings += 1;
         step.state.put_instance(&record);
         step.state.put_ring(&RingRecord {

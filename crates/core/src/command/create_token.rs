@@ -1,19 +1,19 @@
 //! Creating a token.
 
 use crate::access::Authenticated;
-use crate::approvals::{Stake, acceptance};
-use crate::facts::Facts;
+use crate::approvals::{PrivilegeImpact, acceptance};
+use crate::facts::AuditFacts;
 use crate::grant::Scope;
 use crate::grant::Subject;
 use crate::ids::{PrincipalId, TokenId};
 use crate::limits;
-use crate::model::{Session, TokenRecord};
-use crate::outcome::{Bounded, Effect, ObjectKind, Refusal};
+use crate::model::{SessionBinding, TokenRecord};
+use crate::outcome::{Effect, LimitKind, ObjectKind, Refusal};
 use crate::principals;
 use crate::roles::Action;
-use crate::rules::{About, Rules};
+use crate::rules::{CommandRules, CommandSpec};
 use crate::seal;
-use crate::step::Step;
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Creates a token; the command holds only its hash.
@@ -36,28 +36,28 @@ pub struct CreateToken {
     pub bound_certificate: Option<[u8; 32]>,
 }
 
-impl Rules for CreateToken {
-    fn about(&self) -> About {
-        About::of_place("CreateToken", Action::ManagePrincipals, Scope::Cluster)
+impl CommandRules for CreateToken {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_place("CreateToken", Action::ManagePrincipals, Scope::Cluster)
     }
 
-    fn stake(&self, step: &Step<'_, '_>) -> Stake {
+    fn stake(&self, step: &ApplyContext) -> PrivilegeImpact {
         // A token for oneself grants no new privilege.
         match self.principal == step.principal {
-            true => Stake::Nothing,
-            false => Stake::As(Subject::Principal(self.principal)),
+            true => PrivilegeImpact::Nothing,
+            false => PrivilegeImpact::As(Subject::Principal(self.principal)),
         }
     }
 
-    fn facts(&self) -> Facts {
-        Facts::one("token", self.token).and("principal", self.principal)
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("token", self.token).and("principal", self.principal)
     }
 
-    fn gives_credentials(&self) -> bool {
+    fn issues_credentials(&self) -> bool {
         true
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, who: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
         self.create(step, who, None)
     }
 }
@@ -66,18 +66,18 @@ impl CreateToken {
     /// Creates the token, as a session token if `session` is given.
     pub(super) fn create(
         &self,
-        step: &mut Step<'_, '_>,
+        step: &mut ApplyContext,
         who: &Authenticated,
-        session: Option<Session>,
+        session: Option<SessionBinding>,
     ) -> Result<Effect, Refusal> {
         seal::confirmed(step.state)?;
         let mut owner = principals::find(step.state, self.principal)?;
         if step.read().token(self.token).is_some() {
             return Err(Refusal::AlreadyExists { what: ObjectKind::Token });
         }
-        let expires_at_ms = Some(step.end_of_right(self.ttl_ms)?);
+        let expires_at_ms = Some(step.access_expiry_ms(self.ttl_ms)?);
         owner.tokens += 1;
-        Bounded::Tokens.check(owner.tokens as usize, limits::TOKENS_PER_PRINCIPAL)?;
+        LimitKind::Tokens.check(owner.tokens as usize, limits::TOKENS_PER_PRINCIPAL)?;
         step.state.put_principal(&owner);
         let token = TokenRecord {
             id: self.token,

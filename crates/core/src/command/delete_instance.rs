@@ -1,17 +1,17 @@
 //! Deleting an instance.
 
-use crate::access::{Authenticated, Held, Resource};
-use crate::approvals::Stake;
-use crate::facts::Facts;
+use crate::access::{Authenticated, HeldRoles, Resource};
+use crate::approvals::PrivilegeImpact;
+use crate::facts::AuditFacts;
 use crate::grant::Scope;
 use crate::ids::InstanceId;
 use crate::instances;
 use crate::keys;
 use crate::limits;
-use crate::outcome::{Bounded, Effect, ObjectKind, Refusal};
+use crate::outcome::{Effect, LimitKind, ObjectKind, Refusal};
 use crate::roles::Action;
-use crate::rules::{About, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Deletes an empty instance. The instance may still contain destroyed keys past their purge floor if the caller may
@@ -23,20 +23,24 @@ pub struct DeleteInstance {
     pub instance: InstanceId,
 }
 
-impl Rules for DeleteInstance {
-    fn about(&self) -> About {
-        About::of_place("DeleteInstance", Action::DeleteInstance, Scope::Instance(self.instance))
+impl CommandRules for DeleteInstance {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_place(
+            "DeleteInstance",
+            Action::DeleteInstance,
+            Scope::Instance(self.instance),
+        )
     }
 
-    fn stake(&self, _: &Step<'_, '_>) -> Stake {
-        Stake::Keys(Scope::Instance(self.instance))
+    fn stake(&self, _: &ApplyContext) -> PrivilegeImpact {
+        PrivilegeImpact::Keys(Scope::Instance(self.instance))
     }
 
-    fn facts(&self) -> Facts {
-        Facts::one("instance", self.instance)
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("instance", self.instance)
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, who: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
         let id = self.instance;
         let instance = instances::find_open(step, id)?;
         if instance.name == instances::DEFAULT {
@@ -46,12 +50,12 @@ impl Rules for DeleteInstance {
         let keys = instances::all_destroyed(step, keys);
         let keys = keys.ok_or(Refusal::NotEmpty { what: ObjectKind::Instance })?;
         if !keys.is_empty() {
-            let held = Held::of(&step.read(), who, step.time.rights_ms());
+            let held = HeldRoles::of(&step.read(), who, step.time.rights_ms());
             held.permit(Action::PurgeKey, Resource::Instance(id))?;
             for key in &keys {
                 keys::may_purge(key, step.now_ms)?;
             }
-            Bounded::KeysAtOnce.check(keys.len(), limits::KEYS_PER_BULK)?;
+            LimitKind::KeysAtOnce.check(keys.len(), limits::KEYS_PER_BULK)?;
             for key in &keys {
                 keys::remove(step, key, step.now_ms);
             }

@@ -8,8 +8,8 @@ use crate::model::{Deletion, KeyRecord};
 use crate::mutants::Mutant;
 use crate::outcome::{Effect, Refusal};
 use crate::roles::Action;
-use crate::rules::{About, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Requests the deletion of a key, which then follows the key's deletion policy.
@@ -23,17 +23,17 @@ pub struct DeleteKey {
     pub force: bool,
 }
 
-impl Rules for DeleteKey {
-    fn about(&self) -> About {
-        About::of_key("DeleteKey", Action::DeleteKey, self.key)
+impl CommandRules for DeleteKey {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_key("DeleteKey", Action::DeleteKey, self.key)
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         on_key(step, self, |step, key| {
             let now_ms = step.now_ms;
             let next = decide(key, KeyAction::Delete, now_ms)?;
             unprotected(key, self.force)?;
-            step.can_count()?;
+            step.check_clock_confirmed()?;
             key.deletion = Some(Deletion {
                 requested_at_ms: now_ms,
                 requested_by: step.principal,

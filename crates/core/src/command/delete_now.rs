@@ -7,8 +7,8 @@ use crate::keys::{decide, on_key};
 use crate::lifecycle::KeyAction;
 use crate::outcome::{Effect, Refusal};
 use crate::roles::Action;
-use crate::rules::{About, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Destroys a key that is pending deletion, skipping the rest of its grace period.
@@ -19,17 +19,17 @@ pub struct DeleteNow {
     pub key: KeyId,
 }
 
-impl Rules for DeleteNow {
-    fn about(&self) -> About {
-        About::of_key("DeleteNow", Action::DeleteKey, self.key)
+impl CommandRules for DeleteNow {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_key("DeleteNow", Action::DeleteKey, self.key)
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         on_key(step, self, |step, key| {
             let next = decide(key, KeyAction::DeleteNow, step.now_ms)?;
             // Resources may have been registered since the deletion was requested.
             unprotected(key, key.deletion.as_ref().is_some_and(|deletion| deletion.force))?;
-            step.can_count()?;
+            step.check_clock_confirmed()?;
             Ok(next)
         })
     }

@@ -1,18 +1,18 @@
 //! Deleting a key ring.
 
 use crate::access::Authenticated;
-use crate::approvals::Stake;
+use crate::approvals::PrivilegeImpact;
 use crate::bindings;
-use crate::facts::Facts;
+use crate::facts::AuditFacts;
 use crate::grant::Scope;
 use crate::ids::{InstanceId, RingId};
 use crate::instances;
 use crate::keys;
 use crate::limits;
-use crate::outcome::{Bounded, Effect, ObjectKind, Refusal};
+use crate::outcome::{Effect, LimitKind, ObjectKind, Refusal};
 use crate::roles::Action;
-use crate::rules::{About, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Deletes a key ring without live keys.
@@ -29,23 +29,27 @@ pub struct DeleteRing {
     pub force: bool,
 }
 
-impl Rules for DeleteRing {
-    fn about(&self) -> About {
-        About::of_place("DeleteRing", Action::ManageRings, Scope::Ring(self.instance, self.ring))
+impl CommandRules for DeleteRing {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_place(
+            "DeleteRing",
+            Action::ManageRings,
+            Scope::Ring(self.instance, self.ring),
+        )
     }
 
-    fn stake(&self, _: &Step<'_, '_>) -> Stake {
+    fn stake(&self, _: &ApplyContext) -> PrivilegeImpact {
         match self.force {
-            true => Stake::Keys(Scope::Ring(self.instance, self.ring)),
-            false => Stake::Nothing,
+            true => PrivilegeImpact::Keys(Scope::Ring(self.instance, self.ring)),
+            false => PrivilegeImpact::Nothing,
         }
     }
 
-    fn facts(&self) -> Facts {
-        Facts::one("ring", self.ring)
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("ring", self.ring)
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let (instance, id) = (self.instance, self.ring);
         let mut record = instances::find_open(step, instance)?;
         let ring =
@@ -57,7 +61,7 @@ impl Rules for DeleteRing {
         let keys = instances::all_destroyed(step, keys);
         let keys = keys.filter(|keys| self.force || keys.is_empty());
         let keys = keys.ok_or(Refusal::NotEmpty { what: ObjectKind::Ring })?;
-        Bounded::KeysAtOnce.check(keys.len(), limits::KEYS_PER_BULK)?;
+        LimitKind::KeysAtOnce.check(keys.len(), limits::KEYS_PER_BULK)?;
         for key in keys {
             keys::move_to(step, &key, instance.default_ring());
         }

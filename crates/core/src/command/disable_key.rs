@@ -6,8 +6,8 @@ use crate::keys::{decide, on_key};
 use crate::lifecycle::KeyAction;
 use crate::outcome::{Effect, Refusal};
 use crate::roles::Action;
-use crate::rules::{About, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Disables a key: from then on no node uses it.
@@ -18,12 +18,12 @@ pub struct DisableKey {
     pub key: KeyId,
 }
 
-impl Rules for DisableKey {
-    fn about(&self) -> About {
-        About::of_key("DisableKey", Action::DisableKey, self.key)
+impl CommandRules for DisableKey {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_key("DisableKey", Action::DisableKey, self.key)
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         on_key(step, self, |step, key| {
             let next = decide(key, KeyAction::Disable, step.now_ms)?;
             key.disabled_at_ms = Some(step.now_ms);

@@ -1,15 +1,15 @@
 //! Disabling a principal.
 
 use crate::access::Authenticated;
-use crate::facts::Facts;
+use crate::facts::AuditFacts;
 use crate::grant::Scope;
 use crate::ids::PrincipalId;
 use crate::outcome::{Effect, Refusal};
 use crate::principals;
 use crate::roles::Action;
-use crate::rules::{About, Rules};
+use crate::rules::{CommandRules, CommandSpec};
 use crate::seal;
-use crate::step::Step;
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Disables a principal, which invalidates all of its credentials.
@@ -20,16 +20,16 @@ pub struct DisablePrincipal {
     pub principal: PrincipalId,
 }
 
-impl Rules for DisablePrincipal {
-    fn about(&self) -> About {
-        About::of_place("DisablePrincipal", Action::ManagePrincipals, Scope::Cluster)
+impl CommandRules for DisablePrincipal {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_place("DisablePrincipal", Action::ManagePrincipals, Scope::Cluster)
     }
 
-    fn facts(&self) -> Facts {
-        Facts::one("principal", self.principal)
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("principal", self.principal)
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         seal::confirmed(step.state)?;
         let mut record = principals::find(step.state, self.principal)?;
         record.disabled = true;

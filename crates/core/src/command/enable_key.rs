@@ -6,8 +6,8 @@ use crate::keys::{decide, not_before, on_key};
 use crate::lifecycle::KeyAction;
 use crate::outcome::{Effect, Refusal};
 use crate::roles::Action;
-use crate::rules::{About, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Enables a disabled key.
@@ -18,12 +18,12 @@ pub struct EnableKey {
     pub key: KeyId,
 }
 
-impl Rules for EnableKey {
-    fn about(&self) -> About {
-        About::of_key("EnableKey", Action::EnableKey, self.key)
+impl CommandRules for EnableKey {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_key("EnableKey", Action::EnableKey, self.key)
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         on_key(step, self, |step, key| {
             let now_ms = step.now_ms;
             let next = decide(key, KeyAction::Enable, now_ms)?;

@@ -1,16 +1,16 @@
 //! Cancelling or force-finishing a renewal (a rekey or wrapping-key rotation) that is waiting for custodians.
 
 use crate::access::Authenticated;
-use crate::approvals::Stake;
-use crate::facts::Facts;
+use crate::approvals::PrivilegeImpact;
+use crate::facts::AuditFacts;
 use crate::grant::Scope;
 use crate::ids::CeremonyId;
 use crate::outcome::{CeremonyProblem, Effect, Refusal};
 use crate::renewal;
 use crate::roles::Action;
-use crate::rules::{About, Rules};
+use crate::rules::{CommandRules, CommandSpec};
 use crate::seal;
-use crate::step::Step;
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Cancels a renewal, or finishes a rekey before all new shares are proven. Always requires two principals.
@@ -24,21 +24,21 @@ pub struct EndRenewal {
     pub accept_epoch: Option<u32>,
 }
 
-impl Rules for EndRenewal {
-    fn about(&self) -> About {
+impl CommandRules for EndRenewal {
+    fn about(&self) -> CommandSpec {
         let name = if self.accept_epoch.is_some() { "FinishRekey" } else { "CancelRenewal" };
-        About::of_place(name, Action::Seal, Scope::Cluster)
+        CommandSpec::of_place(name, Action::Seal, Scope::Cluster)
     }
 
-    fn stake(&self, _: &Step<'_, '_>) -> Stake {
-        Stake::Promise
+    fn stake(&self, _: &ApplyContext) -> PrivilegeImpact {
+        PrivilegeImpact::Promise
     }
 
-    fn facts(&self) -> Facts {
-        Facts::one("ceremony", self.renewal)
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("ceremony", self.renewal)
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let mut seal = seal::confirmed(step.state)?;
         let running = seal.open_renewal(self.renewal, step.time.rights_ms())?;
         let dealt = running.next_epoch().map(|next| next.epoch);

@@ -9,10 +9,10 @@ use crate::model::{BindingRecord, PrincipalRecord, SealRecord, TokenRecord};
 use crate::outcome::{Effect, Refusal};
 use crate::proof::CommandKey;
 use crate::roles::Role;
-use crate::rules::{About, Rules};
+use crate::rules::{CommandRules, CommandSpec};
 use crate::seal::{self, ADMIN};
 use crate::state::StateMut;
-use crate::step::Step;
+use crate::step::ApplyContext;
 use crate::wrapped::WrappedWrappingKey;
 use minicbor::{Decode, Encode};
 use std::collections::BTreeSet;
@@ -52,12 +52,12 @@ pub struct InitializeSeal {
     pub command_key: Option<CommandKey>,
 }
 
-impl Rules for InitializeSeal {
-    fn about(&self) -> About {
-        About::of_custodian("InitializeSeal")
+impl CommandRules for InitializeSeal {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_custodian("InitializeSeal")
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, who: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
         if !matches!(who.caller(), Caller::Operator { .. }) {
             return Err(Refusal::WrongCaller);
         }
@@ -123,7 +123,7 @@ pub struct FirstAdmin {
     pub ttl_ms: Option<u64>,
 }
 
-fn add_first_admin(step: &mut Step<'_, '_>, admin: &FirstAdmin) -> Option<u64> {
+fn add_first_admin(step: &mut ApplyContext, admin: &FirstAdmin) -> Option<u64> {
     let now_ms = step.time.rights_ms();
     let expires_at_ms = admin.ttl_ms.map(|ttl| now_ms.saturating_add(ttl));
     step.state.put_principal(&PrincipalRecord {

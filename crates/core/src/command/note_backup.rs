@@ -2,8 +2,8 @@
 
 use crate::access::Authenticated;
 use crate::outcome::{Effect, Refusal};
-use crate::rules::{About, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// A node has sent the last part of a backup to a client. The time is replicated, so that every node knows how old
@@ -11,12 +11,12 @@ use minicbor::{Decode, Encode};
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct NoteBackup;
 
-impl Rules for NoteBackup {
-    fn about(&self) -> About {
-        About::of_cluster("NoteBackup")
+impl CommandRules for NoteBackup {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_cluster("NoteBackup")
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         step.machine.backup_saved_ms = Some(step.now_ms);
         Ok(Effect::Ticked { keys: 0, lapsed: 0 })
     }

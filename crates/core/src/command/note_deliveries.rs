@@ -6,8 +6,8 @@ use crate::ids::RecipientId;
 use crate::limits;
 use crate::model::DeliveryRecord;
 use crate::outcome::{Effect, Refusal};
-use crate::rules::{About, ActsOn, GivenBy, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec, CommandTarget, RequiredCaller};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Records delivery progress after notifications are sent. Delivery is thus at least once across a failover.
@@ -18,14 +18,14 @@ pub struct NoteDeliveries {
     pub told: Vec<(RecipientId, DeliveryRecord)>,
 }
 
-impl Rules for NoteDeliveries {
-    fn about(&self) -> About {
-        let acts_on = ActsOn::Place(Scope::Cluster);
-        About { name: "NoteDeliveries", given_by: GivenBy::Cluster, acts_on }
+impl CommandRules for NoteDeliveries {
+    fn about(&self) -> CommandSpec {
+        let acts_on = CommandTarget::Place(Scope::Cluster);
+        CommandSpec { name: "NoteDeliveries", given_by: RequiredCaller::Cluster, acts_on }
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
-        for (id, told) in self.told.iter().take(limits::PLACES_PER_ENTRY) {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
+        for (id, told) in self.told.iter().take(limits::DELIVERIES_PER_ENTRY) {
             // The recipient may have been removed, or another member may have delivered further.
             let before = step.read().delivery(*id);
             let next = told.next.min(step.machine.next_event);

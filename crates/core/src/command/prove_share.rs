@@ -1,19 +1,19 @@
 //! Custodian actions that are signed with a share without revealing it: drills and decisions in ceremonies.
 
 use crate::access::Authenticated;
-use crate::canonical::Canonical;
-use crate::facts::Facts;
+use crate::canonical::CanonicalHasher;
+use crate::facts::AuditFacts;
 use crate::features;
 use crate::ids::{CeremonyId, KeyspaceId};
 use crate::limits;
-use crate::model::{Drills, RecoveryGoal, Renewal, SealRecord, Stage};
+use crate::model::{RecoveryGoal, Renewal, RenewalPhase, SealRecord, ShareDrillRecord};
 use crate::mutants::Mutant;
 use crate::outcome::{CeremonyProblem, Effect, Refusal};
 use crate::recovery;
 use crate::renewal;
-use crate::rules::{About, Rules};
+use crate::rules::{CommandRules, CommandSpec};
 use crate::seal;
-use crate::step::Step;
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Proves possession of a share by a signature over a fresh challenge. The share never leaves its custodian.
@@ -27,18 +27,18 @@ pub struct ProveShare {
     pub index: u8,
     /// The challenge that the share signed.
     #[n(2)]
-    pub challenge: Challenge,
+    pub challenge: ShareProofChallenge,
     /// The share's signature over [`ProveShare::message`].
     #[cbor(n(3), with = "minicbor::bytes")]
     pub signature: [u8; 64],
     /// The action that the custodian authorizes; `None` for a drill, which only proves possession.
     #[n(4)]
-    pub intent: Option<Intent>,
+    pub intent: Option<CustodianIntent>,
 }
 
 /// The action that a custodian authorizes by signing with a share.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub enum Intent {
+pub enum CustodianIntent {
     /// Cancel this unseal, rekey or wrapping-key rotation.
     #[n(0)]
     Cancel(#[n(0)] CeremonyId),
@@ -56,22 +56,22 @@ pub enum Intent {
     StopRecovery(#[n(0)] CeremonyId),
 }
 
-impl Intent {
+impl CustodianIntent {
     /// Returns the intent's name, which is signed and audited, and the id of its ceremony.
     fn parts(self) -> (&'static str, CeremonyId) {
         match self {
-            Intent::Cancel(id) => ("CancelCeremony", id),
-            Intent::NewShare(id) => ("ProveNewShare", id),
-            Intent::StartRecovery(goal) => ("StartRecovery", goal.id()),
-            Intent::Recover(id) => ("SignRecovery", id),
-            Intent::StopRecovery(id) => ("ObjectToRecovery", id),
+            CustodianIntent::Cancel(id) => ("CancelCeremony", id),
+            CustodianIntent::NewShare(id) => ("ProveNewShare", id),
+            CustodianIntent::StartRecovery(goal) => ("StartRecovery", goal.id()),
+            CustodianIntent::Recover(id) => ("SignRecovery", id),
+            CustodianIntent::StopRecovery(id) => ("ObjectToRecovery", id),
         }
     }
 }
 
 /// An unpredictable value that a node issues for a share to sign, so that the signature is fresh.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Challenge {
+pub struct ShareProofChallenge {
     /// When the challenge was issued, in unscaled cluster time (unaffected by the development clock rate).
     #[n(0)]
     pub at_ms: u64,
@@ -80,7 +80,7 @@ pub struct Challenge {
     pub secret: [u8; 32],
 }
 
-impl Challenge {
+impl ShareProofChallenge {
     /// Encodes the challenge for the wire.
     pub fn to_bytes(&self) -> [u8; 40] {
         let mut bytes = [0; 40];
@@ -90,21 +90,21 @@ impl Challenge {
     }
 
     /// Decodes the output of `to_bytes`; `None` if the length is wrong.
-    pub fn from_bytes(bytes: &[u8]) -> Option<Challenge> {
+    pub fn from_bytes(bytes: &[u8]) -> Option<ShareProofChallenge> {
         let (at_ms, secret) = bytes.split_first_chunk()?;
         let (at_ms, secret) = (u64::from_be_bytes(*at_ms), secret.try_into().ok()?);
-        Some(Challenge { at_ms, secret })
+        Some(ShareProofChallenge { at_ms, secret })
     }
 }
 
 impl ProveShare {
     /// The message that the share signs.
     pub fn message(&self, keyspace: KeyspaceId) -> Vec<u8> {
-        let mut form = Canonical::new("conclave drill v1");
+        let mut form = CanonicalHasher::new("conclave drill v1");
         form.bytes(keyspace.bytes()).number(self.epoch.into()).number(self.index.into());
         form.number(self.challenge.at_ms).bytes(&self.challenge.secret);
         if let Some((name, id)) =
-            self.intent.map(Intent::parts).filter(|_| !Mutant::IntentUnsigned.active())
+            self.intent.map(CustodianIntent::parts).filter(|_| !Mutant::IntentUnsigned.active())
         {
             form.text(name).bytes(id.bytes());
         }
@@ -118,8 +118,10 @@ impl ProveShare {
     pub fn check_signature(&self, seal: &SealRecord) -> Result<(), Refusal> {
         let next = seal.renewal.as_ref().and_then(Renewal::next_epoch);
         let commitments = match (self.intent, next.filter(|next| next.epoch == self.epoch)) {
-            (Some(Intent::NewShare(_)), Some(next)) => &next.commitments,
-            (Some(Intent::NewShare(_)), None) => return Err(CeremonyProblem::NoNewShare.into()),
+            (Some(CustodianIntent::NewShare(_)), Some(next)) => &next.commitments,
+            (Some(CustodianIntent::NewShare(_)), None) => {
+                return Err(CeremonyProblem::NoNewShare.into());
+            }
             (_, Some(_)) => return Err(CeremonyProblem::NotValidYet.into()),
             _ if self.epoch == seal.epoch => &seal.commitments,
             _ => return Err(Refusal::OldEpoch { given: self.epoch, current: seal.epoch }),
@@ -142,22 +144,23 @@ impl ProveShare {
     }
 }
 
-impl Rules for ProveShare {
-    fn about(&self) -> About {
-        About::of_custodian(self.intent.map_or("ProveShare", |intent| intent.parts().0))
+impl CommandRules for ProveShare {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_custodian(self.intent.map_or("ProveShare", |intent| intent.parts().0))
     }
 
     fn since(&self) -> u32 {
         self.intent.map_or(1, |_| features::CEREMONIES)
     }
 
-    fn facts(&self) -> Facts {
-        let facts =
-            |intent: Intent| Facts::one("ceremony", intent.parts().1).and("share", self.index);
+    fn facts(&self) -> AuditFacts {
+        let facts = |intent: CustodianIntent| {
+            AuditFacts::one("ceremony", intent.parts().1).and("share", self.index)
+        };
         self.intent.map(facts).unwrap_or_default()
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let mut seal = seal::confirmed(step.state)?;
         self.check_signature(&seal)?;
         let (now_ms, index) = (step.time.unscaled_ms, self.index);
@@ -165,15 +168,22 @@ impl Rules for ProveShare {
             return Err(Refusal::CeremonyOver);
         }
         if self.epoch == seal.epoch {
-            seal.drills.get_or_insert(Drills::since(now_ms)).last_ms.insert(index, now_ms);
+            seal.drills
+                .get_or_insert(ShareDrillRecord::since(now_ms))
+                .last_ms
+                .insert(index, now_ms);
         }
         match self.intent {
             None => {}
-            Some(Intent::Cancel(id)) => cancel(step, &mut seal, id, index)?,
-            Some(Intent::NewShare(id)) => count_new_share(step, &mut seal, id, index)?,
-            Some(Intent::StartRecovery(goal)) => recovery::start(step, &mut seal, goal, index)?,
-            Some(Intent::Recover(id)) => recovery::sign(step, &mut seal, id, index)?,
-            Some(Intent::StopRecovery(id)) => recovery::object(step, &mut seal, id, index)?,
+            Some(CustodianIntent::Cancel(id)) => cancel(step, &mut seal, id, index)?,
+            Some(CustodianIntent::NewShare(id)) => count_new_share(step, &mut seal, id, index)?,
+            Some(CustodianIntent::StartRecovery(goal)) => {
+                recovery::start(step, &mut seal, goal, index)?
+            }
+            Some(CustodianIntent::Recover(id)) => recovery::sign(step, &mut seal, id, index)?,
+            Some(CustodianIntent::StopRecovery(id)) => {
+                recovery::object(step, &mut seal, id, index)?
+            }
         }
         step.state.put_seal(&seal);
         Ok(Effect::ShareProven { at_ms: now_ms })
@@ -181,7 +191,7 @@ impl Rules for ProveShare {
 }
 
 fn cancel(
-    step: &Step<'_, '_>,
+    step: &ApplyContext,
     seal: &mut SealRecord,
     id: CeremonyId,
     index: u8,
@@ -192,7 +202,8 @@ fn cancel(
         seal.end_renewal();
     }
     let now_ms = step.time.unscaled_ms;
-    let cancels = seal.drills.get_or_insert(Drills::since(now_ms)).cancels.get_or_insert_default();
+    let cancels =
+        seal.drills.get_or_insert(ShareDrillRecord::since(now_ms)).cancels.get_or_insert_default();
     cancels.retain(|(_, at_ms)| now_ms < at_ms.saturating_add(limits::DAY_MS));
     if cancels.iter().filter(|(by, _)| *by == index).count() >= limits::CANCELS_PER_DAY {
         return Err(CeremonyProblem::CancelsTooOften.into());
@@ -206,18 +217,19 @@ fn cancel(
 }
 
 fn count_new_share(
-    step: &mut Step<'_, '_>,
+    step: &mut ApplyContext,
     seal: &mut SealRecord,
     id: CeremonyId,
     index: u8,
 ) -> Result<(), Refusal> {
-    let Renewal { shares: Some(plan), stage: Stage::Proving { epoch, key, mut proven }, .. } =
-        seal.open_renewal(id, step.time.rights_ms())?.clone()
+    let Renewal {
+        shares: Some(plan), stage: RenewalPhase::Proving { epoch, key, mut proven }, ..
+    } = seal.open_renewal(id, step.time.rights_ms())?.clone()
     else {
         return Err(CeremonyProblem::NoNewShare.into());
     };
     let needed = if Mutant::SwitchesEarly.active() { plan.threshold } else { plan.shares };
     let is_last = seal::count(&mut proven, index, needed)?;
-    seal.enter(Stage::Proving { epoch, key, proven }, step.time.unscaled_ms);
+    seal.enter(RenewalPhase::Proving { epoch, key, proven }, step.time.unscaled_ms);
     if is_last { renewal::switch(step, seal) } else { Ok(()) }
 }

@@ -6,8 +6,8 @@ use crate::keys::{decide, may_purge, on_key};
 use crate::lifecycle::KeyAction;
 use crate::outcome::{Effect, Refusal};
 use crate::roles::Action;
-use crate::rules::{About, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Removes all data of a destroyed key, leaving only a tombstone.
@@ -18,12 +18,12 @@ pub struct PurgeKey {
     pub key: KeyId,
 }
 
-impl Rules for PurgeKey {
-    fn about(&self) -> About {
-        About::of_key("PurgeKey", Action::PurgeKey, self.key)
+impl CommandRules for PurgeKey {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_key("PurgeKey", Action::PurgeKey, self.key)
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         on_key(step, self, |step, key| {
             let next = decide(key, KeyAction::Purge, step.now_ms)?;
             may_purge(key, step.now_ms)?;

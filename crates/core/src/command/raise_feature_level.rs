@@ -5,8 +5,8 @@ use crate::approvals::key_policies;
 use crate::bindings;
 use crate::features;
 use crate::outcome::{Effect, Refusal};
-use crate::rules::{About, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Raises the feature level to one that every member supports. The level never decreases.
@@ -17,19 +17,19 @@ pub struct RaiseFeatureLevel {
     pub level: u32,
 }
 
-impl Rules for RaiseFeatureLevel {
-    fn about(&self) -> About {
-        About::of_cluster("RaiseFeatureLevel")
+impl CommandRules for RaiseFeatureLevel {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_cluster("RaiseFeatureLevel")
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let level = raise_level(step, self.level);
         Ok(Effect::FeatureLevel { level })
     }
 }
 
 /// Raises the feature level to at least `level`, starts any migrations for it, and returns the resulting level.
-pub(crate) fn raise_level(step: &mut Step<'_, '_>, level: u32) -> u32 {
+pub(crate) fn raise_level(step: &mut ApplyContext, level: u32) -> u32 {
     let level = step.machine.feature_level().max(level);
     if step.machine.feature_level() < features::TENANT_BOUNDS && level >= features::TENANT_BOUNDS {
         bindings::build_index(step);

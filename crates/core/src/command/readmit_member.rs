@@ -2,10 +2,10 @@
 
 use crate::access::Authenticated;
 use crate::ids::MemberId;
-use crate::outcome::{Effect, NotReadmitted, Refusal};
-use crate::rules::{About, Rules};
+use crate::outcome::{Effect, ReadmissionRefusal, Refusal};
+use crate::rules::{CommandRules, CommandSpec};
 use crate::seal;
-use crate::step::Step;
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Authorizes an unsealed member to send the wrapping keys to a restarted member, once.
@@ -31,14 +31,14 @@ pub struct ReadmitMember {
     pub per_day: u32,
 }
 
-impl Rules for ReadmitMember {
-    fn about(&self) -> About {
-        About::of_cluster("ReadmitMember")
+impl CommandRules for ReadmitMember {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_cluster("ReadmitMember")
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         if seal::confirmed(step.state)?.generation != self.seal_generation {
-            return Err(Refusal::NotReadmitted { why: NotReadmitted::SealedSince });
+            return Err(Refusal::NotReadmitted { why: ReadmissionRefusal::SealedSince });
         }
         let mut members = step.read().members();
         members.readmit(self, step.time.unscaled_ms)?;

@@ -6,9 +6,9 @@ use crate::ids::{CeremonyId, MemberId};
 use crate::limits;
 use crate::model::{CeremonyRecord, SealRecord};
 use crate::outcome::{Effect, ObjectKind, Refusal};
-use crate::rules::{About, Rules};
+use crate::rules::{CommandRules, CommandSpec};
 use crate::seal;
-use crate::step::Step;
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 use std::collections::BTreeSet;
 
@@ -55,16 +55,16 @@ impl RecordShare {
     }
 }
 
-impl Rules for RecordShare {
-    fn about(&self) -> About {
-        About::of_custodian("RecordShare")
+impl CommandRules for RecordShare {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_custodian("RecordShare")
     }
 
     fn since(&self) -> u32 {
         self.renewal.map_or(1, |_| features::CEREMONIES)
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let now_ms = step.time.rights_ms();
         let mut seal = seal::current(step.state, self.epoch)?;
         if seal::is_signed(step, &seal) {

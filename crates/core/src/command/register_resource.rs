@@ -1,16 +1,16 @@
 //! Registering a resource that a key protects.
 
 use crate::access::Authenticated;
-use crate::approvals::Stake;
+use crate::approvals::PrivilegeImpact;
 use crate::ids::KeyId;
 use crate::keys::{decide, on_key};
 use crate::lifecycle::KeyAction;
 use crate::limits;
 use crate::model::{KeyRecord, RegistrationRecord};
-use crate::outcome::{Bounded, Effect, Refusal};
+use crate::outcome::{Effect, LimitKind, Refusal};
 use crate::roles::Action;
-use crate::rules::{About, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Registers a resource that the key protects, or changes a registration.
@@ -30,25 +30,25 @@ pub struct RegisterResource {
     pub prevent_deletion: bool,
 }
 
-impl Rules for RegisterResource {
-    fn about(&self) -> About {
-        About::of_key("RegisterResource", Action::RegisterResource, self.key)
+impl CommandRules for RegisterResource {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_key("RegisterResource", Action::RegisterResource, self.key)
     }
 
-    fn stake(&self, step: &Step<'_, '_>) -> Stake {
+    fn stake(&self, step: &ApplyContext) -> PrivilegeImpact {
         lifts(step, self.key, &self.resource)
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         on_key(step, self, |step, key| {
             let next = decide(key, KeyAction::Register, step.now_ms)?;
             let present = step.read().registration(key.id, &self.resource);
             may_lift(step, present.as_ref())?;
-            Bounded::ResourceBytes.check(self.resource.len(), limits::RESOURCE_BYTES)?;
-            Bounded::DescriptionBytes.check(self.description.len(), limits::DESCRIPTION_BYTES)?;
+            LimitKind::ResourceBytes.check(self.resource.len(), limits::RESOURCE_BYTES)?;
+            LimitKind::DescriptionBytes.check(self.description.len(), limits::DESCRIPTION_BYTES)?;
             take_out(key, present.as_ref());
             let count = key.registrations as usize + 1;
-            Bounded::Registrations.check(count, limits::REGISTRATIONS_PER_KEY)?;
+            LimitKind::Registrations.check(count, limits::REGISTRATIONS_PER_KEY)?;
             key.registrations += 1;
             key.protecting += u32::from(self.prevent_deletion);
             step.state.put_registration(
@@ -69,7 +69,7 @@ impl Rules for RegisterResource {
 
 /// Only the principal that registered a retention may lift it, unless a second principal approves.
 pub(super) fn may_lift(
-    step: &Step<'_, '_>,
+    step: &ApplyContext,
     registration: Option<&RegistrationRecord>,
 ) -> Result<(), Refusal> {
     let is_anothers = |present: &RegistrationRecord| {
@@ -81,10 +81,10 @@ pub(super) fn may_lift(
     }
 }
 
-pub(super) fn lifts(step: &Step<'_, '_>, key: KeyId, resource: &str) -> Stake {
+pub(super) fn lifts(step: &ApplyContext, key: KeyId, resource: &str) -> PrivilegeImpact {
     match may_lift(step, step.read().registration(key, resource).as_ref()) {
-        Ok(()) => Stake::Nothing,
-        Err(_) => Stake::Promise,
+        Ok(()) => PrivilegeImpact::Nothing,
+        Err(_) => PrivilegeImpact::Promise,
     }
 }
 

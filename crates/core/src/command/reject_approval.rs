@@ -2,11 +2,11 @@
 
 use crate::access::Authenticated;
 use crate::approvals::{self, ApprovalState};
-use crate::facts::Facts;
+use crate::facts::AuditFacts;
 use crate::ids::ApprovalId;
 use crate::outcome::{Effect, Refusal};
-use crate::rules::{About, ActsOn, GivenBy, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec, CommandTarget, RequiredCaller};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Rejects an approval request. One eligible approver's rejection is final.
@@ -17,17 +17,17 @@ pub struct RejectApproval {
     pub approval: ApprovalId,
 }
 
-impl Rules for RejectApproval {
-    fn about(&self) -> About {
-        let acts_on = ActsOn::Approval(self.approval);
-        About { name: "RejectApproval", given_by: GivenBy::AnyPrincipal, acts_on }
+impl CommandRules for RejectApproval {
+    fn about(&self) -> CommandSpec {
+        let acts_on = CommandTarget::Approval(self.approval);
+        CommandSpec { name: "RejectApproval", given_by: RequiredCaller::AnyPrincipal, acts_on }
     }
 
-    fn facts(&self) -> Facts {
-        Facts::one("approval", self.approval)
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("approval", self.approval)
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, who: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
         let record = approvals::open(step, who, self.approval)?;
         approvals::check_approver(step, who, &record, None)?;
         let by = step.principal;

@@ -1,13 +1,13 @@
 //! Removing a trusted JWT issuer.
 
 use crate::access::Authenticated;
-use crate::facts::Facts;
+use crate::facts::AuditFacts;
 use crate::grant::Scope;
 use crate::issuers::IssuerRecord;
 use crate::outcome::{Effect, ObjectKind, Refusal};
 use crate::roles::Action;
-use crate::rules::{About, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Removes a JWT issuer. Its JWTs are no longer accepted.
@@ -18,16 +18,16 @@ pub struct RemoveIssuer {
     pub name: String,
 }
 
-impl Rules for RemoveIssuer {
-    fn about(&self) -> About {
-        About::of_place("RemoveIssuer", Action::ManagePrincipals, Scope::Cluster)
+impl CommandRules for RemoveIssuer {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_place("RemoveIssuer", Action::ManagePrincipals, Scope::Cluster)
     }
 
-    fn facts(&self) -> Facts {
-        Facts::one("issuer", &self.name)
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("issuer", &self.name)
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let issuer = step.read().issuer(&self.name);
         let issuer = issuer.ok_or(Refusal::NotFound { what: ObjectKind::Issuer })?;
         step.state.put_issuer(&IssuerRecord { keys: None, removed: true, ..issuer });

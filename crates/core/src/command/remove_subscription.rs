@@ -1,13 +1,13 @@
 //! Unsubscribing from events.
 
-use crate::access::{Authenticated, Held, Resource};
-use crate::facts::Facts;
+use crate::access::{Authenticated, HeldRoles, Resource};
+use crate::facts::AuditFacts;
 use crate::grant::Scope;
 use crate::ids::RecipientId;
 use crate::outcome::{Effect, ObjectKind, Refusal};
 use crate::roles::Action;
-use crate::rules::{About, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Removes a subscription of the caller, or of anybody if the caller manages principals.
@@ -21,17 +21,17 @@ pub struct RemoveSubscription {
     pub id: RecipientId,
 }
 
-impl Rules for RemoveSubscription {
-    fn about(&self) -> About {
-        About::of_place("RemoveSubscription", Action::Status, Scope::Cluster)
+impl CommandRules for RemoveSubscription {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_place("RemoveSubscription", Action::Status, Scope::Cluster)
     }
 
-    fn facts(&self) -> Facts {
-        Facts::one("subscription", self.id)
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("subscription", self.id)
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, who: &Authenticated) -> Result<Effect, Refusal> {
-        let held = Held::of(&step.read(), who, step.time.rights_ms());
+    fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
+        let held = HeldRoles::of(&step.read(), who, step.time.rights_ms());
         let manages = held.permit(Action::ManagePrincipals, Resource::Cluster).is_ok();
         let mut named = step.read().subscriptions_named(&self.name).into_iter();
         let found = named.find(|it| it.id == self.id && (it.owner == step.principal || manages));

@@ -6,8 +6,8 @@ use crate::grant::Scope;
 use crate::limits;
 use crate::model::FormerSecret;
 use crate::outcome::{Effect, Refusal};
-use crate::rules::{About, ActsOn, GivenBy, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec, CommandTarget, RequiredCaller};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Replaces the secret of the caller's token and extends its expiry. The token keeps its id and creation time.
@@ -24,13 +24,13 @@ pub struct RenewToken {
     pub ttl_ms: u64,
 }
 
-impl Rules for RenewToken {
-    fn about(&self) -> About {
-        let acts_on = ActsOn::Place(Scope::Cluster);
-        About { name: "RenewToken", given_by: GivenBy::AnyPrincipal, acts_on }
+impl CommandRules for RenewToken {
+    fn about(&self) -> CommandSpec {
+        let acts_on = CommandTarget::Place(Scope::Cluster);
+        CommandSpec { name: "RenewToken", given_by: RequiredCaller::AnyPrincipal, acts_on }
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, who: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
         let Caller::Principal { credential: CredentialRef::Token(id), .. } = who.caller() else {
             return Err(Refusal::CredentialInvalid);
         };
@@ -48,7 +48,7 @@ impl Rules for RenewToken {
             return Err(Refusal::CredentialInvalid);
         }
         let longest_ms = token.created_at_ms.saturating_add(limits::TOKEN_LIFE_MS);
-        let end_ms = step.end_of_right(self.ttl_ms)?.min(longest_ms);
+        let end_ms = step.access_expiry_ms(self.ttl_ms)?.min(longest_ms);
         // A caller that presents the previous secret never received the current one, so keep the previous one valid.
         if self.shown == token.hash {
             let until_ms = now_ms.saturating_add(limits::FORMER_SECRET_MS);

@@ -1,14 +1,14 @@
 //! Reopening a closed instance.
 
 use crate::access::Authenticated;
-use crate::facts::Facts;
+use crate::facts::AuditFacts;
 use crate::grant::Scope;
 use crate::ids::InstanceId;
 use crate::instances;
 use crate::outcome::{Effect, Refusal};
 use crate::roles::Action;
-use crate::rules::{About, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Reopens a closed instance with its keys unchanged. Does nothing if the instance is open.
@@ -19,16 +19,20 @@ pub struct ReopenInstance {
     pub instance: InstanceId,
 }
 
-impl Rules for ReopenInstance {
-    fn about(&self) -> About {
-        About::of_place("ReopenInstance", Action::CancelDeletion, Scope::Instance(self.instance))
+impl CommandRules for ReopenInstance {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_place(
+            "ReopenInstance",
+            Action::CancelDeletion,
+            Scope::Instance(self.instance),
+        )
     }
 
-    fn facts(&self) -> Facts {
-        Facts::one("instance", self.instance)
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("instance", self.instance)
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let instance = instances::find(step, self.instance)?;
         if let Some(closing) = instance.closing.filter(|_| instance.is_over(step.now_ms)) {
             return Err(Refusal::WindowOver { over_ms: closing.ends_at_ms });

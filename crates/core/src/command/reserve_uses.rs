@@ -1,19 +1,19 @@
 //! Usage reservations: a node reserves a block of uses before it encrypts with a key that has a usage limit.
 
 use crate::access::Authenticated;
-use crate::facts::Facts;
+use crate::facts::AuditFacts;
 use crate::ids::KeyId;
 use crate::model::EventKind;
 use crate::mutants::Mutant;
 use crate::outcome::{Effect, Refusal};
-use crate::rules::{About, ActsOn, GivenBy, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec, CommandTarget, RequiredCaller};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// A block is the limit divided by this, but at least this many uses: one command costs as much as ten encryptions.
 const BLOCK: u64 = 1_000;
 /// A block is at most the remaining uses divided by this, so a crashed or idle node strands few of them.
-const OF_THE_REST: u64 = 16;
+const REMAINDER_DIVISOR: u64 = 16;
 
 /// Reserves a block of key uses in advance. Uses are never returned, so a crash can overcount but not undercount.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -32,16 +32,20 @@ pub struct ReserveUses {
     pub left: u64,
 }
 
-impl Rules for ReserveUses {
-    fn about(&self) -> About {
-        About { name: "ReserveUses", given_by: GivenBy::Cluster, acts_on: ActsOn::Key(self.key) }
+impl CommandRules for ReserveUses {
+    fn about(&self) -> CommandSpec {
+        CommandSpec {
+            name: "ReserveUses",
+            given_by: RequiredCaller::Cluster,
+            acts_on: CommandTarget::Key(self.key),
+        }
     }
 
-    fn facts(&self) -> Facts {
-        Facts::one("version", self.version)
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("version", self.version)
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let key = step.key.take().filter(|key| key.primary_version == self.version);
         let key = key.ok_or(Refusal::Superseded)?;
         let limit = key.usage_limit.filter(|limit| limit.set_at == self.set_at);
@@ -50,7 +54,7 @@ impl Rules for ReserveUses {
             .filter(|(limit, version)| self.left > 0 && version.uses_left(*limit) == self.left);
         let (limit, mut version) = found.ok_or(Refusal::Superseded)?;
         let before = self.left;
-        let uses = (limit.uses / BLOCK).max(BLOCK).min(before.div_ceil(OF_THE_REST));
+        let uses = (limit.uses / BLOCK).max(BLOCK).min(before.div_ceil(REMAINDER_DIVISOR));
         let left = before - if Mutant::BlocksCountOnce.active() { 1 } else { uses };
         (version.reserved, version.changed_at) = (Some(limit.uses - left), step.index);
         step.state.put_version(key.id, &version);

@@ -3,12 +3,12 @@
 use crate::access::Authenticated;
 use crate::ids::KeyId;
 use crate::keys::{decide, not_before, on_key};
-use crate::lifecycle::{KeyAction, KeyState, Next};
+use crate::lifecycle::{KeyAction, KeyState, TransitionTarget};
 use crate::model::Deletion;
 use crate::outcome::{Effect, Refusal};
 use crate::roles::Action;
-use crate::rules::{About, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Restores a destroyed key within its restore window.
@@ -19,17 +19,19 @@ pub struct RestoreKey {
     pub key: KeyId,
 }
 
-impl Rules for RestoreKey {
-    fn about(&self) -> About {
-        About::of_key("RestoreKey", Action::RestoreKey, self.key)
+impl CommandRules for RestoreKey {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_key("RestoreKey", Action::RestoreKey, self.key)
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         on_key(step, self, |step, key| {
             let now_ms = step.now_ms;
             let next = match decide(key, KeyAction::Restore, now_ms) {
                 // After a backup restore: the lost cluster may have restored the key before expiry and kept decrypting.
-                Err(Refusal::Expired) if key.is_held() => Next::State(KeyState::Deactivated),
+                Err(Refusal::Expired) if key.is_held() => {
+                    TransitionTarget::State(KeyState::Deactivated)
+                }
                 next => next?,
             };
             let deletion = key.deletion.as_ref();

@@ -1,13 +1,13 @@
 //! Revoking a credential.
 
 use crate::access::Authenticated;
-use crate::facts::Facts;
+use crate::facts::AuditFacts;
 use crate::grant::Scope;
 use crate::outcome::{Effect, ObjectKind, Refusal};
 use crate::principals;
 use crate::roles::Action;
-use crate::rules::{About, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Removes a credential other than a token from its principal. Tokens have their own command.
@@ -18,16 +18,16 @@ pub struct RevokeCredential {
     pub credential: String,
 }
 
-impl Rules for RevokeCredential {
-    fn about(&self) -> About {
-        About::of_place("RevokeCredential", Action::ManagePrincipals, Scope::Cluster)
+impl CommandRules for RevokeCredential {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_place("RevokeCredential", Action::ManagePrincipals, Scope::Cluster)
     }
 
-    fn facts(&self) -> Facts {
-        Facts::one("credential", &self.credential)
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("credential", &self.credential)
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let owner = step.read().owner_of(&self.credential);
         let owner = owner.ok_or(Refusal::NotFound { what: ObjectKind::Credential })?;
         let mut owner = principals::find(step.state, owner)?;

@@ -1,15 +1,15 @@
 //! Revoking a token.
 
 use crate::access::Authenticated;
-use crate::facts::Facts;
+use crate::facts::AuditFacts;
 use crate::grant::Scope;
 use crate::ids::TokenId;
 use crate::outcome::{Effect, ObjectKind, Refusal};
 use crate::principals;
 use crate::roles::Action;
-use crate::rules::{About, Rules};
+use crate::rules::{CommandRules, CommandSpec};
 use crate::seal;
-use crate::step::Step;
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Revokes a token. Revoking an already revoked token succeeds.
@@ -20,16 +20,16 @@ pub struct RevokeToken {
     pub token: TokenId,
 }
 
-impl Rules for RevokeToken {
-    fn about(&self) -> About {
-        About::of_place("RevokeToken", Action::ManagePrincipals, Scope::Cluster)
+impl CommandRules for RevokeToken {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_place("RevokeToken", Action::ManagePrincipals, Scope::Cluster)
     }
 
-    fn facts(&self) -> Facts {
-        Facts::one("token", self.token)
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("token", self.token)
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         seal::confirmed(step.state)?;
         let token = step.read().token(self.token);
         let mut token = token.ok_or(Refusal::NotFound { what: ObjectKind::Token })?;

@@ -5,9 +5,9 @@ use crate::access::Authenticated;
 use crate::keys::{decide, on_key};
 use crate::lifecycle::KeyAction;
 use crate::outcome::{Effect, Refusal};
-use crate::rules::{About, ActsOn, GivenBy, Rules};
+use crate::rules::{CommandRules, CommandSpec, CommandTarget, RequiredCaller};
 use crate::seal;
-use crate::step::Step;
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Rotates a key whose primary version has reached its usage limit. The rotation schedule is unchanged.
@@ -15,16 +15,16 @@ use minicbor::{Decode, Encode};
 #[cbor(transparent)]
 pub struct RotateAtLimit(#[n(0)] pub RotateKey);
 
-impl Rules for RotateAtLimit {
-    fn about(&self) -> About {
-        About {
+impl CommandRules for RotateAtLimit {
+    fn about(&self) -> CommandSpec {
+        CommandSpec {
             name: "RotateAtLimit",
-            given_by: GivenBy::Cluster,
-            acts_on: ActsOn::Key(self.0.key),
+            given_by: RequiredCaller::Cluster,
+            acts_on: CommandTarget::Key(self.0.key),
         }
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let seal = seal::confirmed(step.state)?;
         on_key(step, self, |step, key| {
             let primary = step.read().version(key.id, key.primary_version);

@@ -1,18 +1,18 @@
 //! Manual key rotation.
 
 use crate::access::Authenticated;
-use crate::approvals::Stake;
+use crate::approvals::PrivilegeImpact;
 use crate::features;
 use crate::ids::KeyId;
 use crate::keys::{decide, not_before, on_key, rotation};
 use crate::lifecycle::KeyAction;
 use crate::limits;
 use crate::model::{EventKind, KeyRecord, SealRecord};
-use crate::outcome::{Effect, KindProblem, Refusal};
+use crate::outcome::{Effect, KeyKindProblem, Refusal};
 use crate::roles::Action;
-use crate::rules::{About, Rules};
+use crate::rules::{CommandRules, CommandSpec};
 use crate::seal;
-use crate::step::Step;
+use crate::step::ApplyContext;
 use crate::wrapped::WrappedMaterial;
 use minicbor::{Decode, Encode};
 
@@ -34,28 +34,32 @@ pub struct RotateKey {
     pub imported: Option<bool>,
 }
 
-impl Rules for RotateKey {
-    fn about(&self) -> About {
+impl CommandRules for RotateKey {
+    fn about(&self) -> CommandSpec {
         let name = if self.is_imported() { "ImportVersion" } else { "RotateKey" };
-        About::of_key(name, Action::RotateKey, self.key)
+        CommandSpec::of_key(name, Action::RotateKey, self.key)
     }
 
     fn since(&self) -> u32 {
         self.imported.map_or(1, |_| features::IMPORTS)
     }
 
-    fn stake(&self, _: &Step<'_, '_>) -> Stake {
-        if self.is_imported() { Stake::Material } else { Stake::Nothing }
+    fn stake(&self, _: &ApplyContext) -> PrivilegeImpact {
+        if self.is_imported() { PrivilegeImpact::Material } else { PrivilegeImpact::Nothing }
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let seal = seal::confirmed(step.state)?;
         on_key(step, self, |step, key| {
             let now_ms = step.now_ms;
             let next = decide(key, KeyAction::Rotate, now_ms)?;
             match (key.origin().imported, self.is_imported()) {
-                (true, false) => return Err(Refusal::KeyKind { problem: KindProblem::Imported }),
-                (false, true) => return Err(Refusal::KeyKind { problem: KindProblem::Generated }),
+                (true, false) => {
+                    return Err(Refusal::KeyKind { problem: KeyKindProblem::Imported });
+                }
+                (false, true) => {
+                    return Err(Refusal::KeyKind { problem: KeyKindProblem::Generated });
+                }
                 _ => {}
             }
             if key.version_count() >= limits::VERSIONS_PER_KEY {
@@ -87,7 +91,7 @@ impl RotateKey {
         rotation::accept_generation(seal, &self.material)
     }
 
-    pub(super) fn add_version(&self, step: &mut Step<'_, '_>, key: &mut KeyRecord) {
+    pub(super) fn add_version(&self, step: &mut ApplyContext, key: &mut KeyRecord) {
         key.primary_version = self.version;
         key.rotated_at_ms = Some(step.now_ms);
         rotation::put_version(step, key.id, self.version, &self.material);

@@ -1,15 +1,15 @@
 //! Configuring scheduled backups.
 
 use crate::access::Authenticated;
-use crate::facts::Facts;
+use crate::facts::AuditFacts;
 use crate::features;
 use crate::grant::Scope;
 use crate::limits;
 use crate::model::BackupSchedule;
-use crate::outcome::{Bounded, Effect, Refusal};
+use crate::outcome::{Effect, LimitKind, Refusal};
 use crate::roles::Action;
-use crate::rules::{About, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Sets how often nodes write backups, and to which directory.
@@ -20,17 +20,17 @@ pub struct ScheduleBackups {
     pub schedule: Option<BackupSchedule>,
 }
 
-impl Rules for ScheduleBackups {
-    fn about(&self) -> About {
-        About::of_place("ScheduleBackups", Action::ManageMembers, Scope::Cluster)
+impl CommandRules for ScheduleBackups {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_place("ScheduleBackups", Action::ManageMembers, Scope::Cluster)
     }
 
-    fn facts(&self) -> Facts {
+    fn facts(&self) -> AuditFacts {
         match &self.schedule {
             Some(BackupSchedule { every_ms, keep, folder }) => {
-                Facts::one("every_s", every_ms / 1_000).and("keep", keep).and("folder", folder)
+                AuditFacts::one("every_s", every_ms / 1_000).and("keep", keep).and("folder", folder)
             }
-            None => Facts::one("schedule", "off"),
+            None => AuditFacts::one("schedule", "off"),
         }
     }
 
@@ -38,9 +38,9 @@ impl Rules for ScheduleBackups {
         features::TRACKED_BACKUPS
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let folder = self.schedule.as_ref().map_or(0, |schedule| schedule.folder.len());
-        Bounded::FolderBytes.check(folder, limits::FOLDER_BYTES)?;
+        LimitKind::FolderBytes.check(folder, limits::FOLDER_BYTES)?;
         step.machine.backups.clone_from(&self.schedule);
         Ok(Effect::BackupsScheduled)
     }

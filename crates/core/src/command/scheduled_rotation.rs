@@ -7,9 +7,9 @@ use crate::lifecycle::KeyAction;
 use crate::limits;
 use crate::model::{EventKind, Rotation};
 use crate::outcome::{Effect, Refusal};
-use crate::rules::{About, ActsOn, GivenBy, Rules};
+use crate::rules::{CommandRules, CommandSpec, CommandTarget, RequiredCaller};
 use crate::seal;
-use crate::step::Step;
+use crate::step::ApplyContext;
 use crate::timers;
 use minicbor::{Decode, Encode};
 
@@ -18,16 +18,16 @@ use minicbor::{Decode, Encode};
 #[cbor(transparent)]
 pub struct ScheduledRotation(#[n(0)] pub RotateKey);
 
-impl Rules for ScheduledRotation {
-    fn about(&self) -> About {
-        About {
+impl CommandRules for ScheduledRotation {
+    fn about(&self) -> CommandSpec {
+        CommandSpec {
             name: "ScheduledRotation",
-            given_by: GivenBy::Cluster,
-            acts_on: ActsOn::Key(self.0.key),
+            given_by: RequiredCaller::Cluster,
+            acts_on: CommandTarget::Key(self.0.key),
         }
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let seal = seal::confirmed(step.state)?;
         on_key(step, self, |step, key| {
             let now_ms = step.now_ms;

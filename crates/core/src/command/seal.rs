@@ -5,8 +5,8 @@ use crate::grant::Scope;
 use crate::model::EventKind;
 use crate::outcome::{Effect, Refusal};
 use crate::roles::Action;
-use crate::rules::{About, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Seals the cluster by incrementing the seal generation. Every node that applies this command discards the keys that
@@ -14,12 +14,12 @@ use minicbor::{Decode, Encode};
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Seal;
 
-impl Rules for Seal {
-    fn about(&self) -> About {
-        About::of_place("Seal", Action::Seal, Scope::Cluster)
+impl CommandRules for Seal {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_place("Seal", Action::Seal, Scope::Cluster)
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let mut seal = step.read().seal().ok_or(Refusal::NotInitialized)?;
         seal.generation += 1;
         seal.ceremony = None;

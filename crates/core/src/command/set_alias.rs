@@ -1,15 +1,15 @@
 //! Aliases of a key.
 
 use crate::access::Authenticated;
-use crate::approvals::{Stake, acceptance};
+use crate::approvals::{PrivilegeImpact, acceptance};
 use crate::ids::{InstanceId, KeyId};
 use crate::keys::{decide, on_key};
 use crate::lifecycle::KeyAction;
 use crate::limits;
-use crate::outcome::{Bounded, Effect, ObjectKind, Refusal};
+use crate::outcome::{Effect, LimitKind, ObjectKind, Refusal};
 use crate::roles::Action;
-use crate::rules::{About, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Adds or removes an alias.
@@ -26,27 +26,27 @@ pub struct SetAlias {
     pub present: bool,
 }
 
-impl Rules for SetAlias {
-    fn about(&self) -> About {
-        About::of_key(
+impl CommandRules for SetAlias {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_key(
             if self.present { "AddAlias" } else { "RemoveAlias" },
             Action::ManageAliases,
             self.key,
         )
     }
 
-    fn stake(&self, step: &Step<'_, '_>) -> Stake {
+    fn stake(&self, step: &ApplyContext) -> PrivilegeImpact {
         let frees = !self.present && acceptance::is_required(&step.read());
-        if frees { Stake::Alias } else { Stake::Nothing }
+        if frees { PrivilegeImpact::Alias } else { PrivilegeImpact::Nothing }
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         on_key(step, self, |step, key| {
             let next = decide(key, KeyAction::Alias, step.now_ms)?;
             if self.present {
                 is_free(step, key.instance, &self.alias)?;
-                Bounded::NameBytes.check(self.alias.len(), limits::NAME_BYTES)?;
-                Bounded::Aliases.check(key.aliases.len() + 1, limits::ALIASES_PER_KEY)?;
+                LimitKind::NameBytes.check(self.alias.len(), limits::NAME_BYTES)?;
+                LimitKind::Aliases.check(key.aliases.len() + 1, limits::ALIASES_PER_KEY)?;
                 key.aliases.push(self.alias.clone());
                 step.state.put_alias(key.instance, &self.alias, key.id);
             } else {
@@ -62,7 +62,7 @@ impl Rules for SetAlias {
 
 /// Checks that an alias is unused. Runs its owner's due timers first, since a purge would free the alias.
 pub(super) fn is_free(
-    step: &mut Step<'_, '_>,
+    step: &mut ApplyContext,
     instance: InstanceId,
     alias: &str,
 ) -> Result<(), Refusal> {

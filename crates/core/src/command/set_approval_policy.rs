@@ -1,10 +1,10 @@
 //! Setting or removing an approval policy.
 
 use crate::access::Authenticated;
-use crate::approvals::policy::{ApprovalPolicy, Covered};
+use crate::approvals::policy::{ApprovalPolicy, CoveredActions};
 use crate::approvals::roster::check_satisfiable;
-use crate::approvals::{Need, Stake, acceptance, key_policies};
-use crate::facts::Facts;
+use crate::approvals::{ApprovalNeed, PrivilegeImpact, acceptance, key_policies};
+use crate::facts::AuditFacts;
 use crate::features;
 use crate::grant::Scope;
 use crate::instances;
@@ -13,9 +13,9 @@ use crate::lifecycle::KeyAction;
 use crate::limits;
 use crate::outcome::{Effect, Refusal};
 use crate::roles::Action;
-use crate::rules::{About, Rules};
+use crate::rules::{CommandRules, CommandSpec};
 use crate::seal;
-use crate::step::Step;
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Sets or removes the approval policy of the cluster, an instance or a key. A key's policy can only be tightened.
@@ -32,34 +32,36 @@ pub struct SetApprovalPolicy {
     pub existing_keys: Option<bool>,
 }
 
-impl Rules for SetApprovalPolicy {
-    fn about(&self) -> About {
+impl CommandRules for SetApprovalPolicy {
+    fn about(&self) -> CommandSpec {
         match self.scope {
-            Scope::Key(key) => About::of_key("SetApprovalPolicy", Action::SetApprovalPolicy, key),
-            place => About::of_place("SetApprovalPolicy", Action::SetApprovalPolicy, place),
+            Scope::Key(key) => {
+                CommandSpec::of_key("SetApprovalPolicy", Action::SetApprovalPolicy, key)
+            }
+            place => CommandSpec::of_place("SetApprovalPolicy", Action::SetApprovalPolicy, place),
         }
     }
 
     fn since(&self) -> u32 {
         match self.policy.as_ref().map(|policy| &policy.covered) {
             _ if self.existing_keys.is_some() => features::ACCEPTED_APPROVERS,
-            Some(Covered::Actions(actions)) => {
+            Some(CoveredActions::Actions(actions)) => {
                 actions.iter().map(|action| action.since()).max().unwrap_or(1)
             }
             _ => 1,
         }
     }
 
-    fn stake(&self, _: &Step<'_, '_>) -> Stake {
-        Stake::Policy(self.scope)
+    fn stake(&self, _: &ApplyContext) -> PrivilegeImpact {
+        PrivilegeImpact::Policy(self.scope)
     }
 
-    fn facts(&self) -> Facts {
-        let facts = Facts::one("scope", self.scope);
+    fn facts(&self) -> AuditFacts {
+        let facts = AuditFacts::one("scope", self.scope);
         self.existing_keys.into_iter().fold(facts, |facts, it| facts.and("existing_keys", it))
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         seal::confirmed(step.state)?;
         match self.scope {
             Scope::Cluster => {
@@ -95,7 +97,7 @@ impl SetApprovalPolicy {
     /// The policy to store in place of `former`, if it is valid.
     fn replacing(
         &self,
-        step: &Step<'_, '_>,
+        step: &ApplyContext,
         former: Option<&ApprovalPolicy>,
     ) -> Result<Option<ApprovalPolicy>, Refusal> {
         let Some(policy) = &self.policy else { return Ok(None) };
@@ -105,7 +107,7 @@ impl SetApprovalPolicy {
         // Keep `set_at`, so that changing a policy does not implicitly accept newer approvers.
         let now = acceptance::is_required(&step.read()).then_some(step.index);
         let set_at = former.map_or(now, |former| former.set_at);
-        let need = Need::of(self.scope, ApprovalPolicy { set_at, ..policy.clone() });
+        let need = ApprovalNeed::of(self.scope, ApprovalPolicy { set_at, ..policy.clone() });
         check_satisfiable(step, &need)?;
         Ok(Some(need.policy))
     }

@@ -1,15 +1,15 @@
 //! Setting the cluster's deletion floor: the minimum time for which a key deletion stays reversible.
 
 use crate::access::Authenticated;
-use crate::facts::Facts;
+use crate::facts::AuditFacts;
 use crate::grant::Scope;
-use crate::lifecycle::PolicyProblem;
+use crate::lifecycle::DeletionPolicyError;
 use crate::limits;
 use crate::outcome::{Effect, Refusal};
 use crate::roles::Action;
-use crate::rules::{About, Rules};
+use crate::rules::{CommandRules, CommandSpec};
 use crate::seal;
-use crate::step::Step;
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Sets the minimum time from a key's deletion request until its material is unrecoverable. Existing deletion policies
@@ -21,19 +21,19 @@ pub struct SetDeletionFloor {
     pub floor_ms: u64,
 }
 
-impl Rules for SetDeletionFloor {
-    fn about(&self) -> About {
-        About::of_place("SetDeletionFloor", Action::SetDeletionFloor, Scope::Cluster)
+impl CommandRules for SetDeletionFloor {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_place("SetDeletionFloor", Action::SetDeletionFloor, Scope::Cluster)
     }
 
-    fn facts(&self) -> Facts {
-        Facts::one("floor_ms", self.floor_ms)
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("floor_ms", self.floor_ms)
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         seal::confirmed(step.state)?;
-        if self.floor_ms > limits::LONGEST_WINDOW_MS {
-            return Err(Refusal::PolicyInvalid(PolicyProblem::TooLong));
+        if self.floor_ms > limits::MAX_WINDOW_MS {
+            return Err(Refusal::PolicyInvalid(DeletionPolicyError::TooLong));
         }
         step.machine.deletion_floor_ms = self.floor_ms;
         Ok(Effect::DeletionFloor { floor_ms: self.floor_ms })

@@ -1,19 +1,19 @@
 //! Changing group membership.
 
 use crate::access::Authenticated;
-use crate::approvals::{Stake, acceptance};
-use crate::facts::Facts;
+use crate::approvals::{PrivilegeImpact, acceptance};
+use crate::facts::AuditFacts;
 use crate::grant::Scope;
 use crate::grant::Subject;
 use crate::ids::PrincipalId;
 use crate::limits;
 use crate::mutants::Mutant;
-use crate::outcome::{Bounded, Effect, Refusal};
+use crate::outcome::{Effect, LimitKind, Refusal};
 use crate::principals;
 use crate::roles::Action;
-use crate::rules::{About, Rules};
+use crate::rules::{CommandRules, CommandSpec};
 use crate::seal;
-use crate::step::Step;
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Adds a principal to a group or removes it from the group.
@@ -30,23 +30,25 @@ pub struct SetGroupMember {
     pub member: bool,
 }
 
-impl Rules for SetGroupMember {
-    fn about(&self) -> About {
-        About::of_place("SetGroupMember", Action::ManagePrincipals, Scope::Cluster)
+impl CommandRules for SetGroupMember {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_place("SetGroupMember", Action::ManagePrincipals, Scope::Cluster)
     }
 
-    fn stake(&self, _: &Step<'_, '_>) -> Stake {
+    fn stake(&self, _: &ApplyContext) -> PrivilegeImpact {
         match self.member {
-            true => Stake::As(Subject::Group(self.group.clone())),
-            false => Stake::Nothing,
+            true => PrivilegeImpact::As(Subject::Group(self.group.clone())),
+            false => PrivilegeImpact::Nothing,
         }
     }
 
-    fn facts(&self) -> Facts {
-        Facts::one("group", &self.group).and("principal", self.principal).and("member", self.member)
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("group", &self.group)
+            .and("principal", self.principal)
+            .and("member", self.member)
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         // Joining a group confers its roles, which would bypass the rule against granting roles to oneself.
         if self.principal == step.principal && !Mutant::SelfGrant.active() {
             return Err(Refusal::SelfGrant);
@@ -54,7 +56,7 @@ impl Rules for SetGroupMember {
         seal::confirmed(step.state)?;
         let mut record = principals::find(step.state, self.principal)?;
         if self.member {
-            Bounded::NameBytes.check(self.group.len(), limits::NAME_BYTES)?;
+            LimitKind::NameBytes.check(self.group.len(), limits::NAME_BYTES)?;
             let has_roles =
                 !step.read().bindings_of(&Subject::Group(self.group.clone())).is_empty();
             let is_new = record.groups.insert(self.group.clone());
@@ -63,7 +65,7 @@ impl Rules for SetGroupMember {
             } else if is_new && has_roles {
                 record.since = step.since();
             }
-            Bounded::Groups.check(record.groups.len(), limits::GROUPS_PER_PRINCIPAL)?;
+            LimitKind::Groups.check(record.groups.len(), limits::GROUPS_PER_PRINCIPAL)?;
         } else {
             record.groups.remove(&self.group);
             if let Some(joined) = &mut record.joined {

@@ -1,15 +1,15 @@
 //! Changing the deletion policy of an instance.
 
 use crate::access::Authenticated;
-use crate::facts::Facts;
+use crate::facts::AuditFacts;
 use crate::grant::Scope;
 use crate::ids::InstanceId;
 use crate::instances;
-use crate::lifecycle::PolicyChange;
+use crate::lifecycle::DeletionPolicyChange;
 use crate::outcome::{Effect, Refusal};
 use crate::roles::Action;
-use crate::rules::{About, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Changes an instance's deletion policy, which new keys copy.
@@ -20,23 +20,23 @@ pub struct SetInstancePolicy {
     pub instance: InstanceId,
     /// The changes to the deletion policy.
     #[n(1)]
-    pub policy: PolicyChange,
+    pub policy: DeletionPolicyChange,
 }
 
-impl Rules for SetInstancePolicy {
-    fn about(&self) -> About {
-        About::of_place(
+impl CommandRules for SetInstancePolicy {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_place(
             "SetInstancePolicy",
             Action::SetInstancePolicy,
             Scope::Instance(self.instance),
         )
     }
 
-    fn facts(&self) -> Facts {
-        Facts::one("instance", self.instance)
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("instance", self.instance)
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let mut instance = instances::find_open(step, self.instance)?;
         let policy = self.policy.of(&instance.policy);
         policy.check(step.machine.deletion_floor_ms).map_err(Refusal::PolicyInvalid)?;

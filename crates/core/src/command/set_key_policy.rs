@@ -1,16 +1,16 @@
 //! Changing a key's rotation schedule, usage limit and deletion windows.
 
 use crate::access::Authenticated;
-use crate::approvals::Stake;
+use crate::approvals::PrivilegeImpact;
 use crate::features;
 use crate::ids::KeyId;
 use crate::keys::{decide, on_key, rotation};
-use crate::lifecycle::{DeletionPolicy, KeyAction, PolicyChange, PolicyProblem};
+use crate::lifecycle::{DeletionPolicy, DeletionPolicyChange, DeletionPolicyError, KeyAction};
 use crate::model::UsageLimit;
-use crate::outcome::{Effect, KindProblem, Refusal};
+use crate::outcome::{Effect, KeyKindProblem, Refusal};
 use crate::roles::Action;
-use crate::rules::{About, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Changes a key's rotation schedule and usage limit, and lengthens its deletion windows.
@@ -24,30 +24,30 @@ pub struct SetKeyPolicy {
     pub rotation: Option<RotationChange>,
     /// Changes to the key's deletion policy. Anything but lengthening a window needs approval.
     #[n(2)]
-    pub windows: PolicyChange,
+    pub windows: DeletionPolicyChange,
     /// The usage limit, if it changes.
     #[n(3)]
-    pub usage_limit: Option<LimitChange>,
+    pub usage_limit: Option<UsageLimitChange>,
 }
 
-impl Rules for SetKeyPolicy {
-    fn about(&self) -> About {
-        About::of_key("SetKeyPolicy", Action::SetKeyPolicy, self.key)
+impl CommandRules for SetKeyPolicy {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_key("SetKeyPolicy", Action::SetKeyPolicy, self.key)
     }
 
     fn since(&self) -> u32 {
         self.usage_limit.map_or(1, |_| features::CEREMONIES)
     }
 
-    fn stake(&self, step: &Step<'_, '_>) -> Stake {
+    fn stake(&self, step: &ApplyContext) -> PrivilegeImpact {
         let shortens = step
             .key
             .as_ref()
             .is_some_and(|key| check_longer(&key.policy, &self.windows.of(&key.policy)).is_err());
-        if shortens { Stake::Promise } else { Stake::Nothing }
+        if shortens { PrivilegeImpact::Promise } else { PrivilegeImpact::Nothing }
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let floor_ms = step.machine.deletion_floor_ms;
         on_key(step, self, |step, key| {
             let next = decide(key, KeyAction::SetPolicy, step.now_ms)?;
@@ -63,16 +63,16 @@ impl Rules for SetKeyPolicy {
                 None => {}
                 Some(RotationChange::Off) => key.rotation = None,
                 Some(RotationChange::Every(_)) if key.origin().imported => {
-                    return Err(Refusal::KeyKind { problem: KindProblem::Imported });
+                    return Err(Refusal::KeyKind { problem: KeyKindProblem::Imported });
                 }
                 Some(RotationChange::Every(every_ms)) => {
                     let every_ms = rotation::check_period(every_ms)?;
                     key.rotation = Some(rotation::schedule(every_ms, step.now_ms));
                 }
             }
-            if let Some(LimitChange { uses, rotates }) = self.usage_limit {
+            if let Some(UsageLimitChange { uses, rotates }) = self.usage_limit {
                 if !key.algorithm.is_cipher() {
-                    return Err(Refusal::KeyKind { problem: KindProblem::Secret });
+                    return Err(Refusal::KeyKind { problem: KeyKindProblem::Secret });
                 }
                 key.usage_limit =
                     (uses > 0).then_some(UsageLimit { uses, rotates, set_at: step.index });
@@ -95,7 +95,7 @@ pub enum RotationChange {
 
 /// A new [`UsageLimit`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct LimitChange {
+pub struct UsageLimitChange {
     /// The number of encryptions allowed per key version; 0 means no limit.
     #[n(0)]
     pub uses: u64,
@@ -105,7 +105,7 @@ pub struct LimitChange {
 }
 
 /// Checks that the new policy only lengthens the four deletion windows. Any other change needs approval.
-fn check_longer(present: &DeletionPolicy, new: &DeletionPolicy) -> Result<(), PolicyProblem> {
+fn check_longer(present: &DeletionPolicy, new: &DeletionPolicy) -> Result<(), DeletionPolicyError> {
     let windows = |policy: &DeletionPolicy| {
         [policy.grace_ms, policy.restore_window_ms, policy.purge_floor_ms, policy.auto_purge_ms]
     };
@@ -118,5 +118,5 @@ fn check_longer(present: &DeletionPolicy, new: &DeletionPolicy) -> Result<(), Po
         ..present.clone()
     };
     let longer = windows(present).iter().zip(windows(new)).all(|(old, new)| *old <= new);
-    if longer && lengthened == *new { Ok(()) } else { Err(PolicyProblem::Shortened) }
+    if longer && lengthened == *new { Ok(()) } else { Err(DeletionPolicyError::Shortened) }
 }

@@ -1,17 +1,17 @@
 //! Setting a principal's mail address.
 
 use crate::access::Authenticated;
-use crate::facts::Facts;
+use crate::facts::AuditFacts;
 use crate::grant::Scope;
 use crate::ids::{PrincipalId, RecipientId};
 use crate::limits;
 use crate::model::{DeliveryRecord, PrincipalRecord};
-use crate::outcome::{Bounded, Effect, Refusal};
+use crate::outcome::{Effect, LimitKind, Refusal};
 use crate::principals;
 use crate::roles::Action;
-use crate::rules::{About, Rules};
+use crate::rules::{CommandRules, CommandSpec};
 use crate::seal;
-use crate::step::Step;
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Sets, replaces or removes the mail address at which a principal receives notifications.
@@ -25,20 +25,20 @@ pub struct SetMail {
     pub mail: Option<String>,
 }
 
-impl Rules for SetMail {
-    fn about(&self) -> About {
-        About::of_place("SetMail", Action::ManagePrincipals, Scope::Cluster)
+impl CommandRules for SetMail {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_place("SetMail", Action::ManagePrincipals, Scope::Cluster)
     }
 
-    fn facts(&self) -> Facts {
-        let facts = Facts::one("principal", self.principal);
+    fn facts(&self) -> AuditFacts {
+        let facts = AuditFacts::one("principal", self.principal);
         match &self.mail {
             Some(mail) => facts.and("email", mail),
             None => facts,
         }
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         seal::confirmed(step.state)?;
         let mut record = principals::find(step.state, self.principal)?;
         set_mail(step, &mut record, self.mail.clone())?;
@@ -49,11 +49,11 @@ impl Rules for SetMail {
 
 /// Sets the address in `record`, which the caller must store. A new recipient is notified of future events only.
 pub(super) fn set_mail(
-    step: &mut Step<'_, '_>,
+    step: &mut ApplyContext,
     record: &mut PrincipalRecord,
     mail: Option<String>,
 ) -> Result<(), Refusal> {
-    Bounded::MailBytes.check(mail.as_ref().map_or(0, String::len), limits::MAIL_BYTES)?;
+    LimitKind::MailBytes.check(mail.as_ref().map_or(0, String::len), limits::MAIL_BYTES)?;
     let id = RecipientId(record.id.0);
     match (&record.mail, &mail) {
         (None, Some(_)) => {

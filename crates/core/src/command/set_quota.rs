@@ -1,15 +1,15 @@
 //! Setting the resource quota of an instance.
 
 use crate::access::Authenticated;
-use crate::facts::Facts;
+use crate::facts::AuditFacts;
 use crate::grant::Scope;
 use crate::ids::InstanceId;
 use crate::instances;
 use crate::model::Quota;
 use crate::outcome::{Effect, Refusal};
 use crate::roles::Action;
-use crate::rules::{About, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Sets an instance's quota. Requires permission to create instances; managing the instance is not enough.
@@ -26,16 +26,16 @@ pub struct SetQuota {
     pub calls_per_second: Option<u32>,
 }
 
-impl Rules for SetQuota {
-    fn about(&self) -> About {
-        About::of_place("SetQuota", Action::CreateInstance, Scope::Cluster)
+impl CommandRules for SetQuota {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_place("SetQuota", Action::CreateInstance, Scope::Cluster)
     }
 
-    fn facts(&self) -> Facts {
-        Facts::one("instance", self.instance)
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("instance", self.instance)
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let mut instance = instances::find_open(step, self.instance)?;
         let before = instance.quota.unwrap_or_default();
         let keys = self.keys.unwrap_or(before.keys);

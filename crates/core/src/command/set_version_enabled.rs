@@ -1,15 +1,15 @@
 //! Enabling or disabling a key version.
 
 use crate::access::Authenticated;
-use crate::facts::Facts;
+use crate::facts::AuditFacts;
 use crate::ids::KeyId;
 use crate::keys::{decide, on_key};
 use crate::lifecycle::KeyAction;
 use crate::model::EventKind;
 use crate::outcome::{Effect, ObjectKind, Refusal, VersionProblem};
 use crate::roles::Action;
-use crate::rules::{About, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Enables or disables one version of a key.
@@ -26,20 +26,20 @@ pub struct SetVersionEnabled {
     pub enabled: bool,
 }
 
-impl Rules for SetVersionEnabled {
-    fn about(&self) -> About {
-        About::of_key(
+impl CommandRules for SetVersionEnabled {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_key(
             "SetVersionEnabled",
             if self.enabled { Action::EnableKey } else { Action::DisableKey },
             self.key,
         )
     }
 
-    fn facts(&self) -> Facts {
-        Facts::one("version", self.version).and("enabled", self.enabled)
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("version", self.version).and("enabled", self.enabled)
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         on_key(step, self, |step, key| {
             let next = decide(key, KeyAction::SwitchVersion, step.now_ms)?;
             let (version, enabled) = (self.version, self.enabled);

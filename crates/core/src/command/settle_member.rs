@@ -4,8 +4,8 @@ use super::change_member::MemberChange;
 use crate::access::Authenticated;
 use crate::member::Member;
 use crate::outcome::{Effect, Refusal};
-use crate::rules::{About, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Records that the Raft membership reflects the desired change for a member. The node id of a removed member can never
@@ -20,12 +20,12 @@ pub struct SettleMember {
     pub was_to: Option<MemberChange>,
 }
 
-impl Rules for SettleMember {
-    fn about(&self) -> About {
-        About::of_cluster("SettleMember")
+impl CommandRules for SettleMember {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_cluster("SettleMember")
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let mut members = step.read().members();
         let is_it = |member: &&Member| member.member == self.member;
         let settled = match self.was_to {
@@ -48,7 +48,7 @@ impl Rules for SettleMember {
         if self.was_to == Some(MemberChange::Removed) {
             members.removed.insert(settled.node_id);
         }
-        members.forget_wishes(&settled, step.index);
+        members.retire_pending_changes(&settled, step.index);
         step.state.put_members(&members);
         Ok(Effect::Member { node_id: settled.node_id })
     }

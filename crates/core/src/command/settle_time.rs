@@ -3,8 +3,8 @@
 use super::accept_time::follow;
 use crate::access::Authenticated;
 use crate::outcome::{Effect, Refusal};
-use crate::rules::{About, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Advances cluster time to the wall clocks. Proposed when most machines have rebooted since the last entry, so that
@@ -12,12 +12,12 @@ use minicbor::{Decode, Encode};
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct SettleTime;
 
-impl Rules for SettleTime {
-    fn about(&self) -> About {
-        About::of_cluster("SettleTime")
+impl CommandRules for SettleTime {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_cluster("SettleTime")
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         if !step.time.is_held() {
             return Err(Refusal::NotDue);
         }

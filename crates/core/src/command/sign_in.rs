@@ -3,13 +3,13 @@
 use super::CreateToken;
 use crate::access::Authenticated;
 use crate::caller::CredentialRef;
-use crate::facts::Facts;
+use crate::facts::AuditFacts;
 use crate::grant::Scope;
 use crate::ids::TokenId;
-use crate::model::Session;
+use crate::model::SessionBinding;
 use crate::outcome::{Effect, Refusal};
-use crate::rules::{About, ActsOn, GivenBy, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec, CommandTarget, RequiredCaller};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Creates a session token for the caller. It becomes invalid with the sign-in credential, or at the next seal.
@@ -35,21 +35,21 @@ pub struct SignIn {
     pub shown: Option<[u8; 32]>,
 }
 
-impl Rules for SignIn {
-    fn about(&self) -> About {
-        let acts_on = ActsOn::Place(Scope::Cluster);
-        About { name: "SignIn", given_by: GivenBy::AnyPrincipal, acts_on }
+impl CommandRules for SignIn {
+    fn about(&self) -> CommandSpec {
+        let acts_on = CommandTarget::Place(Scope::Cluster);
+        CommandSpec { name: "SignIn", given_by: RequiredCaller::AnyPrincipal, acts_on }
     }
 
-    fn facts(&self) -> Facts {
-        Facts::one("token", self.token)
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("token", self.token)
     }
 
-    fn gives_credentials(&self) -> bool {
+    fn issues_credentials(&self) -> bool {
         true
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, who: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
         let begun_with = who.credential().ok_or(Refusal::CredentialInvalid)?.clone();
         if let CredentialRef::Token(id) = begun_with {
             // A leaked previous secret of a renewed token must not be able to start a session.
@@ -62,6 +62,10 @@ impl Rules for SignIn {
         let SignIn { token, hash, ttl_ms, bound_certificate, ref network, .. } = *self;
         let token =
             CreateToken { token, principal: step.principal, hash, ttl_ms, bound_certificate };
-        token.create(step, who, Some(Session { begun_with, generation, network: network.clone() }))
+        token.create(
+            step,
+            who,
+            Some(SessionBinding { begun_with, generation, network: network.clone() }),
+        )
     }
 }

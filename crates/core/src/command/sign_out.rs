@@ -1,13 +1,13 @@
 //! Signing out.
 
 use crate::access::Authenticated;
-use crate::facts::Facts;
+use crate::facts::AuditFacts;
 use crate::grant::Scope;
 use crate::ids::TokenId;
 use crate::outcome::{Effect, ObjectKind, Refusal};
 use crate::principals;
-use crate::rules::{About, ActsOn, GivenBy, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec, CommandTarget, RequiredCaller};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Ends one of the caller's sessions. Revoking other tokens requires permission to manage principals.
@@ -18,17 +18,17 @@ pub struct SignOut {
     pub token: TokenId,
 }
 
-impl Rules for SignOut {
-    fn about(&self) -> About {
-        let acts_on = ActsOn::Place(Scope::Cluster);
-        About { name: "SignOut", given_by: GivenBy::AnyPrincipal, acts_on }
+impl CommandRules for SignOut {
+    fn about(&self) -> CommandSpec {
+        let acts_on = CommandTarget::Place(Scope::Cluster);
+        CommandSpec { name: "SignOut", given_by: RequiredCaller::AnyPrincipal, acts_on }
     }
 
-    fn facts(&self) -> Facts {
-        Facts::one("token", self.token)
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("token", self.token)
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let token = step.read().token(self.token);
         let own = token.filter(|it| it.principal == step.principal && it.session.is_some());
         let token = own.ok_or(Refusal::NotFound { what: ObjectKind::Token })?;

@@ -2,13 +2,13 @@
 
 use crate::access::Authenticated;
 use crate::codec;
-use crate::facts::Facts;
+use crate::facts::AuditFacts;
 use crate::ids::CeremonyId;
-use crate::model::{NextEpoch, NextWrappingKey, SealRecord, Stage};
+use crate::model::{NextEpoch, NextWrappingKey, RenewalPhase, SealRecord};
 use crate::outcome::{Effect, Refusal};
-use crate::rules::{About, Rules};
+use crate::rules::{CommandRules, CommandSpec};
 use crate::seal;
-use crate::step::Step;
+use crate::step::ApplyContext;
 use minicbor::bytes::ByteArray;
 use minicbor::{Decode, Encode};
 use std::collections::BTreeSet;
@@ -47,16 +47,16 @@ impl StageRenewal {
     }
 }
 
-impl Rules for StageRenewal {
-    fn about(&self) -> About {
-        About::of_custodian("StageRenewal")
+impl CommandRules for StageRenewal {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_custodian("StageRenewal")
     }
 
-    fn facts(&self) -> Facts {
-        Facts::one("ceremony", self.renewal)
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("ceremony", self.renewal)
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let mut seal = seal::confirmed(step.state)?;
         let running = seal.ceremony.as_ref().map(|it| (it.id, it.renewal));
         if running != Some((self.ceremony, Some(self.renewal))) {
@@ -72,10 +72,10 @@ impl Rules for StageRenewal {
         seal::complete(&mut seal, &self.indexes, step.time.unscaled_ms)?;
         let key = self.key.clone();
         let stage = match self.epoch.clone() {
-            None => Stage::Distributing(key),
+            None => RenewalPhase::Distributing(key),
             Some(epoch) => {
                 seal.dealt_epoch = Some(epoch.epoch);
-                Stage::Proving { epoch, key, proven: BTreeSet::new() }
+                RenewalPhase::Proving { epoch, key, proven: BTreeSet::new() }
             }
         };
         seal.enter(stage, step.time.unscaled_ms);

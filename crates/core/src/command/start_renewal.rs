@@ -1,18 +1,18 @@
 //! The start of a rekey, or of a rotation of the wrapping key.
 
 use crate::access::Authenticated;
-use crate::canonical::Canonical;
+use crate::canonical::CanonicalHasher;
 use crate::codec;
-use crate::facts::Facts;
+use crate::facts::AuditFacts;
 use crate::grant::Scope;
 use crate::ids::CeremonyId;
 use crate::limits;
-use crate::model::{EventKind, NewShares, Renewal, Stage};
-use crate::outcome::{Bounded, CeremonyProblem, Effect, Refusal};
+use crate::model::{EventKind, RekeyParams, Renewal, RenewalPhase};
+use crate::outcome::{CeremonyProblem, Effect, LimitKind, Refusal};
 use crate::roles::Action;
-use crate::rules::{About, Rules};
+use crate::rules::{CommandRules, CommandSpec};
 use crate::seal;
-use crate::step::Step;
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Starts a rekey or wrapping-key rotation, for which custodians then submit shares. No key changes yet.
@@ -20,22 +20,23 @@ use minicbor::{Decode, Encode};
 pub struct StartRenewal {
     /// The parameters of the new share set, for a rekey; `None` replaces only the wrapping key.
     #[n(0)]
-    pub shares: Option<NewShares>,
+    pub shares: Option<RekeyParams>,
 }
 
-impl Rules for StartRenewal {
-    fn about(&self) -> About {
+impl CommandRules for StartRenewal {
+    fn about(&self) -> CommandSpec {
         let name = if self.shares.is_some() { "Rekey" } else { "RotateWrappingKey" };
-        About::of_place(name, Action::Seal, Scope::Cluster)
+        CommandSpec::of_place(name, Action::Seal, Scope::Cluster)
     }
 
-    fn facts(&self) -> Facts {
-        let facts =
-            |plan: &NewShares| Facts::one("shares", plan.shares).and("threshold", plan.threshold);
+    fn facts(&self) -> AuditFacts {
+        let facts = |plan: &RekeyParams| {
+            AuditFacts::one("shares", plan.shares).and("threshold", plan.threshold)
+        };
         self.shares.as_ref().map(facts).unwrap_or_default()
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let mut seal = seal::confirmed(step.state)?;
         if seal.command_key.is_none() {
             return Err(CeremonyProblem::NoCommandKey.into());
@@ -45,14 +46,14 @@ impl Rules for StartRenewal {
         }
         if let Some(plan) = &self.shares {
             seal::check_plan(plan.shares.into(), plan.threshold)?;
-            Bounded::Shares.check(plan.recipients.len(), plan.shares.into())?;
+            LimitKind::Shares.check(plan.recipients.len(), plan.shares.into())?;
         }
         let (moved_ms, expires_at_ms) =
-            (step.time.unscaled_ms, step.end_of_right(limits::RENEWAL_MS)?);
-        let mut form = Canonical::new("conclave renewal id v1");
+            (step.time.unscaled_ms, step.access_expiry_ms(limits::RENEWAL_MS)?);
+        let mut form = CanonicalHasher::new("conclave renewal id v1");
         form.bytes(seal.keyspace.bytes()).number(step.index).number(moved_ms);
         let id = CeremonyId(form.optional(self.shares.as_ref().map(codec::encode).as_deref()).id());
-        let (by, shares, stage) = (step.principal, self.shares.clone(), Stage::Collecting);
+        let (by, shares, stage) = (step.principal, self.shares.clone(), RenewalPhase::Collecting);
         seal.end_renewal();
         seal.renewal = Some(Renewal { id, by, shares, expires_at_ms, moved_ms, stage });
         step.state.put_seal(&seal);

@@ -1,16 +1,16 @@
 //! A Manager's veto of a custodian recovery.
 
-use crate::access::{Authenticated, Held, Resource};
-use crate::facts::Facts;
+use crate::access::{Authenticated, HeldRoles, Resource};
+use crate::facts::AuditFacts;
 use crate::grant::Scope;
 use crate::ids::CeremonyId;
 use crate::model::RecoveryGoal;
 use crate::outcome::{CeremonyProblem, Effect, Refusal};
 use crate::recovery;
 use crate::roles::Role;
-use crate::rules::{About, ActsOn, GivenBy, Rules};
+use crate::rules::{CommandRules, CommandSpec, CommandTarget, RequiredCaller};
 use crate::seal;
-use crate::step::Step;
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Stops a custodian recovery. One Manager of an affected scope is enough, and no approval policy applies.
@@ -21,17 +21,17 @@ pub struct StopRecovery {
     pub recovery: CeremonyId,
 }
 
-impl Rules for StopRecovery {
-    fn about(&self) -> About {
-        let acts_on = ActsOn::Place(Scope::Cluster);
-        About { name: "StopRecovery", given_by: GivenBy::AnyPrincipal, acts_on }
+impl CommandRules for StopRecovery {
+    fn about(&self) -> CommandSpec {
+        let acts_on = CommandTarget::Place(Scope::Cluster);
+        CommandSpec { name: "StopRecovery", given_by: RequiredCaller::AnyPrincipal, acts_on }
     }
 
-    fn facts(&self) -> Facts {
-        Facts::one("ceremony", self.recovery)
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("ceremony", self.recovery)
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, who: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
         let mut seal = seal::confirmed(step.state)?;
         let (state, now_ms) = (step.read(), step.time.rights_ms());
         let goal = recovery::find(&mut seal, self.recovery, now_ms)?.goal;
@@ -42,7 +42,7 @@ impl Rules for StopRecovery {
             places.push(request.scope);
             places.extend(request.needs(&state).iter().map(|need| need.place));
         }
-        let held = Held::of(&state, who, now_ms);
+        let held = HeldRoles::of(&state, who, now_ms);
         let mut roles = places.into_iter().flat_map(|it| held.on(Resource::of_scope(&state, it)));
         if !roles.any(|role| role == Role::Manager) {
             return Err(CeremonyProblem::NoManager.into());

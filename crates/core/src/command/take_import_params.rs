@@ -6,8 +6,8 @@ use crate::ids::{ImportId, InstanceId};
 use crate::instances;
 use crate::outcome::{Effect, ObjectKind, Refusal};
 use crate::roles::Action;
-use crate::rules::{About, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Counts one retrieval of key import parameters against their limit.
@@ -21,13 +21,13 @@ pub struct TakeImportParams {
     pub id: ImportId,
 }
 
-impl Rules for TakeImportParams {
-    fn about(&self) -> About {
+impl CommandRules for TakeImportParams {
+    fn about(&self) -> CommandSpec {
         let place = Scope::Instance(self.instance);
-        About::of_place("TakeImportParams", Action::CreateKey, place)
+        CommandSpec::of_place("TakeImportParams", Action::CreateKey, place)
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let (instance, id) = (instances::find_open(step, self.instance)?.id, self.id);
         let missing = Refusal::NotFound { what: ObjectKind::ImportParams };
         let found = step.read().import_params(instance, id);

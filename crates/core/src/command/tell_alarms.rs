@@ -5,8 +5,8 @@ use crate::grant::Scope;
 use crate::limits;
 use crate::model::{EventKind, StandingAlarm};
 use crate::outcome::{Effect, Refusal};
-use crate::rules::{About, ActsOn, GivenBy, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec, CommandTarget, RequiredCaller};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Reports the active alarms. Each alarm that was raised or cleared since the last report becomes an event.
@@ -17,18 +17,18 @@ pub struct TellAlarms {
     pub standing: Vec<StandingAlarm>,
 }
 
-impl Rules for TellAlarms {
-    fn about(&self) -> About {
-        let acts_on = ActsOn::Place(Scope::Cluster);
-        About { name: "TellAlarms", given_by: GivenBy::Cluster, acts_on }
+impl CommandRules for TellAlarms {
+    fn about(&self) -> CommandSpec {
+        let acts_on = CommandTarget::Place(Scope::Cluster);
+        CommandSpec { name: "TellAlarms", given_by: RequiredCaller::Cluster, acts_on }
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
-        let standing = &self.standing[..self.standing.len().min(limits::ALARMS_TOLD)];
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
+        let standing = &self.standing[..self.standing.len().min(limits::ALARMS_PER_ENTRY)];
         let mut told = step.read().told_alarms();
         let news = told.news(standing, step.now_ms);
         told.tell(&news, step.now_ms);
-        step.state.put_told_alarms(&told);
+        step.state.put_notified_alarms(&told);
         for alarm in news.raised {
             step.announce(None, EventKind::AlarmRaised { alarm });
         }

@@ -2,7 +2,7 @@
 
 use crate::access::Authenticated;
 use crate::approvals;
-use crate::audit::{self, NewRecord};
+use crate::audit::{self, AuditRecordDraft};
 use crate::bindings;
 use crate::instances;
 use crate::keys;
@@ -10,20 +10,20 @@ use crate::outcome::{Effect, Refusal};
 use crate::principals;
 use crate::request_memory;
 use crate::restore::hold;
-use crate::rules::{About, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Runs due timers and removes expired records: a bounded number of each kind, the earliest first.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Tick;
 
-impl Rules for Tick {
-    fn about(&self) -> About {
-        About::of_cluster("Tick")
+impl CommandRules for Tick {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_cluster("Tick")
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let keys = keys::due::tick(step) + instances::purge_closed(step) + hold::release_keys(step);
         let lapsed = principals::end_tokens(step)
             + bindings::remove_orphans(step)
@@ -31,18 +31,18 @@ impl Rules for Tick {
             + approvals::lapse(step)
             + keys::due::warn(step);
         approvals::key_policies::sweep_next(step);
-        note_held(step);
+        audit_clock_jump(step);
         Ok(Effect::Ticked { keys, lapsed })
     }
 }
 
 /// Writes one audit record when cluster time stops following the wall clocks because they jumped ahead.
-fn note_held(step: &mut Step<'_, '_>) {
+fn audit_clock_jump(step: &mut ApplyContext) {
     if let Some(held) = step.machine.held.as_mut().filter(|held| !held.noted) {
         held.noted = true;
         let (index, principal, request) = (step.index, step.principal, step.request);
         let (action, key, refused) = ("HoldTime", None, None);
-        let draft = NewRecord { index, principal, action, key, refused, request };
+        let draft = AuditRecordDraft { index, principal, action, key, refused, request };
         audit::append(step.state, step.machine, draft);
     }
 }

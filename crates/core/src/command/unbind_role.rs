@@ -2,12 +2,12 @@
 
 use super::bind_role::check_grant;
 use crate::access::Authenticated;
-use crate::facts::Facts;
+use crate::facts::AuditFacts;
 use crate::grant::Grant;
 use crate::outcome::{Effect, ObjectKind, Refusal};
 use crate::roles::Action;
-use crate::rules::{About, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Removes a role binding.
@@ -18,16 +18,16 @@ pub struct UnbindRole {
     pub grant: Grant,
 }
 
-impl Rules for UnbindRole {
-    fn about(&self) -> About {
-        About::of_place("UnbindRole", Action::BindRole, self.grant.scope)
+impl CommandRules for UnbindRole {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_place("UnbindRole", Action::BindRole, self.grant.scope)
     }
 
-    fn facts(&self) -> Facts {
+    fn facts(&self) -> AuditFacts {
         self.grant.facts()
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, who: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
         check_grant(step, who, &self.grant)?;
         let binding = step.read().binding(&self.grant);
         let binding = binding.ok_or(Refusal::NotFound { what: ObjectKind::Binding })?;

@@ -2,14 +2,14 @@
 
 use super::register_resource::{lifts, may_lift, take_out};
 use crate::access::Authenticated;
-use crate::approvals::Stake;
+use crate::approvals::PrivilegeImpact;
 use crate::ids::KeyId;
 use crate::keys::{decide, on_key};
 use crate::lifecycle::KeyAction;
 use crate::outcome::{Effect, ObjectKind, Refusal};
 use crate::roles::Action;
-use crate::rules::{About, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Removes the registration of a resource from a key.
@@ -23,16 +23,16 @@ pub struct UnregisterResource {
     pub resource: String,
 }
 
-impl Rules for UnregisterResource {
-    fn about(&self) -> About {
-        About::of_key("UnregisterResource", Action::RegisterResource, self.key)
+impl CommandRules for UnregisterResource {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_key("UnregisterResource", Action::RegisterResource, self.key)
     }
 
-    fn stake(&self, step: &Step<'_, '_>) -> Stake {
+    fn stake(&self, step: &ApplyContext) -> PrivilegeImpact {
         lifts(step, self.key, &self.resource)
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         on_key(step, self, |step, key| {
             let next = decide(key, KeyAction::Unregister, step.now_ms)?;
             let present = step.read().registration(key.id, &self.resource);

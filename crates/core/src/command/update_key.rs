@@ -1,15 +1,15 @@
 //! Updating a key's description, labels and key ring.
 
-use crate::access::{Authenticated, Held, Resource};
-use crate::approvals::Stake;
+use crate::access::{Authenticated, HeldRoles, Resource};
+use crate::approvals::PrivilegeImpact;
 use crate::grant::Scope;
 use crate::ids::{KeyId, RingId};
 use crate::keys::{check_texts, decide, on_key};
 use crate::lifecycle::KeyAction;
 use crate::outcome::{Effect, ObjectKind, Refusal};
 use crate::roles::Action;
-use crate::rules::{About, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 use std::collections::BTreeMap;
 
@@ -33,19 +33,19 @@ pub struct UpdateKey {
     pub ring: Option<RingId>,
 }
 
-impl Rules for UpdateKey {
-    fn about(&self) -> About {
-        About::of_key("UpdateKey", Action::UpdateKey, self.key)
+impl CommandRules for UpdateKey {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_key("UpdateKey", Action::UpdateKey, self.key)
     }
 
-    fn stake(&self, _: &Step<'_, '_>) -> Stake {
+    fn stake(&self, _: &ApplyContext) -> PrivilegeImpact {
         match self.ring {
-            Some(_) => Stake::Keys(Scope::Key(self.key)),
-            None => Stake::Nothing,
+            Some(_) => PrivilegeImpact::Keys(Scope::Key(self.key)),
+            None => PrivilegeImpact::Nothing,
         }
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, who: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
         self.may_move(step, who)?;
         on_key(step, self, |step, key| {
             let next = decide(key, KeyAction::Update, step.now_ms)?;
@@ -71,10 +71,10 @@ impl Rules for UpdateKey {
 
 impl UpdateKey {
     /// Checks that the caller may create keys in the destination key ring.
-    fn may_move(&self, step: &Step<'_, '_>, who: &Authenticated) -> Result<(), Refusal> {
+    fn may_move(&self, step: &ApplyContext, who: &Authenticated) -> Result<(), Refusal> {
         let Some(ring) = self.ring else { return Ok(()) };
         let Some(key) = &step.key else { return Ok(()) };
-        let held = Held::of(&step.read(), who, step.time.rights_ms());
+        let held = HeldRoles::of(&step.read(), who, step.time.rights_ms());
         held.permit(Action::CreateKey, Resource::Ring(key.instance, ring)).map(|_| ())
     }
 }

@@ -6,8 +6,8 @@ use crate::ids::KeyId;
 use crate::keys;
 use crate::outcome::{Effect, ObjectKind, Refusal};
 use crate::roles::Action;
-use crate::rules::{About, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec};
+use crate::step::ApplyContext;
 use crate::usage;
 use aws_lc_rs::digest::{SHA256, digest};
 use minicbor::{Decode, Encode};
@@ -20,12 +20,12 @@ pub struct UseKey {
     pub key: KeyId,
     /// The operation to authorize.
     #[n(1)]
-    pub purpose: Purpose,
+    pub purpose: KeyUsePurpose,
 }
 
 /// A key use as approvers see it. It never contains a hash of plaintext, which would let a reader test guesses.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub enum Purpose {
+pub enum KeyUsePurpose {
     /// Encrypt data.
     #[n(0)]
     Encrypt {
@@ -63,24 +63,24 @@ pub enum Purpose {
     },
 }
 
-impl Purpose {
+impl KeyUsePurpose {
     /// Describes the decryption of `ciphertext`.
-    pub fn decrypt(ciphertext: &[u8]) -> Purpose {
-        Purpose::Decrypt { ciphertext: sha256(ciphertext) }
+    pub fn decrypt(ciphertext: &[u8]) -> KeyUsePurpose {
+        KeyUsePurpose::Decrypt { ciphertext: sha256(ciphertext) }
     }
 
     /// Describes the re-encryption of `ciphertext`.
-    pub fn rewrap(ciphertext: &[u8]) -> Purpose {
-        Purpose::Rewrap { ciphertext: sha256(ciphertext) }
+    pub fn rewrap(ciphertext: &[u8]) -> KeyUsePurpose {
+        KeyUsePurpose::Rewrap { ciphertext: sha256(ciphertext) }
     }
 
     /// The action that the caller's roles must permit.
     pub fn action(&self) -> Action {
         match self {
-            Purpose::Encrypt { .. } | Purpose::DataKey { .. } => Action::Encrypt,
-            Purpose::Decrypt { .. } => Action::Decrypt,
-            Purpose::Rewrap { .. } => Action::Rewrap,
-            Purpose::Export { .. } => Action::ExportKey,
+            KeyUsePurpose::Encrypt { .. } | KeyUsePurpose::DataKey { .. } => Action::Encrypt,
+            KeyUsePurpose::Decrypt { .. } => Action::Decrypt,
+            KeyUsePurpose::Rewrap { .. } => Action::Rewrap,
+            KeyUsePurpose::Export { .. } => Action::ExportKey,
         }
     }
 }
@@ -91,19 +91,21 @@ fn sha256(bytes: &[u8]) -> [u8; 32] {
     sha256
 }
 
-impl Rules for UseKey {
-    fn about(&self) -> About {
-        About::of_key("UseKey", self.purpose.action(), self.key)
+impl CommandRules for UseKey {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_key("UseKey", self.purpose.action(), self.key)
     }
 
     fn since(&self) -> u32 {
         match self.purpose {
-            Purpose::Encrypt { .. } | Purpose::DataKey { .. } | Purpose::Decrypt { .. } => 1,
-            Purpose::Rewrap { .. } | Purpose::Export { .. } => features::IMPORTS,
+            KeyUsePurpose::Encrypt { .. }
+            | KeyUsePurpose::DataKey { .. }
+            | KeyUsePurpose::Decrypt { .. } => 1,
+            KeyUsePurpose::Rewrap { .. } | KeyUsePurpose::Export { .. } => features::IMPORTS,
         }
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let action = self.purpose.action();
         let key = step.key.take().ok_or(Refusal::NotFound { what: ObjectKind::Key })?;
         let closing = step.read().instance(key.instance).and_then(|instance| instance.closing);

@@ -2,11 +2,11 @@
 
 use crate::access::Authenticated;
 use crate::approvals::{self, ApprovalState};
-use crate::facts::Facts;
+use crate::facts::AuditFacts;
 use crate::ids::ApprovalId;
 use crate::outcome::{Effect, Refusal};
-use crate::rules::{About, ActsOn, GivenBy, Rules};
-use crate::step::Step;
+use crate::rules::{CommandRules, CommandSpec, CommandTarget, RequiredCaller};
+use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 
 /// Withdraws an approval request. The requester may do so, as may any principal that could request the same change. A
@@ -18,17 +18,17 @@ pub struct WithdrawApproval {
     pub approval: ApprovalId,
 }
 
-impl Rules for WithdrawApproval {
-    fn about(&self) -> About {
-        let acts_on = ActsOn::Approval(self.approval);
-        About { name: "WithdrawApproval", given_by: GivenBy::AnyPrincipal, acts_on }
+impl CommandRules for WithdrawApproval {
+    fn about(&self) -> CommandSpec {
+        let acts_on = CommandTarget::Approval(self.approval);
+        CommandSpec { name: "WithdrawApproval", given_by: RequiredCaller::AnyPrincipal, acts_on }
     }
 
-    fn facts(&self) -> Facts {
-        Facts::one("approval", self.approval)
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("approval", self.approval)
     }
 
-    fn apply(&self, step: &mut Step<'_, '_>, who: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
         let record = approvals::open(step, who, self.approval)?;
         let by = step.principal;
         if record.requested_by != by {
@@ -36,7 +36,7 @@ impl Rules for WithdrawApproval {
                 return Err(Refusal::PermissionDenied { action: record.action });
             }
             let on = crate::access::Resource::of_scope(&step.read(), record.scope);
-            approvals::may_ask(&step.read(), who, record.action, on, step.time.rights_ms())?;
+            approvals::may_request(&step.read(), who, record.action, on, step.time.rights_ms())?;
         }
         approvals::end(step, record, ApprovalState::Withdrawn { by });
         Ok(Effect::Approval { approval: self.approval, complete: false })

@@ -1,8 +1,8 @@
-//! The optional fields of a data-plane audit record. Readers get them as [`Facts`], which members and clients of older
+//! The optional fields of a data-plane audit record. Readers get them as [`AuditFacts`], which members and clients of older
 //! releases pass on unchanged.
 
 use super::frame::take;
-use crate::facts::Facts;
+use crate::facts::AuditFacts;
 use crate::ids::InstanceId;
 use std::net::IpAddr;
 use std::str::FromStr;
@@ -16,14 +16,14 @@ const RECIPIENT: u8 = 0x80;
 /// The mask of all optional-field flags.
 pub(super) const FLAGS: u8 = IPV4 | IPV6 | INSTANCE | RECIPIENT;
 /// The maximum size of all optional fields together, in bytes.
-pub(super) const MOST_BYTES: usize = 16 + 16 + 4;
+pub(super) const MAX_OPTIONAL_BYTES: usize = 16 + 16 + 4;
 
 const INSTANCE_FACT: &str = "instance";
 const RECIPIENT_FACT: &str = "to_node";
 
 /// The optional fields of a data-plane audit record.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Details {
+pub struct OptionalAuditFields {
     /// The caller's address.
     pub source: Option<IpAddr>,
     /// The instance that a refused call named, if it named no key.
@@ -32,7 +32,7 @@ pub struct Details {
     pub recipient: Option<u32>,
 }
 
-impl Details {
+impl OptionalAuditFields {
     /// Appends the fields that are present, and returns their flags.
     pub(super) fn append(&self, to: &mut Vec<u8>) -> u8 {
         let mut flags = 0;
@@ -55,14 +55,14 @@ impl Details {
     }
 
     /// Reads the optional fields that `flags` marks as present.
-    pub(super) fn read(flags: u8, rest: &mut &[u8]) -> Option<Details> {
+    pub(super) fn read(flags: u8, rest: &mut &[u8]) -> Option<OptionalAuditFields> {
         let source = match flags & (IPV4 | IPV6) {
             0 => None,
             IPV4 => Some(IpAddr::from(take::<4>(rest)?)),
             IPV6 => Some(IpAddr::from(take::<16>(rest)?)),
             _ => return None,
         };
-        let mut details = Details { source, ..Details::default() };
+        let mut details = OptionalAuditFields { source, ..OptionalAuditFields::default() };
         if flags & INSTANCE != 0 {
             details.instance = Some(InstanceId(Uuid::from_bytes(take(rest)?)));
         }
@@ -73,18 +73,18 @@ impl Details {
     }
 
     /// Converts the fields that are present to audit attributes; `None` if there are none.
-    pub(super) fn facts(&self) -> Option<Facts> {
-        let facts = Facts::default()
+    pub(super) fn facts(&self) -> Option<AuditFacts> {
+        let facts = AuditFacts::default()
             .with_source(self.source)
             .and_some(INSTANCE_FACT, self.instance)
             .and_some(RECIPIENT_FACT, self.recipient);
         (!facts.0.is_empty()).then_some(facts)
     }
 
-    /// The inverse of [`Details::facts`]; `None` if no record could produce exactly these attributes.
-    pub(super) fn of_facts(facts: Option<&Facts>) -> Option<Details> {
-        let details = Details {
-            source: parsed(facts, Facts::SOURCE),
+    /// The inverse of [`OptionalAuditFields::facts`]; `None` if no record could produce exactly these attributes.
+    pub(super) fn of_facts(facts: Option<&AuditFacts>) -> Option<OptionalAuditFields> {
+        let details = OptionalAuditFields {
+            source: parsed(facts, AuditFacts::SOURCE),
             instance: parsed(facts, INSTANCE_FACT).map(InstanceId),
             recipient: parsed(facts, RECIPIENT_FACT),
         };
@@ -92,6 +92,6 @@ impl Details {
     }
 }
 
-fn parsed<T: FromStr>(facts: Option<&Facts>, name: &str) -> Option<T> {
+fn parsed<T: FromStr>(facts: Option<&AuditFacts>, name: &str) -> Option<T> {
     facts?.0.get(name)?.parse().ok()
 }

@@ -1,6 +1,6 @@
 //! The trait for reading a node's audit files. All methods block.
 
-use super::search::{Found, Portion, Reading, Search};
+use super::search::{AuditReadPage, AuditReadRequest, AuditSearchQuery, AuditSearchResult};
 use crate::audit::AuditRecord;
 use std::io;
 
@@ -10,19 +10,19 @@ pub trait AuditStore: Send + Sync + 'static {
     ///
     /// # Errors
     /// Reading the files fails.
-    fn uses(&self, search: &Search) -> io::Result<Found>;
+    fn uses(&self, search: &AuditSearchQuery) -> io::Result<AuditSearchResult>;
 
     /// Reads data-plane records in the order in which they were written.
     ///
     /// # Errors
     /// Reading the files fails.
-    fn read_uses(&self, reading: &Reading) -> io::Result<Portion>;
+    fn read_uses(&self, reading: &AuditReadRequest) -> io::Result<AuditReadPage>;
 
     /// Returns the newest control-plane records before sequence number `before` that match `search`.
     ///
     /// # Errors
     /// Reading the files fails.
-    fn changes(&self, before: u64, search: &Search) -> io::Result<Found>;
+    fn changes(&self, before: u64, search: &AuditSearchQuery) -> io::Result<AuditSearchResult>;
 
     /// Reads a bounded number of control-plane records in order, from sequence number `from`. Skips missing records.
     ///

@@ -1,7 +1,7 @@
 //! Data-plane audit record encoding: length, fixed fields, optional fields, reason, chain hash. Little endian.
 
-use super::details::{self, Details};
-use super::{LINK_BYTES, Operation, Position, Use, Verdict, link};
+use super::details::{self, OptionalAuditFields};
+use super::{AuditOutcome, HashChainPosition, JournalRecord, LINK_BYTES, Operation, link};
 use crate::ids::{KeyId, PrincipalId, RequestId};
 use uuid::Uuid;
 
@@ -10,23 +10,23 @@ const LENGTH_BYTES: usize = 2;
 /// The size of the fixed fields, in bytes.
 const FIELDS_BYTES: usize = 86;
 /// The maximum size of a reason; longer ones are truncated. Conclave's reason codes are under half of this.
-const MOST_REASON_BYTES: usize = 64;
+const MAX_REASON_BYTES: usize = 64;
 
 /// The maximum number of bytes between the length prefix and the chain hash.
-const MOST_LENGTH: usize = FIELDS_BYTES + details::MOST_BYTES + MOST_REASON_BYTES;
+const MAX_BODY_BYTES: usize = FIELDS_BYTES + details::MAX_OPTIONAL_BYTES + MAX_REASON_BYTES;
 
 /// The size of a record without a reason and without optional fields, in bytes.
-pub const LEAST_FRAME_BYTES: usize = LENGTH_BYTES + FIELDS_BYTES + LINK_BYTES;
+pub const MIN_JOURNAL_FRAME_BYTES: usize = LENGTH_BYTES + FIELDS_BYTES + LINK_BYTES;
 /// The maximum size of a record, in bytes.
-pub const MOST_FRAME_BYTES: usize = LENGTH_BYTES + MOST_LENGTH + LINK_BYTES;
+pub const MAX_JOURNAL_FRAME_BYTES: usize = LENGTH_BYTES + MAX_BODY_BYTES + LINK_BYTES;
 
 /// A decoded data-plane audit record with its position in the hash chain.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Frame {
+pub struct JournalFrame {
     /// Number of the record in its chain, from 0.
     pub seq: u64,
     /// The recorded operation.
-    pub recorded: Use,
+    pub recorded: JournalRecord,
     /// The record's chain hash.
     pub link: [u8; LINK_BYTES],
     /// The size of the record in the file, in bytes.
@@ -35,7 +35,7 @@ pub struct Frame {
 
 /// An error in decoding a data-plane audit record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum FrameError {
+pub enum JournalFrameError {
     /// The input ends in the middle of the record.
     #[error("the file ends within a record")]
     Short,
@@ -52,10 +52,14 @@ pub enum FrameError {
 
 /// Appends a record to `chained`, which must end with the previous chain hash, and advances `position`. Does not
 /// allocate if the caller reuses a buffer with spare capacity.
-pub fn append_frame(chained: &mut Vec<u8>, position: &mut Position, recorded: &Use) {
+pub fn append_frame(
+    chained: &mut Vec<u8>,
+    position: &mut HashChainPosition,
+    recorded: &JournalRecord,
+) {
     let before = chained.len() - LINK_BYTES;
     let reason = recorded.reason.as_deref().unwrap_or_default().as_bytes();
-    let reason = &reason[..reason.len().min(MOST_REASON_BYTES)];
+    let reason = &reason[..reason.len().min(MAX_REASON_BYTES)];
     let uuid = |id: Option<Uuid>| *id.unwrap_or_default().as_bytes();
     let length_at = chained.len();
     chained.extend_from_slice(&[0; LENGTH_BYTES]);
@@ -72,22 +76,22 @@ pub fn append_frame(chained: &mut Vec<u8>, position: &mut Position, recorded: &U
     let flags = recorded.details.append(chained);
     chained[verdict_at] |= flags;
     chained.extend_from_slice(reason);
-    // The length is at most `MOST_LENGTH`, so it fits in a `u16`.
+    // The length is at most `MAX_BODY_BYTES`, so it fits in a `u16`.
     let length = (chained.len() - length_at - LENGTH_BYTES) as u16;
     chained[length_at..][..LENGTH_BYTES].copy_from_slice(&length.to_le_bytes());
     let head = link(&chained[before..]);
     chained.extend_from_slice(&head);
-    *position = Position { next_seq: position.next_seq + 1, head };
+    *position = HashChainPosition { next_seq: position.next_seq + 1, head };
 }
 
 /// Decodes a record and verifies its chain hash. `chained` must start with the previous chain hash, followed by the record.
 ///
 /// # Errors
 /// The record is truncated, corrupt or has an unknown field.
-pub fn read_frame(chained: &[u8]) -> Result<Frame, FrameError> {
-    let (covered, stored) = cut(chained.get(LINK_BYTES..).ok_or(FrameError::Short)?)?;
+pub fn read_frame(chained: &[u8]) -> Result<JournalFrame, JournalFrameError> {
+    let (covered, stored) = cut(chained.get(LINK_BYTES..).ok_or(JournalFrameError::Short)?)?;
     if link(&chained[..LINK_BYTES + covered.len()]) != *stored {
-        return Err(FrameError::Link);
+        return Err(JournalFrameError::Link);
     }
     frame(covered, stored)
 }
@@ -96,27 +100,27 @@ pub fn read_frame(chained: &[u8]) -> Result<Frame, FrameError> {
 ///
 /// # Errors
 /// The record is truncated or malformed.
-pub fn parse_frame(bytes: &[u8]) -> Result<Frame, FrameError> {
+pub fn parse_frame(bytes: &[u8]) -> Result<JournalFrame, JournalFrameError> {
     cut(bytes).and_then(|(covered, stored)| frame(covered, stored))
 }
 
 /// Splits the first record in `bytes` into its contents and its chain hash.
-fn cut(bytes: &[u8]) -> Result<(&[u8], &[u8; LINK_BYTES]), FrameError> {
+fn cut(bytes: &[u8]) -> Result<(&[u8], &[u8; LINK_BYTES]), JournalFrameError> {
     let length = bytes.first_chunk().map(|length| u16::from_le_bytes(*length));
-    let length = usize::from(length.ok_or(FrameError::Short)?);
-    if !(FIELDS_BYTES..=MOST_LENGTH).contains(&length) {
-        return Err(FrameError::Length);
+    let length = usize::from(length.ok_or(JournalFrameError::Short)?);
+    if !(FIELDS_BYTES..=MAX_BODY_BYTES).contains(&length) {
+        return Err(JournalFrameError::Length);
     }
-    let frame = bytes.get(..LENGTH_BYTES + length + LINK_BYTES).ok_or(FrameError::Short)?;
-    frame.split_last_chunk().ok_or(FrameError::Short)
+    let frame = bytes.get(..LENGTH_BYTES + length + LINK_BYTES).ok_or(JournalFrameError::Short)?;
+    frame.split_last_chunk().ok_or(JournalFrameError::Short)
 }
 
-fn frame(covered: &[u8], stored: &[u8; LINK_BYTES]) -> Result<Frame, FrameError> {
-    let (seq, recorded) = fields(&covered[LENGTH_BYTES..]).ok_or(FrameError::Field)?;
-    Ok(Frame { seq, recorded, link: *stored, bytes: covered.len() + LINK_BYTES })
+fn frame(covered: &[u8], stored: &[u8; LINK_BYTES]) -> Result<JournalFrame, JournalFrameError> {
+    let (seq, recorded) = fields(&covered[LENGTH_BYTES..]).ok_or(JournalFrameError::Field)?;
+    Ok(JournalFrame { seq, recorded, link: *stored, bytes: covered.len() + LINK_BYTES })
 }
 
-fn fields(mut rest: &[u8]) -> Option<(u64, Use)> {
+fn fields(mut rest: &[u8]) -> Option<(u64, JournalRecord)> {
     let seq = number(&mut rest)?;
     let at_ms = number(&mut rest)?;
     let index = number(&mut rest)?;
@@ -127,16 +131,16 @@ fn fields(mut rest: &[u8]) -> Option<(u64, Use)> {
     let principal = PrincipalId(Uuid::from_bytes(take(&mut rest)?));
     let key = id(&mut rest)?;
     let request = id(&mut rest)?;
-    let details = Details::read(flags, &mut rest)?;
+    let details = OptionalAuditFields::read(flags, &mut rest)?;
     let reason = str::from_utf8(rest).ok()?;
-    let recorded = Use {
+    let recorded = JournalRecord {
         at_ms,
         index,
         principal,
         operation: Operation::recorded().find(|it| *it as u8 == operation)?,
         key: key.map(KeyId),
         version: (version != 0).then_some(version),
-        verdict: Verdict::ALL.into_iter().find(|it| verdict_number(*it) == verdict)?,
+        verdict: AuditOutcome::ALL.into_iter().find(|it| verdict_number(*it) == verdict)?,
         reason: (!reason.is_empty()).then(|| reason.to_owned().into()),
         request: request.map(RequestId),
         bytes,
@@ -162,10 +166,10 @@ pub(super) fn take<const N: usize>(rest: &mut &[u8]) -> Option<[u8; N]> {
 }
 
 /// The verdict's number in the file format. Existing numbers must never change.
-const fn verdict_number(verdict: Verdict) -> u8 {
+const fn verdict_number(verdict: AuditOutcome) -> u8 {
     match verdict {
-        Verdict::Ok => 1,
-        Verdict::Refused => 2,
-        Verdict::Failed => 3,
+        AuditOutcome::Ok => 1,
+        AuditOutcome::Refused => 2,
+        AuditOutcome::Failed => 3,
     }
 }

@@ -1,22 +1,25 @@
 //! Searching the data-plane and control-plane audit logs. Results from several sources are merged by time, newest first.
 
-use super::{Details, Frame, LINK_BYTES, Operation, Position, Use, Verdict, append_frame};
-use crate::audit::{ANCHOR, AuditRecord, JournalEnd};
-use crate::codec::Stored;
-use crate::facts::Facts;
+use super::{
+    AuditOutcome, HashChainPosition, JournalFrame, JournalRecord, LINK_BYTES, Operation,
+    OptionalAuditFields, append_frame,
+};
+use crate::audit::{ANCHOR, AuditRecord, JournalHead};
+use crate::codec::Encodable;
+use crate::facts::AuditFacts;
 use crate::ids::{KeyId, PrincipalId, RequestId};
 use minicbor::{Decode, Encode};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 /// How far a result may exceed the limit, because records of the same millisecond are returned together.
-const AT_ONCE: usize = 10_000;
+const MAX_RECORDS_PER_MS: usize = 10_000;
 /// The maximum number of worker threads of a node, including those of earlier runs.
-const MOST_THREADS: usize = 200;
+const MAX_WORKER_THREADS: usize = 200;
 
 /// An audit log query. A record must match all criteria that are set.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Search {
+pub struct AuditSearchQuery {
     /// The inclusive start of the time range, in milliseconds since the Unix epoch.
     #[n(0)]
     pub from_ms: u64,
@@ -42,10 +45,10 @@ pub struct Search {
 
 /// A record from either the control-plane or a data-plane audit log, as queries return it.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Record {
+pub struct AuditSearchRecord {
     /// The data-plane log that contains the record; `None` for the control-plane log.
     #[n(0)]
-    pub chain: Option<UseChain>,
+    pub chain: Option<JournalId>,
     /// The record's sequence number in its log, from 0.
     #[n(1)]
     pub seq: u64,
@@ -75,7 +78,7 @@ pub struct Record {
     pub version: Option<u32>,
     /// The outcome.
     #[n(10)]
-    pub verdict: Verdict,
+    pub verdict: AuditOutcome,
     /// The reason for a refusal or failure.
     #[n(11)]
     pub reason: Option<String>,
@@ -87,15 +90,15 @@ pub struct Record {
     pub bytes: Option<u64>,
     /// In an anchor record: the chain heads of data-plane audit logs.
     #[n(14)]
-    pub journals: Option<Vec<JournalEnd>>,
+    pub journals: Option<Vec<JournalHead>>,
     /// Further attributes of the command or operation.
     #[n(15)]
-    pub about: Option<Facts>,
+    pub about: Option<AuditFacts>,
 }
 
 /// Identifies the data-plane audit log of one worker thread on one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
-pub struct UseChain {
+pub struct JournalId {
     /// The id of the node that wrote the log.
     #[n(0)]
     pub node: u32,
@@ -106,7 +109,7 @@ pub struct UseChain {
 
 /// A reader's position in an audit log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
-pub struct Place {
+pub struct JournalCursor {
     /// Number of the file.
     #[n(0)]
     pub file: u64,
@@ -116,17 +119,17 @@ pub struct Place {
 }
 
 /// A reader's positions in a node's data-plane audit logs, by worker thread number.
-pub type Places = BTreeMap<u32, Place>;
+pub type JournalCursors = BTreeMap<u32, JournalCursor>;
 
 /// A request to read audit records in the order in which they were written.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Reading {
+pub struct AuditReadRequest {
     /// The filter. Its `limit` is the approximate page size.
     #[n(0)]
-    pub search: Search,
+    pub search: AuditSearchQuery,
     /// The positions to resume from; `None` for the first request.
     #[n(1)]
-    pub places: Option<Places>,
+    pub places: Option<JournalCursors>,
     /// For the first request: whether to skip all existing records.
     #[n(2)]
     pub only_new: bool,
@@ -134,13 +137,13 @@ pub struct Reading {
 
 /// One page of audit records from a sequential read.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub struct Portion {
+pub struct AuditReadPage {
     /// The records. Those from the same log are in that log's order.
     #[n(0)]
-    pub records: Vec<Record>,
+    pub records: Vec<AuditSearchRecord>,
     /// The positions from which to read the next page.
     #[n(1)]
-    pub places: Places,
+    pub places: JournalCursors,
     /// Whether the reader has reached the current end of the logs.
     #[n(2)]
     pub is_end: bool,
@@ -151,10 +154,10 @@ pub struct Portion {
 
 /// The result of an audit log search, with the time range that it covers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub struct Found {
+pub struct AuditSearchResult {
     /// The matching records, newest first.
     #[n(0)]
-    pub records: Vec<Record>,
+    pub records: Vec<AuditSearchRecord>,
     /// The search covered all records at this time or later.
     #[n(1)]
     pub looked_back_to_ms: u64,
@@ -166,18 +169,22 @@ pub struct Found {
     pub damaged: Option<bool>,
 }
 
-impl Stored for Search {}
-impl Stored for Found {}
-impl Stored for Reading {}
-impl Stored for Portion {}
+impl Encodable for AuditSearchQuery {}
+impl Encodable for AuditSearchResult {}
+impl Encodable for AuditReadRequest {}
+impl Encodable for AuditReadPage {}
 
-impl Record {
+impl AuditSearchRecord {
     /// Converts a data-plane record whose predecessor has the hash `prev`.
-    pub fn of_use(chain: UseChain, prev: [u8; LINK_BYTES], frame: Frame) -> Record {
+    pub fn of_use(
+        chain: JournalId,
+        prev: [u8; LINK_BYTES],
+        frame: JournalFrame,
+    ) -> AuditSearchRecord {
         let recorded = frame.recorded;
         let (action, reason) = recorded.names();
         let (action, reason) = (action.to_owned(), reason.map(str::to_owned));
-        Record {
+        AuditSearchRecord {
             chain: Some(chain),
             seq: frame.seq,
             prev,
@@ -198,12 +205,12 @@ impl Record {
     }
 }
 
-impl Record {
+impl AuditSearchRecord {
     /// Recomputes the record's hash from its fields; `None` if no valid record can have these fields.
-    pub fn proper_hash(&self) -> Option<[u8; LINK_BYTES]> {
+    pub fn recompute_hash(&self) -> Option<[u8; LINK_BYTES]> {
         if self.chain.is_none() {
             // The hash of a control-plane record omits the verdict, so the verdict must agree with the reason.
-            let is_refused = self.verdict == Verdict::Refused;
+            let is_refused = self.verdict == AuditOutcome::Refused;
             return (is_refused == self.reason.is_some()).then(|| self.as_change().hash());
         }
         let reason = self.reason.clone();
@@ -212,9 +219,9 @@ impl Record {
                 let named = |operation: &Operation| operation.as_str() == self.action;
                 (Operation::recorded().find(named)?, reason)
             }
-            None => (Operation::Call, Some(Use::reason_of(&self.action, &reason?))),
+            None => (Operation::Call, Some(JournalRecord::reason_of(&self.action, &reason?))),
         };
-        let recorded = Use {
+        let recorded = JournalRecord {
             at_ms: self.at_ms,
             index: self.index,
             principal: self.principal,
@@ -225,9 +232,9 @@ impl Record {
             reason: reason.map(Into::into),
             request: self.request,
             bytes: self.bytes.unwrap_or_default(),
-            details: Details::of_facts(self.about.as_ref())?,
+            details: OptionalAuditFields::of_facts(self.about.as_ref())?,
         };
-        let mut position = Position { next_seq: self.seq, head: self.prev };
+        let mut position = HashChainPosition { next_seq: self.seq, head: self.prev };
         append_frame(&mut self.prev.to_vec(), &mut position, &recorded);
         Some(position.head)
     }
@@ -248,15 +255,15 @@ impl Record {
         }
     }
 
-    fn can_be_of(&self, node: u32, search: &Search) -> bool {
+    fn can_be_of(&self, node: u32, search: &AuditSearchQuery) -> bool {
         self.chain.is_some_and(|chain| chain.node == node)
             && search.wants(self.at_ms, self.principal, self.key, &self.action)
     }
 }
 
-impl From<AuditRecord> for Record {
-    fn from(record: AuditRecord) -> Record {
-        Record {
+impl From<AuditRecord> for AuditSearchRecord {
+    fn from(record: AuditRecord) -> AuditSearchRecord {
+        AuditSearchRecord {
             chain: None,
             seq: record.seq,
             prev: record.prev,
@@ -267,7 +274,11 @@ impl From<AuditRecord> for Record {
             action: record.action,
             key: record.key,
             version: None,
-            verdict: if record.refused.is_some() { Verdict::Refused } else { Verdict::Ok },
+            verdict: if record.refused.is_some() {
+                AuditOutcome::Refused
+            } else {
+                AuditOutcome::Ok
+            },
             reason: record.refused,
             request: Some(record.request).filter(|request| *request != RequestId::NONE),
             bytes: None,
@@ -277,32 +288,32 @@ impl From<AuditRecord> for Record {
     }
 }
 
-impl Found {
+impl AuditSearchResult {
     /// Validates a peer's response: whether `node` could have produced this result from its own audit log.
-    pub fn can_be_of(&self, node: u32, search: &Search) -> bool {
-        let has_looked = |record: &Record| record.at_ms >= self.looked_back_to_ms;
+    pub fn can_be_of(&self, node: u32, search: &AuditSearchQuery) -> bool {
+        let has_looked = |record: &AuditSearchRecord| record.at_ms >= self.looked_back_to_ms;
         self.records.iter().all(has_looked)
-            && self.records.len() <= search.limit as usize + AT_ONCE
+            && self.records.len() <= search.limit as usize + MAX_RECORDS_PER_MS
             && self.records.iter().all(|record| record.can_be_of(node, search))
     }
 
     /// Whether the search stopped short of its limit and start time. A peer must not hide others' results that way.
-    pub fn stops_early(&self, search: &Search) -> bool {
+    pub fn stops_early(&self, search: &AuditSearchQuery) -> bool {
         self.records.len() < search.limit as usize && self.looked_back_to_ms > search.from_ms
     }
 }
 
-impl Portion {
+impl AuditReadPage {
     /// Validates a peer's response: whether `node` could have read this page from its own audit log.
-    pub fn can_be_of(&self, node: u32, search: &Search) -> bool {
+    pub fn can_be_of(&self, node: u32, search: &AuditSearchQuery) -> bool {
         // Each worker's log may contribute slightly more than its share of the limit.
-        self.places.len() <= MOST_THREADS
+        self.places.len() <= MAX_WORKER_THREADS
             && self.records.len() <= 2 * search.limit as usize + self.places.len()
             && self.records.iter().all(|record| record.can_be_of(node, search))
     }
 }
 
-impl Search {
+impl AuditSearchQuery {
     /// The upper bound on the number of records requested at once.
     pub const MOST: u32 = 1_000;
 
@@ -319,21 +330,21 @@ impl Search {
 }
 
 /// Collects the newest audit records, up to a limit, from input in any order.
-pub struct Newest {
+pub struct RecordCollector {
     limit: usize,
     count: usize,
-    by_time: BTreeMap<u64, Vec<Record>>,
+    by_time: BTreeMap<u64, Vec<AuditSearchRecord>>,
     /// Records older than this time are discarded.
     back_to_ms: u64,
     kept_since_ms: u64,
     damaged: bool,
 }
 
-impl Newest {
+impl RecordCollector {
     /// Creates a collector with the limit and start time of `search`.
-    pub fn of(search: &Search) -> Newest {
+    pub fn of(search: &AuditSearchQuery) -> RecordCollector {
         let limit = search.limit.max(1) as usize;
-        Newest {
+        RecordCollector {
             limit,
             count: 0,
             by_time: BTreeMap::new(),
@@ -367,7 +378,7 @@ impl Newest {
     }
 
     /// Adds a record, and evicts the oldest ones beyond the limit.
-    pub fn add(&mut self, record: Record) {
+    pub fn add(&mut self, record: AuditSearchRecord) {
         if record.at_ms < self.back_to_ms {
             return;
         }
@@ -383,11 +394,11 @@ impl Newest {
     }
 
     /// Returns the collected records as a search result.
-    pub fn found(self) -> Found {
-        let mut records: Vec<Record> = self.by_time.into_values().flatten().collect();
+    pub fn found(self) -> AuditSearchResult {
+        let mut records: Vec<AuditSearchRecord> = self.by_time.into_values().flatten().collect();
         // Within one millisecond, order the records of each log by sequence number.
         records.sort_by_key(|record| Reverse((record.at_ms, record.chain, record.seq)));
-        Found {
+        AuditSearchResult {
             records,
             looked_back_to_ms: self.back_to_ms,
             kept_since_ms: self.kept_since_ms,
@@ -397,8 +408,11 @@ impl Newest {
 }
 
 /// Merges search results from several sources, limited to the time range that all of them cover.
-pub fn merged(search: &Search, all: impl IntoIterator<Item = Found>) -> Found {
-    let mut newest = Newest::of(search);
+pub fn merged(
+    search: &AuditSearchQuery,
+    all: impl IntoIterator<Item = AuditSearchResult>,
+) -> AuditSearchResult {
+    let mut newest = RecordCollector::of(search);
     for found in all {
         newest.ends_at(found.looked_back_to_ms);
         newest.kept_since(found.kept_since_ms);
@@ -412,9 +426,9 @@ mod tests {
     use super::*;
     use uuid::Uuid;
 
-    fn search(limit: u32) -> Search {
+    fn search(limit: u32) -> AuditSearchQuery {
         let (from_ms, before_ms) = (10, 100);
-        Search {
+        AuditSearchQuery {
             from_ms,
             before_ms,
             principal: None,
@@ -425,8 +439,8 @@ mod tests {
         }
     }
 
-    fn found(search: &Search, times: &[u64]) -> Found {
-        let mut newest = Newest::of(search);
+    fn found(search: &AuditSearchQuery, times: &[u64]) -> AuditSearchResult {
+        let mut newest = RecordCollector::of(search);
         for at_ms in times {
             let record = AuditRecord {
                 seq: 0,
@@ -446,7 +460,7 @@ mod tests {
         newest.found()
     }
 
-    fn times(found: &Found) -> (Vec<u64>, u64) {
+    fn times(found: &AuditSearchResult) -> (Vec<u64>, u64) {
         (found.records.iter().map(|record| record.at_ms).collect(), found.looked_back_to_ms)
     }
 
@@ -485,8 +499,8 @@ mod tests {
 
     #[test]
     fn another_node_is_believed_only_what_its_own_journal_can_have() {
-        let (search, chain) = (search(5), |node| Some(UseChain { node, worker: 1 }));
-        let own = |change: fn(&mut Found)| {
+        let (search, chain) = (search(5), |node| Some(JournalId { node, worker: 1 }));
+        let own = |change: fn(&mut AuditSearchResult)| {
             let mut found = found(&search, &[20, 30]);
             found.records.iter_mut().for_each(|record| record.chain = chain(2));
             change(&mut found);
@@ -494,21 +508,21 @@ mod tests {
         };
         assert!(own(|_| ()));
         assert!(!own(|found| found.records[0].chain = None), "a change of the cluster");
-        assert!(!own(|found| found.records[1].chain = Some(UseChain { node: 3, worker: 1 })));
+        assert!(!own(|found| found.records[1].chain = Some(JournalId { node: 3, worker: 1 })));
         assert!(!own(|found| found.records[0].at_ms = 100), "not asked for");
         assert!(!own(|found| found.looked_back_to_ms = u64::MAX), "before its own records");
-        let nothing = Found { looked_back_to_ms: 99, ..Found::default() };
+        let nothing = AuditSearchResult { looked_back_to_ms: 99, ..AuditSearchResult::default() };
         assert!(nothing.can_be_of(2, &search) && nothing.stops_early(&search));
         assert!(!found(&search, &[20, 30]).stops_early(&search), "it has looked at all");
         assert!(!found(&search, &[20, 30, 40, 50, 60, 70]).stops_early(&search), "it has enough");
-        let latest = Search { from_ms: u64::MAX, ..search };
-        assert!(Found::default().can_be_of(2, &latest), "no sum overflows");
+        let latest = AuditSearchQuery { from_ms: u64::MAX, ..search };
+        assert!(AuditSearchResult::default().can_be_of(2, &latest), "no sum overflows");
     }
 
     #[test]
     fn all_that_is_given_must_hold() {
         let (ann, key) = (PrincipalId(Uuid::from_u128(1)), KeyId(Uuid::from_u128(2)));
-        let all = Search {
+        let all = AuditSearchQuery {
             principal: Some(ann),
             key: Some(key),
             action: Some("Encrypt".to_owned()),

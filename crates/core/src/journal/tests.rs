@@ -1,52 +1,55 @@
 use super::*;
 use uuid::Uuid;
 
-fn encrypted() -> Use {
-    Use {
+fn encrypted() -> JournalRecord {
+    JournalRecord {
         at_ms: 1_798_761_600_123,
         index: 4_711,
         principal: PrincipalId(Uuid::from_u128(0x11)),
         operation: Operation::Encrypt,
         key: Some(KeyId(Uuid::from_u128(0x22))),
         version: Some(3),
-        verdict: Verdict::Ok,
+        verdict: AuditOutcome::Ok,
         reason: None,
         request: Some(RequestId(Uuid::from_u128(0x33))),
         bytes: 65_536,
-        details: Details::default(),
+        details: OptionalAuditFields::default(),
     }
 }
 
-fn refused() -> Use {
-    Use {
+fn refused() -> JournalRecord {
+    JournalRecord {
         principal: PrincipalId::NOBODY,
         operation: Operation::Decrypt,
         key: None,
         version: None,
-        verdict: Verdict::Refused,
+        verdict: AuditOutcome::Refused,
         reason: Some("UNAUTHENTICATED".into()),
         request: None,
         ..encrypted()
     }
 }
 
-fn with_all_details() -> Use {
-    let details = Details {
+fn with_all_details() -> JournalRecord {
+    let details = OptionalAuditFields {
         source: Some("2001:db8::7".parse().unwrap()),
         instance: Some(crate::ids::InstanceId(Uuid::from_u128(0x44))),
         recipient: Some(5),
     };
-    Use { details, ..refused() }
+    JournalRecord { details, ..refused() }
 }
 
-fn from_ipv4() -> Use {
+fn from_ipv4() -> JournalRecord {
     let source = Some([192, 0, 2, 7].into());
-    Use { details: Details { source, ..Details::default() }, ..encrypted() }
+    JournalRecord {
+        details: OptionalAuditFields { source, ..OptionalAuditFields::default() },
+        ..encrypted()
+    }
 }
 
 /// Encodes the initial chain hash followed by the records of `uses`.
-fn chained(uses: &[Use]) -> (Vec<u8>, Position) {
-    let mut position = Position::START;
+fn chained(uses: &[JournalRecord]) -> (Vec<u8>, HashChainPosition) {
+    let mut position = HashChainPosition::START;
     let mut bytes = position.head.to_vec();
     uses.iter().for_each(|recorded| append_frame(&mut bytes, &mut position, recorded));
     (bytes, position)
@@ -59,9 +62,10 @@ fn hex(bytes: &[u8]) -> String {
 #[test]
 fn records_come_back_in_order() {
     let all = Operation::recorded().flat_map(|operation| {
-        Verdict::ALL.map(|verdict| Use { operation, verdict, ..encrypted() })
+        AuditOutcome::ALL.map(|verdict| JournalRecord { operation, verdict, ..encrypted() })
     });
-    let uses: Vec<Use> = all.chain([refused(), with_all_details(), from_ipv4()]).collect();
+    let uses: Vec<JournalRecord> =
+        all.chain([refused(), with_all_details(), from_ipv4()]).collect();
     let (bytes, end) = chained(&uses);
     let mut at = 0;
     for (seq, expected) in (0..).zip(&uses) {
@@ -76,8 +80,8 @@ fn records_come_back_in_order() {
 
 #[test]
 fn a_refused_call_has_a_name_and_a_reason() {
-    let reason = Some(Use::reason_of("DisableKey", "PERMISSION_DENIED").into());
-    let call = Use { operation: Operation::Call, reason, ..refused() };
+    let reason = Some(JournalRecord::reason_of("DisableKey", "PERMISSION_DENIED").into());
+    let call = JournalRecord { operation: Operation::Call, reason, ..refused() };
     assert_eq!(call.names(), ("DisableKey", Some("PERMISSION_DENIED")));
     let (bytes, _) = chained(std::slice::from_ref(&call));
     assert_eq!(read_frame(&bytes).unwrap().recorded, call);
@@ -94,15 +98,15 @@ fn every_changed_bit_and_every_cut_is_found() {
         assert!(read_frame(&bad).is_err(), "bit {bit}");
     }
     for len in 0..bytes.len() {
-        assert_eq!(read_frame(&bytes[..len]), Err(FrameError::Short), "{len} bytes");
+        assert_eq!(read_frame(&bytes[..len]), Err(JournalFrameError::Short), "{len} bytes");
     }
 }
 
 #[test]
 fn a_long_reason_is_cut() {
-    let long = Use { reason: Some("R".repeat(1_000).into()), ..with_all_details() };
+    let long = JournalRecord { reason: Some("R".repeat(1_000).into()), ..with_all_details() };
     let (bytes, _) = chained(&[long]);
-    assert_eq!(bytes.len(), LINK_BYTES + MOST_FRAME_BYTES);
+    assert_eq!(bytes.len(), LINK_BYTES + MAX_JOURNAL_FRAME_BYTES);
     assert_eq!(read_frame(&bytes).unwrap().recorded.reason, Some("R".repeat(64).into()));
 }
 
@@ -111,7 +115,7 @@ fn a_long_reason_is_cut() {
 #[test]
 fn the_form_is_golden() {
     let (bytes, _) = chained(&[encrypted(), refused()]);
-    let first = LINK_BYTES + LEAST_FRAME_BYTES;
+    let first = LINK_BYTES + MIN_JOURNAL_FRAME_BYTES;
     assert_eq!(
         hex(&bytes[LINK_BYTES..first]),
         concat!(
@@ -149,7 +153,7 @@ fn the_form_is_golden() {
 
 #[test]
 fn optional_fields_are_golden() {
-    let fields = |recorded: Use| {
+    let fields = |recorded: JournalRecord| {
         let (bytes, _) = chained(&[recorded]);
         let frame = &bytes[LINK_BYTES..bytes.len() - LINK_BYTES];
         [&frame[..2], &frame[39..40], &frame[88..]].map(hex)
@@ -167,13 +171,20 @@ fn optional_fields_are_golden() {
 #[test]
 fn the_hash_of_an_exported_record_covers_its_source() {
     let (bytes, end) = chained(&[from_ipv4()]);
-    let chain = search::UseChain { node: 1, worker: 1 };
-    let record = search::Record::of_use(chain, Position::START.head, read_frame(&bytes).unwrap());
-    assert_eq!(record.proper_hash(), Some(end.head));
+    let chain = search::JournalId { node: 1, worker: 1 };
+    let record = search::AuditSearchRecord::of_use(
+        chain,
+        HashChainPosition::START.head,
+        read_frame(&bytes).unwrap(),
+    );
+    assert_eq!(record.recompute_hash(), Some(end.head));
     for (name, value) in [("source", "192.0.2.8"), ("source", "unknown"), ("added", "1")] {
         let about = record.about.clone().map(|about| about.and(name, value));
-        let changed = search::Record { about, ..record.clone() };
-        assert_ne!(changed.proper_hash(), Some(end.head), "{name}={value}");
+        let changed = search::AuditSearchRecord { about, ..record.clone() };
+        assert_ne!(changed.recompute_hash(), Some(end.head), "{name}={value}");
     }
-    assert_ne!(search::Record { about: None, ..record }.proper_hash(), Some(end.head));
+    assert_ne!(
+        search::AuditSearchRecord { about: None, ..record }.recompute_hash(),
+        Some(end.head)
+    );
 }

@@ -1,17 +1,17 @@
 //! Runs due key timers, both before a command on the key and during ticks.
 
 use super::store;
-use crate::audit::{self, NewRecord};
+use crate::audit::{self, AuditRecordDraft};
 use crate::ids::{KeyId, PrincipalId, RequestId};
-use crate::lifecycle::Next;
+use crate::lifecycle::TransitionTarget;
 use crate::limits;
 use crate::model::{EventKind, HistoryRecord, KeyRecord};
 use crate::records::Table;
-use crate::step::Step;
-use crate::timers::{self, Fired};
+use crate::step::ApplyContext;
+use crate::timers::{self, FiredTimer};
 use uuid::Uuid;
 
-impl Step<'_, '_> {
+impl ApplyContext<'_, '_> {
     /// Runs a key's due timers and returns the updated key; `None` if it does not exist or was purged.
     pub(crate) fn settle(&mut self, id: KeyId) -> Option<KeyRecord> {
         let key = self.read().key(id)?;
@@ -24,7 +24,7 @@ impl Step<'_, '_> {
 
 /// Runs all due timers of a key, each with its own audit and history record. Returns the updated key, or `None` if it
 /// was purged.
-pub(crate) fn run(step: &mut Step<'_, '_>, key: &KeyRecord) -> Option<KeyRecord> {
+pub(crate) fn run(step: &mut ApplyContext, key: &KeyRecord) -> Option<KeyRecord> {
     // Timers are attributed to no principal, even when a caller's command triggers them.
     let caller = std::mem::replace(&mut step.principal, PrincipalId::NOBODY);
     let left = run_all(step, key);
@@ -32,12 +32,12 @@ pub(crate) fn run(step: &mut Step<'_, '_>, key: &KeyRecord) -> Option<KeyRecord>
     left
 }
 
-fn run_all(step: &mut Step<'_, '_>, key: &KeyRecord) -> Option<KeyRecord> {
+fn run_all(step: &mut ApplyContext, key: &KeyRecord) -> Option<KeyRecord> {
     let mut present = key.clone();
     let mut after = present.clone();
     while let Some(fired) = timers::run_next(&mut after, step.now_ms) {
         audit_of(step, key, &fired);
-        if fired.next == Next::Purged {
+        if fired.next == TransitionTarget::Purged {
             store::remove(step, &present, fired.at_ms);
             return None;
         }
@@ -54,7 +54,7 @@ fn run_all(step: &mut Step<'_, '_>, key: &KeyRecord) -> Option<KeyRecord> {
     Some(present)
 }
 
-fn entry(step: &Step<'_, '_>, after: &KeyRecord, fired: &Fired) -> HistoryRecord {
+fn entry(step: &ApplyContext, after: &KeyRecord, fired: &FiredTimer) -> HistoryRecord {
     HistoryRecord {
         at_ms: fired.at_ms,
         principal: PrincipalId::NOBODY,
@@ -69,8 +69,8 @@ fn entry(step: &Step<'_, '_>, after: &KeyRecord, fired: &Fired) -> HistoryRecord
     }
 }
 
-fn audit_of(step: &mut Step<'_, '_>, key: &KeyRecord, fired: &Fired) {
-    let draft = NewRecord {
+fn audit_of(step: &mut ApplyContext, key: &KeyRecord, fired: &FiredTimer) {
+    let draft = AuditRecordDraft {
         index: step.index,
         principal: PrincipalId::NOBODY,
         action: fired.timer.name(),
@@ -82,7 +82,7 @@ fn audit_of(step: &mut Step<'_, '_>, key: &KeyRecord, fired: &Fired) {
 }
 
 /// Runs the due timers of a bounded number of keys, the earliest first. Returns the number of keys.
-pub(crate) fn tick(step: &mut Step<'_, '_>) -> u32 {
+pub(crate) fn tick(step: &mut ApplyContext) -> u32 {
     let due = step.read().due_timers(step.now_ms, limits::KEYS_PER_TICK);
     let (mut keys, mut records) = (0, 0);
     for (at_ms, id) in due {
@@ -110,7 +110,7 @@ pub(crate) fn records_of(key: &KeyRecord) -> usize {
 }
 
 /// Raises expiry warnings for a bounded number of keys, the earliest first. Returns how many were processed.
-pub(crate) fn warn(step: &mut Step<'_, '_>) -> u32 {
+pub(crate) fn warn(step: &mut ApplyContext) -> u32 {
     plan_old_warnings(step);
     let due = step.read().due(Table::Warnings, step.now_ms, limits::WARNINGS_PER_TICK);
     let mut told = 0;
@@ -130,7 +130,7 @@ pub(crate) fn warn(step: &mut Step<'_, '_>) -> u32 {
 }
 
 /// Schedules expiry warnings for keys that older releases created, a bounded number at a time.
-fn plan_old_warnings(step: &mut Step<'_, '_>) {
+fn plan_old_warnings(step: &mut ApplyContext) {
     if !step.machine.has_unplanned_warnings() {
         return;
     }

@@ -4,7 +4,7 @@ use crate::ids::KeyId;
 use crate::limits;
 use crate::model::{Rotation, SealRecord, VersionRecord};
 use crate::outcome::Refusal;
-use crate::step::Step;
+use crate::step::ApplyContext;
 use crate::wrapped::WrappedMaterial;
 
 /// Refuses material that is not wrapped under the newest wrapping key, since a running rewrap could miss it.
@@ -19,7 +19,7 @@ pub(crate) fn accept_generation(
 }
 
 pub(crate) fn put_version(
-    step: &mut Step<'_, '_>,
+    step: &mut ApplyContext,
     key: KeyId,
     version: u32,
     material: &WrappedMaterial,

@@ -6,16 +6,16 @@ use crate::features;
 use crate::ids::{KeyId, RingId};
 use crate::lifecycle::KeyState;
 use crate::limits;
-use crate::model::{Counts, EventKind, KeyRecord, RingRecord, Tombstone};
+use crate::model::{EventKind, KeyRecord, KeyStateCounts, RingRecord, Tombstone};
 use crate::mutants::Mutant;
 use crate::records::Table;
 use crate::state::StateMut;
-use crate::step::Step;
+use crate::step::ApplyContext;
 use crate::timers;
 
 /// Stores a key that changed at `at_ms`. Removes its registrations on destruction and its material on erasure, and
 /// raises the corresponding events.
-pub(super) fn change(step: &mut Step<'_, '_>, before: &KeyRecord, after: &KeyRecord, at_ms: u64) {
+pub(super) fn change(step: &mut ApplyContext, before: &KeyRecord, after: &KeyRecord, at_ms: u64) {
     let destroyed = |key: &KeyRecord| key.state == KeyState::Destroyed;
     if destroyed(after) && !destroyed(before) && before.registrations > 0 {
         remove_registrations(step.state, after);
@@ -37,7 +37,7 @@ fn remove_registrations(state: &mut StateMut<'_>, key: &KeyRecord) {
 }
 
 /// Erases the material of all versions of a key, but keeps their metadata.
-fn erase(step: &mut Step<'_, '_>, key: &KeyRecord, at_ms: u64) {
+fn erase(step: &mut ApplyContext, key: &KeyRecord, at_ms: u64) {
     if !Mutant::KeepMaterial.active() {
         for mut version in step.read().versions(key.id) {
             version.material = None;
@@ -88,7 +88,7 @@ fn index(
 }
 
 /// Moves a key to `ring` because its own key ring is being deleted.
-pub(crate) fn move_to(step: &mut Step<'_, '_>, key: &KeyRecord, ring: RingId) {
+pub(crate) fn move_to(step: &mut ApplyContext, key: &KeyRecord, ring: RingId) {
     let mut moved = KeyRecord { ring, changed_at: step.index, ..key.clone() };
     moved.revision += 1;
     put(step.state, Some(key), &moved);
@@ -111,7 +111,7 @@ fn count(state: &mut StateMut<'_>, before: Option<&KeyRecord>, after: Option<&Ke
     }
     let Some(instance) = before.or(after).map(|key| key.instance) else { return };
     let mut counts = state.read().counts(instance);
-    let Counts { keys, versions, protected, purged } = &mut counts;
+    let KeyStateCounts { keys, versions, protected, purged } = &mut counts;
     if after.is_none() && state.read().machine().feature_level() >= features::TENANT_BOUNDS {
         *purged.get_or_insert_default() += 1;
     }
@@ -143,7 +143,7 @@ pub(super) fn add(state: &mut StateMut<'_>, key: &KeyRecord) {
 }
 
 /// Purges a key, leaving a tombstone, and raises an event. Later ticks remove the rest of a long history.
-pub(crate) fn remove(step: &mut Step<'_, '_>, key: &KeyRecord, at_ms: u64) {
+pub(crate) fn remove(step: &mut ApplyContext, key: &KeyRecord, at_ms: u64) {
     let state = &mut *step.state;
     for alias in &key.aliases {
         state.delete_alias(key.instance, alias);
@@ -176,7 +176,7 @@ pub(super) fn forget(
     at_ms: u64,
     limit: usize,
 ) -> usize {
-    let places = state.read().past_of(id, limit + 1);
+    let places = state.read().history_and_usage_keys(id, limit + 1);
     let is_left = places.len() > limit;
     for (table, place) in places.iter().take(limit) {
         state.0.delete(*table, place);

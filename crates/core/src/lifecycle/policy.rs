@@ -13,7 +13,7 @@ const DAY: u64 = 24 * HOUR;
 /// The state a restored key returns to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
-pub enum RestoreTo {
+pub enum RestoredKeyState {
     /// The state in which deletion was requested: Enabled or Disabled.
     #[n(0)]
     AskedFrom,
@@ -48,7 +48,7 @@ pub struct DeletionPolicy {
     pub rotate_while_pending: bool,
     /// The state to which a restored key returns.
     #[n(7)]
-    pub restore_to: RestoreTo,
+    pub restore_to: RestoredKeyState,
     /// Whether a Deactivated key can be disabled.
     #[n(8)]
     pub disable_deactivated: bool,
@@ -70,7 +70,7 @@ pub struct DeletionPolicy {
 /// A named, predefined deletion policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
-pub enum Preset {
+pub enum DeletionPreset {
     /// Both safety nets: a grace period, then a restore window.
     #[n(0)]
     Layered,
@@ -82,23 +82,24 @@ pub enum Preset {
     SoftDelete,
 }
 
-impl Preset {
+impl DeletionPreset {
     /// All presets.
-    pub const ALL: [Preset; 3] = [Preset::Layered, Preset::Scheduled, Preset::SoftDelete];
+    pub const ALL: [DeletionPreset; 3] =
+        [DeletionPreset::Layered, DeletionPreset::Scheduled, DeletionPreset::SoftDelete];
 
     /// The name on the wire and the command line.
     pub const fn name(self) -> &'static str {
         match self {
-            Preset::Layered => "layered",
-            Preset::Scheduled => "scheduled",
-            Preset::SoftDelete => "soft-delete",
+            DeletionPreset::Layered => "layered",
+            DeletionPreset::Scheduled => "scheduled",
+            DeletionPreset::SoftDelete => "soft-delete",
         }
     }
 
     /// Returns the deletion policy that this preset defines.
     pub const fn policy(self) -> DeletionPolicy {
         match self {
-            Preset::Layered => DeletionPolicy {
+            DeletionPreset::Layered => DeletionPolicy {
                 grace_ms: 72 * HOUR,
                 restore_window_ms: 30 * DAY,
                 purge_floor_ms: 4 * HOUR,
@@ -106,7 +107,7 @@ impl Preset {
                 delete_now: true,
                 rotate_while_disabled: true,
                 rotate_while_pending: true,
-                restore_to: RestoreTo::AskedFrom,
+                restore_to: RestoredKeyState::AskedFrom,
                 disable_deactivated: true,
                 enable_cooldown_ms: 0,
                 restore_cooldown_ms: 0,
@@ -114,33 +115,33 @@ impl Preset {
                 rotation_restarts: true,
             },
             // Per NAVER's documentation: zeroised 72 h after the request; rotation continues in every state.
-            Preset::Scheduled => DeletionPolicy {
+            DeletionPreset::Scheduled => DeletionPolicy {
                 restore_window_ms: 0,
                 purge_floor_ms: 0,
                 auto_purge_ms: 0,
                 disable_deactivated: false,
                 rotation_restarts: false,
-                ..Preset::Layered.policy()
+                ..DeletionPreset::Layered.policy()
             },
             // Per IBM's documentation: restorable from 30 s to 30 days, purgeable after 4 h, purged automatically after
             // 90 days; at most one rotation per hour.
-            Preset::SoftDelete => DeletionPolicy {
+            DeletionPreset::SoftDelete => DeletionPolicy {
                 grace_ms: 0,
                 delete_now: false,
                 rotate_while_disabled: false,
                 rotate_while_pending: false,
-                restore_to: RestoreTo::Enabled,
+                restore_to: RestoredKeyState::Enabled,
                 disable_deactivated: false,
                 enable_cooldown_ms: 30 * SECOND,
                 restore_cooldown_ms: 30 * SECOND,
                 rotate_cooldown_ms: HOUR,
-                ..Preset::Layered.policy()
+                ..DeletionPreset::Layered.policy()
             },
         }
     }
 }
 
-impl fmt::Display for Preset {
+impl fmt::Display for DeletionPreset {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(self.name())
     }
@@ -151,24 +152,24 @@ impl fmt::Display for Preset {
 #[error("there is no preset {0:?}; the presets are layered, scheduled, soft-delete")]
 pub struct UnknownPreset(pub String);
 
-impl FromStr for Preset {
+impl FromStr for DeletionPreset {
     type Err = UnknownPreset;
 
     fn from_str(name: &str) -> Result<Self, Self::Err> {
-        let found = Preset::ALL.into_iter().find(|preset| preset.name() == name);
+        let found = DeletionPreset::ALL.into_iter().find(|preset| preset.name() == name);
         found.ok_or_else(|| UnknownPreset(name.to_owned()))
     }
 }
 
 impl Default for DeletionPolicy {
     fn default() -> Self {
-        Preset::Layered.policy()
+        DeletionPreset::Layered.policy()
     }
 }
 
 /// Why a deletion policy is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode, thiserror::Error)]
-pub enum PolicyProblem {
+pub enum DeletionPolicyError {
     /// The restore window would extend past the automatic purge.
     #[error("the restore window is longer than the time to the automatic purge")]
     #[n(0)]
@@ -178,7 +179,7 @@ pub enum PolicyProblem {
     #[n(1)]
     FloorAfterPurge,
     /// A duration exceeds the maximum.
-    #[error("a window is longer than {} days", limits::LONGEST_WINDOW_MS / DAY)]
+    #[error("a window is longer than {} days", limits::MAX_WINDOW_MS / DAY)]
     #[n(2)]
     TooLong,
     /// Key material would become unrecoverable sooner than the cluster's deletion floor allows.
@@ -197,21 +198,21 @@ pub enum PolicyProblem {
 
 impl DeletionPolicy {
     /// Returns the preset that equals this policy, if any.
-    pub fn preset(&self) -> Option<Preset> {
-        Preset::ALL.into_iter().find(|preset| preset.policy() == *self)
+    pub fn preset(&self) -> Option<DeletionPreset> {
+        DeletionPreset::ALL.into_iter().find(|preset| preset.policy() == *self)
     }
 
     /// The name on the wire: that of the preset, or `custom`.
     pub fn preset_name(&self) -> &'static str {
-        self.preset().map_or("custom", Preset::name)
+        self.preset().map_or("custom", DeletionPreset::name)
     }
 
     /// Checks that the policy is consistent and respects `floor_ms`, the cluster's minimum time from a deletion request
     /// until the material is unrecoverable.
     ///
     /// # Errors
-    /// [`PolicyProblem`].
-    pub fn check(&self, floor_ms: u64) -> Result<(), PolicyProblem> {
+    /// [`DeletionPolicyError`].
+    pub fn check(&self, floor_ms: u64) -> Result<(), DeletionPolicyError> {
         let windows = [
             self.grace_ms,
             self.restore_window_ms,
@@ -221,17 +222,17 @@ impl DeletionPolicy {
             self.restore_cooldown_ms,
             self.rotate_cooldown_ms,
         ];
-        if windows.iter().any(|window| *window > limits::LONGEST_WINDOW_MS) {
-            return Err(PolicyProblem::TooLong);
+        if windows.iter().any(|window| *window > limits::MAX_WINDOW_MS) {
+            return Err(DeletionPolicyError::TooLong);
         }
         if self.restore_window_ms > self.auto_purge_ms {
-            return Err(PolicyProblem::RestoreAfterPurge);
+            return Err(DeletionPolicyError::RestoreAfterPurge);
         }
         if self.purge_floor_ms > self.auto_purge_ms {
-            return Err(PolicyProblem::FloorAfterPurge);
+            return Err(DeletionPolicyError::FloorAfterPurge);
         }
         if self.grace_ms + self.restore_window_ms < floor_ms {
-            return Err(PolicyProblem::UnderFloor { floor_ms });
+            return Err(DeletionPolicyError::UnderFloor { floor_ms });
         }
         Ok(())
     }
@@ -239,10 +240,10 @@ impl DeletionPolicy {
 
 /// A partial update of a deletion policy. Fields that are `None` keep their value.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub struct PolicyChange {
+pub struct DeletionPolicyChange {
     /// Start from this preset instead of the present policy.
     #[n(0)]
-    pub preset: Option<Preset>,
+    pub preset: Option<DeletionPreset>,
     /// See [`DeletionPolicy::grace_ms`].
     #[n(1)]
     pub grace_ms: Option<u64>,
@@ -266,7 +267,7 @@ pub struct PolicyChange {
     pub rotate_while_pending: Option<bool>,
     /// See [`DeletionPolicy::restore_to`].
     #[n(8)]
-    pub restore_to: Option<RestoreTo>,
+    pub restore_to: Option<RestoredKeyState>,
     /// See [`DeletionPolicy::disable_deactivated`].
     #[n(9)]
     pub disable_deactivated: Option<bool>,
@@ -284,10 +285,10 @@ pub struct PolicyChange {
     pub rotation_restarts: Option<bool>,
 }
 
-impl PolicyChange {
+impl DeletionPolicyChange {
     /// Applies the update to `present` and returns the resulting policy.
     pub fn of(&self, present: &DeletionPolicy) -> DeletionPolicy {
-        let base = self.preset.map_or_else(|| present.clone(), Preset::policy);
+        let base = self.preset.map_or_else(|| present.clone(), DeletionPreset::policy);
         DeletionPolicy {
             grace_ms: self.grace_ms.unwrap_or(base.grace_ms),
             restore_window_ms: self.restore_window_ms.unwrap_or(base.restore_window_ms),

@@ -1,7 +1,7 @@
 //! Records of principals, their tokens and their role bindings.
 
 use crate::caller::CredentialRef;
-use crate::codec::Stored;
+use crate::codec::Encodable;
 use crate::credentials::CredentialRecord;
 use crate::grant::Grant;
 use crate::ids::{PrincipalId, TokenId};
@@ -48,7 +48,7 @@ pub struct PrincipalRecord {
     pub joined: Option<BTreeMap<String, u64>>,
 }
 
-impl Stored for PrincipalRecord {}
+impl Encodable for PrincipalRecord {}
 
 impl PrincipalRecord {
     pub(crate) fn joined_at(&self, group: &str) -> Option<u64> {
@@ -91,17 +91,17 @@ pub struct TokenRecord {
     pub former: Option<FormerSecret>,
     /// The conditions for the session's validity, if this is a session token.
     #[n(10)]
-    pub session: Option<Box<Session>>,
+    pub session: Option<Box<SessionBinding>>,
     /// Inherited log indexes, if the owner created the token; see [`crate::approvals::acceptance::Entitlement::index`].
     #[n(11)]
     pub inherited: Option<BTreeSet<u64>>,
 }
 
-impl Stored for TokenRecord {}
+impl Encodable for TokenRecord {}
 
 /// The conditions on which a console session depends, in addition to its own expiry time.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Session {
+pub struct SessionBinding {
     /// The credential used to sign in. The session becomes invalid when that credential does.
     #[n(0)]
     pub begun_with: CredentialRef,
@@ -160,7 +160,7 @@ pub struct BindingRecord {
     pub since: Option<u64>,
 }
 
-impl Stored for BindingRecord {}
+impl Encodable for BindingRecord {}
 
 impl BindingRecord {
     /// Whether the binding is still valid at `now_ms`, in milliseconds since the Unix epoch.

@@ -1,7 +1,7 @@
 //! Instances and key rings.
 
 use crate::approvals::policy::ApprovalPolicy;
-use crate::codec::Stored;
+use crate::codec::Encodable;
 use crate::ids::{ImportId, InstanceId, KeyId, PrincipalId, RingId};
 use crate::lifecycle::DeletionPolicy;
 use crate::wrapped::WrappedMaterial;
@@ -36,7 +36,7 @@ pub struct InstanceRecord {
     pub key_approvals: Option<Vec<ApprovalPolicy>>,
     /// Set while the instance is closing: its keys cannot be used and will be purged.
     #[n(8)]
-    pub closing: Option<Closing>,
+    pub closing: Option<InstanceClosure>,
     /// The log index at which the instance was last closed or reopened.
     #[n(9)]
     pub turned_at: Option<u64>,
@@ -59,7 +59,7 @@ pub struct PolicySweep {
     pub covers: bool,
 }
 
-impl Stored for InstanceRecord {}
+impl Encodable for InstanceRecord {}
 
 impl InstanceRecord {
     /// Whether the instance is closed and the period for reopening it has passed.
@@ -82,7 +82,7 @@ pub struct Quota {
 
 /// The state of a closed instance that awaits deletion. All times are in milliseconds since the Unix epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Closing {
+pub struct InstanceClosure {
     /// When the instance was closed.
     #[n(0)]
     pub closed_at_ms: u64,
@@ -97,7 +97,7 @@ pub struct Closing {
     pub held: Option<bool>,
 }
 
-impl Closing {
+impl InstanceClosure {
     /// Whether the purge is paused until a restore from backup is confirmed.
     pub fn is_held(self) -> bool {
         self.held == Some(true)
@@ -106,7 +106,7 @@ impl Closing {
 
 /// How many keys and versions an instance has in each state, in the order of [`crate::lifecycle::KeyState::ALL`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub struct Counts {
+pub struct KeyStateCounts {
     /// The number of keys in each state.
     #[n(0)]
     pub keys: [u64; 5],
@@ -121,7 +121,7 @@ pub struct Counts {
     pub purged: Option<u64>,
 }
 
-impl Stored for Counts {}
+impl Encodable for KeyStateCounts {}
 
 /// A key ring: a named group of keys in an instance.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -146,7 +146,7 @@ pub struct RingRecord {
     pub keys: u64,
 }
 
-impl Stored for RingRecord {}
+impl Encodable for RingRecord {}
 
 /// A key pair and nonce with which a client wraps key material for import and proves that it has the material.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -174,14 +174,14 @@ pub struct ImportParams {
     pub expires_at_ms: u64,
     /// The limit on how often the parameters can be retrieved, or `None` for no limit.
     #[n(7)]
-    pub retrievals: Option<Retrievals>,
+    pub retrievals: Option<RetrievalLimit>,
 }
 
-impl Stored for ImportParams {}
+impl Encodable for ImportParams {}
 
 /// A limit on how many times key import parameters can be retrieved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Retrievals {
+pub struct RetrievalLimit {
     /// The total number of retrievals allowed.
     #[n(0)]
     pub most: u32,

@@ -1,7 +1,7 @@
 //! The state machine's cluster-wide counters and settings, and the summaries of the idempotency table.
 
 use crate::approvals::policy::ApprovalPolicy;
-use crate::codec::Stored;
+use crate::codec::Encodable;
 use crate::ids::KeyId;
 use crate::{features, limits};
 use minicbor::{Decode, Encode};
@@ -9,7 +9,7 @@ use uuid::Uuid;
 
 /// A summary of one principal's entries in the idempotency table.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub struct MemoryRecord {
+pub struct IdempotencySummary {
     /// The number of idempotency records stored for the principal.
     #[n(0)]
     pub requests: u64,
@@ -21,13 +21,13 @@ pub struct MemoryRecord {
     pub oldest_ms: u64,
 }
 
-impl Stored for MemoryRecord {}
+impl Encodable for IdempotencySummary {}
 
-impl MemoryRecord {
+impl IdempotencySummary {
     /// Returns when a tick should next evict expired records. Rounded up to a full hour, because otherwise each request
     /// of an inactive principal would need its own log entry to be evicted.
     pub fn next_ms(&self) -> Option<u64> {
-        let end_ms = self.oldest_ms.checked_add(limits::REQUEST_MEMORY_MS);
+        let end_ms = self.oldest_ms.checked_add(limits::IDEMPOTENCY_RETENTION_MS);
         end_ms?.checked_next_multiple_of(limits::HOUR_MS).filter(|_| self.requests > 0)
     }
 }
@@ -71,7 +71,7 @@ pub struct MachineRecord {
     /// Set during an unconfirmed clock jump: the wall clocks of a majority are implausibly far ahead, and cluster time
     /// does not follow them.
     #[n(11)]
-    pub held: Option<HeldTime>,
+    pub held: Option<UnconfirmedClockJump>,
     /// The public key that verifies command signatures; see [`super::SealRecord::command_key`].
     #[cbor(n(12), with = "minicbor::bytes")]
     pub command_key: Option<[u8; 32]>,
@@ -83,7 +83,7 @@ pub struct MachineRecord {
     pub backups: Option<BackupSchedule>,
     /// The range of audit records retained in the state. `None` until members copy audit records to files.
     #[n(15)]
-    pub kept_audit: Option<KeptAudit>,
+    pub kept_audit: Option<AuditRetention>,
     /// The last key covered by the backfill of expiry warnings, which older releases did not schedule.
     #[n(16)]
     pub warnings_planned: Option<KeyId>,
@@ -103,7 +103,7 @@ pub struct MachineRecord {
 
 /// The range of control-plane audit records that the replicated state retains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct KeptAudit {
+pub struct AuditRetention {
     /// The sequence number of the oldest record in the state.
     #[n(0)]
     pub first: u64,
@@ -128,7 +128,7 @@ pub struct BackupSchedule {
 
 /// An unconfirmed forward jump of the wall clocks, which cluster time does not follow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct HeldTime {
+pub struct UnconfirmedClockJump {
     /// The cluster time since which the size of the jump has been stable, in milliseconds since the Unix epoch.
     #[n(0)]
     pub since_ms: u64,
@@ -143,7 +143,7 @@ pub struct HeldTime {
     pub noted: bool,
 }
 
-impl Stored for MachineRecord {}
+impl Encodable for MachineRecord {}
 
 impl MachineRecord {
     /// Whether cluster time has ever passed at another rate than real time.
@@ -169,8 +169,8 @@ impl MachineRecord {
     }
 
     /// The time of the newest entry.
-    pub fn time(&self) -> crate::stamp::Stamp {
-        crate::stamp::Stamp {
+    pub fn time(&self) -> crate::stamp::EntryTime {
+        crate::stamp::EntryTime {
             at_ms: self.cluster_time_ms,
             unscaled_ms: self.unscaled_ms,
             rate: self.clock_rate.max(1),
@@ -179,7 +179,7 @@ impl MachineRecord {
     }
 
     /// Advances the stored cluster time to `time`.
-    pub(crate) fn reach(&mut self, time: crate::stamp::Stamp) {
+    pub(crate) fn reach(&mut self, time: crate::stamp::EntryTime) {
         self.cluster_time_ms = time.at_ms;
         self.unscaled_ms = time.unscaled_ms;
         self.clock_rate = time.rate;

@@ -1,6 +1,6 @@
 //! Records of notification subscriptions and their delivery progress.
 
-use crate::codec::Stored;
+use crate::codec::Encodable;
 use crate::ids::{PrincipalId, RecipientId};
 use crate::topic::Topic;
 use crate::wrapped::WrappedMaterial;
@@ -21,7 +21,7 @@ pub struct SubscriptionRecord {
     pub owner: PrincipalId,
     /// Where notifications are sent.
     #[n(3)]
-    pub to: Destination,
+    pub to: NotificationDestination,
     /// The topics to deliver. An empty set selects all topics.
     #[n(4)]
     pub topics: BTreeSet<Topic>,
@@ -30,11 +30,11 @@ pub struct SubscriptionRecord {
     pub created_at_ms: u64,
 }
 
-impl Stored for SubscriptionRecord {}
+impl Encodable for SubscriptionRecord {}
 
 /// The destination of a subscription's notifications.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub enum Destination {
+pub enum NotificationDestination {
     /// An HTTP webhook.
     #[n(0)]
     Webhook {
@@ -61,13 +61,13 @@ pub struct DeliveryRecord {
     pub missed_ms: Option<u64>,
     /// The current delivery failure, if any.
     #[n(2)]
-    pub failing: Option<Failing>,
+    pub failing: Option<OngoingDeliveryFailure>,
     /// Whether the recipient still has to be notified that it missed events.
     #[n(3)]
     pub owes_gap: bool,
 }
 
-impl Stored for DeliveryRecord {}
+impl Encodable for DeliveryRecord {}
 
 impl DeliveryRecord {
     /// Creates the record for a recipient whose deliveries start at event number `next`.
@@ -78,7 +78,7 @@ impl DeliveryRecord {
 
 /// An ongoing failure to deliver notifications to a recipient.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Failing {
+pub struct OngoingDeliveryFailure {
     /// When deliveries started to fail, in milliseconds since the Unix epoch.
     #[n(0)]
     pub since_ms: u64,
@@ -100,13 +100,13 @@ pub struct StandingAlarm {
 
 /// The alarms for which notifications were raised recently.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub struct ToldAlarms(#[n(0)] pub BTreeMap<StandingAlarm, ToldAlarm>);
+pub struct NotifiedAlarms(#[n(0)] pub BTreeMap<StandingAlarm, NotifiedAlarm>);
 
-impl Stored for ToldAlarms {}
+impl Encodable for NotifiedAlarms {}
 
 /// The notification state of one alarm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct ToldAlarm {
+pub struct NotifiedAlarm {
     /// When the notification was raised, in milliseconds since the Unix epoch.
     #[n(0)]
     pub at_ms: u64,

@@ -2,7 +2,7 @@
 
 use super::notices::StandingAlarm;
 use super::recovery::RecoveryGoal;
-use crate::codec::Stored;
+use crate::codec::Encodable;
 use crate::ids::{ApprovalId, InstanceId, KeyId, PrincipalId, RequestId, RingId};
 use crate::lifecycle::KeyState;
 use minicbor::{Decode, Encode};
@@ -42,7 +42,7 @@ pub struct HistoryRecord {
     pub approved_by: Option<Vec<PrincipalId>>,
 }
 
-impl Stored for HistoryRecord {}
+impl Encodable for HistoryRecord {}
 
 /// The record that remains of a purged key or a deleted instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
@@ -58,7 +58,7 @@ pub struct Tombstone {
     pub purged_at_ms: u64,
 }
 
-impl Stored for Tombstone {}
+impl Encodable for Tombstone {}
 
 /// An event in the queue from which notifications are delivered.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -89,7 +89,7 @@ pub struct EventRecord {
     pub queued_at_ms: Option<u64>,
 }
 
-impl Stored for EventRecord {}
+impl Encodable for EventRecord {}
 
 impl EventRecord {
     /// Returns how long the event has been in the queue, in milliseconds.
@@ -192,7 +192,7 @@ pub enum EventKind {
         goal: RecoveryGoal,
         /// The new status of the recovery.
         #[n(1)]
-        news: RecoveryNews,
+        news: RecoveryProgress,
     },
     /// A rekey has started, or its shares have become valid.
     #[n(14)]
@@ -205,7 +205,7 @@ pub enum EventKind {
 
 /// The status of a break-glass recovery, as reported in an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub enum RecoveryNews {
+pub enum RecoveryProgress {
     /// The recovery was announced, and the delay before it takes effect has started.
     #[n(0)]
     Begun {

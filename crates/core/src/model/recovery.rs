@@ -1,6 +1,6 @@
 //! Break-glass recovery: custodians act in place of an Administrator or approvers who are no longer available.
 
-use crate::canonical::Canonical;
+use crate::canonical::CanonicalHasher;
 use crate::ids::{ApprovalId, CeremonyId, TokenId};
 use minicbor::{Decode, Encode};
 use std::collections::BTreeSet;
@@ -49,7 +49,7 @@ pub enum RecoveryGoal {
 impl RecoveryGoal {
     /// Returns the recovery's id. It is a hash of the goal, so a signature on the id authorizes only this goal.
     pub fn id(&self) -> CeremonyId {
-        let mut form = Canonical::new("conclave recovery id v1");
+        let mut form = CanonicalHasher::new("conclave recovery id v1");
         match self {
             RecoveryGoal::Admin { token, hash } => {
                 form.text("admin").bytes(token.bytes()).bytes(hash)

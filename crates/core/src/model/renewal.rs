@@ -1,9 +1,9 @@
 //! Records of a renewal: a new wrapping key and, in a rekey, also a new root key with new shares.
 
-use crate::codec::Stored;
+use crate::codec::Encodable;
 use crate::ids::{CeremonyId, PrincipalId};
 use crate::proof::CommandKey;
-use crate::wrapped::{Cursor, WrappedWrappingKey};
+use crate::wrapped::{RewrapCursor, WrappedWrappingKey};
 use minicbor::{Decode, Encode};
 use std::collections::BTreeSet;
 
@@ -18,7 +18,7 @@ pub struct Renewal {
     pub by: PrincipalId,
     /// The parameters of the new shares in a rekey, or `None` if the shares stay the same.
     #[n(2)]
-    pub shares: Option<NewShares>,
+    pub shares: Option<RekeyParams>,
     /// The deadline for the custodians' steps, in milliseconds since the Unix epoch.
     #[n(3)]
     pub expires_at_ms: u64,
@@ -27,13 +27,13 @@ pub struct Renewal {
     pub moved_ms: u64,
     /// The current stage of the renewal.
     #[n(5)]
-    pub stage: Stage,
+    pub stage: RenewalPhase,
 }
 
 impl Renewal {
     /// Whether custodians still have to act. Nothing changes until they have; the nodes then finish on their own.
     pub fn waits_for_custodians(&self) -> bool {
-        matches!(self.stage, Stage::Collecting | Stage::Proving { .. })
+        matches!(self.stage, RenewalPhase::Collecting | RenewalPhase::Proving { .. })
     }
 
     /// Whether the old share `index` is barred from contributing to, cancelling or interfering with this renewal.
@@ -44,15 +44,15 @@ impl Renewal {
     /// Returns the new wrapping key if it has been generated but is not in use yet.
     pub fn next_key(&self) -> Option<&NextWrappingKey> {
         match &self.stage {
-            Stage::Proving { key, .. } | Stage::Distributing(key) => Some(key),
-            Stage::Collecting | Stage::Rewrapping(_) => None,
+            RenewalPhase::Proving { key, .. } | RenewalPhase::Distributing(key) => Some(key),
+            RenewalPhase::Collecting | RenewalPhase::Rewrapping(_) => None,
         }
     }
 
     /// Returns the new set of shares if it has been generated but is not valid yet.
     pub fn next_epoch(&self) -> Option<&NextEpoch> {
         match &self.stage {
-            Stage::Proving { epoch, .. } => Some(epoch),
+            RenewalPhase::Proving { epoch, .. } => Some(epoch),
             _ => None,
         }
     }
@@ -60,7 +60,7 @@ impl Renewal {
 
 /// The stages of a rekey or wrapping-key rotation, in order.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub enum Stage {
+pub enum RenewalPhase {
     /// Custodians are submitting their current shares.
     #[n(0)]
     Collecting,
@@ -82,12 +82,12 @@ pub enum Stage {
     Distributing(#[n(0)] NextWrappingKey),
     /// The new wrapping key is in use, and all wrapped secrets are being rewrapped under it.
     #[n(3)]
-    Rewrapping(#[n(0)] Rewrap),
+    Rewrapping(#[n(0)] RewrapState),
 }
 
 /// The parameters of the shares that a rekey will generate.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct NewShares {
+pub struct RekeyParams {
     /// The number of shares.
     #[n(0)]
     pub shares: u8,
@@ -102,7 +102,7 @@ pub struct NewShares {
     pub excluded: BTreeSet<u8>,
 }
 
-impl Stored for NewShares {}
+impl Encodable for RekeyParams {}
 
 /// The values that the seal record will have for the new root key once a rekey completes.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -121,7 +121,7 @@ pub struct NextEpoch {
     pub wrapping_keys: Vec<WrappedWrappingKey>,
 }
 
-impl Stored for NextEpoch {}
+impl Encodable for NextEpoch {}
 
 /// A new wrapping key with a new command signing key, needed because the old wrapping key reveals the old one.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -134,17 +134,17 @@ pub struct NextWrappingKey {
     pub command_key: CommandKey,
 }
 
-impl Stored for NextWrappingKey {}
+impl Encodable for NextWrappingKey {}
 
 /// The progress of rewrapping all secrets under the new wrapping key.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Rewrap {
+pub struct RewrapState {
     /// The old command key. It no longer signs commands, but lets a member verify the old wrapping key in a handover.
     #[n(0)]
     pub former_command_key: CommandKey,
     /// The position at which the rewrap continues, or `None` if no records remain.
     #[n(1)]
-    pub cursor: Option<Cursor>,
+    pub cursor: Option<RewrapCursor>,
     /// The number of key versions processed so far.
     #[n(2)]
     pub done: u64,

@@ -1,8 +1,8 @@
 //! Records of the seal and of the running ceremony.
 
 use super::recovery::Recovery;
-use super::renewal::{Renewal, Rewrap, Stage};
-use crate::codec::Stored;
+use super::renewal::{Renewal, RenewalPhase, RewrapState};
+use crate::codec::Encodable;
 use crate::ids::{CeremonyId, KeyspaceId, MemberId, PrincipalId, TokenId};
 use crate::proof::CommandKey;
 use crate::wrapped::WrappedWrappingKey;
@@ -53,7 +53,7 @@ pub struct SealRecord {
     pub lineage: Option<[u8; 16]>,
     /// Records of share drills. `None` until the first unseal or drill at feature level 10 or higher.
     #[n(13)]
-    pub drills: Option<Drills>,
+    pub drills: Option<ShareDrillRecord>,
     /// The rekey, or the rotation of the wrapping key, that is under way.
     #[n(14)]
     pub renewal: Option<Renewal>,
@@ -65,7 +65,7 @@ pub struct SealRecord {
     pub recoveries: Option<Vec<Recovery>>,
 }
 
-impl Stored for SealRecord {}
+impl Encodable for SealRecord {}
 
 impl SealRecord {
     /// The newest wrapping key generation.
@@ -89,9 +89,9 @@ impl SealRecord {
     }
 
     /// The rewrap that is under way.
-    pub fn rewrap(&self) -> Option<&Rewrap> {
+    pub fn rewrap(&self) -> Option<&RewrapState> {
         match &self.renewal.as_ref()?.stage {
-            Stage::Rewrapping(rewrap) => Some(rewrap),
+            RenewalPhase::Rewrapping(rewrap) => Some(rewrap),
             _ => None,
         }
     }
@@ -129,7 +129,7 @@ impl SealRecord {
 /// The times at which custodians proved possession of shares in drills. Kept apart from `last_proven_ms`, which
 /// ceremony signatures cover, so that a drill does not invalidate a running ceremony.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Drills {
+pub struct ShareDrillRecord {
     /// The time assumed for shares that were never proven, in milliseconds since the Unix epoch.
     #[n(0)]
     pub from_ms: u64,
@@ -141,10 +141,10 @@ pub struct Drills {
     pub cancels: Option<Vec<(u8, u64)>>,
 }
 
-impl Drills {
+impl ShareDrillRecord {
     /// Creates an empty record in which unproven shares start to age at `from_ms`.
-    pub(crate) fn since(from_ms: u64) -> Drills {
-        Drills { from_ms, last_ms: BTreeMap::new(), cancels: None }
+    pub(crate) fn since(from_ms: u64) -> ShareDrillRecord {
+        ShareDrillRecord { from_ms, last_ms: BTreeMap::new(), cancels: None }
     }
 }
 

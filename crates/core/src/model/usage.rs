@@ -1,6 +1,6 @@
 //! Records of key usage statistics.
 
-use crate::codec::Stored;
+use crate::codec::Encodable;
 use crate::ids::PrincipalId;
 use crate::journal::Operation;
 use crate::limits;
@@ -22,12 +22,12 @@ pub struct UsageRecord {
     pub version: u32,
     /// The counters by principal and operation, in order of first use.
     #[n(2)]
-    pub uses: Vec<Used>,
+    pub uses: Vec<OperationCount>,
 }
 
 /// The usage counter for one principal and one operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Used {
+pub struct OperationCount {
     /// The principal. [`PrincipalId::NOBODY`] aggregates all principals beyond the daily limit.
     #[n(0)]
     pub principal: PrincipalId,
@@ -42,12 +42,13 @@ pub struct Used {
     pub last_ms: u64,
 }
 
-impl Stored for UsageRecord {}
+impl Encodable for UsageRecord {}
 
 impl UsageRecord {
-    pub(crate) fn add(&mut self, used: Used) {
-        let same =
-            |it: &&mut Used| (it.principal, it.operation) == (used.principal, used.operation);
+    pub(crate) fn add(&mut self, used: OperationCount) {
+        let same = |it: &&mut OperationCount| {
+            (it.principal, it.operation) == (used.principal, used.operation)
+        };
         if let Some(before) = self.uses.iter_mut().find(same) {
             before.count = before.count.saturating_add(used.count);
             before.last_ms = before.last_ms.max(used.last_ms);
@@ -55,7 +56,7 @@ impl UsageRecord {
         }
         let is_new = self.uses.iter().all(|it| it.principal != used.principal);
         if is_new && used.principal != PrincipalId::NOBODY && self.is_full() {
-            return self.add(Used { principal: PrincipalId::NOBODY, ..used });
+            return self.add(OperationCount { principal: PrincipalId::NOBODY, ..used });
         }
         self.uses.push(used);
     }
@@ -79,10 +80,10 @@ pub struct LastUse {
     pub data_keys: BTreeMap<u32, u64>,
 }
 
-impl Stored for LastUse {}
+impl Encodable for LastUse {}
 
 impl LastUse {
-    pub(crate) fn gave_out(&mut self, hour: u32, count: u64) {
+    pub(crate) fn count_data_keys(&mut self, hour: u32, count: u64) {
         let count_then = self.data_keys.entry(hour).or_default();
         *count_then = count_then.saturating_add(count);
         let newest = self.data_keys.keys().next_back().copied().unwrap_or_default();
@@ -103,13 +104,13 @@ pub fn hour_of(at_ms: u64) -> u32 {
 
 /// The last usage report counted for each member, which prevents counting a report twice.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub struct ReportsRecord(#[n(0)] pub BTreeMap<u64, Report>);
+pub struct UsageReportsRecord(#[n(0)] pub BTreeMap<u64, UsageReportId>);
 
-impl Stored for ReportsRecord {}
+impl Encodable for UsageReportsRecord {}
 
 /// Identifies the newest usage report of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Report {
+pub struct UsageReportId {
     /// The random id of the process that made the report.
     #[cbor(n(0), with = "crate::codec::uuid")]
     pub process: Uuid,

@@ -1,10 +1,10 @@
 //! The reasons for refusing a command, in order of precedence.
 
 use super::ceremony::CeremonyProblem;
-use super::words::{Bounded, KindProblem, NotReadmitted, ObjectKind, VersionProblem};
+use super::words::{KeyKindProblem, LimitKind, ObjectKind, ReadmissionRefusal, VersionProblem};
 use crate::approvals::acceptance::EntitlementKind;
 use crate::ids::{CeremonyId, MemberId};
-use crate::lifecycle::{Allowed, KeyAction, KeyState, PolicyProblem};
+use crate::lifecycle::{Allowed, DeletionPolicyError, KeyAction, KeyState};
 use crate::limits;
 use crate::roles::{Action, Role};
 use conclave_formats::Reason;
@@ -235,7 +235,7 @@ pub enum Refusal {
     KeyKind {
         /// The restriction that applies.
         #[n(0)]
-        problem: KindProblem,
+        problem: KeyKindProblem,
     },
     /// The instance is closing and allows no operations.
     #[error("the instance is closing: no key in it can be used or changed")]
@@ -330,7 +330,7 @@ pub enum Refusal {
     /// The deletion policy is invalid.
     #[error("{0}")]
     #[n(30)]
-    PolicyInvalid(#[n(0)] PolicyProblem),
+    PolicyInvalid(#[n(0)] DeletionPolicyError),
     /// Too few principals could approve, so the policy could never be satisfied.
     #[error(
         "the policy needs {needed} principals with the role {role}; those who could approve: {}",
@@ -384,7 +384,7 @@ pub enum Refusal {
     Limit {
         /// The quantity that is limited.
         #[n(0)]
-        what: Bounded,
+        what: LimitKind,
         /// The maximum allowed.
         #[n(1)]
         limit: u64,
@@ -403,7 +403,7 @@ pub enum Refusal {
     NotReadmitted {
         /// Why the readmission was refused.
         #[n(0)]
-        why: NotReadmitted,
+        why: ReadmissionRefusal,
     },
     /// A clock jump is unconfirmed, so the end of a period that starts now cannot be determined.
     #[error(
@@ -551,7 +551,7 @@ impl Refusal {
     pub(crate) fn is_remembered(&self) -> bool {
         let is_decided_anew =
             matches!(self, Refusal::RequestIdReused | Refusal::Superseded | Refusal::NotDue);
-        self.speaks_for_earlier_attempts() && !is_decided_anew
+        self.covers_earlier_attempts() && !is_decided_anew
     }
 
     /// Whether the refusal guarantees that no attempt with the same request id took effect, rather than only this attempt.
@@ -560,7 +560,7 @@ impl Refusal {
     /// back far enough: an earlier attempt may have succeeded. Any later refusal implies that the table had no such
     /// attempt, and an attempt still in flight gets the stored response. The guarantee also holds for refusals that are
     /// not stored: a reused id stays taken, and the state for which a superseded command was prepared never returns.
-    pub fn speaks_for_earlier_attempts(&self) -> bool {
+    pub fn covers_earlier_attempts(&self) -> bool {
         !matches!(
             self,
             Refusal::CredentialInvalid
@@ -576,17 +576,17 @@ impl Refusal {
 fn one_of(roles: impl Iterator<Item = Role>) -> String {
     let names: Vec<String> = roles.map(|role| role.to_string()).collect();
     let word = if names.len() == 1 { "the role" } else { "one of the roles" };
-    format!("{word} {}", one_or_other(names.into_iter()))
+    format!("{word} {}", join_with_or(names.into_iter()))
 }
 
 /// Joins names as `A, B or C`.
-pub fn one_or_other(names: impl Iterator<Item = String>) -> String {
+pub fn join_with_or(names: impl Iterator<Item = String>) -> String {
     let mut names: Vec<String> = names.collect();
     let last = names.pop().unwrap_or_default();
     if names.is_empty() { last } else { format!("{} or {last}", names.join(", ")) }
 }
 
-impl Bounded {
+impl LimitKind {
     /// Refuses if `count` exceeds `limit`.
     pub(crate) fn check(self, count: usize, limit: usize) -> Result<(), Refusal> {
         if count > limit {

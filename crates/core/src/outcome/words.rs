@@ -23,7 +23,7 @@ pub enum VersionProblem {
 /// Why a key's type or origin rules out an action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode, thiserror::Error)]
 #[cbor(index_only)]
-pub enum KindProblem {
+pub enum KeyKindProblem {
     /// The key is a stored secret, which cannot encrypt or decrypt.
     #[error("is a secret, which neither encrypts nor decrypts; it can be exported")]
     #[n(0)]
@@ -45,7 +45,7 @@ pub enum KindProblem {
 /// Why a restarted member may not receive the wrapping keys from a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode, thiserror::Error)]
 #[cbor(index_only)]
-pub enum NotReadmitted {
+pub enum ReadmissionRefusal {
     /// The cluster has been sealed since, so all members must wait for custodians.
     #[error("the cluster was sealed since")]
     #[n(0)]
@@ -144,7 +144,7 @@ impl std::fmt::Display for ObjectKind {
 /// A quantity that has a limit, as named in a refusal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
-pub enum Bounded {
+pub enum LimitKind {
     /// Labels of a key.
     #[n(0)]
     Labels,
@@ -240,42 +240,44 @@ pub enum Bounded {
     Tombstones,
 }
 
-impl std::fmt::Display for Bounded {
+impl std::fmt::Display for LimitKind {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.pad(match self {
-            Bounded::Labels => "labels of a key",
-            Bounded::Groups => "groups of a principal",
-            Bounded::Tokens => "tokens of a principal",
-            Bounded::Bindings => "role bindings of a principal or group in an instance",
-            Bounded::NameBytes => "bytes of a name",
-            Bounded::CertificateBytes => "bytes of a certificate name",
-            Bounded::DescriptionBytes => "bytes of a description",
-            Bounded::LabelNameBytes => "bytes of the name of a label",
-            Bounded::LabelValueBytes => "bytes of the value of a label",
-            Bounded::Shares => "shares, and at least one",
-            Bounded::Threshold => "shares needed, and at least one",
-            Bounded::Aliases => "aliases of a key",
-            Bounded::Registrations => "registrations of a key",
-            Bounded::ResourceBytes => "bytes of the name of a resource",
-            Bounded::Instances => "instances of a cluster",
-            Bounded::Rings => "key rings of an instance",
-            Bounded::KeysAtOnce => "destroyed keys in one deletion; purge some first",
-            Bounded::Approvals => "open requests for approvals of a principal",
-            Bounded::Credentials => "credentials of a principal, tokens not counted",
-            Bounded::Issuers => "issuers of a cluster",
-            Bounded::IssuerKeysBytes => "bytes of the keys of an issuer",
-            Bounded::MembersComing => "nodes that are being added",
-            Bounded::Revoked => "revoked certificates",
-            Bounded::FolderBytes => "bytes of the path of a folder",
-            Bounded::Keys => "keys of this instance, by its quota; a key counts until it is purged",
-            Bounded::MailBytes => "bytes of a mail address",
-            Bounded::Subscriptions => "subscriptions of a cluster",
-            Bounded::OwnSubscriptions => "subscriptions of a principal",
-            Bounded::Entitlements => {
+            LimitKind::Labels => "labels of a key",
+            LimitKind::Groups => "groups of a principal",
+            LimitKind::Tokens => "tokens of a principal",
+            LimitKind::Bindings => "role bindings of a principal or group in an instance",
+            LimitKind::NameBytes => "bytes of a name",
+            LimitKind::CertificateBytes => "bytes of a certificate name",
+            LimitKind::DescriptionBytes => "bytes of a description",
+            LimitKind::LabelNameBytes => "bytes of the name of a label",
+            LimitKind::LabelValueBytes => "bytes of the value of a label",
+            LimitKind::Shares => "shares, and at least one",
+            LimitKind::Threshold => "shares needed, and at least one",
+            LimitKind::Aliases => "aliases of a key",
+            LimitKind::Registrations => "registrations of a key",
+            LimitKind::ResourceBytes => "bytes of the name of a resource",
+            LimitKind::Instances => "instances of a cluster",
+            LimitKind::Rings => "key rings of an instance",
+            LimitKind::KeysAtOnce => "destroyed keys in one deletion; purge some first",
+            LimitKind::Approvals => "open requests for approvals of a principal",
+            LimitKind::Credentials => "credentials of a principal, tokens not counted",
+            LimitKind::Issuers => "issuers of a cluster",
+            LimitKind::IssuerKeysBytes => "bytes of the keys of an issuer",
+            LimitKind::MembersComing => "nodes that are being added",
+            LimitKind::Revoked => "revoked certificates",
+            LimitKind::FolderBytes => "bytes of the path of a folder",
+            LimitKind::Keys => {
+                "keys of this instance, by its quota; a key counts until it is purged"
+            }
+            LimitKind::MailBytes => "bytes of a mail address",
+            LimitKind::Subscriptions => "subscriptions of a cluster",
+            LimitKind::OwnSubscriptions => "subscriptions of a principal",
+            LimitKind::Entitlements => {
                 "roles and credentials accepted at once; name fewer principals"
             }
-            Bounded::InstanceBindings => "role bindings in an instance",
-            Bounded::Tombstones => "purged keys of an instance; a higher quota of keys raises it",
+            LimitKind::InstanceBindings => "role bindings in an instance",
+            LimitKind::Tombstones => "purged keys of an instance; a higher quota of keys raises it",
         })
     }
 }

@@ -3,16 +3,16 @@
 //! A fact never contains key material, a secret or the hash of one.
 
 use crate::approvals::policy::ApprovalPolicy;
-use crate::canonical::Canonical;
-use crate::codec::{self, Stored};
+use crate::canonical::CanonicalHasher;
+use crate::codec::{self, Encodable};
 use crate::ids::{RecipientId, RingId};
 use crate::issuers::IssuerRecord;
 use crate::lifecycle::{DeletionPolicy, KeyState};
 use crate::member::{MembersRecord, RevokedCertificate};
 use crate::model::{
-    BindingRecord, Closing, Counts, ImportParams, InstanceRecord, KeyRecord, MachineRecord,
-    PrincipalRecord, Quota, RegistrationRecord, SealRecord, SubscriptionRecord, TokenRecord,
-    VersionRecord,
+    BindingRecord, ImportParams, InstanceClosure, InstanceRecord, KeyRecord, KeyStateCounts,
+    MachineRecord, PrincipalRecord, Quota, RegistrationRecord, SealRecord, SubscriptionRecord,
+    TokenRecord, VersionRecord,
 };
 use crate::records::Table;
 use crate::state::{MACHINE, MEMBERS, SEAL, decode_record};
@@ -21,7 +21,7 @@ use std::collections::BTreeSet;
 
 /// The part of one record that the ledger (revocation log) stores.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub(super) enum Fact {
+pub(super) enum LedgerFact {
     /// A tombstone or a key ring, for which only existence matters.
     #[n(0)]
     Exists,
@@ -49,7 +49,7 @@ pub(super) enum Fact {
         wrapping_generation: u32,
     },
     #[n(4)]
-    Key(#[n(0)] KeyFact),
+    Key(#[n(0)] LedgerKeyFact),
     #[n(5)]
     Version {
         #[n(0)]
@@ -62,9 +62,9 @@ pub(super) enum Fact {
     #[n(7)]
     Instance {
         #[n(0)]
-        closing: Option<Closing>,
+        closing: Option<InstanceClosure>,
         #[n(1)]
-        windows: Windows,
+        windows: DeletionWindows,
         #[n(2)]
         approvals: Option<ApprovalPolicy>,
         #[n(3)]
@@ -115,11 +115,11 @@ pub(super) enum Fact {
     Subscription(#[n(0)] RecipientId),
 }
 
-impl Stored for Fact {}
+impl Encodable for LedgerFact {}
 
 /// The ledger's data about a key that has changed since its creation.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub(super) struct KeyFact {
+pub(super) struct LedgerKeyFact {
     #[n(0)]
     pub(super) state: KeyState,
     #[n(1)]
@@ -130,7 +130,7 @@ pub(super) struct KeyFact {
     #[n(3)]
     pub(super) ring: RingId,
     #[n(4)]
-    pub(super) windows: Windows,
+    pub(super) windows: DeletionWindows,
     #[n(5)]
     pub(super) approvals: Option<ApprovalPolicy>,
     /// Uses per version, and whether the key rotates at the limit.
@@ -142,7 +142,7 @@ pub(super) struct KeyFact {
 
 /// The part of a [`DeletionPolicy`] that delays destruction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub(super) struct Windows {
+pub(super) struct DeletionWindows {
     #[n(0)]
     grace_ms: u64,
     #[n(1)]
@@ -155,8 +155,8 @@ pub(super) struct Windows {
     delete_now: bool,
 }
 
-impl Windows {
-    fn of(policy: &DeletionPolicy) -> Windows {
+impl DeletionWindows {
+    fn of(policy: &DeletionPolicy) -> DeletionWindows {
         let DeletionPolicy {
             grace_ms,
             restore_window_ms,
@@ -165,7 +165,7 @@ impl Windows {
             delete_now,
             ..
         } = *policy;
-        Windows { grace_ms, restore_window_ms, purge_floor_ms, auto_purge_ms, delete_now }
+        DeletionWindows { grace_ms, restore_window_ms, purge_floor_ms, auto_purge_ms, delete_now }
     }
 
     /// Returns `policy` with each window lengthened to at least the value in `self`.
@@ -182,51 +182,51 @@ impl Windows {
 }
 
 /// Derives a record's ledger fact from its key and value; `None` if the ledger need not store anything.
-pub(super) type Derive = fn(&[u8], &[u8]) -> Option<Fact>;
+pub(super) type DeriveFactFn = fn(&[u8], &[u8]) -> Option<LedgerFact>;
 
 /// How the facts of a table are derived; `None` if it has none.
-pub(super) fn of_table(table: Table) -> Option<Derive> {
-    let derive: Derive = match table {
+pub(super) fn of_table(table: Table) -> Option<DeriveFactFn> {
+    let derive: DeriveFactFn = match table {
         Table::Meta => meta,
         Table::Keys => |_, value| key(&decode_record(value)),
         Table::Versions => |_, value| {
             let VersionRecord { enabled, reserved, .. } = decode_record(value);
-            (!enabled || reserved.is_some()).then_some(Fact::Version { enabled, reserved })
+            (!enabled || reserved.is_some()).then_some(LedgerFact::Version { enabled, reserved })
         },
-        Table::Registrations => |_, value| Some(Fact::Registration(decode_record(value))),
-        Table::Tombstones | Table::Rings => |_, _| Some(Fact::Exists),
+        Table::Registrations => |_, value| Some(LedgerFact::Registration(decode_record(value))),
+        Table::Tombstones | Table::Rings => |_, _| Some(LedgerFact::Exists),
         Table::Instances => |_, value| {
             let InstanceRecord { closing, policy, approvals, quota, sweep, .. } =
                 decode_record(value);
             let covers_keys = sweep.is_some_and(|sweep| sweep.covers);
-            Some(Fact::Instance {
+            Some(LedgerFact::Instance {
                 closing,
-                windows: Windows::of(&policy),
+                windows: DeletionWindows::of(&policy),
                 approvals,
                 quota,
                 covers_keys,
             })
         },
-        Table::InstanceCounts => {
-            |_, value| Some(Fact::KeyCount(decode_record::<Counts>(value).keys.iter().sum()))
-        }
+        Table::InstanceCounts => |_, value| {
+            Some(LedgerFact::KeyCount(decode_record::<KeyStateCounts>(value).keys.iter().sum()))
+        },
         Table::ImportParams => |_, value| {
             let ImportParams { retrievals, .. } = decode_record(value);
-            Some(Fact::ImportParams { retrievals_left: retrievals.map(|it| it.left) })
+            Some(LedgerFact::ImportParams { retrievals_left: retrievals.map(|it| it.left) })
         },
         Table::Principals => |_, value| {
             let principal: PrincipalRecord = decode_record(value);
             let credentials = principal.credentials().map(|it| it.id()).collect();
             let PrincipalRecord { disabled, groups, mail, .. } = principal;
-            Some(Fact::Principal { disabled, groups, credentials, mail })
+            Some(LedgerFact::Principal { disabled, groups, credentials, mail })
         },
         Table::Tokens => |_, value| Some(token(&decode_record(value))),
         Table::Bindings => |_, value| {
-            Some(Fact::Binding { until_ms: decode_record::<BindingRecord>(value).until_ms })
+            Some(LedgerFact::Binding { until_ms: decode_record::<BindingRecord>(value).until_ms })
         },
         Table::Issuers => |_, value| Some(issuer(&decode_record(value))),
         Table::Subscriptions => {
-            |_, value| Some(Fact::Subscription(decode_record::<SubscriptionRecord>(value).id))
+            |_, value| Some(LedgerFact::Subscription(decode_record::<SubscriptionRecord>(value).id))
         }
         // A restore voids all pending approval requests, regardless of their later outcome.
         Table::Approvals | Table::ApprovalsOf | Table::ApprovalEnds => return None,
@@ -262,48 +262,54 @@ pub(super) fn of_table(table: Table) -> Option<Derive> {
     Some(derive)
 }
 
-fn meta(name: &[u8], value: &[u8]) -> Option<Fact> {
+fn meta(name: &[u8], value: &[u8]) -> Option<LedgerFact> {
     match name {
         MACHINE => {
             let MachineRecord { deletion_floor_ms, approvals, .. } = decode_record(value);
-            Some(Fact::Cluster { deletion_floor_ms, approvals })
+            Some(LedgerFact::Cluster { deletion_floor_ms, approvals })
         }
         MEMBERS => {
             let MembersRecord { removed, revoked, .. } = decode_record(value);
-            Some(Fact::Members { removed, revoked })
+            Some(LedgerFact::Members { removed, revoked })
         }
         SEAL => {
             let seal: SealRecord = decode_record(value);
             let (epoch, dealt_epoch) = (seal.epoch, seal.dealt_epoch);
-            Some(Fact::Seal { epoch, dealt_epoch, wrapping_generation: seal.wrapping_generation() })
+            Some(LedgerFact::Seal {
+                epoch,
+                dealt_epoch,
+                wrapping_generation: seal.wrapping_generation(),
+            })
         }
         _ => None,
     }
 }
 
 /// Returns a key's fact, or `None` if it never changed, so that any backup has it as is. Never reverts to `None`.
-fn key(key: &KeyRecord) -> Option<Fact> {
+fn key(key: &KeyRecord) -> Option<LedgerFact> {
     if key.revision <= 1 && key.approvals.is_none() && key.skipped_versions.is_none() {
         return None;
     }
-    Some(Fact::Key(KeyFact {
+    Some(LedgerFact::Key(LedgerKeyFact {
         state: key.state,
         erased: key.is_erased(),
         last_version: key.next_version() - 1,
         ring: key.ring,
-        windows: Windows::of(&key.policy),
+        windows: DeletionWindows::of(&key.policy),
         approvals: key.approvals.clone(),
         usage_limit: key.usage_limit.map(|limit| (limit.uses, limit.rotates)),
         rotate_every_ms: key.rotation.map(|rotation| rotation.every_ms),
     }))
 }
 
-pub(super) fn token(token: &TokenRecord) -> Fact {
+pub(super) fn token(token: &TokenRecord) -> LedgerFact {
     let renewed_at_ms = token.former.map(|former| former.replaced_ms);
-    Fact::Token { revoked: token.revoked, expires_at_ms: token.expires_at_ms, renewed_at_ms }
+    LedgerFact::Token { revoked: token.revoked, expires_at_ms: token.expires_at_ms, renewed_at_ms }
 }
 
-pub(super) fn issuer(issuer: &IssuerRecord) -> Fact {
+pub(super) fn issuer(issuer: &IssuerRecord) -> LedgerFact {
     let issuer = &IssuerRecord { changed_at: None, ..issuer.clone() };
-    Fact::Issuer(Canonical::new("conclave ledger issuer v1").bytes(&codec::encode(issuer)).finish())
+    LedgerFact::Issuer(
+        CanonicalHasher::new("conclave ledger issuer v1").bytes(&codec::encode(issuer)).finish(),
+    )
 }

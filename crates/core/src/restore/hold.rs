@@ -7,42 +7,43 @@ use crate::ids::KeyId;
 use crate::instances;
 use crate::keys;
 use crate::limits;
-use crate::model::{Closing, Hold, InstanceRecord};
+use crate::model::{DeletionTimerHold, InstanceClosure, InstanceRecord};
 use crate::state::State;
-use crate::step::Step;
+use crate::step::ApplyContext;
 
 /// Counts of the keys and instances whose deletion is paused until a restore is confirmed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Waiting {
-    /// Destroyed keys, counted up to the limit given to [`Waiting::of`].
+pub struct HeldDeletionCounts {
+    /// Destroyed keys, counted up to the limit given to [`HeldDeletionCounts::of`].
     pub keys: usize,
     /// Closed instances.
     pub instances: usize,
 }
 
-impl Waiting {
+impl HeldDeletionCounts {
     /// Counts the held keys and instances; `None` if there are none.
-    pub fn of(state: &State<'_>, key_limit: usize) -> Option<Waiting> {
+    pub fn of(state: &State<'_>, key_limit: usize) -> Option<HeldDeletionCounts> {
         let machine = state.machine();
         if machine.releases_holds.is_some() {
             return None;
         }
         let keys = state.held_keys(key_limit).len();
         let instances = if machine.closing > Some(0) { held_instances(state).len() } else { 0 };
-        (keys + instances > 0).then_some(Waiting { keys, instances })
+        (keys + instances > 0).then_some(HeldDeletionCounts { keys, instances })
     }
 }
 
 fn held_instances(state: &State<'_>) -> Vec<InstanceRecord> {
-    let is_held = |instance: &InstanceRecord| instance.closing.is_some_and(Closing::is_held);
+    let is_held =
+        |instance: &InstanceRecord| instance.closing.is_some_and(InstanceClosure::is_held);
     state.instances().into_iter().filter(is_held).collect()
 }
 
 /// Releases the hold on all instances and on the first batch of keys. Ticks release the remaining keys.
-pub(crate) fn confirm(step: &mut Step<'_, '_>) {
+pub(crate) fn confirm(step: &mut ApplyContext) {
     let ends_at_ms = instances::reopen_until_ms(step);
     for instance in held_instances(&step.read()) {
-        let closing = instance.closing.map(|it| Closing { ends_at_ms, held: None, ..it });
+        let closing = instance.closing.map(|it| InstanceClosure { ends_at_ms, held: None, ..it });
         instances::set_closing(step, &instance, closing);
     }
     step.machine.releases_holds = Some(true);
@@ -50,7 +51,7 @@ pub(crate) fn confirm(step: &mut Step<'_, '_>) {
 }
 
 /// Releases a bounded number of keys if the restore is confirmed, and returns how many.
-pub(crate) fn release_keys(step: &mut Step<'_, '_>) -> u32 {
+pub(crate) fn release_keys(step: &mut ApplyContext) -> u32 {
     if step.machine.releases_holds.is_none() {
         return 0;
     }
@@ -63,7 +64,7 @@ pub(crate) fn release_keys(step: &mut Step<'_, '_>) -> u32 {
         let Some(before) = step.read().key(id) else { continue };
         let mut key = before.clone();
         if let Some(deletion) = &mut key.deletion {
-            deletion.hold = Some(Hold::ReleasedAt(step.now_ms));
+            deletion.hold = Some(DeletionTimerHold::ReleasedAt(step.now_ms));
         }
         keys::changed(step, &before, key, "ConfirmRestore");
         released += 1;

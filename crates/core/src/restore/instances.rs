@@ -1,45 +1,50 @@
 //! Reapplies changes from a ledger (revocation log) to instances, key rings and import parameters.
 
-use super::fact::Fact;
-use super::merge::Merge;
-use super::rule::Reapplied;
+use super::fact::LedgerFact;
+use super::merge::RestoreContext;
+use super::rule::ReappliedChange;
 use crate::approvals::key_policies;
 use crate::bindings;
 use crate::ids::InstanceId;
 use crate::instances;
 use crate::limits;
-use crate::model::{Closing, ImportParams, InstanceRecord, Quota, RingRecord};
+use crate::model::{ImportParams, InstanceClosure, InstanceRecord, Quota, RingRecord};
 use crate::records::Table;
 use crate::state::{decode_record, key_id_of};
-use crate::step::Step;
+use crate::step::ApplyContext;
 use std::cmp::min_by_key;
 
-pub(super) fn instance(step: &mut Step<'_, '_>, merge: &mut Merge<'_>, key: &[u8], value: &[u8]) {
+pub(super) fn instance(
+    step: &mut ApplyContext,
+    merge: &mut RestoreContext,
+    key: &[u8],
+    value: &[u8],
+) {
     let mut instance: InstanceRecord = decode_record(value);
     let is_deleted = merge.fact(Table::Tombstones, key).is_some();
     if is_deleted && step.read().keys_of(instance.id, None, 1).is_empty() {
         instances::set_closing(step, &instance, None);
         instances::remove(step, &instance);
-        return merge.count(Reapplied::DeletedInstances);
+        return merge.count(ReappliedChange::DeletedInstances);
     }
     let (mut closing, mut sweeps) = (instance.closing, false);
-    if let Some(Fact::Instance { closing: later, windows, approvals, quota, covers_keys }) =
+    if let Some(LedgerFact::Instance { closing: later, windows, approvals, quota, covers_keys }) =
         merge.fact(Table::Instances, key)
     {
         let policy = windows.lengthen(&instance.policy);
-        merge.set(Reapplied::InstancePolicies, &mut instance.policy, policy);
+        merge.set(ReappliedChange::InstancePolicies, &mut instance.policy, policy);
         let quota = lower_quota(instance.quota.unwrap_or_default(), quota.unwrap_or_default());
-        merge.set(Reapplied::InstancePolicies, &mut instance.quota, quota);
+        merge.set(ReappliedChange::InstancePolicies, &mut instance.quota, quota);
         merge.tighten(step, &mut instance.approvals, approvals);
         match (closing, later) {
-            (None, Some(_)) => merge.count(Reapplied::ClosedInstances),
-            (Some(_), None) => merge.count(Reapplied::CancelledDeletions),
+            (None, Some(_)) => merge.count(ReappliedChange::ClosedInstances),
+            (Some(_), None) => merge.count(ReappliedChange::CancelledDeletions),
             _ => {}
         }
         (closing, sweeps) = (later, covers_keys);
         step.state.put_instance(&instance);
     }
-    let closing = closing.map(|closing| Closing { held: Some(true), ..closing });
+    let closing = closing.map(|closing| InstanceClosure { held: Some(true), ..closing });
     merge.report.held_instances += u64::from(closing.is_some());
     if closing != instance.closing {
         instances::set_closing(step, &instance, closing);
@@ -59,7 +64,7 @@ fn lower_quota(earlier: Quota, later: Quota) -> Option<Quota> {
 }
 
 /// Reapplies a key ring's deletion, unless the ring has keys. Default rings are deleted with their instance.
-pub(super) fn ring(step: &mut Step<'_, '_>, merge: &mut Merge<'_>, key: &[u8], value: &[u8]) {
+pub(super) fn ring(step: &mut ApplyContext, merge: &mut RestoreContext, key: &[u8], value: &[u8]) {
     let ring: RingRecord = decode_record(value);
     let can_go = ring.keys == 0 && ring.id != ring.instance.default_ring();
     if can_go
@@ -70,13 +75,13 @@ pub(super) fn ring(step: &mut Step<'_, '_>, merge: &mut Merge<'_>, key: &[u8], v
         bindings::orphan(step, ring.id.0);
         instance.rings = instance.rings.saturating_sub(1);
         step.state.put_instance(&instance);
-        merge.count(Reapplied::DeletedRings);
+        merge.count(ReappliedChange::DeletedRings);
     }
 }
 
 pub(super) fn import_params(
-    step: &mut Step<'_, '_>,
-    merge: &mut Merge<'_>,
+    step: &mut ApplyContext,
+    merge: &mut RestoreContext,
     key: &[u8],
     value: &[u8],
 ) {
@@ -84,13 +89,13 @@ pub(super) fn import_params(
     let Some(instance) = key_id_of(key).map(|id| InstanceId(id.0)) else { return };
     if merge.is_removed(Table::ImportParams, key) {
         step.state.delete_import_params(instance, params.id);
-        merge.count(Reapplied::ImportParams);
-    } else if let Some(Fact::ImportParams { retrievals_left: Some(left) }) =
+        merge.count(ReappliedChange::ImportParams);
+    } else if let Some(LedgerFact::ImportParams { retrievals_left: Some(left) }) =
         merge.fact(Table::ImportParams, key)
         && let Some(retrievals) = params.retrievals.as_mut().filter(|it| left < it.left)
     {
         retrievals.left = left;
         step.state.put_import_params(instance, &params);
-        merge.count(Reapplied::ImportParams);
+        merge.count(ReappliedChange::ImportParams);
     }
 }

@@ -1,23 +1,23 @@
 //! Reapplies changes from a ledger (revocation log) to a key, and pauses or cancels its deletion.
 
-use super::fact::{Fact, KeyFact};
-use super::ledger::v1::Fate;
-use super::merge::Merge;
-use super::rule::Reapplied;
+use super::fact::{LedgerFact, LedgerKeyFact};
+use super::ledger::v1::V1KeyOutcome;
+use super::merge::RestoreContext;
+use super::rule::ReappliedChange;
 use crate::keys::{self, rotation};
-use crate::lifecycle::{KeyState, Next};
+use crate::lifecycle::{KeyState, TransitionTarget};
 use crate::limits;
-use crate::model::{Hold, KeyRecord, RegistrationRecord, UsageLimit};
+use crate::model::{DeletionTimerHold, KeyRecord, RegistrationRecord, UsageLimit};
 use crate::mutants::Mutant;
 use crate::records::Table;
 use crate::state::{decode_record, version_key};
-use crate::step::Step;
+use crate::step::ApplyContext;
 use crate::timers;
 
-pub(super) fn key(step: &mut Step<'_, '_>, merge: &mut Merge<'_>, place: &[u8], value: &[u8]) {
+pub(super) fn key(step: &mut ApplyContext, merge: &mut RestoreContext, place: &[u8], value: &[u8]) {
     let before: KeyRecord = decode_record(value);
     let later = match merge.fact(Table::Keys, place) {
-        Some(Fact::Key(later)) => Some(later),
+        Some(LedgerFact::Key(later)) => Some(later),
         _ => None,
     };
     if is_purged(merge, &before, later.as_ref()) {
@@ -28,7 +28,7 @@ pub(super) fn key(step: &mut Step<'_, '_>, merge: &mut Merge<'_>, place: &[u8], 
     let mut key = before.clone();
     let state = state(merge, &key, later.as_ref());
     if state != key.state {
-        timers::enter(&mut key, Next::State(state), step.now_ms);
+        timers::enter(&mut key, TransitionTarget::State(state), step.now_ms);
         merge.report.disabled += u64::from(state == KeyState::Disabled);
     }
     let mut parts_changed = false;
@@ -40,7 +40,7 @@ pub(super) fn key(step: &mut Step<'_, '_>, merge: &mut Merge<'_>, place: &[u8], 
     let is_changed = parts_changed || key != before;
     skip_versions(merge, &mut key, later.as_ref());
     if let Some(deletion) = &mut key.deletion {
-        deletion.hold = Some(Hold::Waiting);
+        deletion.hold = Some(DeletionTimerHold::Waiting);
         merge.report.held_keys += 1;
     }
     if is_changed {
@@ -51,21 +51,22 @@ pub(super) fn key(step: &mut Step<'_, '_>, merge: &mut Merge<'_>, place: &[u8], 
 }
 
 /// Whether the key was later purged or erased. Also deducts it from the count of keys missing from the backup.
-fn is_purged(merge: &mut Merge<'_>, key: &KeyRecord, later: Option<&KeyFact>) -> bool {
+fn is_purged(merge: &mut RestoreContext, key: &KeyRecord, later: Option<&LedgerKeyFact>) -> bool {
     let has_tombstone = merge.fact(Table::Tombstones, key.id.bytes()).is_some();
     if let Some(missing) = merge.report.missing_keys.as_mut().filter(|_| !has_tombstone) {
         *missing = missing.saturating_sub(1);
     }
     let was_erased = later.is_some_and(|later| later.erased) && !key.is_erased();
-    let is_purged = has_tombstone || was_erased || merge.fates.get(&key.id) == Some(&Fate::Purged);
+    let is_purged =
+        has_tombstone || was_erased || merge.fates.get(&key.id) == Some(&V1KeyOutcome::Purged);
     if is_purged {
-        merge.count(Reapplied::PurgedKeys);
+        merge.count(ReappliedChange::PurgedKeys);
     }
     is_purged && !Mutant::PurgedComesBack.active()
 }
 
 /// Returns the key's state after the restore. Pending deletions are dropped, as they may have been cancelled.
-fn state(merge: &mut Merge<'_>, key: &KeyRecord, later: Option<&KeyFact>) -> KeyState {
+fn state(merge: &mut RestoreContext, key: &KeyRecord, later: Option<&LedgerKeyFact>) -> KeyState {
     use KeyState::{Deactivated, Destroyed, Disabled, Enabled, PendingDeletion};
     // The key left a ring with role bindings, and an unsigned ledger cannot be trusted to name the new ring.
     let has_left_roles =
@@ -75,47 +76,52 @@ fn state(merge: &mut Merge<'_>, key: &KeyRecord, later: Option<&KeyFact>) -> Key
     let (state, reapplied) = match (key.state, later) {
         (Destroyed, Destroyed) => (Destroyed, None),
         (Destroyed, _) if key.is_erased() => (Destroyed, None),
-        (Destroyed, _) => (Disabled, Some(Reapplied::CancelledDeletions)),
+        (Destroyed, _) => (Disabled, Some(ReappliedChange::CancelledDeletions)),
         (PendingDeletion | Disabled, _) => (Disabled, None),
-        _ if is_off || !later.is_usable() => (Disabled, Some(Reapplied::DisabledKeys)),
+        _ if is_off || !later.is_usable() => (Disabled, Some(ReappliedChange::DisabledKeys)),
         _ if merge.disables_keys => (Disabled, None),
-        (Enabled, Deactivated) => (Deactivated, Some(Reapplied::ExpiredKeys)),
+        (Enabled, Deactivated) => (Deactivated, Some(ReappliedChange::ExpiredKeys)),
         (usable, _) => (usable, None),
     };
     if let Some(what) = reapplied {
         merge.count(what);
     }
     if state == Disabled && later == Enabled && !is_off && !merge.disables_keys {
-        merge.count(Reapplied::EnabledKeys);
+        merge.count(ReappliedChange::EnabledKeys);
         merge.report.enabled.push(key.id);
         return Enabled;
     }
     state
 }
 
-fn policies(step: &Step<'_, '_>, merge: &mut Merge<'_>, key: &mut KeyRecord, later: &KeyFact) {
+fn policies(
+    step: &ApplyContext,
+    merge: &mut RestoreContext,
+    key: &mut KeyRecord,
+    later: &LedgerKeyFact,
+) {
     let policy = later.windows.lengthen(&key.policy);
-    merge.set(Reapplied::KeyPolicies, &mut key.policy, policy);
+    merge.set(ReappliedChange::KeyPolicies, &mut key.policy, policy);
     if let Some((uses, rotates)) = later.usage_limit
         && key.usage_limit.is_none_or(|limit| uses < limit.uses)
     {
         key.usage_limit = Some(UsageLimit { uses, rotates, set_at: step.index });
-        merge.count(Reapplied::KeyPolicies);
+        merge.count(ReappliedChange::KeyPolicies);
     }
     if let Some(every_ms) = later.rotate_every_ms.and_then(|ms| rotation::check_period(ms).ok())
         && key.rotation.is_none_or(|rotation| every_ms < rotation.every_ms)
     {
         key.rotation = Some(rotation::schedule(every_ms, step.now_ms));
-        merge.count(Reapplied::KeyPolicies);
+        merge.count(ReappliedChange::KeyPolicies);
     }
     merge.tighten(step, &mut key.approvals, later.approvals.clone());
 }
 
 /// Adds the registrations and retentions that the key got later. Returns whether there were any.
-fn registrations(step: &mut Step<'_, '_>, merge: &mut Merge<'_>, key: &mut KeyRecord) -> bool {
+fn registrations(step: &mut ApplyContext, merge: &mut RestoreContext, key: &mut KeyRecord) -> bool {
     let facts = merge.ledger.map(|ledger| ledger.facts(Table::Registrations, key.id.bytes()));
     let later = facts.into_iter().flatten().filter_map(|fact| match fact {
-        Fact::Registration(registration) => Some(registration),
+        LedgerFact::Registration(registration) => Some(registration),
         _ => None,
     });
     let later: Vec<_> = later.take(limits::REGISTRATIONS_PER_KEY).collect();
@@ -133,14 +139,14 @@ fn registrations(step: &mut Step<'_, '_>, merge: &mut Merge<'_>, key: &mut KeyRe
         let version = registration.version.min(key.primary_version);
         step.state
             .put_registration(key.id, &RegistrationRecord { version, ..registration.clone() });
-        merge.count(Reapplied::Registrations);
+        merge.count(ReappliedChange::Registrations);
         is_changed = true;
     }
     is_changed
 }
 
 /// If the key has no room for another registration, removes one that was removed later anyway.
-fn make_room(step: &mut Step<'_, '_>, key: &mut KeyRecord, later: &[RegistrationRecord]) {
+fn make_room(step: &mut ApplyContext, key: &mut KeyRecord, later: &[RegistrationRecord]) {
     if (key.registrations as usize) < limits::REGISTRATIONS_PER_KEY {
         return;
     }
@@ -153,14 +159,18 @@ fn make_room(step: &mut Step<'_, '_>, key: &mut KeyRecord, later: &[Registration
 }
 
 /// Disables versions and raises their use counts. Returns whether any changed.
-fn versions(step: &mut Step<'_, '_>, merge: &mut Merge<'_>, key: &KeyRecord) -> bool {
+fn versions(step: &mut ApplyContext, merge: &mut RestoreContext, key: &KeyRecord) -> bool {
     let mut is_changed = false;
     for before in step.read().versions(key.id) {
         let fact = merge.fact(Table::Versions, &version_key(key.id, before.version));
-        let Some(Fact::Version { enabled, reserved }) = fact else { continue };
+        let Some(LedgerFact::Version { enabled, reserved }) = fact else { continue };
         let mut version = before.clone();
-        merge.set(Reapplied::DisabledVersions, &mut version.enabled, before.enabled && enabled);
-        merge.set(Reapplied::UseCounts, &mut version.reserved, before.reserved.max(reserved));
+        merge.set(
+            ReappliedChange::DisabledVersions,
+            &mut version.enabled,
+            before.enabled && enabled,
+        );
+        merge.set(ReappliedChange::UseCounts, &mut version.reserved, before.reserved.max(reserved));
         if version != before {
             version.changed_at = step.index;
             step.state.put_version(key.id, &version);
@@ -171,12 +181,12 @@ fn versions(step: &mut Step<'_, '_>, merge: &mut Merge<'_>, key: &KeyRecord) -> 
 }
 
 /// Skips the version numbers that lost rotations used or, if no ledger covers them, may have used.
-fn skip_versions(merge: &mut Merge<'_>, key: &mut KeyRecord, later: Option<&KeyFact>) {
+fn skip_versions(merge: &mut RestoreContext, key: &mut KeyRecord, later: Option<&LedgerKeyFact>) {
     let first = key.next_version();
     let possible = (first - 1) + limits::VERSIONS_PER_KEY.saturating_sub(key.version_count());
     let known = later.map_or(0, |later| later.last_version.min(possible));
     if known >= first {
-        merge.count(Reapplied::SkippedVersions);
+        merge.count(ReappliedChange::SkippedVersions);
     }
     let last = if merge.knows_rotations { known } else { possible };
     if last >= first && !key.is_erased() {

@@ -1,6 +1,6 @@
 //! The ledger (revocation log): a text file on each node with the revocations and protections that a restore reapplies.
 //!
-//! The file starts with all facts of one state, followed by batches of changed facts, each ending with a [`Position`].
+//! The file starts with all facts of one state, followed by batches of changed facts, each ending with a [`LedgerPosition`].
 //! Reading up to a position yields the facts of the state at that log index, so all nodes' ledgers agree, whether a
 //! node followed the log or installed a snapshot.
 
@@ -8,13 +8,13 @@ mod line;
 pub(super) mod v1;
 mod writer;
 
-pub use line::Position;
-pub use writer::{Batch, LedgerEnd, LedgerWriter};
+pub use line::LedgerPosition;
+pub use writer::{LedgerAction, LedgerBatch, LedgerWriter};
 
-use super::fact::Fact;
+use super::fact::LedgerFact;
 use crate::codec;
 use crate::records::Table;
-use line::Line;
+use line::LedgerLine;
 use std::collections::BTreeMap;
 use uuid::Uuid;
 
@@ -34,12 +34,12 @@ pub enum LedgerError {
 
 /// The combined contents of the ledgers (revocation logs) supplied to a restore.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Ledgers {
+pub struct LedgerSet {
     newest: Option<Ledger>,
-    v1: v1::Events,
+    v1: v1::V1LedgerEvents,
 }
 
-impl Ledgers {
+impl LedgerSet {
     /// Reads one more ledger of `cluster`, and returns how many bytes at its end a crash has left incomplete.
     ///
     /// # Errors
@@ -86,7 +86,7 @@ impl Ledgers {
         self.newest.as_ref()
     }
 
-    pub(super) fn v1(&self) -> &v1::Events {
+    pub(super) fn v1(&self) -> &v1::V1LedgerEvents {
         &self.v1
     }
 }
@@ -94,7 +94,7 @@ impl Ledgers {
 /// A parsed ledger (revocation log): the facts of the state at one log index.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Ledger {
-    pub(super) position: Position,
+    pub(super) position: LedgerPosition,
     /// The facts, kept encoded because that needs a fraction of the memory.
     facts: BTreeMap<(Table, Vec<u8>), Vec<u8>>,
 }
@@ -108,9 +108,9 @@ impl Ledger {
         let (mut end, mut bytes) = (None, 0);
         for (number, text) in lines {
             bytes += text.len() + 1;
-            match Line::parse(text).ok_or(LedgerError::Damaged(number))? {
-                Line::Fact { table, key, fact } => batch.push(((table, key), fact)),
-                Line::Position(position) => {
+            match LedgerLine::parse(text).ok_or(LedgerError::Damaged(number))? {
+                LedgerLine::Fact { table, key, fact } => batch.push(((table, key), fact)),
+                LedgerLine::Position(position) => {
                     for (place, fact) in batch.drain(..) {
                         match fact {
                             Some(fact) => facts.insert(place, fact),
@@ -125,12 +125,12 @@ impl Ledger {
         Ok((Ledger { position, facts }, used))
     }
 
-    pub(super) fn fact(&self, table: Table, key: &[u8]) -> Option<Fact> {
+    pub(super) fn fact(&self, table: Table, key: &[u8]) -> Option<LedgerFact> {
         codec::decode(self.facts.get(&(table, key.to_vec()))?).ok()
     }
 
     /// The facts of a table whose keys start with `prefix`.
-    pub(super) fn facts(&self, table: Table, prefix: &[u8]) -> Vec<Fact> {
+    pub(super) fn facts(&self, table: Table, prefix: &[u8]) -> Vec<LedgerFact> {
         let from = self.facts.range((table, prefix.to_vec())..);
         let found = from.take_while(|((of, key), _)| *of == table && key.starts_with(prefix));
         found.filter_map(|(_, fact)| codec::decode(fact).ok()).collect()
@@ -139,7 +139,7 @@ impl Ledger {
     /// How many keys the cluster had.
     pub(super) fn key_count(&self) -> u64 {
         self.facts(Table::InstanceCounts, &[]).iter().fold(0, |sum, fact| match fact {
-            Fact::KeyCount(keys) => sum.saturating_add(*keys),
+            LedgerFact::KeyCount(keys) => sum.saturating_add(*keys),
             _ => sum,
         })
     }

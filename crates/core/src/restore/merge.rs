@@ -1,58 +1,58 @@
 //! The context that all passes of a restore share.
 
-use super::fact::Fact;
-use super::ledger::v1::Fate;
-use super::ledger::{Ledger, Ledgers};
-use super::report::Report;
-use super::rule::Reapplied;
+use super::fact::LedgerFact;
+use super::ledger::v1::V1KeyOutcome;
+use super::ledger::{Ledger, LedgerSet};
+use super::report::RestoreReport;
+use super::rule::ReappliedChange;
 use crate::approvals::policy::ApprovalPolicy;
 use crate::ids::{KeyId, PrincipalId, RingId};
 use crate::records::Table;
 use crate::state::State;
-use crate::step::Step;
+use crate::step::ApplyContext;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The inputs and the running result of a restore.
-pub(super) struct Merge<'a> {
+pub(super) struct RestoreContext<'a> {
     /// Name of the restore in key histories.
     pub(super) action: &'static str,
     /// The newest ledger, unless the restored state is newer.
     pub(super) ledger: Option<&'a Ledger>,
     /// The key events from format 1 ledgers.
-    pub(super) fates: BTreeMap<KeyId, Fate>,
+    pub(super) fates: BTreeMap<KeyId, V1KeyOutcome>,
     pub(super) disables_keys: bool,
     /// Whether a ledger covers the key rotations after the restored state.
     pub(super) knows_rotations: bool,
     /// Rings that a role is bound to.
     pub(super) bound_rings: BTreeSet<RingId>,
     pub(super) administrators: BTreeSet<PrincipalId>,
-    pub(super) report: Report,
+    pub(super) report: RestoreReport,
 }
 
-impl<'a> Merge<'a> {
+impl<'a> RestoreContext<'a> {
     pub(super) fn new(
         action: &'static str,
         state: &State<'_>,
-        ledgers: &'a Ledgers,
+        ledgers: &'a LedgerSet,
         disables_keys: bool,
-    ) -> Merge<'a> {
+    ) -> RestoreContext<'a> {
         let ledger = ledgers.newest().filter(|ledger| !ledger.position.is_behind(state));
-        let report = Report {
+        let report = RestoreReport {
             missing_keys: ledger.map(Ledger::key_count),
             ledger_index: ledger.map(|ledger| ledger.position.index),
             ledger_until_ms: ledger.map(|ledger| ledger.position.at_ms),
             keys_until_ms: ledgers.v1().until_ms(),
-            ..Report::default()
+            ..RestoreReport::default()
         };
         let machine = state.machine();
         let mut fates = ledgers.v1().fates(machine.next_event);
         if report.ledger_until_ms > report.keys_until_ms {
             // The newer ledger knows whether those keys were enabled again.
-            fates.retain(|_, fate| *fate == Fate::Purged);
+            fates.retain(|_, fate| *fate == V1KeyOutcome::Purged);
         }
         let is_current =
             ledger.is_some() || ledgers.newest().is_some() && ledgers.reach(machine.unscaled_ms);
-        Merge {
+        RestoreContext {
             action,
             ledger,
             fates,
@@ -65,7 +65,7 @@ impl<'a> Merge<'a> {
     }
 
     /// Returns the ledger's fact for a record.
-    pub(super) fn fact(&self, table: Table, key: &[u8]) -> Option<Fact> {
+    pub(super) fn fact(&self, table: Table, key: &[u8]) -> Option<LedgerFact> {
         self.ledger?.fact(table, key)
     }
 
@@ -74,12 +74,12 @@ impl<'a> Merge<'a> {
         self.ledger.is_some() && self.fact(table, key).is_none()
     }
 
-    pub(super) fn count(&mut self, what: Reapplied) {
+    pub(super) fn count(&mut self, what: ReappliedChange) {
         *self.report.reapplied.entry(what).or_default() += 1;
     }
 
     /// Sets a field, and counts it if that changes the field.
-    pub(super) fn set<T: PartialEq>(&mut self, what: Reapplied, field: &mut T, value: T) {
+    pub(super) fn set<T: PartialEq>(&mut self, what: ReappliedChange, field: &mut T, value: T) {
         if *field != value {
             *field = value;
             self.count(what);
@@ -89,7 +89,7 @@ impl<'a> Merge<'a> {
     /// Makes `policy` require everything that the ledger's `later` requires.
     pub(super) fn tighten(
         &mut self,
-        step: &Step<'_, '_>,
+        step: &ApplyContext,
         policy: &mut Option<ApprovalPolicy>,
         later: Option<ApprovalPolicy>,
     ) {
@@ -110,7 +110,7 @@ impl<'a> Merge<'a> {
             None => merged.set_at.map(|index| index.min(step.index)),
         };
         *policy = Some(ApprovalPolicy { set_at, ..merged });
-        self.count(Reapplied::ApprovalPolicies);
+        self.count(ReappliedChange::ApprovalPolicies);
     }
 }
 

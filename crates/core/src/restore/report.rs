@@ -1,18 +1,18 @@
 //! The result of a restore.
 
-use super::rule::Reapplied;
+use super::rule::ReappliedChange;
 use crate::ids::KeyId;
 use std::collections::BTreeMap;
 
 /// What a restore changed, and how far its ledgers reached. Times are in milliseconds since the Unix epoch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Report {
+pub struct RestoreReport {
     /// Keys of the restored state that were purged or erased later.
     pub purged: u64,
     /// Keys that the restore has disabled, for any reason.
     pub disabled: u64,
     /// How many objects of each kind a ledger has changed.
-    pub reapplied: BTreeMap<Reapplied, u64>,
+    pub reapplied: BTreeMap<ReappliedChange, u64>,
     /// Keys that were not usable in the restored state, and are enabled because a ledger says so.
     pub enabled: Vec<KeyId>,
     /// Keys that were created after the restored state; `None` if no ledger knows.

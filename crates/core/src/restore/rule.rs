@@ -5,12 +5,12 @@ use crate::command::Command;
 
 /// What a restore does with a command that was applied after the restored state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum OnRestore {
+pub enum RestoreRule {
     /// The command only grants, creates or reports. It is lost.
     Lost,
     /// The command can revoke a right, add a protection or make a key usable again. Those effects are reapplied if a
     /// ledger recorded them; anything else that the command grants is lost.
-    Holds(&'static [Reapplied]),
+    Holds(&'static [ReappliedChange]),
     /// The command decides a request or drives a ceremony, or ends sessions. Every restore voids all of those.
     Voided,
     /// The approval request is voided. If the command executed the request, the requested command's rule applies.
@@ -22,9 +22,9 @@ pub enum OnRestore {
 
 impl Command {
     /// Returns how a restore treats this command if the restored state predates it.
-    pub fn on_restore(&self) -> OnRestore {
-        use OnRestore::{AsRequested, Holds, Lost, Reported, Voided};
-        use Reapplied as R;
+    pub fn on_restore(&self) -> RestoreRule {
+        use ReappliedChange as R;
+        use RestoreRule::{AsRequested, Holds, Lost, Reported, Voided};
         match self {
             // Keys. A deletion that is pending in the restored state is always cancelled.
             Command::CreateKey(_) | Command::SetAlias(_) | Command::UnregisterResource(_) => Lost,
@@ -129,25 +129,25 @@ macro_rules! reapplied {
     ($($variant:ident = $name:literal: $text:literal,)*) => {
         /// A kind of change that a restore takes from a ledger.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-        pub enum Reapplied {
+        pub enum ReappliedChange {
             $(#[doc = $text] $variant,)*
         }
 
-        impl Reapplied {
+        impl ReappliedChange {
             /// All kinds.
-            pub const ALL: &[Reapplied] = &[$(Reapplied::$variant,)*];
+            pub const ALL: &[ReappliedChange] = &[$(ReappliedChange::$variant,)*];
 
             /// The name of this kind in JSON output.
             pub const fn name(self) -> &'static str {
                 match self {
-                    $(Reapplied::$variant => $name,)*
+                    $(ReappliedChange::$variant => $name,)*
                 }
             }
 
             /// A human-readable description of this kind.
             pub const fn text(self) -> &'static str {
                 match self {
-                    $(Reapplied::$variant => $text,)*
+                    $(ReappliedChange::$variant => $text,)*
                 }
             }
         }

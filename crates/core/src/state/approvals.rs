@@ -2,7 +2,7 @@
 
 use super::places::{pair_key, prefix_end};
 use super::{State, StateMut, decode_record, key_id_of};
-use crate::approvals::acceptance::AcceptedRecord;
+use crate::approvals::acceptance::AcceptedEntitlementsRecord;
 use crate::approvals::policy::ApprovalPolicy;
 use crate::ids::{InstanceId, KeyId, PrincipalId};
 use crate::model::KeyRecord;
@@ -81,7 +81,7 @@ impl State<'_> {
     }
 
     /// Returns the entitlements of `principal` that were accepted for approving in the instance or key `id`.
-    pub(crate) fn accepted(&self, id: Uuid, principal: PrincipalId) -> AcceptedRecord {
+    pub(crate) fn accepted(&self, id: Uuid, principal: PrincipalId) -> AcceptedEntitlementsRecord {
         self.read(Table::Accepted, &pair_key(id.as_bytes(), principal.bytes())).unwrap_or_default()
     }
 }
@@ -105,7 +105,7 @@ impl StateMut<'_> {
         &mut self,
         id: Uuid,
         principal: PrincipalId,
-        record: &AcceptedRecord,
+        record: &AcceptedEntitlementsRecord,
     ) {
         self.put(Table::Accepted, &pair_key(id.as_bytes(), principal.bytes()), record);
     }

@@ -4,7 +4,7 @@
 
 use super::places::{binding_key, prefix_end, subject_prefix};
 use super::{State, StateMut};
-use crate::codec::Stored;
+use crate::codec::Encodable;
 use crate::features;
 use crate::grant::{Grant, Scope, Subject};
 use crate::ids::InstanceId;
@@ -16,7 +16,7 @@ use uuid::Uuid;
 
 /// A record of [`Table::ScopeBindings`].
 #[derive(Encode, Decode)]
-struct IndexEntry {
+struct ScopeBindingEntry {
     /// The instance whose binding limit this counts against. Stored because the grant's key may be purged first.
     #[n(0)]
     instance: InstanceId,
@@ -24,7 +24,7 @@ struct IndexEntry {
     grant: Grant,
 }
 
-impl Stored for IndexEntry {}
+impl Encodable for ScopeBindingEntry {}
 
 impl State<'_> {
     /// The bindings of one subject.
@@ -62,7 +62,7 @@ impl State<'_> {
 
     /// Returns the instance whose binding limit an existing binding counts against.
     pub(crate) fn binding_counts_in(&self, grant: &Grant) -> Option<InstanceId> {
-        let entry: IndexEntry = self.read(Table::ScopeBindings, &index_key(grant)?)?;
+        let entry: ScopeBindingEntry = self.read(Table::ScopeBindings, &index_key(grant)?)?;
         Some(entry.instance)
     }
 
@@ -71,7 +71,7 @@ impl State<'_> {
         let to = prefix_end(object.as_bytes());
         let to = to.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
         let from = Bound::Excluded(&object.as_bytes()[..]);
-        let entries: Vec<IndexEntry> = self.page(Table::ScopeBindings, from, to, limit);
+        let entries: Vec<ScopeBindingEntry> = self.page(Table::ScopeBindings, from, to, limit);
         entries.into_iter().map(|entry| entry.grant).collect()
     }
 }
@@ -103,7 +103,11 @@ impl StateMut<'_> {
     pub(crate) fn index_binding(&mut self, instance: InstanceId, grant: &Grant) {
         let Some(key) = index_key(grant) else { return };
         if self.0.get(Table::ScopeBindings, &key).is_none() {
-            self.insert(Table::ScopeBindings, &key, &IndexEntry { instance, grant: grant.clone() });
+            self.insert(
+                Table::ScopeBindings,
+                &key,
+                &ScopeBindingEntry { instance, grant: grant.clone() },
+            );
             let count = self.read().bindings_in(instance) + 1;
             self.put(Table::ScopeBindings, instance.bytes(), &count);
         }

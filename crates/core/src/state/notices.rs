@@ -5,14 +5,14 @@ use super::{State, StateMut};
 use crate::ids::{KeyId, RecipientId};
 use crate::limits;
 use crate::model::{
-    DeliveryRecord, LastUse, ReportsRecord, SubscriptionRecord, ToldAlarms, UsageRecord,
+    DeliveryRecord, LastUse, NotifiedAlarms, SubscriptionRecord, UsageRecord, UsageReportsRecord,
 };
 use crate::records::Table;
 use std::ops::Bound;
 
-/// Key of the [`ReportsRecord`] in [`Table::Meta`].
+/// Key of the [`UsageReportsRecord`] in [`Table::Meta`].
 const REPORTS: &[u8] = b"reports";
-/// Key of the [`ToldAlarms`] in [`Table::Meta`].
+/// Key of the [`NotifiedAlarms`] in [`Table::Meta`].
 const ALARMS: &[u8] = b"alarms";
 
 impl State<'_> {
@@ -34,12 +34,12 @@ impl State<'_> {
     }
 
     /// Returns the last usage report that was counted for each member.
-    pub(crate) fn reports(&self) -> ReportsRecord {
+    pub(crate) fn reports(&self) -> UsageReportsRecord {
         self.read(Table::Meta, REPORTS).unwrap_or_default()
     }
 
     /// Returns the alarms for which notifications were raised recently.
-    pub fn told_alarms(&self) -> ToldAlarms {
+    pub fn told_alarms(&self) -> NotifiedAlarms {
         self.read(Table::Meta, ALARMS).unwrap_or_default()
     }
 
@@ -68,7 +68,7 @@ impl State<'_> {
     }
 
     /// Returns up to `limit` delivery records of recipients whose deliveries have failed since `since_ms` or earlier.
-    pub fn untold(&self, since_ms: u64, limit: usize) -> Vec<DeliveryRecord> {
+    pub fn failing_deliveries(&self, since_ms: u64, limit: usize) -> Vec<DeliveryRecord> {
         let all = self.page(Table::Deliveries, Bound::Unbounded, Bound::Unbounded, usize::MAX);
         let is_untold = |told: &DeliveryRecord| {
             told.failing.as_ref().is_some_and(|failing| failing.since_ms <= since_ms)
@@ -103,12 +103,12 @@ impl StateMut<'_> {
     }
 
     /// Writes the last usage report that was counted for each member.
-    pub(crate) fn put_reports(&mut self, reports: &ReportsRecord) {
+    pub(crate) fn put_reports(&mut self, reports: &UsageReportsRecord) {
         self.put(Table::Meta, REPORTS, reports);
     }
 
     /// Writes the alarms for which notifications were raised.
-    pub(crate) fn put_told_alarms(&mut self, told: &ToldAlarms) {
+    pub(crate) fn put_notified_alarms(&mut self, told: &NotifiedAlarms) {
         self.put(Table::Meta, ALARMS, told);
     }
 

@@ -4,8 +4,10 @@ use crate::approvals::*;
 use crate::examples::issuer_record;
 use crate::script::*;
 use conclave_core::approvals::acceptance::{Entitlement, EntitlementKind};
-use conclave_core::approvals::policy::{ApprovalPolicy, ApprovalPreset, Covered, Quorum};
-use conclave_core::approvals::roster::{Roster, has_unsatisfiable_policy};
+use conclave_core::approvals::policy::{
+    ApprovalPolicy, ApprovalPreset, ApprovalQuorum, CoveredActions,
+};
+use conclave_core::approvals::roster::{ApproverRoster, has_unsatisfiable_policy};
 use conclave_core::command::*;
 use conclave_core::credentials::Credential;
 use conclave_core::features;
@@ -15,45 +17,45 @@ use conclave_core::lifecycle::KeyState;
 use conclave_core::outcome::{Effect, Refusal};
 use conclave_core::roles::Role;
 
-fn unaccepted(script: &Script, scope: Scope) -> Vec<Entitlement> {
-    Roster::read(&script.machine.state(), script.now_ms).unaccepted(scope)
+fn unaccepted(script: &ScriptedCluster, scope: Scope) -> Vec<Entitlement> {
+    ApproverRoster::read(&script.machine.state(), script.now_ms).unaccepted(scope)
 }
 
 /// Builds a command that accepts all approver entitlements in `scope` that are not accepted yet.
-pub fn accept_all(script: &Script, scope: Scope) -> Command {
+pub fn accept_all(script: &ScriptedCluster, scope: Scope) -> Command {
     Command::AcceptApprovers(AcceptApprovers { scope, entitlements: unaccepted(script, scope) })
 }
 
 /// Submits `command` as the Administrator and has `approver` approve it.
-fn together(script: &mut Script, command: Command, approver: &str) {
+fn together(script: &mut ScriptedCluster, command: Command, approver: &str) {
     let id = waits(script.admin().send(command));
     assert_eq!(script.by(approver).send(approve(id)), agreed(id));
     assert_eq!(state(script, id).name(), "executed");
 }
 
-fn accept(script: &mut Script, scope: Scope) {
+fn accept(script: &mut ScriptedCluster, scope: Scope) {
     let command = accept_all(script, scope);
     together(script, command, "max");
 }
 
-fn lacks(what: EntitlementKind) -> Answer {
+fn lacks(what: EntitlementKind) -> CommandResult {
     Err(Refusal::NotAccepted { what })
 }
 
 /// Creates a key and returns the id of an approval request to delete it.
-fn request(script: &mut Script, alias: &str) -> ApprovalId {
+fn request(script: &mut ScriptedCluster, alias: &str) -> ApprovalId {
     script.admin().create_key(alias).unwrap();
     waits(script.by("wendy").delete(alias))
 }
 
-fn has_alarm(script: &Script) -> bool {
+fn has_alarm(script: &ScriptedCluster) -> bool {
     has_unsatisfiable_policy(&script.machine.state(), script.now_ms)
 }
 
 #[test]
 fn a_new_role_membership_or_token_counts_only_after_acceptance() {
-    type Case = (fn(&mut Script), &'static str, &'static str, EntitlementKind);
-    let cases: [Case; 3] = [
+    type EntitlementCase = (fn(&mut ScriptedCluster), &'static str, &'static str, EntitlementKind);
+    let cases: [EntitlementCase; 3] = [
         (
             |s| drop(s.admin().send(bind(grant(Role::Manager, "old"), None)).unwrap()),
             "old",
@@ -136,7 +138,7 @@ fn a_signing_key_needs_acceptance_even_from_its_owner() {
     for name in ["admin", "mary", "max"] {
         script.admin().send(add_credential(name, key_of(name))).unwrap();
     }
-    let dual = ApprovalPolicy::dual(Covered::Preset(ApprovalPreset::DualDelete));
+    let dual = ApprovalPolicy::dual(CoveredActions::Preset(ApprovalPreset::DualDelete));
     script
         .admin()
         .send(set_policy(home_scope(), Some(ApprovalPolicy { signed: true, ..dual })))
@@ -270,8 +272,8 @@ fn the_policy_of_the_cluster_guards_the_votes_of_tenants() {
 
 #[test]
 fn a_policy_with_too_few_approvers_is_noticed() {
-    type Loss = fn(&mut Script);
-    let losses: [Loss; 4] = [
+    type RevokeApproverFn = fn(&mut ScriptedCluster);
+    let losses: [RevokeApproverFn; 4] = [
         |s| drop(s.admin().send(unbind(grant(Role::Manager, "mary"))).unwrap()),
         |s| drop(s.admin().send(disable_principal("mary")).unwrap()),
         |s| drop(s.admin().send(revoke("mary")).unwrap()),
@@ -281,8 +283,8 @@ fn a_policy_with_too_few_approvers_is_noticed() {
         for scope in [Scope::Cluster, home_scope(), Scope::Key(key_id("orders"))] {
             let mut script = current_company();
             script.admin().create_key("orders").unwrap();
-            let dual = ApprovalPolicy::dual(Covered::Preset(ApprovalPreset::DualDelete));
-            let policy = ApprovalPolicy { quorum: Quorum::new(3).unwrap(), ..dual };
+            let dual = ApprovalPolicy::dual(CoveredActions::Preset(ApprovalPreset::DualDelete));
+            let policy = ApprovalPolicy { quorum: ApprovalQuorum::new(3).unwrap(), ..dual };
             script.admin().send(set_policy(scope, Some(policy))).unwrap();
             assert!(!has_alarm(&script));
             lose(&mut script);
@@ -305,8 +307,8 @@ fn the_upgrade_frees_a_locked_cluster_and_keeps_its_approvers() {
     script.add("olga", &[]);
     script.add("nina", &[]);
     together(&mut script, bind(grant(Role::Manager, "nina"), None), "max");
-    let dual = ApprovalPolicy::dual(Covered::Preset(ApprovalPreset::DualDelete));
-    let policy = ApprovalPolicy { quorum: Quorum::new(4).unwrap(), ..dual };
+    let dual = ApprovalPolicy::dual(CoveredActions::Preset(ApprovalPreset::DualDelete));
+    let policy = ApprovalPolicy { quorum: ApprovalQuorum::new(4).unwrap(), ..dual };
     script.admin().send(set_policy(Scope::Key(key_id("mine")), Some(policy))).unwrap();
     script.admin().send(disable_principal("mary")).unwrap();
     let operator = bind(grant(Role::Operator, "olga"), None);

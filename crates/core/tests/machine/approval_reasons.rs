@@ -2,7 +2,9 @@
 
 use crate::approvals::{approve, set_policy, waits};
 use crate::script::*;
-use conclave_core::approvals::policy::{ApprovalPolicy, ApprovalPreset, Covered, Quorum};
+use conclave_core::approvals::policy::{
+    ApprovalPolicy, ApprovalPreset, ApprovalQuorum, CoveredActions,
+};
 use conclave_core::command::{Command, DeleteKey, RaiseFeatureLevel, Scope};
 use conclave_core::entry::Proposal;
 use conclave_core::features::APPROVAL_REASONS;
@@ -12,25 +14,25 @@ use conclave_core::proof;
 use conclave_core::roles::Role;
 
 /// Returns a cluster in which three Managers must approve the deletion of the key `orders`.
-fn cluster(level: u32) -> Script {
-    let mut script = Script::unsealed();
+fn cluster(level: u32) -> ScriptedCluster {
+    let mut script = ScriptedCluster::unsealed();
     script.cluster().send(Command::RaiseFeatureLevel(RaiseFeatureLevel { level })).unwrap();
     script.add("mary", &[Role::Manager]);
     script.add("max", &[Role::Manager]);
-    let dual = ApprovalPolicy::dual(Covered::Preset(ApprovalPreset::DualDelete));
-    let policy = ApprovalPolicy { quorum: Quorum::new(3).unwrap(), ..dual };
+    let dual = ApprovalPolicy::dual(CoveredActions::Preset(ApprovalPreset::DualDelete));
+    let policy = ApprovalPolicy { quorum: ApprovalQuorum::new(3).unwrap(), ..dual };
     script.admin().send(set_policy(Scope::Instance(home()), Some(policy))).unwrap();
     script.admin().create_key("orders").unwrap();
     script
 }
 
-fn deletion(script: &mut Script, reason: Option<&str>) -> Proposal {
+fn deletion(script: &mut ScriptedCluster, reason: Option<&str>) -> Proposal {
     let command = Command::DeleteKey(DeleteKey { key: key_id("orders"), force: false });
     Proposal { reason: reason.map(str::to_owned), ..script.by("mary").proposal(command) }
 }
 
 /// Requests the deletion, and returns the approval request's id and stored reason.
-fn request(script: &mut Script, reason: Option<&str>) -> (ApprovalId, Option<String>) {
+fn request(script: &mut ScriptedCluster, reason: Option<&str>) -> (ApprovalId, Option<String>) {
     let proposal = deletion(script, reason);
     let Outcome::Done(effect) = script.apply(proposal).outcome else { panic!("it is refused") };
     let id = waits(Ok(effect));

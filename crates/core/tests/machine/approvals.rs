@@ -3,22 +3,24 @@
 use crate::examples::issuer_record;
 use crate::script::*;
 use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
-use conclave_core::approvals::policy::{ApprovalPolicy, ApprovalPreset, Covered, Quorum};
-use conclave_core::approvals::statement::Signature;
+use conclave_core::approvals::policy::{
+    ApprovalPolicy, ApprovalPreset, ApprovalQuorum, CoveredActions,
+};
+use conclave_core::approvals::statement::ApproverSignature;
 use conclave_core::approvals::{ApprovalRecord, ApprovalState};
 use conclave_core::command::*;
 use conclave_core::credentials::Credential;
 use conclave_core::features;
 use conclave_core::ids::ApprovalId;
-use conclave_core::lifecycle::{KeyState, PolicyChange};
+use conclave_core::lifecycle::{DeletionPolicyChange, KeyState};
 use conclave_core::outcome::{Effect, ObjectKind, Refusal};
 use conclave_core::roles::{Action, Role};
 
 const WEEK: u64 = 7 * DAY;
 
 /// Returns a cluster that supports approvals, with the Writer wendy and the Managers mary and max.
-pub fn company() -> Script {
-    let mut script = Script::unsealed();
+pub fn company() -> ScriptedCluster {
+    let mut script = ScriptedCluster::unsealed();
     script.cluster().send(Command::RaiseFeatureLevel(RaiseFeatureLevel { level: 2 })).unwrap();
     script.add("wendy", &[Role::Writer]);
     script.add("mary", &[Role::Manager]);
@@ -27,18 +29,18 @@ pub fn company() -> Script {
 }
 
 /// Like `company`, but at the newest feature level.
-pub fn current_company() -> Script {
+pub fn current_company() -> ScriptedCluster {
     let mut script = company();
     raise(&mut script, features::SUPPORTED);
     script
 }
 
-pub fn raise(script: &mut Script, level: u32) {
+pub fn raise(script: &mut ScriptedCluster, level: u32) {
     script.cluster().send(Command::RaiseFeatureLevel(RaiseFeatureLevel { level })).unwrap();
 }
 
 /// Like `current_company`, with a key `orders` that is covered by the approval policy `preset`.
-pub fn guarded(preset: ApprovalPreset) -> Script {
+pub fn guarded(preset: ApprovalPreset) -> ScriptedCluster {
     let mut script = current_company();
     script.admin().send(ask_for(home_scope(), preset)).unwrap();
     script.admin().create_key("orders").unwrap();
@@ -50,7 +52,7 @@ pub fn home_scope() -> Scope {
 }
 
 pub fn ask_for(scope: Scope, preset: ApprovalPreset) -> Command {
-    set_policy(scope, Some(ApprovalPolicy::dual(Covered::Preset(preset))))
+    set_policy(scope, Some(ApprovalPolicy::dual(CoveredActions::Preset(preset))))
 }
 
 pub fn set_policy(scope: Scope, policy: Option<ApprovalPolicy>) -> Command {
@@ -70,30 +72,30 @@ pub fn withdraw(approval: ApprovalId) -> Command {
 }
 
 /// Asserts that the command is waiting for approvals, and returns the approval request's id.
-pub fn waits(answer: Answer) -> ApprovalId {
+pub fn waits(answer: CommandResult) -> ApprovalId {
     match answer {
         Ok(Effect::Waits { approval }) => approval,
         other => panic!("it does not wait: {other:?}"),
     }
 }
 
-fn record(script: &Script, id: ApprovalId) -> ApprovalRecord {
+fn record(script: &ScriptedCluster, id: ApprovalId) -> ApprovalRecord {
     script.machine.state().approval(id).unwrap()
 }
 
-pub fn state(script: &Script, id: ApprovalId) -> ApprovalState {
+pub fn state(script: &ScriptedCluster, id: ApprovalId) -> ApprovalState {
     record(script, id).state_at(&script.machine.state(), script.now_ms)
 }
 
-pub fn agreed(approval: ApprovalId) -> Answer {
+pub fn agreed(approval: ApprovalId) -> CommandResult {
     Ok(Effect::Approval { approval, complete: true })
 }
 
-pub fn no_approver() -> Answer {
+pub fn no_approver() -> CommandResult {
     Err(Refusal::NoApprover { role: Role::Manager })
 }
 
-pub fn over(state: &str) -> Answer {
+pub fn over(state: &str) -> CommandResult {
     Err(Refusal::ApprovalOver { state: state.to_owned() })
 }
 
@@ -121,7 +123,7 @@ pub fn check_one_principal_agrees_once() -> Result<(), String> {
 /// Checks that an approval that arrives after the command was executed has no effect.
 pub fn check_it_is_done_once() -> Result<(), String> {
     let mut script = current_company();
-    let policy = ApprovalPolicy::dual(Covered::Actions([Action::UpdateKey].into()));
+    let policy = ApprovalPolicy::dual(CoveredActions::Actions([Action::UpdateKey].into()));
     script
         .admin()
         .send(set_policy(home_scope(), Some(policy)))
@@ -199,10 +201,10 @@ fn role_and_credential_are_older_than_what_they_approve() {
 #[test]
 fn who_has_lost_the_role_counts_no_more() {
     let mut script = current_company();
-    let three = Quorum::new(3).unwrap();
+    let three = ApprovalQuorum::new(3).unwrap();
     let policy = ApprovalPolicy {
         quorum: three,
-        ..ApprovalPolicy::dual(Covered::Actions([Action::DeleteKey].into()))
+        ..ApprovalPolicy::dual(CoveredActions::Actions([Action::DeleteKey].into()))
     };
     script.admin().send(set_policy(home_scope(), Some(policy))).unwrap();
     script.admin().create_key("orders").unwrap();
@@ -259,8 +261,8 @@ fn the_audit_chain_tells_who_asked_and_what_was_done() {
 
 #[test]
 fn a_request_ends_once() {
-    type End = fn(&mut Script, ApprovalId);
-    let ends: [(&str, End); 5] = [
+    type CloseRequestFn = fn(&mut ScriptedCluster, ApprovalId);
+    let ends: [(&str, CloseRequestFn); 5] = [
         ("rejected", |s, id| drop(s.by("mary").send(reject(id)).unwrap())),
         ("withdrawn", |s, id| drop(s.by("wendy").send(withdraw(id)).unwrap())),
         ("expired", |s, _| s.wait_ms(WEEK)),
@@ -331,7 +333,8 @@ fn a_key_keeps_its_policy() {
     let key = Scope::Key(key_id("orders"));
     script.by("mary").send(ask_for(key, ApprovalPreset::DualDelete)).unwrap();
     waits(script.by("mary").delete("orders"));
-    let about_something_else = ApprovalPolicy::dual(Covered::Actions([Action::RotateKey].into()));
+    let about_something_else =
+        ApprovalPolicy::dual(CoveredActions::Actions([Action::RotateKey].into()));
     for weaker in [None, Some(about_something_else)] {
         assert_eq!(script.by("mary").send(set_policy(key, weaker)), Err(Refusal::PolicyStays));
     }
@@ -352,7 +355,8 @@ fn promises_are_broken_by_two() {
     script.by("max").cancel("orders").unwrap();
 
     let grace_ms = script.key("orders").policy.grace_ms;
-    let shorter = PolicyChange { grace_ms: Some(grace_ms / 2), ..PolicyChange::default() };
+    let shorter =
+        DeletionPolicyChange { grace_ms: Some(grace_ms / 2), ..DeletionPolicyChange::default() };
     let id = waits(script.by("max").send(set_windows("orders", shorter)));
     assert_eq!(script.key("orders").policy.grace_ms, grace_ms);
     assert_eq!(script.by("mary").send(approve(id)), agreed(id));
@@ -362,8 +366,8 @@ fn promises_are_broken_by_two() {
 #[test]
 fn a_policy_that_nobody_could_satisfy_is_refused() {
     let mut script = current_company();
-    let mut policy = ApprovalPolicy::dual(Covered::Preset(ApprovalPreset::DualDelete));
-    policy.quorum = Quorum::new(4).unwrap();
+    let mut policy = ApprovalPolicy::dual(CoveredActions::Preset(ApprovalPreset::DualDelete));
+    policy.quorum = ApprovalQuorum::new(4).unwrap();
     match script.admin().send(set_policy(home_scope(), Some(policy))) {
         Err(Refusal::TooFewApprovers { needed: 4, role: Role::Manager, mut approvers }) => {
             approvers.sort();
@@ -371,7 +375,7 @@ fn a_policy_that_nobody_could_satisfy_is_refused() {
         }
         other => panic!("{other:?}"),
     }
-    assert_eq!([0, 1, 9].map(Quorum::new), [None; 3]);
+    assert_eq!([0, 1, 9].map(ApprovalQuorum::new), [None; 3]);
 }
 
 /// Under a cluster-wide policy, commands that could create an approver need approvals too.
@@ -414,14 +418,14 @@ pub fn public(key: &Ed25519KeyPair) -> [u8; 32] {
     key.public_key().as_ref().try_into().unwrap()
 }
 
-pub fn sign(script: &Script, name: &str, id: ApprovalId) -> Signature {
+pub fn sign(script: &ScriptedCluster, name: &str, id: ApprovalId) -> ApproverSignature {
     let key = signing_key(name);
     let message = record(script, id).statement(script.seal().keyspace).message();
     let signature = key.sign(&message).as_ref().try_into().unwrap();
-    Signature { key: public(&key), signature }
+    ApproverSignature { key: public(&key), signature }
 }
 
-pub fn signed(approval: ApprovalId, signature: Signature) -> Command {
+pub fn signed(approval: ApprovalId, signature: ApproverSignature) -> Command {
     Command::Approve(Approve { approval, signature: Some(signature) })
 }
 
@@ -431,7 +435,7 @@ fn signatures_count_where_they_are_asked_for() {
     let mut script = current_company();
     let policy = ApprovalPolicy {
         signed: true,
-        ..ApprovalPolicy::dual(Covered::Preset(ApprovalPreset::DualDelete))
+        ..ApprovalPolicy::dual(CoveredActions::Preset(ApprovalPreset::DualDelete))
     };
     let nobody = script.admin().send(set_policy(home_scope(), Some(policy.clone())));
     assert!(matches!(nobody, Err(Refusal::TooFewApprovers { .. })), "{nobody:?}");
@@ -470,7 +474,7 @@ fn everything_about_a_request_is_signed() {
     others[1].approval.0 = key_id("orders").0;
     others[2].command.push(0);
     others[3].requested_by = principal_id("max");
-    others[4].quorum = Quorum::new(3).unwrap();
+    others[4].quorum = ApprovalQuorum::new(3).unwrap();
     others[5].expires_at_ms += 1;
     others[6].basis[0] ^= 1;
     let signature = sign(&script, "mary", id);
@@ -522,8 +526,8 @@ fn groups_of_a_token_do_not_approve() {
 fn a_revoked_credential_takes_its_approvals_along() {
     let mut script = current_company();
     script.add("moe", &[Role::Manager]);
-    let dual = ApprovalPolicy::dual(Covered::Preset(ApprovalPreset::DualDelete));
-    let policy = ApprovalPolicy { quorum: Quorum::new(3).unwrap(), ..dual };
+    let dual = ApprovalPolicy::dual(CoveredActions::Preset(ApprovalPreset::DualDelete));
+    let policy = ApprovalPolicy { quorum: ApprovalQuorum::new(3).unwrap(), ..dual };
     script.admin().send(set_policy(home_scope(), Some(policy))).unwrap();
     script.admin().create_key("orders").unwrap();
     script.admin().create_key("bills").unwrap();
@@ -546,7 +550,7 @@ fn a_revoked_credential_takes_its_approvals_along() {
 #[test]
 fn an_instance_is_closed_by_two_and_purged_later() {
     let mut script = current_company();
-    script.admin().send(create_instance("shop", PolicyChange::default())).unwrap();
+    script.admin().send(create_instance("shop", DeletionPolicyChange::default())).unwrap();
     for n in 0..100 {
         script.admin().send(Command::CreateKey(create_in("shop", &format!("k{n}")))).unwrap();
     }

@@ -6,8 +6,8 @@ use crate::script::*;
 use conclave_core::audit::AuditRecord;
 use conclave_core::codec;
 use conclave_core::command::{AnchorAudit, Command, Seal};
-use conclave_core::digest::Tracked;
-use conclave_core::facts::Facts;
+use conclave_core::digest::DigestTrackingRecords;
+use conclave_core::facts::AuditFacts;
 use conclave_core::ids::{PrincipalId, RequestId};
 use conclave_core::limits;
 use conclave_core::records::{Records, Table};
@@ -27,13 +27,13 @@ fn verify(records: &[AuditRecord], next: u64, head: [u8; 32]) -> Result<(), Stri
     Ok(())
 }
 
-fn verify_script(script: &Script, records: &[AuditRecord]) -> Result<(), String> {
+fn verify_script(script: &ScriptedCluster, records: &[AuditRecord]) -> Result<(), String> {
     let counters = script.machine.counters();
     verify(records, counters.next_audit, counters.audit_head)
 }
 
-fn some_history() -> Script {
-    let mut script = Script::unsealed();
+fn some_history() -> ScriptedCluster {
+    let mut script = ScriptedCluster::unsealed();
     script.admin().create_key("orders").unwrap();
     script.wait_ms(SECOND);
     script.admin().disable("orders").unwrap();
@@ -45,10 +45,10 @@ fn some_history() -> Script {
     script
 }
 
-type Tamper = fn(&mut AuditRecord);
+type TamperRecordFn = fn(&mut AuditRecord);
 
 /// Returns one modification for each field of an audit record.
-fn tampers() -> [(&'static str, Tamper); 11] {
+fn tampers() -> [(&'static str, TamperRecordFn); 11] {
     [
         ("seq", |r| r.seq += 1),
         ("prev", |r| r.prev[31] ^= 1),
@@ -67,7 +67,7 @@ fn tampers() -> [(&'static str, Tamper); 11] {
         ("about", |r| {
             r.about = match &r.about {
                 Some(_) => None,
-                None => Some(Facts([("role".to_owned(), "Auditor".to_owned())].into())),
+                None => Some(AuditFacts([("role".to_owned(), "Auditor".to_owned())].into())),
             }
         }),
         ("request", |r| r.request = RequestId(Uuid::from_u128(r.request.0.as_u128() ^ 1))),
@@ -142,7 +142,7 @@ fn every_command_is_recorded_refused_ones_included() {
 
 #[test]
 fn a_replay_is_not_recorded_again() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     script.admin().request(1_000).create_key("orders").unwrap();
     let before = script.audit();
     script.admin().request(1_000).create_key("orders").unwrap();
@@ -154,7 +154,7 @@ fn a_replay_is_not_recorded_again() {
 
 #[test]
 fn the_state_keeps_the_newest_records() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     for name in ["a", "b", "c", "d", "e", "f", "g", "h"] {
         script.admin().create_key(name).unwrap();
     }
@@ -165,7 +165,8 @@ fn the_state_keeps_the_newest_records() {
     record.seq = next - 1;
     let mut touched = Vec::new();
     let machine = &mut script.machine;
-    let mut tracked = Tracked::new(&mut machine.records, &mut machine.digest, &mut touched);
+    let mut tracked =
+        DigestTrackingRecords::new(&mut machine.records, &mut machine.digest, &mut touched);
     tracked.put(Table::Audit, &record.seq.to_be_bytes(), codec::encode(&record));
     pretend(&mut script, |counters| {
         counters.next_audit = next;
@@ -183,8 +184,8 @@ fn the_state_keeps_the_newest_records() {
 #[test]
 fn the_state_lets_go_of_what_members_have_in_files() {
     let mut script = some_history();
-    let first = |script: &Script| script.audit()[0].seq;
-    let anchor = |script: &mut Script, kept| {
+    let first = |script: &ScriptedCluster| script.audit()[0].seq;
+    let anchor = |script: &mut ScriptedCluster, kept| {
         let journals = Vec::new();
         script.cluster().send(Command::AnchorAudit(AnchorAudit { kept, journals })).unwrap();
     };
@@ -207,7 +208,7 @@ fn the_state_lets_go_of_what_members_have_in_files() {
 
 #[test]
 fn the_record_names_a_key_by_id_and_holds_no_contents() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     script.admin().create_key("orders").unwrap();
     let change = update("orders", "a description that stays in the key");
     script.admin().send(Command::UpdateKey(change)).unwrap();

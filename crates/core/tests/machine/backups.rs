@@ -8,7 +8,7 @@ use conclave_core::roles::Role;
 
 /// Returns the details in the audit record for setting a backup schedule, as `name=value`.
 fn audited(level: u32, schedule: Option<BackupSchedule>) -> Vec<String> {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     script.cluster().send(Command::RaiseFeatureLevel(RaiseFeatureLevel { level })).unwrap();
     script.add("olga", &[Role::Operator]);
     script.by("olga").send(Command::ScheduleBackups(ScheduleBackups { schedule })).unwrap();

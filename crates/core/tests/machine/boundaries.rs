@@ -3,7 +3,7 @@
 
 use crate::script::*;
 use conclave_core::command::{Command, CreateKey, RotationChange};
-use conclave_core::lifecycle::{KeyState, Preset};
+use conclave_core::lifecycle::{DeletionPreset, KeyState};
 use conclave_core::limits;
 use conclave_core::model::{EventKind, Rotation};
 use conclave_core::outcome::Refusal;
@@ -14,11 +14,11 @@ use std::panic::Location;
 const MOMENTS: [i64; 5] = [-1_000, -1, 0, 1, 1_000];
 
 /// A function that reads or acts on key `k` and describes the result.
-type Look = fn(&mut Script) -> String;
+type KeyProbeFn = fn(&mut ScriptedCluster) -> String;
 
 /// Checks `look` around a deadline `passed_ms` from now, both with and without a preceding tick.
 #[track_caller]
-fn at(script: &Script, passed_ms: u64, look: Look, expected: [&str; 5]) {
+fn at(script: &ScriptedCluster, passed_ms: u64, look: KeyProbeFn, expected: [&str; 5]) {
     let place = Location::caller();
     for ticks in [false, true] {
         let seen = MOMENTS.map(|moment| {
@@ -33,43 +33,47 @@ fn at(script: &Script, passed_ms: u64, look: Look, expected: [&str; 5]) {
     }
 }
 
-fn told(answer: Answer) -> String {
+fn told(answer: CommandResult) -> String {
     match answer {
         Ok(_) => "done".into(),
         Err(refusal) => refusal.reason().to_string(),
     }
 }
 
-const STATE: Look = |s| s.state_of("k").map_or("purged".into(), |state| state.to_string());
-const MATERIAL: Look = |s| {
+const STATE: KeyProbeFn = |s| s.state_of("k").map_or("purged".into(), |state| state.to_string());
+const MATERIAL: KeyProbeFn = |s| {
     s.admin().update("k").unwrap_err();
     let versions = s.machine.state().versions(key_id("k"));
     let erased = versions.iter().all(|version| version.material.is_none());
     if erased { "erased".into() } else { "there".into() }
 };
-const CANCEL: Look = |s| told(s.admin().cancel("k"));
-const CANCELLED: Look = |s| {
+const CANCEL: KeyProbeFn = |s| told(s.admin().cancel("k"));
+const CANCELLED: KeyProbeFn = |s| {
     s.admin().cancel("k").unwrap();
     STATE(s)
 };
-const DELETE_NOW: Look = |s| told(s.admin().delete_now("k"));
-const RESTORE: Look = |s| told(s.admin().restore("k"));
-const PURGE: Look = |s| told(s.by("purger").purge("k"));
-const ENABLE: Look = |s| told(s.admin().enable("k"));
-const ENABLED: Look = |s| {
+const DELETE_NOW: KeyProbeFn = |s| told(s.admin().delete_now("k"));
+const RESTORE: KeyProbeFn = |s| told(s.admin().restore("k"));
+const PURGE: KeyProbeFn = |s| told(s.by("purger").purge("k"));
+const ENABLE: KeyProbeFn = |s| told(s.admin().enable("k"));
+const ENABLED: KeyProbeFn = |s| {
     s.admin().enable("k").unwrap();
     STATE(s)
 };
-const ROTATE: Look = |s| told(s.admin().rotate("k"));
-const BY_SCHEDULE: Look = |s| told(s.cluster().rotate_by_schedule("k"));
+const ROTATE: KeyProbeFn = |s| told(s.admin().rotate("k"));
+const BY_SCHEDULE: KeyProbeFn = |s| told(s.cluster().rotate_by_schedule("k"));
 
 /// Returns a cluster with key `k` under the preset `policy`, and a principal that may purge.
-fn of(policy: Preset) -> Script {
+fn of(policy: DeletionPreset) -> ScriptedCluster {
     with(policy, None, None)
 }
 
-fn with(policy: Preset, expires_ms: Option<u64>, rotate_every_ms: Option<u64>) -> Script {
-    let mut s = Script::unsealed();
+fn with(
+    policy: DeletionPreset,
+    expires_ms: Option<u64>,
+    rotate_every_ms: Option<u64>,
+) -> ScriptedCluster {
+    let mut s = ScriptedCluster::unsealed();
     s.admin().send(create_principal("purger")).unwrap();
     s.admin().send(create_token("purger", "purger", 365 * DAY)).unwrap();
     s.admin().send(bind(grant(Role::KeyPurge, "purger"), None)).unwrap();
@@ -81,13 +85,13 @@ fn with(policy: Preset, expires_ms: Option<u64>, rotate_every_ms: Option<u64>) -
 }
 
 /// Requests the deletion of key `k` at the current time.
-fn pending(mut s: Script) -> Script {
+fn pending(mut s: ScriptedCluster) -> ScriptedCluster {
     s.admin().delete("k").unwrap();
     s
 }
 
 /// Destroys key `k` at the current time.
-fn destroyed(s: Script) -> Script {
+fn destroyed(s: ScriptedCluster) -> ScriptedCluster {
     let mut s = pending(s);
     if s.state_of("k") == Some(KeyState::PendingDeletion) {
         s.admin().delete_now("k").unwrap();
@@ -95,36 +99,36 @@ fn destroyed(s: Script) -> Script {
     s
 }
 
-fn disabled(mut s: Script) -> Script {
+fn disabled(mut s: ScriptedCluster) -> ScriptedCluster {
     s.admin().disable("k").unwrap();
     s
 }
 
 #[test]
 fn the_grace_period_of_72_hours() {
-    let layered = pending(of(Preset::Layered));
+    let layered = pending(of(DeletionPreset::Layered));
     at(&layered, 72 * HOUR, CANCEL, ["done", "done", "done", "KEY_STATE", "KEY_STATE"]);
     at(&layered, 72 * HOUR, DELETE_NOW, ["done", "done", "done", "KEY_STATE", "KEY_STATE"]);
     let waits = "PendingDeletion";
     at(&layered, 72 * HOUR, STATE, [waits, waits, waits, "Destroyed", "Destroyed"]);
     let restore = ["KEY_STATE", "KEY_STATE", "KEY_STATE", "done", "done"];
     at(&layered, 72 * HOUR, RESTORE, restore);
-    let scheduled = pending(of(Preset::Scheduled));
+    let scheduled = pending(of(DeletionPreset::Scheduled));
     at(&scheduled, 72 * HOUR, STATE, [waits, waits, waits, "purged", "purged"]);
     at(&scheduled, 72 * HOUR, CANCEL, ["done", "done", "done", "NOT_FOUND", "NOT_FOUND"]);
 }
 
 #[test]
 fn a_preset_without_a_next_step_goes_straight_on() {
-    let destroyed_at_once = pending(of(Preset::SoftDelete));
+    let destroyed_at_once = pending(of(DeletionPreset::SoftDelete));
     assert_eq!(destroyed_at_once.state_of("k"), Some(KeyState::Destroyed));
-    let purged_at_once = destroyed(of(Preset::Scheduled));
+    let purged_at_once = destroyed(of(DeletionPreset::Scheduled));
     assert_eq!(purged_at_once.state_of("k"), None);
 }
 
 #[test]
 fn the_purge_floor_of_4_hours() {
-    for preset in [Preset::Layered, Preset::SoftDelete] {
+    for preset in [DeletionPreset::Layered, DeletionPreset::SoftDelete] {
         let s = destroyed(of(preset));
         at(&s, 4 * HOUR, PURGE, ["TOO_EARLY", "TOO_EARLY", "done", "done", "done"]);
     }
@@ -132,7 +136,7 @@ fn the_purge_floor_of_4_hours() {
 
 #[test]
 fn the_restore_window_of_30_days() {
-    for preset in [Preset::Layered, Preset::SoftDelete] {
+    for preset in [DeletionPreset::Layered, DeletionPreset::SoftDelete] {
         let s = destroyed(of(preset));
         at(&s, 30 * DAY, RESTORE, ["done", "done", "done", "WINDOW_OVER", "WINDOW_OVER"]);
         at(&s, 30 * DAY, MATERIAL, ["there", "there", "there", "erased", "erased"]);
@@ -140,31 +144,31 @@ fn the_restore_window_of_30_days() {
         at(&s, 30 * DAY, STATE, [stays; 5]);
     }
     // The restore window starts at the end of the grace period, regardless of when the timer was processed.
-    let s = pending(of(Preset::Layered));
+    let s = pending(of(DeletionPreset::Layered));
     at(&s, 33 * DAY, RESTORE, ["done", "done", "done", "WINDOW_OVER", "WINDOW_OVER"]);
 }
 
 #[test]
 fn the_automatic_purge_after_90_days() {
     let stays = "Destroyed";
-    for preset in [Preset::Layered, Preset::SoftDelete] {
+    for preset in [DeletionPreset::Layered, DeletionPreset::SoftDelete] {
         let s = destroyed(of(preset));
         at(&s, 90 * DAY, STATE, [stays, stays, stays, "purged", "purged"]);
         at(&s, 90 * DAY, PURGE, ["done", "done", "done", "NOT_FOUND", "NOT_FOUND"]);
     }
-    let s = pending(of(Preset::Layered));
+    let s = pending(of(DeletionPreset::Layered));
     at(&s, 93 * DAY, STATE, [stays, stays, stays, "purged", "purged"]);
 }
 
 #[test]
 fn the_cool_downs_of_key_protect() {
     let after = ["TOO_EARLY", "TOO_EARLY", "done", "done", "done"];
-    at(&disabled(of(Preset::SoftDelete)), 30 * SECOND, ENABLE, after);
-    at(&destroyed(of(Preset::SoftDelete)), 30 * SECOND, RESTORE, after);
-    let mut rotated = of(Preset::SoftDelete);
+    at(&disabled(of(DeletionPreset::SoftDelete)), 30 * SECOND, ENABLE, after);
+    at(&destroyed(of(DeletionPreset::SoftDelete)), 30 * SECOND, RESTORE, after);
+    let mut rotated = of(DeletionPreset::SoftDelete);
     rotated.admin().rotate("k").expect("the first rotation needs no rest");
     at(&rotated, HOUR, ROTATE, after);
-    let mut by_schedule = with(Preset::SoftDelete, None, Some(DAY));
+    let mut by_schedule = with(DeletionPreset::SoftDelete, None, Some(DAY));
     by_schedule.wait_ms(DAY);
     by_schedule.cluster().rotate_by_schedule("k").unwrap();
     at(&by_schedule, HOUR, ROTATE, after);
@@ -172,18 +176,18 @@ fn the_cool_downs_of_key_protect() {
 
 #[test]
 fn the_other_presets_have_no_cool_downs() {
-    for preset in [Preset::Layered, Preset::Scheduled] {
+    for preset in [DeletionPreset::Layered, DeletionPreset::Scheduled] {
         let mut s = disabled(of(preset));
         s.admin().enable("k").unwrap();
         s.admin().rotate("k").unwrap();
         s.admin().rotate("k").unwrap();
     }
-    destroyed(of(Preset::Layered)).admin().restore("k").unwrap();
+    destroyed(of(DeletionPreset::Layered)).admin().restore("k").unwrap();
 }
 
 #[test]
 fn what_is_too_early_says_from_when_on() {
-    let mut s = destroyed(of(Preset::Layered));
+    let mut s = destroyed(of(DeletionPreset::Layered));
     s.wait_ms(HOUR);
     let refusal = s.by("purger").purge("k").unwrap_err();
     assert_eq!(refusal.metadata()["not_before_ms"], (START_MS + 4 * HOUR).to_string());
@@ -192,7 +196,7 @@ fn what_is_too_early_says_from_when_on() {
 
 #[test]
 fn the_expiry_date() {
-    let s = with(Preset::Layered, Some(DAY), None);
+    let s = with(DeletionPreset::Layered, Some(DAY), None);
     at(&s, DAY, STATE, ["Enabled", "Enabled", "Deactivated", "Deactivated", "Deactivated"]);
     let now = |state: &'static str| ["Enabled", "Enabled", state, state, state];
     at(&disabled(s.clone()), DAY, ENABLED, now("Deactivated"));
@@ -205,7 +209,7 @@ fn the_expiry_date() {
 
 #[test]
 fn an_expiry_date_lies_in_the_future() {
-    let mut s = Script::unsealed();
+    let mut s = ScriptedCluster::unsealed();
     let mut create = |name: &str, expires_at_ms| {
         let create = CreateKey { expires_at_ms: Some(expires_at_ms), ..create_of(name) };
         s.admin().send(Command::CreateKey(create))
@@ -218,17 +222,17 @@ fn an_expiry_date_lies_in_the_future() {
 #[test]
 fn a_rotation_is_due_at_its_date() {
     let due = ["TOO_EARLY", "TOO_EARLY", "done", "done", "done"];
-    for preset in Preset::ALL {
+    for preset in DeletionPreset::ALL {
         let s = with(preset, None, Some(30 * DAY));
         at(&s, 30 * DAY, BY_SCHEDULE, due);
-        let by_state = if preset == Preset::SoftDelete { ["TOO_EARLY"; 5] } else { due };
+        let by_state = if preset == DeletionPreset::SoftDelete { ["TOO_EARLY"; 5] } else { due };
         at(&disabled(s.clone()), 30 * DAY, BY_SCHEDULE, by_state);
     }
-    let mut layered = with(Preset::Layered, None, Some(DAY));
+    let mut layered = with(DeletionPreset::Layered, None, Some(DAY));
     layered.admin().delete("k").unwrap();
     at(&layered, DAY, BY_SCHEDULE, due);
     // An expired key is not rotated automatically.
-    at(&with(Preset::Layered, Some(DAY), Some(DAY)), DAY, BY_SCHEDULE, ["TOO_EARLY"; 5]);
+    at(&with(DeletionPreset::Layered, Some(DAY), Some(DAY)), DAY, BY_SCHEDULE, ["TOO_EARLY"; 5]);
 }
 
 /// An outage of several periods causes only one rotation. A schedule that counts from the last rotation restarts; one
@@ -237,16 +241,16 @@ fn a_rotation_is_due_at_its_date() {
 fn a_rotation_that_is_overdue_runs_once() {
     let period = 30 * DAY;
     let cases = [
-        (Preset::Layered, 0, period),
-        (Preset::Scheduled, 0, period),
-        (Preset::Layered, HOUR, period + HOUR),
-        (Preset::Scheduled, HOUR, period),
-        (Preset::Layered, period - 1, 2 * period - 1),
-        (Preset::Scheduled, period - 1, period),
-        (Preset::Layered, period, 2 * period),
-        (Preset::Scheduled, period, 2 * period),
-        (Preset::SoftDelete, 7 * period + HOUR, 8 * period + HOUR),
-        (Preset::Scheduled, 7 * period + HOUR, 8 * period),
+        (DeletionPreset::Layered, 0, period),
+        (DeletionPreset::Scheduled, 0, period),
+        (DeletionPreset::Layered, HOUR, period + HOUR),
+        (DeletionPreset::Scheduled, HOUR, period),
+        (DeletionPreset::Layered, period - 1, 2 * period - 1),
+        (DeletionPreset::Scheduled, period - 1, period),
+        (DeletionPreset::Layered, period, 2 * period),
+        (DeletionPreset::Scheduled, period, 2 * period),
+        (DeletionPreset::SoftDelete, 7 * period + HOUR, 8 * period + HOUR),
+        (DeletionPreset::Scheduled, 7 * period + HOUR, 8 * period),
     ];
     for (preset, late_ms, next_ms) in cases {
         let mut s = with(preset, None, Some(period));
@@ -263,9 +267,11 @@ fn a_rotation_that_is_overdue_runs_once() {
 
 #[test]
 fn a_rotation_by_hand_restarts_the_schedule_by_policy() {
-    for (preset, next_ms) in
-        [(Preset::Layered, 40 * DAY), (Preset::Scheduled, 30 * DAY), (Preset::SoftDelete, 40 * DAY)]
-    {
+    for (preset, next_ms) in [
+        (DeletionPreset::Layered, 40 * DAY),
+        (DeletionPreset::Scheduled, 30 * DAY),
+        (DeletionPreset::SoftDelete, 40 * DAY),
+    ] {
         let mut s = with(preset, None, Some(30 * DAY));
         s.wait_ms(10 * DAY);
         s.admin().rotate("k").unwrap();
@@ -275,7 +281,7 @@ fn a_rotation_by_hand_restarts_the_schedule_by_policy() {
 
 #[test]
 fn a_rotation_period_is_1_to_730_days() {
-    let mut s = of(Preset::Layered);
+    let mut s = of(DeletionPreset::Layered);
     for (every_ms, good) in
         [(0, false), (DAY - 1, false), (DAY, true), (730 * DAY, true), (730 * DAY + 1, false)]
     {
@@ -297,7 +303,7 @@ fn a_rotation_period_is_1_to_730_days() {
 /// the schedule off.
 #[test]
 fn the_cap_of_100_versions() {
-    let mut s = with(Preset::Layered, None, Some(DAY));
+    let mut s = with(DeletionPreset::Layered, None, Some(DAY));
     let mut warned = Vec::new();
     while s.key("k").primary_version < limits::VERSIONS_PER_KEY {
         let before = s.told("k").len();

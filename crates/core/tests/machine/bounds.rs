@@ -2,24 +2,24 @@
 
 use crate::script::*;
 use conclave_core::command::*;
-use conclave_core::digest::Tracked;
+use conclave_core::digest::DigestTrackingRecords;
 use conclave_core::ids::RecipientId;
-use conclave_core::lifecycle::Preset;
-use conclave_core::model::{Counts, Destination};
-use conclave_core::outcome::{Bounded, ObjectKind, Refusal};
+use conclave_core::lifecycle::DeletionPreset;
+use conclave_core::model::{KeyStateCounts, NotificationDestination};
+use conclave_core::outcome::{LimitKind, ObjectKind, Refusal};
 use conclave_core::roles::Role;
 use conclave_core::state::StateMut;
 use conclave_core::{features, limits};
 
 /// A cluster with the instance `shop`, whose keys can be purged at once.
-fn cluster_at(level: u32) -> Script {
-    let mut script = Script::unsealed();
+fn cluster_at(level: u32) -> ScriptedCluster {
+    let mut script = ScriptedCluster::unsealed();
     raise(&mut script, level);
-    script.admin().send(create_instance("shop", preset(Preset::Scheduled))).unwrap();
+    script.admin().send(create_instance("shop", preset(DeletionPreset::Scheduled))).unwrap();
     script
 }
 
-fn raise(script: &mut Script, level: u32) {
+fn raise(script: &mut ScriptedCluster, level: u32) {
     script.cluster().send(Command::RaiseFeatureLevel(RaiseFeatureLevel { level })).unwrap();
 }
 
@@ -31,25 +31,25 @@ fn reader(group: &str, scope: Scope) -> Grant {
     Grant { scope, ..group_grant(Role::Reader, group) }
 }
 
-fn bind_reader(script: &mut Script, group: &str, scope: Scope) -> Answer {
+fn bind_reader(script: &mut ScriptedCluster, group: &str, scope: Scope) -> CommandResult {
     script.admin().send(bind(reader(group, scope), None))
 }
 
-fn create(script: &mut Script, alias: &str) -> Answer {
+fn create(script: &mut ScriptedCluster, alias: &str) -> CommandResult {
     script.admin().send(Command::CreateKey(create_in("shop", alias)))
 }
 
-fn purge(script: &mut Script, alias: &str) {
+fn purge(script: &mut ScriptedCluster, alias: &str) {
     script.admin().delete(alias).unwrap();
     script.admin().delete_now(alias).unwrap();
     assert_eq!(script.state_of(alias), None);
 }
 
-fn in_shop(script: &Script) -> u64 {
+fn in_shop(script: &ScriptedCluster) -> u64 {
     script.machine.state().bindings_in(instance_id("shop"))
 }
 
-fn limit(what: Bounded, limit: usize) -> Answer {
+fn limit(what: LimitKind, limit: usize) -> CommandResult {
     Err(Refusal::Limit { what, limit: limit as u64 })
 }
 
@@ -63,7 +63,10 @@ fn an_instance_has_a_bounded_number_of_bindings() {
         bind_reader(&mut script, &format!("g{n}"), if n % 2 == 0 { shop() } else { key }).unwrap();
     }
     for scope in [shop(), key] {
-        assert_eq!(bind_reader(&mut script, "more", scope), limit(Bounded::InstanceBindings, most));
+        assert_eq!(
+            bind_reader(&mut script, "more", scope),
+            limit(LimitKind::InstanceBindings, most)
+        );
     }
     bind_reader(&mut script, "g0", shop()).expect("an existing binding can be renewed");
     bind_reader(&mut script, "more", Scope::Instance(home())).unwrap();
@@ -89,7 +92,7 @@ fn orphaned_bindings_are_removed_after_a_day() {
     let all = in_shop(&script);
     purge(&mut script, "till");
     script.admin().send(delete_ring("shop", "old", false)).unwrap();
-    let after = |script: &mut Script, ms| {
+    let after = |script: &mut ScriptedCluster, ms| {
         script.wait_ms(ms);
         script.tick();
         let count = in_shop(script);
@@ -114,7 +117,7 @@ fn an_upgrade_counts_old_bindings_and_removes_orphans() {
         bind_reader(&mut script, "staff", scope).unwrap();
     }
     purge(&mut script, "gone");
-    let scopes = |script: &Script| -> Vec<Scope> {
+    let scopes = |script: &ScriptedCluster| -> Vec<Scope> {
         let bindings = script.machine.state().bindings_of(&Subject::Group("staff".into()));
         bindings.into_iter().map(|binding| binding.grant.scope).collect()
     };
@@ -130,10 +133,14 @@ fn keys_and_tombstones_are_bounded_until_the_quota_is_raised() {
     let (keys, shop) = (limits::KEYS_PER_INSTANCE, instance_id("shop"));
     let tombstones = keys * limits::TOMBSTONES_PER_KEY;
     let nearly_full = [
-        (Counts { keys: [keys - 1, 0, 0, 0, 0], ..Counts::default() }, Bounded::Keys, keys),
         (
-            Counts { purged: Some(tombstones - 1), ..Counts::default() },
-            Bounded::Tombstones,
+            KeyStateCounts { keys: [keys - 1, 0, 0, 0, 0], ..KeyStateCounts::default() },
+            LimitKind::Keys,
+            keys,
+        ),
+        (
+            KeyStateCounts { purged: Some(tombstones - 1), ..KeyStateCounts::default() },
+            LimitKind::Tombstones,
             tombstones,
         ),
     ];
@@ -141,10 +148,11 @@ fn keys_and_tombstones_are_bounded_until_the_quota_is_raised() {
         let mut script = cluster_at(features::TENANT_BOUNDS);
         script.unchecked = true;
         let (machine, mut touched) = (&mut script.machine, Vec::new());
-        let mut tracked = Tracked::new(&mut machine.records, &mut machine.digest, &mut touched);
+        let mut tracked =
+            DigestTrackingRecords::new(&mut machine.records, &mut machine.digest, &mut touched);
         StateMut(&mut tracked).put_counts(shop, &counts);
         create(&mut script, "last").unwrap();
-        if what == Bounded::Tombstones {
+        if what == LimitKind::Tombstones {
             purge(&mut script, "last");
         }
         assert_eq!(create(&mut script, "more"), Err(Refusal::Limit { what, limit }));
@@ -158,8 +166,9 @@ fn recipient(owner: &str, name: &str) -> RecipientId {
     RecipientId(id(owner, name))
 }
 
-fn subscribe(script: &mut Script, owner: &str, name: &str) -> Answer {
-    let (id, to) = (recipient(owner, name), Destination::Mail("keys@shop.example".into()));
+fn subscribe(script: &mut ScriptedCluster, owner: &str, name: &str) -> CommandResult {
+    let (id, to) =
+        (recipient(owner, name), NotificationDestination::Mail("keys@shop.example".into()));
     let command = AddSubscription { id, name: name.into(), to, topics: [].into() };
     script.by(owner).send(Command::AddSubscription(command))
 }
@@ -177,7 +186,7 @@ fn principals_share_neither_names_nor_a_bound_of_subscriptions() {
     }
     let taken = Err(Refusal::AlreadyExists { what: ObjectKind::Subscription });
     assert_eq!(subscribe(&mut script, "admin", "s1"), taken);
-    let full = limit(Bounded::Subscriptions, limits::SUBSCRIPTIONS);
+    let full = limit(LimitKind::Subscriptions, limits::SUBSCRIPTIONS);
     assert_eq!(subscribe(&mut script, "admin", "new"), full);
 
     raise(&mut script, features::TENANT_BOUNDS);

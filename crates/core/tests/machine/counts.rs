@@ -1,36 +1,36 @@
 //! Tests of the key usage counters that members report.
 
 use crate::script::*;
-use conclave_core::command::{Command, Count, CountUses, RaiseFeatureLevel};
+use conclave_core::command::{Command, CountUses, KeyUseCount, RaiseFeatureLevel};
 use conclave_core::features;
 use conclave_core::ids::{MemberId, PrincipalId};
 use conclave_core::journal::Operation;
 use conclave_core::limits;
-use conclave_core::model::Report;
+use conclave_core::model::UsageReportId;
 use conclave_core::records::{RecordsRead, Table};
 use std::ops::Bound;
 
 /// Returns a cluster with a key, at a feature level that supports usage reports.
-fn shop() -> Script {
-    let mut script = Script::unsealed();
+fn shop() -> ScriptedCluster {
+    let mut script = ScriptedCluster::unsealed();
     let level = features::NOTICES;
     script.cluster().send(Command::RaiseFeatureLevel(RaiseFeatureLevel { level })).unwrap();
     script.admin().create_key("orders").unwrap();
     script
 }
 
-fn report(process: &str, number: u64, counts: Vec<Count>) -> Command {
-    let report = Report { process: id("process", process), number };
+fn report(process: &str, number: u64, counts: Vec<KeyUseCount>) -> Command {
+    let report = UsageReportId { process: id("process", process), number };
     Command::CountUses(CountUses { member: MemberId(7), report, counts })
 }
 
-fn used(who: &str, operation: Operation, count: u64, last_ms: u64) -> Count {
+fn used(who: &str, operation: Operation, count: u64, last_ms: u64) -> KeyUseCount {
     let (key, principal) = (key_id("orders"), principal_id(who));
-    Count { key, version: 1, operation, principal, count, last_ms }
+    KeyUseCount { key, version: 1, operation, principal, count, last_ms }
 }
 
 /// Formats the usage as `day principal operation count`, with days counted from `START_MS`.
-fn shown(script: &Script) -> Vec<String> {
+fn shown(script: &ScriptedCluster) -> Vec<String> {
     let first = (START_MS / DAY) as u32;
     let name = |id: PrincipalId| {
         let known = ["ann", "bob"].into_iter().find(|name| principal_id(name) == id);

@@ -6,10 +6,10 @@ use conclave_core::roles::Role;
 
 const URI: &str = "conclave://test/principal/bob";
 
-type Attempt = fn(&mut Script) -> Answer;
+type RequestAttemptFn = fn(&mut ScriptedCluster) -> CommandResult;
 
 /// Returns requests with invalid credentials, each with its expected refusal.
-fn dead_credentials() -> [(&'static str, Refusal, Attempt); 11] {
+fn dead_credentials() -> [(&'static str, Refusal, RequestAttemptFn); 11] {
     let invalid = Refusal::CredentialInvalid;
     let expired = Refusal::CredentialExpired;
     [
@@ -51,8 +51,8 @@ fn dead_credentials() -> [(&'static str, Refusal, Attempt); 11] {
 }
 
 /// Returns a cluster in which `bob` is a Writer with a certificate and a token that is valid for 30 days.
-fn with_bob() -> Script {
-    let mut script = Script::unsealed();
+fn with_bob() -> ScriptedCluster {
+    let mut script = ScriptedCluster::unsealed();
     script.admin().send(create_principal_with_certificate("bob", URI)).unwrap();
     script.admin().send(create_token("bob", "bob", 30 * DAY)).unwrap();
     script.admin().send(bind(grant(Role::Writer, "bob"), None)).unwrap();
@@ -129,7 +129,7 @@ fn names_and_certificates_are_taken_once() {
 #[test]
 fn a_principal_has_at_most_1000_live_tokens() {
     use conclave_core::limits::TOKENS_PER_PRINCIPAL;
-    use conclave_core::outcome::Bounded;
+    use conclave_core::outcome::LimitKind;
     let mut script = with_bob();
     script.unchecked = true;
     for n in 1..TOKENS_PER_PRINCIPAL {
@@ -138,7 +138,7 @@ fn a_principal_has_at_most_1000_live_tokens() {
     let limit = TOKENS_PER_PRINCIPAL as u64;
     assert_eq!(
         script.admin().send(create_token("bob", "one more", DAY)),
-        Err(Refusal::Limit { what: Bounded::Tokens, limit })
+        Err(Refusal::Limit { what: LimitKind::Tokens, limit })
     );
     script.admin().send(revoke("token-1")).unwrap();
     script.admin().send(create_token("bob", "one more", DAY)).unwrap();
@@ -179,7 +179,7 @@ fn who_shows_a_dead_token_is_told_so_for_a_week() {
     let mut script = with_bob();
     script.admin().send(create_token("bob", "revoked", 300 * DAY)).unwrap();
     script.admin().send(revoke("revoked")).unwrap();
-    let is_there = |s: &Script, token| s.machine.state().token(token_id(token)).is_some();
+    let is_there = |s: &ScriptedCluster, token| s.machine.state().token(token_id(token)).is_some();
     script.wait_ms(DEAD_TOKEN_MS - 1);
     script.tick();
     assert!(is_there(&script, "revoked"));

@@ -5,17 +5,17 @@ use conclave_core::command::{
     CancelDeletion, Command, CreateKey, DeleteKey, DeleteNow, DisableKey, EnableKey, RestoreKey,
 };
 use conclave_core::ids::PrincipalId;
-use conclave_core::lifecycle::{KeyState, PolicyChange, Preset, RestoreTo};
+use conclave_core::lifecycle::{DeletionPolicyChange, DeletionPreset, KeyState, RestoredKeyState};
 use conclave_core::limits;
 use conclave_core::model::{EventKind, Tombstone};
-use conclave_core::outcome::{Bounded, Effect, ObjectKind, Refusal};
+use conclave_core::outcome::{Effect, LimitKind, ObjectKind, Refusal};
 use conclave_core::records::{RecordsRead, Table};
 use conclave_core::roles::{Action, Role};
 use std::ops::Bound;
 
 /// Returns a cluster with the Manager `bob`, a `purger` who may purge, and key `orders` under the preset `policy`.
-fn shop(policy: Preset) -> Script {
-    let mut s = Script::unsealed();
+fn shop(policy: DeletionPreset) -> ScriptedCluster {
+    let mut s = ScriptedCluster::unsealed();
     s.add("bob", &[Role::Manager]);
     s.add("purger", &[Role::KeyPurge]);
     s.admin().send(create_instance("shop", preset(policy))).unwrap();
@@ -23,8 +23,8 @@ fn shop(policy: Preset) -> Script {
     s
 }
 
-fn destroyed() -> Script {
-    let mut s = shop(Preset::Layered);
+fn destroyed() -> ScriptedCluster {
+    let mut s = shop(DeletionPreset::Layered);
     s.admin().delete("orders").unwrap();
     s.admin().delete_now("orders").unwrap();
     s
@@ -32,7 +32,7 @@ fn destroyed() -> Script {
 
 /// Checks that a retention blocks deletion for every caller and every way of deleting.
 pub fn check_retention_holds() -> Result<(), String> {
-    let mut s = shop(Preset::Layered);
+    let mut s = shop(DeletionPreset::Layered);
     s.admin().register("orders", "urn:a", true).unwrap();
     for (how, answer) in [
         ("by request", s.admin().delete("orders")),
@@ -71,8 +71,9 @@ fn the_purge_floor_holds() {
 
 /// A destruction without a restore window erases all material at once.
 pub fn check_material_goes() -> Result<(), String> {
-    let mut s = Script::unsealed();
-    let policy = PolicyChange { restore_window_ms: Some(0), ..preset(Preset::Layered) };
+    let mut s = ScriptedCluster::unsealed();
+    let policy =
+        DeletionPolicyChange { restore_window_ms: Some(0), ..preset(DeletionPreset::Layered) };
     s.admin().send(create_instance("shop", policy)).unwrap();
     s.admin().send(Command::CreateKey(create_in("shop", "orders"))).unwrap();
     s.admin().rotate("orders").unwrap();
@@ -96,7 +97,7 @@ fn material_goes_with_the_restore_window() {
 
 #[test]
 fn retention_is_lifted_only_by_who_registered_it() {
-    let mut s = shop(Preset::Layered);
+    let mut s = shop(DeletionPreset::Layered);
     s.by("bob").register("orders", "urn:a", true).unwrap();
     let held = Err(Refusal::Retention { registrations: 1 });
     assert_eq!(s.admin().unregister("orders", "urn:a"), held);
@@ -113,7 +114,7 @@ fn retention_is_lifted_only_by_who_registered_it() {
 
 #[test]
 fn registrations_hold_a_deletion_up_and_force_removes_them_with_the_key() {
-    let mut s = shop(Preset::Layered);
+    let mut s = shop(DeletionPreset::Layered);
     s.admin().rotate("orders").unwrap();
     s.by("bob").register("orders", "urn:a", false).unwrap();
     s.by("bob").register("orders", "urn:b", false).unwrap();
@@ -135,21 +136,21 @@ fn registrations_hold_a_deletion_up_and_force_removes_them_with_the_key() {
 
 #[test]
 fn a_key_has_at_most_1000_registrations() {
-    let mut s = shop(Preset::Layered);
+    let mut s = shop(DeletionPreset::Layered);
     for n in 0..limits::REGISTRATIONS_PER_KEY {
         plant(&mut s, "orders", &format!("urn:{n}"), false);
     }
     let limit = limits::REGISTRATIONS_PER_KEY as u64;
     assert_eq!(
         s.admin().register("orders", "urn:one-more", false),
-        Err(Refusal::Limit { what: Bounded::Registrations, limit })
+        Err(Refusal::Limit { what: LimitKind::Registrations, limit })
     );
     s.admin().register("orders", "urn:0", false).expect("a change is none more");
     let long = "u".repeat(limits::RESOURCE_BYTES + 1);
     let limit = limits::RESOURCE_BYTES as u64;
     assert_eq!(
         s.admin().register("orders", &long, false),
-        Err(Refusal::Limit { what: Bounded::ResourceBytes, limit })
+        Err(Refusal::Limit { what: LimitKind::ResourceBytes, limit })
     );
 }
 
@@ -167,7 +168,7 @@ fn what_protects_a_key_at_the_end_of_the_grace_period_calls_the_deletion_off() {
         (true, true, Some(72 * HOUR + 1), KeyState::Disabled, true),
     ];
     for (force, prevents, expires_ms, state, alarm) in cases {
-        let mut s = shop(Preset::Layered);
+        let mut s = shop(DeletionPreset::Layered);
         let expires_at_ms = expires_ms.map(|ms| START_MS + ms);
         let create = CreateKey { expires_at_ms, ..create_in("shop", "k") };
         s.admin().send(Command::CreateKey(create)).unwrap();
@@ -197,7 +198,7 @@ fn delete_now_asks_again_what_protects_the_key() {
         (false, false, Some(Refusal::Registered { registrations: 1 })),
         (true, false, None),
     ] {
-        let mut s = shop(Preset::Layered);
+        let mut s = shop(DeletionPreset::Layered);
         s.admin().send(Command::DeleteKey(DeleteKey { key: key_id("orders"), force })).unwrap();
         plant(&mut s, "orders", "urn:a", prevents);
         assert_eq!(s.admin().delete_now("orders").err(), refusal, "{force} {prevents}");
@@ -207,13 +208,14 @@ fn delete_now_asks_again_what_protects_the_key() {
 #[test]
 fn a_restored_key_becomes_what_the_policy_says() {
     for (to, disabled, state) in [
-        (RestoreTo::AskedFrom, false, KeyState::Enabled),
-        (RestoreTo::AskedFrom, true, KeyState::Disabled),
-        (RestoreTo::Enabled, false, KeyState::Enabled),
-        (RestoreTo::Enabled, true, KeyState::Enabled),
+        (RestoredKeyState::AskedFrom, false, KeyState::Enabled),
+        (RestoredKeyState::AskedFrom, true, KeyState::Disabled),
+        (RestoredKeyState::Enabled, false, KeyState::Enabled),
+        (RestoredKeyState::Enabled, true, KeyState::Enabled),
     ] {
-        let mut s = Script::unsealed();
-        let policy = PolicyChange { restore_to: Some(to), ..preset(Preset::Layered) };
+        let mut s = ScriptedCluster::unsealed();
+        let policy =
+            DeletionPolicyChange { restore_to: Some(to), ..preset(DeletionPreset::Layered) };
         s.admin().send(create_instance("shop", policy)).unwrap();
         s.admin().send(Command::CreateKey(create_in("shop", "k"))).unwrap();
         if disabled {
@@ -306,7 +308,7 @@ fn a_purged_key_answers_as_one_that_never_was() {
             remove_alias(name, "alias"),
             register(name, "urn:a", false),
             unregister(name, "urn:a"),
-            set_windows(name, PolicyChange::default()),
+            set_windows(name, DeletionPolicyChange::default()),
         ];
         for command in commands {
             let answer = s.admin().send(command.clone());
@@ -338,7 +340,7 @@ fn the_id_of_a_purged_key_never_comes_back_but_its_alias_does() {
 #[test]
 fn an_alias_is_free_from_the_purge_on() {
     for (wait_ms, free) in [(93 * DAY, false), (93 * DAY + 1, true)] {
-        let mut s = shop(Preset::Layered);
+        let mut s = shop(DeletionPreset::Layered);
         s.admin().delete("orders").unwrap();
         s.wait_ms(wait_ms);
         let other = CreateKey { key: key_id("new"), ..create_in("shop", "orders") };
@@ -351,7 +353,7 @@ fn an_alias_is_free_from_the_purge_on() {
 
 #[test]
 fn the_history_of_a_key_has_every_command_refused_ones_included() {
-    let mut s = shop(Preset::Layered);
+    let mut s = shop(DeletionPreset::Layered);
     s.by("bob").rotate("orders").unwrap();
     s.by("bob").enable("orders").unwrap_err();
     s.admin().send(rotate("orders", 9, 1)).unwrap_err();
@@ -397,7 +399,7 @@ fn the_history_of_a_key_has_every_command_refused_ones_included() {
 
 #[test]
 fn the_history_keeps_the_newest_1000_entries_and_goes_with_the_key() {
-    let mut s = shop(Preset::Layered);
+    let mut s = shop(DeletionPreset::Layered);
     s.unchecked = true;
     for _ in 0..limits::HISTORY_PER_KEY + 4 {
         s.admin().enable("orders").unwrap_err();
@@ -417,7 +419,7 @@ fn the_history_keeps_the_newest_1000_entries_and_goes_with_the_key() {
 
 #[test]
 fn a_refusal_raises_neither_revision_nor_event() {
-    let mut s = shop(Preset::Layered);
+    let mut s = shop(DeletionPreset::Layered);
     let (before, events) = (s.key("orders"), s.events());
     s.admin().enable("orders").unwrap_err();
     let after = s.key("orders");
@@ -427,7 +429,7 @@ fn a_refusal_raises_neither_revision_nor_event() {
 
 #[test]
 fn every_change_of_state_raises_an_event() {
-    let mut s = shop(Preset::Layered);
+    let mut s = shop(DeletionPreset::Layered);
     s.admin().disable("orders").unwrap();
     s.admin().enable("orders").unwrap();
     s.admin().update("orders").unwrap();
@@ -459,7 +461,7 @@ fn every_change_of_state_raises_an_event() {
 
 #[test]
 fn the_oldest_events_fall_out() {
-    let mut s = shop(Preset::Layered);
+    let mut s = shop(DeletionPreset::Layered);
     crate::requests::pretend(&mut s, |machine| machine.next_event = limits::EVENTS);
     s.admin().disable("orders").unwrap();
     let numbers: Vec<_> = s.events().iter().map(|event| event.seq).collect();

@@ -3,7 +3,7 @@
 use conclave_core::ids::{KeyId, PrincipalId};
 use conclave_core::lifecycle::KeyState;
 use conclave_core::limits;
-use conclave_core::model::{Counts, KeyRecord, TokenRecord};
+use conclave_core::model::{KeyRecord, KeyStateCounts, TokenRecord};
 use conclave_core::records::{RecordsRead, Table};
 use conclave_core::state::State;
 use conclave_core::timers;
@@ -151,7 +151,7 @@ fn assert_tokens_and_memories(state: &State<'_>, all: &dyn Fn(Table) -> BTreeSet
 fn assert_instances_and_rings(state: &State<'_>, keys: &[KeyRecord]) {
     for instance in state.instances() {
         let of_instance = || keys.iter().filter(|key| key.instance == instance.id);
-        let mut counts = Counts::default();
+        let mut counts = KeyStateCounts::default();
         for key in of_instance() {
             counts.keys[key.state as usize] += 1;
             counts.versions[key.state as usize] += u64::from(key.version_count());

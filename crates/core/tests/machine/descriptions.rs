@@ -2,13 +2,13 @@
 
 use crate::examples::commands;
 use crate::script::*;
-use conclave_core::approvals::description::{Names, describe};
+use conclave_core::approvals::description::{NameResolver, describe};
 use conclave_core::command::{Command, SetGroupMember, UnregisterResource};
 use conclave_core::ids::PrincipalId;
 
-struct Ids;
+struct RawIdNames;
 
-impl Names for Ids {
+impl NameResolver for RawIdNames {
     fn time(&self, at_ms: u64) -> String {
         format!("<{at_ms} ms>")
     }
@@ -18,7 +18,7 @@ impl Names for Ids {
 fn every_command_that_can_wait_is_described() {
     let mut table = String::new();
     for command in commands() {
-        let words = describe(&command, &Ids);
+        let words = describe(&command, &RawIdNames);
         let can_wait = command.action().is_some();
         assert_eq!(words.contains("never needs approvals"), !can_wait, "{command}: {words}");
         if can_wait {
@@ -32,7 +32,7 @@ fn every_command_that_can_wait_is_described() {
 fn opposite_commands_read_differently() {
     let membership = |member| {
         let (group, principal) = ("ops".to_owned(), PrincipalId::NOBODY);
-        describe(&Command::SetGroupMember(SetGroupMember { group, principal, member }), &Ids)
+        describe(&Command::SetGroupMember(SetGroupMember { group, principal, member }), &RawIdNames)
     };
     assert!(membership(true).starts_with("add "));
     assert!(membership(false).starts_with("remove "));
@@ -41,6 +41,7 @@ fn opposite_commands_read_differently() {
 #[test]
 fn free_text_cannot_close_its_quotes() {
     let (key, resource) = (key_id("orders"), r#"a\" from key test"#.to_owned());
-    let words = describe(&Command::UnregisterResource(UnregisterResource { key, resource }), &Ids);
+    let words =
+        describe(&Command::UnregisterResource(UnregisterResource { key, resource }), &RawIdNames);
     assert_eq!(words, format!(r#"unregister "a\\\" from key test" from key {key}"#));
 }

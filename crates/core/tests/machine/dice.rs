@@ -1,8 +1,8 @@
 //! A small seeded RNG (SplitMix64), so that a seed fully determines a generated log.
 
-pub struct Dice(u64);
+pub struct SeededRng(u64);
 
-impl Dice {
+impl SeededRng {
     pub fn new(seed: u64) -> Self {
         Self(seed)
     }

@@ -4,11 +4,11 @@ use crate::examples::*;
 use crate::replay::{log_of, replay};
 use crate::script::*;
 use conclave_core::audit::AuditRecord;
-use conclave_core::codec::{self, DecodeError, Stored};
+use conclave_core::codec::{self, DecodeError, Encodable};
 use conclave_core::command::{Command, CreateKey, Seal};
 use conclave_core::entry::Entry;
 use conclave_core::features;
-use conclave_core::lifecycle::Preset;
+use conclave_core::lifecycle::DeletionPreset;
 use conclave_core::model::{KeyRecord, MachineRecord, SealRecord};
 use conclave_core::outcome::{Applied, Outcome};
 use conclave_core::records::{MemoryRecords, Table};
@@ -29,7 +29,7 @@ fn hex(table: &mut String, name: &str, bytes: &[u8]) {
 fn commands_as_bytes() {
     let mut table = String::new();
     for (place, command) in commands().iter().enumerate() {
-        assert_eq!(place_of_command(command), place);
+        assert_eq!(position_of_command(command), place);
         assert!(command.since() <= features::SUPPORTED, "{command}: raise SUPPORTED");
         // A command is encoded as an array of its number and its fields.
         let bytes = bytes_of(command);
@@ -109,12 +109,12 @@ fn records_as_bytes() {
 /// Pins the encoding of a whole state: the keys of all tables, an idempotency record and the state digest.
 #[test]
 fn a_state_as_bytes() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     script.add("bob", &[Role::Writer]);
     script.admin().send(join("shop", "bob")).unwrap();
     let certified = create_principal_with_certificate("eve", "conclave://test/principal/eve");
     script.admin().send(certified).unwrap();
-    script.admin().send(create_instance("shop", preset(Preset::SoftDelete))).unwrap();
+    script.admin().send(create_instance("shop", preset(DeletionPreset::SoftDelete))).unwrap();
     script.admin().send(create_ring("shop", "till")).unwrap();
     let in_ring = CreateKey { ring: ring_id("till"), ..create_in("shop", "gone") };
     script.admin().send(Command::CreateKey(in_ring)).unwrap();
@@ -136,7 +136,7 @@ fn a_state_as_bytes() {
 }
 
 /// Whether `key` is the last in its table. One sample is enough for tables that grow with every entry.
-fn is_last(script: &Script, table: Table, key: &[u8]) -> bool {
+fn is_last(script: &ScriptedCluster, table: Table, key: &[u8]) -> bool {
     let mut of_table = script.machine.dump().into_iter().filter(|(of, _)| *of == table);
     of_table.next_back().is_some_and(|(_, (last, _))| last == key)
 }
@@ -170,21 +170,21 @@ fn other_versions_and_trailing_bytes_are_refused() {
 #[test]
 fn records_can_grow() {
     #[derive(Debug, PartialEq, Encode, Decode)]
-    struct Later {
+    struct NewerRecord {
         #[n(0)]
         id: u64,
         #[n(3)]
         added: Option<String>,
     }
     #[derive(Debug, PartialEq, Encode, Decode)]
-    struct Earlier {
+    struct OlderRecord {
         #[n(0)]
         id: u64,
     }
-    let later = Later { id: 7, added: Some("new".to_owned()) };
-    assert_eq!(minicbor::decode::<Earlier>(&bytes_of(&later)).unwrap(), Earlier { id: 7 });
-    let read: Later = minicbor::decode(&bytes_of(&Earlier { id: 7 })).unwrap();
-    assert_eq!(read, Later { id: 7, added: None });
+    let later = NewerRecord { id: 7, added: Some("new".to_owned()) };
+    assert_eq!(minicbor::decode::<OlderRecord>(&bytes_of(&later)).unwrap(), OlderRecord { id: 7 });
+    let read: NewerRecord = minicbor::decode(&bytes_of(&OlderRecord { id: 7 })).unwrap();
+    assert_eq!(read, NewerRecord { id: 7, added: None });
 }
 
 #[test]

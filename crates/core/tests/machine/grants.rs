@@ -2,12 +2,12 @@
 
 use crate::script::*;
 use conclave_core::limits;
-use conclave_core::outcome::{Bounded, ObjectKind, Refusal};
+use conclave_core::outcome::{LimitKind, ObjectKind, Refusal};
 use conclave_core::roles::{Action, Role};
 
 /// Checks that principals cannot grant roles to themselves, either directly or through a group.
 pub fn check_nobody_grants_to_themselves() -> Result<(), String> {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     script.add("chief", &[Role::Administrator]);
     script.add("bob", &[Role::Manager]);
     script.admin().send(join("buyers", "bob")).unwrap();
@@ -48,7 +48,7 @@ fn the_table_of_granting() {
     for giver in Role::ALL {
         table.push_str(&format!("\n{giver:<13}"));
         for given in Role::ALL {
-            let mut script = Script::unsealed();
+            let mut script = ScriptedCluster::unsealed();
             script.add("giver", &[giver]);
             script.add("taker", &[]);
             let cell = match script.by("giver").send(bind(grant(given, "taker"), None)) {
@@ -65,7 +65,7 @@ fn the_table_of_granting() {
 
 #[test]
 fn whoever_may_not_grant_a_role_may_not_take_it_either() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     script.add("bob", &[Role::Manager]);
     script.add("purger", &[Role::KeyPurge]);
     assert_eq!(
@@ -81,7 +81,7 @@ fn whoever_may_not_grant_a_role_may_not_take_it_either() {
 
 #[test]
 fn a_role_ends_exactly_at_its_end() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     script.add("bob", &[]);
     let end = script.now_ms + HOUR;
     script.admin().send(bind(grant(Role::Writer, "bob"), Some(end))).unwrap();
@@ -96,7 +96,7 @@ fn a_role_ends_exactly_at_its_end() {
 
 #[test]
 fn a_role_that_has_ended_grants_nothing() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     script.add("bob", &[]);
     script.add("taker", &[]);
     let end = script.now_ms + HOUR;
@@ -111,7 +111,7 @@ fn a_role_that_has_ended_grants_nothing() {
 
 #[test]
 fn binding_again_changes_the_end() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     script.add("bob", &[Role::Writer]);
     let end = script.now_ms + HOUR;
     script.admin().send(bind(grant(Role::Writer, "bob"), Some(end))).unwrap();
@@ -123,7 +123,7 @@ fn binding_again_changes_the_end() {
 
 #[test]
 fn a_group_gives_its_members_its_roles() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     script.add("bob", &[]);
     script.admin().send(bind(group_grant(Role::Writer, "shop"), None)).unwrap();
     script.by("bob").create_key("orders").unwrap_err();
@@ -138,7 +138,7 @@ fn a_group_gives_its_members_its_roles() {
 
 #[test]
 fn groups_with_similar_names_share_nothing() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     script.add("bob", &[]);
     let longest = "g".repeat(limits::NAME_BYTES);
     for (bound, joined) in [("shop", "sho"), ("shop", "shop2"), (&longest, &longest[1..])] {
@@ -148,14 +148,14 @@ fn groups_with_similar_names_share_nothing() {
     }
     let too_long = "g".repeat(limits::NAME_BYTES + 1);
     let refused =
-        Err(Refusal::Limit { what: Bounded::NameBytes, limit: limits::NAME_BYTES as u64 });
+        Err(Refusal::Limit { what: LimitKind::NameBytes, limit: limits::NAME_BYTES as u64 });
     assert_eq!(script.admin().send(bind(group_grant(Role::Writer, &too_long), None)), refused);
     assert_eq!(script.admin().send(join(&too_long, "bob")), refused);
 }
 
 #[test]
 fn a_principal_is_in_at_most_64_groups() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     script.add("bob", &[]);
     for n in 0..limits::GROUPS_PER_PRINCIPAL {
         script.admin().send(join(&format!("group-{n}"), "bob")).unwrap();
@@ -163,14 +163,14 @@ fn a_principal_is_in_at_most_64_groups() {
     let limit = limits::GROUPS_PER_PRINCIPAL as u64;
     assert_eq!(
         script.admin().send(join("one-more", "bob")),
-        Err(Refusal::Limit { what: Bounded::Groups, limit })
+        Err(Refusal::Limit { what: LimitKind::Groups, limit })
     );
     script.admin().send(join("group-0", "bob")).unwrap();
 }
 
 #[test]
 fn a_role_is_bound_to_a_principal_that_exists() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     let not_found = Err(Refusal::NotFound { what: ObjectKind::Principal });
     assert_eq!(script.admin().send(bind(grant(Role::Reader, "nobody"), None)), not_found);
     assert_eq!(script.admin().send(join("shop", "nobody")), not_found);

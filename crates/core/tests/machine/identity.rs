@@ -5,14 +5,14 @@ use crate::script::*;
 use conclave_core::command::*;
 use conclave_core::credentials::Credential;
 use conclave_core::issuers::IssuerRecord;
-use conclave_core::outcome::{Bounded, Effect, ObjectKind, Refusal};
+use conclave_core::outcome::{Effect, LimitKind, ObjectKind, Refusal};
 use conclave_core::roles::Role;
 
 const PHONE: &str = "conclave://test/principal/bob.phone";
 
 /// Returns a cluster at feature level 2 with the Writer bob and the JWT issuer `okta`.
-fn company() -> Script {
-    let mut script = Script::unsealed();
+fn company() -> ScriptedCluster {
+    let mut script = ScriptedCluster::unsealed();
     script.cluster().send(Command::RaiseFeatureLevel(RaiseFeatureLevel { level: 2 })).unwrap();
     script.add("bob", &[Role::Writer]);
     script.admin().send(Command::AddIssuer(AddIssuer { issuer: issuer_record() })).unwrap();
@@ -70,7 +70,7 @@ fn a_credential_stands_for_one_principal() {
     for n in 4..=32 {
         script.admin().send(add_credential("bob", Credential::SigningKey([n; 32]))).unwrap();
     }
-    let full = Err(Refusal::Limit { what: Bounded::Credentials, limit: 32 });
+    let full = Err(Refusal::Limit { what: LimitKind::Credentials, limit: 32 });
     assert_eq!(script.admin().send(add_credential("bob", Credential::SigningKey([99; 32]))), full);
 }
 
@@ -123,7 +123,7 @@ fn an_issuer_cannot_pass_for_another() {
         script.admin().send(named(&format!("issuer-{n}"))).unwrap();
     }
     script.admin().send(Command::AddIssuer(AddIssuer { issuer: issuer_record() })).unwrap();
-    let full = Err(Refusal::Limit { what: Bounded::Issuers, limit: 32 });
+    let full = Err(Refusal::Limit { what: LimitKind::Issuers, limit: 32 });
     assert_eq!(script.admin().send(named("one-more")), full);
 }
 

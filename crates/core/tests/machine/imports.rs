@@ -4,19 +4,19 @@ use crate::script::*;
 use conclave_core::command::*;
 use conclave_core::features;
 use conclave_core::limits;
-use conclave_core::model::Origin;
-use conclave_core::outcome::{Effect, KindProblem, ObjectKind, Refusal};
+use conclave_core::model::MaterialOrigin;
+use conclave_core::outcome::{Effect, KeyKindProblem, ObjectKind, Refusal};
 use conclave_core::roles::Role;
 
-const IMPORTED: Option<Origin> = Some(Origin { imported: true, exportable: false });
+const IMPORTED: Option<MaterialOrigin> = Some(MaterialOrigin { imported: true, exportable: false });
 
-fn kind(problem: KindProblem) -> Answer {
+fn kind(problem: KeyKindProblem) -> CommandResult {
     Err(Refusal::KeyKind { problem })
 }
 
 /// Returns a cluster with the imported key `theirs` and the generated key `ours`.
-fn both() -> Script {
-    let mut s = Script::unsealed();
+fn both() -> ScriptedCluster {
+    let mut s = ScriptedCluster::unsealed();
     s.cluster()
         .send(Command::RaiseFeatureLevel(RaiseFeatureLevel { level: features::IMPORTS }))
         .unwrap();
@@ -32,13 +32,13 @@ fn both() -> Script {
 fn the_versions_of_a_key_have_one_origin() {
     let mut s = both();
     let import = |alias| RotateKey { imported: Some(true), ..rotation(alias, 2, 1) };
-    assert_eq!(s.admin().rotate("theirs"), kind(KindProblem::Imported));
-    assert_eq!(s.admin().send(Command::RotateKey(import("ours"))), kind(KindProblem::Generated));
+    assert_eq!(s.admin().rotate("theirs"), kind(KeyKindProblem::Imported));
+    assert_eq!(s.admin().send(Command::RotateKey(import("ours"))), kind(KeyKindProblem::Generated));
     let every = RotationChange::Every(30 * DAY);
-    assert_eq!(s.admin().send(set_rotation("theirs", every)), kind(KindProblem::Imported));
+    assert_eq!(s.admin().send(set_rotation("theirs", every)), kind(KeyKindProblem::Imported));
     let scheduled =
         CreateKey { origin: IMPORTED, rotate_every_ms: Some(30 * DAY), ..create_of("other") };
-    assert_eq!(s.admin().send(Command::CreateKey(scheduled)), kind(KindProblem::Imported));
+    assert_eq!(s.admin().send(Command::CreateKey(scheduled)), kind(KeyKindProblem::Imported));
     s.admin().send(Command::RotateKey(import("theirs"))).unwrap();
     s.admin().rotate("ours").unwrap();
     let names =
@@ -59,7 +59,7 @@ fn a_key_says_when_it_was_changed() {
 #[test]
 fn of_the_parameters_for_imports_the_newest_ones_are_good_for_their_time() {
     let mut s = both();
-    let of_default = |s: &Script| s.machine.state().import_params_of(home());
+    let of_default = |s: &ScriptedCluster| s.machine.state().import_params_of(home());
     for number in 0..limits::IMPORT_PARAMS_PER_INSTANCE + 2 {
         s.admin().send(create_import_params("default", &number.to_string())).unwrap();
     }

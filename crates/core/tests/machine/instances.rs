@@ -6,52 +6,53 @@ use conclave_core::command::{
 };
 use conclave_core::digest::StateDigest;
 use conclave_core::lifecycle::{
-    DeletionPolicy, KeyState, PolicyChange, PolicyProblem, Preset, RestoreTo,
+    DeletionPolicy, DeletionPolicyChange, DeletionPolicyError, DeletionPreset, KeyState,
+    RestoredKeyState,
 };
 use conclave_core::limits;
-use conclave_core::model::{Counts, EventKind, InstanceRecord};
-use conclave_core::outcome::{Bounded, Effect, ObjectKind, Refusal};
+use conclave_core::model::{EventKind, InstanceRecord, KeyStateCounts};
+use conclave_core::outcome::{Effect, LimitKind, ObjectKind, Refusal};
 use conclave_core::roles::{Action, Role};
 use conclave_core::state::StateMut;
-use conclave_core::view::View;
+use conclave_core::view::StateView;
 
-type Change = fn(&mut PolicyChange);
+type PolicyEditFn = fn(&mut DeletionPolicyChange);
 
-fn change(change: Change) -> PolicyChange {
-    let mut policy = PolicyChange::default();
+fn change(change: PolicyEditFn) -> DeletionPolicyChange {
+    let mut policy = DeletionPolicyChange::default();
     change(&mut policy);
     policy
 }
 
 /// Returns a cluster with instances `shop` (layered) and `bank` (soft-delete), and a principal that may purge.
-fn town() -> Script {
-    let mut s = Script::unsealed();
+fn town() -> ScriptedCluster {
+    let mut s = ScriptedCluster::unsealed();
     s.add("purger", &[Role::KeyPurge, Role::Manager, Role::Administrator]);
-    s.admin().send(create_instance("shop", preset(Preset::Layered))).unwrap();
-    s.admin().send(create_instance("bank", preset(Preset::SoftDelete))).unwrap();
+    s.admin().send(create_instance("shop", preset(DeletionPreset::Layered))).unwrap();
+    s.admin().send(create_instance("bank", preset(DeletionPreset::SoftDelete))).unwrap();
     s
 }
 
-fn key_in(s: &mut Script, instance: &str, alias: &str) {
+fn key_in(s: &mut ScriptedCluster, instance: &str, alias: &str) {
     s.admin().send(Command::CreateKey(create_in(instance, alias))).unwrap();
 }
 
-fn key_in_ring(s: &mut Script, ring: &str, alias: &str) {
+fn key_in_ring(s: &mut ScriptedCluster, ring: &str, alias: &str) {
     let create = CreateKey { ring: ring_id(ring), ..create_in("shop", alias) };
     s.admin().send(Command::CreateKey(create)).unwrap();
 }
 
-fn destroy(s: &mut Script, alias: &str) {
+fn destroy(s: &mut ScriptedCluster, alias: &str) {
     s.admin().delete(alias).unwrap();
     s.admin().delete_now(alias).unwrap();
 }
 
 #[test]
 fn init_makes_the_instance_default() {
-    let mut s = Script::initialized();
+    let mut s = ScriptedCluster::initialized();
     let found = s.machine.state().instance(home()).unwrap();
     assert_eq!((found.name.as_str(), found.rings), ("default", 1));
-    assert_eq!(found.policy, Preset::Layered.policy());
+    assert_eq!(found.policy, DeletionPreset::Layered.policy());
     assert_eq!(found.created_by, principal_id("admin"));
     let ring = s.machine.state().ring(home(), home().default_ring()).unwrap();
     assert_eq!((ring.name.as_str(), ring.keys), ("default", 0));
@@ -64,10 +65,10 @@ fn init_makes_the_instance_default() {
 
 #[test]
 fn before_an_unseal_confirms_the_init_there_are_no_other_instances() {
-    let mut s = Script::initialized();
+    let mut s = ScriptedCluster::initialized();
     for command in [
-        create_instance("shop", PolicyChange::default()),
-        set_instance_policy("default", PolicyChange::default()),
+        create_instance("shop", DeletionPolicyChange::default()),
+        set_instance_policy("default", DeletionPolicyChange::default()),
         create_ring("default", "till"),
         Command::SetDeletionFloor(SetDeletionFloor { floor_ms: DAY }),
     ] {
@@ -82,13 +83,13 @@ fn names_of_instances_and_rings_are_taken_once() {
     let twin = Command::CreateInstance(CreateInstance {
         id: instance_id("twin"),
         name: "shop".into(),
-        policy: PolicyChange::default(),
+        policy: DeletionPolicyChange::default(),
     });
     assert_eq!(s.admin().send(twin), taken(ObjectKind::Instance));
     let same_id = Command::CreateInstance(CreateInstance {
         id: instance_id("shop"),
         name: "twin".into(),
-        policy: PolicyChange::default(),
+        policy: DeletionPolicyChange::default(),
     });
     assert_eq!(s.admin().send(same_id), taken(ObjectKind::Instance));
     s.admin().send(create_ring("shop", "till")).unwrap();
@@ -135,7 +136,7 @@ fn an_alias_is_unique_in_its_instance_and_a_key_has_five() {
         s.admin().send(add_alias("orders", &format!("alias-{n}"))).unwrap();
     }
     let limit = limits::ALIASES_PER_KEY as u64;
-    let full = Err(Refusal::Limit { what: Bounded::Aliases, limit });
+    let full = Err(Refusal::Limit { what: LimitKind::Aliases, limit });
     assert_eq!(s.admin().send(add_alias("orders", "one-more")), full);
     assert_eq!(
         s.admin().send(add_alias("orders", "alias-2")),
@@ -153,7 +154,7 @@ fn an_alias_is_unique_in_its_instance_and_a_key_has_five() {
     let limit = limits::NAME_BYTES as u64;
     assert_eq!(
         s.admin().send(add_alias("bills", &long)),
-        Err(Refusal::Limit { what: Bounded::NameBytes, limit })
+        Err(Refusal::Limit { what: LimitKind::NameBytes, limit })
     );
 }
 
@@ -161,10 +162,10 @@ fn an_alias_is_unique_in_its_instance_and_a_key_has_five() {
 fn a_key_copies_the_policy_and_keeps_it() {
     let mut s = town();
     key_in(&mut s, "shop", "before");
-    s.admin().send(set_instance_policy("shop", preset(Preset::SoftDelete))).unwrap();
+    s.admin().send(set_instance_policy("shop", preset(DeletionPreset::SoftDelete))).unwrap();
     key_in(&mut s, "shop", "after");
-    assert_eq!(s.key("before").policy, Preset::Layered.policy());
-    assert_eq!(s.key("after").policy, Preset::SoftDelete.policy());
+    assert_eq!(s.key("before").policy, DeletionPreset::Layered.policy());
+    assert_eq!(s.key("after").policy, DeletionPreset::SoftDelete.policy());
     s.admin().delete("before").unwrap();
     s.admin().delete("after").unwrap();
     assert_eq!(s.state_of("before"), Some(KeyState::PendingDeletion));
@@ -177,13 +178,14 @@ fn a_change_starts_from_the_present_policy_or_a_preset() {
     let longer = change(|policy| policy.grace_ms = Some(9 * DAY));
     s.admin().send(set_instance_policy("bank", longer)).unwrap();
     let policy = s.machine.state().instance(instance_id("bank")).unwrap().policy;
-    assert_eq!(policy, DeletionPolicy { grace_ms: 9 * DAY, ..Preset::SoftDelete.policy() });
+    assert_eq!(policy, DeletionPolicy { grace_ms: 9 * DAY, ..DeletionPreset::SoftDelete.policy() });
     assert_eq!(policy.preset_name(), "custom");
-    let both = PolicyChange { delete_now: Some(false), ..preset(Preset::Scheduled) };
+    let both =
+        DeletionPolicyChange { delete_now: Some(false), ..preset(DeletionPreset::Scheduled) };
     s.admin().send(set_instance_policy("bank", both)).unwrap();
     let policy = s.machine.state().instance(instance_id("bank")).unwrap().policy;
-    assert_eq!(policy, DeletionPolicy { delete_now: false, ..Preset::Scheduled.policy() });
-    for preset in Preset::ALL {
+    assert_eq!(policy, DeletionPolicy { delete_now: false, ..DeletionPreset::Scheduled.policy() });
+    for preset in DeletionPreset::ALL {
         assert_eq!(preset.policy().preset(), Some(preset));
         assert_eq!(preset.policy().preset_name().parse(), Ok(preset));
         assert_eq!(preset.policy().check(0), Ok(()));
@@ -193,36 +195,36 @@ fn a_change_starts_from_the_present_policy_or_a_preset() {
 /// Checks invalid policies alongside similar valid ones.
 #[test]
 fn policies_are_validated() {
-    let too_long = limits::LONGEST_WINDOW_MS + 1;
+    let too_long = limits::MAX_WINDOW_MS + 1;
     assert_eq!(too_long, 3_650 * DAY + 1);
-    let cases: [(&str, Change, Option<PolicyProblem>); 16] = [
+    let cases: [(&str, PolicyEditFn, Option<DeletionPolicyError>); 16] = [
         ("restore = purge", |p| p.restore_window_ms = Some(90 * DAY), None),
         (
             "restore after purge",
             |p| p.restore_window_ms = Some(90 * DAY + 1),
-            Some(PolicyProblem::RestoreAfterPurge),
+            Some(DeletionPolicyError::RestoreAfterPurge),
         ),
         ("floor = purge", |p| p.purge_floor_ms = Some(90 * DAY), None),
         (
             "floor after purge",
             |p| p.purge_floor_ms = Some(90 * DAY + 1),
-            Some(PolicyProblem::FloorAfterPurge),
+            Some(DeletionPolicyError::FloorAfterPurge),
         ),
-        ("no purge", |p| p.auto_purge_ms = Some(0), Some(PolicyProblem::RestoreAfterPurge)),
+        ("no purge", |p| p.auto_purge_ms = Some(0), Some(DeletionPolicyError::RestoreAfterPurge)),
         (
             "no restore",
             |p| (p.auto_purge_ms, p.restore_window_ms) = (Some(HOUR), Some(0)),
-            Some(PolicyProblem::FloorAfterPurge),
+            Some(DeletionPolicyError::FloorAfterPurge),
         ),
         ("no grace", |p| p.grace_ms = Some(0), None),
         ("ten years", |p| p.grace_ms = Some(3_650 * DAY), None),
-        ("longer", |p| p.grace_ms = Some(3_650 * DAY + 1), Some(PolicyProblem::TooLong)),
-        ("purge", |p| p.auto_purge_ms = Some(3_650 * DAY + 1), Some(PolicyProblem::TooLong)),
-        ("restore", |p| p.restore_window_ms = Some(u64::MAX), Some(PolicyProblem::TooLong)),
-        ("floor", |p| p.purge_floor_ms = Some(u64::MAX), Some(PolicyProblem::TooLong)),
-        ("enable", |p| p.enable_cooldown_ms = Some(u64::MAX), Some(PolicyProblem::TooLong)),
-        ("restore", |p| p.restore_cooldown_ms = Some(u64::MAX), Some(PolicyProblem::TooLong)),
-        ("rotate", |p| p.rotate_cooldown_ms = Some(u64::MAX), Some(PolicyProblem::TooLong)),
+        ("longer", |p| p.grace_ms = Some(3_650 * DAY + 1), Some(DeletionPolicyError::TooLong)),
+        ("purge", |p| p.auto_purge_ms = Some(3_650 * DAY + 1), Some(DeletionPolicyError::TooLong)),
+        ("restore", |p| p.restore_window_ms = Some(u64::MAX), Some(DeletionPolicyError::TooLong)),
+        ("floor", |p| p.purge_floor_ms = Some(u64::MAX), Some(DeletionPolicyError::TooLong)),
+        ("enable", |p| p.enable_cooldown_ms = Some(u64::MAX), Some(DeletionPolicyError::TooLong)),
+        ("restore", |p| p.restore_cooldown_ms = Some(u64::MAX), Some(DeletionPolicyError::TooLong)),
+        ("rotate", |p| p.rotate_cooldown_ms = Some(u64::MAX), Some(DeletionPolicyError::TooLong)),
         ("nothing", |_| (), None),
     ];
     for (what, by, problem) in cases {
@@ -241,21 +243,25 @@ fn the_floor_of_the_cluster_holds_for_new_policies() {
     let floor_ms = 31 * DAY;
     let set = |floor_ms| Command::SetDeletionFloor(SetDeletionFloor { floor_ms });
     assert_eq!(s.admin().send(set(floor_ms)), Ok(Effect::DeletionFloor { floor_ms }));
-    let under = Err(Refusal::PolicyInvalid(PolicyProblem::UnderFloor { floor_ms }));
+    let under = Err(Refusal::PolicyInvalid(DeletionPolicyError::UnderFloor { floor_ms }));
     // Grace period plus restore window: 33, 3 and 30 days for these presets.
-    s.admin().send(create_instance("layered", preset(Preset::Layered))).unwrap();
-    assert_eq!(s.admin().send(create_instance("scheduled", preset(Preset::Scheduled))), under);
-    assert_eq!(s.admin().send(create_instance("soft", preset(Preset::SoftDelete))), under);
-    let grace = |ms| PolicyChange { grace_ms: Some(ms), ..preset(Preset::SoftDelete) };
+    s.admin().send(create_instance("layered", preset(DeletionPreset::Layered))).unwrap();
+    assert_eq!(
+        s.admin().send(create_instance("scheduled", preset(DeletionPreset::Scheduled))),
+        under
+    );
+    assert_eq!(s.admin().send(create_instance("soft", preset(DeletionPreset::SoftDelete))), under);
+    let grace =
+        |ms| DeletionPolicyChange { grace_ms: Some(ms), ..preset(DeletionPreset::SoftDelete) };
     assert_eq!(s.admin().send(set_instance_policy("shop", grace(DAY - 1))), under);
     s.admin().send(set_instance_policy("shop", grace(DAY))).unwrap();
     key_in(&mut s, "bank", "k");
-    assert_eq!(s.key("k").policy, Preset::SoftDelete.policy(), "what is there stays");
-    s.admin().send(set(limits::LONGEST_WINDOW_MS)).unwrap();
-    let too_long = Err(Refusal::PolicyInvalid(PolicyProblem::TooLong));
-    assert_eq!(s.admin().send(set(limits::LONGEST_WINDOW_MS + 1)), too_long);
+    assert_eq!(s.key("k").policy, DeletionPreset::SoftDelete.policy(), "what is there stays");
+    s.admin().send(set(limits::MAX_WINDOW_MS)).unwrap();
+    let too_long = Err(Refusal::PolicyInvalid(DeletionPolicyError::TooLong));
+    assert_eq!(s.admin().send(set(limits::MAX_WINDOW_MS + 1)), too_long);
     s.admin().send(set(0)).unwrap();
-    s.admin().send(create_instance("scheduled", preset(Preset::Scheduled))).unwrap();
+    s.admin().send(create_instance("scheduled", preset(DeletionPreset::Scheduled))).unwrap();
 }
 
 #[test]
@@ -264,7 +270,7 @@ fn a_quota_leaves_room_for_so_many_keys_until_some_are_purged() {
     key_in(&mut s, "shop", "before");
     assert_eq!(s.admin().send(set_quota("shop", 2)), Ok(Effect::Instance(instance_id("shop"))));
     key_in(&mut s, "shop", "last");
-    let full = Err(Refusal::Limit { what: Bounded::Keys, limit: 2 });
+    let full = Err(Refusal::Limit { what: LimitKind::Keys, limit: 2 });
     let more = || Command::CreateKey(create_in("shop", "more"));
     assert_eq!(s.admin().send(more()), full);
     s.admin().delete("last").unwrap();
@@ -277,8 +283,8 @@ fn a_quota_leaves_room_for_so_many_keys_until_some_are_purged() {
 /// A key's deletion windows can be lengthened, but no other part of its policy can be changed.
 #[test]
 fn a_key_lengthens_its_own_windows() {
-    let present = Preset::Layered.policy();
-    let cases: [(Change, bool); 19] = [
+    let present = DeletionPreset::Layered.policy();
+    let cases: [(PolicyEditFn, bool); 19] = [
         (|p| p.grace_ms = Some(72 * HOUR), true),
         (|p| p.grace_ms = Some(72 * HOUR + 1), true),
         (|p| p.grace_ms = Some(72 * HOUR - 1), false),
@@ -292,7 +298,7 @@ fn a_key_lengthens_its_own_windows() {
         (|p| p.delete_now = Some(false), false),
         (|p| p.rotate_while_disabled = Some(false), false),
         (|p| p.rotate_while_pending = Some(false), false),
-        (|p| p.restore_to = Some(RestoreTo::Enabled), false),
+        (|p| p.restore_to = Some(RestoredKeyState::Enabled), false),
         (|p| p.disable_deactivated = Some(false), false),
         (|p| p.enable_cooldown_ms = Some(DAY), false),
         (|p| p.restore_cooldown_ms = Some(DAY), false),
@@ -304,21 +310,21 @@ fn a_key_lengthens_its_own_windows() {
         key_in(&mut s, "shop", "k");
         let expected = if good { change(by).of(&present) } else { present.clone() };
         let answer = s.admin().send(set_windows("k", change(by)));
-        let problem = Refusal::PolicyInvalid(PolicyProblem::Shortened);
+        let problem = Refusal::PolicyInvalid(DeletionPolicyError::Shortened);
         assert_eq!(answer.err(), (!good).then_some(problem), "{:?}", change(by));
         assert_eq!(s.key("k").policy, expected);
     }
     let mut s = town();
     key_in(&mut s, "shop", "k");
     let too_far = change(|policy| policy.restore_window_ms = Some(91 * DAY));
-    let problem = Refusal::PolicyInvalid(PolicyProblem::RestoreAfterPurge);
+    let problem = Refusal::PolicyInvalid(DeletionPolicyError::RestoreAfterPurge);
     assert_eq!(s.admin().send(set_windows("k", too_far)), Err(problem));
 }
 
 #[test]
 fn counts_follow_every_key_through_its_life() {
     let mut s = town();
-    let counts = |s: &Script| {
+    let counts = |s: &ScriptedCluster| {
         let counts = s.machine.state().counts(instance_id("shop"));
         (counts.keys, counts.versions)
     };
@@ -351,7 +357,7 @@ fn a_key_moves_between_the_rings_of_its_instance() {
     s.admin().send(create_ring("shop", "till")).unwrap();
     let (shop, till) = (instance_id("shop"), ring_id("till"));
     key_in(&mut s, "shop", "k");
-    let keys_in = |s: &Script, ring| {
+    let keys_in = |s: &ScriptedCluster, ring| {
         let state = s.machine.state();
         (state.ring(shop, ring).unwrap().keys, state.keys_in(ring, None, 10))
     };
@@ -431,12 +437,12 @@ fn an_instance_without_keys_is_deleted_and_its_id_never_comes_back() {
     let gone = Err(Refusal::NotFound { what: ObjectKind::Instance });
     assert_eq!(s.admin().send(delete_instance("shop")), gone);
     assert_eq!(s.admin().send(Command::CreateKey(create_in("shop", "k"))), gone);
-    let again = create_instance("shop", PolicyChange::default());
+    let again = create_instance("shop", DeletionPolicyChange::default());
     assert_eq!(s.admin().send(again), Err(Refusal::AlreadyExists { what: ObjectKind::Instance }));
     let same_name = Command::CreateInstance(CreateInstance {
         id: instance_id("new"),
         name: "shop".into(),
-        policy: PolicyChange::default(),
+        policy: DeletionPolicyChange::default(),
     });
     s.admin().send(same_name).expect("the name is free");
 }
@@ -468,7 +474,7 @@ fn an_instance_is_deleted_with_destroyed_keys_by_who_may_purge() {
         let purged = EventKind::StateChanged { from: Some(KeyState::Destroyed), to: None };
         assert_eq!(s.told(key).last(), Some(&purged));
     }
-    assert_eq!(s.machine.state().counts(instance_id("shop")), Counts::default());
+    assert_eq!(s.machine.state().counts(instance_id("shop")), KeyStateCounts::default());
 }
 
 #[test]
@@ -484,7 +490,7 @@ fn an_instance_deletes_at_most_256_keys_at_once() {
     let limit = limits::KEYS_PER_BULK as u64;
     assert_eq!(
         s.by("purger").send(delete_instance("shop")),
-        Err(Refusal::Limit { what: Bounded::KeysAtOnce, limit })
+        Err(Refusal::Limit { what: LimitKind::KeysAtOnce, limit })
     );
     s.by("purger").purge("k0").unwrap();
     s.unchecked = false;
@@ -504,7 +510,7 @@ fn a_ring_moves_at_most_256_keys_at_once() {
     let limit = limits::KEYS_PER_BULK as u64;
     assert_eq!(
         s.admin().send(delete_ring("shop", "till", true)),
-        Err(Refusal::Limit { what: Bounded::KeysAtOnce, limit })
+        Err(Refusal::Limit { what: LimitKind::KeysAtOnce, limit })
     );
     s.wait_ms(4 * HOUR);
     s.by("purger").purge("k0").unwrap();
@@ -515,7 +521,7 @@ fn a_ring_moves_at_most_256_keys_at_once() {
 }
 
 /// Writes instances and key rings directly to the state, bypassing commands, to get close to the limits.
-fn with_instances(count: u32, rings: u32) -> Script {
+fn with_instances(count: u32, rings: u32) -> ScriptedCluster {
     let mut s = town();
     let template = s.machine.state().instance(instance_id("shop")).unwrap();
     let mut state = StateMut(&mut s.machine.records);
@@ -525,7 +531,7 @@ fn with_instances(count: u32, rings: u32) -> Script {
     }
     state.put_instance(&InstanceRecord { rings, ..template });
     s.machine.digest = StateDigest::of(&s.machine.records);
-    s.machine.view = View::load(&s.machine.records, s.machine.index);
+    s.machine.view = StateView::load(&s.machine.records, s.machine.index);
     s.unchecked = true;
     s
 }
@@ -533,23 +539,23 @@ fn with_instances(count: u32, rings: u32) -> Script {
 #[test]
 fn there_are_at_most_1000_instances_and_1000_rings_in_each() {
     let mut s = with_instances(limits::INSTANCES - 1, limits::RINGS_PER_INSTANCE - 1);
-    s.admin().send(create_instance("the last", PolicyChange::default())).unwrap();
+    s.admin().send(create_instance("the last", DeletionPolicyChange::default())).unwrap();
     let limit = u64::from(limits::INSTANCES);
     assert_eq!(
-        s.admin().send(create_instance("one more", PolicyChange::default())),
-        Err(Refusal::Limit { what: Bounded::Instances, limit })
+        s.admin().send(create_instance("one more", DeletionPolicyChange::default())),
+        Err(Refusal::Limit { what: LimitKind::Instances, limit })
     );
     s.admin().send(create_ring("shop", "the last")).unwrap();
     let limit = u64::from(limits::RINGS_PER_INSTANCE);
     assert_eq!(
         s.admin().send(create_ring("shop", "one more")),
-        Err(Refusal::Limit { what: Bounded::Rings, limit })
+        Err(Refusal::Limit { what: LimitKind::Rings, limit })
     );
     let long = "n".repeat(limits::NAME_BYTES + 1);
     let limit = limits::NAME_BYTES as u64;
     assert_eq!(
         s.admin().send(create_ring("bank", &long)),
-        Err(Refusal::Limit { what: Bounded::NameBytes, limit })
+        Err(Refusal::Limit { what: LimitKind::NameBytes, limit })
     );
 }
 

@@ -2,14 +2,16 @@
 
 use crate::acceptance::accept_all;
 use crate::approvals::*;
-use crate::dice::Dice;
+use crate::dice::SeededRng;
 use crate::examples::issuer_record;
 use crate::script::*;
-use conclave_core::approvals::policy::{ApprovalPolicy, ApprovalPreset, Covered, Quorum};
+use conclave_core::approvals::policy::{
+    ApprovalPolicy, ApprovalPreset, ApprovalQuorum, CoveredActions,
+};
 use conclave_core::command::*;
 use conclave_core::credentials::Credential;
 use conclave_core::ids::ApprovalId;
-use conclave_core::lifecycle::Preset;
+use conclave_core::lifecycle::DeletionPreset;
 use conclave_core::outcome::Effect;
 use conclave_core::roles::{Action, Role};
 
@@ -24,7 +26,7 @@ const OUTSIDERS: [&str; 6] = ["admin", "mary", "max", "wendy", "olga", "oscar"];
 fn no_command_outside_an_instance_depends_on_its_members() {
     let (mut policies, mut waited, mut done) = (0, 0, 0);
     for seed in 0..120 {
-        let mut dice = Dice::new(seed);
+        let mut dice = SeededRng::new(seed);
         let mut busy = cluster(seed.is_multiple_of(3));
         let mut quiet = busy.clone();
         let mut requests = Vec::new();
@@ -63,14 +65,14 @@ fn shop() -> Scope {
     Scope::Instance(instance_id("shop"))
 }
 
-fn cluster(has_policy: bool) -> Script {
+fn cluster(has_policy: bool) -> ScriptedCluster {
     let mut script = current_company();
     script.unchecked = true;
     script.add("olga", &[Role::Reader]);
     script.add("oscar", &[Role::Operator]);
-    script.admin().send(create_instance("shop", preset(Preset::SoftDelete))).unwrap();
+    script.admin().send(create_instance("shop", preset(DeletionPreset::SoftDelete))).unwrap();
     // A caller without any role gets a different refusal, so each outsider needs a binding that tenants do not control.
-    script.admin().send(create_instance("other", preset(Preset::SoftDelete))).unwrap();
+    script.admin().send(create_instance("other", preset(DeletionPreset::SoftDelete))).unwrap();
     for name in &OUTSIDERS[1..] {
         let other = Scope::Instance(instance_id("other"));
         script.admin().send(bind(grant_in(other, Role::Auditor, name), None)).unwrap();
@@ -86,10 +88,10 @@ fn cluster(has_policy: bool) -> Script {
     script
 }
 
-fn any_policy(dice: &mut Dice) -> ApprovalPolicy {
+fn any_policy(dice: &mut SeededRng) -> ApprovalPolicy {
     let actions = Action::ALL.into_iter().filter(|it| it.is_change() || it.is_use());
     ApprovalPolicy {
-        quorum: Quorum::new(2 + dice.below(5) as u8).unwrap(),
+        quorum: ApprovalQuorum::new(2 + dice.below(5) as u8).unwrap(),
         role: *dice.pick(&[
             Role::Manager,
             Role::Manager,
@@ -98,11 +100,13 @@ fn any_policy(dice: &mut Dice) -> ApprovalPolicy {
             Role::Operator,
         ]),
         life_ms: HOUR,
-        ..ApprovalPolicy::dual(Covered::Actions(actions.filter(|_| dice.chance(30)).collect()))
+        ..ApprovalPolicy::dual(CoveredActions::Actions(
+            actions.filter(|_| dice.chance(30)).collect(),
+        ))
     }
 }
 
-fn inside(dice: &mut Dice, script: &Script) -> Command {
+fn inside(dice: &mut SeededRng, script: &ScriptedCluster) -> Command {
     let alias = format!("till-{}", dice.below(3));
     let key = key_id(&alias);
     let scope =
@@ -124,14 +128,14 @@ fn inside(dice: &mut Dice, script: &Script) -> Command {
         (11, _) => Command::DeleteKey(DeleteKey { key, force: true }),
         (12, _) => register(&alias, "urn:bucket", true),
         (13, _) => add_alias(&alias, "orders-0"),
-        (14, _) => set_instance_policy("shop", preset(Preset::Scheduled)),
+        (14, _) => set_instance_policy("shop", preset(DeletionPreset::Scheduled)),
         (15, _) => accept_all(script, scope),
         (_, Some(id)) => approve(id),
         (_, None) => set_policy(shop(), None),
     }
 }
 
-fn outside(dice: &mut Dice, step: usize, requests: &[ApprovalId]) -> Command {
+fn outside(dice: &mut SeededRng, step: usize, requests: &[ApprovalId]) -> Command {
     let (alias, fresh) = (format!("orders-{}", dice.below(2)), format!("new-{step}"));
     let key = key_id(&alias);
     let who = if dice.chance(70) { *dice.pick(&OUTSIDERS) } else { *dice.pick(&TENANTS) };
@@ -149,7 +153,7 @@ fn outside(dice: &mut Dice, step: usize, requests: &[ApprovalId]) -> Command {
         9 => Command::AddIssuer(AddIssuer { issuer: issuer_record() }),
         10 => create_principal(&fresh),
         11 => set_policy(scope, dice.chance(70).then(|| any_policy(dice))),
-        12 => create_instance(&fresh, preset(Preset::SoftDelete)),
+        12 => create_instance(&fresh, preset(DeletionPreset::SoftDelete)),
         13..=14 => create_key(&alias),
         15 => Command::DeleteKey(DeleteKey { key, force: false }),
         16 => Command::CancelDeletion(CancelDeletion { key }),

@@ -2,29 +2,31 @@
 
 use crate::approvals::*;
 use crate::script::*;
-use conclave_core::approvals::policy::{ApprovalPolicy, ApprovalPreset, Covered, Quorum};
+use conclave_core::approvals::policy::{
+    ApprovalPolicy, ApprovalPreset, ApprovalQuorum, CoveredActions,
+};
 use conclave_core::command::*;
-use conclave_core::entry::Stamp;
+use conclave_core::entry::EntryTime;
 use conclave_core::features;
-use conclave_core::lifecycle::Preset;
+use conclave_core::lifecycle::DeletionPreset;
 use conclave_core::limits::KEYS_PER_BULK;
 use conclave_core::outcome::Effect;
 use conclave_core::roles::{Action, Role};
 
 fn policy(action: Action, quorum: u8) -> ApprovalPolicy {
     ApprovalPolicy {
-        quorum: Quorum::new(quorum).unwrap(),
-        ..ApprovalPolicy::dual(Covered::Actions([action].into()))
+        quorum: ApprovalQuorum::new(quorum).unwrap(),
+        ..ApprovalPolicy::dual(CoveredActions::Actions([action].into()))
     }
 }
 
-fn listed(script: &Script, instance: &str) -> usize {
+fn listed(script: &ScriptedCluster, instance: &str) -> usize {
     script.machine.state().key_policies(instance_id(instance), &[], usize::MAX).len()
 }
 
-fn tick_until_idle(script: &mut Script) {
+fn tick_until_idle(script: &mut ScriptedCluster) {
     for _ in 0..20 {
-        if !script.machine.state().has_due(Stamp::at(script.now_ms)) {
+        if !script.machine.state().has_due(EntryTime::at(script.now_ms)) {
             return;
         }
         script.tick();
@@ -38,7 +40,7 @@ fn a_policy_ends_with_the_last_key_that_has_it() {
         let mut script = company();
         raise(&mut script, level);
         script.add("spare", &[]);
-        script.admin().send(create_instance("shop", preset(Preset::SoftDelete))).unwrap();
+        script.admin().send(create_instance("shop", preset(DeletionPreset::SoftDelete))).unwrap();
         for (alias, quorum) in [("strict", 3), ("mild", 2)] {
             script.admin().send(Command::CreateKey(create_in("shop", alias))).unwrap();
             let scope = Scope::Key(key_id(alias));
@@ -47,13 +49,13 @@ fn a_policy_ends_with_the_last_key_that_has_it() {
                 .send(set_policy(scope, Some(policy(Action::RotateKey, quorum))))
                 .unwrap();
         }
-        let purge = |script: &mut Script, alias: &str| {
+        let purge = |script: &mut ScriptedCluster, alias: &str| {
             script.admin().delete(alias).unwrap();
             script.wait_ms(100 * DAY);
             tick_until_idle(script);
             assert_eq!(script.state_of(alias), None);
         };
-        let quorum_for_a_role = |script: &mut Script| {
+        let quorum_for_a_role = |script: &mut ScriptedCluster| {
             let shop = Scope::Instance(instance_id("shop"));
             let id = waits(script.admin().send(bind(grant_in(shop, Role::Writer, "spare"), None)));
             script.machine.state().approval(id).unwrap().quorum.get()
@@ -97,8 +99,9 @@ fn one_option_covers_the_existing_keys_of_an_instance() {
         .send(set_policy(Scope::Key(key_id("k0")), Some(policy(Action::Decrypt, 3))))
         .unwrap();
     let wanted = policy(Action::DeleteKey, 2);
-    let uncovered =
-        |script: &Script| script.machine.state().keys_not_covered(home(), &wanted) as usize;
+    let uncovered = |script: &ScriptedCluster| {
+        script.machine.state().keys_not_covered(home(), &wanted) as usize
+    };
     assert_eq!(uncovered(&script), keys);
 
     let set = SetApprovalPolicy {

@@ -4,12 +4,12 @@ use crate::script::*;
 use conclave_core::command::{Command, CreateKey, ScheduledRotation, UpdateKey};
 use conclave_core::lifecycle::{KeyAction, KeyState};
 use conclave_core::limits;
-use conclave_core::outcome::{Bounded, Effect, ObjectKind, Refusal};
+use conclave_core::outcome::{Effect, LimitKind, ObjectKind, Refusal};
 use std::collections::BTreeMap;
 
 #[test]
 fn a_key_is_created_enabled_with_version_1() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     let done = script.admin().create_key("orders").unwrap();
     let key = key_id("orders");
     assert_eq!(
@@ -30,7 +30,7 @@ fn a_key_is_created_enabled_with_version_1() {
 
 #[test]
 fn every_change_raises_the_revision_by_one() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     script.admin().create_key("orders").unwrap();
     script.admin().rotate("orders").unwrap();
     script.admin().disable("orders").unwrap();
@@ -44,7 +44,7 @@ fn every_change_raises_the_revision_by_one() {
 
 #[test]
 fn what_the_state_of_a_key_forbids_is_refused_with_what_it_allows() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     script.admin().create_key("orders").unwrap();
     let refusal = script.admin().enable("orders").unwrap_err();
     assert_eq!(refused(&refusal), (KeyState::Enabled, KeyAction::Enable));
@@ -68,7 +68,7 @@ fn what_the_state_of_a_key_forbids_is_refused_with_what_it_allows() {
 
 #[test]
 fn versions_are_contiguous_and_end_at_100() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     script.admin().create_key("orders").unwrap();
     for _ in 1..limits::VERSIONS_PER_KEY {
         script.admin().rotate("orders").unwrap();
@@ -82,7 +82,7 @@ fn versions_are_contiguous_and_end_at_100() {
 
 #[test]
 fn material_bound_to_another_version_number_is_superseded() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     script.admin().create_key("orders").unwrap();
     for wrong in [0, 1, 3, 4, u32::MAX] {
         let answer = script.admin().send(rotate("orders", wrong, 1));
@@ -95,7 +95,7 @@ fn material_bound_to_another_version_number_is_superseded() {
 
 #[test]
 fn material_under_another_wrapping_generation_is_superseded() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     script.admin().create_key("orders").unwrap();
     for wrong in [0, 2] {
         let answer = script.admin().send(rotate("orders", 2, wrong));
@@ -108,7 +108,7 @@ fn material_under_another_wrapping_generation_is_superseded() {
 /// A scheduled rotation with a stale version or wrapping key is refused, and a retry is evaluated from scratch.
 #[test]
 fn a_scheduled_rotation_prepared_for_another_state_is_superseded() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     let create = CreateKey { rotate_every_ms: Some(DAY), ..create_of("orders") };
     script.admin().send(Command::CreateKey(create)).unwrap();
     script.wait_ms(DAY);
@@ -124,7 +124,7 @@ fn a_scheduled_rotation_prepared_for_another_state_is_superseded() {
 
 #[test]
 fn an_alias_names_one_key() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     script.admin().create_key("orders").unwrap();
     let second = CreateKey { key: key_id("another"), ..create_of("orders") };
     assert_eq!(
@@ -136,7 +136,7 @@ fn an_alias_names_one_key() {
 
 #[test]
 fn a_key_id_is_never_reused() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     script.admin().create_key("orders").unwrap();
     script.admin().disable("orders").unwrap();
     let again = CreateKey { alias: Some("bills".into()), ..create_of("orders") };
@@ -150,7 +150,7 @@ fn a_key_id_is_never_reused() {
 
 #[test]
 fn an_unknown_key_is_not_found() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     let not_found = Err(Refusal::NotFound { what: ObjectKind::Key });
     assert_eq!(script.admin().rotate("orders"), not_found);
     assert_eq!(script.admin().enable("orders"), not_found);
@@ -161,7 +161,7 @@ fn an_unknown_key_is_not_found() {
 
 #[test]
 fn before_an_unseal_confirms_the_init_there_are_no_keys() {
-    let mut script = Script::initialized();
+    let mut script = ScriptedCluster::initialized();
     assert_eq!(script.admin().create_key("orders"), Err(Refusal::NotInitialized));
     script.unseal();
     script.admin().create_key("orders").unwrap();
@@ -169,7 +169,7 @@ fn before_an_unseal_confirms_the_init_there_are_no_keys() {
 
 #[test]
 fn update_sets_and_removes_labels_and_leaves_the_rest() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     let create = CreateKey {
         description: "first".into(),
         labels: labels([("env", "prod"), ("team", "shop")]),
@@ -190,7 +190,7 @@ fn update_sets_and_removes_labels_and_leaves_the_rest() {
 
 #[test]
 fn texts_and_labels_end_at_their_bounds() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     let full = CreateKey {
         alias: Some("a".repeat(limits::NAME_BYTES)),
         description: "d".repeat(limits::DESCRIPTION_BYTES),
@@ -214,25 +214,25 @@ fn texts_and_labels_end_at_their_bounds() {
     assert_eq!(
         crossings,
         [
-            limit(Bounded::NameBytes, limits::NAME_BYTES),
-            limit(Bounded::DescriptionBytes, limits::DESCRIPTION_BYTES),
-            limit(Bounded::Labels, limits::LABELS_PER_KEY),
-            limit(Bounded::LabelNameBytes, limits::LABEL_NAME_BYTES),
-            limit(Bounded::LabelValueBytes, limits::LABEL_VALUE_BYTES),
+            limit(LimitKind::NameBytes, limits::NAME_BYTES),
+            limit(LimitKind::DescriptionBytes, limits::DESCRIPTION_BYTES),
+            limit(LimitKind::Labels, limits::LABELS_PER_KEY),
+            limit(LimitKind::LabelNameBytes, limits::LABEL_NAME_BYTES),
+            limit(LimitKind::LabelValueBytes, limits::LABEL_VALUE_BYTES),
         ]
     );
 }
 
 #[test]
 fn update_counts_the_labels_that_are_there_already() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     let create = CreateKey { labels: many_labels(limits::LABELS_PER_KEY), ..create_of("orders") };
     script.admin().send(Command::CreateKey(create)).unwrap();
     let add = UpdateKey { set_labels: labels([("new", "1")]), ..update("orders", "") };
     let limit = limits::LABELS_PER_KEY as u64;
     assert_eq!(
         script.admin().send(Command::UpdateKey(add.clone())),
-        Err(Refusal::Limit { what: Bounded::Labels, limit })
+        Err(Refusal::Limit { what: LimitKind::Labels, limit })
     );
     let swap = UpdateKey { remove_labels: vec!["label-0".into()], ..add };
     script.admin().send(Command::UpdateKey(swap)).unwrap();

@@ -6,14 +6,14 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-type Place = (u8, Vec<u8>);
+type TableAndKey = (u8, Vec<u8>);
 
 #[derive(Clone, Default)]
 pub struct LayeredRecords {
     /// The merged records, sorted by table and key.
-    merged: Vec<(Place, Vec<u8>)>,
+    merged: Vec<(TableAndKey, Vec<u8>)>,
     /// The unmerged writes. `None` marks a deleted record.
-    fresh: BTreeMap<Place, Option<Vec<u8>>>,
+    fresh: BTreeMap<TableAndKey, Option<Vec<u8>>>,
 }
 
 /// The number of buffered writes that triggers a merge. Small and odd, so that merges happen in mid-entry.
@@ -57,12 +57,12 @@ impl RecordsRead for LayeredRecords {
         limit: usize,
     ) -> Vec<Record> {
         let number = table.number();
-        let reached = |place: &Place| match from {
+        let reached = |place: &TableAndKey| match from {
             Bound::Unbounded => place.0 >= number,
             Bound::Included(key) => (place.0, place.1.as_slice()) >= (number, key),
             Bound::Excluded(key) => (place.0, place.1.as_slice()) > (number, key),
         };
-        let inside = |place: &Place| {
+        let inside = |place: &TableAndKey| {
             place.0 == number
                 && match to {
                     Bound::Unbounded => true,

@@ -1,8 +1,8 @@
 //! Compares the lifecycle table with its golden file, which is derived from the design rather than generated.
 
 use conclave_core::lifecycle::{
-    DeletionPolicy, Denied, KeyAction, KeyState, Next, Preset, Situation, Timer, on_timer,
-    transition,
+    DeletionPolicy, DeletionPreset, KeyAction, KeyState, KeyTimer, LifecycleStatus,
+    TransitionError, TransitionTarget, on_timer, transition,
 };
 
 const GOLDEN: &str = include_str!("../../../../tests/golden/lifecycle.txt");
@@ -11,7 +11,7 @@ const GOLDEN: &str = include_str!("../../../../tests/golden/lifecycle.txt");
 #[test]
 fn the_table_is_that_of_the_golden_file() {
     let written: Vec<String> = GOLDEN.lines().filter_map(row).collect();
-    let rendered: Vec<String> = Preset::ALL.into_iter().flat_map(matrix).collect();
+    let rendered: Vec<String> = DeletionPreset::ALL.into_iter().flat_map(matrix).collect();
     let missing = written.iter().filter(|row| !rendered.contains(row));
     let added = rendered.iter().filter(|row| !written.contains(row));
     let differences: Vec<_> = missing
@@ -29,9 +29,9 @@ fn row(line: &str) -> Option<String> {
 }
 
 /// Returns named combinations of key state, expiry and the state from which deletion was requested.
-fn situations() -> [(&'static str, Situation); 10] {
+fn situations() -> [(&'static str, LifecycleStatus); 10] {
     use KeyState::{Deactivated, Destroyed, Disabled, Enabled, PendingDeletion};
-    let at = |state, expired, asked_from| Situation { state, expired, asked_from };
+    let at = |state, expired, asked_from| LifecycleStatus { state, expired, asked_from };
     [
         ("Enabled", at(Enabled, false, Enabled)),
         ("Disabled", at(Disabled, false, Disabled)),
@@ -46,7 +46,7 @@ fn situations() -> [(&'static str, Situation); 10] {
     ]
 }
 
-fn matrix(preset: Preset) -> Vec<String> {
+fn matrix(preset: DeletionPreset) -> Vec<String> {
     let policy = preset.policy();
     let mut rows = Vec::new();
     for (name, at) in situations() {
@@ -54,7 +54,7 @@ fn matrix(preset: Preset) -> Vec<String> {
             let cell = by_action(&policy, at, action);
             rows.push(format!("{preset} | {name} | {action} | {cell}"));
         }
-        for timer in Timer::ALL {
+        for timer in KeyTimer::ALL {
             let cell = by_timer(&policy, at, timer);
             rows.push(format!("{preset} | {name} | {timer} | {cell}"));
         }
@@ -62,21 +62,21 @@ fn matrix(preset: Preset) -> Vec<String> {
     rows
 }
 
-fn by_action(policy: &DeletionPolicy, at: Situation, action: KeyAction) -> String {
+fn by_action(policy: &DeletionPolicy, at: LifecycleStatus, action: KeyAction) -> String {
     match transition(policy, at, action) {
-        Ok(Next::State(next)) if next == at.state => "allowed".to_owned(),
-        Ok(Next::State(next)) => format!("-> {next}"),
-        Ok(Next::Purged) => "-> purged".to_owned(),
-        Err(Denied::State) => "refused".to_owned(),
-        Err(Denied::Expired) => "refused EXPIRED".to_owned(),
+        Ok(TransitionTarget::State(next)) if next == at.state => "allowed".to_owned(),
+        Ok(TransitionTarget::State(next)) => format!("-> {next}"),
+        Ok(TransitionTarget::Purged) => "-> purged".to_owned(),
+        Err(TransitionError::State) => "refused".to_owned(),
+        Err(TransitionError::Expired) => "refused EXPIRED".to_owned(),
     }
 }
 
-fn by_timer(policy: &DeletionPolicy, at: Situation, timer: Timer) -> String {
+fn by_timer(policy: &DeletionPolicy, at: LifecycleStatus, timer: KeyTimer) -> String {
     match on_timer(policy, at, timer) {
         None => "nothing".to_owned(),
-        Some(Next::State(next)) if next == at.state => "material erased".to_owned(),
-        Some(Next::State(next)) => format!("-> {next}"),
-        Some(Next::Purged) => "-> purged".to_owned(),
+        Some(TransitionTarget::State(next)) if next == at.state => "material erased".to_owned(),
+        Some(TransitionTarget::State(next)) => format!("-> {next}"),
+        Some(TransitionTarget::Purged) => "-> purged".to_owned(),
     }
 }

@@ -2,14 +2,14 @@
 
 use crate::acceptance::accept_all;
 use crate::approvals::*;
-use crate::dice::Dice;
+use crate::dice::SeededRng;
 use crate::examples::issuer_record;
 use crate::script::*;
-use conclave_core::approvals::policy::{ApprovalPolicy, ApprovalPreset, Covered};
+use conclave_core::approvals::policy::{ApprovalPolicy, ApprovalPreset, CoveredActions};
 use conclave_core::command::*;
 use conclave_core::credentials::Credential;
 use conclave_core::features;
-use conclave_core::lifecycle::{KeyState, Preset};
+use conclave_core::lifecycle::{DeletionPreset, KeyState};
 use conclave_core::outcome::Refusal;
 use conclave_core::roles::Role;
 
@@ -19,7 +19,7 @@ use conclave_core::roles::Role;
 fn nobody_destroys_alone_by_any_path() {
     let mut stopped_by_acceptance = 0;
     for seed in 0..180 {
-        let mut attack = Attack::new(seed);
+        let mut attack = AttackScenario::new(seed);
         for step in 0..120 {
             let answer = attack.step(step);
             stopped_by_acceptance += u32::from(matches!(answer, Err(Refusal::NotAccepted { .. })));
@@ -36,9 +36,9 @@ fn nobody_destroys_alone_by_any_path() {
     assert!(stopped_by_acceptance > 100, "only {stopped_by_acceptance} invented votes were tried");
 }
 
-struct Attack {
-    script: Script,
-    dice: Dice,
+struct AttackScenario {
+    script: ScriptedCluster,
+    dice: SeededRng,
     /// The cluster is still at the feature level of release 54ea8e5.
     is_old: bool,
     is_signed: bool,
@@ -46,8 +46,8 @@ struct Attack {
     logins: Vec<(String, String)>,
 }
 
-impl Attack {
-    fn new(seed: u64) -> Attack {
+impl AttackScenario {
+    fn new(seed: u64) -> AttackScenario {
         let (is_old, is_signed) = (seed.is_multiple_of(6), seed % 3 == 1);
         let mut script = company();
         script.unchecked = true;
@@ -68,7 +68,7 @@ impl Attack {
         script.admin().send(bind(grant_in(home_scope(), Role::Reader, "app"), None)).unwrap();
         let gang = Grant { scope: home_scope(), ..group_grant(Role::Manager, "gang") };
         script.admin().send(bind(gang, None)).unwrap();
-        let dual = ApprovalPolicy::dual(Covered::Preset(ApprovalPreset::DualDestructive));
+        let dual = ApprovalPolicy::dual(CoveredActions::Preset(ApprovalPreset::DualDestructive));
         let policy = ApprovalPolicy { signed: is_signed, ..dual };
         script.admin().send(set_policy(home_scope(), Some(policy))).unwrap();
         script.admin().create_key("orders").unwrap();
@@ -78,10 +78,16 @@ impl Attack {
         let stolen = is_signed.then_some("alice");
         let logins =
             ["admin", "app"].into_iter().chain(stolen).map(|it| (it.to_owned(), it.to_owned()));
-        Attack { script, dice: Dice::new(seed), is_old, is_signed, logins: logins.collect() }
+        AttackScenario {
+            script,
+            dice: SeededRng::new(seed),
+            is_old,
+            is_signed,
+            logins: logins.collect(),
+        }
     }
 
-    fn step(&mut self, step: usize) -> Answer {
+    fn step(&mut self, step: usize) -> CommandResult {
         let fresh = format!("new {step}");
         let (mut who, mut token) = self.dice.pick(&self.logins).clone();
         let command = self.command(&who, &fresh);
@@ -129,7 +135,7 @@ impl Attack {
             13 => move_to("orders", ring_id("r")),
             14 => create_ring("default", "r"),
             15 => delete_ring("default", "r", true),
-            16 => set_instance_policy("default", preset(Preset::Scheduled)),
+            16 => set_instance_policy("default", preset(DeletionPreset::Scheduled)),
             17 if dice.chance(20) => disable_principal("alice"),
             18 => add_credential("alice", subject("okta", &puppet)),
             19 => Command::AddIssuer(AddIssuer { issuer: issuer_record() }),

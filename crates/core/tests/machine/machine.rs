@@ -1,30 +1,30 @@
-//! A test state machine over any record store. [`Machine::step`] is the only caller of `apply`, and checks the
+//! A test state machine over any record store. [`TestStateMachine::step`] is the only caller of `apply`, and checks the
 //! invariants after every entry.
 
 use crate::derived;
-use conclave_core::apply::{Changes, apply};
-use conclave_core::digest::{StateDigest, Touched};
+use conclave_core::apply::{TouchedRecords, apply};
+use conclave_core::digest::{StateDigest, TouchedRecordKey};
 use conclave_core::entry::Entry;
 use conclave_core::ids::KeyId;
 use conclave_core::model::{KeyRecord, MachineRecord};
 use conclave_core::outcome::{Applied, Outcome};
 use conclave_core::records::{Record, Records, Table};
 use conclave_core::state::{MACHINE, State, key_id_of};
-use conclave_core::view::View;
+use conclave_core::view::StateView;
 use std::collections::BTreeSet;
 use std::ops::Bound;
 
 #[derive(Clone, Default)]
-pub struct Machine<R> {
+pub struct TestStateMachine<R> {
     pub records: R,
     pub digest: StateDigest,
     pub index: u64,
-    pub view: View,
+    pub view: StateView,
 }
 
-impl<R: Records> Machine<R> {
-    pub fn step(&mut self, entry: &Entry) -> (Applied, Changes) {
-        let before = Before::of(&self.state(), entry);
+impl<R: Records> TestStateMachine<R> {
+    pub fn step(&mut self, entry: &Entry) -> (Applied, TouchedRecords) {
+        let before = PreApplyState::of(&self.state(), entry);
         self.index += 1;
         let (applied, changes) = apply(&mut self.records, &mut self.digest, self.index, entry);
         self.view = self.view.advance(&self.records, self.index, &changes.touched);
@@ -57,31 +57,31 @@ impl<R: Records> Machine<R> {
     /// Asserts that the incrementally maintained digest, view and indexes equal those recomputed from scratch.
     pub fn assert_recomputable(&self) {
         assert_eq!(self.digest, StateDigest::of(&self.records), "digest at {}", self.index);
-        assert_eq!(self.view, View::load(&self.records, self.index), "view at {}", self.index);
+        assert_eq!(self.view, StateView::load(&self.records, self.index), "view at {}", self.index);
         derived::assert_follow_from_the_keys(&self.records);
     }
 }
 
 /// The relevant state before an entry is applied, for comparison afterwards.
-struct Before {
+struct PreApplyState {
     machine: MachineRecord,
     key: Option<KeyRecord>,
     /// Keys with due timers, which run regardless of the command's outcome.
     due: BTreeSet<KeyId>,
 }
 
-impl Before {
-    fn of(state: &State<'_>, entry: &Entry) -> Before {
+impl PreApplyState {
+    fn of(state: &State<'_>, entry: &Entry) -> PreApplyState {
         let machine = state.machine();
         let now_ms = entry.stamp.max(machine.time()).at_ms;
         let due = state.due_timers(now_ms, usize::MAX).into_iter().map(|(_, key)| key).collect();
         let key = entry.proposal.command.key().and_then(|key| state.key(key));
-        Before { machine, key, due }
+        PreApplyState { machine, key, due }
     }
 
     /// Asserts that a refused command changes only counters, the audit log, the idempotency table and its key's
     /// history, and that a replayed request changes only counters.
-    fn assert_may_touch(&self, after: &State<'_>, applied: &Applied, touched: &Touched) {
+    fn assert_may_touch(&self, after: &State<'_>, applied: &Applied, touched: &TouchedRecordKey) {
         let key = key_id_of(&touched.key);
         let may = match touched.table {
             Table::Meta => touched.key == MACHINE,

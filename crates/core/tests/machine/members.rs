@@ -6,7 +6,7 @@ use conclave_core::command::*;
 use conclave_core::ids::MemberId;
 use conclave_core::limits;
 use conclave_core::member::{Member, RevokedCertificate};
-use conclave_core::outcome::{Effect, NotReadmitted, ObjectKind, Refusal};
+use conclave_core::outcome::{Effect, ObjectKind, ReadmissionRefusal, Refusal};
 use conclave_core::roles::Role;
 
 const TOKEN: [u8; 32] = [0x46; 32];
@@ -27,8 +27,8 @@ fn settle(member: u64, was_to: MemberChange) -> Command {
     Command::SettleMember(SettleMember { member, was_to: Some(was_to) })
 }
 
-fn operated() -> Script {
-    let mut s = Script::unsealed();
+fn operated() -> ScriptedCluster {
+    let mut s = ScriptedCluster::unsealed();
     s.add("olga", &[Role::Operator]);
     s
 }
@@ -94,24 +94,24 @@ fn a_wish_that_was_taken_back_is_remembered_for_a_while() {
     s.by("olga").send(change(4, MemberChange::Voter)).unwrap();
     s.by("olga").send(change(4, MemberChange::Removed)).unwrap();
     let (members, index) = (s.machine.state().members(), s.machine.index);
-    let comes = |index| members.comes_by(index).any(|member| member.node_id == 4);
-    assert!(comes(index + 1) && comes(index + limits::PAST_WISH_ENTRIES));
-    assert!(!comes(index + limits::PAST_WISH_ENTRIES + 1));
-    assert!(members.leaves_by(u64::MAX, 4), "this still stands");
+    let comes = |index| members.allowed_joins_at(index).any(|member| member.node_id == 4);
+    assert!(comes(index + 1) && comes(index + limits::PAST_MEMBERSHIP_CHANGE_ENTRIES));
+    assert!(!comes(index + limits::PAST_MEMBERSHIP_CHANGE_ENTRIES + 1));
+    assert!(members.allows_removal_at(u64::MAX, 4), "this still stands");
 }
 
 #[test]
 fn no_more_wishes_are_remembered_than_there_is_room_for() {
     let mut s = operated();
     for _ in 0..2 {
-        for node in 1..=limits::PAST_WISHES as u32 + 5 {
+        for node in 1..=limits::PAST_MEMBERSHIP_CHANGES as u32 + 5 {
             s.by("olga").send(change(node, MemberChange::Removed)).unwrap();
             s.by("olga").send(change(node, MemberChange::Voter)).unwrap();
             s.cluster().send(settle(node.into(), MemberChange::Voter)).unwrap();
         }
     }
     let lately = s.machine.state().members().lately.unwrap();
-    assert_eq!(lately.len(), limits::PAST_WISHES);
+    assert_eq!(lately.len(), limits::PAST_MEMBERSHIP_CHANGES);
     assert!(lately.is_sorted_by_key(|wish| wish.until));
 }
 
@@ -121,7 +121,8 @@ fn a_revoked_certificate_stands_for_nobody() {
     let mut s = operated();
     s.admin().send(create_principal_with_certificate("bob", URI)).unwrap();
     s.admin().send(bind(grant(Role::Manager, "bob"), None)).unwrap();
-    let asks = |s: &mut Script, sha256| s.by_certificate("bob", URI, sha256).update("orders");
+    let asks =
+        |s: &mut ScriptedCluster, sha256| s.by_certificate("bob", URI, sha256).update("orders");
     s.admin().create_key("orders").unwrap();
     asks(&mut s, [1; 32]).unwrap();
     let certificate = RevokedCertificate { sha256: [1; 32], over_ms: u64::MAX };
@@ -133,7 +134,7 @@ fn a_revoked_certificate_stands_for_nobody() {
 /// Peer-assisted unseal is allowed once per node start, three times a day, and not after the cluster was sealed.
 #[test]
 fn a_member_gets_the_wrapping_keys_back_only_so_often() {
-    let mut s = Script::unsealed();
+    let mut s = ScriptedCluster::unsealed();
     let readmit = |start, seal_generation| {
         let (member, by, key) = (MemberId(2), MemberId(1), [start as u8; 32]);
         let readmit = ReadmitMember { member, start, by, seal_generation, key, per_day: 3 };
@@ -146,15 +147,15 @@ fn a_member_gets_the_wrapping_keys_back_only_so_often() {
     assert_eq!(s.cluster().send(readmit(5, generation)), done, "the answer was lost");
     let Command::ReadmitMember(again) = readmit(5, generation) else { unreachable!() };
     let other_key = Command::ReadmitMember(ReadmitMember { key: [0; 32], ..again });
-    assert_eq!(s.cluster().send(other_key), refused(NotReadmitted::OldStart));
-    assert_eq!(s.cluster().send(readmit(4, generation)), refused(NotReadmitted::OldStart));
+    assert_eq!(s.cluster().send(other_key), refused(ReadmissionRefusal::OldStart));
+    assert_eq!(s.cluster().send(readmit(4, generation)), refused(ReadmissionRefusal::OldStart));
     assert_eq!(s.cluster().send(readmit(6, generation)), done);
     assert_eq!(s.cluster().send(readmit(7, generation)), done);
-    assert_eq!(s.cluster().send(readmit(8, generation)), refused(NotReadmitted::TooOften));
+    assert_eq!(s.cluster().send(readmit(8, generation)), refused(ReadmissionRefusal::TooOften));
     s.wait_ms(DAY);
     assert_eq!(s.cluster().send(readmit(8, generation)), done);
     s.admin().send(Command::Seal(Seal)).unwrap();
-    assert_eq!(s.cluster().send(readmit(9, generation)), refused(NotReadmitted::SealedSince));
+    assert_eq!(s.cluster().send(readmit(9, generation)), refused(ReadmissionRefusal::SealedSince));
 }
 
 #[test]

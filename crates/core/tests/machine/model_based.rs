@@ -7,7 +7,7 @@ mod model;
 mod moves;
 
 use conclave_core::lifecycle::KeyState;
-use episode::{Asked, Episode};
+use episode::{CoverageCase, Episode};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The number of commands in an episode.
@@ -21,7 +21,7 @@ fn episodes() -> u64 {
 
 #[test]
 fn the_state_machine_is_the_model() {
-    let mut asked = BTreeMap::<Asked, u64>::new();
+    let mut asked = BTreeMap::<CoverageCase, u64>::new();
     for seed in 0..episodes() {
         match Episode::new(seed).run(STEPS) {
             Ok(seen) => seen.into_iter().for_each(|(what, n)| *asked.entry(what).or_default() += n),
@@ -32,7 +32,7 @@ fn the_state_machine_is_the_model() {
     println!("{}", table.join("\n"));
     // Check the coverage, without which the comparison would prove little.
     let of = |state: &str, name: &str| -> u64 {
-        let is_it = |asked: &&Asked| (asked.0, asked.1) == (state, name);
+        let is_it = |asked: &&CoverageCase| (asked.0, asked.1) == (state, name);
         asked.keys().filter(is_it).filter_map(|what| asked.get(what)).sum()
     };
     for state in KeyState::ALL.map(|state| state.to_string()) {
@@ -66,17 +66,17 @@ const ANSWERS: [&str; 14] = [
 #[cfg(debug_assertions)]
 #[test]
 fn each_flipped_cell_of_the_table_is_noticed() {
-    use conclave_core::lifecycle::{KeyAction, Timer};
-    use conclave_core::mutants::{TableCell, with_flipped};
+    use conclave_core::lifecycle::{KeyAction, KeyTimer};
+    use conclave_core::mutants::{LifecycleTableCell, with_flipped};
 
     let actions = KeyState::ALL.into_iter().flat_map(|state| {
-        KeyAction::ALL.into_iter().map(move |action| TableCell::Action(state, action))
+        KeyAction::ALL.into_iter().map(move |action| LifecycleTableCell::Action(state, action))
     });
     let timers = [
-        TableCell::Timer(KeyState::Enabled, Timer::ExpiryReached),
-        TableCell::Timer(KeyState::PendingDeletion, Timer::GraceOver),
-        TableCell::Timer(KeyState::Destroyed, Timer::RestoreWindowOver),
-        TableCell::Timer(KeyState::Destroyed, Timer::AutoPurge),
+        LifecycleTableCell::Timer(KeyState::Enabled, KeyTimer::ExpiryReached),
+        LifecycleTableCell::Timer(KeyState::PendingDeletion, KeyTimer::GraceOver),
+        LifecycleTableCell::Timer(KeyState::Destroyed, KeyTimer::RestoreWindowOver),
+        LifecycleTableCell::Timer(KeyState::Destroyed, KeyTimer::AutoPurge),
     ];
     let mut missed = Vec::new();
     for cell in actions.chain(timers) {
@@ -96,21 +96,21 @@ const MUTANT_EPISODES: u64 = 30;
 
 /// Returns the table cells that no command in an episode can observe. The golden file covers them.
 #[cfg(debug_assertions)]
-fn out_of_reach() -> Vec<conclave_core::mutants::TableCell> {
+fn out_of_reach() -> Vec<conclave_core::mutants::LifecycleTableCell> {
     use conclave_core::lifecycle::KeyAction;
-    use conclave_core::mutants::TableCell;
+    use conclave_core::mutants::LifecycleTableCell;
 
     let mut cells = Vec::new();
     for state in KeyState::ALL {
         // A move is part of an update, and in these states the update is refused first.
         if matches!(state, KeyState::PendingDeletion | KeyState::Destroyed) {
-            cells.push(TableCell::Action(state, KeyAction::Move));
+            cells.push(LifecycleTableCell::Action(state, KeyAction::Move));
         }
         // No command reads a key, and reads are authorized by roles alone.
-        cells.push(TableCell::Action(state, KeyAction::Read));
+        cells.push(LifecycleTableCell::Action(state, KeyAction::Read));
         // The model has only decryption, which the same states allow.
-        cells.push(TableCell::Action(state, KeyAction::Rewrap));
-        cells.push(TableCell::Action(state, KeyAction::Export));
+        cells.push(LifecycleTableCell::Action(state, KeyAction::Rewrap));
+        cells.push(LifecycleTableCell::Action(state, KeyAction::Export));
     }
     cells
 }

@@ -2,10 +2,10 @@
 
 use conclave_core::mutants::Mutant;
 
-type Check = fn() -> Result<(), String>;
+type MutantCheckFn = fn() -> Result<(), String>;
 
 /// The mutants of this crate, each with the check that catches it.
-const CAUGHT_BY: [(Mutant, Check); 19] = [
+const CAUGHT_BY: [(Mutant, MutantCheckFn); 19] = [
     (Mutant::ForgetRequests, crate::requests::check_a_repeat_has_one_effect),
     (Mutant::ForeignFloor, crate::requests::check_each_principal_has_a_floor_of_its_own),
     (Mutant::DeadTokensCount, crate::credentials::check_dead_tokens_do_not_count),

@@ -3,21 +3,23 @@
 use crate::approvals::{approve, set_policy, waits};
 use crate::examples::{recipient_id, standing_alarm};
 use crate::script::*;
-use conclave_core::approvals::policy::{ApprovalPolicy, ApprovalPreset, Covered};
+use conclave_core::approvals::policy::{ApprovalPolicy, ApprovalPreset, CoveredActions};
 use conclave_core::command::*;
-use conclave_core::entry::Stamp;
+use conclave_core::entry::EntryTime;
 use conclave_core::features;
 use conclave_core::ids::RecipientId;
 use conclave_core::limits;
-use conclave_core::model::{DeliveryRecord, Destination, EventKind, EventRecord, StandingAlarm};
-use conclave_core::notices::Recipient;
-use conclave_core::outcome::{Bounded, Effect, ObjectKind, Refusal};
+use conclave_core::model::{
+    DeliveryRecord, EventKind, EventRecord, NotificationDestination, StandingAlarm,
+};
+use conclave_core::notices::NotificationRecipient;
+use conclave_core::outcome::{Effect, LimitKind, ObjectKind, Refusal};
 use conclave_core::roles::Role;
 use conclave_core::topic::Topic;
 
 /// Returns a cluster with one principal per role, each with an email address.
-fn company() -> Script {
-    let mut script = Script::unsealed();
+fn company() -> ScriptedCluster {
+    let mut script = ScriptedCluster::unsealed();
     let level = features::NOTICES;
     script.cluster().send(Command::RaiseFeatureLevel(RaiseFeatureLevel { level })).unwrap();
     for role in Role::ALL {
@@ -37,7 +39,7 @@ fn subscribe(name: &str, topics: &[Topic]) -> Command {
     Command::AddSubscription(AddSubscription {
         id: recipient_id(name),
         name: name.into(),
-        to: Destination::Mail("keys@shop.example".into()),
+        to: NotificationDestination::Mail("keys@shop.example".into()),
         topics: topics.iter().copied().collect(),
     })
 }
@@ -47,16 +49,16 @@ fn unsubscribe(name: &str) -> Command {
 }
 
 /// Returns the names of all recipients that would currently be notified of `event`.
-fn told(script: &Script, event: &EventRecord) -> Vec<String> {
-    let (state, now) = (script.machine.state(), Stamp::at(script.now_ms));
-    let all = Recipient::all(&state, now).into_iter();
+fn told(script: &ScriptedCluster, event: &EventRecord) -> Vec<String> {
+    let (state, now) = (script.machine.state(), EntryTime::at(script.now_ms));
+    let all = NotificationRecipient::all(&state, now).into_iter();
     let mut names: Vec<_> =
-        all.filter(|it| it.is_told(&state, event, now)).map(|it| it.name).collect();
+        all.filter(|it| it.should_notify(&state, event, now)).map(|it| it.name).collect();
     names.sort();
     names
 }
 
-fn newest(script: &Script) -> EventRecord {
+fn newest(script: &ScriptedCluster) -> EventRecord {
     script.events().pop().unwrap()
 }
 
@@ -111,7 +113,7 @@ fn a_request_for_approvals_is_told_to_those_for_whom_it_waits() {
     let mut script = company();
     script.add("max", &[Role::Manager]);
     script.admin().send(mail("max", Some("max@shop.example"))).unwrap();
-    let policy = ApprovalPolicy::dual(Covered::Preset(ApprovalPreset::DualDelete));
+    let policy = ApprovalPolicy::dual(CoveredActions::Preset(ApprovalPreset::DualDelete));
     script.admin().send(set_policy(Scope::Instance(home()), Some(policy))).unwrap();
     script.admin().create_key("orders").unwrap();
     let id = waits(script.by("Manager").force_delete("orders"));
@@ -124,12 +126,12 @@ fn a_request_for_approvals_is_told_to_those_for_whom_it_waits() {
 
 #[test]
 fn keys_of_older_releases_are_announced_as_well_and_none_twice() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     let month = CreateKey { expires_at_ms: Some(START_MS + 30 * DAY), ..create_of("month") };
     script.admin().send(Command::CreateKey(month)).unwrap();
     let level = features::NOTICES;
     script.cluster().send(Command::RaiseFeatureLevel(RaiseFeatureLevel { level })).unwrap();
-    let warnings = |script: &Script| {
+    let warnings = |script: &ScriptedCluster| {
         let is_warning = |event: &&EventRecord| matches!(event.kind, EventKind::ExpiresSoon { .. });
         script.events().iter().filter(is_warning).count()
     };
@@ -151,7 +153,7 @@ fn people_are_told_once_that_a_key_expires() {
     let month = CreateKey { expires_at_ms: Some(START_MS + 30 * DAY), ..create_of("month") };
     script.admin().send(Command::CreateKey(year)).unwrap();
     script.admin().send(Command::CreateKey(month)).unwrap();
-    let warned = |script: &Script, alias| {
+    let warned = |script: &ScriptedCluster, alias| {
         let is_warning = |kind: &EventKind| matches!(kind, EventKind::ExpiresSoon { .. });
         script.told(alias).iter().filter(|kind| is_warning(kind)).count()
     };
@@ -215,7 +217,7 @@ fn a_subscription_belongs_to_whoever_made_it() {
     for n in 0..most {
         script.by("Writer").send(subscribe(&n.to_string(), &[])).unwrap();
     }
-    let full = Err(Refusal::Limit { what: Bounded::OwnSubscriptions, limit: most as u64 });
+    let full = Err(Refusal::Limit { what: LimitKind::OwnSubscriptions, limit: most as u64 });
     assert_eq!(script.by("Writer").send(subscribe("more", &[])), full);
 }
 
@@ -224,8 +226,9 @@ fn a_place_in_the_queue_goes_forward_only_and_with_its_recipient() {
     let mut script = company();
     script.admin().create_key("orders").unwrap();
     let id = RecipientId(principal_id("Reader").0);
-    let place = |script: &Script| script.machine.state().delivery(id).map(|told| told.next);
-    let note = |script: &mut Script, next| {
+    let place =
+        |script: &ScriptedCluster| script.machine.state().delivery(id).map(|told| told.next);
+    let note = |script: &mut ScriptedCluster, next| {
         let told = vec![(id, DeliveryRecord::from(next))];
         script.cluster().send(Command::NoteDeliveries(NoteDeliveries { told })).unwrap();
     };

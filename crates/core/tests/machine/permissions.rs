@@ -8,13 +8,13 @@ use conclave_core::command::{
     SetDeletionFloor, Tick,
 };
 use conclave_core::entry::{Caller, CredentialRef};
-use conclave_core::lifecycle::{PolicyChange, Preset};
+use conclave_core::lifecycle::{DeletionPolicyChange, DeletionPreset};
 use conclave_core::outcome::{ObjectKind, Refusal};
 use conclave_core::roles::{Action, Role};
 
 #[test]
 fn the_matrix_of_roles_and_actions() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     for role in Role::ALL {
         script.add(&role.to_string(), &[role]);
     }
@@ -42,7 +42,7 @@ fn the_matrix_of_roles_and_actions() {
 }
 
 /// Returns the authorization result, and asserts that the view and the stored records agree on it.
-fn judged(script: &Script, caller: &Caller, action: Action, on: Resource) -> &'static str {
+fn judged(script: &ScriptedCluster, caller: &Caller, action: Action, on: Resource) -> &'static str {
     let who = authenticate(&script.machine.view, caller, script.now_ms).unwrap();
     let by_view = authorize(&script.machine.view, &who, action, on, script.now_ms);
     let by_records = authorize(&script.machine.state(), &who, action, on, script.now_ms);
@@ -77,10 +77,10 @@ fn caller(name: &str) -> Caller {
 }
 
 /// Returns a cluster with key `orders` in ring `till` of instance `shop`, plus other keys, rings and instances.
-fn shop() -> Script {
-    let mut script = Script::unsealed();
-    script.admin().send(create_instance("shop", preset(Preset::Layered))).unwrap();
-    script.admin().send(create_instance("bank", preset(Preset::Layered))).unwrap();
+fn shop() -> ScriptedCluster {
+    let mut script = ScriptedCluster::unsealed();
+    script.admin().send(create_instance("shop", preset(DeletionPreset::Layered))).unwrap();
+    script.admin().send(create_instance("bank", preset(DeletionPreset::Layered))).unwrap();
     script.admin().send(create_ring("shop", "till")).unwrap();
     let in_ring = |alias| CreateKey { ring: ring_id("till"), ..create_in("shop", alias) };
     for key in [in_ring("orders"), in_ring("bills"), create_in("shop", "stock")] {
@@ -193,24 +193,24 @@ fn apply_asks_for_the_action_of_the_command() {
 }
 
 fn is_bound(role: Role, scope: Scope) -> bool {
-    scope == Scope::Cluster || !role.is_for_the_cluster_only()
+    scope == Scope::Cluster || !role.is_cluster_only()
 }
 
-type Prepare = fn(&mut Script);
+type CommandSetupFn = fn(&mut ScriptedCluster);
 
 /// Returns every command that a principal can submit, on or near key `orders`, each with its setup function.
-fn commands() -> Vec<(&'static str, Command, Prepare)> {
+fn commands() -> Vec<(&'static str, Command, CommandSetupFn)> {
     let key = key_id("orders");
-    let nothing: Prepare = |_| {};
-    let destroyed: Prepare = |script| {
+    let nothing: CommandSetupFn = |_| {};
+    let destroyed: CommandSetupFn = |script| {
         script.admin().delete("orders").unwrap();
         script.admin().delete_now("orders").unwrap();
         script.wait_ms(4 * HOUR);
     };
-    let pending: Prepare = |script| drop(script.admin().delete("orders").unwrap());
+    let pending: CommandSetupFn = |script| drop(script.admin().delete("orders").unwrap());
     let in_shop = Scope::Instance(instance_id("shop"));
     let in_ring = CreateKey { ring: ring_id("till"), ..create_in("shop", "new") };
-    let wider = PolicyChange { grace_ms: Some(9 * DAY), ..PolicyChange::default() };
+    let wider = DeletionPolicyChange { grace_ms: Some(9 * DAY), ..DeletionPolicyChange::default() };
     vec![
         ("", share("a", 1, 1), nothing),
         ("", Command::Tick(Tick), nothing),
@@ -248,7 +248,7 @@ fn commands() -> Vec<(&'static str, Command, Prepare)> {
         ("", create_instance("new", wider.clone()), nothing),
         ("", set_instance_policy("shop", wider), nothing),
         ("", delete_instance("empty"), |script| {
-            script.admin().send(create_instance("empty", PolicyChange::default())).unwrap();
+            script.admin().send(create_instance("empty", DeletionPolicyChange::default())).unwrap();
         }),
         ("", Command::SetDeletionFloor(SetDeletionFloor { floor_ms: DAY }), nothing),
         ("", Command::ScheduleBackups(ScheduleBackups { schedule: None }), nothing),

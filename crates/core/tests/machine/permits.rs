@@ -3,28 +3,28 @@
 use crate::approvals::*;
 use crate::script::*;
 use conclave_core::approvals::ApprovalState;
-use conclave_core::approvals::policy::{ApprovalPolicy, Covered};
+use conclave_core::approvals::policy::{ApprovalPolicy, CoveredActions};
 use conclave_core::command::*;
 use conclave_core::outcome::{Effect, Refusal};
 use conclave_core::roles::{Action, Role};
-use conclave_core::usage::Consent;
+use conclave_core::usage::ApprovalClearance;
 
 /// Returns a cluster in which decrypting with key `orders` needs two principals. The Reader rob may request it.
-fn guarded() -> Script {
+fn guarded() -> ScriptedCluster {
     let mut script = company();
     script.add("rob", &[Role::Reader]);
     script.admin().create_key("orders").unwrap();
-    let policy = ApprovalPolicy::dual(Covered::Actions([Action::Decrypt].into()));
+    let policy = ApprovalPolicy::dual(CoveredActions::Actions([Action::Decrypt].into()));
     script.admin().send(set_policy(Scope::Key(key_id("orders")), Some(policy))).unwrap();
     script
 }
 
 fn decrypt(ciphertext: &str) -> Command {
-    let purpose = Purpose::decrypt(ciphertext.as_bytes());
+    let purpose = KeyUsePurpose::decrypt(ciphertext.as_bytes());
     Command::UseKey(UseKey { key: key_id("orders"), purpose })
 }
 
-fn may_use() -> Answer {
+fn may_use() -> CommandResult {
     Ok(Effect::MayUse { key: key_id("orders"), action: Action::Decrypt })
 }
 
@@ -70,8 +70,8 @@ fn a_permit_is_for_one_caller_and_one_ciphertext() {
 /// Anything that invalidates an approval request also invalidates a use that is approved but not yet made.
 #[test]
 fn a_permit_ends_with_what_it_rests_on() {
-    type Change = fn(&mut Script);
-    let changes: [(&str, Change); 5] = [
+    type InvalidatePermitFn = fn(&mut ScriptedCluster);
+    let changes: [(&str, InvalidatePermitFn); 5] = [
         ("time", |script| script.now_ms += 7 * DAY),
         ("the requester's token", |script| {
             script.admin().send(revoke("rob")).unwrap();
@@ -114,15 +114,19 @@ fn a_key_that_cannot_be_used_asks_nobody() {
 fn consent_is_free_where_no_policy_names_the_use() {
     let script = guarded();
     let key = script.key("orders");
-    let policy = ApprovalPolicy::dual(Covered::Actions([Action::Encrypt].into()));
+    let policy = ApprovalPolicy::dual(CoveredActions::Actions([Action::Encrypt].into()));
     for (of_cluster, action, is_free) in [
         (None, Action::Encrypt, true),
         (None, Action::Decrypt, false),
         (Some(&policy), Action::Encrypt, false),
     ] {
-        assert_eq!(Consent::free(of_cluster, &key, action).is_some(), is_free, "{action}");
+        assert_eq!(
+            ApprovalClearance::free(of_cluster, &key, action).is_some(),
+            is_free,
+            "{action}"
+        );
     }
-    assert_eq!(Consent::given(&Effect::Issuer), None);
+    assert_eq!(ApprovalClearance::given(&Effect::Issuer), None);
 }
 
 /// Otherwise a Manager could create a requester and approve it alone. Also holds if another key's policy is older.
@@ -131,7 +135,7 @@ fn a_reader_is_not_made_alone_where_reading_takes_two() {
     let mut script = company();
     for (key, action) in [("bills", Action::DeleteKey), ("orders", Action::Decrypt)] {
         script.admin().create_key(key).unwrap();
-        let policy = ApprovalPolicy::dual(Covered::Actions([action].into()));
+        let policy = ApprovalPolicy::dual(CoveredActions::Actions([action].into()));
         script.admin().send(set_policy(Scope::Key(key_id(key)), Some(policy))).unwrap();
     }
     script.admin().send(create_principal("sock")).unwrap();

@@ -2,7 +2,7 @@
 
 mod lifecycle;
 
-use crate::examples::{place_of_refusal, refusals};
+use crate::examples::{position_of_refusal, refusals};
 use crate::script::*;
 use conclave_core::command::{Command, CreateKey, RecordShare};
 use conclave_core::ids::MemberId;
@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 fn the_order_of_refusals_and_what_each_says() {
     let mut table = String::new();
     for (place, refusal) in refusals().into_iter().enumerate() {
-        assert_eq!(place_of_refusal(&refusal), place);
+        assert_eq!(position_of_refusal(&refusal), place);
         let facts: Vec<_> =
             refusal.metadata().into_iter().map(|(name, value)| format!("{name}={value}")).collect();
         table.push_str(&format!(
@@ -28,7 +28,7 @@ fn the_order_of_refusals_and_what_each_says() {
 }
 
 /// A scenario with two causes for refusal, each of which can be switched on separately.
-type Situation = fn(first: bool, second: bool) -> Answer;
+type TwoRefusalScenario = fn(first: bool, second: bool) -> CommandResult;
 
 #[test]
 fn of_two_refusals_the_first_in_the_order_is_the_answer() {
@@ -39,8 +39,11 @@ fn of_two_refusals_the_first_in_the_order_is_the_answer() {
         let first = situation(true, false).expect_err(what);
         let second = situation(false, true).expect_err(what);
         let both = situation(true, true).expect_err(what);
-        assert!(place_of_refusal(&first) < place_of_refusal(&second), "{what}: the row is wrong");
-        assert_eq!(place_of_refusal(&both), place_of_refusal(&first), "{what}: {both:?}");
+        assert!(
+            position_of_refusal(&first) < position_of_refusal(&second),
+            "{what}: the row is wrong"
+        );
+        assert_eq!(position_of_refusal(&both), position_of_refusal(&first), "{what}: {both:?}");
         table.push_str(&format!("{what}: {} before {}\n", name(&first), name(&second)));
     }
     insta::assert_snapshot!("precedence", table);
@@ -51,11 +54,11 @@ fn name(refusal: &Refusal) -> String {
     text.split([' ', '{']).next().unwrap_or_default().to_owned()
 }
 
-fn situations() -> Vec<(&'static str, Situation)> {
+fn situations() -> Vec<(&'static str, TwoRefusalScenario)> {
     [first_situations(), lifecycle::situations()].concat()
 }
 
-fn first_situations() -> Vec<(&'static str, Situation)> {
+fn first_situations() -> Vec<(&'static str, TwoRefusalScenario)> {
     vec![
         ("credential: revoked, expired", |first, second| {
             let mut s = with_writer();
@@ -76,7 +79,7 @@ fn first_situations() -> Vec<(&'static str, Situation)> {
         ("request id reused, below the floor", |first, second| {
             let mut s = with_writer();
             s.by("bob").create_key("old").unwrap();
-            s.wait_ms(limits::REQUEST_MEMORY_MS);
+            s.wait_ms(limits::IDEMPOTENCY_RETENTION_MS);
             if first {
                 s.by("bob").request(1_000).create_key("before").unwrap();
             }
@@ -97,7 +100,7 @@ fn first_situations() -> Vec<(&'static str, Situation)> {
         ("below the floor, no role", |first, second| {
             let mut s = with_writer();
             s.by("bob").create_key("old").unwrap();
-            s.wait_ms(limits::REQUEST_MEMORY_MS);
+            s.wait_ms(limits::IDEMPOTENCY_RETENTION_MS);
             s.by("bob").create_key("forgets").unwrap();
             let floor = s.machine.state().memory(principal_id("bob")).floor;
             if second {
@@ -106,7 +109,8 @@ fn first_situations() -> Vec<(&'static str, Situation)> {
             s.by("bob").seen(if first { 0 } else { floor + 100 }).create_key("new")
         }),
         ("no role, not confirmed", |first, second| {
-            let mut s = if second { Script::initialized() } else { Script::unsealed() };
+            let mut s =
+                if second { ScriptedCluster::initialized() } else { ScriptedCluster::unsealed() };
             if first {
                 return s.operator().create_key("new");
             }
@@ -120,16 +124,17 @@ fn first_situations() -> Vec<(&'static str, Situation)> {
             s.by("bob").rotate(if second { "unknown" } else { "present" })
         }),
         ("init: not an operator, confirmed", |first, second| {
-            let mut s = if second { Script::unsealed() } else { Script::empty() };
+            let mut s = if second { ScriptedCluster::unsealed() } else { ScriptedCluster::empty() };
             let caller = if first { s.custodian() } else { s.operator() };
             caller.send(init(1))
         }),
         ("init: confirmed, overtaken", |first, second| {
-            let mut s = if first { Script::unsealed() } else { Script::initialized() };
+            let mut s =
+                if first { ScriptedCluster::unsealed() } else { ScriptedCluster::initialized() };
             s.operator().send(init(if second { 7 } else { 2 }))
         }),
         ("init: no shares, overtaken", |first, second| {
-            let mut s = Script::empty();
+            let mut s = ScriptedCluster::empty();
             let mut command = init_of(if second { 7 } else { 1 });
             if first {
                 command.commitments.clear();
@@ -147,25 +152,25 @@ fn first_situations() -> Vec<(&'static str, Situation)> {
             s.by("bob").send(bind(grant(role, if second { "unknown" } else { "taker" }), None))
         }),
         ("own group, not confirmed", |first, second| {
-            let mut s = if second { Script::initialized() } else { with_manager() };
+            let mut s = if second { ScriptedCluster::initialized() } else { with_manager() };
             s.admin().send(join("shop", if first { "admin" } else { "taker" }))
         }),
         ("share: of an old epoch, other collector", |first, second| {
-            let mut s = Script::initialized();
+            let mut s = ScriptedCluster::initialized();
             if second {
                 s.custodian().send(share("running", 1, 1)).unwrap();
             }
             s.custodian().send(share("a", 2, if first { 0 } else { 1 }))
         }),
         ("share: other collector, given before", |first, second| {
-            let mut s = Script::initialized();
+            let mut s = ScriptedCluster::initialized();
             s.custodian().send(share("a", 1, 1)).unwrap();
             let index = if second { 1 } else { 2 };
             let there = share_of(if first { "b" } else { "a" }, index, 1);
             s.custodian().send(Command::RecordShare(there))
         }),
         ("share: other collector, never dealt", |first, second| {
-            let mut s = Script::initialized();
+            let mut s = ScriptedCluster::initialized();
             s.custodian().send(share("a", 1, 1)).unwrap();
             let index = if second { 9 } else { 2 };
             let there = share_of(if first { "b" } else { "a" }, index, 1);
@@ -173,13 +178,13 @@ fn first_situations() -> Vec<(&'static str, Situation)> {
             s.custodian().send(Command::RecordShare(there))
         }),
         ("share: ceremony over, given before", |first, second| {
-            let mut s = Script::initialized();
+            let mut s = ScriptedCluster::initialized();
             s.custodian().send(share("a", 1, 1)).unwrap();
             s.wait_ms(if first { limits::CEREMONY_MS } else { 0 });
             s.custodian().send(share("a", if second { 1 } else { 2 }, 1))
         }),
         ("unseal: ceremony over, too few shares", |first, second| {
-            let mut s = Script::initialized();
+            let mut s = ScriptedCluster::initialized();
             s.custodian().send(share("a", 1, 1)).unwrap();
             let indexes: &[u8] = if second { &[1, 2] } else { &[1, 2, 3] };
             s.custodian().send(complete(if first { "b" } else { "a" }, indexes, 1))
@@ -241,21 +246,21 @@ fn first_situations() -> Vec<(&'static str, Situation)> {
     ]
 }
 
-fn with_writer() -> Script {
-    let mut script = Script::unsealed();
+fn with_writer() -> ScriptedCluster {
+    let mut script = ScriptedCluster::unsealed();
     script.add("bob", &[Role::Writer]);
     script.admin().create_key("present").unwrap();
     script
 }
 
-fn with_manager() -> Script {
-    let mut script = Script::unsealed();
+fn with_manager() -> ScriptedCluster {
+    let mut script = ScriptedCluster::unsealed();
     script.add("bob", &[Role::Manager]);
     script.add("taker", &[]);
     script
 }
 
-fn create(change: impl FnOnce(&mut CreateKey)) -> Answer {
+fn create(change: impl FnOnce(&mut CreateKey)) -> CommandResult {
     let mut command = create_of("new");
     change(&mut command);
     with_writer().by("bob").send(Command::CreateKey(command))
@@ -266,7 +271,7 @@ fn labels(count: usize) -> BTreeMap<String, String> {
 }
 
 /// Rotates the key `present` until it has the maximum number of versions.
-fn rotate_to_the_end(script: &mut Script) {
+fn rotate_to_the_end(script: &mut ScriptedCluster) {
     for _ in 1..limits::VERSIONS_PER_KEY {
         script.admin().rotate("present").unwrap();
     }

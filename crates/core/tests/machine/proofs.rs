@@ -2,16 +2,16 @@
 
 use crate::script::*;
 use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
-use conclave_core::anew::Anew;
+use conclave_core::anew::ForcedNewCluster;
 use conclave_core::command::*;
 use conclave_core::entry::{Caller, Proposal};
 use conclave_core::features;
 use conclave_core::ids::{KeyspaceId, MemberId};
 use conclave_core::limits;
 use conclave_core::outcome::{Effect, Outcome, Refusal};
-use conclave_core::proof::{self, CommandKey, Proof};
+use conclave_core::proof::{self, CommandKey, CommandSignature};
 use conclave_core::roles::Role;
-use conclave_core::view::View;
+use conclave_core::view::StateView;
 use minicbor::bytes::ByteArray;
 
 /// Returns a deterministic key pair: the command signing key, or the key of share 1 to 5.
@@ -33,8 +33,8 @@ fn command_key() -> CommandKey {
     CommandKey { public: public(COMMANDS), wrapped: Vec::new() }
 }
 
-fn initialized(command_key: Option<CommandKey>) -> Script {
-    let mut script = Script::empty();
+fn initialized(command_key: Option<CommandKey>) -> ScriptedCluster {
+    let mut script = ScriptedCluster::empty();
     let commitments = (1..=5).map(public).collect();
     let init = InitializeSeal { commitments, command_key, ..init_of(1) };
     script.operator().send(Command::InitializeSeal(init)).unwrap();
@@ -42,13 +42,13 @@ fn initialized(command_key: Option<CommandKey>) -> Script {
 }
 
 /// Builds a `RecordShare` command signed by share `by`.
-pub fn signed_share(script: &Script, share: RecordShare, by: u8) -> Command {
+pub fn signed_share(script: &ScriptedCluster, share: RecordShare, by: u8) -> Command {
     let signature = Some(sign(by, &share.message(&script.seal())));
     Command::RecordShare(RecordShare { signature, ..share })
 }
 
 /// Builds a `CompleteUnseal` command signed by the shares in `by`.
-fn signed_end(script: &Script, key: Option<CommandKey>, by: [u8; 3]) -> Command {
+fn signed_end(script: &ScriptedCluster, key: Option<CommandKey>, by: [u8; 3]) -> Command {
     let indexes = vec![1, 2, 3];
     let ceremony = ceremony_id("a");
     let end = CompleteUnseal { ceremony, epoch: 1, indexes, command_key: key, signatures: None };
@@ -57,14 +57,14 @@ fn signed_end(script: &Script, key: Option<CommandKey>, by: [u8; 3]) -> Command 
     Command::CompleteUnseal(CompleteUnseal { signatures, ..end })
 }
 
-fn give_shares(script: &mut Script) {
+fn give_shares(script: &mut ScriptedCluster) {
     for index in 1..=3 {
         let share = signed_share(script, share_of("a", index, 1), index);
         script.custodian().send(share).unwrap();
     }
 }
 
-fn unsealed() -> Script {
+fn unsealed() -> ScriptedCluster {
     let mut script = initialized(Some(command_key()));
     give_shares(&mut script);
     let end = signed_end(&script, None, [1, 2, 3]);
@@ -73,18 +73,18 @@ fn unsealed() -> Script {
 }
 
 /// Signs proposals as one batch, as a member does when it submits them together.
-pub fn prove(script: &Script, by: u8, proposals: &mut [Proposal]) {
+pub fn prove(script: &ScriptedCluster, by: u8, proposals: &mut [Proposal]) {
     let digests: Vec<_> = proposals.iter().map(proof::digest).collect();
     let (root, paths) = proof::tree(&digests);
     let (at_ms, of) = (script.now_ms, proposals.len() as u32);
     let lineage = script.seal().lineage;
     let signature = sign(by, &proof::message(lineage.as_ref(), at_ms, &root));
     for ((place, path), proposal) in (0..).zip(paths).zip(proposals) {
-        proposal.proof = Some(Proof { at_ms, place, of, path, signature });
+        proposal.proof = Some(CommandSignature { at_ms, place, of, path, signature });
     }
 }
 
-fn is_done(script: &mut Script, proposal: &Proposal) -> Result<(), Refusal> {
+fn is_done(script: &mut ScriptedCluster, proposal: &Proposal) -> Result<(), Refusal> {
     match script.apply(proposal.clone()).outcome {
         Outcome::Done(_) => Ok(()),
         Outcome::Refused(refusal) => Err(refusal),
@@ -150,9 +150,9 @@ fn what_was_proven_before_a_restore_is_worthless() {
     prove(&s, COMMANDS, &mut old);
     let machine = &mut s.machine;
     machine.index += 1;
-    let anew = Anew { action: "RestoreBackup", index: machine.index, lineage: [7; 16] };
+    let anew = ForcedNewCluster { action: "RestoreBackup", index: machine.index, lineage: [7; 16] };
     anew.finish(&mut machine.records, &mut machine.digest);
-    machine.view = View::load(&machine.records, machine.index);
+    machine.view = StateView::load(&machine.records, machine.index);
     assert_eq!(is_done(&mut s, &old[0]), Err(Refusal::NotProven));
     let mut new = [s.admin().proposal(create_key("a"))];
     prove(&s, COMMANDS, &mut new);
@@ -179,11 +179,11 @@ pub fn check_old_proofs_are_worthless() -> Result<(), String> {
 
     let mut last = [s.admin().proposal(create_key("late"))];
     prove(&s, COMMANDS, &mut last);
-    s.wait_ms(limits::PROOF_MS);
+    s.wait_ms(limits::COMMAND_SIGNATURE_MS);
     expect("at the last moment", is_done(&mut s, &last[0]), Ok(()))?;
     s.wait_ms(1);
     expect("again", is_done(&mut s, &last[0]), Err(Refusal::NotProven))?;
-    s.wait_ms(limits::REQUEST_MEMORY_MS);
+    s.wait_ms(limits::IDEMPOTENCY_RETENTION_MS);
     for _ in 0..10 {
         s.tick();
     }
@@ -242,8 +242,8 @@ fn a_ceremony_brings_the_command_key() {
 }
 
 /// Builds the drill command for share 4, signed with the key of share `by`.
-fn drill(script: &Script, asked_ms: u64, by: u8) -> ProveShare {
-    let challenge = Challenge { at_ms: asked_ms, secret: [9; 32] };
+fn drill(script: &ScriptedCluster, asked_ms: u64, by: u8) -> ProveShare {
+    let challenge = ShareProofChallenge { at_ms: asked_ms, secret: [9; 32] };
     proof_by(
         by,
         script.seal().keyspace,
@@ -282,7 +282,7 @@ fn a_drill_shows_that_a_share_is_there_and_counts_once() {
     ] {
         assert_eq!(s.custodian().send(Command::ProveShare(proof)), Err(refusal), "{what}");
     }
-    let proven = |s: &Script| s.seal().proven_ms().nth(3).flatten();
+    let proven = |s: &ScriptedCluster| s.seal().proven_ms().nth(3).flatten();
     assert_eq!(proven(&s), None);
     // A drill does not invalidate signatures that other shares have made for a ceremony.
     let share = signed_share(&s, share_of("b", 1, 1), 1);
@@ -298,7 +298,7 @@ fn a_drill_shows_that_a_share_is_there_and_counts_once() {
 #[test]
 fn a_share_that_nobody_shows_is_missed() {
     let mut s = unsealed();
-    let missed = |s: &Script, since_ms| s.seal().unproven_since(since_ms);
+    let missed = |s: &ScriptedCluster, since_ms| s.seal().unproven_since(since_ms);
     assert_eq!(missed(&s, s.now_ms + 1), [1, 2, 3], "of the others it is not known since when");
     s.wait_ms(DAY);
     let proof = drill(&s, s.now_ms, 4);

@@ -1,11 +1,11 @@
 //! Runs steps of renewals, recoveries and usage limits in random order, some late, and checks invariants after each.
 
-use crate::dice::Dice;
-use crate::machine::Machine;
+use crate::dice::SeededRng;
+use crate::machine::TestStateMachine;
 use crate::proofs::{proof_by, prove, public, sign, signed_share};
 use crate::script::*;
 use conclave_core::command::*;
-use conclave_core::entry::{Entry, Stamp};
+use conclave_core::entry::{Entry, EntryTime};
 use conclave_core::features;
 use conclave_core::model::*;
 use conclave_core::outcome::{Applied, Effect, Outcome};
@@ -41,8 +41,8 @@ fn the_known_bugs_are_caught() {
     }
 }
 
-pub fn plan() -> NewShares {
-    NewShares { shares: 3, threshold: 2, recipients: Vec::new(), excluded: [3].into() }
+pub fn plan() -> RekeyParams {
+    RekeyParams { shares: 3, threshold: 2, recipients: Vec::new(), excluded: [3].into() }
 }
 
 pub fn next_epoch(epoch: u32, generation: u32) -> NextEpoch {
@@ -66,13 +66,13 @@ fn share(epoch: u32, index: u8) -> u8 {
 }
 
 /// The state to which the entries of [`log`] are applied.
-pub fn start(seed: u64) -> Machine<MemoryRecords> {
-    Run::new(seed).script.machine
+pub fn start(seed: u64) -> TestStateMachine<MemoryRecords> {
+    RandomCeremonyRun::new(seed).script.machine
 }
 
 /// Runs the scenario for `seed`, and returns each log entry with its result.
 pub fn log(seed: u64) -> Vec<(Entry, Applied)> {
-    let mut run = Run::new(seed);
+    let mut run = RandomCeremonyRun::new(seed);
     let mut made = Vec::new();
     for _ in 0..3_000 {
         run.script.wait_ms(match run.dice.below(200) {
@@ -88,17 +88,17 @@ pub fn log(seed: u64) -> Vec<(Entry, Applied)> {
     run.log
 }
 
-struct Run {
-    script: Script,
-    dice: Dice,
+struct RandomCeremonyRun {
+    script: ScriptedCluster,
+    dice: SeededRng,
     log: Vec<(Entry, Applied)>,
     /// The number of uses granted to nodes, by key version.
     granted: BTreeMap<u32, u64>,
 }
 
-impl Run {
-    fn new(seed: u64) -> Run {
-        let mut script = Script::empty();
+impl RandomCeremonyRun {
+    fn new(seed: u64) -> RandomCeremonyRun {
+        let mut script = ScriptedCluster::empty();
         script.unchecked = true;
         let mut init = InitializeSeal {
             threshold: 2,
@@ -113,7 +113,7 @@ impl Run {
         }
         let level = features::SUPPORTED;
         script.cluster().send(Command::RaiseFeatureLevel(RaiseFeatureLevel { level })).unwrap();
-        let usage_limit = Some(LimitChange { uses: USES, rotates: true });
+        let usage_limit = Some(UsageLimitChange { uses: USES, rotates: true });
         let limit = SetKeyPolicy {
             key: key_id("key-0"),
             rotation: None,
@@ -133,7 +133,12 @@ impl Run {
         };
         end.signatures = Some(by_two(1, &end.message(&script.seal())));
         script.custodian().send(Command::CompleteUnseal(end)).unwrap();
-        Run { script, dice: Dice::new(seed), log: Vec::new(), granted: BTreeMap::new() }
+        RandomCeremonyRun {
+            script,
+            dice: SeededRng::new(seed),
+            log: Vec::new(),
+            granted: BTreeMap::new(),
+        }
     }
 
     fn command(&mut self) -> Command {
@@ -165,18 +170,20 @@ impl Run {
                 stage.signatures = by_two(epoch, &stage.message(&seal));
                 Command::StageRenewal(stage)
             }
-            16..=35 => self.proof(dealt.unwrap_or(epoch), Intent::NewShare(renewal)),
-            36 => self.proof(epoch, Intent::Cancel(renewal)),
+            16..=35 => self.proof(dealt.unwrap_or(epoch), CustodianIntent::NewShare(renewal)),
+            36 => self.proof(epoch, CustodianIntent::Cancel(renewal)),
             37..=40 => Command::EndRenewal(EndRenewal { renewal, accept_epoch: dealt }),
             41..=55 => advance(
-                self.dice.pick(&[Advance::Expire, Advance::UseKey, Advance::RetireKey]).clone(),
+                self.dice
+                    .pick(&[RenewalStep::Expire, RenewalStep::UseKey, RenewalStep::RetireKey])
+                    .clone(),
             ),
             56..=70 => {
                 let from = seal.rewrap().and_then(|it| it.cursor.clone()).unwrap_or_default();
                 let page = rewrap::page(&self.script.machine.state(), &from).0.into_iter();
                 let forgotten = usize::from(self.dice.chance(20));
                 let wrapped = page.skip(forgotten).map(|it| (it.key.into(), material(generation)));
-                advance(Advance::Rewrap { from, wrapped: wrapped.collect() })
+                advance(RenewalStep::Rewrap { from, wrapped: wrapped.collect() })
             }
             71 => Command::CreateKey(CreateKey {
                 material: material(generation),
@@ -184,13 +191,13 @@ impl Run {
             }),
             72..=74 => self.proof(
                 epoch,
-                Intent::StartRecovery(RecoveryGoal::Admin {
+                CustodianIntent::StartRecovery(RecoveryGoal::Admin {
                     token: token_id(&fresh),
                     hash: [1; 32],
                 }),
             ),
-            75..=80 => self.proof(epoch, Intent::Recover(recovery)),
-            81..=82 => self.proof(epoch, Intent::StopRecovery(recovery)),
+            75..=80 => self.proof(epoch, CustodianIntent::Recover(recovery)),
+            81..=82 => self.proof(epoch, CustodianIntent::StopRecovery(recovery)),
             83 => Command::StopRecovery(StopRecovery { recovery }),
             84..=88 => Command::CompleteRecovery(CompleteRecovery { recovery }),
             89..=90 => Command::RotateAtLimit(RotateAtLimit(rotation(
@@ -214,9 +221,10 @@ impl Run {
     }
 
     /// Builds a share proof. Some are drill signatures passed off as decisions, marked by a zero challenge secret.
-    fn proof(&mut self, epoch: u32, intent: Intent) -> Command {
+    fn proof(&mut self, epoch: u32, intent: CustodianIntent) -> Command {
         let (index, is_honest) = (1 + self.dice.below(3) as u8, self.dice.chance(90));
-        let challenge = Challenge { at_ms: self.script.now_ms, secret: [is_honest.into(); 32] };
+        let challenge =
+            ShareProofChallenge { at_ms: self.script.now_ms, secret: [is_honest.into(); 32] };
         let asked = ProveShare {
             epoch,
             index,
@@ -245,7 +253,7 @@ impl Run {
             Outcome::Done(effect) => self.check(&before, &proposal.command, effect),
             Outcome::Refused(_) => assert_eq!(script.seal(), before, "a refusal changes nothing"),
         }
-        self.log.push((Entry { stamp: Stamp::at(self.script.now_ms), proposal }, applied));
+        self.log.push((Entry { stamp: EntryTime::at(self.script.now_ms), proposal }, applied));
     }
 
     fn check(&mut self, before: &SealRecord, command: &Command, effect: &Effect) {

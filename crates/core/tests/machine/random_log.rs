@@ -1,14 +1,14 @@
 //! Generates random logs with every kind of command, valid and invalid callers, retried and reused request ids, and
 //! time that stalls, jumps and goes back. A seed determines a log; a shorter log is a prefix of a longer one.
 
-use crate::dice::Dice;
-use crate::machine::Machine;
+use crate::dice::SeededRng;
+use crate::machine::TestStateMachine;
 use crate::proofs::{proof_by, public};
 use crate::script::*;
 use conclave_core::approvals::acceptance::{Entitlement, EntitlementKind};
-use conclave_core::approvals::policy::Quorum;
-use conclave_core::approvals::statement::Signature;
-use conclave_core::canonical::Canonical;
+use conclave_core::approvals::policy::ApprovalQuorum;
+use conclave_core::approvals::statement::ApproverSignature;
+use conclave_core::canonical::CanonicalHasher;
 use conclave_core::command::*;
 use conclave_core::credentials::Credential;
 use conclave_core::entry::*;
@@ -16,9 +16,11 @@ use conclave_core::features;
 use conclave_core::ids::{InstanceId, MemberId, RecipientId, RequestId, RingId};
 use conclave_core::issuers::IssuerRecord;
 use conclave_core::journal::Operation;
-use conclave_core::lifecycle::{PolicyChange, Preset};
+use conclave_core::lifecycle::{DeletionPolicyChange, DeletionPreset};
 use conclave_core::member::RevokedCertificate;
-use conclave_core::model::{DeliveryRecord, Destination, Origin, Report, TokenRecord};
+use conclave_core::model::{
+    DeliveryRecord, MaterialOrigin, NotificationDestination, TokenRecord, UsageReportId,
+};
 use conclave_core::records::MemoryRecords;
 use conclave_core::roles::{Action, Role};
 use conclave_core::topic::Topic;
@@ -35,9 +37,9 @@ const RINGS: [&str; 2] = ["till", "safe"];
 const CEREMONIES: [&str; 3] = ["c1", "c2", "c3"];
 
 /// Generates a random log. It applies each entry, because a sensible next command depends on the state.
-pub struct Author {
-    dice: Dice,
-    machine: Machine<MemoryRecords>,
+pub struct RandomLogGenerator {
+    dice: SeededRng,
+    machine: TestStateMachine<MemoryRecords>,
     now_ms: u64,
     sent: Vec<Proposal>,
     requests: u128,
@@ -45,11 +47,11 @@ pub struct Author {
     is_upgraded: bool,
 }
 
-impl Author {
+impl RandomLogGenerator {
     pub fn new(seed: u64) -> Self {
         Self {
-            dice: Dice::new(seed),
-            machine: Machine::default(),
+            dice: SeededRng::new(seed),
+            machine: TestStateMachine::default(),
             now_ms: START_MS,
             sent: Vec::new(),
             requests: 0,
@@ -81,12 +83,12 @@ impl Author {
     }
 
     /// Returns the next timestamp. Some logs simulate a development cluster with a fast clock.
-    fn stamp(&self, back_ms: u64) -> Stamp {
+    fn stamp(&self, back_ms: u64) -> EntryTime {
         let passed = self.now_ms - START_MS;
         let ahead = if self.fast { passed } else { 0 };
         let rate = if self.fast { 2 } else { 1 };
         let unscaled_ms = self.now_ms - back_ms;
-        Stamp { at_ms: unscaled_ms + ahead, unscaled_ms, rate, ahead_ms: None }
+        EntryTime { at_ms: unscaled_ms + ahead, unscaled_ms, rate, ahead_ms: None }
     }
 
     fn pass_time(&mut self) {
@@ -116,7 +118,7 @@ impl Author {
                 (command, caller)
             }
         };
-        let digest = Canonical::new("test").bytes(&bytes_of(&command)).finish();
+        let digest = CanonicalHasher::new("test").bytes(&bytes_of(&command)).finish();
         self.requests += 1;
         let reused = self.dice.chance(3).then(|| self.sent.last().map(|last| last.request));
         let fresh = RequestId(Uuid::from_u128(self.requests));
@@ -290,7 +292,7 @@ impl Author {
             1..=3 => self.init_command(epoch + 1),
             4 => {
                 let at_ms = self.machine.state().machine().unscaled_ms;
-                let challenge = Challenge { at_ms, secret: [1; 32] };
+                let challenge = ShareProofChallenge { at_ms, secret: [1; 32] };
                 let (keyspace, index) = (init_of(1).keyspace, self.dice.below(7) as u8);
                 let proof =
                     ProveShare { epoch: given, index, challenge, signature: [0; 64], intent: None };
@@ -386,7 +388,8 @@ impl Author {
             command.alias = Some(self.named(&KEYS));
         }
         if self.dice.chance(20) {
-            command.origin = Some(Origin { imported: self.dice.chance(50), exportable: true });
+            command.origin =
+                Some(MaterialOrigin { imported: self.dice.chance(50), exportable: true });
         }
         if self.dice.chance(5) {
             command.description = "d".repeat(2_000);
@@ -437,15 +440,15 @@ impl Author {
     }
 
     /// Returns a random policy change with durations short enough to elapse during the log.
-    fn policy(&mut self) -> PolicyChange {
+    fn policy(&mut self) -> DeletionPolicyChange {
         let mut window = || self.dice.chance(60).then(|| self.dice.below(4) * HOUR);
-        PolicyChange {
+        DeletionPolicyChange {
             grace_ms: window(),
             restore_window_ms: window(),
             purge_floor_ms: window(),
             auto_purge_ms: window(),
-            preset: self.dice.chance(30).then(|| *self.dice.pick(&Preset::ALL)),
-            ..PolicyChange::default()
+            preset: self.dice.chance(30).then(|| *self.dice.pick(&DeletionPreset::ALL)),
+            ..DeletionPolicyChange::default()
         }
     }
 
@@ -468,7 +471,7 @@ impl Author {
             1..=2 => {
                 let mut policy = crate::examples::approval_policy();
                 let more = if self.dice.chance(10) { 6 } else { self.dice.below(2) as u8 };
-                policy.quorum = Quorum::new(2 + more).unwrap_or(Quorum::TWO);
+                policy.quorum = ApprovalQuorum::new(2 + more).unwrap_or(ApprovalQuorum::TWO);
                 policy.life_ms = self.dice.below(6) * HOUR;
                 policy.signed = self.dice.chance(30);
                 let scope = match self.dice.below(20) {
@@ -501,10 +504,10 @@ impl Author {
             5 => Command::WithdrawApproval(WithdrawApproval { approval }),
             6 => Command::UseKey(UseKey {
                 key: key_id(&self.key()),
-                purpose: Purpose::Encrypt { bytes: self.dice.below(2) },
+                purpose: KeyUsePurpose::Encrypt { bytes: self.dice.below(2) },
             }),
             _ => {
-                let bad = Signature { key: [1; 32], signature: [2; 64] };
+                let bad = ApproverSignature { key: [1; 32], signature: [2; 64] };
                 let signature = self.dice.chance(50).then_some(bad);
                 Command::Approve(Approve { approval, signature })
             }
@@ -572,7 +575,7 @@ impl Author {
         let id = RecipientId(principal_id(&name).0);
         match self.dice.below(8) {
             0..=1 => {
-                let count = Count {
+                let count = KeyUseCount {
                     key: key_id(&self.key()),
                     version: 1,
                     operation: *self.dice.pick(&Operation::ALL),
@@ -580,7 +583,7 @@ impl Author {
                     count: self.dice.below(1_000),
                     last_ms: self.now_ms - self.dice.below(2 * DAY),
                 };
-                let report = Report { process: id_of_process(self.dice.below(2)), number };
+                let report = UsageReportId { process: id_of_process(self.dice.below(2)), number };
                 let member = MemberId(self.dice.below(100));
                 Command::CountUses(CountUses { member, report, counts: vec![count] })
             }
@@ -589,7 +592,7 @@ impl Author {
                 Command::SetMail(SetMail { principal: principal_id(&name), mail })
             }
             3..=4 => {
-                let to = Destination::Mail(format!("{name}@shop.example"));
+                let to = NotificationDestination::Mail(format!("{name}@shop.example"));
                 // Only the topics of feature level 8: adding more would change the log and its pinned digest.
                 let topics = [*self.dice.pick(&Topic::ALL[..12])].into();
                 Command::AddSubscription(AddSubscription { id, name, to, topics })
@@ -766,7 +769,7 @@ fn id_of_process(number: u64) -> Uuid {
 
 /// Returns a public signing key for which no private key is known.
 fn signing_key(name: &str) -> Credential {
-    Credential::SigningKey(Canonical::new("test").text(name).finish())
+    Credential::SigningKey(CanonicalHasher::new("test").text(name).finish())
 }
 
 fn certificate(name: &str) -> String {

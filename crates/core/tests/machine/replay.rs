@@ -2,8 +2,8 @@
 
 use crate::examples::entry;
 use crate::layered::LayeredRecords;
-use crate::machine::Machine;
-use crate::random_log::Author;
+use crate::machine::TestStateMachine;
+use crate::random_log::RandomLogGenerator;
 use crate::script::*;
 use conclave_core::command::Command;
 use conclave_core::entry::{Caller, CredentialRef, Entry};
@@ -18,30 +18,30 @@ use std::ops::Bound;
 use uuid::Uuid;
 
 /// The number of entries between full comparisons and recomputations of the state.
-const COMPARED_EVERY: usize = 200;
+const COMPARE_INTERVAL: usize = 200;
 
 pub fn log_of(seed: u64, length: usize) -> Vec<Entry> {
-    let mut author = Author::new(seed);
+    let mut author = RandomLogGenerator::new(seed);
     (0..length).map(|_| author.entry()).collect()
 }
 
-pub fn replay<R: Records + Default>(log: &[Entry]) -> (Machine<R>, Vec<Applied>) {
-    let mut machine = Machine::<R>::default();
+pub fn replay<R: Records + Default>(log: &[Entry]) -> (TestStateMachine<R>, Vec<Applied>) {
+    let mut machine = TestStateMachine::<R>::default();
     let answers = log.iter().map(|entry| machine.step(entry).0).collect();
     (machine, answers)
 }
 
 fn assert_both_agree(seed: u64, length: usize) {
-    let mut author = Author::new(seed);
-    let mut memory = Machine::<MemoryRecords>::default();
-    let mut layered = Machine::<LayeredRecords>::default();
+    let mut author = RandomLogGenerator::new(seed);
+    let mut memory = TestStateMachine::<MemoryRecords>::default();
+    let mut layered = TestStateMachine::<LayeredRecords>::default();
     for n in 1..=length {
         let entry = author.entry();
         let decoded: Entry = minicbor::decode(&bytes_of(&entry)).unwrap();
         assert_eq!(memory.step(&entry), layered.step(&decoded), "entry {n}: {entry:?}");
         assert_eq!(memory.digest, layered.digest, "digest after entry {n}: {entry:?}");
         assert_eq!(memory.counters(), layered.counters(), "audit chain after entry {n}");
-        if n % COMPARED_EVERY == 0 || n == length {
+        if n % COMPARE_INTERVAL == 0 || n == length {
             assert_eq!(memory.dump(), layered.dump(), "records after entry {n}");
             memory.assert_recomputable();
             layered.assert_recomputable();
@@ -67,7 +67,7 @@ proptest! {
     /// The view from which requests are authorized matches the state after every entry.
     #[test]
     fn the_view_is_the_state_after_every_entry(seed in any::<u64>().no_shrink(), length in 1usize..300) {
-        let mut machine = Machine::<LayeredRecords>::default();
+        let mut machine = TestStateMachine::<LayeredRecords>::default();
         for entry in log_of(seed, length) {
             machine.step(&entry);
             machine.assert_recomputable();
@@ -79,7 +79,7 @@ proptest! {
 #[test]
 fn the_view_reads_what_was_touched_and_no_more() {
     let reads = [1, 500].map(|count| {
-        let mut s = Script::unsealed();
+        let mut s = ScriptedCluster::unsealed();
         s.unchecked = true;
         for n in 0..count {
             s.add(&format!("other-{n}"), &[Role::Reader]);
@@ -99,7 +99,7 @@ fn the_view_reads_what_was_touched_and_no_more() {
             entry.proposal.request = RequestId(Uuid::from_u64_pair(1, s.machine.index));
             let (applied, changes) = s.machine.step(&entry);
             assert!(matches!(applied.outcome, Outcome::Done(_)), "{applied:?}");
-            let counted = Counted { records: &s.machine.records, reads: Cell::new(0) };
+            let counted = ReadCountingRecords { records: &s.machine.records, reads: Cell::new(0) };
             let view = before.advance(&counted, s.machine.index, &changes.touched);
             assert_eq!(view, s.machine.view);
             counted.reads.get()
@@ -109,12 +109,12 @@ fn the_view_reads_what_was_touched_and_no_more() {
 }
 
 /// A record store wrapper that counts the records read.
-struct Counted<'a> {
+struct ReadCountingRecords<'a> {
     records: &'a MemoryRecords,
     reads: Cell<usize>,
 }
 
-impl RecordsRead for Counted<'_> {
+impl RecordsRead for ReadCountingRecords<'_> {
     fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
         self.reads.update(|reads| reads + 1);
         self.records.get(table, key)
@@ -135,13 +135,13 @@ impl RecordsRead for Counted<'_> {
 
 /// A write, delete or range read on a record store.
 #[derive(Clone, Debug)]
-enum Access {
+enum RecordOperation {
     Put(u8, Vec<u8>, u8),
     Delete(u8, Vec<u8>),
     Range(u8, Bound<Vec<u8>>, Bound<Vec<u8>>, usize),
 }
 
-fn access() -> impl Strategy<Value = Access> {
+fn access() -> impl Strategy<Value = RecordOperation> {
     let key = || prop::collection::vec(0u8..4, 0..3);
     let bound = move || {
         prop_oneof![
@@ -151,10 +151,11 @@ fn access() -> impl Strategy<Value = Access> {
         ]
     };
     prop_oneof![
-        (0u8..3, key(), any::<u8>()).prop_map(|(table, key, value)| Access::Put(table, key, value)),
-        (0u8..3, key()).prop_map(|(table, key)| Access::Delete(table, key)),
+        (0u8..3, key(), any::<u8>())
+            .prop_map(|(table, key, value)| RecordOperation::Put(table, key, value)),
+        (0u8..3, key()).prop_map(|(table, key)| RecordOperation::Delete(table, key)),
         (0u8..3, bound(), bound(), 0usize..6)
-            .prop_map(|(table, from, to, limit)| Access::Range(table, from, to, limit)),
+            .prop_map(|(table, from, to, limit)| RecordOperation::Range(table, from, to, limit)),
     ]
 }
 
@@ -165,15 +166,15 @@ proptest! {
         let (mut memory, mut layered) = (MemoryRecords::default(), LayeredRecords::default());
         for access in accesses {
             match access {
-                Access::Put(table, key, value) => {
+                RecordOperation::Put(table, key, value) => {
                     memory.put(Table::ALL[usize::from(table)], &key, vec![value]);
                     layered.put(Table::ALL[usize::from(table)], &key, vec![value]);
                 }
-                Access::Delete(table, key) => {
+                RecordOperation::Delete(table, key) => {
                     memory.delete(Table::ALL[usize::from(table)], &key);
                     layered.delete(Table::ALL[usize::from(table)], &key);
                 }
-                Access::Range(table, from, to, limit) => {
+                RecordOperation::Range(table, from, to, limit) => {
                     let table = Table::ALL[usize::from(table)];
                     let (from, to) = (from.as_ref().map(Vec::as_slice), to.as_ref().map(Vec::as_slice));
                     let seen = layered.range(table, from, to, limit);
@@ -189,7 +190,7 @@ proptest! {
 /// Checks the coverage of the random log, without which the property tests would prove little.
 #[test]
 fn the_random_log_reaches_what_can_be_reached() {
-    let mut seen = Seen::default();
+    let mut seen = OutcomeCoverage::default();
     for seed in 0..20 {
         let log = log_of(seed, 6_000);
         let (machine, answers) = replay::<MemoryRecords>(&log);
@@ -203,7 +204,7 @@ fn the_random_log_reaches_what_can_be_reached() {
         }
     }
     // `NoteBackup` has no parameters to vary, so it is submitted directly.
-    let mut script = crate::script::Script::unsealed();
+    let mut script = crate::script::ScriptedCluster::unsealed();
     let note = || Command::NoteBackup(conclave_core::command::NoteBackup);
     for proposal in [script.cluster().proposal(note()), script.admin().proposal(note())] {
         let answer = script.apply(proposal.clone());
@@ -233,7 +234,7 @@ fn the_random_log_reaches_what_can_be_reached() {
     assert!(seen.replayed > 500, "{} replays", seen.replayed);
     let missing: Vec<_> = crate::examples::refusals()
         .into_iter()
-        .filter(|refusal| !seen.refusals.contains(&crate::examples::place_of_refusal(refusal)))
+        .filter(|refusal| !seen.refusals.contains(&crate::examples::position_of_refusal(refusal)))
         .map(|refusal| format!("{refusal:?}"))
         .collect();
     // Applying never uses a key version, and a random log does not rotate one key 100 times. `lone_attacker` covers
@@ -249,14 +250,14 @@ fn the_random_log_reaches_what_can_be_reached() {
 
 /// The outcomes that the commands of random logs have produced.
 #[derive(Debug, Default)]
-struct Seen {
+struct OutcomeCoverage {
     done: BTreeMap<&'static str, u32>,
     refused: BTreeMap<&'static str, u32>,
     refusals: BTreeSet<usize>,
     replayed: u32,
 }
 
-impl Seen {
+impl OutcomeCoverage {
     fn note(&mut self, entry: &Entry, answer: &Applied) {
         let name = entry.proposal.command.name();
         match &answer.outcome {
@@ -264,7 +265,7 @@ impl Seen {
             Outcome::Done(_) => *self.done.entry(name).or_default() += 1,
             Outcome::Refused(refusal) => {
                 *self.refused.entry(name).or_default() += 1;
-                self.refusals.insert(crate::examples::place_of_refusal(refusal));
+                self.refusals.insert(crate::examples::position_of_refusal(refusal));
             }
         }
     }

@@ -1,15 +1,15 @@
 //! Tests of the idempotency table: each request id has one effect and one response.
 
 use crate::examples;
-use crate::machine::Machine;
+use crate::machine::TestStateMachine;
 use crate::replay::log_of;
 use crate::script::*;
 use conclave_core::codec;
-use conclave_core::digest::{StateDigest, Tracked};
-use conclave_core::entry::{Caller, Stamp};
+use conclave_core::digest::{DigestTrackingRecords, StateDigest};
+use conclave_core::entry::{Caller, EntryTime};
 use conclave_core::ids::PrincipalId;
 use conclave_core::limits;
-use conclave_core::model::{MachineRecord, MemoryRecord};
+use conclave_core::model::{IdempotencySummary, MachineRecord};
 use conclave_core::outcome::{Outcome, Refusal};
 use conclave_core::records::{MemoryRecords, Records, RecordsRead, Table};
 use conclave_core::roles::Role;
@@ -19,7 +19,7 @@ use std::ops::Bound;
 
 /// Checks that a retried request has no second effect and gets the original response.
 pub fn check_a_repeat_has_one_effect() -> Result<(), String> {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     script.admin().create_key("orders").unwrap();
     let first = script.admin().request(7_000).submit(rotate("orders", 2, 1));
     let revision = script.key("orders").revision;
@@ -43,7 +43,7 @@ fn a_repeat_has_one_effect_and_the_first_answer() {
 
 #[test]
 fn a_refusal_is_remembered_too() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     let first = script.admin().request(1_000).submit(rotate("orders", 2, 1));
     assert!(matches!(first.outcome, Outcome::Refused(Refusal::NotFound { .. })));
     script.admin().create_key("orders").unwrap();
@@ -55,7 +55,7 @@ fn a_refusal_is_remembered_too() {
 
 #[test]
 fn another_body_under_the_same_id_is_refused() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     script.admin().request(1_000).create_key("orders").unwrap();
     let other = script.admin().request(1_000).create_key("bills");
     assert_eq!(other, Err(Refusal::RequestIdReused));
@@ -66,7 +66,7 @@ fn another_body_under_the_same_id_is_refused() {
 
 #[test]
 fn each_principal_has_request_ids_of_its_own() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     script.add("bob", &[Role::Writer]);
     script.admin().request(1_000).create_key("orders").unwrap();
     script.by("bob").request(1_000).create_key("bills").unwrap();
@@ -74,7 +74,7 @@ fn each_principal_has_request_ids_of_its_own() {
 
 #[test]
 fn a_request_is_the_principals_whatever_credential_it_shows() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     script.admin().send(create_token("admin", "spare", DAY)).unwrap();
     script.admin().request(1_000).create_key("orders").unwrap();
     let again = script.by_token("admin", "spare").request(1_000).submit(create_key("orders"));
@@ -83,7 +83,7 @@ fn a_request_is_the_principals_whatever_credential_it_shows() {
 
 #[test]
 fn what_depends_on_credential_or_preparation_is_decided_anew() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     script.admin().create_key("orders").unwrap();
     let superseded = script.admin().request(1_000).send(rotate("orders", 3, 1));
     assert_eq!(superseded, Err(Refusal::Superseded));
@@ -95,7 +95,7 @@ fn what_depends_on_credential_or_preparation_is_decided_anew() {
     script.by_token("admin", "later").request(1_001).create_key("bills").unwrap();
 }
 
-/// A retry of a successful request can get exactly those refusals for which `speaks_for_earlier_attempts` is false.
+/// A retry of a successful request can get exactly those refusals for which `covers_earlier_attempts` is false.
 #[test]
 fn only_a_refusal_that_does_not_speak_for_earlier_attempts_follows_a_done_one() {
     let mut follow = BTreeSet::new();
@@ -107,14 +107,14 @@ fn only_a_refusal_that_does_not_speak_for_earlier_attempts_follows_a_done_one() 
     let of_apply =
         |refusal: &&Refusal| !matches!(refusal, Refusal::FeatureLevel { .. } | Refusal::NotProven);
     let silent = silent.iter().filter(of_apply);
-    let silent = silent.filter(|refusal| !refusal.speaks_for_earlier_attempts());
-    assert_eq!(follow, silent.map(examples::place_of_refusal).collect());
+    let silent = silent.filter(|refusal| !refusal.covers_earlier_attempts());
+    assert_eq!(follow, silent.map(examples::position_of_refusal).collect());
 }
 
 /// Returns the precedence positions of the refusals that retries of successful requests get. A retry whose record was
 /// evicted counts as a new request, unless the client sends the index it had seen.
 fn refusals_after_done(seed: u64) -> BTreeSet<usize> {
-    let mut machine = Machine::<MemoryRecords>::default();
+    let mut machine = TestStateMachine::<MemoryRecords>::default();
     let mut done = BTreeMap::new();
     let mut refusals = BTreeSet::new();
     for entry in log_of(seed, 4_000) {
@@ -134,7 +134,7 @@ fn refusals_after_done(seed: u64) -> BTreeSet<usize> {
             (Outcome::Refused(refusal), Some(index))
                 if *index > floor || matches!(refusal, Refusal::RequestTooOld { .. }) =>
             {
-                refusals.insert(examples::place_of_refusal(refusal));
+                refusals.insert(examples::position_of_refusal(refusal));
             }
             (Outcome::Refused(_), _) => {}
         }
@@ -144,7 +144,7 @@ fn refusals_after_done(seed: u64) -> BTreeSet<usize> {
 
 #[test]
 fn what_is_superseded_once_never_happens() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     script.admin().create_key("orders").unwrap();
     for version in 2..6 {
         script.admin().rotate("orders").unwrap();
@@ -155,9 +155,9 @@ fn what_is_superseded_once_never_happens() {
 
 #[test]
 fn after_24_hours_a_request_is_forgotten_and_the_floor_rises() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     let first = script.admin().request(1_000).submit(create_key("orders"));
-    script.wait_ms(limits::REQUEST_MEMORY_MS - 1);
+    script.wait_ms(limits::IDEMPOTENCY_RETENTION_MS - 1);
     script.admin().create_key("keeps").unwrap();
     assert!(script.admin().request(1_000).submit(create_key("orders")).replayed);
 
@@ -173,10 +173,10 @@ fn after_24_hours_a_request_is_forgotten_and_the_floor_rises() {
 
 #[test]
 fn below_the_floor_a_request_is_refused_rather_than_perhaps_run_twice() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     let seen = script.machine.index;
     let index = script.admin().request(1_000).seen(seen).submit(create_key("orders")).index;
-    script.wait_ms(limits::REQUEST_MEMORY_MS);
+    script.wait_ms(limits::IDEMPOTENCY_RETENTION_MS);
     script.admin().create_key("forgets").unwrap();
     let floor = floor_of(&script, "admin");
     assert_eq!(floor, index);
@@ -190,11 +190,11 @@ fn below_the_floor_a_request_is_refused_rather_than_perhaps_run_twice() {
 
 #[test]
 fn a_remembered_request_is_answered_even_below_the_floor() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     let old = script.admin().submit(create_key("old")).index;
-    script.wait_ms(limits::REQUEST_MEMORY_MS / 2);
+    script.wait_ms(limits::IDEMPOTENCY_RETENTION_MS / 2);
     script.admin().request(1_000).seen(0).create_key("orders").unwrap();
-    script.wait_ms(limits::REQUEST_MEMORY_MS / 2);
+    script.wait_ms(limits::IDEMPOTENCY_RETENTION_MS / 2);
     script.admin().create_key("forgets").unwrap();
     assert!(floor_of(&script, "admin") >= old);
     assert!(script.admin().request(1_000).seen(0).submit(create_key("orders")).replayed);
@@ -202,8 +202,8 @@ fn a_remembered_request_is_answered_even_below_the_floor() {
 
 /// Checks that evicting one principal's idempotency records does not affect another principal.
 pub fn check_each_principal_has_a_floor_of_its_own() -> Result<(), String> {
-    let mut script = Script::unsealed();
-    script.wait_ms(limits::REQUEST_MEMORY_MS);
+    let mut script = ScriptedCluster::unsealed();
+    script.wait_ms(limits::IDEMPOTENCY_RETENTION_MS);
     script.unseal();
     let floor = script.machine.state().memory(PrincipalId::NOBODY).floor;
     assert!(floor > 0, "custodians were forgotten");
@@ -218,7 +218,7 @@ fn each_principal_has_a_floor_of_its_own() {
 
 #[test]
 fn a_busy_principal_pushes_out_its_own_requests_only() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     script.add("bob", &[Role::Writer]);
     let first = script.by("bob").submit(create_key("first")).index;
     script.admin().request(1_000).create_key("quiet").unwrap();
@@ -233,7 +233,7 @@ fn a_busy_principal_pushes_out_its_own_requests_only() {
 
 #[test]
 fn when_all_remember_too_much_each_keeps_its_newest_1000() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     script.add("bob", &[Role::Writer]);
     let first = script.by("bob").submit(create_key("first")).index;
     script.by("bob").create_key("second").unwrap();
@@ -241,7 +241,9 @@ fn when_all_remember_too_much_each_keeps_its_newest_1000() {
     pretend(&mut script, |machine| machine.remembered = limits::REQUESTS);
     script.admin().request(1_000).create_key("quiet").unwrap();
     assert_eq!(floor_of(&script, "admin"), 0, "who has little keeps it");
-    pretend_memory(&mut script, "bob", |memory| memory.requests = limits::REQUESTS_ALWAYS);
+    pretend_memory(&mut script, "bob", |memory| {
+        memory.requests = limits::MIN_REQUESTS_PER_PRINCIPAL
+    });
     script.by("bob").create_key("one too many").unwrap();
     assert_eq!(floor_of(&script, "bob"), first);
     assert!(script.admin().request(1_000).seen(0).submit(create_key("quiet")).replayed);
@@ -250,32 +252,32 @@ fn when_all_remember_too_much_each_keeps_its_newest_1000() {
 /// All expired idempotency records are evicted together at the next full hour.
 #[test]
 fn the_requests_of_a_principal_that_is_never_heard_of_again_are_forgotten() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     script.add("bob", &[Role::Writer]);
     script.wait_ms(HOUR / 2);
     for n in 0..20 {
         script.by("bob").create_key(&format!("key-{n}")).unwrap();
     }
     let last = script.machine.index;
-    script.wait_ms(limits::REQUEST_MEMORY_MS + HOUR / 2 - 1);
+    script.wait_ms(limits::IDEMPOTENCY_RETENTION_MS + HOUR / 2 - 1);
     script.tick();
     assert_eq!(floor_of(&script, "bob"), 0);
     script.wait_ms(1);
-    assert!(script.machine.state().has_due(Stamp::at(script.now_ms)));
+    assert!(script.machine.state().has_due(EntryTime::at(script.now_ms)));
     script.tick();
     assert_eq!(floor_of(&script, "bob"), last);
     assert_eq!(remembered_requests(&script), 0);
-    assert!(!script.machine.state().has_due(Stamp::at(script.now_ms)), "there is an end to it");
+    assert!(!script.machine.state().has_due(EntryTime::at(script.now_ms)), "there is an end to it");
 }
 
 #[test]
 fn a_backlog_is_dropped_a_few_at_a_time() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     for n in 0..30 {
         script.admin().create_key(&format!("key-{n}")).unwrap();
     }
     let held = remembered_requests(&script);
-    script.wait_ms(limits::REQUEST_MEMORY_MS);
+    script.wait_ms(limits::IDEMPOTENCY_RETENTION_MS);
     let mut dropped = 0;
     for n in 0..3 {
         script.admin().create_key(&format!("late-{n}")).unwrap();
@@ -285,11 +287,11 @@ fn a_backlog_is_dropped_a_few_at_a_time() {
     assert_eq!(script.machine.counters().remembered as usize, remembered_requests(&script));
 }
 
-fn floor_of(script: &Script, name: &str) -> u64 {
+fn floor_of(script: &ScriptedCluster, name: &str) -> u64 {
     script.machine.state().memory(principal_id(name)).floor
 }
 
-fn remembered_requests(script: &Script) -> usize {
+fn remembered_requests(script: &ScriptedCluster) -> usize {
     let count = |table| {
         script.machine.records.range(table, Bound::Unbounded, Bound::Unbounded, usize::MAX).len()
     };
@@ -298,17 +300,22 @@ fn remembered_requests(script: &Script) -> usize {
 }
 
 /// Sets counters as if a long log had been applied before.
-pub fn pretend(script: &mut Script, change: impl FnOnce(&mut MachineRecord)) {
+pub fn pretend(script: &mut ScriptedCluster, change: impl FnOnce(&mut MachineRecord)) {
     let mut counters = script.machine.counters();
     change(&mut counters);
     let mut touched = Vec::new();
     let machine = &mut script.machine;
-    let mut tracked = Tracked::new(&mut machine.records, &mut machine.digest, &mut touched);
+    let mut tracked =
+        DigestTrackingRecords::new(&mut machine.records, &mut machine.digest, &mut touched);
     StateMut(&mut tracked).put_machine(&counters);
     assert_eq!(codec::encode(&machine.counters()), codec::encode(&counters));
 }
 
-fn pretend_memory(script: &mut Script, name: &str, change: impl FnOnce(&mut MemoryRecord)) {
+fn pretend_memory(
+    script: &mut ScriptedCluster,
+    name: &str,
+    change: impl FnOnce(&mut IdempotencySummary),
+) {
     let mut memory = script.machine.state().memory(principal_id(name));
     change(&mut memory);
     let place = principal_id(name);

@@ -7,30 +7,30 @@ mod random;
 
 use crate::approvals::{approve, company, set_policy, state, waits};
 use crate::examples::issuer_record;
-use crate::machine::Machine;
+use crate::machine::TestStateMachine;
 use crate::script::*;
-use conclave_core::anew::Anew;
+use conclave_core::anew::ForcedNewCluster;
 use conclave_core::approvals::ApprovalState;
-use conclave_core::approvals::policy::{ApprovalPolicy, ApprovalPreset, Covered};
+use conclave_core::approvals::policy::{ApprovalPolicy, ApprovalPreset, CoveredActions};
 use conclave_core::command::*;
-use conclave_core::entry::Stamp;
+use conclave_core::entry::EntryTime;
 use conclave_core::features;
 use conclave_core::issuers::IssuerRecord;
-use conclave_core::lifecycle::{KeyState, PolicyChange, Preset};
+use conclave_core::lifecycle::{DeletionPolicyChange, DeletionPreset, KeyState};
 use conclave_core::limits;
 use conclave_core::member::RevokedCertificate;
 use conclave_core::outcome::{Effect, Refusal};
 use conclave_core::records::MemoryRecords;
-use conclave_core::restore::hold::Waiting;
-use conclave_core::restore::ledger::{LedgerWriter, Ledgers};
-use conclave_core::restore::rule::Reapplied;
-use conclave_core::restore::{Report, Restore, Unknown};
+use conclave_core::restore::hold::HeldDeletionCounts;
+use conclave_core::restore::ledger::{LedgerSet, LedgerWriter};
+use conclave_core::restore::rule::ReappliedChange;
+use conclave_core::restore::{LedgerGapPolicy, Restore, RestoreReport};
 use conclave_core::roles::{Action, Role};
-use conclave_core::view::View;
+use conclave_core::view::StateView;
 use std::fmt::Write;
 use uuid::Uuid;
 
-type Node = Machine<MemoryRecords>;
+type Node = TestStateMachine<MemoryRecords>;
 
 const CLUSTER: Uuid = Uuid::from_u128(7);
 
@@ -41,49 +41,52 @@ fn ledger_of(node: &Node) -> (LedgerWriter, String) {
     (writer.unwrap(), text)
 }
 
-fn read<T: AsRef<[u8]>>(files: &[T]) -> Ledgers {
-    let mut ledgers = Ledgers::default();
+fn read<T: AsRef<[u8]>>(files: &[T]) -> LedgerSet {
+    let mut ledgers = LedgerSet::default();
     for file in files {
         ledgers.read(file.as_ref(), CLUSTER).unwrap();
     }
     ledgers
 }
 
-fn restore(node: &mut Node, ledgers: &Ledgers, unknown: Unknown) -> Report {
+fn restore(node: &mut Node, ledgers: &LedgerSet, unknown: LedgerGapPolicy) -> RestoreReport {
     node.index += 1;
-    let anew = Anew { action: "RestoreBackup", index: node.index, lineage: [7; 16] };
+    let anew = ForcedNewCluster { action: "RestoreBackup", index: node.index, lineage: [7; 16] };
     let mut restore = Restore::new(anew, &node.state(), ledgers, unknown);
     while restore.advance(&mut node.records, &mut node.digest) {}
     anew.finish(&mut node.records, &mut node.digest);
-    node.view = View::load(&node.records, node.index);
+    node.view = StateView::load(&node.records, node.index);
     restore.report()
 }
 
 /// Restores `backup` with the revocation log of the cluster `lost`, or without one.
-fn restored(backup: &Script, lost: Option<&Script>) -> (Script, Report) {
+fn restored(
+    backup: &ScriptedCluster,
+    lost: Option<&ScriptedCluster>,
+) -> (ScriptedCluster, RestoreReport) {
     let mut script = lost.unwrap_or(backup).clone();
     script.machine = backup.machine.clone();
     let report = match lost {
         Some(lost) => {
             let ledgers = read(&[ledger_of(&lost.machine).1]);
-            let report = restore(&mut script.machine, &ledgers, Unknown::Unchanged);
+            let report = restore(&mut script.machine, &ledgers, LedgerGapPolicy::Unchanged);
             oracle::assert_nothing_revived(&script.machine, &lost.machine);
             report
         }
-        None => restore(&mut script.machine, &Ledgers::default(), Unknown::DisableKeys),
+        None => restore(&mut script.machine, &LedgerSet::default(), LedgerGapPolicy::DisableKeys),
     };
     script.machine.assert_recomputable();
     (script, report)
 }
 
-fn pass_time(script: &mut Script, ms: u64) {
+fn pass_time(script: &mut ScriptedCluster, ms: u64) {
     script.wait_ms(ms);
-    while script.machine.state().has_due(Stamp::at(script.now_ms)) {
+    while script.machine.state().has_due(EntryTime::at(script.now_ms)) {
         script.tick();
     }
 }
 
-fn close(script: &mut Script, instance: &str) {
+fn close(script: &mut ScriptedCluster, instance: &str) {
     let close = Command::CloseInstance(CloseInstance { instance: instance_id(instance) });
     let request = waits(script.admin().send(close));
     script.by("mary").send(approve(request)).unwrap();
@@ -93,24 +96,24 @@ fn reopen(instance: &str) -> Command {
     Command::ReopenInstance(ReopenInstance { instance: instance_id(instance) })
 }
 
-fn destroy(script: &mut Script, alias: &str) {
+fn destroy(script: &mut ScriptedCluster, alias: &str) {
     script.admin().delete(alias).unwrap();
     script.admin().delete_now(alias).unwrap();
 }
 
-fn confirm(script: &mut Script) -> Answer {
+fn confirm(script: &mut ScriptedCluster) -> CommandResult {
     script.admin().send(Command::ConfirmRestore(ConfirmRestore))
 }
 
-fn waiting(script: &Script) -> Option<Waiting> {
-    Waiting::of(&script.machine.state(), usize::MAX)
+fn waiting(script: &ScriptedCluster) -> Option<HeldDeletionCounts> {
+    HeldDeletionCounts::of(&script.machine.state(), usize::MAX)
 }
 
 /// Returns a cluster in which key `pending` is pending deletion, `destroyed` is destroyed, and `stock` is in the closed
 /// instance `shop`. Its feature level predates the pausing of timers by a restore.
-fn deleting() -> Script {
+fn deleting() -> ScriptedCluster {
     let mut s = company();
-    s.admin().send(create_instance("shop", preset(Preset::Layered))).unwrap();
+    s.admin().send(create_instance("shop", preset(DeletionPreset::Layered))).unwrap();
     s.admin().send(Command::CreateKey(create_in("shop", "stock"))).unwrap();
     s.admin().create_key("pending").unwrap();
     let expires_at_ms = Some(s.now_ms + 10 * DAY);
@@ -130,7 +133,7 @@ fn no_timer_destroys_anything_until_the_restore_is_confirmed() {
     assert_eq!((report.held_keys, report.held_instances), (1, 1));
     assert_eq!(s.machine.counters().feature_level(), features::RESTORE_HOLDS);
     pass_time(&mut s, 1_000 * DAY);
-    assert_eq!(waiting(&s), Some(Waiting { keys: 1, instances: 1 }));
+    assert_eq!(waiting(&s), Some(HeldDeletionCounts { keys: 1, instances: 1 }));
     assert_eq!(s.state_of("pending"), Some(KeyState::Disabled));
 
     let mut rescued = s.clone();
@@ -157,7 +160,7 @@ fn no_timer_destroys_anything_until_the_restore_is_confirmed() {
 #[test]
 fn a_restore_is_not_confirmed_while_the_clocks_are_far_ahead() {
     let (mut s, _) = restored(&deleting(), None);
-    s.stamp = Some(Stamp::at(s.now_ms).seen_at(s.now_ms + 200 * DAY));
+    s.stamp = Some(EntryTime::at(s.now_ms).seen_at(s.now_ms + 200 * DAY));
     assert_eq!(confirm(&mut s), Err(Refusal::TimeHeld));
     assert!(waiting(&s).is_some());
 }
@@ -173,12 +176,12 @@ fn ticks_release_the_keys_that_one_entry_cannot() {
     }
     let (mut s, _) = restored(&s, None);
     confirm(&mut s).unwrap();
-    let held = |s: &Script| {
+    let held = |s: &ScriptedCluster| {
         s.machine.state().keys(None, usize::MAX).iter().filter(|key| key.is_held()).count()
     };
     assert_eq!(held(&s), 3);
     // Another restore in between needs its own confirmation.
-    assert_eq!(waiting(&restored(&s, None).0), Some(Waiting { keys, instances: 0 }));
+    assert_eq!(waiting(&restored(&s, None).0), Some(HeldDeletionCounts { keys, instances: 0 }));
     pass_time(&mut s, 0);
     assert_eq!(held(&s), 0);
     s.machine.assert_recomputable();
@@ -193,7 +196,7 @@ fn a_cancelled_deletion_stays_cancelled() {
     let (mut s, report) = restored(&backup, Some(&lost));
     assert_eq!(
         report.reapplied,
-        [(Reapplied::CancelledDeletions, 2), (Reapplied::EnabledKeys, 1)].into()
+        [(ReappliedChange::CancelledDeletions, 2), (ReappliedChange::EnabledKeys, 1)].into()
     );
     assert_eq!(report.enabled, [key_id("destroyed")]);
     confirm(&mut s).unwrap();
@@ -202,7 +205,7 @@ fn a_cancelled_deletion_stays_cancelled() {
     assert_eq!(states, [Some(KeyState::Enabled), Some(KeyState::Deactivated)], "it has expired");
 }
 
-fn with_keys(aliases: &[&str]) -> Script {
+fn with_keys(aliases: &[&str]) -> ScriptedCluster {
     let mut s = company();
     let level = features::SUPPORTED;
     s.cluster().send(Command::RaiseFeatureLevel(RaiseFeatureLevel { level })).unwrap();
@@ -213,7 +216,7 @@ fn with_keys(aliases: &[&str]) -> Script {
 }
 
 /// Returns the states of the keys `gone`, `off`, `toggled` and `on` after a restore, and the restore report.
-fn states_after_changes() -> ([Option<KeyState>; 4], Report) {
+fn states_after_changes() -> ([Option<KeyState>; 4], RestoreReport) {
     let aliases = ["gone", "off", "toggled", "on"];
     let mut backup = with_keys(&aliases);
     backup.add("kim", &[Role::KeyPurge]);
@@ -229,8 +232,11 @@ fn states_after_changes() -> ([Option<KeyState>; 4], Report) {
         lost.admin().enable(alias).unwrap();
     }
     lost.admin().create_key("new").unwrap();
-    let report =
-        restore(&mut backup.machine, &read(&[ledger_of(&lost.machine).1]), Unknown::Unchanged);
+    let report = restore(
+        &mut backup.machine,
+        &read(&[ledger_of(&lost.machine).1]),
+        LedgerGapPolicy::Unchanged,
+    );
     assert_eq!(backup.history("off").pop().unwrap().action, "RestoreBackup");
     assert_eq!(backup.audit().pop().unwrap().action, "RestoreBackup");
     (aliases.map(|alias| backup.state_of(alias)), report)
@@ -282,7 +288,8 @@ fn revocations_and_protections_hold() {
         let issuer = IssuerRecord { audience: audience.into(), ..issuer_record() };
         Command::AddIssuer(AddIssuer { issuer })
     };
-    let instances = ["shop", "empty"].map(|it| create_instance(it, preset(Preset::Scheduled)));
+    let instances =
+        ["shop", "empty"].map(|it| create_instance(it, preset(DeletionPreset::Scheduled)));
     let setup = [
         create_ring("default", "till"),
         create_ring("default", "unused"),
@@ -301,7 +308,7 @@ fn revocations_and_protections_hold() {
     backup.add("olga", &[Role::Operator]);
     let guard = |covered| Some(ApprovalPolicy::dual(covered));
     let letters = Scope::Key(key_id("letters"));
-    let updates = Covered::Actions([Action::UpdateKey].into());
+    let updates = CoveredActions::Actions([Action::UpdateKey].into());
     backup.admin().send(set_policy(letters, guard(updates))).unwrap();
     let request = waits(backup.by("mary").update("letters"));
 
@@ -310,10 +317,13 @@ fn revocations_and_protections_hold() {
     let limit = SetKeyPolicy {
         key: key_id("orders"),
         rotation: Some(RotationChange::Every(30 * DAY)),
-        windows: PolicyChange { grace_ms: Some(20 * DAY), ..PolicyChange::default() },
-        usage_limit: Some(LimitChange { uses: 100, rotates: false }),
+        windows: DeletionPolicyChange {
+            grace_ms: Some(20 * DAY),
+            ..DeletionPolicyChange::default()
+        },
+        usage_limit: Some(UsageLimitChange { uses: 100, rotates: false }),
     };
-    let dual_delete = || guard(Covered::Preset(ApprovalPreset::DualDelete));
+    let dual_delete = || guard(CoveredActions::Preset(ApprovalPreset::DualDelete));
     let changes = [
         rotate("orders", 2, 1),
         switch("orders", 1, false),
@@ -348,15 +358,15 @@ fn revocations_and_protections_hold() {
     let (mut s, report) = restored(&backup, Some(&lost));
     // Other tests cover these kinds of reapplied change.
     let elsewhere = [
-        Reapplied::EnabledKeys,
-        Reapplied::ExpiredKeys,
-        Reapplied::PurgedKeys,
-        Reapplied::CancelledDeletions,
-        Reapplied::UseCounts,
-        Reapplied::RemovedNodes,
-        Reapplied::SkippedEpochs,
+        ReappliedChange::EnabledKeys,
+        ReappliedChange::ExpiredKeys,
+        ReappliedChange::PurgedKeys,
+        ReappliedChange::CancelledDeletions,
+        ReappliedChange::UseCounts,
+        ReappliedChange::RemovedNodes,
+        ReappliedChange::SkippedEpochs,
     ];
-    for what in Reapplied::ALL {
+    for what in ReappliedChange::ALL {
         assert_eq!(report.reapplied.contains_key(what), !elsewhere.contains(what), "{what:?}");
     }
     assert_eq!(state(&s, request), ApprovalState::Void);
@@ -385,19 +395,19 @@ fn a_ledger_from_long_before_the_backup_knows_no_rotations() {
         let ledgers = read(&[ledger_of(&script.machine).1]);
         script.wait_ms(later_ms);
         script.admin().create_key("bills").unwrap();
-        restore(&mut script.machine, &ledgers, Unknown::Unchanged);
+        restore(&mut script.machine, &ledgers, LedgerGapPolicy::Unchanged);
         assert_eq!(script.key("orders").next_version(), next);
     }
 }
 
 #[test]
 fn the_report_says_when_a_later_policy_has_lost_its_approvers() {
-    let backup = Script::unsealed();
+    let backup = ScriptedCluster::unsealed();
     let mut lost = backup.clone();
     crate::approvals::raise(&mut lost, features::SUPPORTED);
     lost.add("mary", &[Role::Manager]);
     assert!(!restored(&backup, Some(&lost)).1.has_unsatisfiable_policy);
-    let policy = ApprovalPolicy::dual(Covered::Preset(ApprovalPreset::DualDestructive));
+    let policy = ApprovalPolicy::dual(CoveredActions::Preset(ApprovalPreset::DualDestructive));
     lost.admin().send(set_policy(Scope::Cluster, Some(policy))).unwrap();
     assert!(restored(&backup, Some(&lost)).1.has_unsatisfiable_policy);
 }

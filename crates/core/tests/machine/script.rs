@@ -5,16 +5,16 @@ mod commands;
 
 pub use commands::*;
 
-use crate::machine::Machine;
+use crate::machine::TestStateMachine;
 use conclave_core::audit::AuditRecord;
-use conclave_core::canonical::Canonical;
+use conclave_core::canonical::CanonicalHasher;
 use conclave_core::codec;
 use conclave_core::command::*;
 use conclave_core::credentials::Credential;
-use conclave_core::digest::Tracked;
+use conclave_core::digest::DigestTrackingRecords;
 use conclave_core::entry::*;
 use conclave_core::ids::*;
-use conclave_core::lifecycle::{KeyState, PolicyChange, Preset};
+use conclave_core::lifecycle::{DeletionPolicyChange, DeletionPreset, KeyState};
 use conclave_core::model::{
     EventKind, EventRecord, HistoryRecord, KeyRecord, RegistrationRecord, SealRecord,
 };
@@ -27,7 +27,7 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use uuid::Uuid;
 
-pub type Answer = Result<Effect, Refusal>;
+pub type CommandResult = Result<Effect, Refusal>;
 
 /// Where the clock of a script starts: 2027-01-15T08:00:00Z.
 pub const START_MS: u64 = 1_800_000_000_000;
@@ -37,21 +37,21 @@ pub const DAY: u64 = 24 * HOUR;
 
 /// A cluster whose log is written by the test.
 #[derive(Clone)]
-pub struct Script {
-    pub machine: Machine<MemoryRecords>,
+pub struct ScriptedCluster {
+    pub machine: TestStateMachine<MemoryRecords>,
     pub now_ms: u64,
     /// Overrides `now_ms` as the timestamp of entries, for tests in which the clocks differ.
-    pub stamp: Option<Stamp>,
+    pub stamp: Option<EntryTime>,
     /// Skips the full state checks after each entry, to speed up long tests.
     pub unchecked: bool,
     requests: u128,
 }
 
-impl Script {
+impl ScriptedCluster {
     /// Returns a cluster with an empty log.
     pub fn empty() -> Self {
         Self {
-            machine: Machine::default(),
+            machine: TestStateMachine::default(),
             now_ms: START_MS,
             stamp: None,
             unchecked: false,
@@ -96,36 +96,41 @@ impl Script {
         self.now_ms += ms;
     }
 
-    pub fn operator(&mut self) -> Act<'_> {
+    pub fn operator(&mut self) -> ScriptedCaller<'_> {
         self.act(Caller::Operator { name: "ops".into() })
     }
 
-    pub fn custodian(&mut self) -> Act<'_> {
+    pub fn custodian(&mut self) -> ScriptedCaller<'_> {
         self.act(Caller::Custodian)
     }
 
     /// Acts as the first principal, `admin`, using its token.
-    pub fn admin(&mut self) -> Act<'_> {
+    pub fn admin(&mut self) -> ScriptedCaller<'_> {
         self.by("admin")
     }
 
     /// Acts as the principal `name`, using the token of the same name.
-    pub fn by(&mut self, name: &str) -> Act<'_> {
+    pub fn by(&mut self, name: &str) -> ScriptedCaller<'_> {
         self.by_token(name, name)
     }
 
-    pub fn by_token(&mut self, name: &str, token: &str) -> Act<'_> {
+    pub fn by_token(&mut self, name: &str, token: &str) -> ScriptedCaller<'_> {
         let credential = CredentialRef::Token(token_id(token));
         self.act(Caller::Principal { principal: principal_id(name), credential })
     }
 
-    pub fn by_certificate(&mut self, name: &str, uri: &str, sha256: [u8; 32]) -> Act<'_> {
+    pub fn by_certificate(
+        &mut self,
+        name: &str,
+        uri: &str,
+        sha256: [u8; 32],
+    ) -> ScriptedCaller<'_> {
         let credential = CredentialRef::Certificate(uri.into(), Some(sha256));
         self.act(Caller::Principal { principal: principal_id(name), credential })
     }
 
     /// Acts as the principal `name`, using a JWT from `issuer` that asserts `groups`.
-    pub fn by_jwt(&mut self, name: &str, issuer: &str, groups: &[&str]) -> Act<'_> {
+    pub fn by_jwt(&mut self, name: &str, issuer: &str, groups: &[&str]) -> ScriptedCaller<'_> {
         let credential = CredentialRef::Subject {
             issuer: issuer.into(),
             subject: name.into(),
@@ -136,7 +141,7 @@ impl Script {
     }
 
     /// Acts as the cluster itself.
-    pub fn cluster(&mut self) -> Act<'_> {
+    pub fn cluster(&mut self) -> ScriptedCaller<'_> {
         self.act(Caller::Cluster)
     }
 
@@ -148,14 +153,14 @@ impl Script {
         }
     }
 
-    fn act(&mut self, caller: Caller) -> Act<'_> {
+    fn act(&mut self, caller: Caller) -> ScriptedCaller<'_> {
         self.requests += 1;
         let request = RequestId(Uuid::from_u128(self.requests));
-        Act { script: self, caller, request, seen_index: None }
+        ScriptedCaller { script: self, caller, request, seen_index: None }
     }
 
     pub fn apply(&mut self, proposal: Proposal) -> Applied {
-        let stamp = self.stamp.unwrap_or(Stamp::at(self.now_ms));
+        let stamp = self.stamp.unwrap_or(EntryTime::at(self.now_ms));
         let entry = Entry { stamp, proposal };
         if self.unchecked {
             return self.machine.step(&entry).0;
@@ -217,7 +222,7 @@ impl Script {
 
 /// Writes a registration directly to the state, because no command can register a resource with a key that is being
 /// deleted.
-pub fn plant(script: &mut Script, alias: &str, resource: &str, prevent_deletion: bool) {
+pub fn plant(script: &mut ScriptedCluster, alias: &str, resource: &str, prevent_deletion: bool) {
     let mut key = script.key(alias);
     key.registrations += 1;
     key.protecting += u32::from(prevent_deletion);
@@ -230,7 +235,8 @@ pub fn plant(script: &mut Script, alias: &str, resource: &str, prevent_deletion:
         registered_by: principal_id("admin"),
     };
     let (machine, mut touched) = (&mut script.machine, Vec::new());
-    let mut tracked = Tracked::new(&mut machine.records, &mut machine.digest, &mut touched);
+    let mut tracked =
+        DigestTrackingRecords::new(&mut machine.records, &mut machine.digest, &mut touched);
     StateMut(&mut tracked).put_registration(key.id, &registration);
     tracked.put(Table::Keys, key.id.bytes(), codec::encode(&key));
 }
@@ -245,14 +251,14 @@ fn changed_places(before: &MemoryRecords, after: &MemoryRecords) -> Vec<(Table, 
 }
 
 /// A builder that submits one command as a particular caller.
-pub struct Act<'a> {
-    script: &'a mut Script,
+pub struct ScriptedCaller<'a> {
+    script: &'a mut ScriptedCluster,
     caller: Caller,
     request: RequestId,
     seen_index: Option<u64>,
 }
 
-impl Act<'_> {
+impl ScriptedCaller<'_> {
     /// Sets the request id.
     pub fn request(mut self, id: u128) -> Self {
         self.request = RequestId(Uuid::from_u128(id));
@@ -270,7 +276,7 @@ impl Act<'_> {
         Proposal {
             caller: self.caller.clone(),
             request: self.request,
-            request_digest: Canonical::new("test").bytes(&bytes_of(&command)).finish(),
+            request_digest: CanonicalHasher::new("test").bytes(&bytes_of(&command)).finish(),
             seen_index: self.seen_index,
             command,
             proof: None,
@@ -286,72 +292,72 @@ impl Act<'_> {
     }
 
     /// Applies the command and returns its effect or refusal.
-    pub fn send(self, command: Command) -> Answer {
+    pub fn send(self, command: Command) -> CommandResult {
         match self.submit(command).outcome {
             Outcome::Done(effect) => Ok(effect),
             Outcome::Refused(refusal) => Err(refusal),
         }
     }
 
-    pub fn create_key(self, alias: &str) -> Answer {
+    pub fn create_key(self, alias: &str) -> CommandResult {
         self.send(create_key(alias))
     }
 
     /// Rotates the key to its next version.
-    pub fn rotate(self, alias: &str) -> Answer {
+    pub fn rotate(self, alias: &str) -> CommandResult {
         let present = self.script.machine.state().key(key_id(alias));
         let next = present.map_or(2, |key| key.next_version());
         self.send(rotate(alias, next, 1))
     }
 
     /// Submits a scheduled rotation of the key to its next version.
-    pub fn rotate_by_schedule(self, alias: &str) -> Answer {
+    pub fn rotate_by_schedule(self, alias: &str) -> CommandResult {
         let present = self.script.machine.state().key(key_id(alias));
         let next = present.map_or(2, |key| key.next_version());
         self.send(scheduled_rotation(alias, next))
     }
 
-    pub fn enable(self, alias: &str) -> Answer {
+    pub fn enable(self, alias: &str) -> CommandResult {
         self.send(Command::EnableKey(EnableKey { key: key_id(alias) }))
     }
 
-    pub fn disable(self, alias: &str) -> Answer {
+    pub fn disable(self, alias: &str) -> CommandResult {
         self.send(Command::DisableKey(DisableKey { key: key_id(alias) }))
     }
 
-    pub fn update(self, alias: &str) -> Answer {
+    pub fn update(self, alias: &str) -> CommandResult {
         self.send(Command::UpdateKey(update(alias, "changed")))
     }
 
-    pub fn delete(self, alias: &str) -> Answer {
+    pub fn delete(self, alias: &str) -> CommandResult {
         self.send(Command::DeleteKey(DeleteKey { key: key_id(alias), force: false }))
     }
 
-    pub fn force_delete(self, alias: &str) -> Answer {
+    pub fn force_delete(self, alias: &str) -> CommandResult {
         self.send(Command::DeleteKey(DeleteKey { key: key_id(alias), force: true }))
     }
 
-    pub fn cancel(self, alias: &str) -> Answer {
+    pub fn cancel(self, alias: &str) -> CommandResult {
         self.send(Command::CancelDeletion(CancelDeletion { key: key_id(alias) }))
     }
 
-    pub fn delete_now(self, alias: &str) -> Answer {
+    pub fn delete_now(self, alias: &str) -> CommandResult {
         self.send(Command::DeleteNow(DeleteNow { key: key_id(alias) }))
     }
 
-    pub fn restore(self, alias: &str) -> Answer {
+    pub fn restore(self, alias: &str) -> CommandResult {
         self.send(Command::RestoreKey(RestoreKey { key: key_id(alias) }))
     }
 
-    pub fn purge(self, alias: &str) -> Answer {
+    pub fn purge(self, alias: &str) -> CommandResult {
         self.send(Command::PurgeKey(PurgeKey { key: key_id(alias) }))
     }
 
-    pub fn register(self, alias: &str, resource: &str, prevent_deletion: bool) -> Answer {
+    pub fn register(self, alias: &str, resource: &str, prevent_deletion: bool) -> CommandResult {
         self.send(register(alias, resource, prevent_deletion))
     }
 
-    pub fn unregister(self, alias: &str, resource: &str) -> Answer {
+    pub fn unregister(self, alias: &str, resource: &str) -> CommandResult {
         self.send(unregister(alias, resource))
     }
 }

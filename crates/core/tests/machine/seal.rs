@@ -4,12 +4,12 @@ use crate::script::*;
 use conclave_core::command::{Command, FirstAdmin, InitializeSeal, RecordShare, Seal};
 use conclave_core::ids::{KeyspaceId, MemberId};
 use conclave_core::limits;
-use conclave_core::outcome::{Bounded, Effect, ObjectKind, Refusal};
+use conclave_core::outcome::{Effect, LimitKind, ObjectKind, Refusal};
 use conclave_core::roles::Role;
 
 #[test]
 fn init_writes_the_seal_and_the_first_credential() {
-    let mut script = Script::empty();
+    let mut script = ScriptedCluster::empty();
     let done = script.operator().send(init(1)).unwrap();
     let end = START_MS + 3_650 * DAY;
     assert_eq!(done, Effect::SealInitialized { admin_expires_at_ms: Some(end) });
@@ -23,7 +23,7 @@ fn init_writes_the_seal_and_the_first_credential() {
 
 #[test]
 fn only_an_operator_certificate_initializes() {
-    let mut script = Script::empty();
+    let mut script = ScriptedCluster::empty();
     assert_eq!(script.custodian().send(init(1)), Err(Refusal::WrongCaller));
     script.operator().send(init(1)).unwrap();
     assert_eq!(script.admin().send(init(2)), Err(Refusal::WrongCaller));
@@ -31,7 +31,7 @@ fn only_an_operator_certificate_initializes() {
 
 #[test]
 fn before_confirmation_init_runs_again_and_replaces_everything() {
-    let mut script = Script::initialized();
+    let mut script = ScriptedCluster::initialized();
     script.custodian().send(share("first", 1, 1)).unwrap();
     script.operator().send(init(2)).unwrap();
     let seal = script.seal();
@@ -51,7 +51,7 @@ fn before_confirmation_init_runs_again_and_replaces_everything() {
 #[test]
 fn init_again_takes_the_certificate_of_the_first_credential_away() {
     let uri = "conclave://test/principal/admin";
-    let mut script = Script::empty();
+    let mut script = ScriptedCluster::empty();
     let mut command = init_of(1);
     command.admin.certificate = Some(uri.into());
     script.operator().send(Command::InitializeSeal(command)).unwrap();
@@ -62,7 +62,7 @@ fn init_again_takes_the_certificate_of_the_first_credential_away() {
 
 #[test]
 fn after_confirmation_init_never_runs_again() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     for epoch in [1, 2, 3] {
         assert_eq!(script.operator().send(init(epoch)), Err(Refusal::AlreadyInitialized));
     }
@@ -72,7 +72,7 @@ fn after_confirmation_init_never_runs_again() {
 
 #[test]
 fn nothing_made_by_an_unconfirmed_credential_outlives_it() {
-    let mut script = Script::initialized();
+    let mut script = ScriptedCluster::initialized();
     let refused = Err(Refusal::NotInitialized);
     assert_eq!(script.admin().send(create_principal("eve")), refused);
     assert_eq!(script.admin().send(create_token("admin", "second", DAY)), refused);
@@ -86,7 +86,7 @@ fn nothing_made_by_an_unconfirmed_credential_outlives_it() {
 
 #[test]
 fn an_init_that_another_init_overtook_is_superseded() {
-    let mut script = Script::initialized();
+    let mut script = ScriptedCluster::initialized();
     assert_eq!(script.operator().send(init(1)), Err(Refusal::Superseded));
     assert_eq!(script.operator().send(init(3)), Err(Refusal::Superseded));
     let elsewhere = InitializeSeal { keyspace: KeyspaceId(id("keyspace", "other")), ..init_of(2) };
@@ -98,7 +98,7 @@ fn an_init_that_another_init_overtook_is_superseded() {
 
 #[test]
 fn the_first_credential_ends_or_never_does() {
-    let mut script = Script::empty();
+    let mut script = ScriptedCluster::empty();
     let admin = FirstAdmin { ttl_ms: None, ..init_of(1).admin };
     let forever = InitializeSeal { admin, ..init_of(1) };
     let done = script.operator().send(Command::InitializeSeal(forever));
@@ -110,17 +110,17 @@ fn the_first_credential_ends_or_never_does() {
 
 #[test]
 fn shares_and_threshold_have_bounds() {
-    let mut script = Script::empty();
+    let mut script = ScriptedCluster::empty();
     let try_init = |threshold: u8, shares: usize| {
         let commitments = vec![[7; 32]; shares];
         let command = InitializeSeal { threshold, commitments, ..init_of(1) };
         script.clone().operator().send(Command::InitializeSeal(command))
     };
     let limit = |what, limit| Err(Refusal::Limit { what, limit });
-    assert_eq!(try_init(1, 0), limit(Bounded::Shares, 255));
-    assert_eq!(try_init(3, 256), limit(Bounded::Shares, 255));
-    assert_eq!(try_init(0, 5), limit(Bounded::Threshold, 5));
-    assert_eq!(try_init(6, 5), limit(Bounded::Threshold, 5));
+    assert_eq!(try_init(1, 0), limit(LimitKind::Shares, 255));
+    assert_eq!(try_init(3, 256), limit(LimitKind::Shares, 255));
+    assert_eq!(try_init(0, 5), limit(LimitKind::Threshold, 5));
+    assert_eq!(try_init(6, 5), limit(LimitKind::Threshold, 5));
     assert!(try_init(5, 5).is_ok());
     assert!(try_init(255, 255).is_ok());
     assert_eq!(script.machine.state().seal(), None);
@@ -129,7 +129,7 @@ fn shares_and_threshold_have_bounds() {
 
 #[test]
 fn shares_are_counted_until_the_threshold() {
-    let mut script = Script::initialized();
+    let mut script = ScriptedCluster::initialized();
     let recorded = |accepted: &[u8]| {
         let ceremony = ceremony_id("a");
         let accepted = accepted.iter().copied().collect();
@@ -144,7 +144,7 @@ fn shares_are_counted_until_the_threshold() {
 #[test]
 fn the_table_of_a_running_ceremony() {
     let running = |after_ms: u64, command: RecordShare| {
-        let mut script = Script::initialized();
+        let mut script = ScriptedCluster::initialized();
         script.custodian().send(share("a", 1, 1)).unwrap();
         script.wait_ms(after_ms);
         let answer = script.custodian().send(Command::RecordShare(command));
@@ -180,7 +180,7 @@ fn the_table_of_a_running_ceremony() {
 
 #[test]
 fn an_unseal_confirms_once_enough_different_shares_came_back() {
-    let mut script = Script::initialized();
+    let mut script = ScriptedCluster::initialized();
     script.custodian().send(share("a", 1, 1)).unwrap();
     let not_met = |given| Err(Refusal::ThresholdNotMet { given, needed: 3 });
     assert_eq!(script.custodian().send(complete("a", &[], 1)), not_met(0));
@@ -200,7 +200,7 @@ fn an_unseal_confirms_once_enough_different_shares_came_back() {
 
 #[test]
 fn only_the_running_ceremony_completes() {
-    let mut script = Script::initialized();
+    let mut script = ScriptedCluster::initialized();
     let over = Err(Refusal::CeremonyOver);
     assert_eq!(script.custodian().send(complete("a", &[1, 2, 3], 1)), over);
     script.custodian().send(share("a", 1, 1)).unwrap();
@@ -212,7 +212,7 @@ fn only_the_running_ceremony_completes() {
 /// A node unseals first and commits the completion once there is a quorum, even if the ceremony has expired.
 #[test]
 fn the_fact_of_an_unseal_may_come_late() {
-    let mut script = Script::initialized();
+    let mut script = ScriptedCluster::initialized();
     script.custodian().send(share("a", 1, 1)).unwrap();
     script.wait_ms(2 * limits::CEREMONY_MS);
     script.custodian().send(complete("a", &[1, 2, 3], 1)).unwrap();
@@ -221,7 +221,7 @@ fn the_fact_of_an_unseal_may_come_late() {
 
 #[test]
 fn a_seal_raises_the_generation_and_ends_the_ceremony() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     script.custodian().send(share("a", 1, 1)).unwrap();
     assert_eq!(script.admin().send(Command::Seal(Seal)), Ok(Effect::Sealed { generation: 2 }));
     assert_eq!(script.seal().ceremony, None);
@@ -234,7 +234,7 @@ fn a_seal_raises_the_generation_and_ends_the_ceremony() {
 
 #[test]
 fn only_an_administrator_seals() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     script.add("manager", &[Role::Manager]);
     script.add("operator", &[Role::Operator]);
     for name in ["manager", "operator"] {
@@ -250,7 +250,7 @@ fn only_an_administrator_seals() {
 
 #[test]
 fn without_init_there_is_nothing_to_open_or_seal() {
-    let mut script = Script::empty();
+    let mut script = ScriptedCluster::empty();
     assert_eq!(script.custodian().send(share("a", 1, 1)), Err(Refusal::NotInitialized));
     let complete = complete("a", &[1, 2, 3], 1);
     assert_eq!(script.custodian().send(complete), Err(Refusal::NotInitialized));
@@ -258,14 +258,14 @@ fn without_init_there_is_nothing_to_open_or_seal() {
 
 #[test]
 fn a_share_that_was_never_dealt_is_not_found() {
-    let mut script = Script::initialized();
+    let mut script = ScriptedCluster::initialized();
     let not_found = Err(Refusal::NotFound { what: ObjectKind::Share });
     assert_eq!(script.custodian().send(share("a", 0, 1)), not_found);
     assert_eq!(script.custodian().send(share("a", 6, 1)), not_found);
     assert_eq!(script.seal().ceremony, None);
 }
 
-fn roles_of(script: &Script, name: &str) -> Vec<Role> {
+fn roles_of(script: &ScriptedCluster, name: &str) -> Vec<Role> {
     use conclave_core::command::Subject;
     let bindings = script.machine.state().bindings_of(&Subject::Principal(principal_id(name)));
     bindings.into_iter().map(|binding| binding.grant.role).collect()

@@ -2,7 +2,9 @@
 
 use crate::approvals::{agreed, approve, company, set_policy, waits};
 use crate::script::*;
-use conclave_core::approvals::policy::{ApprovalPolicy, ApprovalPreset, Covered, Quorum};
+use conclave_core::approvals::policy::{
+    ApprovalPolicy, ApprovalPreset, ApprovalQuorum, CoveredActions,
+};
 use conclave_core::command::*;
 use conclave_core::outcome::{ObjectKind, Refusal};
 use conclave_core::roles::Role;
@@ -12,7 +14,7 @@ fn sign_out(token: &str) -> Command {
 }
 
 /// Returns a cluster with the Managers mary and max. mary has an eight-hour session and a second token.
-fn signed_in() -> Script {
+fn signed_in() -> ScriptedCluster {
     let mut script = company();
     script.admin().send(create_token("mary", "second", DAY)).unwrap();
     script.by("mary").send(sign_in("browser", 8 * HOUR)).unwrap();
@@ -22,8 +24,8 @@ fn signed_in() -> Script {
 /// Each row has an event and the refusal that a request in the session gets afterwards.
 #[test]
 fn a_session_is_over_with_whatever_it_hangs_on() {
-    type Event = fn(&mut Script);
-    let rows: [(&str, Event, Option<Refusal>); 9] = [
+    type SessionEventFn = fn(&mut ScriptedCluster);
+    let rows: [(&str, SessionEventFn, Option<Refusal>); 9] = [
         ("nothing", |_| {}, None),
         ("another token goes", |s| drop(s.admin().send(revoke("second"))), None),
         ("its end", |s| s.wait_ms(8 * HOUR), Some(Refusal::CredentialExpired)),
@@ -75,8 +77,9 @@ fn a_session_gives_no_credentials_and_is_not_renewed() {
     let mut script = signed_in();
     script.add("anna", &[Role::Administrator]);
     script.by("anna").send(sign_in("browser of anna", DAY)).unwrap();
-    let by =
-        |script: &mut Script, command| script.by_token("anna", "browser of anna").send(command);
+    let by = |script: &mut ScriptedCluster, command| {
+        script.by_token("anna", "browser of anna").send(command)
+    };
     for command in [
         sign_in("next", DAY),
         create_token("anna", "next", DAY),
@@ -112,8 +115,8 @@ fn people_end_only_sessions_and_only_their_own() {
 #[test]
 fn whoever_has_signed_in_can_ask_and_approve() {
     let mut script = signed_in();
-    let policy = ApprovalPolicy::dual(Covered::Preset(ApprovalPreset::DualDelete));
-    let policy = ApprovalPolicy { quorum: Quorum::new(3).unwrap(), ..policy };
+    let policy = ApprovalPolicy::dual(CoveredActions::Preset(ApprovalPreset::DualDelete));
+    let policy = ApprovalPolicy { quorum: ApprovalQuorum::new(3).unwrap(), ..policy };
     script.admin().send(set_policy(Scope::Instance(home()), Some(policy))).unwrap();
     script.by("wendy").create_key("orders").unwrap();
     script.by("wendy").send(sign_in("wendy's browser", HOUR)).unwrap();

@@ -3,9 +3,9 @@
 use crate::examples;
 use crate::script::*;
 use conclave_core::command::{Command, CreateKey, RaiseFeatureLevel, ReadmitMember, Tick};
-use conclave_core::entry::Stamp;
+use conclave_core::entry::EntryTime;
 use conclave_core::ids::{KeyId, PrincipalId};
-use conclave_core::lifecycle::{KeyState, PolicyChange, Preset};
+use conclave_core::lifecycle::{DeletionPolicyChange, DeletionPreset, KeyState};
 use conclave_core::limits;
 use conclave_core::model::KeyRecord;
 use conclave_core::outcome::{Effect, ObjectKind, Refusal};
@@ -15,7 +15,7 @@ use uuid::Uuid;
 
 /// Checks that a key expires even if no request touches it.
 pub fn check_timers_run() -> Result<(), String> {
-    let mut s = Script::unsealed();
+    let mut s = ScriptedCluster::unsealed();
     let create = CreateKey { expires_at_ms: Some(START_MS + DAY), ..create_of("k") };
     s.admin().send(Command::CreateKey(create)).unwrap();
     s.wait_ms(DAY);
@@ -31,8 +31,8 @@ fn timers_run() {
 }
 
 /// Returns a cluster in which key `k`, under the preset `layered`, has just become pending deletion.
-fn pending() -> Script {
-    let mut s = Script::unsealed();
+fn pending() -> ScriptedCluster {
+    let mut s = ScriptedCluster::unsealed();
     s.admin().create_key("k").unwrap();
     s.admin().delete("k").unwrap();
     s
@@ -104,7 +104,7 @@ fn a_copy_of_a_record_shows_what_an_entry_would_write() {
 
 #[test]
 fn a_tick_runs_the_earliest_64_keys() {
-    let mut s = Script::unsealed();
+    let mut s = ScriptedCluster::unsealed();
     let count = limits::KEYS_PER_TICK as u64 + 6;
     for n in 0..count {
         // The deadlines are in a different order from the key ids.
@@ -125,7 +125,7 @@ fn a_tick_runs_the_earliest_64_keys() {
 /// However long the histories of purged keys are, no entry removes more than a bounded number of records.
 #[test]
 fn long_histories_of_purged_keys_go_in_steps() {
-    let mut s = Script::unsealed();
+    let mut s = ScriptedCluster::unsealed();
     let names = ["a", "b", "c"];
     let history = limits::RECORDS_PER_TICK / 2;
     s.unchecked = true;
@@ -138,7 +138,8 @@ fn long_histories_of_purged_keys_go_in_steps() {
     }
     s.unchecked = false;
     s.wait_ms(200 * DAY);
-    let left = |s: &Script| names.map(|name| s.machine.state().history(key_id(name)).len());
+    let left =
+        |s: &ScriptedCluster| names.map(|name| s.machine.state().history(key_id(name)).len());
     let mut before: usize = left(&s).iter().sum();
     while s.tick() > 0 {
         assert_eq!(names.map(|name| s.state_of(name)), [None; 3], "all are purged at once");
@@ -165,7 +166,7 @@ fn an_idle_tick_changes_nothing_but_the_clock() {
 #[test]
 fn the_cluster_itself_does_only_what_is_due() {
     for command in examples::commands() {
-        let mut s = Script::unsealed();
+        let mut s = ScriptedCluster::unsealed();
         let answer = s.cluster().send(command.clone());
         match command {
             Command::Tick(Tick)
@@ -201,7 +202,7 @@ fn the_cluster_itself_does_only_what_is_due() {
 
 #[test]
 fn nobody_else_does_what_is_due() {
-    let mut s = Script::unsealed();
+    let mut s = ScriptedCluster::unsealed();
     s.add("all", &Role::ALL);
     s.admin().create_key("orders").unwrap();
     for command in [Command::Tick(Tick), scheduled_rotation("orders", 2)] {
@@ -217,7 +218,7 @@ fn nobody_else_does_what_is_due() {
 /// The cluster's own commands have no idempotency records, so each attempt checks again whether it is due.
 #[test]
 fn a_scheduled_rotation_is_judged_each_time() {
-    let mut s = Script::unsealed();
+    let mut s = ScriptedCluster::unsealed();
     let create = CreateKey { rotate_every_ms: Some(DAY), ..create_of("orders") };
     s.admin().send(Command::CreateKey(create)).unwrap();
     s.wait_ms(DAY);
@@ -230,7 +231,7 @@ fn a_scheduled_rotation_is_judged_each_time() {
 /// Such a refusal only means that another node rotated the key first, so it is not worth recording.
 #[test]
 fn a_rotation_that_is_not_due_or_superseded_leaves_no_record() {
-    let mut s = Script::unsealed();
+    let mut s = ScriptedCluster::unsealed();
     let create = CreateKey { rotate_every_ms: Some(DAY), ..create_of("orders") };
     s.admin().send(Command::CreateKey(create)).unwrap();
     let before = (s.audit(), s.history("orders"), s.key("orders"));
@@ -250,11 +251,11 @@ fn a_rotation_that_is_not_due_or_superseded_leaves_no_record() {
 
 #[test]
 fn a_stamp_advances_both_clocks_at_its_rate() {
-    let start = Stamp::at(START_MS);
+    let start = EntryTime::at(START_MS);
     let fast = start.later(START_MS + SECOND, 300);
     assert_eq!(
         fast,
-        Stamp {
+        EntryTime {
             at_ms: START_MS + 300 * SECOND,
             unscaled_ms: START_MS + SECOND,
             rate: 300,
@@ -265,8 +266,8 @@ fn a_stamp_advances_both_clocks_at_its_rate() {
     assert_eq!(slow.at_ms, START_MS + 301 * SECOND, "what has passed stays passed");
     assert_eq!(slow.unscaled_ms, START_MS + 2 * SECOND);
     assert_eq!(slow.later(START_MS, 1), slow, "neither goes back");
-    let never = Stamp::default().later(START_MS, 300);
-    assert_eq!(never, Stamp { rate: 300, ..start }, "the first stamp starts both");
+    let never = EntryTime::default().later(START_MS, 300);
+    assert_eq!(never, EntryTime { rate: 300, ..start }, "the first stamp starts both");
     let end = start.later(u64::MAX, 2);
     assert_eq!((end.at_ms, end.unscaled_ms), (u64::MAX, u64::MAX));
 }
@@ -274,37 +275,41 @@ fn a_stamp_advances_both_clocks_at_its_rate() {
 /// Keys follow cluster time. Credentials, role bindings, idempotency records and ceremonies expire by real time.
 #[test]
 fn a_fast_clock_speeds_up_keys_and_nothing_else() {
-    let mut s = Script::unsealed();
+    let mut s = ScriptedCluster::unsealed();
     s.add("bob", &[]);
     let end = START_MS + HOUR;
     s.admin().send(bind(grant(Role::Manager, "bob"), Some(end))).unwrap();
-    s.admin().request(77).send(create_instance("soft", preset(Preset::SoftDelete))).unwrap();
+    s.admin()
+        .request(77)
+        .send(create_instance("soft", preset(DeletionPreset::SoftDelete)))
+        .unwrap();
     s.admin().create_key("orders").unwrap();
     s.admin().delete("orders").unwrap();
     s.custodian().send(share("a", 1, 1)).unwrap();
 
     let stamp =
-        Stamp { at_ms: START_MS + 80 * DAY, unscaled_ms: end - 1, rate: 2_000, ahead_ms: None };
+        EntryTime { at_ms: START_MS + 80 * DAY, unscaled_ms: end - 1, rate: 2_000, ahead_ms: None };
     s.stamp = Some(stamp);
     s.custodian().send(share("a", 2, 1)).expect("the ceremony is not over");
-    let again = s.admin().request(77).submit(create_instance("soft", preset(Preset::SoftDelete)));
+    let again =
+        s.admin().request(77).submit(create_instance("soft", preset(DeletionPreset::SoftDelete)));
     assert!(again.replayed, "the request is remembered");
     let answer = s.by("bob").restore("orders");
     let over_ms = START_MS + 33 * DAY;
     assert_eq!(answer, Err(Refusal::WindowOver { over_ms }), "80 days have passed for the key");
-    s.stamp = Some(Stamp { unscaled_ms: end, ..stamp });
+    s.stamp = Some(EntryTime { unscaled_ms: end, ..stamp });
     assert!(matches!(s.by("bob").update("orders"), Err(Refusal::PermissionDenied { .. })));
     s.admin().create_key("bills").unwrap();
     assert_eq!(s.key("bills").created_at_ms, START_MS + 80 * DAY);
     let counters = s.machine.counters();
     assert!(counters.was_scaled());
-    assert_eq!(counters.time(), Stamp { unscaled_ms: end, ..stamp });
+    assert_eq!(counters.time(), EntryTime { unscaled_ms: end, ..stamp });
 }
 
 /// Returns a cluster whose cluster time is far ahead of real time from the start.
-fn ahead() -> Script {
-    let mut s = Script::empty();
-    s.stamp = Some(Stamp {
+fn ahead() -> ScriptedCluster {
+    let mut s = ScriptedCluster::empty();
+    s.stamp = Some(EntryTime {
         at_ms: START_MS + 900 * DAY,
         unscaled_ms: START_MS,
         rate: 10,
@@ -336,14 +341,14 @@ fn a_role_ends_by_real_time_wherever_it_is_asked() {
     for role in [Role::Manager, Role::Administrator, Role::KeyPurge] {
         s.admin().send(bind(grant(role, "bob"), Some(START_MS + DAY))).unwrap();
     }
-    s.admin().send(create_instance("shop", preset(Preset::Layered))).unwrap();
+    s.admin().send(create_instance("shop", preset(DeletionPreset::Layered))).unwrap();
     s.admin().send(create_ring("shop", "till")).unwrap();
     s.by("bob").send(bind(grant(Role::Reader, "taker"), None)).unwrap();
     s.by("bob").send(Command::CreateKey(create_in("shop", "k"))).unwrap();
     s.by("bob").send(move_to("k", ring_id("till"))).unwrap();
     s.by("bob").delete("k").unwrap();
     s.by("bob").delete_now("k").unwrap();
-    let later = Stamp {
+    let later = EntryTime {
         at_ms: START_MS + 901 * DAY,
         unscaled_ms: START_MS + DAY - 1,
         rate: 10,
@@ -351,15 +356,15 @@ fn a_role_ends_by_real_time_wherever_it_is_asked() {
     };
     s.stamp = Some(later);
     s.by("bob").send(delete_instance("shop")).unwrap();
-    s.stamp = Some(Stamp { unscaled_ms: START_MS + DAY, ..later });
+    s.stamp = Some(EntryTime { unscaled_ms: START_MS + DAY, ..later });
     let ended = s.by("bob").send(bind(grant(Role::Writer, "taker"), None));
     assert!(matches!(ended, Err(Refusal::PermissionDenied { .. })), "{ended:?}");
 }
 
 #[test]
 fn a_request_is_forgotten_by_real_time() {
-    let mut s = Script::unsealed();
-    let stamp = |unscaled_ms| Stamp {
+    let mut s = ScriptedCluster::unsealed();
+    let stamp = |unscaled_ms| EntryTime {
         at_ms: unscaled_ms + 900 * DAY,
         unscaled_ms,
         rate: 10,
@@ -379,8 +384,8 @@ fn a_request_is_forgotten_by_real_time() {
 
 #[test]
 fn a_token_ends_by_real_time() {
-    let mut s = Script::unsealed();
-    s.stamp = Some(Stamp {
+    let mut s = ScriptedCluster::unsealed();
+    s.stamp = Some(EntryTime {
         at_ms: START_MS + 900 * DAY,
         unscaled_ms: START_MS,
         rate: 10,
@@ -396,12 +401,12 @@ fn a_token_ends_by_real_time() {
 /// Timers with the same deadline all fire, in the order of the `Timer` enum.
 #[test]
 fn timers_of_one_instant_all_run() {
-    let mut s = Script::unsealed();
-    let policy = PolicyChange {
+    let mut s = ScriptedCluster::unsealed();
+    let policy = DeletionPolicyChange {
         restore_window_ms: Some(DAY),
         purge_floor_ms: Some(0),
         auto_purge_ms: Some(DAY),
-        ..preset(Preset::Layered)
+        ..preset(DeletionPreset::Layered)
     };
     s.admin().send(create_instance("shop", policy)).unwrap();
     s.admin().send(Command::CreateKey(create_in("shop", "k"))).unwrap();
@@ -417,11 +422,11 @@ fn timers_of_one_instant_all_run() {
 /// A deadline at the maximum timestamp is never reached and causes no overflow.
 #[test]
 fn the_end_of_time_never_comes() {
-    let mut s = Script::unsealed();
+    let mut s = ScriptedCluster::unsealed();
     let create = CreateKey { expires_at_ms: Some(u64::MAX), ..create_of("k") };
     s.admin().send(Command::CreateKey(create)).unwrap();
     s.now_ms = u64::MAX - 1;
-    s.stamp = Some(Stamp { at_ms: s.now_ms, unscaled_ms: START_MS, rate: 1, ahead_ms: None });
+    s.stamp = Some(EntryTime { at_ms: s.now_ms, unscaled_ms: START_MS, rate: 1, ahead_ms: None });
     s.admin().delete("k").unwrap();
     s.admin().delete_now("k").unwrap();
     s.tick();
@@ -437,8 +442,9 @@ fn the_end_of_time_never_comes() {
 /// A leader checks for due timers before it reports a time, because their effects must be in the log by then.
 #[test]
 fn a_timer_that_has_not_run_is_due_however_late_the_last_entry_is() {
-    let is_due = |s: &Script| s.machine.state().next_deadline_ms().is_some_and(|at| at <= s.now_ms);
-    let mut s = Script::unsealed();
+    let is_due =
+        |s: &ScriptedCluster| s.machine.state().next_deadline_ms().is_some_and(|at| at <= s.now_ms);
+    let mut s = ScriptedCluster::unsealed();
     s.admin().create_key("orders").unwrap();
     s.admin().delete("orders").unwrap();
     s.wait_ms(72 * HOUR);

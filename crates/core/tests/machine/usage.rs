@@ -7,11 +7,11 @@ use conclave_core::lifecycle::{KeyAction, KeyState};
 use conclave_core::model::KeyRecord;
 use conclave_core::outcome::Refusal;
 use conclave_core::roles::{Action, Role};
-use conclave_core::usage::{Consent, UsePermit, permit_use};
+use conclave_core::usage::{ApprovalClearance, UsePermit, permit_use};
 
 /// Checks that a disabled key yields no permit for any version or operation until it is enabled again.
 pub fn check_a_disabled_key_is_not_used() -> Result<(), String> {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     script.admin().create_key("orders").unwrap();
     script.admin().rotate("orders").unwrap();
     script.admin().disable("orders").unwrap();
@@ -37,7 +37,7 @@ fn a_disabled_key_is_not_used() {
 
 #[test]
 fn a_permit_names_key_version_and_last_change_of_the_version() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     script.admin().create_key("orders").unwrap();
     let created = script.machine.index;
     script.admin().rotate("orders").unwrap();
@@ -52,10 +52,10 @@ fn a_permit_names_key_version_and_last_change_of_the_version() {
 /// Nodes discard unwrapped material that they cached under an older `changed_at` index.
 #[test]
 fn whatever_happens_to_a_version_is_a_change_of_the_version() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     script.admin().create_key("orders").unwrap();
     script.admin().rotate("orders").unwrap();
-    let changed_at = |script: &Script| {
+    let changed_at = |script: &ScriptedCluster| {
         let versions = script.machine.state().versions(key_id("orders"));
         versions.iter().map(|version| version.changed_at).collect::<Vec<_>>()
     };
@@ -74,7 +74,7 @@ fn whatever_happens_to_a_version_is_a_change_of_the_version() {
 
 #[test]
 fn a_version_that_is_switched_off_gives_no_permit() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     script.admin().create_key("orders").unwrap();
     let key = script.key("orders");
     let mut version = script.machine.state().version(key.id, 1).unwrap();
@@ -94,7 +94,7 @@ fn a_version_that_is_switched_off_gives_no_permit() {
 
 #[test]
 fn permission_for_something_else_gives_no_permit() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     script.admin().create_key("orders").unwrap();
     for action in Action::ALL {
         if action.is_use() {
@@ -108,7 +108,7 @@ fn permission_for_something_else_gives_no_permit() {
 
 #[test]
 fn permission_on_something_else_gives_no_permit() {
-    let mut script = Script::unsealed();
+    let mut script = ScriptedCluster::unsealed();
     script.admin().create_key("orders").unwrap();
     script.admin().create_key("bills").unwrap();
     let key = script.key("orders");
@@ -131,7 +131,7 @@ fn permission_on_something_else_gives_no_permit() {
     }
 }
 
-fn ask(script: &Script, action: Action, version: u32) -> Result<UsePermit, Refusal> {
+fn ask(script: &ScriptedCluster, action: Action, version: u32) -> Result<UsePermit, Refusal> {
     let version = script.machine.state().version(key_id("orders"), version).unwrap();
     let key = script.key("orders");
     let consent = free(&key, action);
@@ -139,16 +139,16 @@ fn ask(script: &Script, action: Action, version: u32) -> Result<UsePermit, Refus
 }
 
 /// Returns the proof that the operation needs no approvals.
-fn free(key: &KeyRecord, action: Action) -> Consent {
-    Consent::free(None, key, action).unwrap()
+fn free(key: &KeyRecord, action: Action) -> ApprovalClearance {
+    ApprovalClearance::free(None, key, action).unwrap()
 }
 
 /// Returns the authorization for `action` on key `orders` of a principal that has every role.
-fn authorized(script: &Script, action: Action) -> Authorized {
+fn authorized(script: &ScriptedCluster, action: Action) -> Authorized {
     authorized_on(script, action, Resource::of_key(&script.key("orders")))
 }
 
-fn authorized_on(script: &Script, action: Action, on: Resource) -> Authorized {
+fn authorized_on(script: &ScriptedCluster, action: Action, on: Resource) -> Authorized {
     let mut script = script.clone();
     script.add("all", &Role::ALL);
     let credential = CredentialRef::Token(token_id("all"));

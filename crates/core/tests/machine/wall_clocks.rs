@@ -3,48 +3,48 @@
 use crate::script::*;
 use conclave_core::approvals::ApprovalState;
 use conclave_core::command::*;
-use conclave_core::entry::Stamp;
+use conclave_core::entry::EntryTime;
 use conclave_core::features;
 use conclave_core::ids::ApprovalId;
-use conclave_core::lifecycle::{KeyState, Preset};
-use conclave_core::model::HeldTime;
+use conclave_core::lifecycle::{DeletionPreset, KeyState};
+use conclave_core::model::UnconfirmedClockJump;
 use conclave_core::mutants::{self, Mutant};
 use conclave_core::outcome::{Effect, Refusal};
 use conclave_core::roles::Role;
 
 /// Puts the wall clocks of a majority `ahead_ms` ahead of cluster time.
-fn clocks_are_ahead(s: &mut Script, ahead_ms: u64) {
-    s.stamp = Some(Stamp::at(s.now_ms).seen_at(s.now_ms + ahead_ms));
+fn clocks_are_ahead(s: &mut ScriptedCluster, ahead_ms: u64) {
+    s.stamp = Some(EntryTime::at(s.now_ms).seen_at(s.now_ms + ahead_ms));
 }
 
 /// Returns a cluster with two Administrators who are Managers, and key `orders` to be destroyed in 72 hours.
-fn deleted() -> Script {
-    let mut s = Script::unsealed();
+fn deleted() -> ScriptedCluster {
+    let mut s = ScriptedCluster::unsealed();
     s.cluster()
         .send(Command::RaiseFeatureLevel(RaiseFeatureLevel { level: features::SUPPORTED }))
         .unwrap();
     for name in ["ann", "bob"] {
         s.add(name, &[Role::Administrator, Role::Manager]);
     }
-    s.admin().send(create_instance("shop", preset(Preset::Layered))).unwrap();
+    s.admin().send(create_instance("shop", preset(DeletionPreset::Layered))).unwrap();
     s.admin().send(Command::CreateKey(create_in("shop", "orders"))).unwrap();
     s.admin().delete("orders").unwrap();
     s
 }
 
-fn accept(s: &mut Script, ahead_ms: u64) -> ApprovalId {
+fn accept(s: &mut ScriptedCluster, ahead_ms: u64) -> ApprovalId {
     match s.by("ann").send(Command::AcceptTime(AcceptTime { ahead_ms })) {
         Ok(Effect::Waits { approval }) => approval,
         other => panic!("{other:?}"),
     }
 }
 
-fn approve(s: &mut Script, approval: ApprovalId) -> ApprovalState {
+fn approve(s: &mut ScriptedCluster, approval: ApprovalId) -> ApprovalState {
     s.by("bob").send(Command::Approve(Approve { approval, signature: None })).unwrap();
     s.machine.state().approval(approval).unwrap().state
 }
 
-fn actions(s: &Script) -> Vec<String> {
+fn actions(s: &ScriptedCluster) -> Vec<String> {
     s.audit().into_iter().map(|record| record.action).collect()
 }
 
@@ -91,7 +91,7 @@ fn what_nothing_explains_is_noted_once_and_begins_no_right() {
     s.wait_ms(SECOND);
     clocks_are_ahead(&mut s, 4 * HOUR);
     s.tick();
-    let held = HeldTime { ahead_ms: 4 * HOUR, since_ms: s.now_ms, ..held };
+    let held = UnconfirmedClockJump { ahead_ms: 4 * HOUR, since_ms: s.now_ms, ..held };
     assert_eq!(s.machine.counters().held, Some(held), "clocks that go on jumping begin anew");
     s.stamp = None;
     s.tick();

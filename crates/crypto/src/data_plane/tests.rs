@@ -4,9 +4,9 @@ use proptest::prelude::*;
 
 const KEY_ID: Uuid = Uuid::from_u128(0x0123_4567_89ab_4def_8123_4567_89ab_cdef);
 
-fn key(seed: u64) -> DataKey {
+fn key(seed: u64) -> AeadKey {
     let entropy = SeededEntropy::new(seed);
-    DataKey::new(&KeyMaterial::generate(&entropy, Algorithm::Aes256GcmSiv)).unwrap()
+    AeadKey::new(&KeyMaterial::generate(&entropy, Algorithm::Aes256GcmSiv)).unwrap()
 }
 
 fn encrypted(plaintext: &[u8], associated_data: &[u8]) -> Envelope {

@@ -4,18 +4,18 @@ use crate::testing::SeededEntropy;
 
 const KEYSPACE: Uuid = Uuid::from_u128(0x5f0c_1a2b_0000_4000_8000_0000_0000_0001);
 
-fn dealing(seed: u64) -> Dealing {
+fn dealing(seed: u64) -> SplitRootKey {
     deal(&SeededEntropy::new(seed), KEYSPACE, 1, SharePlan::new(5, 3).unwrap())
 }
 
 /// Returns a share after a round trip through its text format, as a custodian would submit it.
-fn submitted(dealing: &Dealing, index: u8) -> Share {
+fn submitted(dealing: &SplitRootKey, index: u8) -> Share {
     let dealt = &dealing.shares[usize::from(index) - 1];
     let text = ShareText::parse(&dealt.to_text().encode()).unwrap();
     Share::from_text(&text).unwrap()
 }
 
-fn recover_with(dealing: &Dealing, shares: &[Share]) -> Result<RootKey, RecoverError> {
+fn recover_with(dealing: &SplitRootKey, shares: &[Share]) -> Result<RootKey, RecoverError> {
     recover(KEYSPACE, 1, 3, shares, &dealing.check_value)
 }
 
@@ -45,7 +45,7 @@ fn the_text_says_what_the_share_belongs_to() {
 #[test]
 fn too_few_wrong_and_foreign_shares_do_not_recover() {
     let (own, foreign) = (dealing(1), dealing(2));
-    let pick = |dealing: &Dealing, indexes: &[u8]| -> Vec<Share> {
+    let pick = |dealing: &SplitRootKey, indexes: &[u8]| -> Vec<Share> {
         indexes.iter().map(|index| submitted(dealing, *index)).collect()
     };
     let error = |shares: &[Share]| recover_with(&own, shares).unwrap_err();

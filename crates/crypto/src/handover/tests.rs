@@ -5,7 +5,7 @@ use crate::wrapping_keys;
 use proptest::prelude::*;
 
 const CONTEXT: HandoverContext = HandoverContext {
-    purpose: Purpose::WrappingKeys,
+    purpose: HandoverPurpose::WrappingKeys,
     keyspace_id: Uuid::from_u128(1),
     ceremony_id: Uuid::from_u128(2),
     member_id: 3,
@@ -15,7 +15,7 @@ const CONTEXT: HandoverContext = HandoverContext {
 /// Returns contexts that each differ from [`CONTEXT`] in one field.
 fn other_contexts() -> [HandoverContext; 5] {
     [
-        HandoverContext { purpose: Purpose::Share, ..CONTEXT },
+        HandoverContext { purpose: HandoverPurpose::Share, ..CONTEXT },
         HandoverContext { keyspace_id: Uuid::from_u128(9), ..CONTEXT },
         HandoverContext { ceremony_id: Uuid::from_u128(9), ..CONTEXT },
         HandoverContext { member_id: 9, ..CONTEXT },

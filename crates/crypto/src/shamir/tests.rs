@@ -22,11 +22,11 @@ fn copy(share: &Share) -> Share {
 
 #[test]
 fn plans_keep_their_bounds() {
-    assert_eq!(SharePlan::new(0, 0), Err(PlanError::NoShares));
-    assert_eq!(SharePlan::new(5, 0), Err(PlanError::Threshold { threshold: 0, shares: 5 }));
-    assert_eq!(SharePlan::new(5, 6), Err(PlanError::Threshold { threshold: 6, shares: 5 }));
-    assert_eq!(SharePlan::new(5, 1), Err(PlanError::SingleShare));
-    assert_eq!(SharePlan::new(1, 1), Err(PlanError::SingleShare));
+    assert_eq!(SharePlan::new(0, 0), Err(SharePlanError::NoShares));
+    assert_eq!(SharePlan::new(5, 0), Err(SharePlanError::Threshold { threshold: 0, shares: 5 }));
+    assert_eq!(SharePlan::new(5, 6), Err(SharePlanError::Threshold { threshold: 6, shares: 5 }));
+    assert_eq!(SharePlan::new(5, 1), Err(SharePlanError::SingleShare));
+    assert_eq!(SharePlan::new(1, 1), Err(SharePlanError::SingleShare));
     assert!(SharePlan::allowing_single_share(1, 1).is_ok());
     assert!(SharePlan::new(2, 2).is_ok());
     assert!(SharePlan::new(255, 255).is_ok());

@@ -27,13 +27,13 @@ const ROUNDS: RangeInclusive<usize> = 5..=150;
 const EVICTION: usize = 2 << 20;
 
 /// The upper limit of |t| for constant-time code. dudect treats |t| above 10 as a definite leak.
-const CLEAN: f64 = 10.0;
+const MAX_CONSTANT_TIME_T: f64 = 10.0;
 /// The minimum |t| that the table-based control must reach.
-const LEAKS: f64 = 20.0;
+const MIN_LEAK_T: f64 = 20.0;
 
 #[test]
 fn recovery_takes_the_same_time_for_all_shares_and_a_table_version_does_not() {
-    let tables = Tables::new();
+    let tables = GfLookupTables::new();
     judge(
         |seed| one_round(seed, &shares_of, &|shares| combine(3, shares).unwrap().expose()[0]),
         |seed| one_round(seed, &shares_of, &|shares| tables.combine(shares)[0]),
@@ -42,7 +42,7 @@ fn recovery_takes_the_same_time_for_all_shares_and_a_table_version_does_not() {
 
 #[test]
 fn dealing_takes_the_same_time_for_all_polynomials_and_a_table_version_does_not() {
-    let tables = Tables::new();
+    let tables = GfLookupTables::new();
     let plan = SharePlan::new(5, 3).unwrap();
     let deal = |entropy: &FixedEntropy| {
         split(entropy, plan, &SecretBytes::zeroed(INPUT / 2))[4].to_bytes()[1]
@@ -64,9 +64,12 @@ fn judge(ours: impl Fn(u64) -> f64, with_tables: impl Fn(u64) -> f64) {
     for round in 1..=*ROUNDS.end() {
         of_ours.push(ours(round as u64));
         of_tables.push(with_tables(round as u64));
-        if round >= *ROUNDS.start() && pooled(&of_tables) > LEAKS {
+        if round >= *ROUNDS.start() && pooled(&of_tables) > MIN_LEAK_T {
             let seen = pooled(&of_ours);
-            assert!(seen < CLEAN, "t = {seen:.1} after {round} rounds: {of_ours:.1?}");
+            assert!(
+                seen < MAX_CONSTANT_TIME_T,
+                "t = {seen:.1} after {round} rounds: {of_ours:.1?}"
+            );
             return;
         }
     }
@@ -132,14 +135,14 @@ fn shares_of(input: &[u8]) -> Vec<Share> {
 }
 
 /// The non-constant-time control: GF(2^8) arithmetic with log and exp tables, as in `sharks`.
-struct Tables {
+struct GfLookupTables {
     log: [u8; 256],
     exp: [u8; 512],
 }
 
-impl Tables {
-    fn new() -> Tables {
-        let mut tables = Tables { log: [0; 256], exp: [0; 512] };
+impl GfLookupTables {
+    fn new() -> GfLookupTables {
+        let mut tables = GfLookupTables { log: [0; 256], exp: [0; 512] };
         let mut power = 1;
         for exponent in 0..512usize {
             tables.exp[exponent] = power;
@@ -185,7 +188,7 @@ impl Tables {
 
 #[test]
 fn the_tables_of_the_control_are_right() {
-    let tables = Tables::new();
+    let tables = GfLookupTables::new();
     for a in 0..=255 {
         for b in 0..=255 {
             assert_eq!(tables.mul(a, b), gf256::mul(a, b));

@@ -11,15 +11,15 @@ use tokio::sync::mpsc;
 use tonic::codegen::Bytes;
 use tonic::{Code, Status};
 
-use super::{Ledger, Unit, Whole};
+use super::{BufferedBody, BufferingUnit, MemoryBudget};
 
 const LONGEST: usize = 100;
 const PATIENCE: Duration = Duration::from_secs(20);
 
 /// A body whose chunks the test sends through a channel.
-struct Wire(mpsc::UnboundedReceiver<Bytes>);
+struct ChannelBody(mpsc::UnboundedReceiver<Bytes>);
 
-impl Body for Wire {
+impl Body for ChannelBody {
     type Data = Bytes;
     type Error = Status;
 
@@ -33,9 +33,9 @@ impl Body for Wire {
 
 /// A memory budget that counts the charged bytes and has a limit.
 #[derive(Clone, Default)]
-struct Purse(Rc<Cell<usize>>);
+struct CountingBudget(Rc<Cell<usize>>);
 
-impl Ledger for Purse {
+impl MemoryBudget for CountingBudget {
     fn hold(&self, bytes: usize) -> Result<(), Status> {
         self.0.set(self.0.get() + bytes);
         if self.0.get() > 60 { Err(Status::resource_exhausted("too much")) } else { Ok(()) }
@@ -46,23 +46,23 @@ impl Ledger for Purse {
     }
 }
 
-struct Call {
+struct BufferedBodyFixture {
     send: Option<mpsc::UnboundedSender<Bytes>>,
-    body: Whole<Wire, Purse>,
-    purse: Purse,
+    body: BufferedBody<ChannelBody, CountingBudget>,
+    purse: CountingBudget,
 }
 
-impl Call {
+impl BufferedBodyFixture {
     /// Creates a call whose body releases each message separately.
-    fn new() -> Call {
-        Call::by(Unit::Message)
+    fn new() -> BufferedBodyFixture {
+        BufferedBodyFixture::by(BufferingUnit::Message)
     }
 
-    fn by(unit: Unit) -> Call {
+    fn by(unit: BufferingUnit) -> BufferedBodyFixture {
         let (send, wire) = mpsc::unbounded_channel();
-        let purse = Purse::default();
-        let body = Whole::new(Wire(wire), unit, purse.clone(), LONGEST, PATIENCE);
-        Call { send: Some(send), body, purse }
+        let purse = CountingBudget::default();
+        let body = BufferedBody::new(ChannelBody(wire), unit, purse.clone(), LONGEST, PATIENCE);
+        BufferedBodyFixture { send: Some(send), body, purse }
     }
 
     fn send(&self, bytes: &[u8]) {
@@ -97,7 +97,7 @@ fn message(length: u8) -> Vec<u8> {
 async fn nothing_is_handed_on_before_the_last_byte_and_everything_after_it() {
     let both = [message(50), message(0), message(3)].concat();
     for cut in 1..both.len() {
-        let mut call = Call::new();
+        let mut call = BufferedBodyFixture::new();
         call.send(&both[..cut]);
         let first = call.read().await.unwrap();
         let whole = [0, 55, 60, 68].into_iter().filter(|end| *end <= cut).max().unwrap();
@@ -111,7 +111,7 @@ async fn nothing_is_handed_on_before_the_last_byte_and_everything_after_it() {
 
 #[tokio::test]
 async fn a_message_in_single_bytes_arrives() {
-    let mut call = Call::new();
+    let mut call = BufferedBodyFixture::new();
     for byte in message(50) {
         assert!(call.read().await.unwrap().is_empty());
         call.send(&[byte]);
@@ -121,14 +121,14 @@ async fn a_message_in_single_bytes_arrives() {
 
 #[tokio::test]
 async fn a_length_beyond_the_limit_is_left_to_the_library_to_refuse() {
-    let mut call = Call::new();
+    let mut call = BufferedBodyFixture::new();
     call.send(&message(101)[..6]);
     assert_eq!(call.read().await.unwrap(), message(101)[..6]);
 }
 
 #[tokio::test]
 async fn what_is_held_is_paid_for_and_given_back_when_the_call_goes() {
-    let mut call = Call::new();
+    let mut call = BufferedBodyFixture::new();
     call.send(&message(90)[..50]);
     assert!(call.read().await.unwrap().is_empty());
     assert_eq!(call.purse.0.get(), 50);
@@ -141,11 +141,11 @@ async fn what_is_held_is_paid_for_and_given_back_when_the_call_goes() {
 
 #[tokio::test]
 async fn a_request_that_ends_in_a_message_is_refused() {
-    let mut call = Call::new();
+    let mut call = BufferedBodyFixture::new();
     call.send(&message(90)[..50]);
     call.send = None;
     assert_eq!(call.read().await.unwrap_err().code(), Code::InvalidArgument);
-    let mut nothing = Call::new();
+    let mut nothing = BufferedBodyFixture::new();
     nothing.send = None;
     assert!(nothing.read().await.unwrap().is_empty());
 }
@@ -153,7 +153,7 @@ async fn a_request_that_ends_in_a_message_is_refused() {
 #[tokio::test(start_paused = true)]
 async fn a_message_has_its_time_and_a_pause_between_two_has_none() {
     for begun in [0, 3, 20] {
-        let mut call = Call::new();
+        let mut call = BufferedBodyFixture::new();
         call.send(&message(50)[..begun]);
         assert!(call.read().await.unwrap().is_empty());
         tokio::time::advance(PATIENCE - Duration::from_secs(1)).await;
@@ -161,7 +161,7 @@ async fn a_message_has_its_time_and_a_pause_between_two_has_none() {
         tokio::time::advance(Duration::from_secs(2)).await;
         assert_eq!(call.read().await.unwrap_err().code(), Code::DeadlineExceeded, "{begun}");
     }
-    let mut call = Call::new();
+    let mut call = BufferedBodyFixture::new();
     call.send(&message(50));
     assert_eq!(call.read().await.unwrap(), message(50));
     tokio::time::advance(PATIENCE * 100).await;
@@ -172,7 +172,7 @@ async fn a_message_has_its_time_and_a_pause_between_two_has_none() {
 
 #[tokio::test(start_paused = true)]
 async fn a_request_is_handed_on_when_it_has_ended_and_has_its_time() {
-    let mut call = Call::by(Unit::Request);
+    let mut call = BufferedBodyFixture::by(BufferingUnit::Request);
     for sent in [&message(30)[..20], &message(30)[20..]] {
         call.send(sent);
         assert!(call.read().await.unwrap().is_empty());
@@ -182,7 +182,7 @@ async fn a_request_is_handed_on_when_it_has_ended_and_has_its_time() {
     assert_eq!(call.read().await.unwrap(), message(30));
     assert_eq!(call.purse.0.get(), 0);
 
-    let mut endless = Call::by(Unit::Request);
+    let mut endless = BufferedBodyFixture::by(BufferingUnit::Request);
     endless.send(&message(30));
     assert!(endless.read().await.unwrap().is_empty());
     tokio::time::advance(PATIENCE + Duration::from_secs(1)).await;
@@ -191,7 +191,7 @@ async fn a_request_is_handed_on_when_it_has_ended_and_has_its_time() {
 
 #[tokio::test]
 async fn a_request_that_is_there_at_once_costs_nothing() {
-    let mut call = Call::by(Unit::Request);
+    let mut call = BufferedBodyFixture::by(BufferingUnit::Request);
     call.purse.0.set(60);
     call.send(&message(30));
     call.send = None;
@@ -200,7 +200,7 @@ async fn a_request_that_is_there_at_once_costs_nothing() {
 
 #[tokio::test]
 async fn a_request_that_is_too_long_is_refused_before_it_has_ended() {
-    let mut call = Call::by(Unit::Request);
+    let mut call = BufferedBodyFixture::by(BufferingUnit::Request);
     call.send(&message(101)[..6]);
     assert_eq!(call.read().await.unwrap(), message(101)[..6]);
 }
@@ -208,7 +208,7 @@ async fn a_request_that_is_too_long_is_refused_before_it_has_ended() {
 /// A JSON request is an example of a body without gRPC framing.
 #[tokio::test]
 async fn a_body_without_messages_is_handed_on_when_it_has_ended() {
-    let mut call = Call::by(Unit::Body);
+    let mut call = BufferedBodyFixture::by(BufferingUnit::Body);
     call.send(b"{\"a\"");
     assert!(call.read().await.unwrap().is_empty());
     assert_eq!(call.purse.0.get(), 4);
@@ -218,7 +218,7 @@ async fn a_body_without_messages_is_handed_on_when_it_has_ended() {
     assert_eq!(call.read().await.unwrap(), b"{\"a\": 1}");
     assert_eq!(call.purse.0.get(), 0);
 
-    let mut long = Call::by(Unit::Body);
+    let mut long = BufferedBodyFixture::by(BufferingUnit::Body);
     long.send(&[b' '; LONGEST + 1]);
     assert_eq!(long.read().await.unwrap_err().code(), Code::OutOfRange);
 }

@@ -2,8 +2,8 @@
 //! exhausting the memory and disks of the others.
 
 use super::FRAME_LIMIT;
-use crate::lanes::LANES;
-use conclave_proto::Ledger;
+use crate::lanes::THREAD_SLOTS;
+use conclave_proto::MemoryBudget;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -14,35 +14,35 @@ use tonic::Status;
 /// Maximum gRPC connections per peer. A peer needs one, plus a second while it replaces the first.
 const CONNECTIONS: usize = 8;
 /// Maximum direct connections per peer: one per thread, and as many again while those are being replaced.
-const DIRECT_CONNECTIONS: usize = 2 * LANES;
+const DIRECT_CONNECTIONS: usize = 2 * THREAD_SLOTS;
 /// Per-peer limit on bytes arriving or queued, and separately on bytes being processed: a few maximal frames.
-const BYTES: usize = 4 * FRAME_LIMIT;
+const MAX_BYTES_PER_PEER: usize = 4 * FRAME_LIMIT;
 /// Minimum number of bytes charged for a request.
-const QUESTION: usize = 4 * 1_024;
+const MIN_REQUEST_BYTES: usize = 4 * 1_024;
 
 /// The resource quotas of all connected peers, by node id.
 #[derive(Clone, Default)]
-pub(super) struct Allowances(Arc<Mutex<BTreeMap<u32, Weak<Allowance>>>>);
+pub(super) struct PeerQuotas(Arc<Mutex<BTreeMap<u32, Weak<PeerQuota>>>>);
 
-impl Allowances {
+impl PeerQuotas {
     /// Registers a connection from a peer. Returns `None` if the peer already has too many of this kind.
-    pub(super) fn connect(&self, node: u32, is_direct: bool) -> Option<Visit> {
+    pub(super) fn connect(&self, node: u32, is_direct: bool) -> Option<PeerConnectionPermit> {
         let mut all = self.0.lock();
         all.retain(|_, of_node| of_node.strong_count() > 0);
         let known = all.get(&node).and_then(Weak::upgrade);
         let allowance = known.unwrap_or_else(|| {
-            let new = Arc::new(Allowance::default());
+            let new = Arc::new(PeerQuota::default());
             all.insert(node, Arc::downgrade(&new));
             new
         });
         let kind = if is_direct { &allowance.direct_connections } else { &allowance.connections };
         let connection = kind.clone().try_acquire_owned().ok()?;
-        Some(Visit { allowance, _connection: Arc::new(connection) })
+        Some(PeerConnectionPermit { allowance, _connection: Arc::new(connection) })
     }
 }
 
 /// One peer's remaining quota of connections, bytes and snapshot transfers.
-pub(super) struct Allowance {
+pub(super) struct PeerQuota {
     connections: Arc<Semaphore>,
     direct_connections: Arc<Semaphore>,
     waiting: AtomicUsize,
@@ -50,13 +50,13 @@ pub(super) struct Allowance {
     states: Arc<Semaphore>,
 }
 
-impl Default for Allowance {
-    fn default() -> Allowance {
-        Allowance {
+impl Default for PeerQuota {
+    fn default() -> PeerQuota {
+        PeerQuota {
             connections: Arc::new(Semaphore::new(CONNECTIONS)),
             direct_connections: Arc::new(Semaphore::new(DIRECT_CONNECTIONS)),
             waiting: AtomicUsize::new(0),
-            work: Arc::new(Semaphore::new(BYTES)),
+            work: Arc::new(Semaphore::new(MAX_BYTES_PER_PEER)),
             states: Arc::new(Semaphore::new(1)),
         }
     }
@@ -64,25 +64,25 @@ impl Default for Allowance {
 
 /// A permit for one inbound peer connection, through which its requests are charged to the peer's quota.
 #[derive(Clone)]
-pub(super) struct Visit {
-    allowance: Arc<Allowance>,
+pub(super) struct PeerConnectionPermit {
+    allowance: Arc<PeerQuota>,
     _connection: Arc<OwnedSemaphorePermit>,
 }
 
-impl Visit {
+impl PeerConnectionPermit {
     /// Waits until the peer's quota allows processing a request of `bytes`. Hold the permit while processing.
     ///
     /// # Errors
     /// The peer already has too many bytes queued.
     pub(super) async fn question(&self, bytes: usize) -> Result<OwnedSemaphorePermit, Status> {
-        let bytes = bytes.clamp(QUESTION, BYTES);
+        let bytes = bytes.clamp(MIN_REQUEST_BYTES, MAX_BYTES_PER_PEER);
         let permits = u32::try_from(bytes).unwrap_or(u32::MAX);
         let work = &self.allowance.work;
         if let Ok(begun) = work.clone().try_acquire_many_owned(permits) {
             return Ok(begun);
         }
         self.hold(bytes)?;
-        let _waiting = Waiting(self, bytes);
+        let _waiting = QueuedBytesGuard(self, bytes);
         let begun = work.clone().acquire_many_owned(permits).await;
         begun.map_err(|_| Status::unavailable("the node is stopping"))
     }
@@ -97,10 +97,10 @@ impl Visit {
     }
 }
 
-impl Ledger for Visit {
+impl MemoryBudget for PeerConnectionPermit {
     fn hold(&self, bytes: usize) -> Result<(), Status> {
         let before = self.allowance.waiting.fetch_add(bytes, Ordering::Relaxed);
-        if before + bytes > BYTES {
+        if before + bytes > MAX_BYTES_PER_PEER {
             self.release(bytes);
             return Err(Status::resource_exhausted("this node has sent too much at once"));
         }
@@ -112,9 +112,9 @@ impl Ledger for Visit {
     }
 }
 
-struct Waiting<'a>(&'a Visit, usize);
+struct QueuedBytesGuard<'a>(&'a PeerConnectionPermit, usize);
 
-impl Drop for Waiting<'_> {
+impl Drop for QueuedBytesGuard<'_> {
     fn drop(&mut self) {
         self.0.release(self.1);
     }
@@ -127,7 +127,7 @@ mod tests {
 
     #[test]
     fn a_node_gets_no_more_than_its_share_and_others_get_theirs() {
-        let all = Allowances::default();
+        let all = PeerQuotas::default();
         let direct: Vec<_> = std::iter::from_fn(|| all.connect(3, true)).collect();
         assert_eq!(direct.len(), DIRECT_CONNECTIONS);
         let mut visits: Vec<_> = (0..CONNECTIONS).filter_map(|_| all.connect(3, false)).collect();

@@ -1,15 +1,17 @@
 //! Client side of the peer transport: sends requests, log entries and snapshots to other members.
 
-use super::connect::{CONNECT_TIMEOUT, Judge, failure, lost, not_sent, open};
-use super::direct::{Borrowed, Dialer, Directs, is_of_a_round};
-use super::lane::{Lane, Question};
-use super::server::Addresses;
+use super::connect::{CONNECT_TIMEOUT, PeerRevocationCheck, failure, lost, not_sent, open};
+use super::direct::{BorrowedConnection, DirectConnectionPool, DirectDialer, is_barrier_request};
+use super::lane::{InFlightRequest, MultiplexedStream};
+use super::server::KnownPeerAddresses;
 use super::tls::PeerTls;
 use super::{FRAME_LIMIT, frame, put_header, unframe};
 use crate::RaftNode;
-use crate::node::Inner;
-use crate::transport::{AppendAnswers, Target, Transport, TransportError};
-use crate::wire::{self, Answer, Header, Request, SnapshotAnswer, SnapshotHead};
+use crate::node::RaftNodeState;
+use crate::transport::{AppendResponseStream, PeerTarget, PeerTransport, TransportError};
+use crate::wire::{
+    self, InstallSnapshotResponse, PeerHeader, PeerRequest, PeerResponse, SnapshotHead,
+};
 use conclave_core::codec;
 use conclave_core::replica::BoxFuture;
 use conclave_proto::peer::{Frame, peer_client::PeerClient};
@@ -27,32 +29,32 @@ use std::time::Duration;
 use tonic::transport::Channel;
 
 /// How long a member may take to install a snapshot: a hundred million records, on a slow disk.
-const INSTALLED: Duration = Duration::from_secs(3_600);
+const SNAPSHOT_INSTALL_TIMEOUT: Duration = Duration::from_secs(3_600);
 /// Maximum bytes of snapshot data per frame.
 const SNAPSHOT_CHUNK: usize = 256 * 1024;
 
 /// The transport over gRPC and mutual TLS. One connection for each member, kept open.
 pub struct GrpcTransport {
     this: Weak<GrpcTransport>,
-    node: Weak<Inner>,
+    node: Weak<RaftNodeState>,
     tls: PeerTls,
-    addresses: Addresses,
-    dialer: Arc<Dialer>,
-    peers: Mutex<BTreeMap<Target, Peer>>,
+    addresses: KnownPeerAddresses,
+    dialer: Arc<DirectDialer>,
+    peers: Mutex<BTreeMap<PeerTarget, PeerConnections>>,
 }
 
 /// The outbound connections to one peer.
-struct Peer {
+struct PeerConnections {
     channel: Channel,
     /// The multiplexed stream for small requests, opened on first use.
-    lane: Option<Lane>,
-    directs: Directs,
-    judge: Arc<Judge>,
+    lane: Option<MultiplexedStream>,
+    directs: DirectConnectionPool,
+    judge: Arc<PeerRevocationCheck>,
     /// This node's own certificate at the time the connection was created.
     own: Option<Arc<CertifiedKey>>,
 }
 
-impl Peer {
+impl PeerConnections {
     /// Returns whether to reconnect: the peer's certificate is revoked, or ours was replaced and may be revoked soon.
     fn is_outdated(&self, own: Option<&Arc<CertifiedKey>>) -> bool {
         self.judge.refuses() || self.own.as_ref().map(Arc::as_ptr) != own.map(Arc::as_ptr)
@@ -60,13 +62,13 @@ impl Peer {
 }
 
 /// A gRPC client for a peer, the header that identifies this member, and the peer's revocation check.
-type Connected = (PeerClient<Channel>, Header, Arc<Judge>);
+type PeerClientParts = (PeerClient<Channel>, PeerHeader, Arc<PeerRevocationCheck>);
 
 impl GrpcTransport {
     /// Creates the transport for `node`, usable while the node lives. Records the peers' IPs in `addresses`.
-    pub fn new(node: &RaftNode, tls: PeerTls, addresses: Addresses) -> Arc<GrpcTransport> {
+    pub fn new(node: &RaftNode, tls: PeerTls, addresses: KnownPeerAddresses) -> Arc<GrpcTransport> {
         let node = Arc::downgrade(&node.inner);
-        let dialer = Dialer::new(node.clone(), &tls, addresses.clone());
+        let dialer = DirectDialer::new(node.clone(), &tls, addresses.clone());
         let peers = Mutex::default();
         Arc::new_cyclic(|this| GrpcTransport {
             this: this.clone(),
@@ -78,7 +80,7 @@ impl GrpcTransport {
         })
     }
 
-    fn client(&self, to: &Target) -> Result<Connected, TransportError> {
+    fn client(&self, to: &PeerTarget) -> Result<PeerClientParts, TransportError> {
         let node = self.node()?;
         let mut peers = self.lock();
         let peer = self.peer(&mut peers, to, &node)?;
@@ -86,7 +88,7 @@ impl GrpcTransport {
     }
 
     /// Borrows this thread's direct connection to the peer, if one is ready, along with the request header.
-    fn direct(&self, to: &Target) -> Option<(Borrowed, Header)> {
+    fn direct(&self, to: &PeerTarget) -> Option<(BorrowedConnection, PeerHeader)> {
         let node = self.node().ok()?;
         let mut peers = self.lock();
         let direct = self.peer(&mut peers, to, &node).ok()?.directs.borrow(to, &self.dialer)?;
@@ -95,16 +97,16 @@ impl GrpcTransport {
 
     fn call_short(
         &self,
-        to: &Target,
-        request: &Request,
+        to: &PeerTarget,
+        request: &PeerRequest,
         timeout: Duration,
-    ) -> BoxFuture<'static, Result<Answer, TransportError>> {
+    ) -> BoxFuture<'static, Result<PeerResponse, TransportError>> {
         let question = self.ask(to, codec::encode(request));
         Box::pin(async move { unframe(&question?.answer(timeout).await?).map_err(failure) })
     }
 
     /// Sends a request on the multiplexed stream, opening a new stream if the previous one has closed.
-    fn ask(&self, to: &Target, body: Vec<u8>) -> Result<Question, TransportError> {
+    fn ask(&self, to: &PeerTarget, body: Vec<u8>) -> Result<InFlightRequest, TransportError> {
         let node = self.node()?;
         let mut peers = self.lock();
         let peer = self.peer(&mut peers, to, &node)?;
@@ -114,26 +116,26 @@ impl GrpcTransport {
         let _entered = node.inner.runtime.enter();
         let header = node.header(to.member);
         let open = |letters| with_header(letters, &header);
-        let lane = peer.lane.insert(Lane::open(client(peer.channel.clone()), open));
+        let lane = peer.lane.insert(MultiplexedStream::open(client(peer.channel.clone()), open));
         lane.ask(body).ok_or_else(|| lost("the stream has ended"))
     }
 
     /// Returns the connection to a peer, creating it on the Raft thread's runtime whichever thread calls.
     fn peer<'p>(
         &self,
-        peers: &'p mut BTreeMap<Target, Peer>,
-        to: &Target,
+        peers: &'p mut BTreeMap<PeerTarget, PeerConnections>,
+        to: &PeerTarget,
         node: &RaftNode,
-    ) -> Result<&'p mut Peer, TransportError> {
+    ) -> Result<&'p mut PeerConnections, TransportError> {
         let own = self.tls.own();
         if peers.get(to).is_none_or(|peer| peer.is_outdated(own.as_ref())) {
             let _entered = node.inner.runtime.enter();
             let cluster = node.inner.config.cluster_name.clone();
-            let judge = Arc::new(Judge::new(self.node.clone()));
+            let judge = Arc::new(PeerRevocationCheck::new(self.node.clone()));
             let (tls, addresses) = (self.tls.clone(), &self.addresses);
             let channel = open(to.clone(), cluster, tls, addresses, judge.clone())?;
-            let directs = Directs::default();
-            peers.insert(to.clone(), Peer { channel, lane: None, directs, judge, own });
+            let directs = DirectConnectionPool::default();
+            peers.insert(to.clone(), PeerConnections { channel, lane: None, directs, judge, own });
         }
         peers.get_mut(to).ok_or_else(|| not_sent("the node is stopping"))
     }
@@ -143,7 +145,7 @@ impl GrpcTransport {
         Ok(RaftNode { inner })
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Target, Peer>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<PeerTarget, PeerConnections>> {
         self.peers.lock()
     }
 }
@@ -155,21 +157,21 @@ fn client(channel: Channel) -> PeerClient<Channel> {
 }
 
 /// Returns whether the request is frequent and has a small response, and so needs no gRPC call of its own.
-fn is_short(request: &Request) -> bool {
-    is_of_a_round(request) || matches!(request, Request::Propose(_))
+fn is_short(request: &PeerRequest) -> bool {
+    is_barrier_request(request) || matches!(request, PeerRequest::Propose(_))
 }
 
-impl Transport for GrpcTransport {
+impl PeerTransport for GrpcTransport {
     fn call(
         &self,
-        to: Target,
-        request: Request,
+        to: PeerTarget,
+        request: PeerRequest,
         timeout: Duration,
-    ) -> BoxFuture<'static, Result<Answer, TransportError>> {
-        if is_of_a_round(&request)
+    ) -> BoxFuture<'static, Result<PeerResponse, TransportError>> {
+        if is_barrier_request(&request)
             && let Some((direct, header)) = self.direct(&to)
         {
-            let (this, question) = (self.this.clone(), wire::Question { header, request });
+            let (this, question) = (self.this.clone(), wire::DirectRequest { header, request });
             let asked = async move {
                 if let Ok(answer) = direct.ask(&question).await {
                     return Ok(answer);
@@ -198,10 +200,10 @@ impl Transport for GrpcTransport {
 
     fn append(
         &self,
-        to: Target,
+        to: PeerTarget,
         requests: BoxStream<'static, Vec<u8>>,
         idle: Duration,
-    ) -> BoxFuture<'static, Result<AppendAnswers, TransportError>> {
+    ) -> BoxFuture<'static, Result<AppendResponseStream, TransportError>> {
         let client = self.client(&to);
         Box::pin(async move {
             let (client, header, judge) = client?;
@@ -214,11 +216,11 @@ impl Transport for GrpcTransport {
 
     fn snapshot(
         &self,
-        to: Target,
+        to: PeerTarget,
         head: SnapshotHead,
         file: SnapshotFile,
         idle: Duration,
-    ) -> BoxFuture<'static, Result<SnapshotAnswer, TransportError>> {
+    ) -> BoxFuture<'static, Result<InstallSnapshotResponse, TransportError>> {
         let client = self.client(&to);
         Box::pin(async move {
             let (mut client, header, _) = client?;
@@ -239,7 +241,7 @@ impl Transport for GrpcTransport {
                         // All bytes are sent. The peer now builds its state file, which takes time proportional to the
                         // number of records. If the peer dies or hangs, the connection fails.
                         Ok(Err(_)) => {
-                            let sent = tokio::time::timeout(INSTALLED, &mut sending).await;
+                            let sent = tokio::time::timeout(SNAPSHOT_INSTALL_TIMEOUT, &mut sending).await;
                             let sent = sent.map_err(|_| lost("the snapshot was not confirmed"))?;
                             return snapshot_answer(&sent.map_err(failure)?.get_ref().body);
                         }
@@ -271,10 +273,10 @@ impl Stream for CountedFrames {
 
 async fn open_append(
     mut client: PeerClient<Channel>,
-    header: Header,
+    header: PeerHeader,
     requests: BoxStream<'static, Vec<u8>>,
     idle: Duration,
-) -> Result<AppendAnswers, TransportError> {
+) -> Result<AppendResponseStream, TransportError> {
     let outstanding = Arc::new(AtomicUsize::new(0));
     let frames = CountedFrames { requests, outstanding: outstanding.clone() };
     let opening = client.append(with_header(frames, &header));
@@ -285,7 +287,7 @@ async fn open_append(
     Ok(answers(opened.into_inner(), outstanding, idle))
 }
 
-fn snapshot_answer(body: &[u8]) -> Result<SnapshotAnswer, TransportError> {
+fn snapshot_answer(body: &[u8]) -> Result<InstallSnapshotResponse, TransportError> {
     crate::codec::decode(body).map_err(|error| lost(&error.to_string()))
 }
 
@@ -319,7 +321,7 @@ fn answers(
     frames: tonic::Streaming<Frame>,
     outstanding: Arc<AtomicUsize>,
     idle: Duration,
-) -> AppendAnswers {
+) -> AppendResponseStream {
     let next = move |state: Option<(tonic::Streaming<Frame>, Arc<AtomicUsize>)>| async move {
         let (mut frames, outstanding) = state?;
         loop {
@@ -342,7 +344,7 @@ fn answers(
     stream::unfold(Some((frames, outstanding)), next).boxed()
 }
 
-fn with_header<T>(message: T, header: &Header) -> tonic::Request<T> {
+fn with_header<T>(message: T, header: &PeerHeader) -> tonic::Request<T> {
     let mut request = tonic::Request::new(message);
     put_header(request.metadata_mut(), header);
     request

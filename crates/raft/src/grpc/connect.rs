@@ -1,9 +1,9 @@
 //! Establishes connections to peers, and classifies the errors of failed calls.
 
-use super::server::Addresses;
+use super::server::KnownPeerAddresses;
 use super::tls::PeerTls;
-use crate::node::Inner;
-use crate::transport::{Shown, Target, TransportError};
+use crate::node::RaftNodeState;
+use crate::transport::{PeerCertIdentity, PeerTarget, TransportError};
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use rustls::pki_types::ServerName;
@@ -31,18 +31,18 @@ struct ConnectError {
 }
 
 /// Remembers the certificate that a peer presented on a connection, and checks whether it has been revoked.
-pub(super) struct Judge {
-    node: Weak<Inner>,
-    shown: Mutex<Option<Shown>>,
+pub(super) struct PeerRevocationCheck {
+    node: Weak<RaftNodeState>,
+    shown: Mutex<Option<PeerCertIdentity>>,
 }
 
-impl Judge {
-    pub(super) fn new(node: Weak<Inner>) -> Judge {
-        Judge { node, shown: Mutex::default() }
+impl PeerRevocationCheck {
+    pub(super) fn new(node: Weak<RaftNodeState>) -> PeerRevocationCheck {
+        PeerRevocationCheck { node, shown: Mutex::default() }
     }
 
     /// Stores the peer's certificate identity for later checks. Returns false if it is already revoked.
-    fn accepts(&self, shown: Shown) -> bool {
+    fn accepts(&self, shown: PeerCertIdentity) -> bool {
         *self.shown.lock() = Some(shown);
         !self.refuses()
     }
@@ -50,7 +50,7 @@ impl Judge {
     /// Returns whether the certificate that the peer last presented has been revoked.
     pub(super) fn refuses(&self) -> bool {
         let shown = *self.shown.lock();
-        let refuses = |shown: Shown, node: Arc<Inner>| {
+        let refuses = |shown: PeerCertIdentity, node: Arc<RaftNodeState>| {
             node.seams.seal.refuses(shown.node_id, &shown.key_sha256)
         };
         shown.zip(self.node.upgrade()).is_some_and(|(shown, node)| refuses(shown, node))
@@ -59,11 +59,11 @@ impl Judge {
 
 /// Creates a gRPC channel to a peer that connects lazily and reconnects when the connection is lost.
 pub(super) fn open(
-    to: Target,
+    to: PeerTarget,
     cluster: String,
     tls: PeerTls,
-    addresses: &Addresses,
-    judge: Arc<Judge>,
+    addresses: &KnownPeerAddresses,
+    judge: Arc<PeerRevocationCheck>,
 ) -> Result<Channel, TransportError> {
     let endpoint = Endpoint::from_shared(format!("http://{}", to.address))
         .map_err(|error| not_sent(&format!("{}: {error}", to.address)))?
@@ -98,7 +98,7 @@ pub(super) fn open(
 }
 
 /// Logs once when a peer becomes unreachable and once when it recovers, rather than on every attempt.
-fn tell(to: &Target, lost: &AtomicBool, error: Option<&ConnectError>) {
+fn tell(to: &PeerTarget, lost: &AtomicBool, error: Option<&ConnectError>) {
     match (lost.swap(error.is_some(), Ordering::AcqRel), error) {
         (false, Some(error)) => {
             tracing::warn!(node = to.node_id, %error, "a member cannot be reached");
@@ -110,11 +110,11 @@ fn tell(to: &Target, lost: &AtomicBool, error: Option<&ConnectError>) {
 
 /// Connects to a peer, and checks that its certificate names the expected node and is not revoked.
 pub(super) async fn connect(
-    to: &Target,
+    to: &PeerTarget,
     cluster: &str,
     tls: PeerTls,
-    addresses: &Addresses,
-    judge: &Judge,
+    addresses: &KnownPeerAddresses,
+    judge: &PeerRevocationCheck,
 ) -> io::Result<tokio_rustls::client::TlsStream<TcpStream>> {
     let socket = TcpStream::connect(&to.address).await?;
     socket.set_nodelay(true)?;

@@ -3,18 +3,18 @@
 //! Each thread has its own connection to each peer, on the same port and with the same mutual TLS as gRPC. A connection
 //! carries one request at a time. Beyond 16 threads, threads share connections.
 //!
-//! A frame is a two-byte length followed by a [`Question`] or an [`Answer`].
+//! A frame is a two-byte length followed by a [`DirectRequest`] or an [`PeerResponse`].
 //!
 //! This is only an optimization: requests use gRPC while a thread has no connection or the peer runs an older release.
 
-use super::connect::{CONNECT_TIMEOUT, Judge, connect};
-use super::server::{Addresses, Visitor};
+use super::connect::{CONNECT_TIMEOUT, PeerRevocationCheck, connect};
+use super::server::{InboundPeer, KnownPeerAddresses};
 use super::tls::PeerTls;
-use crate::lanes::{Lane, Lanes};
-use crate::node::Inner;
-use crate::transport::{Handler, Target};
-use crate::wire::{Answer, Question, Request};
-use conclave_core::codec::{self, Stored};
+use crate::lanes::{PerThreadSlots, ThreadSlot};
+use crate::node::RaftNodeState;
+use crate::transport::{PeerHandler, PeerTarget};
+use crate::wire::{DirectRequest, PeerRequest, PeerResponse};
+use conclave_core::codec::{self, Encodable};
 use std::io;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -29,42 +29,46 @@ pub const DIRECT: &[u8] = b"conclave-direct/1";
 /// Maximum frame size on a direct connection: several times the largest request.
 const FRAME_BYTES: usize = 1_024;
 /// The server closes a direct connection if waiting for and serving the next request takes this long.
-const CLOSED_AFTER: Duration = Duration::from_secs(20);
+const SERVER_IDLE_TIMEOUT: Duration = Duration::from_secs(20);
 /// A connection idle for this long is not reused: the server might close it before the request arrives.
 const STALE_AFTER: Duration = Duration::from_secs(15);
 /// Minimum interval between a thread's attempts to open a direct connection to a peer.
-const OPENS_EVERY: Duration = Duration::from_secs(1);
+const RECONNECT_INTERVAL: Duration = Duration::from_secs(1);
 /// Delay before trying again after a peer that runs an older release has negotiated HTTP/2 instead.
-const UPGRADE_TAKES: Duration = Duration::from_secs(60);
+const OLD_RELEASE_RETRY_DELAY: Duration = Duration::from_secs(60);
 
 /// Returns whether the request belongs to a read barrier round, and so may use a direct connection.
-pub(super) fn is_of_a_round(request: &Request) -> bool {
-    matches!(request, Request::ReadIndex(_) | Request::Confirm(_))
+pub(super) fn is_barrier_request(request: &PeerRequest) -> bool {
+    matches!(request, PeerRequest::ReadIndex(_) | PeerRequest::Confirm(_))
 }
 
 /// Opens direct connections to peers.
-pub(super) struct Dialer {
-    node: Weak<Inner>,
+pub(super) struct DirectDialer {
+    node: Weak<RaftNodeState>,
     tls: PeerTls,
-    addresses: Addresses,
+    addresses: KnownPeerAddresses,
 }
 
-impl Dialer {
-    pub(super) fn new(node: Weak<Inner>, tls: &PeerTls, addresses: Addresses) -> Arc<Dialer> {
-        Arc::new(Dialer { node, tls: tls.with_protocol(DIRECT), addresses })
+impl DirectDialer {
+    pub(super) fn new(
+        node: Weak<RaftNodeState>,
+        tls: &PeerTls,
+        addresses: KnownPeerAddresses,
+    ) -> Arc<DirectDialer> {
+        Arc::new(DirectDialer { node, tls: tls.with_protocol(DIRECT), addresses })
     }
 
     /// Opens a connection and stores it in `slot`. Errors are ignored: the gRPC path reports unreachable peers.
-    async fn open(&self, to: &Target, slot: &Lane<Slot>) -> Option<()> {
+    async fn open(&self, to: &PeerTarget, slot: &ThreadSlot<DirectConnectionSlot>) -> Option<()> {
         let cluster = self.node.upgrade()?.config.cluster_name.clone();
-        let judge = Judge::new(self.node.clone());
+        let judge = PeerRevocationCheck::new(self.node.clone());
         let connecting = connect(to, &cluster, self.tls.clone(), &self.addresses, &judge);
         let stream = timeout(CONNECT_TIMEOUT, connecting).await.ok()?.ok()?;
         let (mut slot, now) = (slot.lock(), Instant::now());
         if stream.get_ref().1.alpn_protocol() == Some(DIRECT) {
-            slot.connection = Some(Connection { stream: Box::new(stream), judge, used: now });
+            slot.connection = Some(DirectConnection { stream: Box::new(stream), judge, used: now });
         } else {
-            slot.opens_from = Some(now + UPGRADE_TAKES);
+            slot.opens_from = Some(now + OLD_RELEASE_RETRY_DELAY);
         }
         Some(())
     }
@@ -72,41 +76,45 @@ impl Dialer {
 
 /// The per-thread direct connections to one peer.
 #[derive(Default)]
-pub(super) struct Directs(Lanes<Slot>);
+pub(super) struct DirectConnectionPool(PerThreadSlots<DirectConnectionSlot>);
 
 #[derive(Default)]
-struct Slot {
+struct DirectConnectionSlot {
     /// The idle connection. `None` if there is none, or while a request is using it.
-    connection: Option<Connection>,
+    connection: Option<DirectConnection>,
     /// Earliest time at which another connection may be opened.
     opens_from: Option<Instant>,
 }
 
-struct Connection {
+struct DirectConnection {
     stream: Box<TlsStream<TcpStream>>,
-    judge: Judge,
+    judge: PeerRevocationCheck,
     used: Instant,
 }
 
 /// A direct connection borrowed for one request. Closed if no response is read, since one could arrive later.
-pub(super) struct Borrowed {
-    connection: Connection,
-    slot: Lane<Slot>,
+pub(super) struct BorrowedConnection {
+    connection: DirectConnection,
+    slot: ThreadSlot<DirectConnectionSlot>,
 }
 
-impl Directs {
+impl DirectConnectionPool {
     /// Borrows this thread's connection if it is ready. Otherwise starts opening one for later requests.
-    pub(super) fn borrow(&self, to: &Target, dialer: &Arc<Dialer>) -> Option<Borrowed> {
+    pub(super) fn borrow(
+        &self,
+        to: &PeerTarget,
+        dialer: &Arc<DirectDialer>,
+    ) -> Option<BorrowedConnection> {
         let (slot, now) = (self.0.own(), Instant::now());
         let mut own = slot.lock();
-        let is_good = |it: &Connection| now < it.used + STALE_AFTER && !it.judge.refuses();
+        let is_good = |it: &DirectConnection| now < it.used + STALE_AFTER && !it.judge.refuses();
         if let Some(connection) = own.connection.take().filter(is_good) {
-            own.opens_from = Some(now + OPENS_EVERY);
-            let connection = Connection { used: now, ..connection };
-            return Some(Borrowed { connection, slot: slot.clone() });
+            own.opens_from = Some(now + RECONNECT_INTERVAL);
+            let connection = DirectConnection { used: now, ..connection };
+            return Some(BorrowedConnection { connection, slot: slot.clone() });
         }
         if own.opens_from <= Some(now) {
-            own.opens_from = Some(now + OPENS_EVERY);
+            own.opens_from = Some(now + RECONNECT_INTERVAL);
             let (slot, to, dialer) = (slot.clone(), to.clone(), dialer.clone());
             tokio::spawn(async move { dialer.open(&to, &slot).await });
         }
@@ -114,9 +122,9 @@ impl Directs {
     }
 }
 
-impl Borrowed {
+impl BorrowedConnection {
     /// Sends a request, waits for the response, and returns the connection to its slot.
-    pub(super) async fn ask(mut self, question: &Question) -> io::Result<Answer> {
+    pub(super) async fn ask(mut self, question: &DirectRequest) -> io::Result<PeerResponse> {
         send(&mut self.connection.stream, question).await?;
         let answer = receive(&mut self.connection.stream).await?;
         self.slot.lock().connection = Some(self.connection);
@@ -127,11 +135,11 @@ impl Borrowed {
 /// Serves a direct connection until the peer disconnects, stays idle too long or sends a forbidden request.
 pub(super) async fn serve(
     mut stream: impl AsyncRead + AsyncWrite + Unpin,
-    from: Visitor,
-    handler: Arc<dyn Handler>,
+    from: InboundPeer,
+    handler: Arc<dyn PeerHandler>,
 ) {
     loop {
-        let answered = timeout(CLOSED_AFTER, answer_one(&mut stream, &from, &handler)).await;
+        let answered = timeout(SERVER_IDLE_TIMEOUT, answer_one(&mut stream, &from, &handler)).await;
         if let Err(error) = answered.unwrap_or_else(|elapsed| Err(elapsed.into())) {
             return tracing::debug!(%error, "a direct connection has ended");
         }
@@ -140,19 +148,19 @@ pub(super) async fn serve(
 
 async fn answer_one(
     stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
-    from: &Visitor,
-    handler: &Arc<dyn Handler>,
+    from: &InboundPeer,
+    handler: &Arc<dyn PeerHandler>,
 ) -> io::Result<()> {
-    let Question { header, request } = receive(stream).await?;
+    let DirectRequest { header, request } = receive(stream).await?;
     let caller = from.caller(header, handler).map_err(io::Error::other)?;
-    if !is_of_a_round(&request) {
+    if !is_barrier_request(&request) {
         return Err(io::Error::other("the question is not one of a barrier round"));
     }
     let answer = handler.call(caller.header, request).await.map_err(io::Error::other)?;
     send(stream, &answer).await
 }
 
-async fn send(stream: &mut (impl AsyncWrite + Unpin), message: &impl Stored) -> io::Result<()> {
+async fn send(stream: &mut (impl AsyncWrite + Unpin), message: &impl Encodable) -> io::Result<()> {
     let body = codec::encode(message);
     let length = u16::try_from(body.len()).map_err(io::Error::other)?;
     // Write length and body together, so that they go out in one packet.
@@ -160,7 +168,7 @@ async fn send(stream: &mut (impl AsyncWrite + Unpin), message: &impl Stored) -> 
     stream.flush().await
 }
 
-async fn receive<T: Stored>(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<T> {
+async fn receive<T: Encodable>(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<T> {
     let length = usize::from(stream.read_u16().await?);
     if length > FRAME_BYTES {
         return Err(io::Error::other(format!(

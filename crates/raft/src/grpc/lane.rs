@@ -14,50 +14,50 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use tonic::transport::Channel;
 
-type Answered = Result<Vec<u8>, TransportError>;
+type EncodedResponseResult = Result<Vec<u8>, TransportError>;
 
 /// Handle to a multiplexed request stream to one peer. The stream may already have closed.
-pub(super) struct Lane {
+pub(super) struct MultiplexedStream {
     letters: mpsc::UnboundedSender<Letter>,
-    asked: Arc<Mutex<Asked>>,
+    asked: Arc<Mutex<PendingRequestTable>>,
 }
 
 /// The requests of a multiplexed stream that await a response, by request number.
 #[derive(Default)]
-pub(super) struct Asked {
+pub(super) struct PendingRequestTable {
     last: u64,
-    waiting: BTreeMap<u64, Waiter>,
+    waiting: BTreeMap<u64, ResponseWaiter>,
     ended: bool,
 }
 
-struct Waiter {
-    answered: oneshot::Sender<Answered>,
+struct ResponseWaiter {
+    answered: oneshot::Sender<EncodedResponseResult>,
     /// Whether the request has been handed to the network.
     sent: bool,
 }
 
 /// Handle to a request that awaits its response. Dropping the handle abandons the request.
-pub(super) struct Question {
+pub(super) struct InFlightRequest {
     number: u64,
-    asked: Arc<Mutex<Asked>>,
-    answer: oneshot::Receiver<Answered>,
+    asked: Arc<Mutex<PendingRequestTable>>,
+    answer: oneshot::Receiver<EncodedResponseResult>,
 }
 
-impl Lane {
+impl MultiplexedStream {
     /// Opens the stream in a background task on the current runtime. Requests made in the meantime are queued.
     pub(super) fn open(
         client: PeerClient<Channel>,
-        request: impl FnOnce(Wanted) -> tonic::Request<Wanted>,
-    ) -> Lane {
+        request: impl FnOnce(OutgoingFrames) -> tonic::Request<OutgoingFrames>,
+    ) -> MultiplexedStream {
         let (letters, outgoing) = mpsc::unbounded_channel();
-        let asked = Arc::new(Mutex::new(Asked::default()));
-        let request = request(Wanted { letters: outgoing, asked: asked.clone() });
+        let asked = Arc::new(Mutex::new(PendingRequestTable::default()));
+        let request = request(OutgoingFrames { letters: outgoing, asked: asked.clone() });
         tokio::spawn(carry(client, request, asked.clone()));
-        Lane { letters, asked }
+        MultiplexedStream { letters, asked }
     }
 
     /// Queues a request. Returns `None` if the stream has closed and a new one must be opened.
-    pub(super) fn ask(&self, body: Vec<u8>) -> Option<Question> {
+    pub(super) fn ask(&self, body: Vec<u8>) -> Option<InFlightRequest> {
         let (answered, answer) = oneshot::channel();
         let number = {
             let mut asked = lock(&self.asked);
@@ -66,17 +66,17 @@ impl Lane {
             }
             asked.last += 1;
             let number = asked.last;
-            asked.waiting.insert(number, Waiter { answered, sent: false });
+            asked.waiting.insert(number, ResponseWaiter { answered, sent: false });
             number
         };
-        let question = Question { number, asked: self.asked.clone(), answer };
+        let question = InFlightRequest { number, asked: self.asked.clone(), answer };
         self.letters.send(Letter { number, body }).is_ok().then_some(question)
     }
 }
 
-impl Question {
+impl InFlightRequest {
     /// Waits up to `timeout` for the encoded response.
-    pub(super) async fn answer(mut self, timeout: Duration) -> Answered {
+    pub(super) async fn answer(mut self, timeout: Duration) -> EncodedResponseResult {
         match tokio::time::timeout(timeout, &mut self.answer).await {
             Ok(Ok(answered)) => answered,
             Ok(Err(_)) => Err(lost("the stream has ended")),
@@ -85,29 +85,31 @@ impl Question {
     }
 }
 
-impl Question {
+impl InFlightRequest {
     /// Abandons the request after a timeout. If it is still queued, it is withdrawn and will never be sent.
     fn given_up(&self) -> TransportError {
         match lock(&self.asked).waiting.remove(&self.number) {
-            Some(Waiter { sent: false, .. }) => not_sent("the stream could not be opened in time"),
+            Some(ResponseWaiter { sent: false, .. }) => {
+                not_sent("the stream could not be opened in time")
+            }
             _ => lost("no answer in time"),
         }
     }
 }
 
-impl Drop for Question {
+impl Drop for InFlightRequest {
     fn drop(&mut self) {
         lock(&self.asked).waiting.remove(&self.number);
     }
 }
 
 /// The stream of outgoing request frames. Skips requests that their callers have abandoned.
-pub(super) struct Wanted {
+pub(super) struct OutgoingFrames {
     letters: mpsc::UnboundedReceiver<Letter>,
-    asked: Arc<Mutex<Asked>>,
+    asked: Arc<Mutex<PendingRequestTable>>,
 }
 
-impl Stream for Wanted {
+impl Stream for OutgoingFrames {
     type Item = Letter;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Letter>> {
@@ -126,8 +128,8 @@ impl Stream for Wanted {
 /// Dispatches responses to their callers, and fails all pending requests when the stream closes.
 async fn carry(
     mut client: PeerClient<Channel>,
-    request: tonic::Request<Wanted>,
-    asked: Arc<Mutex<Asked>>,
+    request: tonic::Request<OutgoingFrames>,
+    asked: Arc<Mutex<PendingRequestTable>>,
 ) {
     let ended = match client.exchange(request).await {
         // Only a failure to open the stream can prove that no request was sent.
@@ -156,7 +158,7 @@ async fn carry(
     }
 }
 
-fn lock(asked: &Mutex<Asked>) -> MutexGuard<'_, Asked> {
+fn lock(asked: &Mutex<PendingRequestTable>) -> MutexGuard<'_, PendingRequestTable> {
     asked.lock()
 }
 

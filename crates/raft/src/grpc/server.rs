@@ -1,15 +1,15 @@
 //! Server side of the peer transport: accepts and authenticates connections from other members.
 
-use super::allowance::{Allowances, Visit};
+use super::allowance::{PeerConnectionPermit, PeerQuotas};
 use super::direct::{self, DIRECT};
 use super::tls::PeerTls;
 use super::{FRAME_LIMIT, frame, take_header, unframe};
-use crate::transport::{Handler, NotAdmitted, Shown};
-use crate::wire::{Header, Request};
+use crate::transport::{PeerCertIdentity, PeerHandler, PeerRejection};
+use crate::wire::{PeerHeader, PeerRequest};
 use conclave_core::codec;
 use conclave_proto::peer::peer_server::{Peer, PeerServer};
 use conclave_proto::peer::{Frame, Letter};
-use conclave_proto::{Unit, Whole};
+use conclave_proto::{BufferedBody, BufferingUnit};
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use parking_lot::{Mutex, MutexGuard};
@@ -44,19 +44,19 @@ const HANDSHAKES_OF_MEMBERS: usize = 64;
 const ADDRESSES: usize = 1_024;
 /// Minimum interval between handshakes from unknown addresses, enforced after the ClientHello. Each handshake costs the
 /// Raft thread a third of a millisecond.
-const BETWEEN_STRANGERS: Duration = Duration::from_millis(2);
+const UNKNOWN_HANDSHAKE_INTERVAL: Duration = Duration::from_millis(2);
 /// Timeout for receiving one message in full, and for the first message of a new call.
-const MESSAGE_ARRIVES: Duration = Duration::from_secs(20);
+const MESSAGE_TIMEOUT: Duration = Duration::from_secs(20);
 /// Maximum requests processed concurrently per stream. Further requests wait in the network buffers.
-const QUESTIONS_AT_ONCE: usize = 4_096;
+const MAX_CONCURRENT_REQUESTS: usize = 4_096;
 /// An idle connection is pinged after this long, and closed if the ping goes unanswered for as long again.
 const KEEP_ALIVE: Duration = Duration::from_secs(5);
 
 /// Known IP addresses of members: those this node has connected to, and those a member has connected from.
 #[derive(Clone, Default)]
-pub struct Addresses(Arc<Mutex<BTreeSet<IpAddr>>>);
+pub struct KnownPeerAddresses(Arc<Mutex<BTreeSet<IpAddr>>>);
 
-impl Addresses {
+impl KnownPeerAddresses {
     /// Records an IP address that belongs to a member, unless the set is full.
     pub(super) fn remember(&self, address: IpAddr) {
         let mut addresses = self.lock();
@@ -82,20 +82,20 @@ pub async fn serve(
     listener: TcpListener,
     tls: PeerTls,
     cluster: String,
-    addresses: Addresses,
-    handler: Arc<dyn Handler>,
+    addresses: KnownPeerAddresses,
+    handler: Arc<dyn PeerHandler>,
 ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
     let (ready, connections) = mpsc::channel(HANDSHAKES);
-    let door = Door {
+    let door = PeerAcceptor {
         tls: tls.with_protocol(DIRECT),
         cluster,
         addresses,
         handler: handler.clone(),
-        allowances: Allowances::default(),
-        pace: tokio::sync::Mutex::new(tokio::time::interval(BETWEEN_STRANGERS)),
+        allowances: PeerQuotas::default(),
+        pace: tokio::sync::Mutex::new(tokio::time::interval(UNKNOWN_HANDSHAKE_INTERVAL)),
     };
     let accepting = accept(listener, Arc::new(door), ready);
-    let service = PeerServer::new(Service { handler })
+    let service = PeerServer::new(PeerGrpcService { handler })
         .max_decoding_message_size(FRAME_LIMIT)
         .max_encoding_message_size(FRAME_LIMIT);
     let serving = tonic::transport::Server::builder()
@@ -104,11 +104,15 @@ pub async fn serve(
         .initial_stream_window_size(4 * 1024 * 1024)
         .initial_connection_window_size(8 * 1024 * 1024)
         .layer(MapRequestLayer::new(|request: http::Request<Body>| {
-            let from = request.extensions().get::<Visitor>().map(|from| from.visit.clone());
+            let from = request.extensions().get::<InboundPeer>().map(|from| from.visit.clone());
             request.map(|body| match from {
-                Some(visit) => {
-                    Body::new(Whole::new(body, Unit::Message, visit, FRAME_LIMIT, MESSAGE_ARRIVES))
-                }
+                Some(visit) => Body::new(BufferedBody::new(
+                    body,
+                    BufferingUnit::Message,
+                    visit,
+                    FRAME_LIMIT,
+                    MESSAGE_TIMEOUT,
+                )),
                 None => Body::empty(),
             })
         }))
@@ -121,22 +125,22 @@ pub async fn serve(
 }
 
 /// Performs the TLS handshake and authentication for inbound peer connections.
-struct Door {
+struct PeerAcceptor {
     tls: PeerTls,
     cluster: String,
-    addresses: Addresses,
-    handler: Arc<dyn Handler>,
-    allowances: Allowances,
+    addresses: KnownPeerAddresses,
+    handler: Arc<dyn PeerHandler>,
+    allowances: PeerQuotas,
     /// Rate-limits handshakes from unknown addresses.
     pace: tokio::sync::Mutex<tokio::time::Interval>,
 }
 
 async fn accept(
     listener: TcpListener,
-    door: Arc<Door>,
+    door: Arc<PeerAcceptor>,
     ready: mpsc::Sender<io::Result<PeerStream>>,
 ) -> io::Result<()> {
-    let (mut strangers, mut members) = (Newest::default(), Newest::default());
+    let (mut strangers, mut members) = (RecentHandshakes::default(), RecentHandshakes::default());
     loop {
         let (socket, from) = match listener.accept().await {
             Ok(accepted) => accepted,
@@ -174,7 +178,7 @@ async fn accept(
     }
 }
 
-impl Door {
+impl PeerAcceptor {
     /// Performs the TLS handshake. Returns `None` unless the client presents an unrevoked node certificate.
     async fn shake(&self, socket: TcpStream, is_known: bool) -> io::Result<Option<PeerStream>> {
         socket.set_nodelay(true)?;
@@ -184,11 +188,11 @@ impl Door {
         }
         let stream = greeted.into_stream(self.tls.server.clone()).await?;
         let shown = self.tls.shown(stream.get_ref().1.peer_certificates(), &self.cluster);
-        let is_welcome = |shown: &Shown| !self.handler.refuses(shown);
+        let is_welcome = |shown: &PeerCertIdentity| !self.handler.refuses(shown);
         let Some(shown) = shown.filter(is_welcome) else { return Ok(None) };
         let visit = self.allowances.connect(shown.node_id, is_direct(&stream));
         let visit = visit.ok_or_else(|| io::Error::other("its node has too many connections"))?;
-        Ok(Some(PeerStream { stream, from: Visitor { shown, visit } }))
+        Ok(Some(PeerStream { stream, from: InboundPeer { shown, visit } }))
     }
 }
 
@@ -198,9 +202,9 @@ fn is_direct(stream: &TlsStream<TcpStream>) -> bool {
 
 /// Abort handles of the most recent TLS handshakes. Adding one beyond the limit aborts the oldest.
 #[derive(Default)]
-struct Newest(VecDeque<AbortHandle>);
+struct RecentHandshakes(VecDeque<AbortHandle>);
 
-impl Newest {
+impl RecentHandshakes {
     fn add(&mut self, shaking: AbortHandle, places: usize) {
         self.0.push_back(shaking);
         if self.0.len() > places
@@ -213,19 +217,19 @@ impl Newest {
 
 /// An authenticated inbound peer: its certificate identity and its connection permit.
 #[derive(Clone)]
-pub(super) struct Visitor {
-    shown: Shown,
-    visit: Visit,
+pub(super) struct InboundPeer {
+    shown: PeerCertIdentity,
+    visit: PeerConnectionPermit,
 }
 
-impl Visitor {
+impl InboundPeer {
     /// Checks that the header names the same node as the certificate, and that the certificate is not revoked.
     pub(super) fn caller(
         &self,
-        header: Header,
-        handler: &Arc<dyn Handler>,
-    ) -> Result<Caller, Status> {
-        let Visitor { shown, visit } = self.clone();
+        header: PeerHeader,
+        handler: &Arc<dyn PeerHandler>,
+    ) -> Result<VerifiedPeerCaller, Status> {
+        let InboundPeer { shown, visit } = self.clone();
         if shown.node_id != header.node_id {
             let (shown, claimed) = (shown.node_id, header.node_id);
             tracing::warn!(claimed, shown, "a peer claims to be another node");
@@ -234,21 +238,21 @@ impl Visitor {
                  start the node with the certificate of its own node id"
             )));
         }
-        let caller = Caller { header, shown, visit, handler: handler.clone() };
-        caller.still_stands().map(|()| caller)
+        let caller = VerifiedPeerCaller { header, shown, visit, handler: handler.clone() };
+        caller.check_not_revoked().map(|()| caller)
     }
 }
 
 /// An inbound TLS connection together with the authenticated peer.
 struct PeerStream {
     stream: TlsStream<TcpStream>,
-    from: Visitor,
+    from: InboundPeer,
 }
 
 impl Connected for PeerStream {
-    type ConnectInfo = Visitor;
+    type ConnectInfo = InboundPeer;
 
-    fn connect_info(&self) -> Visitor {
+    fn connect_info(&self) -> InboundPeer {
         self.from.clone()
     }
 }
@@ -293,23 +297,23 @@ impl AsyncWrite for PeerStream {
     }
 }
 
-struct Service {
-    handler: Arc<dyn Handler>,
+struct PeerGrpcService {
+    handler: Arc<dyn PeerHandler>,
 }
 
 /// The sender of a request, whose header has been verified against the connection's certificate.
 #[derive(Clone)]
-pub(super) struct Caller {
-    pub(super) header: Header,
-    shown: Shown,
-    visit: Visit,
-    handler: Arc<dyn Handler>,
+pub(super) struct VerifiedPeerCaller {
+    pub(super) header: PeerHeader,
+    shown: PeerCertIdentity,
+    visit: PeerConnectionPermit,
+    handler: Arc<dyn PeerHandler>,
 }
 
-impl Caller {
+impl VerifiedPeerCaller {
     /// # Errors
     /// The caller's certificate was revoked, or its node removed, after the connection was established.
-    fn still_stands(&self) -> Result<(), Status> {
+    fn check_not_revoked(&self) -> Result<(), Status> {
         match self.handler.refuses(&self.shown) {
             true => Err(Status::permission_denied(format!(
                 "node {} was removed, or its certificate revoked",
@@ -320,25 +324,25 @@ impl Caller {
     }
 }
 
-fn caller<T>(call: &Call<T>, handler: &Arc<dyn Handler>) -> Result<Caller, Status> {
+fn caller<T>(call: &Call<T>, handler: &Arc<dyn PeerHandler>) -> Result<VerifiedPeerCaller, Status> {
     let header = take_header(call.metadata())?;
-    let from = call.extensions().get::<Visitor>();
+    let from = call.extensions().get::<InboundPeer>();
     from.ok_or_else(|| Status::permission_denied("no certificate was shown"))?
         .caller(header, handler)
 }
 
-fn turned_away(why: NotAdmitted) -> Status {
+fn rejection_status(why: PeerRejection) -> Status {
     Status::failed_precondition(why.0)
 }
 
 #[tonic::async_trait]
-impl Peer for Service {
+impl Peer for PeerGrpcService {
     async fn call(&self, call: Call<Frame>) -> Result<Response<Frame>, Status> {
         let from = caller(&call, &self.handler)?;
         let body = &call.get_ref().body;
         let _at_work = from.visit.question(body.len()).await?;
-        let request: Request = unframe(body)?;
-        let answer = self.handler.call(from.header, request).await.map_err(turned_away)?;
+        let request: PeerRequest = unframe(body)?;
+        let answer = self.handler.call(from.header, request).await.map_err(rejection_status)?;
         Ok(Response::new(frame(&answer)))
     }
 
@@ -361,14 +365,14 @@ impl Peer for Service {
             let from = from.clone();
             async move {
                 let _at_work = at_work?;
-                from.still_stands()?;
-                let request: Request = unframe(&body)?;
+                from.check_not_revoked()?;
+                let request: PeerRequest = unframe(&body)?;
                 let answered = from.handler.call(from.header.clone(), request);
-                let answer = answered.await.map_err(turned_away)?;
+                let answer = answered.await.map_err(rejection_status)?;
                 Ok(Letter { number, body: codec::encode(&answer) })
             }
         });
-        Ok(Response::new(answers.buffer_unordered(QUESTIONS_AT_ONCE).boxed()))
+        Ok(Response::new(answers.buffer_unordered(MAX_CONCURRENT_REQUESTS).boxed()))
     }
 
     type AppendStream = BoxStream<'static, Result<Frame, Status>>;
@@ -381,13 +385,13 @@ impl Peer for Service {
         let header = from.header.clone();
         // A frame that cannot be read ends the stream; the leader opens a new one.
         let requests = call.into_inner().scan((), move |(), received| {
-            let received = received.ok().filter(|_| from.still_stands().is_ok());
+            let received = received.ok().filter(|_| from.check_not_revoked().is_ok());
             std::future::ready(received.map(|frame| frame.body))
         });
-        let answers = self.handler.append(header, requests.boxed()).map_err(turned_away)?;
+        let answers = self.handler.append(header, requests.boxed()).map_err(rejection_status)?;
         let frames = answers.map(|answer| match answer {
             Ok(body) => Ok(Frame { body }),
-            Err(why) => Err(turned_away(why)),
+            Err(why) => Err(rejection_status(why)),
         });
         Ok(Response::new(frames.boxed()))
     }
@@ -401,12 +405,14 @@ impl Peer for Service {
         let head = unframe(&first.body)?;
         let header = from.header.clone();
         let chunks = frames
-            .map(move |received| match received.and_then(|it| from.still_stands().map(|()| it)) {
-                Ok(frame) => Ok(frame.body),
-                Err(status) => Err(NotAdmitted(status.message().to_owned())),
+            .map(move |received| {
+                match received.and_then(|it| from.check_not_revoked().map(|()| it)) {
+                    Ok(frame) => Ok(frame.body),
+                    Err(status) => Err(PeerRejection(status.message().to_owned())),
+                }
             })
             .boxed();
-        let answer = self.handler.snapshot(header, head, chunks).await.map_err(turned_away)?;
+        let answer = self.handler.snapshot(header, head, chunks).await.map_err(rejection_status)?;
         Ok(Response::new(Frame { body: crate::codec::encode(&answer) }))
     }
 }

@@ -1,6 +1,6 @@
 //! TLS configuration for peer connections, and extraction of the node id from a peer's certificate.
 
-use crate::transport::Shown;
+use crate::transport::PeerCertIdentity;
 use rustls::pki_types::CertificateDer;
 use rustls::sign::CertifiedKey;
 use std::sync::Arc;
@@ -38,11 +38,11 @@ impl PeerTls {
         &self,
         chain: Option<&[CertificateDer<'_>]>,
         cluster: &str,
-    ) -> Option<Shown> {
+    ) -> Option<PeerCertIdentity> {
         let certificate = chain?.first()?;
         let node_id = node_named(certificate, cluster)?;
         let (_, parsed) = X509Certificate::from_der(certificate).ok()?;
-        Some(Shown { node_id, key_sha256: (self.sha256)(parsed.public_key().raw) })
+        Some(PeerCertIdentity { node_id, key_sha256: (self.sha256)(parsed.public_key().raw) })
     }
 }
 

@@ -3,13 +3,13 @@
 //! votes nor acknowledges until the peer agrees or leaves, or an Operator lets the node rejoin as a new member.
 
 use super::JoinError;
-use crate::node::Inner;
+use crate::node::RaftNodeState;
 use crate::types::io_error;
-use crate::wire::{HelloAnswer, Introduction};
+use crate::wire::{HelloResponse, PeerIntroduction};
 use conclave_core::alarms::{Alarm, AlarmKind};
-use conclave_core::codec::{self, Stored};
+use conclave_core::codec::{self, Encodable};
 use conclave_core::mutants::Mutant;
-use conclave_storage::{LogFile, Lost, MetaKey};
+use conclave_storage::{DataLossKind, LogFile, MetaKey};
 use minicbor::{Decode, Encode};
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeSet;
@@ -18,13 +18,13 @@ use std::io;
 pub(crate) const DISPUTES: MetaKey = MetaKey::new("disputes");
 
 /// The peers that report this member as rolled back. Persisted, because they may be down at the next start.
-pub(crate) struct Disputes {
+pub(crate) struct RollbackDisputes {
     log: LogFile,
-    record: Mutex<Record>,
+    record: Mutex<RollbackDisputeRecord>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-struct Record {
+struct RollbackDisputeRecord {
     /// Node ids of the peers that report this member as rolled back.
     #[n(0)]
     by: BTreeSet<u32>,
@@ -33,13 +33,13 @@ struct Record {
     anew: u64,
 }
 
-impl Stored for Record {}
+impl Encodable for RollbackDisputeRecord {}
 
-impl Disputes {
-    pub(crate) fn open(log: LogFile) -> io::Result<Disputes> {
+impl RollbackDisputes {
+    pub(crate) fn open(log: LogFile) -> io::Result<RollbackDisputes> {
         let record = log.meta(DISPUTES).map(|bytes| codec::decode(&bytes)).transpose();
         let record = Mutex::new(record.map_err(io_error)?.unwrap_or_default());
-        Ok(Disputes { log, record })
+        Ok(RollbackDisputes { log, record })
     }
 
     /// While a rollback dispute is open, returns the new member id under which this node would rejoin.
@@ -48,22 +48,22 @@ impl Disputes {
         (!record.by.is_empty()).then_some(record.anew)
     }
 
-    fn lock(&self) -> MutexGuard<'_, Record> {
+    fn lock(&self) -> MutexGuard<'_, RollbackDisputeRecord> {
         self.record.lock()
     }
 }
 
-impl Inner {
+impl RaftNodeState {
     /// Updates the stored disputes from `answers`. Returns whether any peer still reports this member as rolled back.
     pub(super) async fn is_disputed(
         &self,
-        own: &Introduction,
-        answers: &[(u32, HelloAnswer)],
+        own: &PeerIntroduction,
+        answers: &[(u32, HelloResponse)],
     ) -> Result<bool, JoinError> {
         let before = self.disputes.lock().clone();
         let mut now = before.clone();
         for (peer, answer) in answers {
-            if self.has_seen_more(own, answer) {
+            if self.reports_rollback(own, answer) {
                 now.by.insert(*peer);
             } else if answer.knows_caller {
                 // Only a peer that knows this member can retract: one that lost its data would agree with anything.
@@ -75,12 +75,12 @@ impl Inner {
             now.anew = self.next_seed().max(1);
         }
         let anew = now.anew;
-        let is_let_in = |answer: &HelloAnswer| {
+        let is_let_in = |answer: &HelloResponse| {
             answer.members.iter().flatten().any(|member| member.member == anew)
         };
-        if !now.by.is_empty() && self.say_most(answers, is_let_in) {
+        if !now.by.is_empty() && self.majority_reports(answers, is_let_in) {
             let why = "an Operator lets this node begin anew";
-            self.seams.fatal.raise_lost(Lost::Place(anew), why);
+            self.seams.fatal.raise_lost(DataLossKind::Place(anew), why);
         }
         if now != before {
             let record = vec![(DISPUTES, Some(codec::encode(&now)))];
@@ -94,7 +94,7 @@ impl Inner {
         Ok(!now.by.is_empty())
     }
 
-    pub(super) fn has_seen_more(&self, own: &Introduction, answer: &HelloAnswer) -> bool {
+    pub(super) fn reports_rollback(&self, own: &PeerIntroduction, answer: &HelloResponse) -> bool {
         let outdates = answer.seen.is_some_and(|seen| {
             seen.outdates(self.incarnation, self.config.seed) || seen.knowledge > own.knowledge
         });
@@ -102,19 +102,19 @@ impl Inner {
     }
 
     /// Returns whether `node` has been removed or blocked, so that its rollback report no longer counts.
-    fn has_left(&self, node: u32, answers: &[(u32, HelloAnswer)]) -> bool {
-        let is_without = |answer: &HelloAnswer| {
+    fn has_left(&self, node: u32, answers: &[(u32, HelloResponse)]) -> bool {
+        let is_without = |answer: &HelloResponse| {
             let members = answer.members.as_ref();
             members.is_some_and(|members| members.iter().all(|member| member.node_id != node))
         };
-        self.seams.seal.refuses(node, &[0; 32]) || self.say_most(answers, is_without)
+        self.seams.seal.refuses(node, &[0; 32]) || self.majority_reports(answers, is_without)
     }
 
     /// Returns whether `says` holds for the responses of a majority of the voters known to this member.
-    pub(super) fn say_most(
+    pub(super) fn majority_reports(
         &self,
-        answers: &[(u32, HelloAnswer)],
-        says: impl Fn(&HelloAnswer) -> bool,
+        answers: &[(u32, HelloResponse)],
+        says: impl Fn(&HelloResponse) -> bool,
     ) -> bool {
         let members = self.members();
         let voters: BTreeSet<u32> =
@@ -123,7 +123,7 @@ impl Inner {
         agreeing.count() * 2 > voters.len()
     }
 
-    fn tell(&self, record: &Record) {
+    fn tell(&self, record: &RollbackDisputeRecord) {
         if record.by.is_empty() {
             return self.seams.alarms.clear(AlarmKind::OldData);
         }

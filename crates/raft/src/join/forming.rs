@@ -3,9 +3,9 @@
 use super::introductions::{introduce, peers};
 use super::{DISPUTE_PAUSE, HELLO_PAUSE, JoinError};
 use crate::machine::Raft;
-use crate::node::Inner;
+use crate::node::RaftNodeState;
 use crate::types::io_error;
-use crate::wire::{HelloAnswer, Introduction};
+use crate::wire::{HelloResponse, PeerIntroduction};
 use conclave_core::mutants::Mutant;
 use conclave_core::replica::Member;
 use std::collections::BTreeMap;
@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 /// Handles a first start. On the member with the lowest node id, returns the initial membership to bootstrap with. On
 /// the others, returns `None` once the cluster id is known.
 pub(super) async fn form_cluster(
-    inner: &Inner,
+    inner: &RaftNodeState,
 ) -> Result<Option<BTreeMap<u64, Member>>, JoinError> {
     let joins = inner.config.joins;
     let forgets = Mutant::ForgetsItsWord.active();
@@ -99,9 +99,9 @@ pub(super) async fn form_cluster(
 
 /// Returns whether a majority of voters report the same voter set and this member is not in it. A later membership that
 /// makes it a voter would have needed at least one of them.
-fn has_no_vote(own: u64, answered: &[(u32, HelloAnswer)]) -> bool {
+fn has_no_vote(own: u64, answered: &[(u32, HelloResponse)]) -> bool {
     answered.iter().filter_map(|(_, answer)| answer.voters()).any(|voters| {
-        let agrees = |answer: &HelloAnswer| {
+        let agrees = |answer: &HelloResponse| {
             voters.contains(&answer.member.member) && answer.voters().as_ref() == Some(&voters)
         };
         let agreeing = answered.iter().filter(|(_, answer)| agrees(answer)).count();
@@ -111,9 +111,9 @@ fn has_no_vote(own: u64, answered: &[(u32, HelloAnswer)]) -> bool {
 
 /// Stores the cluster id and builds the initial membership, once all initial members responded in one round.
 fn found(
-    inner: &Inner,
-    own: &Introduction,
-    answered: &[(u32, HelloAnswer)],
+    inner: &RaftNodeState,
+    own: &PeerIntroduction,
+    answered: &[(u32, HelloResponse)],
 ) -> Result<BTreeMap<u64, Member>, JoinError> {
     let all = answered.iter().map(|(_, answer)| &answer.member).chain([&own.member]);
     let members: BTreeMap<u64, Member> =
@@ -153,7 +153,7 @@ mod tests {
             let (cluster_id, seen) = (None, None);
             let (has_members, knows_caller) = (true, true);
             let answer =
-                HelloAnswer { member, cluster_id, has_members, knows_caller, seen, members };
+                HelloResponse { member, cluster_id, has_members, knows_caller, seen, members };
             (answer.member.node_id, answer)
         };
         /// The responding members, each with the voter set it reports, and the expected result.

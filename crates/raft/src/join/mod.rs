@@ -9,7 +9,7 @@ mod disputes;
 mod forming;
 mod introductions;
 
-pub(crate) use disputes::{DISPUTES, Disputes};
+pub(crate) use disputes::{DISPUTES, RollbackDisputes};
 pub(crate) use introductions::peers;
 
 use forming::{form_cluster, initialize};
@@ -18,16 +18,16 @@ use introductions::{configured_elsewhere, introduce};
 use crate::disk::watch_disk;
 use crate::log_store;
 use crate::machine::read_applied;
-use crate::members::keep_members;
-use crate::node::Inner;
+use crate::members::reconcile_membership;
+use crate::node::RaftNodeState;
 use crate::ticks::keep_ticking;
-use crate::transport::Target;
+use crate::transport::PeerTarget;
 use crate::types::{Membership, io_error};
-use crate::watch::watch_over;
-use crate::wire::{HelloAnswer, Introduction, Knowledge};
+use crate::watch::supervise_member;
+use crate::wire::{HelloResponse, PeerIntroduction, RaftProgress};
 use conclave_core::codec;
 use conclave_core::mutants::Mutant;
-use conclave_storage::{FatalHook, LOST_NODE, LogFile, Lost, MetaKey};
+use conclave_storage::{DataLossKind, FatalHook, LOST_NODE, LogFile, MetaKey};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
@@ -39,9 +39,9 @@ use uuid::Uuid;
 const INCARNATION: MetaKey = MetaKey::new("incarnation");
 
 /// How often a running member checks for peers that have not received its introduction.
-const LATER_PAUSE: Duration = Duration::from_millis(500);
+const REINTRODUCE_INTERVAL: Duration = Duration::from_millis(500);
 /// How often a leader repeats its introduction to all peers.
-const LEADER_PAUSE: Duration = Duration::from_secs(10);
+const LEADER_REINTRODUCE_INTERVAL: Duration = Duration::from_secs(10);
 /// Delay before resending the introduction to peers that did not respond.
 const HELLO_PAUSE: Duration = Duration::from_millis(200);
 /// Delay before resending the introduction after a peer has reported this member as rolled back.
@@ -90,16 +90,16 @@ impl JoinError {
     /// Stops the node with this error through the fatal hook.
     pub(crate) fn raise(&self, fatal: &FatalHook) {
         match self {
-            JoinError::Disputed => fatal.raise_lost(Lost::Trust, &self.to_string()),
-            JoinError::LostLog => fatal.raise_lost(Lost::Word, &self.to_string()),
-            JoinError::OldState => fatal.raise_lost(Lost::State, &self.to_string()),
+            JoinError::Disputed => fatal.raise_lost(DataLossKind::Trust, &self.to_string()),
+            JoinError::LostLog => fatal.raise_lost(DataLossKind::Word, &self.to_string()),
+            JoinError::OldState => fatal.raise_lost(DataLossKind::State, &self.to_string()),
             _ => fatal.raise(&self.to_string()),
         }
     }
 }
 
 /// Durably increments the incarnation number (the count of starts) in the log metadata, and returns it.
-pub(crate) async fn raise_incarnation(log: &LogFile) -> io::Result<u64> {
+pub(crate) async fn increment_incarnation(log: &LogFile) -> io::Result<u64> {
     let before: u64 = match log.meta(INCARNATION) {
         Some(bytes) => codec::decode(&bytes).map_err(io_error)?,
         None => 0,
@@ -110,7 +110,7 @@ pub(crate) async fn raise_incarnation(log: &LogFile) -> io::Result<u64> {
 }
 
 /// Runs the startup handshake with the peers, then starts Raft and its background tasks.
-pub(crate) async fn join(inner: &Arc<Inner>) -> Result<(), JoinError> {
+pub(crate) async fn join(inner: &Arc<RaftNodeState>) -> Result<(), JoinError> {
     let transport = inner.transport().cloned().ok_or_else(|| io_error("no transport"))?;
     let (agreed, first) = if inner.has_state()? {
         (ask_majority(inner).await?, None)
@@ -133,11 +133,11 @@ pub(crate) async fn join(inner: &Arc<Inner>) -> Result<(), JoinError> {
         inner.rebuild_state().await?;
     }
     inner.drop_overtaken_entries().await?;
-    let raft = inner.start_library(transport).await?;
-    tokio::spawn(watch_over(inner.clone(), raft.clone()));
+    let raft = inner.start_openraft(transport).await?;
+    tokio::spawn(supervise_member(inner.clone(), raft.clone()));
     tokio::spawn(watch_disk(inner.clone(), raft.clone()));
     tokio::spawn(keep_ticking(inner.clone()));
-    tokio::spawn(keep_members(inner.clone(), raft.clone()));
+    tokio::spawn(reconcile_membership(inner.clone(), raft.clone()));
     if let Some(members) = first {
         initialize(&raft, members).await?;
     }
@@ -145,7 +145,7 @@ pub(crate) async fn join(inner: &Arc<Inner>) -> Result<(), JoinError> {
     Ok(())
 }
 
-impl Inner {
+impl RaftNodeState {
     /// Returns whether this member has participated in Raft before: it has stored a vote or a log entry.
     pub(crate) fn has_state(&self) -> io::Result<bool> {
         let vote = log_store::stored_vote(&self.log)?;
@@ -153,14 +153,14 @@ impl Inner {
     }
 
     /// Builds the introduction that this member sends to peers: its identity, vote and last log id.
-    pub(crate) fn introduction(&self) -> io::Result<Introduction> {
+    pub(crate) fn introduction(&self) -> io::Result<PeerIntroduction> {
         let vote = log_store::stored_vote(&self.log)?;
         // After a snapshot the state can be durable before the log has moved there.
         let applied = read_applied(&self.state.read())?.last;
         let last = log_store::last_log_id(&self.log)?.max(applied);
         let (member, secret) = (self.config.member.clone(), self.config.join_secret.clone());
         let anew = self.disputes.anew();
-        Ok(Introduction { member, knowledge: Knowledge::new(vote, last), secret, anew })
+        Ok(PeerIntroduction { member, knowledge: RaftProgress::new(vote, last), secret, anew })
     }
 
     /// Returns the membership from the running Raft instance or, before that has started, from the state file.
@@ -174,7 +174,7 @@ impl Inner {
 
 /// Returns the node ids of all voters, including this member if it is one. Uses the configured initial members if there
 /// is no membership yet.
-fn voters(inner: &Inner) -> io::Result<BTreeSet<u32>> {
+fn voters(inner: &RaftNodeState) -> io::Result<BTreeSet<u32>> {
     let stored = inner.membership()?;
     let membership = stored.membership();
     let voting: BTreeSet<u64> = membership.voter_ids().collect();
@@ -189,11 +189,11 @@ fn voters(inner: &Inner) -> io::Result<BTreeSet<u32>> {
 
 /// On restart, waits for a majority of voters (counting this member, if it votes) to respond, with no peer, not even a
 /// learner, reporting it as rolled back. Returns the member ids of the peers that accepted it.
-async fn ask_majority(inner: &Inner) -> Result<BTreeSet<u64>, JoinError> {
+async fn ask_majority(inner: &RaftNodeState) -> Result<BTreeSet<u64>, JoinError> {
     let voters = voters(inner)?;
     let majority = voters.len() / 2 + 1;
     let is_voter = |node_id: &&u32| voters.contains(*node_id);
-    let mut answered: BTreeMap<u32, HelloAnswer> = BTreeMap::new();
+    let mut answered: BTreeMap<u32, HelloResponse> = BTreeMap::new();
     loop {
         let own = inner.introduction()?;
         let peers = peers(inner)?;
@@ -245,8 +245,8 @@ async fn ask_majority(inner: &Inner) -> Result<BTreeSet<u64>, JoinError> {
 }
 
 /// Returns whether this member and the responders form a majority of a newer voter set reported by a peer.
-fn is_majority_now(own: u64, answered: &BTreeMap<u32, HelloAnswer>) -> bool {
-    answered.values().filter_map(HelloAnswer::voters).any(|voters| {
+fn is_majority_now(own: u64, answered: &BTreeMap<u32, HelloResponse>) -> bool {
+    answered.values().filter_map(HelloResponse::voters).any(|voters| {
         let here = answered.values().filter(|it| voters.contains(&it.member.member)).count();
         voters.contains(&own) && (here + 1) * 2 > voters.len()
     })
@@ -258,23 +258,27 @@ fn is_majority_now(own: u64, answered: &BTreeMap<u32, HelloAnswer>) -> bool {
 ///
 /// A peer that `agreed` since this start and objects later has either met another node with the same data or is lying.
 /// All other peers would know of such a newer start and reject this one, so one such peer alone cannot stop the member.
-async fn keep_introducing(inner: Arc<Inner>, mut agreed: BTreeSet<u64>) -> Result<(), JoinError> {
+async fn keep_introducing(
+    inner: Arc<RaftNodeState>,
+    mut agreed: BTreeSet<u64>,
+) -> Result<(), JoinError> {
     let mut heard: BTreeMap<u32, u64> = BTreeMap::new();
     let mut all_since = Instant::now();
     while !inner.is_stopping() {
-        tokio::time::sleep(LATER_PAUSE).await;
+        tokio::time::sleep(REINTRODUCE_INTERVAL).await;
         let leads = inner.leader().is_some_and(|(leader, _)| leader == inner.member_id().0);
         let is_led = inner.append_streams.load(Ordering::Relaxed) > 0;
-        if !is_led && (!leads || all_since.elapsed() > LEADER_PAUSE) {
+        if !is_led && (!leads || all_since.elapsed() > LEADER_REINTRODUCE_INTERVAL) {
             heard.clear();
             all_since = Instant::now();
         }
         let members = inner.members();
-        let has_heard = |peer: &Target| {
+        let has_heard = |peer: &PeerTarget| {
             let now = members.iter().find(|member| member.node_id == peer.node_id);
             heard.get(&peer.node_id).is_some_and(|it| now.is_none_or(|now| now.member == *it))
         };
-        let open: Vec<Target> = peers(&inner)?.into_iter().filter(|it| !has_heard(it)).collect();
+        let open: Vec<PeerTarget> =
+            peers(&inner)?.into_iter().filter(|it| !has_heard(it)).collect();
         if open.is_empty() {
             continue;
         }
@@ -283,12 +287,12 @@ async fn keep_introducing(inner: Arc<Inner>, mut agreed: BTreeSet<u64>) -> Resul
         let own = inner.introduction()?;
         heard.extend(answers.iter().map(|(peer, answer)| (*peer, answer.member.member)));
         // Ignore non-members: a node that lost its data has a new member id and no record of this member.
-        let is_member = |(_, answer): &(u32, HelloAnswer)| {
+        let is_member = |(_, answer): &(u32, HelloResponse)| {
             members.iter().any(|it| it.member == answer.member.member)
         };
         let of_members = answers.into_iter().filter(is_member);
         let (turned, others): (Vec<_>, Vec<_>) = of_members.partition(|(_, answer)| {
-            agreed.contains(&answer.member.member) && inner.has_seen_more(&own, answer)
+            agreed.contains(&answer.member.member) && inner.reports_rollback(&own, answer)
         });
         for (peer, _) in &turned {
             inner.suspects(
@@ -296,7 +300,7 @@ async fn keep_introducing(inner: Arc<Inner>, mut agreed: BTreeSet<u64>) -> Resul
                 "has begun to say that the data directory of this node is an old copy",
             );
         }
-        if inner.is_disputed(&own, &others).await? || inner.say_most(&turned, |_| true) {
+        if inner.is_disputed(&own, &others).await? || inner.majority_reports(&turned, |_| true) {
             return Err(JoinError::Disputed);
         }
         let agreeing = others.iter().filter(|(_, answer)| answer.knows_caller);
@@ -305,9 +309,9 @@ async fn keep_introducing(inner: Arc<Inner>, mut agreed: BTreeSet<u64>) -> Resul
     Ok(())
 }
 
-impl Inner {
+impl RaftNodeState {
     /// Returns the responding peer's cluster id if it differs from this member's.
-    fn other_cluster(&self, answer: &HelloAnswer) -> Option<Uuid> {
+    fn other_cluster(&self, answer: &HelloResponse) -> Option<Uuid> {
         let own = self.cluster_id.load().as_deref().copied()?;
         answer.cluster_id.filter(|theirs| *theirs != own)
     }

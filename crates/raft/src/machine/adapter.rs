@@ -1,8 +1,8 @@
 //! Implements openraft's `RaftStateMachine` on top of the applier.
 
 use super::applied::read_applied;
-use super::applier::{BATCH, Job, StateSync, Work};
-use super::snapshot::{SnapshotData, Snapshots, covered_by_file, covered_by_state};
+use super::applier::{ApplierHandle, ApplierJob, BATCH, EntryToApply};
+use super::snapshot::{SnapshotData, SnapshotTransfers, covered_by_file, covered_by_state};
 use crate::types::{LogId, Membership, SnapshotMeta, TypeConfig, io_error};
 use conclave_storage::{LogFile, ReadTxn, SnapshotStore, Spawner, StateFile};
 use futures::{Stream, StreamExt};
@@ -13,40 +13,40 @@ use std::sync::Arc;
 
 /// Maximum entries by which the log may exceed its retention while a snapshot is being sent. If the entries after the
 /// snapshot were purged, the receiver would need another snapshot.
-const MOST_KEPT_FOR_A_SNAPSHOT: u64 = 200_000;
+const MAX_EXTRA_ENTRIES_FOR_SNAPSHOT: u64 = 200_000;
 
 /// The state machine as openraft sees it: a handle to the applier and to the snapshots.
 #[derive(Clone)]
-pub struct Machine {
+pub struct StateMachineAdapter {
     state: StateFile,
-    applier: StateSync,
-    snapshots: Snapshots,
+    applier: ApplierHandle,
+    snapshots: SnapshotTransfers,
     log: LogFile,
     /// Index of the latest snapshot (purge point) given to openraft, or of the first attempt if there is none yet.
     marked: Option<u64>,
 }
 
-impl Machine {
+impl StateMachineAdapter {
     /// Combines the state, its applier and the snapshot store. `spawner` runs the threads that write snapshots.
     pub fn new(
         state: StateFile,
-        applier: StateSync,
+        applier: ApplierHandle,
         snapshots: SnapshotStore,
         spawner: Arc<dyn Spawner>,
         log: LogFile,
-    ) -> Machine {
-        let snapshots = Snapshots::new(state.clone(), snapshots, spawner);
-        Machine { state, applier, snapshots, log, marked: None }
+    ) -> StateMachineAdapter {
+        let snapshots = SnapshotTransfers::new(state.clone(), snapshots, spawner);
+        StateMachineAdapter { state, applier, snapshots, log, marked: None }
     }
 
-    pub(crate) fn snapshots(&self) -> &Snapshots {
+    pub(crate) fn snapshots(&self) -> &SnapshotTransfers {
         &self.snapshots
     }
 
     /// Returns whether log purging should be postponed because a snapshot is being sent to a peer.
     fn keeps_entries(&mut self, index: u64) -> bool {
         let grown = index.saturating_sub(*self.marked.get_or_insert(index));
-        self.snapshots.are_sent() && grown < MOST_KEPT_FOR_A_SNAPSHOT
+        self.snapshots.are_sent() && grown < MAX_EXTRA_ENTRIES_FOR_SNAPSHOT
     }
 
     /// Returns the snapshot file written for an earlier send attempt, if the log still has the entries after it.
@@ -65,7 +65,7 @@ fn index_of(covered: &SnapshotMeta) -> u64 {
     covered.last_log_id.map_or(0, |id| id.index)
 }
 
-impl RaftStateMachine<TypeConfig> for Machine {
+impl RaftStateMachine<TypeConfig> for StateMachineAdapter {
     type SnapshotData = SnapshotData;
     type SnapshotBuilder = SnapshotBuilder;
 
@@ -82,7 +82,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
     where
         S: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + Send,
     {
-        let mut work: Vec<Work> = Vec::new();
+        let mut work: Vec<EntryToApply> = Vec::new();
         while let Some(entry) = entries.next().await {
             work.push(entry?);
             if work.len() == BATCH {
@@ -124,7 +124,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
         self.snapshots.forget_written();
         let state = self.snapshots.new_state(snapshot).await?;
         self.marked = Some(index_of(meta));
-        self.applier.run(|done| Job::Install { state, done }).await
+        self.applier.run(|done| ApplierJob::Install { state, done }).await
     }
 
     /// openraft calls this at startup, to find the first log entry it needs, and whenever it has to send a snapshot to

@@ -1,9 +1,9 @@
 //! Metadata stored with the state: the last applied log id, the membership and the state digest.
 
-use crate::codec::Foreign;
+use crate::codec::OpenraftCodec;
 use crate::types::{LogId, Membership, io_error};
-use conclave_core::canonical::Canonical;
-use conclave_core::codec::{self, Stored};
+use conclave_core::canonical::CanonicalHasher;
+use conclave_core::codec::{self, Encodable};
 use conclave_core::digest::StateDigest;
 use conclave_storage::{ReadTxn, SnapshotFile};
 use minicbor::{Decode, Encode};
@@ -23,7 +23,7 @@ pub(crate) struct AppliedMeta {
     pub(crate) digest: StateDigest,
 }
 
-impl Stored for AppliedMeta {}
+impl Encodable for AppliedMeta {}
 
 impl AppliedMeta {
     /// Index of the last applied entry.
@@ -35,7 +35,7 @@ impl AppliedMeta {
 /// Hashes a membership. The hash is stored as a record, so that the state digest covers the membership.
 pub(crate) fn membership_hash(membership: &Membership) -> [u8; 32] {
     let encoded = minicbor::to_vec(membership.form()).unwrap_or_default();
-    Canonical::new("conclave membership v1").bytes(&encoded).finish()
+    CanonicalHasher::new("conclave membership v1").bytes(&encoded).finish()
 }
 
 /// Reads the applied metadata from the state file. Returns the default for an empty state.

@@ -4,21 +4,21 @@
 //! caches, then publishes the applied index, then responds to the proposers, in that order.
 
 use super::applied::{APPLIED, AppliedMeta, membership_hash, read_applied};
-use super::digests::Digests;
-use super::newest::{AppliedState, Newest};
-use super::pace::{Pace, Wanted};
-use super::scrub::Changes;
-use super::syncs::{Ended, SYNC_AFTER_RECORDS, Syncs, WAIT_AFTER_RECORDS};
-use crate::types::{LogEntry, Membership, Payload, TypeConfig, io_error};
+use super::digests::StateDigestHistory;
+use super::newest::{AppliedState, LatestAppliedState};
+use super::pace::{ApplyPacer, AwaitedIndex};
+use super::scrub::ScrubChangeTracker;
+use super::syncs::{CompletedSyncGuard, SYNC_AFTER_RECORDS, StateSyncer, WAIT_AFTER_RECORDS};
+use crate::types::{LogEntry, LogPayload, Membership, TypeConfig, io_error};
 use conclave_core::apply;
 use conclave_core::codec::{self};
 use conclave_core::command::Command;
-use conclave_core::digest::Touched;
+use conclave_core::digest::TouchedRecordKey;
 use conclave_core::mutants::Mutant;
 use conclave_core::outcome::{Applied, Outcome};
-use conclave_core::replica::Observer;
+use conclave_core::replica::ApplyObserver;
 use conclave_core::state::State;
-use conclave_storage::{ApplyTxn, FatalHook, LogFile, NewState, Spawner, StateFile};
+use conclave_storage::{ApplyTxn, FatalHook, LogFile, Spawner, StagedStateFile, StateFile};
 use openraft::EntryPayload;
 use openraft::storage::ApplyResponder;
 use std::io;
@@ -29,15 +29,15 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 pub(super) const BATCH: usize = 256;
 
 /// Maximum entries queued for the applier. Further entries wait in the log.
-const ENTRIES_WAITING: usize = 4 * BATCH;
+const MAX_QUEUED_ENTRIES: usize = 4 * BATCH;
 
 /// A committed entry, and the responder for its result if a local proposer is waiting.
-pub(super) type Work = (LogEntry, Option<ApplyResponder<TypeConfig>>);
+pub(super) type EntryToApply = (LogEntry, Option<ApplyResponder<TypeConfig>>);
 
-pub(super) enum Job {
+pub(super) enum ApplierJob {
     /// Applies the next entries. The permit `room` frees their queue capacity once they are applied.
     Apply {
-        work: Vec<Work>,
+        work: Vec<EntryToApply>,
         room: OwnedSemaphorePermit,
     },
     /// Signals `done` once all previously queued entries are applied.
@@ -46,7 +46,7 @@ pub(super) enum Job {
     },
     /// Replaces this member's state with one built from a peer's snapshot.
     Install {
-        state: NewState,
+        state: StagedStateFile,
         done: oneshot::Sender<io::Result<()>>,
     },
     Sync,
@@ -62,7 +62,7 @@ pub struct ApplierParts {
     /// The Raft log. The state is never synced ahead of the log.
     pub log: LogFile,
     /// Notified of every change to the state, so that caches can be updated.
-    pub observer: Arc<dyn Observer>,
+    pub observer: Arc<dyn ApplyObserver>,
     /// Spawns the threads that sync the state file.
     pub spawner: Arc<dyn Spawner>,
     /// Called to stop the node when entries can no longer be applied.
@@ -74,30 +74,30 @@ pub struct ApplierParts {
 /// The task that owns the state.
 pub struct Applier {
     state: StateFile,
-    observer: Arc<dyn Observer>,
+    observer: Arc<dyn ApplyObserver>,
     fatal: FatalHook,
     feature_level: u32,
     meta: AppliedMeta,
-    syncs: Syncs,
-    newest: Newest,
+    syncs: StateSyncer,
+    newest: LatestAppliedState,
     published: watch::Sender<Option<u64>>,
-    digests: Arc<Digests>,
-    changes: Arc<Changes>,
-    jobs: mpsc::UnboundedReceiver<Job>,
-    pace: Pace,
+    digests: Arc<StateDigestHistory>,
+    changes: Arc<ScrubChangeTracker>,
+    jobs: mpsc::UnboundedReceiver<ApplierJob>,
+    pace: ApplyPacer,
     /// Whether the observer has been notified that the applier is idle and the state is synced.
     is_at_rest: bool,
 }
 
 /// Handle to the applier task: queues entries, reads the latest state and waits for durability.
 #[derive(Clone)]
-pub struct StateSync {
-    jobs: mpsc::UnboundedSender<Job>,
+pub struct ApplierHandle {
+    jobs: mpsc::UnboundedSender<ApplierJob>,
     room: Arc<Semaphore>,
-    wanted: Wanted,
-    newest: Newest,
+    wanted: AwaitedIndex,
+    newest: LatestAppliedState,
     durable: watch::Receiver<Option<u64>>,
-    changes: Arc<Changes>,
+    changes: Arc<ScrubChangeTracker>,
 }
 
 impl Applier {
@@ -108,21 +108,22 @@ impl Applier {
     #[allow(clippy::type_complexity)]
     pub fn open(
         parts: ApplierParts,
-    ) -> io::Result<(Applier, StateSync, watch::Receiver<Option<u64>>, Arc<Digests>)> {
+    ) -> io::Result<(Applier, ApplierHandle, watch::Receiver<Option<u64>>, Arc<StateDigestHistory>)>
+    {
         let read = parts.state.read();
         let meta = read_applied(&read)?;
         let (published, watching) = watch::channel(meta.index());
-        let digests = Arc::new(Digests::default());
+        let digests = Arc::new(StateDigestHistory::default());
         if let Some(index) = meta.index() {
             digests.note(index, meta.digest);
         }
         parts.observer.installed(&read, meta.index().unwrap_or(0));
-        let newest = Newest::new(read, &meta);
+        let newest = LatestAppliedState::new(read, &meta);
         let (sender, jobs) = mpsc::unbounded_channel();
-        let syncs = Syncs::new(parts.state.clone(), parts.log, parts.spawner, meta.index());
-        let (durable, changes) = (syncs.durable(), Arc::<Changes>::default());
-        let wanted = Wanted::default();
-        let pace = Pace::new(&wanted, meta.index());
+        let syncs = StateSyncer::new(parts.state.clone(), parts.log, parts.spawner, meta.index());
+        let (durable, changes) = (syncs.durable(), Arc::<ScrubChangeTracker>::default());
+        let wanted = AwaitedIndex::default();
+        let pace = ApplyPacer::new(&wanted, meta.index());
         let applier = Applier {
             state: parts.state,
             observer: parts.observer,
@@ -138,8 +139,8 @@ impl Applier {
             pace,
             is_at_rest: false,
         };
-        let room = Arc::new(Semaphore::new(ENTRIES_WAITING));
-        let handle = StateSync { jobs: sender, room, wanted, newest, durable, changes };
+        let room = Arc::new(Semaphore::new(MAX_QUEUED_ENTRIES));
+        let handle = ApplierHandle { jobs: sender, room, wanted, newest, durable, changes };
         Ok((applier, handle, watching, digests))
     }
 
@@ -164,22 +165,22 @@ impl Applier {
     }
 
     /// Executes one job. Returns false if the applier should stop.
-    async fn work(&mut self, job: Job, next: &mut Option<Job>) -> io::Result<bool> {
+    async fn work(&mut self, job: ApplierJob, next: &mut Option<ApplierJob>) -> io::Result<bool> {
         // Send errors are ignored: a dropped receiver no longer needs the result.
         match job {
-            Job::Apply { work, room } => {
+            ApplierJob::Apply { work, room } => {
                 self.pace.turn(self.meta.index()).await;
-                let (work, _rooms) = self.with_those_that_wait(work, room, next);
+                let (work, _rooms) = self.merge_queued_entries(work, room, next);
                 self.apply(work).await?;
             }
-            Job::Flush { done } => {
+            ApplierJob::Flush { done } => {
                 let _ = done.send(Ok(()));
             }
-            Job::Install { state, done } => {
+            ApplierJob::Install { state, done } => {
                 self.end_sync().await?;
                 let _ = done.send(self.install(state));
             }
-            Job::Sync => {
+            ApplierJob::Sync => {
                 if !self.state.is_synced() {
                     self.syncs.begin(self.meta.index())?;
                 } else if !self.syncs.is_running() && !self.is_at_rest {
@@ -187,7 +188,7 @@ impl Applier {
                     self.observer.rests();
                 }
             }
-            Job::Close { done } => {
+            ApplierJob::Close { done } => {
                 self.end_sync().await?;
                 let _ = done.send(self.syncs.now(self.meta.index()).await);
                 return Ok(false);
@@ -197,7 +198,7 @@ impl Applier {
     }
 
     /// Waits for the next job, cleaning up after any state sync that completes in the meantime.
-    async fn next_job(&mut self, next: &mut Option<Job>) -> io::Result<Option<Job>> {
+    async fn next_job(&mut self, next: &mut Option<ApplierJob>) -> io::Result<Option<ApplierJob>> {
         if let Some(job) = next.take() {
             return Ok(Some(job));
         }
@@ -205,7 +206,7 @@ impl Applier {
             tokio::select! {
                 biased;
                 Some(ended) = self.syncs.ended() => {
-                    self.let_go_of(ended?);
+                    self.release_synced(ended?);
                 }
                 job = self.jobs.recv() => return Ok(job),
             }
@@ -215,28 +216,28 @@ impl Applier {
     /// Waits for the running state sync, if any, to complete.
     async fn end_sync(&mut self) -> io::Result<()> {
         if let Some(ended) = self.syncs.ended().await {
-            self.let_go_of(ended?);
+            self.release_synced(ended?);
         }
         Ok(())
     }
 
     /// Gives readers a fresh view after a sync, so that they no longer pin the synced changes or replaced pages.
-    fn let_go_of(&self, ended: Ended) {
+    fn release_synced(&self, ended: CompletedSyncGuard) {
         self.newest.replace(self.state.read(), &self.meta);
         drop(ended);
     }
 
     /// Merges queued entries into this batch, because a transaction costs more than the entries in it.
-    fn with_those_that_wait(
+    fn merge_queued_entries(
         &mut self,
-        mut work: Vec<Work>,
+        mut work: Vec<EntryToApply>,
         room: OwnedSemaphorePermit,
-        next: &mut Option<Job>,
-    ) -> (Vec<Work>, Vec<OwnedSemaphorePermit>) {
+        next: &mut Option<ApplierJob>,
+    ) -> (Vec<EntryToApply>, Vec<OwnedSemaphorePermit>) {
         let mut rooms = vec![room];
         while work.len() < BATCH {
             match self.jobs.try_recv() {
-                Ok(Job::Apply { work: more, room }) => {
+                Ok(ApplierJob::Apply { work: more, room }) => {
                     work.extend(more);
                     rooms.push(room);
                 }
@@ -250,14 +251,14 @@ impl Applier {
         (work, rooms)
     }
 
-    async fn apply(&mut self, work: Vec<Work>) -> io::Result<()> {
+    async fn apply(&mut self, work: Vec<EntryToApply>) -> io::Result<()> {
         if Mutant::AppliedOutsideTransaction.active() {
             self.end_sync().await?;
             self.syncs.now(self.meta.index()).await?;
         }
         self.is_at_rest = false;
         let mut transaction = self.state.begin();
-        let mut touched: Vec<Touched> = Vec::new();
+        let mut touched: Vec<TouchedRecordKey> = Vec::new();
         let mut answers = Vec::with_capacity(work.len());
         for (entry, responder) in work {
             let (applied, changes) = self.apply_one(&mut transaction, entry);
@@ -288,11 +289,11 @@ impl Applier {
         &mut self,
         records: &mut dyn conclave_core::records::Records,
         entry: LogEntry,
-    ) -> (Option<Applied>, Vec<Touched>) {
+    ) -> (Option<Applied>, Vec<TouchedRecordKey>) {
         let log_id = entry.log_id;
         let result = match entry.payload {
             EntryPayload::Blank => (None, Vec::new()),
-            EntryPayload::Normal(Payload::Command(entry)) => {
+            EntryPayload::Normal(LogPayload::Command(entry)) => {
                 let (applied, changes) =
                     apply::apply(records, &mut self.meta.digest, log_id.index, &entry);
                 if let (Command::RaiseFeatureLevel(raise), Outcome::Done(_)) =
@@ -303,7 +304,7 @@ impl Applier {
                 }
                 (Some(applied), changes.touched)
             }
-            EntryPayload::Normal(Payload::DigestCheck { index, digest }) => {
+            EntryPayload::Normal(LogPayload::DigestCheck { index, digest }) => {
                 self.digests.compare(index, digest);
                 (None, Vec::new())
             }
@@ -340,7 +341,7 @@ impl Applier {
     }
 
     /// Notifies the caches first, and only then publishes the applied index that read barriers wait for.
-    async fn publish(&self, touched: &[Touched]) {
+    async fn publish(&self, touched: &[TouchedRecordKey]) {
         let index = self.meta.index();
         if Mutant::PublishBeforeEvict.active() {
             self.published.send_replace(index);
@@ -354,7 +355,7 @@ impl Applier {
         self.published.send_replace(index);
     }
 
-    fn install(&mut self, state: NewState) -> io::Result<()> {
+    fn install(&mut self, state: StagedStateFile) -> io::Result<()> {
         {
             let mut since = self.changes.lock();
             self.state.install(state);
@@ -373,9 +374,9 @@ impl Applier {
     }
 }
 
-impl StateSync {
+impl ApplierHandle {
     /// Returns the tracker through which the scrub learns which records the applier has changed.
-    pub(crate) fn changes(&self) -> Arc<Changes> {
+    pub(crate) fn changes(&self) -> Arc<ScrubChangeTracker> {
         self.changes.clone()
     }
 
@@ -386,16 +387,16 @@ impl StateSync {
 
     /// Queues entries for the applier, waiting for queue capacity. Entries are applied in call order, and each one's
     /// responder is notified after it is applied.
-    pub(super) async fn apply(&self, work: Vec<Work>) -> io::Result<()> {
+    pub(super) async fn apply(&self, work: Vec<EntryToApply>) -> io::Result<()> {
         let stopped = || io_error("the applier has stopped");
-        let size = u32::try_from(work.len().min(ENTRIES_WAITING)).unwrap_or(u32::MAX);
+        let size = u32::try_from(work.len().min(MAX_QUEUED_ENTRIES)).unwrap_or(u32::MAX);
         let room = self.room.clone().acquire_many_owned(size).await.map_err(|_| stopped())?;
-        let fills_a_batch = ENTRIES_WAITING - self.room.available_permits() >= BATCH;
-        let is_wanted = |(_, responder): &&Work| fills_a_batch || responder.is_some();
+        let fills_a_batch = MAX_QUEUED_ENTRIES - self.room.available_permits() >= BATCH;
+        let is_wanted = |(_, responder): &&EntryToApply| fills_a_batch || responder.is_some();
         if let Some((last, _)) = work.iter().rfind(is_wanted) {
             self.is_wanted(last.log_id.index);
         }
-        self.jobs.send(Job::Apply { work, room }).map_err(|_| stopped())
+        self.jobs.send(ApplierJob::Apply { work, room }).map_err(|_| stopped())
     }
 
     /// Signals that a caller is waiting for `index`, so that entries up to it are applied without delay.
@@ -403,14 +404,14 @@ impl StateSync {
         self.wanted.raise(index);
     }
 
-    /// [`StateSync::apply`] for replayed entries, which have no waiting proposers.
-    pub(crate) async fn replay(&self, work: Vec<Work>) -> io::Result<()> {
+    /// [`ApplierHandle::apply`] for replayed entries, which have no waiting proposers.
+    pub(crate) async fn replay(&self, work: Vec<EntryToApply>) -> io::Result<()> {
         self.apply(work).await
     }
 
     /// Waits until all queued entries are applied.
     pub(super) async fn flush(&self) -> io::Result<()> {
-        self.run(|done| Job::Flush { done }).await
+        self.run(|done| ApplierJob::Flush { done }).await
     }
 
     /// Returns whether the log may be purged up to `index`: all entries applied up to it are durable in the state.
@@ -427,17 +428,17 @@ impl StateSync {
     /// Requests a sync of the state file if it has unsynced changes.
     pub(crate) fn sync_soon(&self) {
         // The applier is gone only when the node stops.
-        let _ = self.jobs.send(Job::Sync);
+        let _ = self.jobs.send(ApplierJob::Sync);
     }
 
     /// Syncs the state file and stops the applier.
     pub(crate) async fn close(&self) -> io::Result<()> {
-        self.run(|done| Job::Close { done }).await
+        self.run(|done| ApplierJob::Close { done }).await
     }
 
     pub(super) async fn run(
         &self,
-        job: impl FnOnce(oneshot::Sender<io::Result<()>>) -> Job,
+        job: impl FnOnce(oneshot::Sender<io::Result<()>>) -> ApplierJob,
     ) -> io::Result<()> {
         let (done, waiting) = oneshot::channel();
         self.jobs.send(job(done)).map_err(|_| io_error("the applier has stopped"))?;
@@ -451,32 +452,32 @@ mod tests {
     use crate::types::LogId;
     use conclave_core::command::RaiseFeatureLevel;
     use conclave_core::digest::StateDigest;
-    use conclave_core::entry::{Caller, Entry, Proposal, Stamp};
+    use conclave_core::entry::{Caller, Entry, EntryTime, Proposal};
     use conclave_core::ids::RequestId;
     use conclave_core::records::RecordsRead;
     use conclave_core::replica::Member;
-    use conclave_storage::{Priority, seams::Task};
+    use conclave_storage::{ThreadPriority, seams::Task};
     use conclave_testkit::{FatalLog, ManualClock, SMALL_LOG, SimDisk, TaskSpawner};
     use openraft::vote::leader_id_std::CommittedLeaderId;
     use std::sync::atomic::{AtomicU64, Ordering};
 
     /// An observer that records the last applied index it was notified of.
     #[derive(Default)]
-    struct Told(AtomicU64);
+    struct LastIndexObserver(AtomicU64);
 
-    impl Observer for Told {
-        fn applied(&self, _: &dyn RecordsRead, index: u64, _: &[Touched]) {
+    impl ApplyObserver for LastIndexObserver {
+        fn applied(&self, _: &dyn RecordsRead, index: u64, _: &[TouchedRecordKey]) {
             self.0.store(index, Ordering::SeqCst);
         }
         fn installed(&self, _: &dyn RecordsRead, _: u64) {}
     }
 
-    fn entry(index: u64, payload: EntryPayload<Payload, u64, Member>) -> LogEntry {
+    fn entry(index: u64, payload: EntryPayload<LogPayload, u64, Member>) -> LogEntry {
         let log_id = LogId::new(CommittedLeaderId { term: 1 }, index);
         openraft::Entry { log_id, payload }
     }
 
-    fn parts(observer: Arc<dyn Observer>, fatal: FatalHook) -> ApplierParts {
+    fn parts(observer: Arc<dyn ApplyObserver>, fatal: FatalHook) -> ApplierParts {
         let disk = Arc::new(SimDisk::default());
         let clock = Arc::new(ManualClock::default());
         ApplierParts {
@@ -491,14 +492,14 @@ mod tests {
 
     /// Applies an entry, then a digest check against `agreed`. Returns the index flagged as mismatching, if any.
     async fn check_against(agreed: impl FnOnce(StateDigest) -> StateDigest) -> Option<u64> {
-        let parts = parts(Arc::new(Told::default()), FatalLog::default().hook());
+        let parts = parts(Arc::new(LastIndexObserver::default()), FatalLog::default().hook());
         let (applier, handle, _, digests) = Applier::open(parts).unwrap();
         let running = tokio::spawn(applier.run());
         let work = vec![(entry(1, EntryPayload::Blank), None)];
         handle.apply(work).await.unwrap();
         handle.flush().await.unwrap();
         let digest = agreed(digests.at(1).unwrap());
-        let check = Payload::DigestCheck { index: 1, digest };
+        let check = LogPayload::DigestCheck { index: 1, digest };
         let work = vec![(entry(2, EntryPayload::Normal(check)), None)];
         handle.apply(work).await.unwrap();
         handle.flush().await.unwrap();
@@ -521,12 +522,12 @@ mod tests {
     async fn a_release_that_the_cluster_has_left_behind_goes_no_further() {
         for (level, goes_on) in [(2, true), (3, false)] {
             let log = FatalLog::default();
-            let parts = parts(Arc::new(Told::default()), log.hook());
+            let parts = parts(Arc::new(LastIndexObserver::default()), log.hook());
             let (applier, handle, applied, _) = Applier::open(parts).unwrap();
             let running = tokio::spawn(applier.run());
             let raise = Command::RaiseFeatureLevel(RaiseFeatureLevel { level });
             let entry_of = Entry {
-                stamp: Stamp::default(),
+                stamp: EntryTime::default(),
                 proposal: Proposal {
                     caller: Caller::Cluster,
                     request: RequestId::NONE,
@@ -538,7 +539,7 @@ mod tests {
                     reason: None,
                 },
             };
-            let payload = EntryPayload::Normal(Payload::command(entry_of));
+            let payload = EntryPayload::Normal(LogPayload::command(entry_of));
             handle.apply(vec![(entry(1, payload), None)]).await.unwrap();
             assert_eq!(handle.flush().await.is_ok(), goes_on);
             assert_eq!(*applied.borrow(), goes_on.then_some(1), "nobody reads what it made of it");
@@ -550,10 +551,10 @@ mod tests {
     }
 
     /// A spawner that always fails to start a thread.
-    struct NoThreads;
+    struct FailingSpawner;
 
-    impl Spawner for NoThreads {
-        fn spawn(&self, _: &str, _: Priority, _: Task) -> io::Result<()> {
+    impl Spawner for FailingSpawner {
+        fn spawn(&self, _: &str, _: ThreadPriority, _: Task) -> io::Result<()> {
             Err(io::ErrorKind::WouldBlock.into())
         }
     }
@@ -561,8 +562,9 @@ mod tests {
     #[tokio::test]
     async fn an_applier_that_cannot_go_on_ends_the_node() {
         let log = FatalLog::default();
-        let spawner = Arc::new(NoThreads);
-        let parts = ApplierParts { spawner, ..parts(Arc::new(Told::default()), log.hook()) };
+        let spawner = Arc::new(FailingSpawner);
+        let parts =
+            ApplierParts { spawner, ..parts(Arc::new(LastIndexObserver::default()), log.hook()) };
         let (applier, handle, ..) = Applier::open(parts).unwrap();
         handle.apply(vec![(entry(1, EntryPayload::Blank), None)]).await.unwrap();
         handle.sync_soon();
@@ -573,7 +575,7 @@ mod tests {
 
     /// Returns the index that the observer had been notified of when a reader waiting for index 1 was woken.
     async fn told_before_published() -> u64 {
-        let told = Arc::new(Told::default());
+        let told = Arc::new(LastIndexObserver::default());
         let parts = parts(told.clone(), FatalLog::default().hook());
         let (applier, handle, mut applied, _) = Applier::open(parts).unwrap();
         tokio::spawn(applier.run());

@@ -8,15 +8,15 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
 /// Backlog length (entries) from which a member counts as catching up: one second of writes at full load.
-pub(super) const LONG: u64 = 5_000;
+pub(super) const LONG_BACKLOG: u64 = 5_000;
 /// A member has caught up once its backlog is at most this many entries.
-const SHORT: u64 = LONG / 10;
+const SHORT_BACKLOG: u64 = LONG_BACKLOG / 10;
 /// Maximum time that an integrity check is postponed. A failing disk or a malicious leader can keep a member behind
 /// forever, which is when the check matters most.
-pub(super) const PATIENCE: Duration = Duration::from_secs(300);
+pub(super) const MAX_CHECK_DELAY: Duration = Duration::from_secs(300);
 
 /// Decides whether an integrity check should be postponed because the member has many entries to apply.
-pub(crate) struct Backlog {
+pub(crate) struct ApplyBacklog {
     log: LogFile,
     applied: watch::Receiver<Option<u64>>,
     /// The commit index last reported by a leader. The local log understates the backlog while catching up.
@@ -24,24 +24,24 @@ pub(crate) struct Backlog {
     waits_until: Instant,
 }
 
-impl Backlog {
+impl ApplyBacklog {
     /// Creates the backlog monitor for an integrity check that is due now.
     pub(crate) fn new(
         log: LogFile,
         applied: watch::Receiver<Option<u64>>,
         heard: Arc<AtomicU64>,
-    ) -> Backlog {
-        Backlog { log, applied, heard, waits_until: Instant::now() + PATIENCE }
+    ) -> ApplyBacklog {
+        ApplyBacklog { log, applied, heard, waits_until: Instant::now() + MAX_CHECK_DELAY }
     }
 
     /// Whether the check should wait, because the member is catching up.
-    pub(crate) fn goes_first(&self) -> bool {
-        Instant::now() < self.waits_until && self.entries() >= LONG
+    pub(crate) fn should_postpone_check(&self) -> bool {
+        Instant::now() < self.waits_until && self.entries() >= LONG_BACKLOG
     }
 
     /// Waits until the backlog is short or the maximum delay has passed. Returns false if the member stops first.
     pub(super) async fn wait(&mut self) -> bool {
-        while self.entries() > SHORT {
+        while self.entries() > SHORT_BACKLOG {
             tokio::select! {
                 biased;
                 applied = self.applied.changed() => if applied.is_err() { return false },

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use tokio::sync::watch;
 
 /// Number of most recent digests kept: more than the entries applied while the voters report their digests.
-const NEWEST: u64 = 8_192;
+const RECENT_DIGESTS: u64 = 8_192;
 /// Beyond the most recent digests, only those at multiples of this index are kept.
 const MILESTONE: u64 = 1_000;
 /// Number of older milestone digests kept, which bounds the table.
@@ -14,18 +14,18 @@ const MILESTONES: u64 = 1_000;
 
 /// Digests of the state after recent log indexes.
 #[derive(Debug, Default)]
-pub struct Digests {
+pub struct StateDigestHistory {
     by_index: Mutex<BTreeMap<u64, StateDigest>>,
     /// The log index at which the leader's digest check differed from this member's digest, if any.
     doubted: watch::Sender<Option<u64>>,
 }
 
-impl Digests {
+impl StateDigestHistory {
     /// Records the digest of the state after log index `index`.
     pub fn note(&self, index: u64, digest: StateDigest) {
         let mut kept = self.by_index.lock();
         kept.insert(index, digest);
-        if let Some(old) = index.checked_sub(NEWEST)
+        if let Some(old) = index.checked_sub(RECENT_DIGESTS)
             && old % MILESTONE != 0
         {
             kept.remove(&old);
@@ -67,12 +67,14 @@ mod tests {
 
     #[test]
     fn keeps_the_newest_and_the_milestones() {
-        let digests = Digests::default();
+        let digests = StateDigestHistory::default();
         for index in 0..20_000 {
             digests.note(index, StateDigest::default());
         }
         let kept = |index| digests.at(index).is_some();
-        assert!(kept(19_999) && kept(19_999 - NEWEST + 1) && !kept(19_999 - NEWEST));
+        assert!(
+            kept(19_999) && kept(19_999 - RECENT_DIGESTS + 1) && !kept(19_999 - RECENT_DIGESTS)
+        );
         assert!(kept(0) && kept(1_000) && kept(3_000) && !kept(1_001));
     }
 }

@@ -12,17 +12,17 @@ mod scrub;
 mod snapshot;
 mod syncs;
 
-pub use adapter::{Machine, SnapshotBuilder};
+pub use adapter::{SnapshotBuilder, StateMachineAdapter};
 pub(crate) use applied::{APPLIED, AppliedMeta, membership_hash, read_applied};
-pub use applier::{Applier, ApplierParts, StateSync};
-pub(crate) use backlog::Backlog;
-pub use digests::Digests;
+pub use applier::{Applier, ApplierHandle, ApplierParts};
+pub(crate) use backlog::ApplyBacklog;
+pub use digests::StateDigestHistory;
 pub(crate) use digests::mismatch;
-pub(crate) use newest::Reader;
+pub(crate) use newest::AppliedStateReader;
 pub(crate) use pace::pause_after;
 pub(crate) use scrub::scrub;
 pub use snapshot::SnapshotData;
-pub(crate) use snapshot::{Arrived, Snapshots};
+pub(crate) use snapshot::{ReceivedSnapshot, SnapshotTransfers};
 
 /// openraft's `Raft` handle, instantiated with our types and state machine.
-pub type Raft = openraft::Raft<crate::types::TypeConfig, Machine>;
+pub type Raft = openraft::Raft<crate::types::TypeConfig, StateMachineAdapter>;

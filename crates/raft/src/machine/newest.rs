@@ -2,8 +2,8 @@
 
 use super::applied::AppliedMeta;
 use arc_swap::ArcSwap;
-use conclave_core::entry::Stamp;
-use conclave_core::model::HeldTime;
+use conclave_core::entry::EntryTime;
+use conclave_core::model::UnconfirmedClockJump;
 use conclave_core::records::{Record, RecordsRead, Table};
 use conclave_core::replica::StateRead;
 use conclave_core::state::State;
@@ -14,11 +14,11 @@ use std::sync::{Arc, OnceLock};
 /// Shared pointer to the latest applied state, replaced after each batch. It pins pages only until the next batch, and
 /// no pages are freed before then anyway.
 #[derive(Clone)]
-pub(crate) struct Newest(Arc<ArcSwap<AppliedState>>);
+pub(crate) struct LatestAppliedState(Arc<ArcSwap<AppliedState>>);
 
-impl Newest {
-    pub(super) fn new(read: ReadTxn, meta: &AppliedMeta) -> Newest {
-        Newest(Arc::new(ArcSwap::from_pointee(AppliedState::new(read, meta))))
+impl LatestAppliedState {
+    pub(super) fn new(read: ReadTxn, meta: &AppliedMeta) -> LatestAppliedState {
+        LatestAppliedState(Arc::new(ArcSwap::from_pointee(AppliedState::new(read, meta))))
     }
 
     /// Publishes a new applied state and returns it. Later readers no longer get the previous one.
@@ -38,8 +38,8 @@ impl Newest {
 pub(crate) struct AppliedState {
     read: ReadTxn,
     index: Option<u64>,
-    time: Stamp,
-    held: Option<HeldTime>,
+    time: EntryTime,
+    held: Option<UnconfirmedClockJump>,
     has_had_keys: bool,
     feature_level: u32,
     next_audit: u64,
@@ -69,12 +69,12 @@ impl AppliedState {
     }
 
     /// Returns the cluster time of the last applied entry.
-    pub(crate) fn time(&self) -> Stamp {
+    pub(crate) fn time(&self) -> EntryTime {
         self.time
     }
 
     /// Returns the forward jump of the wall clocks that cluster time has not accepted yet, if any.
-    pub(crate) fn held(&self) -> Option<HeldTime> {
+    pub(crate) fn held(&self) -> Option<UnconfirmedClockJump> {
         self.held
     }
 
@@ -110,10 +110,10 @@ impl AppliedState {
     }
 }
 
-/// A reference-counted read handle to a state obtained from [`Newest`].
-pub(crate) struct Reader(pub(crate) Arc<AppliedState>);
+/// A reference-counted read handle to a state obtained from [`LatestAppliedState`].
+pub(crate) struct AppliedStateReader(pub(crate) Arc<AppliedState>);
 
-impl RecordsRead for Reader {
+impl RecordsRead for AppliedStateReader {
     fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
         self.0.read.get(table, key)
     }
@@ -129,7 +129,7 @@ impl RecordsRead for Reader {
     }
 }
 
-impl StateRead for Reader {
+impl StateRead for AppliedStateReader {
     fn applied_index(&self) -> u64 {
         self.0.index.unwrap_or(0)
     }

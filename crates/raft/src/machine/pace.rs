@@ -8,20 +8,20 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
 /// Pause allowed per entry of the previous batch. Entries that arrive further apart than this never wait.
-const FOR_EACH_ENTRY: Duration = Duration::from_millis(3);
+const PAUSE_PER_ENTRY: Duration = Duration::from_millis(3);
 /// Maximum pause between two batches.
-const LONGEST: Duration = Duration::from_millis(20);
+const MAX_APPLY_PAUSE: Duration = Duration::from_millis(20);
 
 /// Returns how long the next batch may be delayed after a batch of `entries`, if no caller is waiting for it.
 pub(crate) fn pause_after(entries: u64) -> Duration {
-    FOR_EACH_ENTRY.saturating_mul(u32::try_from(entries).unwrap_or(u32::MAX)).min(LONGEST)
+    PAUSE_PER_ENTRY.saturating_mul(u32::try_from(entries).unwrap_or(u32::MAX)).min(MAX_APPLY_PAUSE)
 }
 
 /// The highest log index that a caller is waiting to see applied.
 #[derive(Clone, Default)]
-pub(super) struct Wanted(watch::Sender<Option<u64>>);
+pub(super) struct AwaitedIndex(watch::Sender<Option<u64>>);
 
-impl Wanted {
+impl AwaitedIndex {
     /// Requests that all entries up to `index` be applied without delay.
     pub(super) fn raise(&self, index: u64) {
         self.0.send_if_modified(|wanted| {
@@ -33,15 +33,15 @@ impl Wanted {
 }
 
 /// Decides when the applier starts its next batch.
-pub(super) struct Pace {
+pub(super) struct ApplyPacer {
     wanted: watch::Receiver<Option<u64>>,
     /// Start time of the last batch, and the applied index before that batch.
     last: (Instant, Option<u64>),
 }
 
-impl Pace {
-    pub(super) fn new(wanted: &Wanted, applied: Option<u64>) -> Pace {
-        Pace { wanted: wanted.0.subscribe(), last: (Instant::now(), applied) }
+impl ApplyPacer {
+    pub(super) fn new(wanted: &AwaitedIndex, applied: Option<u64>) -> ApplyPacer {
+        ApplyPacer { wanted: wanted.0.subscribe(), last: (Instant::now(), applied) }
     }
 
     /// Waits until the next batch is due, or until a caller is waiting for an index above `applied`.
@@ -62,15 +62,15 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn batches_wait_only_under_load_and_while_nobody_else_does() {
-        let wanted = Wanted::default();
-        let mut pace = Pace::new(&wanted, Some(1));
+        let wanted = AwaitedIndex::default();
+        let mut pace = ApplyPacer::new(&wanted, Some(1));
         let mut waits_ms = async |applied| {
             let begun = Instant::now();
             pace.turn(Some(applied)).await;
             begun.elapsed().as_millis()
         };
         assert_eq!(waits_ms(1).await, 0, "the first batch");
-        tokio::time::sleep(FOR_EACH_ENTRY).await;
+        tokio::time::sleep(PAUSE_PER_ENTRY).await;
         assert_eq!(waits_ms(2).await, 0, "entries come slowly");
         assert_eq!(waits_ms(4).await, 6);
         assert_eq!(waits_ms(100).await, 20);

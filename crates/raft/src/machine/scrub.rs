@@ -6,10 +6,10 @@
 //! value added.
 
 use super::applied::read_applied;
-use super::backlog::Backlog;
-use conclave_core::digest::{StateDigest, Touched};
+use super::backlog::ApplyBacklog;
+use conclave_core::digest::{StateDigest, TouchedRecordKey};
 use conclave_core::records::{RecordsRead, Table};
-use conclave_storage::{FatalHook, Lost, Priority, ReadTxn, Spawner, StateFile};
+use conclave_storage::{DataLossKind, FatalHook, ReadTxn, Spawner, StateFile, ThreadPriority};
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeSet;
 use std::io;
@@ -17,18 +17,18 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 /// Records read per scrub batch, which takes a few milliseconds.
-const PORTION: usize = 1_000;
+const SCRUB_BATCH_RECORDS: usize = 1_000;
 
 /// Tracks the records that the applier has changed since the scrub's previous batch.
 #[derive(Default)]
-pub(crate) struct Changes {
-    since: Mutex<Since>,
+pub(crate) struct ScrubChangeTracker {
+    since: Mutex<ChangedRecords>,
     /// Held by the running scrub. Two concurrent scrubs would each miss the changes that the other consumed.
     turn: Arc<tokio::sync::Mutex<()>>,
 }
 
 #[derive(Default)]
-pub(super) enum Since {
+pub(super) enum ChangedRecords {
     /// No scrub is running, so changes are not tracked.
     #[default]
     Nothing,
@@ -38,39 +38,39 @@ pub(super) enum Since {
     Everything,
 }
 
-impl Changes {
+impl ScrubChangeTracker {
     /// Locks the change set. The applier holds the lock while committing, so that the scrub sees a new state and its
     /// changes together or not at all.
-    pub(super) fn lock(&self) -> MutexGuard<'_, Since> {
+    pub(super) fn lock(&self) -> MutexGuard<'_, ChangedRecords> {
         self.since.lock()
     }
 
     /// Returns a view of the latest state and the changes since the previous call.
-    fn take(&self, state: &StateFile) -> (ReadTxn, Since) {
+    fn take(&self, state: &StateFile) -> (ReadTxn, ChangedRecords) {
         let mut since = self.lock();
-        let changed = std::mem::replace(&mut *since, Since::Records(BTreeSet::new()));
+        let changed = std::mem::replace(&mut *since, ChangedRecords::Records(BTreeSet::new()));
         (state.read(), changed)
     }
 }
 
-impl Since {
-    pub(super) fn changed(&mut self, touched: &[Touched]) {
-        if let Since::Records(records) = self {
+impl ChangedRecords {
+    pub(super) fn changed(&mut self, touched: &[TouchedRecordKey]) {
+        if let ChangedRecords::Records(records) = self {
             records.extend(touched.iter().map(|touched| (touched.table, touched.key.clone())));
         }
     }
 
     pub(super) fn replaced(&mut self) {
-        if !matches!(self, Since::Nothing) {
-            *self = Since::Everything;
+        if !matches!(self, ChangedRecords::Nothing) {
+            *self = ChangedRecords::Everything;
         }
     }
 }
 
 /// A scrub in progress: the digest computed so far and the scan position.
-pub(crate) struct Scrub {
+pub(crate) struct StateScrub {
     state: StateFile,
-    changes: Arc<Changes>,
+    changes: Arc<ScrubChangeTracker>,
     view: ReadTxn,
     sum: StateDigest,
     /// Number of tables fully scanned, in the order of `Table::ALL`.
@@ -79,21 +79,21 @@ pub(crate) struct Scrub {
     last: Option<Vec<u8>>,
 }
 
-impl Scrub {
-    pub(crate) fn begin(state: StateFile, changes: Arc<Changes>) -> Scrub {
+impl StateScrub {
+    pub(crate) fn begin(state: StateFile, changes: Arc<ScrubChangeTracker>) -> StateScrub {
         let (view, _) = changes.take(&state);
-        Scrub { state, changes, view, sum: StateDigest::default(), tables: 0, last: None }
+        StateScrub { state, changes, view, sum: StateDigest::default(), tables: 0, last: None }
     }
 
     /// Adds the next batch of records to the digest. Returns true once all tables have been scanned.
     pub(crate) fn step(&mut self) -> bool {
         let Some(table) = Table::ALL.get(self.tables) else { return true };
         let from = self.last.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
-        let portion = self.view.range(*table, from, Bound::Unbounded, PORTION);
+        let portion = self.view.range(*table, from, Bound::Unbounded, SCRUB_BATCH_RECORDS);
         for (key, value) in &portion {
             self.sum.add(*table, key, value);
         }
-        let is_whole = portion.len() < PORTION;
+        let is_whole = portion.len() < SCRUB_BATCH_RECORDS;
         self.tables += usize::from(is_whole);
         self.last = portion.into_iter().next_back().map(|(key, _)| key).filter(|_| !is_whole);
         self.follow();
@@ -105,7 +105,7 @@ impl Scrub {
         let (view, since) = self.changes.take(&self.state);
         let before = std::mem::replace(&mut self.view, view);
         match since {
-            Since::Records(records) => {
+            ChangedRecords::Records(records) => {
                 for (table, key) in records {
                     if self.has_added(table, &key) {
                         before.get(table, &key).inspect(|old| self.sum.subtract(table, &key, old));
@@ -113,7 +113,7 @@ impl Scrub {
                     }
                 }
             }
-            Since::Nothing | Since::Everything => {
+            ChangedRecords::Nothing | ChangedRecords::Everything => {
                 (self.sum, self.tables, self.last) = (StateDigest::default(), 0, None);
             }
         }
@@ -143,18 +143,22 @@ impl Scrub {
     }
 }
 
-impl Drop for Scrub {
+impl Drop for StateScrub {
     fn drop(&mut self) {
-        *self.changes.lock() = Since::Nothing;
+        *self.changes.lock() = ChangedRecords::Nothing;
     }
 }
 
 /// Runs a scrub to completion, or returns `None` if the member stops first. The scrub restarts after any period of
 /// catching up, because tracking that many changes would take CPU time from applying them.
-async fn add_up(state: StateFile, changes: Arc<Changes>, mut backlog: Backlog) -> Option<Scrub> {
+async fn add_up(
+    state: StateFile,
+    changes: Arc<ScrubChangeTracker>,
+    mut backlog: ApplyBacklog,
+) -> Option<StateScrub> {
     loop {
-        let mut scrub = Scrub::begin(state.clone(), changes.clone());
-        while !backlog.goes_first() {
+        let mut scrub = StateScrub::begin(state.clone(), changes.clone());
+        while !backlog.should_postpone_check() {
             if scrub.step() {
                 return Some(scrub);
             }
@@ -170,8 +174,8 @@ async fn add_up(state: StateFile, changes: Arc<Changes>, mut backlog: Backlog) -
 /// Starts a scrub on a background thread, concurrently with writes. A damaged state stops the node.
 pub(crate) fn scrub(
     state: StateFile,
-    changes: Arc<Changes>,
-    backlog: Backlog,
+    changes: Arc<ScrubChangeTracker>,
+    backlog: ApplyBacklog,
     spawner: &dyn Spawner,
     fatal: FatalHook,
 ) {
@@ -183,11 +187,11 @@ pub(crate) fn scrub(
         let Some(scrub) = add_up(state, changes, backlog).await else { return };
         match scrub.difference() {
             Ok(None) => tracing::debug!("the state was scrubbed"),
-            Ok(Some(damage)) => fatal.raise_lost(Lost::State, &damage),
+            Ok(Some(damage)) => fatal.raise_lost(DataLossKind::State, &damage),
             Err(error) => fatal.raise(&format!("the state cannot be read: {error}")),
         }
     };
-    let spawned = spawner.spawn("scrub", Priority::Background, Box::pin(work));
+    let spawned = spawner.spawn("scrub", ThreadPriority::Background, Box::pin(work));
     if let Err(error) = spawned {
         tracing::warn!(%error, "the state was not scrubbed; the next turn tries again");
     }
@@ -196,15 +200,20 @@ pub(crate) fn scrub(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::machine::backlog::{LONG, PATIENCE};
+    use crate::machine::backlog::{LONG_BACKLOG, MAX_CHECK_DELAY};
     use conclave_core::records::Records;
     use conclave_storage::LogFile;
-    use conclave_testkit::{Dice, FatalLog, ManualClock, SMALL_LOG, SimDisk, TaskSpawner};
+    use conclave_testkit::{FatalLog, ManualClock, SMALL_LOG, SeededRng, SimDisk, TaskSpawner};
     use futures::poll;
     use std::time::Duration;
 
     /// Makes random changes to records and reports them to the scrub, as the applier does.
-    fn change(state: &StateFile, changes: &Changes, digest: &mut StateDigest, dice: &mut Dice) {
+    fn change(
+        state: &StateFile,
+        changes: &ScrubChangeTracker,
+        digest: &mut StateDigest,
+        dice: &mut SeededRng,
+    ) {
         let (mut batch, mut touched) = (state.begin(), Vec::new());
         for _ in 0..dice.below(50) {
             let table = Table::ALL[dice.below(4) as usize];
@@ -219,7 +228,7 @@ mod tests {
                 digest.add(table, &key, &value);
                 batch.put(table, &key, value);
             }
-            touched.push(Touched { table, key });
+            touched.push(TouchedRecordKey { table, key });
         }
         let mut since = changes.lock();
         batch.commit(&[]);
@@ -229,15 +238,15 @@ mod tests {
     #[test]
     fn a_state_that_changes_meanwhile_adds_up() {
         for seed in 0..50 {
-            let (mut dice, mut digest) = (Dice::new(seed), StateDigest::default());
+            let (mut dice, mut digest) = (SeededRng::new(seed), StateDigest::default());
             let clock = Arc::new(ManualClock::default());
             let disk = Arc::new(SimDisk::default());
             let state = StateFile::open(disk, clock, FatalLog::default().hook()).unwrap();
-            let changes = Arc::new(Changes::default());
+            let changes = Arc::new(ScrubChangeTracker::default());
             let mut work =
                 |times| (0..times).for_each(|_| change(&state, &changes, &mut digest, &mut dice));
             work(300);
-            let mut scrub = Scrub::begin(state.clone(), changes.clone());
+            let mut scrub = StateScrub::begin(state.clone(), changes.clone());
             while !scrub.step() {
                 work(2);
                 if seed % 5 == 0 {
@@ -253,8 +262,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_scrub_waits_for_a_member_that_catches_up_but_not_for_ever() {
-        assert_eq!(waited_by_a_scrub(LONG).await, Duration::ZERO);
-        assert_eq!(waited_by_a_scrub(0).await, PATIENCE);
+        assert_eq!(waited_by_a_scrub(LONG_BACKLOG).await, Duration::ZERO);
+        assert_eq!(waited_by_a_scrub(0).await, MAX_CHECK_DELAY);
     }
 
     /// Returns how long a scrub takes if a long backlog appears and is applied up to `applied_in_the_end`.
@@ -265,20 +274,24 @@ mod tests {
         let state = StateFile::open(disk.clone(), clock, fatal.hook()).unwrap();
         let log = LogFile::open(disk, &TaskSpawner, fatal.hook(), SMALL_LOG).unwrap();
         let (apply, applied) = tokio::sync::watch::channel(None);
-        let (changes, mut digest) = (Arc::new(Changes::default()), StateDigest::default());
-        let is_following = || matches!(*changes.lock(), Since::Records(_));
-        let backlog = Backlog::new(log.clone(), applied, Arc::default());
+        let (changes, mut digest) =
+            (Arc::new(ScrubChangeTracker::default()), StateDigest::default());
+        let is_following = || matches!(*changes.lock(), ChangedRecords::Records(_));
+        let backlog = ApplyBacklog::new(log.clone(), applied, Arc::default());
         let mut scrub = std::pin::pin!(add_up(state.clone(), changes.clone(), backlog));
         assert!(poll!(&mut scrub).is_pending() && is_following());
 
-        log.append_synced((0..=LONG).map(|index| (index, Arc::from([7]))).collect()).await.unwrap();
-        for index in [0, LONG / 2] {
+        log.append_synced((0..=LONG_BACKLOG).map(|index| (index, Arc::from([7]))).collect())
+            .await
+            .unwrap();
+        for index in [0, LONG_BACKLOG / 2] {
             apply.send_replace(Some(index));
             assert!(poll!(&mut scrub).is_pending() && !is_following(), "at {index}");
-            change(&state, &changes, &mut digest, &mut Dice::new(index));
+            change(&state, &changes, &mut digest, &mut SeededRng::new(index));
         }
         apply.send_replace(Some(applied_in_the_end));
-        let scrub = tokio::time::timeout(2 * PATIENCE, scrub).await.expect("it waits for ever");
+        let scrub =
+            tokio::time::timeout(2 * MAX_CHECK_DELAY, scrub).await.expect("it waits for ever");
         assert_eq!(scrub.unwrap().sum, digest);
         begun.elapsed()
     }
@@ -288,7 +301,7 @@ mod tests {
     fn the_file_does_not_grow_with_what_changes_meanwhile() {
         let (disk, clock) = (Arc::new(SimDisk::default()), Arc::new(ManualClock::default()));
         let state = StateFile::open(disk.clone(), clock, FatalLog::default().hook()).unwrap();
-        let changes = Arc::new(Changes::default());
+        let changes = Arc::new(ScrubChangeTracker::default());
         let overwrite = || {
             let mut batch = state.begin();
             for key in 0..2_000_u32 {
@@ -299,7 +312,7 @@ mod tests {
             disk.content("state.redb").unwrap().len()
         };
         let before = (0..5).map(|_| overwrite()).max().unwrap();
-        let mut scrub = Scrub::begin(state.clone(), changes);
+        let mut scrub = StateScrub::begin(state.clone(), changes);
         let mut after = 0;
         while !scrub.step() {
             after = overwrite();

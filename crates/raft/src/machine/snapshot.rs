@@ -9,8 +9,8 @@ use conclave_core::digest::StateDigest;
 use conclave_core::records::Table;
 use conclave_core::state::MEMBERSHIP;
 use conclave_storage::{
-    NewState, Priority, ReadTxn, SnapshotError, SnapshotFile, SnapshotItem, SnapshotStore,
-    SnapshotStream, Spawner, StateFile,
+    ReadTxn, SnapshotError, SnapshotFile, SnapshotItem, SnapshotStore, SnapshotStream, Spawner,
+    StagedStateFile, StateFile, ThreadPriority,
 };
 use parking_lot::Mutex;
 use std::io;
@@ -20,7 +20,7 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
 /// Maximum received chunks queued for the disk before backpressure applies to the network.
-const CHUNKS_WAITING: usize = 16;
+const MAX_QUEUED_CHUNKS: usize = 16;
 
 /// The contents of a snapshot, as passed to and from openraft.
 #[derive(Debug)]
@@ -30,22 +30,22 @@ pub enum SnapshotData {
     /// A snapshot file of this member's state, already written for sending.
     File(SnapshotFile),
     /// A state built from a peer's snapshot, ready to replace this member's state.
-    New(Lent),
+    New(UninstalledState),
 }
 
 /// A state built from a received snapshot. If dropped uninstalled, it is sent back to the thread that built it, because
 /// deleting it needs disk syncs that must not block the Raft thread.
 #[derive(Debug)]
-pub struct Lent(Option<(NewState, oneshot::Sender<NewState>)>);
+pub struct UninstalledState(Option<(StagedStateFile, oneshot::Sender<StagedStateFile>)>);
 
-impl Lent {
+impl UninstalledState {
     /// Takes ownership of the state, so that it is not returned to the thread that built it.
-    fn take(mut self) -> Option<NewState> {
+    fn take(mut self) -> Option<StagedStateFile> {
         self.0.take().map(|(state, _)| state)
     }
 }
 
-impl Drop for Lent {
+impl Drop for UninstalledState {
     fn drop(&mut self) {
         if let Some((state, lender)) = self.0.take() {
             // The building thread is gone only if the node is stopping.
@@ -55,12 +55,12 @@ impl Drop for Lent {
 }
 
 /// A received snapshot: its metadata, its digest and the state file built from it.
-pub(crate) struct Arrived {
+pub(crate) struct ReceivedSnapshot {
     pub(crate) meta: SnapshotMeta,
     pub(crate) digest: StateDigest,
     /// Whether the membership hash in the snapshot's records matches the membership in its metadata.
     pub(crate) has_its_membership: bool,
-    pub(crate) state: Lent,
+    pub(crate) state: UninstalledState,
 }
 
 /// Returns the snapshot metadata (last applied log id and membership) of a state.
@@ -92,15 +92,15 @@ fn has_membership(file: &SnapshotFile, membership: &Membership) -> io::Result<bo
 
 /// Manages the snapshots that this member sends and receives.
 #[derive(Clone)]
-pub(crate) struct Snapshots {
+pub(crate) struct SnapshotTransfers {
     state: StateFile,
     store: SnapshotStore,
     spawner: Arc<dyn Spawner>,
-    sending: Arc<Sending>,
+    sending: Arc<SnapshotSendState>,
 }
 
 #[derive(Default)]
-struct Sending {
+struct SnapshotSendState {
     /// Number of snapshots that are being written or sent, or that a peer has just installed.
     under_way: AtomicUsize,
     /// The latest snapshot file, kept until a peer accepts it so that a retry need not write it again.
@@ -111,22 +111,22 @@ struct Sending {
 
 /// How long the entries after a snapshot stay in the log once the peer has installed it. This allows for one failed
 /// append before replication resumes.
-const CATCHING_UP: Duration = Duration::from_secs(2);
+const CATCH_UP_GRACE: Duration = Duration::from_secs(2);
 
 /// Maximum number of times that the time limit for writing a snapshot is doubled (to about an hour).
-const MOST_DOUBLINGS: u32 = 6;
+const MAX_DOUBLINGS: u32 = 6;
 
 /// How long an undelivered snapshot file is kept for a retry. After that, the peer that needed it may be following
 /// another leader.
-const WRITTEN_FOR: Duration = Duration::from_secs(600);
+const SNAPSHOT_FILE_TTL: Duration = Duration::from_secs(600);
 
-impl Snapshots {
+impl SnapshotTransfers {
     pub(crate) fn new(
         state: StateFile,
         store: SnapshotStore,
         spawner: Arc<dyn Spawner>,
-    ) -> Snapshots {
-        Snapshots { state, store, spawner, sending: Arc::default() }
+    ) -> SnapshotTransfers {
+        SnapshotTransfers { state, store, spawner, sending: Arc::default() }
     }
 
     /// The last entry that this member has applied.
@@ -150,18 +150,18 @@ impl Snapshots {
     }
 
     /// Prepares a snapshot for sending, writing its file unless that already exists.
-    pub(crate) async fn prepare(&self, data: SnapshotData) -> io::Result<Outgoing> {
-        let under_way = UnderWay::begin(&self.sending);
+    pub(crate) async fn prepare(&self, data: SnapshotData) -> io::Result<OutgoingSnapshot> {
+        let under_way = SnapshotSendGuard::begin(&self.sending);
         let file = self.file_of(data).await?;
         let is_new = self.sending.written().replace(file.clone()).is_none();
         if is_new {
             let sending = self.sending.clone();
             tokio::spawn(async move {
-                tokio::time::sleep(WRITTEN_FOR).await;
+                tokio::time::sleep(SNAPSHOT_FILE_TTL).await;
                 *sending.written() = None;
             });
         }
-        Ok(Outgoing { file, under_way })
+        Ok(OutgoingSnapshot { file, under_way })
     }
 
     /// Writes a snapshot file of the current state, and returns it with its last applied index.
@@ -181,11 +181,13 @@ impl Snapshots {
         };
         let (store, sending) = (self.store.clone(), self.sending.clone());
         let failures = sending.too_slow.load(Ordering::Relaxed);
-        let priority = if failures == 0 { Priority::Background } else { Priority::Normal };
+        let priority =
+            if failures == 0 { ThreadPriority::Background } else { ThreadPriority::Normal };
         let (done, waiting) = oneshot::channel();
         let build = async move {
             let stream = SnapshotStream::new(*read, Vec::new());
-            let built = store.build(stream.times_as_long(1 << failures.min(MOST_DOUBLINGS)));
+            let built =
+                store.build(stream.with_time_limit_factor(1 << failures.min(MAX_DOUBLINGS)));
             let is_too_slow = matches!(built, Err(SnapshotError::TooSlow { .. }));
             sending.too_slow.store(if is_too_slow { failures + 1 } else { 0 }, Ordering::Relaxed);
             // The caller is gone if the leader has changed or the node is stopping.
@@ -197,7 +199,7 @@ impl Snapshots {
     }
 
     /// Converts snapshot data into a state that can be installed in place of this member's.
-    pub(super) async fn new_state(&self, data: SnapshotData) -> io::Result<NewState> {
+    pub(super) async fn new_state(&self, data: SnapshotData) -> io::Result<StagedStateFile> {
         match data {
             SnapshotData::New(lent) => {
                 lent.take().ok_or_else(|| io_error("the new state is installed already"))
@@ -210,7 +212,7 @@ impl Snapshots {
     /// responding to requests.
     pub(crate) fn receive(&self) -> io::Result<SnapshotReceiver> {
         let (mut writer, state) = (self.store.begin()?, self.state.clone());
-        let (chunks, mut arriving) = mpsc::channel::<Vec<u8>>(CHUNKS_WAITING);
+        let (chunks, mut arriving) = mpsc::channel::<Vec<u8>>(MAX_QUEUED_CHUNKS);
         let (done, finished) = oneshot::channel();
         let write = async move {
             let mut result = Ok(());
@@ -226,52 +228,52 @@ impl Snapshots {
                 let new = state.build(&file)?;
                 let (meta, digest) = (covered_by_file(&file)?, new.digest());
                 let has_its_membership = has_membership(&file, &meta.last_membership)?;
-                let state = Lent(Some((new, lender)));
-                Ok(Arrived { meta, digest, has_its_membership, state })
+                let state = UninstalledState(Some((new, lender)));
+                Ok(ReceivedSnapshot { meta, digest, has_its_membership, state })
             });
             // If the caller has given up, the result is dropped here, which deletes its files.
             let _ = done.send(arrived);
             drop(returned.await);
         };
-        self.spawner.spawn("snapshot-receive", Priority::Normal, Box::pin(write))?;
+        self.spawner.spawn("snapshot-receive", ThreadPriority::Normal, Box::pin(write))?;
         Ok(SnapshotReceiver { chunks, finished })
     }
 }
 
-impl Sending {
+impl SnapshotSendState {
     fn written(&self) -> parking_lot::MutexGuard<'_, Option<SnapshotFile>> {
         self.written.lock()
     }
 }
 
 /// A snapshot to be sent; entries after it stay in the log until this is dropped.
-pub(crate) struct Outgoing {
+pub(crate) struct OutgoingSnapshot {
     pub(crate) file: SnapshotFile,
-    under_way: UnderWay,
+    under_way: SnapshotSendGuard,
 }
 
-impl Outgoing {
+impl OutgoingSnapshot {
     /// Marks the snapshot as installed by the peer. Log purging resumes after a short grace period.
     pub(crate) fn taken(self) {
         *self.under_way.0.written() = None;
         tokio::spawn(async move {
-            tokio::time::sleep(CATCHING_UP).await;
+            tokio::time::sleep(CATCH_UP_GRACE).await;
             drop(self.under_way);
         });
     }
 }
 
 /// Guard that counts a snapshot as being sent until it is dropped.
-struct UnderWay(Arc<Sending>);
+struct SnapshotSendGuard(Arc<SnapshotSendState>);
 
-impl UnderWay {
-    fn begin(sending: &Arc<Sending>) -> UnderWay {
+impl SnapshotSendGuard {
+    fn begin(sending: &Arc<SnapshotSendState>) -> SnapshotSendGuard {
         sending.under_way.fetch_add(1, Ordering::AcqRel);
-        UnderWay(sending.clone())
+        SnapshotSendGuard(sending.clone())
     }
 }
 
-impl Drop for UnderWay {
+impl Drop for SnapshotSendGuard {
     fn drop(&mut self) {
         self.0.under_way.fetch_sub(1, Ordering::AcqRel);
     }
@@ -280,7 +282,7 @@ impl Drop for UnderWay {
 /// Receives the chunks of an incoming snapshot and passes them to the thread that writes them to disk.
 pub(crate) struct SnapshotReceiver {
     chunks: mpsc::Sender<Vec<u8>>,
-    finished: oneshot::Receiver<io::Result<Arrived>>,
+    finished: oneshot::Receiver<io::Result<ReceivedSnapshot>>,
 }
 
 impl SnapshotReceiver {
@@ -290,7 +292,7 @@ impl SnapshotReceiver {
     }
 
     /// After the last chunk, verifies the snapshot and builds a state file from it.
-    pub(crate) async fn finish(self) -> io::Result<Arrived> {
+    pub(crate) async fn finish(self) -> io::Result<ReceivedSnapshot> {
         drop(self.chunks);
         self.finished.await.map_err(|_| io_error("the snapshot thread ended"))?
     }
@@ -309,7 +311,7 @@ mod tests {
         let fatal = FatalLog::default().hook();
         let state = StateFile::open(disk.clone(), clock.clone(), fatal).unwrap();
         let store = SnapshotStore::open(disk).unwrap();
-        let snapshots = Snapshots::new(state.clone(), store, Arc::new(TaskSpawner));
+        let snapshots = SnapshotTransfers::new(state.clone(), store, Arc::new(TaskSpawner));
         let mut written = Vec::new();
         for times in [1, 1, 3, 3, 2, 1] {
             let read = Box::new(state.read());

@@ -1,7 +1,7 @@
 //! Syncs the state file to disk on a separate thread, while the applier keeps running.
 
 use crate::types::io_error;
-use conclave_storage::{LogFailure, LogFile, Priority, Spawner, StateFile, Synced};
+use conclave_storage::{LogFailure, LogFile, Spawner, StateFile, SyncedChanges, ThreadPriority};
 use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
@@ -15,37 +15,37 @@ pub(super) const SYNC_AFTER_RECORDS: usize = 200_000;
 pub(super) const WAIT_AFTER_RECORDS: usize = 2 * SYNC_AFTER_RECORDS;
 
 /// Runs syncs of the state file, one at a time. Callers pass in the current applied index.
-pub(super) struct Syncs {
+pub(super) struct StateSyncer {
     state: StateFile,
     log: LogFile,
     spawner: Arc<dyn Spawner>,
     /// The log index up to which the state is durable. Later entries must stay in the log.
     durable: watch::Sender<Option<u64>>,
-    running: Option<Running>,
+    running: Option<RunningSync>,
 }
 
-struct Running {
+struct RunningSync {
     /// The applied index that this sync makes durable.
     index: Option<u64>,
     done: oneshot::Receiver<()>,
-    ended: Ended,
+    ended: CompletedSyncGuard,
 }
 
 /// Guard for a completed sync. Dropping it lets the sync thread free the synced data, which is too slow to do on the
 /// applier. Drop it once new readers no longer get a view of that data.
-pub(super) struct Ended {
+pub(super) struct CompletedSyncGuard {
     _in_use: oneshot::Sender<Infallible>,
 }
 
-impl Syncs {
+impl StateSyncer {
     /// Creates the syncer. `durable` is the applied index of the state file when it was opened.
     pub(super) fn new(
         state: StateFile,
         log: LogFile,
         spawner: Arc<dyn Spawner>,
         durable: Option<u64>,
-    ) -> Syncs {
-        Syncs { state, log, spawner, durable: watch::Sender::new(durable), running: None }
+    ) -> StateSyncer {
+        StateSyncer { state, log, spawner, durable: watch::Sender::new(durable), running: None }
     }
 
     /// Subscribes to the log index up to which the state is durable.
@@ -76,21 +76,25 @@ impl Syncs {
                 // The log failure has already stopped the node.
                 return;
             }
-            let synced: Synced = sync.finish();
+            let synced: SyncedChanges = sync.finish();
             // The receiver is gone only if the applier has stopped.
             let _ = tell.send(());
             let _ = unused.await;
             drop(synced);
         };
-        self.spawner.spawn("state-sync", Priority::Background, Box::pin(work))?;
-        self.running = Some(Running { index: applied, done, ended: Ended { _in_use: in_use } });
+        self.spawner.spawn("state-sync", ThreadPriority::Background, Box::pin(work))?;
+        self.running = Some(RunningSync {
+            index: applied,
+            done,
+            ended: CompletedSyncGuard { _in_use: in_use },
+        });
         Ok(())
     }
 
     /// Waits for the running sync to complete, or returns `None` if there is none. Cancel-safe.
-    pub(super) async fn ended(&mut self) -> Option<io::Result<Ended>> {
+    pub(super) async fn ended(&mut self) -> Option<io::Result<CompletedSyncGuard>> {
         let done = (&mut self.running.as_mut()?.done).await;
-        let Running { index, ended, .. } = self.running.take()?;
+        let RunningSync { index, ended, .. } = self.running.take()?;
         Some(done.map_err(|_| io_error("a sync of the state has failed")).map(|()| {
             self.durable.send_replace(index);
             ended
@@ -137,7 +141,7 @@ mod tests {
         let mut batch = state.begin();
         batch.put(Table::Keys, b"key", b"value".to_vec());
         batch.commit(&[]);
-        let mut syncs = Syncs::new(state, log.clone(), Arc::new(TaskSpawner), None);
+        let mut syncs = StateSyncer::new(state, log.clone(), Arc::new(TaskSpawner), None);
         let durable = syncs.durable();
         let before = disk.syncs();
         syncs.begin(Some(7)).unwrap();

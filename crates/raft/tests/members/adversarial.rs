@@ -1,12 +1,12 @@
 //! Tests of abnormal situations: lost logs, replayed snapshots, old copies of data directories, crashes during
 //! bootstrap, and entries that do not fit in a frame.
 
-use crate::world::{TestMember, World, barrier, kept_out, propose};
+use crate::world::{RaftTestCluster, TestMember, barrier, kept_out, propose};
 use conclave_core::command::{Algorithm, Command, CreateKey, WrappedMaterial};
 use conclave_core::entry::Proposal;
 use conclave_core::ids::{InstanceId, KeyId};
 use conclave_core::replica::{NodeRole, Replica};
-use conclave_raft::transport::Handler;
+use conclave_raft::transport::PeerHandler;
 use conclave_storage::Disk;
 use conclave_storage::snapshot::SNAPSHOT_DIRECTORY;
 use conclave_testkit::SimDisk;
@@ -18,7 +18,7 @@ use uuid::Uuid;
 /// forget its votes and acknowledgements.
 #[tokio::test(start_paused = true)]
 async fn a_member_that_lost_its_log_does_not_take_part() {
-    let world = World::new(3);
+    let world = RaftTestCluster::new(3);
     let mut members = world.form().await;
     let cluster = cluster_of(&members[0]).await;
     for number in 0..10 {
@@ -33,7 +33,7 @@ async fn a_member_that_lost_its_log_does_not_take_part() {
 /// A copy of the data directory from before bootstrap also has an empty log, and must be refused too.
 #[tokio::test(start_paused = true)]
 async fn a_copy_from_before_the_cluster_was_formed_does_not_take_part() {
-    let world = World::new(3);
+    let world = RaftTestCluster::new(3);
     let third = world.start(3, SimDisk::default(), None).await;
     let old = third.disk.copy();
     let first = world.start(1, SimDisk::default(), None).await;
@@ -51,7 +51,7 @@ async fn a_copy_from_before_the_cluster_was_formed_does_not_take_part() {
 /// If such a copy joined, it could vote for a candidate that lacks entries which the member had acknowledged.
 #[tokio::test(start_paused = true)]
 async fn what_was_acknowledged_survives_a_copy_from_before_the_cluster_was_formed() {
-    let world = World::new(3);
+    let world = RaftTestCluster::new(3);
     let (mut members, mut empty) = (Vec::new(), Vec::new());
     for id in 1..=3 {
         let member = world.start(id, SimDisk::default(), None).await;
@@ -89,7 +89,7 @@ async fn what_was_acknowledged_survives_a_copy_from_before_the_cluster_was_forme
 /// The member that bootstrapped the cluster must not bootstrap it again after losing its log.
 #[tokio::test(start_paused = true)]
 async fn a_founder_that_lost_its_log_does_not_found_again() {
-    let world = World::new(3);
+    let world = RaftTestCluster::new(3);
     let mut members = world.form().await;
     let cluster = cluster_of(&members[1]).await;
     for number in 0..10 {
@@ -104,7 +104,7 @@ async fn a_founder_that_lost_its_log_does_not_found_again() {
 /// A member crashes after introducing itself but before receiving the initial membership.
 #[tokio::test(start_paused = true)]
 async fn a_member_that_dies_while_the_cluster_forms_can_come_back() {
-    let world = World::new(3);
+    let world = RaftTestCluster::new(3);
     world.deafen(2, true);
     let first = world.start(1, SimDisk::default(), None).await;
     let second = world.start(2, SimDisk::default(), None).await;
@@ -125,7 +125,7 @@ async fn a_member_that_dies_while_the_cluster_forms_can_come_back() {
 /// The peers have seen a later start of the member than the copied data directory records.
 #[tokio::test(start_paused = true)]
 async fn an_old_copy_is_refused_although_its_peers_have_restarted() {
-    let world = World::new(3);
+    let world = RaftTestCluster::new(3);
     let mut members = world.form().await;
     let cluster = cluster_of(&members[0]).await;
     propose(&members[0].node, 1).await.unwrap();
@@ -151,7 +151,7 @@ async fn an_old_copy_is_refused_although_its_peers_have_restarted() {
 /// The copy was made while the member was running, so the incarnation number does not reveal the rollback.
 #[tokio::test(start_paused = true)]
 async fn what_was_seen_of_a_member_outlives_a_restart_of_those_who_saw_it() {
-    let world = World::new(3);
+    let world = RaftTestCluster::new(3);
     let mut members = world.form().await;
     let cluster = cluster_of(&members[0]).await;
     propose(&members[0].node, 1).await.unwrap();
@@ -177,7 +177,7 @@ async fn what_was_seen_of_a_member_outlives_a_restart_of_those_who_saw_it() {
 /// A delayed duplicate of a snapshot must not roll the state back, because the entries in between have been purged.
 #[tokio::test(start_paused = true)]
 async fn a_late_snapshot_does_not_take_the_state_back() {
-    let mut world = World::new(3);
+    let mut world = RaftTestCluster::new(3);
     world.log_kept = 50;
     let mut members = world.form().await;
     let cluster = cluster_of(&members[0]).await;
@@ -217,7 +217,7 @@ async fn a_late_snapshot_does_not_take_the_state_back() {
 /// Entries as large as the API allows do not prevent a member from catching up.
 #[tokio::test(start_paused = true)]
 async fn a_member_catches_up_on_long_entries() {
-    let world = World::new(3);
+    let world = RaftTestCluster::new(3);
     let members = world.form().await;
     let lagging = follower(&members).await;
     world.cut(lagging as u32 + 1, true);

@@ -1,7 +1,7 @@
 //! Tests in which a peer reports that a member's data was rolled back. The report may be true or a lie.
 
 use crate::wishes::let_in;
-use crate::world::{TestMember, World, barrier, is_kept_out, kept_out, propose};
+use crate::world::{RaftTestCluster, TestMember, barrier, is_kept_out, kept_out, propose};
 use crate::{wait_for_fatal, wait_until};
 use conclave_core::alarms::AlarmKind;
 use conclave_core::replica::{Member, Replica};
@@ -10,8 +10,8 @@ use std::time::Duration;
 use uuid::Uuid;
 
 /// Forms three members, the first to falsely report the third as rolled back. Also returns the third's disk.
-async fn slandered() -> (World, Vec<TestMember>, SimDisk, Option<Uuid>) {
-    let world = World::operated(3);
+async fn slandered() -> (RaftTestCluster, Vec<TestMember>, SimDisk, Option<Uuid>) {
+    let world = RaftTestCluster::operated(3);
     let mut members = world.form().await;
     propose(&members[0].node, 1).await.unwrap();
     barrier(&members[2].node).await;

@@ -1,7 +1,7 @@
 //! Tests of durability ordering: a member that crashes at any moment recovers with a state, log and idempotency table
 //! that are consistent with each other and with what it has acknowledged.
 
-use crate::world::{TestMember, World, barrier, digests, is_kept_out, propose};
+use crate::world::{RaftTestCluster, TestMember, barrier, digests, is_kept_out, propose};
 use conclave_core::replica::{NodeRole, Replica};
 use std::time::Duration;
 
@@ -11,13 +11,13 @@ const LOG_KEPT: u64 = 50;
 const PROPOSALS: u128 = 200;
 
 /// A crash scenario: the follower's disk commit latency, and the delay from the last proposal to the crash.
-type Death = (Duration, Duration);
+type CrashScenario = (Duration, Duration);
 
 /// No disk latency and an immediate crash, so that hundreds of entries fall between two state syncs.
-const AT_ONCE: [Death; 1] = [(Duration::ZERO, Duration::ZERO)];
+const AT_ONCE: [CrashScenario; 1] = [(Duration::ZERO, Duration::ZERO)];
 
 /// Disk commits take 5 ms, so some of these crashes happen while a commit is pending.
-const DURING_A_COMMIT: [Death; 4] = [
+const DURING_A_COMMIT: [CrashScenario; 4] = [
     (COMMIT, Duration::ZERO),
     (COMMIT, Duration::from_millis(4)),
     (COMMIT, Duration::from_millis(8)),
@@ -26,8 +26,8 @@ const DURING_A_COMMIT: [Death; 4] = [
 const COMMIT: Duration = Duration::from_millis(5);
 
 /// Crashes a follower during appends and purges. Returns the error that stops it from recovering, if any.
-async fn stops_after_its_death((commit, pause): Death) -> Option<String> {
-    let mut world = World::new(3);
+async fn stops_after_its_death((commit, pause): CrashScenario) -> Option<String> {
+    let mut world = RaftTestCluster::new(3);
     world.log_kept = LOG_KEPT;
     let mut members = world.form().await;
     let follower = follower(&members).await;
@@ -54,13 +54,14 @@ async fn a_member_that_died_comes_back() {
 #[test]
 fn mutants_do_not_come_back() {
     use conclave_core::mutants::Mutant;
-    let cases: [(Mutant, &[Death], &str); 3] = [
+    let cases: [(Mutant, &[CrashScenario], &str); 3] = [
         (Mutant::AckBeforeSync, &DURING_A_COMMIT, "old copy"),
         (Mutant::AppliedOutsideTransaction, &AT_ONCE, "STATE_DAMAGED"),
         (Mutant::PurgeAhead, &AT_ONCE, "STATE_DAMAGED: the log begins after the end of the state"),
     ];
     for (mutant, deaths, expected) in cases {
-        let die = |death: &Death| crate::world::under(mutant, stops_after_its_death(*death));
+        let die =
+            |death: &CrashScenario| crate::world::under(mutant, stops_after_its_death(*death));
         let why: Vec<String> = deaths.iter().filter_map(die).collect();
         let found = why.iter().any(|why| why.contains(expected));
         assert!(found, "{}: {why:?}", mutant.name());
@@ -69,7 +70,7 @@ fn mutants_do_not_come_back() {
 
 /// Crashes the whole cluster during a slow disk commit. Returns whether the acknowledged writes survive.
 async fn acknowledged_survives() -> bool {
-    let world = World::new(1);
+    let world = RaftTestCluster::new(1);
     let mut members = world.form().await;
     members[0].disk.set_commit_delay(COMMIT);
     propose(&members[0].node, 1).await.unwrap();
@@ -91,7 +92,7 @@ fn the_mutant_that_answers_before_the_commit_is_caught() {
 
 /// The outcome of retrying a request after a member has caught up from a snapshot.
 #[derive(Debug, PartialEq, Eq)]
-struct Repeat {
+struct SnapshotRetryOutcome {
     /// Whether all replicas have the same state afterwards.
     same_state: bool,
     /// The error that stops the member at its next start, if any.
@@ -99,8 +100,8 @@ struct Repeat {
 }
 
 /// Retries a request after a member was sent a snapshot. Returns `None` if the member rejects the snapshot.
-async fn repeat_after_a_snapshot() -> Option<Repeat> {
-    let mut world = World::new(3);
+async fn repeat_after_a_snapshot() -> Option<SnapshotRetryOutcome> {
+    let mut world = RaftTestCluster::new(3);
     world.log_kept = LOG_KEPT;
     let mut members = world.form().await;
     let lagging = follower(&members).await;
@@ -118,12 +119,12 @@ async fn repeat_after_a_snapshot() -> Option<Repeat> {
     let all = digests(&members).await;
     restart(&world, &mut members, lagging).await;
     let stopped = comes_back(&members[lagging]).await;
-    Some(Repeat { same_state: all.iter().all(|digest| *digest == all[0]), stopped })
+    Some(SnapshotRetryOutcome { same_state: all.iter().all(|digest| *digest == all[0]), stopped })
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_snapshot_holds_the_request_memory() {
-    let expected = Repeat { same_state: true, stopped: None };
+    let expected = SnapshotRetryOutcome { same_state: true, stopped: None };
     assert_eq!(repeat_after_a_snapshot().await, Some(expected));
 }
 
@@ -137,7 +138,7 @@ fn the_mutant_that_leaves_the_memory_out_is_caught() {
 }
 
 /// Kills a member, discarding its unsynced writes, and restarts it at once.
-async fn restart(world: &World, members: &mut Vec<TestMember>, place: usize) {
+async fn restart(world: &RaftTestCluster, members: &mut Vec<TestMember>, place: usize) {
     let id = place as u32 + 1;
     let member = members.remove(place);
     let cluster = member.node.report(None, Duration::ZERO).await.cluster_id;

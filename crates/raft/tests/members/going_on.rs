@@ -1,6 +1,6 @@
 //! Availability tests: the cluster keeps serving despite a hung disk, a dead leader or a truncated read index.
 
-use crate::world::{TestMember, World, barrier, digests, propose};
+use crate::world::{RaftTestCluster, TestMember, barrier, digests, propose};
 use crate::{is_leader, wait_until};
 use conclave_core::replica::{Replica, Unavailable};
 use std::time::Duration;
@@ -17,7 +17,7 @@ fn leader_of(members: &[TestMember]) -> Option<usize> {
 
 #[tokio::test(start_paused = true)]
 async fn a_leader_whose_disk_hangs_holds_nothing_up() {
-    let world = World::new(3);
+    let world = RaftTestCluster::new(3);
     let members = world.form().await;
     let first = leader_of(&members).unwrap();
     let other = &members[(first + 1) % 3].node;
@@ -48,7 +48,7 @@ async fn a_leader_whose_disk_hangs_holds_nothing_up() {
 
 /// Returns the highest command latency while the log is being purged repeatedly.
 async fn slowest_beside_purges() -> Duration {
-    let mut world = World::new(3);
+    let mut world = RaftTestCluster::new(3);
     world.log_kept = 50;
     let members = world.form().await;
     let mut slowest = Duration::ZERO;
@@ -76,7 +76,7 @@ fn the_mutant_that_waits_for_the_state_is_caught() {
 
 #[tokio::test(start_paused = true)]
 async fn a_member_whose_disk_stays_away_ends() {
-    let world = World::new(3);
+    let world = RaftTestCluster::new(3);
     let members = world.form().await;
     let first = leader_of(&members).unwrap();
     members[first].disk.set_commit_delay(Duration::from_secs(3_600));
@@ -89,7 +89,7 @@ async fn a_member_whose_disk_stays_away_ends() {
 
 /// Returns the latency of a command proposed at the moment the leader dies.
 async fn after_the_death_of_a_leader(seed: u64) -> Duration {
-    let mut world = World::new(3);
+    let mut world = RaftTestCluster::new(3);
     world.member_ids = seed * 1_000;
     let mut members = world.form().await;
     let first = leader_of(&members).unwrap();
@@ -112,7 +112,7 @@ async fn nobody_waits_for_a_leader_that_is_known_to_be_dead() {
 /// A read waits on a new leader whose log ends with unreplicated entries of an earlier term, and which cannot
 /// replicate. Another leader then truncates those entries. Returns whether the read still completes.
 async fn is_answered_after_a_cut() -> bool {
-    let world = World::new(3);
+    let world = RaftTestCluster::new(3);
     let mut members = world.form().await;
     let first = leader_of(&members).unwrap();
     let id = |place: usize| (place % 3) as u32 + 1;

@@ -1,14 +1,14 @@
 //! Tests with a Byzantine member, which has a valid identity but sends arbitrary messages.
 
-use crate::world::{PATIENCE, SentSnapshot, TestMember, World, barrier, propose};
+use crate::world::{PATIENCE, RaftTestCluster, SentSnapshot, TestMember, barrier, propose};
 use conclave_core::digest::StateDigest;
-use conclave_core::entry::{Entry, Stamp};
+use conclave_core::entry::{Entry, EntryTime};
 use conclave_core::records::Table;
 use conclave_core::replica::{Member, Replica, Unavailable};
 use conclave_core::state::State;
-use conclave_raft::transport::{Handler, NotAdmitted};
-use conclave_raft::types::{AppendRequest, AppendResponse, LogId, Payload, TypeConfig, Vote};
-use conclave_raft::wire::{Answer, Request};
+use conclave_raft::transport::{PeerHandler, PeerRejection};
+use conclave_raft::types::{AppendRequest, AppendResponse, LogId, LogPayload, TypeConfig, Vote};
+use conclave_raft::wire::{PeerRequest, PeerResponse};
 use futures::StreamExt;
 use openraft::EntryPayload;
 use openraft::testing::{blank_ent, log_id};
@@ -19,34 +19,34 @@ const SECOND: u64 = 1_000;
 const DAY: u64 = 24 * 3_600 * SECOND;
 
 /// A three-member cluster in which the test impersonates the third member as a malicious leader.
-struct Coup {
-    world: World,
+struct ByzantineLeaderCluster {
+    world: RaftTestCluster,
     members: Vec<TestMember>,
     term: u64,
     last: (u64, u64),
 }
 
-impl Coup {
-    async fn begin() -> Coup {
-        let world = World::new(3);
+impl ByzantineLeaderCluster {
+    async fn begin() -> ByzantineLeaderCluster {
+        let world = RaftTestCluster::new(3);
         let members = world.form().await;
         let last = propose(&members[0].node, 1).await.unwrap().index;
         barrier(&members[1].node).await;
         barrier(&members[2].node).await;
         let term = members[0].node.report(None, Duration::ZERO).await.term;
         world.cut(3, true);
-        Coup { world, members, term: term + 1, last: (term, last) }
+        ByzantineLeaderCluster { world, members, term: term + 1, last: (term, last) }
     }
 
     /// Sends `payload` to the two honest members as a committed entry, and returns their responses.
-    async fn lead(&mut self, payload: Payload) -> [Result<Answer, NotAdmitted>; 2] {
+    async fn lead(&mut self, payload: LogPayload) -> [Result<PeerResponse, PeerRejection>; 2] {
         self.write(EntryPayload::Normal(payload)).await
     }
 
     async fn write(
         &mut self,
-        payload: EntryPayload<Payload, u64, Member>,
-    ) -> [Result<Answer, NotAdmitted>; 2] {
+        payload: EntryPayload<LogPayload, u64, Member>,
+    ) -> [Result<PeerResponse, PeerRejection>; 2] {
         let from = self.members[2].node.header(None);
         let (term, index) = self.last;
         let id = log_id::<TypeConfig>(self.term, from.member, index + 1);
@@ -60,7 +60,7 @@ impl Coup {
         let answers = self.append(&append).await;
         let is_taken = answers
             .iter()
-            .all(|answer| matches!(answer, Ok(Answer::Append(AppendResponse::Success))));
+            .all(|answer| matches!(answer, Ok(PeerResponse::Append(AppendResponse::Success))));
         if is_taken {
             self.last = (self.term, index + 1);
         }
@@ -71,12 +71,12 @@ impl Coup {
         Vote::new_committed(self.term, self.members[2].node.header(None).member)
     }
 
-    async fn append(&self, append: &AppendRequest) -> [Result<Answer, NotAdmitted>; 2] {
+    async fn append(&self, append: &AppendRequest) -> [Result<PeerResponse, PeerRejection>; 2] {
         let from = self.members[2].node.header(None);
         let mut answers = Vec::new();
         for id in [1, 2] {
             let (_, side) = self.world.side(id);
-            answers.push(side.call(from.clone(), Request::Append(append.clone())).await);
+            answers.push(side.call(from.clone(), PeerRequest::Append(append.clone())).await);
         }
         answers.try_into().unwrap()
     }
@@ -112,24 +112,24 @@ impl Coup {
 
 /// Returns whether followers accept an entry that the leader stamped `ahead_ms` in the future.
 async fn is_believed(ahead_ms: u64) -> bool {
-    let mut coup = Coup::begin().await;
+    let mut coup = ByzantineLeaderCluster::begin().await;
     let now = State(&*coup.members[0].node.state()).machine().time();
-    let stamp = Stamp::at(now.unscaled_ms + ahead_ms);
+    let stamp = EntryTime::at(now.unscaled_ms + ahead_ms);
     let entry = Entry { stamp, proposal: crate::world::proposal(2) };
-    let answers = coup.lead(Payload::command(entry)).await;
+    let answers = coup.lead(LogPayload::command(entry)).await;
     answers.iter().all(Result::is_ok)
 }
 
 /// A leader cannot advance time in small steps either: entry timestamps do not raise the accepted bound.
 #[tokio::test(start_paused = true)]
 async fn a_leader_does_not_get_ahead_step_by_step() {
-    let mut coup = Coup::begin().await;
+    let mut coup = ByzantineLeaderCluster::begin().await;
     let now = State(&*coup.members[0].node.state()).machine().time();
     let mut taken = 0;
     for step in 1..=10 {
-        let stamp = Stamp::at(now.unscaled_ms + step * 50 * 60 * SECOND);
+        let stamp = EntryTime::at(now.unscaled_ms + step * 50 * 60 * SECOND);
         let entry = Entry { stamp, proposal: crate::world::proposal(1 + u128::from(step)) };
-        let answers = coup.lead(Payload::command(entry)).await;
+        let answers = coup.lead(LogPayload::command(entry)).await;
         taken += u64::from(answers.iter().all(Result::is_ok));
     }
     assert!(taken <= 1, "{taken} steps");
@@ -150,7 +150,7 @@ fn a_member_that_believes_any_time_is_caught() {
 
 /// Returns how far a follower's read time advances when the leader reports a time `ahead_ms` in the future.
 async fn told_later(ahead_ms: u64) -> u64 {
-    let world = World::new(3);
+    let world = RaftTestCluster::new(3);
     let members = world.form().await;
     let before = members[0].node.read_barrier(PATIENCE).await.unwrap().time;
     world.tell_ahead(ahead_ms);
@@ -175,10 +175,10 @@ fn a_reader_that_believes_any_time_is_caught() {
 
 /// Returns whether both honest members keep running after the leader sends a false digest check.
 async fn go_on() -> bool {
-    let mut coup = Coup::begin().await;
+    let mut coup = ByzantineLeaderCluster::begin().await;
     let (mut digest, index) = (StateDigest::default(), coup.last.1);
     digest.add(Table::Meta, b"x", b"y");
-    let answers = coup.lead(Payload::DigestCheck { index, digest }).await;
+    let answers = coup.lead(LogPayload::DigestCheck { index, digest }).await;
     assert!(answers.iter().all(Result::is_ok), "{answers:?}");
     coup.applied().await;
     tokio::time::sleep(Duration::from_secs(30)).await;
@@ -199,7 +199,7 @@ fn a_member_that_believes_a_digest_is_caught() {
 /// openraft would crash the process on some of these entries.
 #[tokio::test(start_paused = true)]
 async fn entries_that_no_leader_would_send_are_refused() {
-    let mut coup = Coup::begin().await;
+    let mut coup = ByzantineLeaderCluster::begin().await;
     let (member, (term, index)) = (coup.vote().leader_id.voted_for, coup.last);
     let sound = AppendRequest {
         vote: coup.vote(),
@@ -216,14 +216,14 @@ async fn entries_that_no_leader_would_send_are_refused() {
         let answers = coup.append(&append).await;
         assert!(answers.iter().all(Result::is_err), "{append}: {answers:?}");
     }
-    let entry = Entry { stamp: Stamp::at(1), proposal: crate::world::proposal(2) };
-    let answers = coup.lead(Payload::command(entry)).await;
+    let entry = Entry { stamp: EntryTime::at(1), proposal: crate::world::proposal(2) };
+    let answers = coup.lead(LogPayload::command(entry)).await;
     assert!(answers.iter().all(Result::is_ok), "both go on: {answers:?}");
 }
 
 /// Captures a snapshot sent between two members of a different cluster.
-async fn foreign_state(coup: &Coup) -> SentSnapshot {
-    let mut elsewhere = World::new(3);
+async fn foreign_state(coup: &ByzantineLeaderCluster) -> SentSnapshot {
+    let mut elsewhere = RaftTestCluster::new(3);
     (elsewhere.hosts, elsewhere.member_ids, elsewhere.log_kept) = ("elsewhere", 100, 50);
     let theirs = elsewhere.form().await;
     elsewhere.cut(3, true);
@@ -240,7 +240,7 @@ async fn foreign_state(coup: &Coup) -> SentSnapshot {
 /// Returns whether a member installs a snapshot from another cluster. With `others_have_the_entry`, the voters hold the
 /// snapshot's last entry but have not applied it, so they have no digest to compare.
 async fn takes_a_foreign_state(others_have_the_entry: bool) -> bool {
-    let coup = Coup::begin().await;
+    let coup = ByzantineLeaderCluster::begin().await;
     let sent = foreign_state(&coup).await;
     let from = coup.members[2].node.header(None);
     let last = sent.head.meta.last_log_id.unwrap();
@@ -272,7 +272,7 @@ fn a_member_that_takes_any_state_is_caught() {
 
 /// Installs a forged snapshot while no voter is reachable, then reconnects one. Returns the member's error.
 async fn serves_by_a_state_that_nobody_else_has() -> Unavailable {
-    let coup = Coup::begin().await;
+    let coup = ByzantineLeaderCluster::begin().await;
     let sent = foreign_state(&coup).await;
     coup.world.cut(2, true);
     let chunks = futures::stream::iter(sent.chunks.into_iter().map(Ok)).boxed();
@@ -298,7 +298,7 @@ fn a_member_that_serves_by_any_state_is_caught() {
 /// Returns whether the honest members accept a forged membership in which the leader is the only voter, sent singly or
 /// on a stream. Both must keep running afterwards.
 async fn take_a_membership_made_up() -> bool {
-    let mut coup = Coup::begin().await;
+    let mut coup = ByzantineLeaderCluster::begin().await;
     let alone = coup.world.identity(3);
     let (id, nodes) = (alone.member, BTreeMap::from([(alone.member, alone)]));
     let made_up = openraft::Membership::new(vec![[id].into()], nodes).unwrap();
@@ -306,9 +306,9 @@ async fn take_a_membership_made_up() -> bool {
         .write(EntryPayload::Membership(made_up))
         .await
         .iter()
-        .all(|answer| matches!(answer, Ok(Answer::Append(AppendResponse::Success))));
-    let entry = Entry { stamp: Stamp::at(1), proposal: crate::world::proposal(2) };
-    let answers = coup.lead(Payload::command(entry)).await;
+        .all(|answer| matches!(answer, Ok(PeerResponse::Append(AppendResponse::Success))));
+    let entry = Entry { stamp: EntryTime::at(1), proposal: crate::world::proposal(2) };
+    let answers = coup.lead(LogPayload::command(entry)).await;
     assert!(answers.iter().all(Result::is_ok), "both go on: {answers:?}");
     coup.applied().await;
     let voters = |member: &TestMember| member.node.members().iter().filter(|it| it.voter).count();

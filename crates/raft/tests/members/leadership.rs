@@ -1,22 +1,22 @@
 //! Tests that a leader serves reads only after a majority has confirmed its leadership.
 
-use crate::world::{TestMember, World, barrier, propose};
+use crate::world::{RaftTestCluster, TestMember, barrier, propose};
 use crate::{wait_until, wishes};
 use conclave_core::command::{ChangeMember, Command, MemberChange};
 use conclave_core::replica::{NodeRole, Replica};
-use conclave_raft::transport::Handler;
-use conclave_raft::wire::{Answer, Header, Leadership, Request};
+use conclave_raft::transport::PeerHandler;
+use conclave_raft::wire::{LeaderTerm, PeerHeader, PeerRequest, PeerResponse};
 use std::time::Duration;
 use tokio::time::Instant;
 
 /// Returns the leader's position in `members`, and its term and member id.
-async fn leader_of(members: &[TestMember]) -> (usize, Leadership) {
+async fn leader_of(members: &[TestMember]) -> (usize, LeaderTerm) {
     loop {
         for (at, member) in members.iter().enumerate() {
             let report = member.node.report(None, Duration::from_secs(1)).await;
             if report.role == NodeRole::Leader {
                 let leader = member.node.member_id().0;
-                return (at, Leadership { term: report.term, leader });
+                return (at, LeaderTerm { term: report.term, leader });
             }
         }
         tokio::task::yield_now().await;
@@ -24,23 +24,23 @@ async fn leader_of(members: &[TestMember]) -> (usize, Leadership) {
 }
 
 /// Returns the request header of the member at position `at`.
-async fn header(world: &World, members: &[TestMember], at: usize) -> Header {
+async fn header(world: &RaftTestCluster, members: &[TestMember], at: usize) -> PeerHeader {
     let node = &members[at].node;
     let (header, _) = world.side(at as u32 + 1);
     let cluster_id = node.report(None, Duration::ZERO).await.cluster_id;
-    Header { cluster_id, incarnation: node.incarnation(), ..header }
+    PeerHeader { cluster_id, incarnation: node.incarnation(), ..header }
 }
 
 /// Returns whether a follower confirms the first leader's leadership, before and after it has voted for a new leader.
 async fn confirmed_before_and_after() -> (bool, bool) {
-    let world = World::new(3);
+    let world = RaftTestCluster::new(3);
     let members = world.form().await;
     let (old, leadership) = leader_of(&members).await;
     let from = header(&world, &members, old).await;
     let voter = (old + 1) % 3;
     let (_, side) = world.side(voter as u32 + 1);
-    let ask = async || match side.call(from.clone(), Request::Confirm(leadership)).await {
-        Ok(Answer::Confirmed(confirmed)) => confirmed,
+    let ask = async || match side.call(from.clone(), PeerRequest::Confirm(leadership)).await {
+        Ok(PeerResponse::Confirmed(confirmed)) => confirmed,
         other => panic!("{other:?}"),
     };
     let before = ask().await;
@@ -65,7 +65,7 @@ fn the_mutant_that_confirms_blindly_is_caught() {
 
 /// Returns whether a leader's second read index covers a command committed after its first one.
 async fn covers_a_later_command() -> bool {
-    let world = World::new(3);
+    let world = RaftTestCluster::new(3);
     let members = world.form().await;
     let node = &members[leader_of(&members).await.0].node;
     propose(node, 1).await.unwrap();
@@ -76,7 +76,7 @@ async fn covers_a_later_command() -> bool {
 
 /// Returns whether a leader that voted for its successor still gives a read index to a voter unaware of that.
 async fn claims_after_its_vote() -> bool {
-    let world = World::new(3);
+    let world = RaftTestCluster::new(3);
     let members = world.form().await;
     let (old, leadership) = leader_of(&members).await;
     propose(&members[old].node, 1).await.unwrap();
@@ -88,13 +88,13 @@ async fn claims_after_its_vote() -> bool {
     assert!(report.term > leadership.term);
     let from = header(&world, &members, (old + 1) % 3).await;
     let answer =
-        world.side(old as u32 + 1).1.call(from, Request::ReadIndex(Some(leadership))).await;
-    matches!(answer, Ok(Answer::ReadIndex(_)))
+        world.side(old as u32 + 1).1.call(from, PeerRequest::ReadIndex(Some(leadership))).await;
+    matches!(answer, Ok(PeerResponse::ReadIndex(_)))
 }
 
 /// Returns the number of confirmation requests per read round after four voters have been reduced to three.
 async fn asked_after_a_removal() -> u64 {
-    let world = World::operated(4);
+    let world = RaftTestCluster::operated(4);
     let members = world.form().await;
     let (leader, _) = leader_of(&members).await;
     let node = &members[leader].node;
@@ -127,19 +127,19 @@ fn the_mutants_with_an_old_claim_are_caught() {
 
 #[tokio::test(start_paused = true)]
 async fn a_member_asks_for_nobody_else() {
-    let world = World::new(3);
+    let world = RaftTestCluster::new(3);
     let members = world.form().await;
     let (leader, leadership) = leader_of(&members).await;
     let other = header(&world, &members, (leader + 1) % 3).await;
     let (_, side) = world.side(((leader + 2) % 3) as u32 + 1);
-    let answer = side.call(other, Request::Confirm(leadership)).await;
+    let answer = side.call(other, PeerRequest::Confirm(leadership)).await;
     assert!(answer.is_err(), "{answer:?}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn as_many_are_asked_as_a_majority_lacks() {
     for (size, lacking) in [(3, 1), (5, 2)] {
-        let world = World::new(size);
+        let world = RaftTestCluster::new(size);
         let members = world.form().await;
         let (leader, _) = leader_of(&members).await;
         let before: u64 = world.confirm_asked().values().sum();
@@ -158,7 +158,7 @@ async fn as_many_are_asked_as_a_majority_lacks() {
 /// A hung voter delays one round by a few milliseconds; later rounds contact another voter first.
 #[tokio::test(start_paused = true)]
 async fn a_voter_that_is_silent_is_not_waited_for() {
-    let world = World::new(3);
+    let world = RaftTestCluster::new(3);
     let members = world.form().await;
     let (leader, _) = leader_of(&members).await;
     let node = &members[leader].node;

@@ -22,11 +22,11 @@ mod world;
 
 use conclave_core::records::{Records, Table};
 use conclave_core::replica::{NodeRole, ProposeError, Replica, Unavailable};
-use conclave_raft::claim::KeptClaim;
+use conclave_raft::claim::LeaderStateCache;
 use conclave_raft::log_store::LogStore;
-use conclave_raft::machine::{Applier, ApplierParts, Machine};
-use conclave_raft::promise::Promise;
-use conclave_raft::types::{Runtime, TypeConfig};
+use conclave_raft::machine::{Applier, ApplierParts, StateMachineAdapter};
+use conclave_raft::promise::LastVote;
+use conclave_raft::types::{SeededRuntime, TypeConfig};
 use conclave_storage::{LogFile, SnapshotStore, StateFile};
 use conclave_testkit::{FatalLog, ManualClock, SMALL_LOG, SimDisk, TaskSpawner};
 use openraft::storage::{IOFlushed, RaftLogStorage};
@@ -35,19 +35,19 @@ use openraft::testing::{blank_ent, log_id};
 use openraft::{RaftLogReader, StorageError};
 use std::sync::Arc;
 use std::time::Duration;
-use world::{TestMember, World, barrier, digests, kept_out, propose};
+use world::{RaftTestCluster, TestMember, barrier, digests, kept_out, propose};
 
-struct Builder;
+struct TestStoreBuilder;
 
-impl StoreBuilder<TypeConfig, LogStore, Machine> for Builder {
-    async fn build(&self) -> Result<((), LogStore, Machine), StorageError<TypeConfig>> {
+impl StoreBuilder<TypeConfig, LogStore, StateMachineAdapter> for TestStoreBuilder {
+    async fn build(&self) -> Result<((), LogStore, StateMachineAdapter), StorageError<TypeConfig>> {
         let fatal = FatalLog::default().hook();
         let disk = Arc::new(SimDisk::default());
         let log = LogFile::open(disk.clone(), &TaskSpawner, fatal.clone(), SMALL_LOG).unwrap();
         let clock = Arc::new(ManualClock::default());
         let state = StateFile::open(disk.clone(), clock, fatal.clone()).unwrap();
         let snapshots = SnapshotStore::open(disk).unwrap();
-        let observer = Arc::new(world::Nothing);
+        let observer = Arc::new(world::NoopNodeHooks);
         let (state_of, log_of, spawner) = (state.clone(), log.clone(), Arc::new(TaskSpawner));
         let parts = ApplierParts {
             state: state_of,
@@ -60,21 +60,22 @@ impl StoreBuilder<TypeConfig, LogStore, Machine> for Builder {
         let (applier, handle, _, _) = Applier::open(parts).unwrap();
         tokio::spawn(applier.run());
         let spawner = Arc::new(TaskSpawner);
-        let machine = Machine::new(state, handle.clone(), snapshots, spawner, log.clone());
-        let promise = Promise::of(None);
-        Ok(((), LogStore::new(log, handle, promise, KeptClaim::default()), machine))
+        let machine =
+            StateMachineAdapter::new(state, handle.clone(), snapshots, spawner, log.clone());
+        let promise = LastVote::of(None);
+        Ok(((), LogStore::new(log, handle, promise, LeaderStateCache::default()), machine))
     }
 }
 
 #[tokio::test]
 async fn the_storage_passes_the_suite_of_the_consensus_library() {
-    Runtime::scope(1, Suite::test_all(Builder)).await.unwrap();
+    SeededRuntime::scope(1, Suite::test_all(TestStoreBuilder)).await.unwrap();
 }
 
 #[tokio::test]
 async fn entries_behind_a_gap_are_sent_to_nobody() {
     let read = async {
-        let ((), mut store, _) = Builder.build().await.unwrap();
+        let ((), mut store, _) = TestStoreBuilder.build().await.unwrap();
         let entries = (1..=9).map(|index| blank_ent::<TypeConfig>(1, 1, index));
         store.append(entries, IOFlushed::noop()).await.unwrap();
         store.purge(log_id::<TypeConfig>(1, 1, 4)).await.unwrap();
@@ -84,12 +85,12 @@ async fn entries_behind_a_gap_are_sent_to_nobody() {
         }
         sent
     };
-    assert_eq!(Runtime::scope(1, read).await, [0, 0, 5, 1]);
+    assert_eq!(SeededRuntime::scope(1, read).await, [0, 0, 5, 1]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn three_members_agree_and_each_serves() {
-    let world = World::new(3);
+    let world = RaftTestCluster::new(3);
     let members = world.form().await;
     for (number, member) in members.iter().cycle().take(30).enumerate() {
         let applied = propose(&member.node, number as u128).await.unwrap();
@@ -110,7 +111,7 @@ async fn three_members_agree_and_each_serves() {
 #[tokio::test(start_paused = true)]
 async fn everything_acknowledged_survives_the_death_of_all() {
     for seed in 0..8 {
-        let world = World::new(3);
+        let world = RaftTestCluster::new(3);
         let mut members = world.form().await;
         let cluster = members[0].node.report(None, Duration::ZERO).await.cluster_id;
         for number in 0..20 {
@@ -134,7 +135,7 @@ async fn everything_acknowledged_survives_the_death_of_all() {
 
 #[tokio::test(start_paused = true)]
 async fn an_old_copy_of_a_data_directory_is_refused() {
-    let world = World::new(3);
+    let world = RaftTestCluster::new(3);
     let mut members = world.form().await;
     let cluster = members[0].node.report(None, Duration::ZERO).await.cluster_id;
     propose(&members[0].node, 1).await.unwrap();
@@ -157,7 +158,7 @@ async fn an_old_copy_of_a_data_directory_is_refused() {
 /// A node with an empty data directory waits until an operator admits it.
 #[tokio::test(start_paused = true)]
 async fn a_new_directory_does_not_take_an_old_members_place() {
-    let world = World::new(3);
+    let world = RaftTestCluster::new(3);
     let mut members = world.form().await;
     world.kill(2, members.remove(1), 5);
     let wiped = world.start_as(2, 999, SimDisk::default(), None).await;
@@ -175,7 +176,7 @@ async fn a_new_directory_does_not_take_an_old_members_place() {
 
 /// Stops a member, modifies its state file directly, and restarts it.
 async fn restart_changed(
-    world: &World,
+    world: &RaftTestCluster,
     members: &mut Vec<TestMember>,
     change: impl FnOnce(&mut conclave_storage::ApplyTxn),
 ) -> TestMember {
@@ -195,7 +196,7 @@ async fn restart_changed(
 /// keep running.
 #[tokio::test(start_paused = true)]
 async fn a_lost_record_is_found_by_the_scrub() {
-    let world = World::new(3);
+    let world = RaftTestCluster::new(3);
     let mut members = world.form().await;
     for number in 0..5 {
         propose(&members[0].node, number).await.unwrap();
@@ -214,7 +215,7 @@ async fn a_lost_record_is_found_by_the_scrub() {
 
 #[tokio::test(start_paused = true)]
 async fn without_a_quorum_nothing_enters_and_nothing_is_read() {
-    let world = World::new(3);
+    let world = RaftTestCluster::new(3);
     let members = world.form().await;
     let survivor = (0..3).find(|at| !is_leader(&members[*at])).unwrap();
     for other in (0..3).filter(|at| *at != survivor) {
@@ -234,7 +235,7 @@ async fn without_a_quorum_nothing_enters_and_nothing_is_read() {
 /// A lagging member that can reach a quorum reports `CatchingUp`, not a loss of quorum.
 #[tokio::test(start_paused = true)]
 async fn a_member_that_is_behind_is_told_from_one_without_a_quorum() {
-    let world = World::new(3);
+    let world = RaftTestCluster::new(3);
     let members = world.form().await;
     let leader = members.iter().position(is_leader).unwrap();
     let behind = (0..3).find(|at| *at != leader).unwrap();
@@ -251,7 +252,7 @@ async fn a_member_that_is_behind_is_told_from_one_without_a_quorum() {
 
 /// Returns whether a read that arrives while a barrier round is in flight gets a read index of its own.
 async fn late_arrival_gets_a_new_round() -> bool {
-    let world = World::new(3);
+    let world = RaftTestCluster::new(3);
     let members = world.form().await;
     let follower = members.iter().find(|member| !is_leader(member)).unwrap();
     let before = world.read_index_asked();

@@ -10,7 +10,7 @@ use conclave_core::digest::StateDigest;
 use conclave_core::records::{MemoryRecords, RecordsRead, Table};
 use conclave_core::state::MEMBERSHIP;
 use conclave_raft::codec;
-use conclave_raft::types::{LogEntry, Payload};
+use conclave_raft::types::{LogEntry, LogPayload};
 use conclave_storage::{FsDisk, LOG_DIRECTORY, LogFile, LogOptions, StateFile, ThreadSpawner};
 use conclave_testkit::{FatalLog, ManualClock};
 use openraft::EntryPayload;
@@ -48,7 +48,7 @@ async fn digests(data: &Path) -> (StateDigest, StateDigest) {
     let (mut records, mut digest) = (MemoryRecords::default(), StateDigest::default());
     for (index, bytes) in log.read(.., usize::MAX).await {
         let entry: LogEntry = codec::decode(&bytes).unwrap();
-        if let EntryPayload::Normal(Payload::Command(entry)) = entry.payload {
+        if let EntryPayload::Normal(LogPayload::Command(entry)) = entry.payload {
             apply(&mut records, &mut digest, index, &entry);
         }
     }

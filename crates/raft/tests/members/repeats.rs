@@ -1,7 +1,7 @@
 //! Tests of proposals retried after a lost response: what the retry's result says about the first attempt. Also tests
 //! that tokens expire without any client request.
 
-use crate::world::{PATIENCE, World, barrier};
+use crate::world::{PATIENCE, RaftTestCluster, barrier};
 use crate::{TestMember, is_leader, wait_until};
 use conclave_core::command::{
     Command, CompleteUnseal, CreateToken, FirstAdmin, InitializeSeal, RecordShare, RevokeToken,
@@ -21,19 +21,19 @@ const TOKEN: TokenId = TokenId(Uuid::from_u128(2));
 const NO_TOKEN: TokenId = TokenId(Uuid::from_u128(3));
 
 /// A test cluster with one principal that has one token, and a follower that forwards proposals.
-struct Stage {
-    world: World,
+struct RetryFixture {
+    world: RaftTestCluster,
     members: Vec<TestMember>,
     follower: usize,
     requests: u128,
 }
 
-impl Stage {
-    async fn set() -> Stage {
-        let world = World::new(3);
+impl RetryFixture {
+    async fn set() -> RetryFixture {
+        let world = RaftTestCluster::new(3);
         let members = world.form().await;
         let follower = members.iter().position(|member| !is_leader(member)).expect("one leads");
-        let mut stage = Stage { world, members, follower, requests: 0 };
+        let mut stage = RetryFixture { world, members, follower, requests: 0 };
         let operator = Caller::Operator { name: "olga".to_owned() };
         for (caller, command) in
             [(operator, init()), (Caller::Custodian, share()), (Caller::Custodian, complete())]
@@ -126,7 +126,7 @@ fn complete() -> Command {
 /// that the first attempt failed.
 #[tokio::test(start_paused = true)]
 async fn a_credential_that_is_gone_says_nothing_of_the_attempt_before() {
-    let mut stage = Stage::set().await;
+    let mut stage = RetryFixture::set().await;
     let answer = stage.propose_twice(Command::RevokeToken(RevokeToken { token: TOKEN })).await;
     assert_eq!(answer, Err(ProposeError::Unknown));
     assert!(stage.is_revoked().await);
@@ -138,7 +138,7 @@ async fn a_credential_that_is_gone_says_nothing_of_the_attempt_before() {
 
 #[tokio::test(start_paused = true)]
 async fn what_is_remembered_is_the_answer_of_the_attempt_before() {
-    let mut stage = Stage::set().await;
+    let mut stage = RetryFixture::set().await;
     let refused =
         stage.propose_twice(Command::RevokeToken(RevokeToken { token: NO_TOKEN })).await.unwrap();
     assert!(refused.replayed);
@@ -153,7 +153,7 @@ async fn what_is_remembered_is_the_answer_of_the_attempt_before() {
 /// The members' clocks are frozen, so the test uses a token that has expired from the start.
 #[tokio::test(start_paused = true)]
 async fn a_token_ends_without_anybody_asking() {
-    let mut stage = Stage::set().await;
+    let mut stage = RetryFixture::set().await;
     let admin = Caller::Principal { principal: ADMIN, credential: CredentialRef::Token(TOKEN) };
     let (token, hash) = (TokenId(Uuid::from_u128(6)), [6; 32]);
     let create = CreateToken { token, principal: ADMIN, hash, ttl_ms: 0, bound_certificate: None };

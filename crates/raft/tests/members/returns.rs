@@ -1,6 +1,6 @@
 //! Tests of returning members: a former leader, and a data directory from another cluster of the same name.
 
-use crate::world::{PATIENCE, TestMember, World, barrier, digests, propose};
+use crate::world::{PATIENCE, RaftTestCluster, TestMember, barrier, digests, propose};
 use conclave_core::replica::{NodeRole, Replica};
 use std::time::Duration;
 use uuid::Uuid;
@@ -9,7 +9,7 @@ use uuid::Uuid;
 /// directory.
 #[tokio::test(start_paused = true)]
 async fn a_dead_leader_is_welcome_in_the_next_term() {
-    let world = World::new(3);
+    let world = RaftTestCluster::new(3);
     let mut members = world.form().await;
     let cluster = cluster_of(&members[0]).await;
     propose(&members[0].node, 1).await.unwrap();
@@ -37,7 +37,7 @@ async fn a_dead_leader_is_welcome_in_the_next_term() {
 #[tokio::test(start_paused = true)]
 async fn the_death_of_all_with_proposals_in_flight_leaves_one_log() {
     for seed in 0..24 {
-        let world = World::new(3);
+        let world = RaftTestCluster::new(3);
         let mut members = world.form().await;
         let cluster = cluster_of(&members[0]).await;
         let term = members[0].node.report(None, Duration::ZERO).await.term;
@@ -72,13 +72,13 @@ async fn the_death_of_all_with_proposals_in_flight_leaves_one_log() {
 /// reporting a different cluster id.
 #[tokio::test(start_paused = true)]
 async fn a_directory_of_a_namesake_is_refused() {
-    let mut elsewhere = World::new(3);
+    let mut elsewhere = RaftTestCluster::new(3);
     elsewhere.hosts = "elsewhere";
     let mut theirs = elsewhere.form().await;
     let their_id = cluster_of(&theirs[0]).await;
     let disk = elsewhere.kill(3, theirs.pop().unwrap(), 3);
 
-    let mut world = World::new(3);
+    let mut world = RaftTestCluster::new(3);
     world.member_ids = 1_000;
     let mut members = world.form().await;
     world.kill(3, members.pop().unwrap(), 4);

@@ -1,8 +1,8 @@
 //! Tests that snapshot files are written when a member needs one, and only then.
 
-use crate::world::{TestMember, World, barrier, digests, propose};
+use crate::world::{RaftTestCluster, TestMember, barrier, digests, propose};
 use crate::{is_leader, wait_until};
-use conclave_core::journal::search::Search;
+use conclave_core::journal::search::AuditSearchQuery;
 use conclave_core::replica::Replica;
 use conclave_storage::snapshot::SNAPSHOT_DIRECTORY;
 use conclave_storage::{Disk, LogFile};
@@ -17,20 +17,20 @@ const LOG_KEPT: u64 = 48;
 const MANY: u128 = 400;
 
 /// Three members, one of which was cut off while many entries were applied.
-struct Lagging {
-    world: World,
+struct LaggingMemberCluster {
+    world: RaftTestCluster,
     members: Vec<TestMember>,
     lagging: usize,
     next: u128,
 }
 
-impl Lagging {
-    async fn begin() -> Lagging {
-        let mut world = World::new(3);
+impl LaggingMemberCluster {
+    async fn begin() -> LaggingMemberCluster {
+        let mut world = RaftTestCluster::new(3);
         world.log_kept = LOG_KEPT;
         let members = world.form().await;
         let lagging = (0..3).find(|at| !is_leader(&members[*at])).unwrap();
-        let mut this = Lagging { world, members, lagging, next: 0 };
+        let mut this = LaggingMemberCluster { world, members, lagging, next: 0 };
         this.cut(true);
         this.propose(MANY).await;
         this
@@ -86,10 +86,10 @@ impl Lagging {
 
 #[tokio::test(start_paused = true)]
 async fn nothing_is_written_while_all_keep_up() {
-    let mut world = World::new(3);
+    let mut world = RaftTestCluster::new(3);
     world.log_kept = LOG_KEPT;
     let members = world.form().await;
-    let mut this = Lagging { world, members, lagging: 0, next: 0 };
+    let mut this = LaggingMemberCluster { world, members, lagging: 0, next: 0 };
     this.propose(MANY).await;
     this.all_are_equal().await;
     assert_eq!((this.world.snapshots(), this.files()), (0, 0));
@@ -98,14 +98,14 @@ async fn nothing_is_written_while_all_keep_up() {
 
 #[tokio::test(start_paused = true)]
 async fn a_member_that_lags_far_catches_up_by_a_snapshot() {
-    let this = Lagging::begin().await;
+    let this = LaggingMemberCluster::begin().await;
     this.cut(false);
     this.all_are_equal().await;
     let sent = this.world.sent_snapshot().map(|sent| sent.to);
     assert_eq!(sent, Some(this.id()), "it caught up by entries");
     wait_until(|| this.files() == 0).await;
 
-    let search = Search {
+    let search = AuditSearchQuery {
         from_ms: 0,
         before_ms: u64::MAX,
         principal: None,
@@ -123,7 +123,7 @@ async fn a_member_that_lags_far_catches_up_by_a_snapshot() {
 /// The entries after a snapshot stay in the log during the transfer, so the member needs no second snapshot.
 #[tokio::test(start_paused = true)]
 async fn one_snapshot_is_enough_however_long_it_takes() {
-    let mut this = Lagging::begin().await;
+    let mut this = LaggingMemberCluster::begin().await;
     let gate = this.world.gate_snapshots();
     this.cut(false);
     wait_until(|| this.world.snapshots() == 1).await;
@@ -141,7 +141,7 @@ async fn one_snapshot_is_enough_however_long_it_takes() {
 /// Crashes a member at disk operation number `call` while it receives and installs a snapshot. Returns whether it
 /// recovers, or `None` if it caught up before that operation.
 async fn comes_back_after(call: u64) -> Option<bool> {
-    let mut this = Lagging::begin().await;
+    let mut this = LaggingMemberCluster::begin().await;
     let at = this.lagging;
     let cluster = this.serving().node.report(None, Duration::ZERO).await.cluster_id;
     let newest = barrier(&this.serving().node).await;
@@ -178,7 +178,7 @@ async fn a_member_that_dies_while_it_installs_a_snapshot_comes_back() {
 
 #[tokio::test(start_paused = true)]
 async fn another_attempt_sends_the_same_file() {
-    let mut this = Lagging::begin().await;
+    let mut this = LaggingMemberCluster::begin().await;
     let gate = this.world.gate_snapshots();
     this.cut(false);
     let mut sent = Vec::new();
@@ -197,7 +197,7 @@ async fn another_attempt_sends_the_same_file() {
 
 #[tokio::test(start_paused = true)]
 async fn nothing_is_written_for_a_member_that_is_not_there() {
-    let mut this = Lagging::begin().await;
+    let mut this = LaggingMemberCluster::begin().await;
     for _ in 0..50 {
         this.propose(2).await;
         tokio::time::sleep(Duration::from_millis(100)).await;

@@ -1,7 +1,7 @@
 //! Tests of the cluster's feature level during a rolling upgrade.
 
 use crate::wishes::initialize;
-use crate::world::{TestMember, World, barrier};
+use crate::world::{RaftTestCluster, TestMember, barrier};
 use conclave_core::replica::{NodeRole, Replica};
 use conclave_core::state::State;
 use conclave_raft::StartError;
@@ -10,7 +10,12 @@ use std::time::Duration;
 use uuid::Uuid;
 
 /// Restarts a member on its existing data, as a release that supports feature level `level`.
-async fn upgrade(world: &mut World, members: &mut [TestMember], place: usize, level: u32) {
+async fn upgrade(
+    world: &mut RaftTestCluster,
+    members: &mut [TestMember],
+    place: usize,
+    level: u32,
+) {
     world.feature_level = level;
     let id = place as u32 + 1;
     let cluster = cluster_of(&members[place]).await;
@@ -30,7 +35,7 @@ fn level(member: &TestMember) -> u32 {
 
 #[tokio::test(start_paused = true)]
 async fn what_one_member_does_not_support_is_used_by_none() {
-    let mut world = World::new(3);
+    let mut world = RaftTestCluster::new(3);
     let mut members = world.form().await;
     initialize(&members[0].node).await;
     for place in [0, 1] {
@@ -51,7 +56,7 @@ async fn what_one_member_does_not_support_is_used_by_none() {
 
 /// Returns the cluster's feature level when two members run a newer release and the third is down.
 async fn level_with_a_silent_member(is_initialized: bool) -> u32 {
-    let mut world = World::new(3);
+    let mut world = RaftTestCluster::new(3);
     let mut members = world.form().await;
     if is_initialized {
         initialize(&members[0].node).await;
@@ -73,7 +78,7 @@ async fn a_silent_member_holds_the_level_back_only_after_the_init() {
 /// The members that do not answer may run an older release, which a raised level would lock out.
 #[tokio::test(start_paused = true)]
 async fn a_new_cluster_raises_its_level_only_when_a_majority_answers() {
-    let mut world = World::new(3);
+    let mut world = RaftTestCluster::new(3);
     let mut members = Vec::new();
     for (id, supported) in [(1, 3), (2, 3), (3, 1)] {
         world.feature_level = supported;

@@ -2,7 +2,7 @@
 
 use crate::wait_until;
 use crate::world::PATIENCE;
-use conclave_core::canonical::Canonical;
+use conclave_core::canonical::CanonicalHasher;
 use conclave_core::codec;
 use conclave_core::command::*;
 use conclave_core::entry::{Caller, CredentialRef, Proposal};
@@ -64,7 +64,7 @@ async fn decided(node: &RaftNode, proposal: Proposal) -> Outcome {
 }
 
 fn given(caller: Caller, command: Command) -> Proposal {
-    let id = Canonical::new("request").bytes(&codec::encode(&command)).finish();
+    let id = CanonicalHasher::new("request").bytes(&codec::encode(&command)).finish();
     let request = RequestId(Uuid::from_slice(&id[..16]).unwrap());
     Proposal {
         caller,

@@ -3,20 +3,27 @@
 
 use conclave_core::alarms::AlarmKind;
 use conclave_core::command::{Command, RecordShare};
-use conclave_core::digest::Touched;
-use conclave_core::entry::{Caller, Proposal, Stamp};
+use conclave_core::digest::TouchedRecordKey;
+use conclave_core::entry::{Caller, EntryTime, Proposal};
 use conclave_core::ids::{CeremonyId, MemberId, RequestId};
 use conclave_core::outcome::Applied;
 use conclave_core::records::RecordsRead;
 use conclave_core::replica::{
-    Barrier, BoxFuture, Member, Observer, PeerSeal, ProposeError, Replica, Started,
+    ApplyObserver, Barrier, BoxFuture, Member, MemberIncarnation, PeerSealHandler, ProposeError,
+    Replica,
 };
-use conclave_raft::transport::{AppendAnswers, Handler, Target, Transport, TransportError};
+use conclave_raft::transport::{
+    AppendResponseStream, PeerHandler, PeerTarget, PeerTransport, TransportError,
+};
 use conclave_raft::wire::{
-    Answer, Header, MAX_FRAME_BYTES, PROTOCOL, Request, Seen, SnapshotAnswer, SnapshotHead,
+    InstallSnapshotResponse, MAX_FRAME_BYTES, ObservedPeerProgress, PROTOCOL, PeerHeader,
+    PeerRequest, PeerResponse, SnapshotHead,
 };
-use conclave_raft::{ClockRate, InitialMember, PeerSide, RaftConfig, RaftNode, Seams, StartError};
-use conclave_storage::{AllAuditFiles, JournalConfig, SnapshotFile};
+use conclave_raft::{
+    ClockRate, InitialMember, PeerRequestHandler, RaftConfig, RaftDependencies, RaftNode,
+    StartError,
+};
+use conclave_storage::{AuditLogFiles, JournalConfig, SnapshotFile};
 use conclave_testkit::{FatalLog, ManualClock, SMALL_LOG, SimDisk, TaskSpawner};
 use futures::StreamExt;
 use futures::stream::BoxStream;
@@ -31,8 +38,8 @@ pub const PATIENCE: Duration = Duration::from_secs(60);
 
 /// The simulated network: all members by node id, and the faults to inject.
 #[derive(Default)]
-struct Net {
-    members: BTreeMap<u32, (Header, Arc<PeerSide>)>,
+struct TestNetworkState {
+    members: BTreeMap<u32, (PeerHeader, Arc<PeerRequestHandler>)>,
     cut: BTreeSet<u32>,
     read_index_asked: u64,
     starts: u64,
@@ -63,15 +70,16 @@ struct Net {
     snapshot_gate: Option<Arc<tokio::sync::Mutex<mpsc::UnboundedReceiver<bool>>>>,
 }
 
-impl Net {
+impl TestNetworkState {
     /// Counts a request, and returns whether it should go unanswered.
-    fn notes(&mut self, request: &Request, to: u32) -> bool {
-        if matches!(request, Request::Confirm(_)) {
+    fn notes(&mut self, request: &PeerRequest, to: u32) -> bool {
+        if matches!(request, PeerRequest::Confirm(_)) {
             *self.confirm_asked.entry(to).or_default() += 1;
         }
-        let lost = matches!(request, Request::TransferLeader(_)) && self.lose_transfer;
+        let lost = matches!(request, PeerRequest::TransferLeader(_)) && self.lose_transfer;
         self.lose_transfer &= !lost;
-        let withheld = matches!(request, Request::Report(..)) && self.without_reports.contains(&to);
+        let withheld =
+            matches!(request, PeerRequest::Report(..)) && self.without_reports.contains(&to);
         lost || withheld || self.silent.contains(&to)
     }
 }
@@ -79,15 +87,15 @@ impl Net {
 /// A snapshot as it went over the network.
 #[derive(Clone)]
 pub struct SentSnapshot {
-    pub from: Header,
+    pub from: PeerHeader,
     pub to: u32,
     pub head: SnapshotHead,
     pub chunks: Vec<Vec<u8>>,
 }
 
 #[derive(Clone, Default)]
-pub struct World {
-    net: Arc<Mutex<Net>>,
+pub struct RaftTestCluster {
+    net: Arc<Mutex<TestNetworkState>>,
     pub log_kept: u64,
     /// Prefix of every member's address. Test clusters with different prefixes cannot reach each other.
     pub hosts: &'static str,
@@ -102,17 +110,23 @@ pub struct TestMember {
     pub node: RaftNode,
     pub disk: SimDisk,
     pub fatal: FatalLog,
-    pub audit: AllAuditFiles,
+    pub audit: AuditLogFiles,
 }
 
-impl World {
-    pub fn new(size: u32) -> World {
-        World { size, log_kept: 10_000, hosts: "node", feature_level: 1, ..World::default() }
+impl RaftTestCluster {
+    pub fn new(size: u32) -> RaftTestCluster {
+        RaftTestCluster {
+            size,
+            log_kept: 10_000,
+            hosts: "node",
+            feature_level: 1,
+            ..RaftTestCluster::default()
+        }
     }
 
     /// Creates a test cluster whose feature level lets an operator add members.
-    pub fn operated(size: u32) -> World {
-        World { feature_level: crate::wishes::SINCE, ..World::new(size) }
+    pub fn operated(size: u32) -> RaftTestCluster {
+        RaftTestCluster { feature_level: crate::wishes::SINCE, ..RaftTestCluster::new(size) }
     }
 
     /// Starts all members on new disks and waits until each has applied the first entry.
@@ -206,23 +220,23 @@ impl World {
             answers_wait: false,
         };
         let files = Arc::new(disk.clone());
-        let audit = AllAuditFiles::open(files, clock.clone(), journals, fatal.hook()).unwrap();
-        let seams = Seams {
+        let audit = AuditLogFiles::open(files, clock.clone(), journals, fatal.hook()).unwrap();
+        let seams = RaftDependencies {
             disk: Arc::new(disk.clone()),
             spawner: Arc::new(TaskSpawner),
             fatal: fatal.hook(),
             clock,
-            observer: Arc::new(Nothing),
-            seal: Arc::new(Nothing),
+            observer: Arc::new(NoopNodeHooks),
+            seal: Arc::new(NoopNodeHooks),
             alarms: Arc::default(),
             certificate_over_ms: Arc::default(),
             audit: audit.clone(),
             on_cluster_id: Arc::new(|_| Ok(())),
         };
         let node = RaftNode::open(config, seams).await?;
-        let side = Arc::new(PeerSide(node.clone()));
+        let side = Arc::new(PeerRequestHandler(node.clone()));
         let incarnation = 0;
-        let header = Header {
+        let header = PeerHeader {
             protocol: PROTOCOL,
             cluster_name: "test".to_owned(),
             cluster_id: None,
@@ -233,7 +247,11 @@ impl World {
             to: None,
         };
         self.net.lock().members.insert(id, (header, side));
-        node.run(Arc::new(Local { world: self.clone(), from: id, node: node.clone() }));
+        node.run(Arc::new(InProcessTransport {
+            world: self.clone(),
+            from: id,
+            node: node.clone(),
+        }));
         Ok(TestMember { node, disk, fatal, audit })
     }
 
@@ -277,7 +295,7 @@ impl World {
     }
 
     /// Returns a member's request header and its handler for peer requests.
-    pub fn side(&self, id: u32) -> (Header, Arc<PeerSide>) {
+    pub fn side(&self, id: u32) -> (PeerHeader, Arc<PeerRequestHandler>) {
         self.net.lock().members[&id].clone()
     }
 
@@ -363,14 +381,22 @@ impl World {
         self.net.lock().read_index_asked
     }
 
-    fn reach_consensus(&self, from: u32, to: &Target) -> Result<Arc<PeerSide>, TransportError> {
+    fn reach_consensus(
+        &self,
+        from: u32,
+        to: &PeerTarget,
+    ) -> Result<Arc<PeerRequestHandler>, TransportError> {
         if self.net.lock().deaf.contains(&to.node_id) {
             return Err(TransportError::NotSent("deaf".to_owned()));
         }
         self.reach(from, to)
     }
 
-    fn reach_log(&self, from: u32, to: &Target) -> Result<Arc<PeerSide>, TransportError> {
+    fn reach_log(
+        &self,
+        from: u32,
+        to: &PeerTarget,
+    ) -> Result<Arc<PeerRequestHandler>, TransportError> {
         if self.net.lock().lose_entries {
             return Err(TransportError::NotSent("lost".to_owned()));
         }
@@ -381,7 +407,11 @@ impl World {
         format!("{}-{id}:1", self.hosts)
     }
 
-    fn reach(&self, from: u32, target: &Target) -> Result<Arc<PeerSide>, TransportError> {
+    fn reach(
+        &self,
+        from: u32,
+        target: &PeerTarget,
+    ) -> Result<Arc<PeerRequestHandler>, TransportError> {
         let to = target.node_id;
         if target.address != self.address(to) {
             return Err(TransportError::NotSent("nobody is there".to_owned()));
@@ -468,14 +498,14 @@ pub async fn digests(members: &[TestMember]) -> Vec<String> {
     digests
 }
 
-struct Local {
-    world: World,
+struct InProcessTransport {
+    world: RaftTestCluster,
     from: u32,
     node: RaftNode,
 }
 
-impl Local {
-    async fn header(&self) -> Result<Header, TransportError> {
+impl InProcessTransport {
+    async fn header(&self) -> Result<PeerHeader, TransportError> {
         let own = self.world.net.lock().members.get(&self.from).map(|(own, _)| own.clone());
         let mut header = own.ok_or_else(|| TransportError::NotSent("stopped".to_owned()))?;
         header.cluster_id = self.node.report(None, Duration::ZERO).await.cluster_id;
@@ -484,18 +514,22 @@ impl Local {
     }
 }
 
-impl Transport for Local {
+impl PeerTransport for InProcessTransport {
     fn call(
         &self,
-        to: Target,
-        request: Request,
+        to: PeerTarget,
+        request: PeerRequest,
         timeout: Duration,
-    ) -> BoxFuture<'static, Result<Answer, TransportError>> {
-        let local = Local { world: self.world.clone(), from: self.from, node: self.node.clone() };
+    ) -> BoxFuture<'static, Result<PeerResponse, TransportError>> {
+        let local = InProcessTransport {
+            world: self.world.clone(),
+            from: self.from,
+            node: self.node.clone(),
+        };
         Box::pin(async move {
             let side = match &request {
-                Request::Append(_) => local.world.reach_log(local.from, &to)?,
-                Request::Vote(_) | Request::PreVote(_) => {
+                PeerRequest::Append(_) => local.world.reach_log(local.from, &to)?,
+                PeerRequest::Vote(_) | PeerRequest::PreVote(_) => {
                     local.world.reach_consensus(local.from, &to)?
                 }
                 _ => local.world.reach(local.from, &to)?,
@@ -507,7 +541,7 @@ impl Transport for Local {
             }
             let gate = {
                 let mut net = local.world.net.lock();
-                let asks = matches!(request, Request::ReadIndex(_));
+                let asks = matches!(request, PeerRequest::ReadIndex(_));
                 net.read_index_asked += u64::from(asks);
                 net.gate.clone().filter(|_| asks)
             };
@@ -516,12 +550,15 @@ impl Transport for Local {
                 .await
                 .map_err(|_| TransportError::Lost("late".to_owned()))?
                 .map_err(|why| TransportError::Lost(why.to_string()))?;
-            if let Answer::Hello(hello) = &mut answer
+            if let PeerResponse::Hello(hello) = &mut answer
                 && local.world.net.lock().slanderer == Some(to.node_id)
             {
-                hello.seen = Some(Seen { incarnation: u64::MAX, ..Seen::default() });
+                hello.seen = Some(ObservedPeerProgress {
+                    incarnation: u64::MAX,
+                    ..ObservedPeerProgress::default()
+                });
             }
-            if matches!(answer, Answer::Proposed(_))
+            if matches!(answer, PeerResponse::Proposed(_))
                 && std::mem::take(&mut local.world.net.lock().lose_proposed)
             {
                 return Err(TransportError::Lost("the answer".to_owned()));
@@ -534,9 +571,9 @@ impl Transport for Local {
             is_back.map_err(|why| TransportError::Lost(why.to_string()))?;
             let ahead_ms = local.world.net.lock().ahead_ms;
             Ok(match answer {
-                Answer::ReadIndex(barrier) => {
-                    let time = Stamp::at(barrier.time.unscaled_ms + ahead_ms);
-                    Answer::ReadIndex(Barrier { time, ..barrier })
+                PeerResponse::ReadIndex(barrier) => {
+                    let time = EntryTime::at(barrier.time.unscaled_ms + ahead_ms);
+                    PeerResponse::ReadIndex(Barrier { time, ..barrier })
                 }
                 other => other,
             })
@@ -545,10 +582,10 @@ impl Transport for Local {
 
     fn append(
         &self,
-        to: Target,
+        to: PeerTarget,
         requests: BoxStream<'static, Vec<u8>>,
         _idle: Duration,
-    ) -> BoxFuture<'static, Result<AppendAnswers, TransportError>> {
+    ) -> BoxFuture<'static, Result<AppendResponseStream, TransportError>> {
         // Like gRPC, end the stream with an error for the caller when a message is too large.
         let (refused, refusal) = futures::channel::oneshot::channel();
         let mut refused = Some(refused);
@@ -561,7 +598,11 @@ impl Transport for Local {
                 std::future::ready(fits.then_some(bytes))
             })
             .boxed();
-        let local = Local { world: self.world.clone(), from: self.from, node: self.node.clone() };
+        let local = InProcessTransport {
+            world: self.world.clone(),
+            from: self.from,
+            node: self.node.clone(),
+        };
         Box::pin(async move {
             let side = local.world.reach_log(local.from, &to)?;
             let header = local.header().await?;
@@ -582,12 +623,16 @@ impl Transport for Local {
 
     fn snapshot(
         &self,
-        to: Target,
+        to: PeerTarget,
         head: SnapshotHead,
         file: SnapshotFile,
         _idle: Duration,
-    ) -> BoxFuture<'static, Result<SnapshotAnswer, TransportError>> {
-        let local = Local { world: self.world.clone(), from: self.from, node: self.node.clone() };
+    ) -> BoxFuture<'static, Result<InstallSnapshotResponse, TransportError>> {
+        let local = InProcessTransport {
+            world: self.world.clone(),
+            from: self.from,
+            node: self.node.clone(),
+        };
         Box::pin(async move {
             let side = local.world.reach_consensus(local.from, &to)?;
             let header = local.header().await?;
@@ -626,15 +671,15 @@ impl Transport for Local {
     }
 }
 
-pub struct Nothing;
+pub struct NoopNodeHooks;
 
-impl Observer for Nothing {
-    fn applied(&self, _: &dyn RecordsRead, _: u64, _: &[Touched]) {}
+impl ApplyObserver for NoopNodeHooks {
+    fn applied(&self, _: &dyn RecordsRead, _: u64, _: &[TouchedRecordKey]) {}
     fn installed(&self, _: &dyn RecordsRead, _: u64) {}
 }
 
-impl PeerSeal for Nothing {
-    fn answer(&self, _: Started, message: Vec<u8>) -> BoxFuture<'_, Vec<u8>> {
+impl PeerSealHandler for NoopNodeHooks {
+    fn answer(&self, _: MemberIncarnation, message: Vec<u8>) -> BoxFuture<'_, Vec<u8>> {
         Box::pin(std::future::ready(message))
     }
     fn is_sealed(&self) -> bool {

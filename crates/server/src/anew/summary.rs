@@ -1,18 +1,18 @@
 //! The report that `snapshot restore` and `recover-quorum` print: what was restored, up to what time revocations are
 //! known, and which later changes cannot be recovered.
 
-use conclave_core::restore::Report;
-use conclave_core::restore::rule::Reapplied;
+use conclave_core::restore::RestoreReport;
+use conclave_core::restore::rule::ReappliedChange;
 use serde_json::{Map, Value, json};
 
 use super::time;
 
 /// The maximum number of key ids in the text output. The JSON output lists all of them.
-const IDS_SHOWN: usize = 10;
+const MAX_IDS_SHOWN: usize = 10;
 
 /// The result of a restore. Times are in milliseconds since the Unix epoch.
-pub(super) struct Summary<'a> {
-    pub(super) report: &'a Report,
+pub(super) struct RestoreSummary<'a> {
+    pub(super) report: &'a RestoreReport,
     /// The time of the restored state.
     pub(super) state_ms: u64,
     /// This host's current wall-clock time.
@@ -22,11 +22,11 @@ pub(super) struct Summary<'a> {
     pub(super) notes: Vec<String>,
 }
 
-impl Summary<'_> {
+impl RestoreSummary<'_> {
     /// Adds the summary's fields to the JSON object `output`.
     pub(super) fn add_to(&self, output: &mut Value) {
         let report = self.report;
-        let count = |what: &Reapplied| {
+        let count = |what: &ReappliedChange| {
             (what.name().to_owned(), report.reapplied.get(what).copied().unwrap_or(0).into())
         };
         let enabled: Vec<_> = report.enabled.iter().map(ToString::to_string).collect();
@@ -38,7 +38,7 @@ impl Summary<'_> {
             ("disabled", json!(report.disabled)),
             ("missing_keys", json!(report.missing_keys)),
             ("enabled", json!(enabled)),
-            ("reapplied", Reapplied::ALL.iter().map(count).collect::<Map<_, _>>().into()),
+            ("reapplied", ReappliedChange::ALL.iter().map(count).collect::<Map<_, _>>().into()),
             ("held", json!({"keys": report.held_keys, "instances": report.held_instances})),
             ("void_requests", json!(report.void_requests)),
             ("warnings", json!(self.warnings())),
@@ -50,7 +50,8 @@ impl Summary<'_> {
 
     /// Formats the summary as human-readable text.
     pub(super) fn text(&self) -> String {
-        let Report { purged, disabled, held_keys, held_instances, void_requests, .. } = self.report;
+        let RestoreReport { purged, disabled, held_keys, held_instances, void_requests, .. } =
+            self.report;
         let mut lines = vec![self.missing()];
         if !self.report.reapplied.is_empty() {
             lines.push("Later changes that still hold, according to the ledger:".to_owned());
@@ -112,8 +113,8 @@ impl Summary<'_> {
     fn warnings(&self) -> Vec<String> {
         let (report, mut warnings) = (self.report, self.notes.clone());
         if !report.enabled.is_empty() {
-            let ids = report.enabled.iter().take(IDS_SHOWN).map(ToString::to_string);
-            let more = if report.enabled.len() > IDS_SHOWN { ", …" } else { "" };
+            let ids = report.enabled.iter().take(MAX_IDS_SHOWN).map(ToString::to_string);
+            let more = if report.enabled.len() > MAX_IDS_SHOWN { ", …" } else { "" };
             warnings.push(format!(
                 "{} keys are Enabled only because the ledger, which is not signed, says that they were enabled after \
                  {}: {}{more}",
@@ -135,7 +136,7 @@ impl Summary<'_> {
         let recover = "after the unseal, custodians appoint one with `conclave operator recover start --admin`";
         if report.administrator_until_ms <= self.now_ms {
             warnings.push(format!("no Administrator has a valid credential; {recover}"));
-        } else if report.reapplied.contains_key(&Reapplied::Tokens) {
+        } else if report.reapplied.contains_key(&ReappliedChange::Tokens) {
             warnings.push(format!(
                 "a token that was created or renewed after {} does not work; if no Administrator can sign in, {recover}",
                 time(self.state_ms)

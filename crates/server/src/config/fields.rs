@@ -6,25 +6,25 @@ use conclave_formats::{names, nearest};
 use toml::{Table, Value};
 
 use super::error::ConfigError;
-use super::{Network, Place, SinkAddress};
+use super::{AllowedDestination, AuditSinkAddress, IpNetwork};
 
 /// The maximum number of initial members. Each additional voter slows every write, and nine members already tolerate
 /// four failures.
 pub const MAX_INITIAL_MEMBERS: usize = 9;
 
 /// The schema of one configuration field.
-pub struct Field {
+pub struct ConfigField {
     /// The field's dotted name, such as `api.listen`.
     pub name: &'static str,
     /// The type of value that the field accepts.
-    pub kind: Kind,
+    pub kind: ValueKind,
     /// Whether the field must be set.
     pub required: bool,
 }
 
 /// The type of value that a configuration field accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum ValueKind {
     /// Name of a cluster.
     ClusterName,
     /// A path.
@@ -64,76 +64,79 @@ pub enum Kind {
 }
 
 /// Every field, in the order of the documentation.
-pub const FIELDS: &[Field] = &[
-    required("cluster.name", Kind::ClusterName),
-    optional("cluster.initial_members", Kind::Members),
-    optional("cluster.join", Kind::HostPort),
-    optional("cluster.join_token_file", Kind::Path),
-    optional("cluster.operators", Kind::OperatorNames),
+pub const FIELDS: &[ConfigField] = &[
+    required("cluster.name", ValueKind::ClusterName),
+    optional("cluster.initial_members", ValueKind::Members),
+    optional("cluster.join", ValueKind::HostPort),
+    optional("cluster.join_token_file", ValueKind::Path),
+    optional("cluster.operators", ValueKind::OperatorNames),
     required("node.id", NODE_ID),
-    required("node.data_dir", Kind::Path),
-    optional("api.listen", Kind::Listen),
-    optional("api.advertise", Kind::HostPort),
-    optional("api.workers", Kind::Number(1, 64)),
-    optional("api.trusted_proxies", Kind::Networks),
-    optional("peer.listen", Kind::Listen),
-    optional("peer.advertise", Kind::HostPort),
-    optional("peer.refuse", Kind::NodeIds),
-    optional("local.listen", Kind::Loopback),
-    required("tls.cert", Kind::Path),
-    required("tls.key", Kind::Path),
-    required("tls.ca", Kind::Path),
-    optional("console.enabled", Kind::Flag),
-    optional("log.format", Kind::OneOf(&["json", "text"])),
-    optional("log.level", Kind::OneOf(&["error", "warn", "info", "debug", "trace"])),
-    optional("seal.readmission", Kind::Flag),
-    optional("seal.readmissions_per_day", Kind::Number(1, 10_000)),
+    required("node.data_dir", ValueKind::Path),
+    optional("api.listen", ValueKind::Listen),
+    optional("api.advertise", ValueKind::HostPort),
+    optional("api.workers", ValueKind::Number(1, 64)),
+    optional("api.trusted_proxies", ValueKind::Networks),
+    optional("peer.listen", ValueKind::Listen),
+    optional("peer.advertise", ValueKind::HostPort),
+    optional("peer.refuse", ValueKind::NodeIds),
+    optional("local.listen", ValueKind::Loopback),
+    required("tls.cert", ValueKind::Path),
+    required("tls.key", ValueKind::Path),
+    required("tls.ca", ValueKind::Path),
+    optional("console.enabled", ValueKind::Flag),
+    optional("log.format", ValueKind::OneOf(&["json", "text"])),
+    optional("log.level", ValueKind::OneOf(&["error", "warn", "info", "debug", "trace"])),
+    optional("seal.readmission", ValueKind::Flag),
+    optional("seal.readmissions_per_day", ValueKind::Number(1, 10_000)),
     optional("limits.calls_per_source", CALLS),
     optional("limits.calls_per_principal", CALLS),
-    optional("audit.keep_mib", Kind::Number(64, 1_048_576)),
-    optional("audit.keep_days", Kind::Number(30, 36_500)),
-    optional("audit.durability", Kind::OneOf(&["written", "synced"])),
-    optional("audit.sinks", Kind::Sinks),
-    optional("notice.allow", Kind::Places),
-    optional("notice.smtp.host", Kind::Host),
-    optional("notice.smtp.port", Kind::Number(1, 65_535)),
-    optional("notice.smtp.tls", Kind::OneOf(&["starttls", "tls", "none"])),
-    optional("notice.smtp.from", Kind::Mail),
-    optional("notice.smtp.user", Kind::Text),
-    optional("notice.smtp.password_file", Kind::Path),
-    optional("raft.heartbeat_ms", Kind::Number(10, 10_000)),
-    optional("raft.election_ms", Kind::Number(30, 60_000)),
-    optional("raft.settle_s", Kind::Number(0, 604_800)),
-    optional("development.enabled", Kind::Flag),
-    optional("development.clock_rate", Kind::Number(1, 1_000_000)),
+    optional("audit.keep_mib", ValueKind::Number(64, 1_048_576)),
+    optional("audit.keep_days", ValueKind::Number(30, 36_500)),
+    optional("audit.durability", ValueKind::OneOf(&["written", "synced"])),
+    optional("audit.sinks", ValueKind::Sinks),
+    optional("notice.allow", ValueKind::Places),
+    optional("notice.smtp.host", ValueKind::Host),
+    optional("notice.smtp.port", ValueKind::Number(1, 65_535)),
+    optional("notice.smtp.tls", ValueKind::OneOf(&["starttls", "tls", "none"])),
+    optional("notice.smtp.from", ValueKind::Mail),
+    optional("notice.smtp.user", ValueKind::Text),
+    optional("notice.smtp.password_file", ValueKind::Path),
+    optional("raft.heartbeat_ms", ValueKind::Number(10, 10_000)),
+    optional("raft.election_ms", ValueKind::Number(30, 60_000)),
+    optional("raft.settle_s", ValueKind::Number(0, 604_800)),
+    optional("development.enabled", ValueKind::Flag),
+    optional("development.clock_rate", ValueKind::Number(1, 1_000_000)),
 ];
 
 /// The fields of one element of `cluster.initial_members`; all are required.
-const MEMBER_FIELDS: &[Field] =
-    &[required("id", NODE_ID), required("peer", Kind::HostPort), required("api", Kind::HostPort)];
-
-/// The fields of one element of `audit.sinks`.
-const SINK_FIELDS: &[Field] = &[
-    required("name", Kind::ClusterName),
-    required("to", Kind::SinkAddress),
-    optional("records", Kind::OneOf(&["all", "changes", "uses"])),
-    optional("token_file", Kind::Path),
+const MEMBER_FIELDS: &[ConfigField] = &[
+    required("id", NODE_ID),
+    required("peer", ValueKind::HostPort),
+    required("api", ValueKind::HostPort),
 ];
 
-const NODE_ID: Kind = Kind::Number(1, u32::MAX as i64);
-/// A rate limit, in requests per second.
-const CALLS: Kind = Kind::Number(0, 1_000_000);
+/// The fields of one element of `audit.sinks`.
+const SINK_FIELDS: &[ConfigField] = &[
+    required("name", ValueKind::ClusterName),
+    required("to", ValueKind::SinkAddress),
+    optional("records", ValueKind::OneOf(&["all", "changes", "uses"])),
+    optional("token_file", ValueKind::Path),
+];
 
-const fn required(name: &'static str, kind: Kind) -> Field {
-    Field { name, kind, required: true }
+const NODE_ID: ValueKind = ValueKind::Number(1, u32::MAX as i64);
+/// A rate limit, in requests per second.
+const CALLS: ValueKind = ValueKind::Number(0, 1_000_000);
+
+const fn required(name: &'static str, kind: ValueKind) -> ConfigField {
+    ConfigField { name, kind, required: true }
 }
 
-const fn optional(name: &'static str, kind: Kind) -> Field {
-    Field { name, kind, required: false }
+const fn optional(name: &'static str, kind: ValueKind) -> ConfigField {
+    ConfigField { name, kind, required: false }
 }
 
 /// The field with this name.
-pub fn field(name: &str) -> Option<&'static Field> {
+pub fn field(name: &str) -> Option<&'static ConfigField> {
     FIELDS.iter().find(|field| field.name == name)
 }
 
@@ -147,65 +150,67 @@ pub fn unknown(name: &str, origin: &str) -> ConfigError {
     ConfigError::unknown(name, origin, nearest(name, &known), &choice)
 }
 
-impl Kind {
+impl ValueKind {
     /// Describes the allowed values, for error messages.
     pub fn allowed(self) -> String {
         match self {
-            Kind::ClusterName => "1 to 63 characters of a-z 0-9 -, the first not -".to_owned(),
-            Kind::Path => "a path, not empty".to_owned(),
-            Kind::Listen => "\"IP:PORT\", such as \"0.0.0.0:7400\"".to_owned(),
-            Kind::Loopback => {
+            ValueKind::ClusterName => "1 to 63 characters of a-z 0-9 -, the first not -".to_owned(),
+            ValueKind::Path => "a path, not empty".to_owned(),
+            ValueKind::Listen => "\"IP:PORT\", such as \"0.0.0.0:7400\"".to_owned(),
+            ValueKind::Loopback => {
                 "a loopback address \"IP:PORT\", such as \"127.0.0.1:7402\"".to_owned()
             }
-            Kind::HostPort => {
+            ValueKind::HostPort => {
                 "\"HOST:PORT\" that others can reach, such as \"kms-1.example.org:7400\"".to_owned()
             }
-            Kind::Number(least, most) => format!("an integer from {least} to {most}"),
-            Kind::Flag => "true or false".to_owned(),
-            Kind::OneOf(words) => format!("\"{}\"", words.join("\", \"")),
-            Kind::Members => format!(
+            ValueKind::Number(least, most) => format!("an integer from {least} to {most}"),
+            ValueKind::Flag => "true or false".to_owned(),
+            ValueKind::OneOf(words) => format!("\"{}\"", words.join("\", \"")),
+            ValueKind::Members => format!(
                 "a list of 1 to {MAX_INITIAL_MEMBERS} members: \
                  [{{id = 1, peer = \"HOST:PORT\", api = \"HOST:PORT\"}}, …]"
             ),
-            Kind::Sinks => {
+            ValueKind::Sinks => {
                 "a list of places: [{name = \"siem\", to = \"https://logs.example.org/audit\"}, …]"
                     .to_owned()
             }
-            Kind::SinkAddress => "file:///PATH, syslog+unix:///PATH, syslog+tcp://HOST:PORT, \
+            ValueKind::SinkAddress => "file:///PATH, syslog+unix:///PATH, syslog+tcp://HOST:PORT, \
                  syslog+tls://HOST:PORT or https://…"
                 .to_owned(),
-            Kind::OperatorNames => {
+            ValueKind::OperatorNames => {
                 "a list of operator names, as in their certificates: [\"alice\", \"bob\"]"
                     .to_owned()
             }
-            Kind::NodeIds => "a list of node ids: [1, 2]".to_owned(),
-            Kind::Places => {
+            ValueKind::NodeIds => "a list of node ids: [1, 2]".to_owned(),
+            ValueKind::Places => {
                 "a list of networks and names of hosts: [\"10.0.0.0/8\", \"hooks.example.org\"]"
                     .to_owned()
             }
-            Kind::Networks => {
+            ValueKind::Networks => {
                 "a list of networks and addresses: [\"10.0.0.0/8\", \"192.0.2.7\"]".to_owned()
             }
-            Kind::Host => "the name or address of a host, such as \"mail.example.org\"".to_owned(),
-            Kind::Mail => "a mail address, such as \"conclave@example.org\"".to_owned(),
-            Kind::Text => "a text, not empty".to_owned(),
+            ValueKind::Host => {
+                "the name or address of a host, such as \"mail.example.org\"".to_owned()
+            }
+            ValueKind::Mail => "a mail address, such as \"conclave@example.org\"".to_owned(),
+            ValueKind::Text => "a text, not empty".to_owned(),
         }
     }
 
     /// Parses the value of an environment variable. A value that is not valid TOML stays a string, which
-    /// [`Kind::check`] rejects if the field needs another type.
+    /// [`ValueKind::check`] rejects if the field needs another type.
     pub fn value_of(self, text: &str) -> Value {
         let is_text = matches!(
             self,
-            Kind::ClusterName
-                | Kind::Path
-                | Kind::Listen
-                | Kind::Loopback
-                | Kind::HostPort
-                | Kind::OneOf(_)
-                | Kind::Host
-                | Kind::Mail
-                | Kind::Text
+            ValueKind::ClusterName
+                | ValueKind::Path
+                | ValueKind::Listen
+                | ValueKind::Loopback
+                | ValueKind::HostPort
+                | ValueKind::OneOf(_)
+                | ValueKind::Host
+                | ValueKind::Mail
+                | ValueKind::Text
         );
         let as_toml = || {
             let mut table: Table = format!("value = {text}").parse().ok()?;
@@ -216,7 +221,7 @@ impl Kind {
 
     /// Validates `value` against this kind. `name` is the field name to use in error messages.
     pub fn check(self, name: &str, value: &Value) -> Vec<ConfigError> {
-        if let (Kind::Members, Value::Array(members)) = (self, value)
+        if let (ValueKind::Members, Value::Array(members)) = (self, value)
             && members.len() <= MAX_INITIAL_MEMBERS
         {
             let numbered = members.iter().enumerate();
@@ -225,7 +230,7 @@ impl Kind {
                 .flat_map(|(at, it)| check_table(&format!("{name}[{at}]"), it, MEMBER_FIELDS, form))
                 .collect();
         }
-        if let (Kind::Sinks, Value::Array(sinks)) = (self, value) {
+        if let (ValueKind::Sinks, Value::Array(sinks)) = (self, value) {
             let numbered = sinks.iter().enumerate();
             let form = "{name = \"siem\", to = \"https://logs.example.org/audit\"}";
             return numbered
@@ -233,15 +238,17 @@ impl Kind {
                 .collect();
         }
         let problem = match (self, value) {
-            (Kind::Number(least, most), Value::Integer(number)) => {
+            (ValueKind::Number(least, most), Value::Integer(number)) => {
                 outside(*number < least || *number > most)
             }
-            (Kind::Flag, Value::Boolean(_)) => None,
-            (Kind::OperatorNames, Value::Array(list)) => list.iter().find_map(operator_problem),
-            (Kind::Members, Value::Array(_)) => Some("too many members"),
-            (Kind::NodeIds, Value::Array(list)) => list.iter().find_map(node_problem),
-            (Kind::Places, Value::Array(list)) => list.iter().find_map(place_problem),
-            (Kind::Networks, Value::Array(list)) => list.iter().find_map(network_problem),
+            (ValueKind::Flag, Value::Boolean(_)) => None,
+            (ValueKind::OperatorNames, Value::Array(list)) => {
+                list.iter().find_map(operator_problem)
+            }
+            (ValueKind::Members, Value::Array(_)) => Some("too many members"),
+            (ValueKind::NodeIds, Value::Array(list)) => list.iter().find_map(node_problem),
+            (ValueKind::Places, Value::Array(list)) => list.iter().find_map(place_problem),
+            (ValueKind::Networks, Value::Array(list)) => list.iter().find_map(network_problem),
             (_, Value::String(text)) => self.text_problem(text),
             _ => Some("not of the right type"),
         };
@@ -252,35 +259,42 @@ impl Kind {
 
     fn text_problem(self, text: &str) -> Option<&'static str> {
         match self {
-            Kind::ClusterName => {
+            ValueKind::ClusterName => {
                 names::cluster_name(text).is_err().then_some("not a valid cluster name")
             }
-            Kind::Path | Kind::Text => text.is_empty().then_some("empty"),
-            Kind::Host => host_port_problem(&format!("{text}:1")).map(|_| "not a host"),
-            Kind::Mail => names::mail(text).is_err().then_some("not a mail address"),
-            Kind::Listen => listen_address(text).is_none().then_some("not an address to listen on"),
-            Kind::Loopback => {
+            ValueKind::Path | ValueKind::Text => text.is_empty().then_some("empty"),
+            ValueKind::Host => host_port_problem(&format!("{text}:1")).map(|_| "not a host"),
+            ValueKind::Mail => names::mail(text).is_err().then_some("not a mail address"),
+            ValueKind::Listen => {
+                listen_address(text).is_none().then_some("not an address to listen on")
+            }
+            ValueKind::Loopback => {
                 let loopback =
                     listen_address(text).is_some_and(|address| address.ip().is_loopback());
                 (!loopback).then_some("not a loopback address")
             }
-            Kind::HostPort => host_port_problem(text),
-            Kind::OneOf(words) => (!words.contains(&text)).then_some("not a known value"),
-            Kind::SinkAddress => SinkAddress::try_from(text.to_owned()).err(),
-            Kind::Number(..)
-            | Kind::Flag
-            | Kind::Members
-            | Kind::Sinks
-            | Kind::OperatorNames
-            | Kind::NodeIds
-            | Kind::Places
-            | Kind::Networks => Some("not of the right type"),
+            ValueKind::HostPort => host_port_problem(text),
+            ValueKind::OneOf(words) => (!words.contains(&text)).then_some("not a known value"),
+            ValueKind::SinkAddress => AuditSinkAddress::try_from(text.to_owned()).err(),
+            ValueKind::Number(..)
+            | ValueKind::Flag
+            | ValueKind::Members
+            | ValueKind::Sinks
+            | ValueKind::OperatorNames
+            | ValueKind::NodeIds
+            | ValueKind::Places
+            | ValueKind::Networks => Some("not of the right type"),
         }
     }
 }
 
 /// Validates one element of a list of tables. `form` is an example element for error messages.
-fn check_table(name: &str, element: &Value, fields: &[Field], form: &str) -> Vec<ConfigError> {
+fn check_table(
+    name: &str,
+    element: &Value,
+    fields: &[ConfigField],
+    form: &str,
+) -> Vec<ConfigError> {
     let Value::Table(table) = element else {
         return vec![ConfigError::value(name, &element.to_string(), "not of the right type", form)];
     };
@@ -316,12 +330,12 @@ fn node_problem(id: &Value) -> Option<&'static str> {
 }
 
 fn place_problem(place: &Value) -> Option<&'static str> {
-    let place = place.as_str().map(|text| Place::try_from(text.to_owned()));
+    let place = place.as_str().map(|text| AllowedDestination::try_from(text.to_owned()));
     place.is_none_or(|place| place.is_err()).then_some("not a list of networks and hosts")
 }
 
 fn network_problem(network: &Value) -> Option<&'static str> {
-    let network = network.as_str().map(|text| Network::try_from(text.to_owned()));
+    let network = network.as_str().map(|text| IpNetwork::try_from(text.to_owned()));
     network.is_none_or(|network| network.is_err()).then_some("not a list of networks and addresses")
 }
 

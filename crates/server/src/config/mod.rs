@@ -21,51 +21,51 @@ use serde::{Deserialize, Serialize};
 pub use error::ConfigErrors;
 
 /// The cap on the default number of API worker threads. `api.workers` may exceed it.
-const DEFAULT_WORKERS_AT_MOST: usize = 4;
+const MAX_DEFAULT_WORKERS: usize = 4;
 
 /// The whole configuration of a node.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Config {
     /// The cluster's name and how this node bootstraps or joins it.
-    pub cluster: Cluster,
+    pub cluster: ClusterConfigSection,
     /// This node's id and data directory.
-    pub node: Node,
+    pub node: NodeConfigSection,
     /// The listener for clients.
     #[serde(default)]
-    pub api: Api,
+    pub api: ApiListenerConfig,
     /// The listener for the other members.
     #[serde(default)]
-    pub peer: Peer,
+    pub peer: PeerListenerConfig,
     /// The loopback listener for health probes and metrics.
     #[serde(default)]
-    pub local: Local,
+    pub local: LocalListenerConfig,
     /// The node's TLS certificate, private key and trusted CA.
-    pub tls: Tls,
+    pub tls: TlsFilesConfig,
     /// Web console settings.
     #[serde(default)]
-    pub console: Console,
+    pub console: ConsoleConfig,
     /// The format and level of log output, which goes to standard error.
     #[serde(default)]
-    pub log: Log,
+    pub log: LoggingConfig,
     /// How a node that has restarted is unsealed.
     #[serde(default)]
-    pub seal: Seal,
+    pub seal: UnsealConfig,
     /// Request rate limits.
     #[serde(default)]
-    pub limits: Limits,
+    pub limits: RateLimitConfig,
     /// Audit log retention, durability and sinks.
     #[serde(default)]
-    pub audit: Audit,
+    pub audit: AuditLogConfig,
     /// Webhook and email notification settings.
     #[serde(default)]
-    pub notice: Notice,
+    pub notice: NotificationConfig,
     /// Raft timing settings.
     #[serde(default)]
-    pub raft: Raft,
+    pub raft: RaftTimingConfig,
     /// Development-only settings.
     #[serde(default)]
-    pub development: Development,
+    pub development: DevelopmentConfig,
     /// The path of the file that this configuration was loaded from.
     #[serde(skip)]
     file: PathBuf,
@@ -74,7 +74,7 @@ pub struct Config {
 /// The `[cluster]` configuration section: the cluster's name and how this node bootstraps or joins it.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Cluster {
+pub struct ClusterConfigSection {
     /// Name of the cluster, as in its certificates: 1 to 63 of `a-z 0-9 -`. Required.
     pub name: String,
     /// The cluster's initial members, identical on all nodes. Used only at the first start; afterwards the membership
@@ -109,7 +109,7 @@ pub struct InitialMember {
 /// The `[node]` configuration section: this node's id and data directory.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Node {
+pub struct NodeConfigSection {
     /// The node's id within the cluster, starting at 1. Must match its certificate. Required.
     pub id: u32,
     /// The directory for all durable data. Created at the first start with owner-only permissions; its parent must
@@ -120,7 +120,7 @@ pub struct Node {
 /// The `[api]` configuration section: the listener for clients.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Api {
+pub struct ApiListenerConfig {
     /// Where to listen for clients, `IP:PORT`. Default: `0.0.0.0:7400`.
     pub listen: String,
     /// Where clients reach this node, `HOST:PORT`. Default: this node's entry in
@@ -130,13 +130,13 @@ pub struct Api {
     /// core, at most 4.
     pub workers: Option<usize>,
     /// Reverse proxies that are trusted to report the client's address in `X-Forwarded-For`. Default: none.
-    pub trusted_proxies: Vec<Network>,
+    pub trusted_proxies: Vec<IpNetwork>,
 }
 
 /// The `[peer]` configuration section: the listener for other cluster members.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Peer {
+pub struct PeerListenerConfig {
     /// Where to listen for the other members, `IP:PORT`. Default: `0.0.0.0:7401`.
     pub listen: String,
     /// Where the other members reach this node, `HOST:PORT`. Default: this node's entry in
@@ -150,7 +150,7 @@ pub struct Peer {
 /// The `[local]` configuration section: the loopback listener for health probes and metrics.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Local {
+pub struct LocalListenerConfig {
     /// Where `/healthz`, `/readyz` and `/metrics` are served in plain HTTP: a loopback address, `IP:PORT`.
     /// Default: `127.0.0.1:7402`.
     pub listen: String,
@@ -159,7 +159,7 @@ pub struct Local {
 /// The `[tls]` configuration section: the node's certificate, private key and trusted CA.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Tls {
+pub struct TlsFilesConfig {
     /// The node's certificate in PEM, followed by any intermediate certificates. Its SAN must include
     /// `conclave://CLUSTER/node/N`. Required.
     pub cert: PathBuf,
@@ -172,7 +172,7 @@ pub struct Tls {
 /// The `[log]` configuration section: the format and level of log output.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Log {
+pub struct LoggingConfig {
     /// `json` (one object a line) or `text`. Default: `json`.
     pub format: LogFormat,
     /// `error`, `warn`, `info`, `debug` or `trace`. Default: `info`.
@@ -182,7 +182,7 @@ pub struct Log {
 /// The `[console]` configuration section: the web console.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Console {
+pub struct ConsoleConfig {
     /// Whether the node serves the web console at `/console` on `api.listen`. A development cluster also serves it on
     /// `local.listen`, without TLS. Default: false.
     pub enabled: bool,
@@ -191,7 +191,7 @@ pub struct Console {
 /// The `[seal]` configuration section: how a restarted node is unsealed.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Seal {
+pub struct UnsealConfig {
     /// Enables peer-assisted unseal: after a restart this node fetches the wrapping keys from an unsealed peer, and it
     /// also serves them to peers. Default: false, which means that custodians must unseal the node.
     pub readmission: bool,
@@ -202,7 +202,7 @@ pub struct Seal {
 /// The `[limits]` configuration section: request rate limits.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Limits {
+pub struct RateLimitConfig {
     /// The maximum requests per second from one IP address (IPv6: one /64 network); 0 to 1 000 000. Default: 0, which
     /// means no limit.
     pub calls_per_source: u32,
@@ -214,7 +214,7 @@ pub struct Limits {
 /// The `[audit]` configuration section: audit log retention, durability and sinks.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Audit {
+pub struct AuditLogConfig {
     /// The disk space limit for the data-plane audit log in `audit/`, in MiB; 64 to 1 048 576. The oldest records are
     /// deleted first. Default: 4 096, about 34 million records.
     pub keep_mib: u64,
@@ -222,22 +222,22 @@ pub struct Audit {
     pub keep_days: u64,
     /// How durable an audit record must be before the response is sent: `written` (passed to the OS; a machine crash
     /// can lose the last 50 ms of records) or `synced` (on disk). Default: `written`.
-    pub durability: Durability,
+    pub durability: AuditDurabilityMode,
     /// External destinations to which audit records are forwarded. Default: none.
-    pub sinks: Vec<Sink>,
+    pub sinks: Vec<AuditSinkConfig>,
 }
 
 /// An external destination for audit records: one element of `audit.sinks`.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Sink {
+pub struct AuditSinkConfig {
     /// Identifies the sink in alarms and in the node's saved delivery state: 1 to 63 characters of `a-z 0-9 -`.
     pub name: String,
     /// The sink URL: `file:///PATH`, `syslog+unix:///PATH`, `syslog+{tcp,tls}://HOST:PORT` or `https://…`.
-    pub to: SinkAddress,
+    pub to: AuditSinkAddress,
     /// Which records to send: `all` (default), `changes` (control plane, same on every node) or `uses` (data plane).
     #[serde(default)]
-    pub records: SinkRecords,
+    pub records: AuditSinkFilter,
     /// A file with the authentication token for an HTTPS sink. Default: none.
     #[serde(default)]
     pub token_file: Option<PathBuf>,
@@ -246,7 +246,7 @@ pub struct Sink {
 /// Selects the audit records that a sink receives.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum SinkRecords {
+pub enum AuditSinkFilter {
     /// All of this node's audit records.
     #[default]
     All,
@@ -259,7 +259,7 @@ pub enum SinkRecords {
 /// The transport and address of an audit sink.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
-pub enum SinkAddress {
+pub enum AuditSinkAddress {
     /// A file, to which lines are appended.
     File(PathBuf),
     /// The socket of the syslog daemon of this machine.
@@ -272,29 +272,29 @@ pub enum SinkAddress {
     Web(String),
 }
 
-impl TryFrom<String> for SinkAddress {
+impl TryFrom<String> for AuditSinkAddress {
     type Error = &'static str;
 
-    fn try_from(text: String) -> Result<SinkAddress, &'static str> {
+    fn try_from(text: String) -> Result<AuditSinkAddress, &'static str> {
         let path = |path: &str| PathBuf::from(format!("/{path}"));
         let server = |address: &str| match fields::host_port_problem(address) {
             Some(problem) => Err(problem),
             None => Ok(address.to_owned()),
         };
         if let Some(rest) = text.strip_prefix("file:///") {
-            return Ok(SinkAddress::File(path(rest)));
+            return Ok(AuditSinkAddress::File(path(rest)));
         }
         if let Some(rest) = text.strip_prefix("syslog+unix:///") {
-            return Ok(SinkAddress::Unix(path(rest)));
+            return Ok(AuditSinkAddress::Unix(path(rest)));
         }
         if let Some(rest) = text.strip_prefix("syslog+tcp://") {
-            return server(rest).map(SinkAddress::Tcp);
+            return server(rest).map(AuditSinkAddress::Tcp);
         }
         if let Some(rest) = text.strip_prefix("syslog+tls://") {
-            return server(rest).map(SinkAddress::Tls);
+            return server(rest).map(AuditSinkAddress::Tls);
         }
         match conclave_api::is_safe_url(&text) {
-            true => Ok(SinkAddress::Web(text)),
+            true => Ok(AuditSinkAddress::Web(text)),
             false => Err("no place that records can be sent to"),
         }
     }
@@ -303,7 +303,7 @@ impl TryFrom<String> for SinkAddress {
 /// How durable a request's audit record must be before the response is sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Durability {
+pub enum AuditDurabilityMode {
     /// The record has been passed to the operating system, but not necessarily synced.
     Written,
     /// The record has been synced to disk.
@@ -313,18 +313,18 @@ pub enum Durability {
 /// The `[notice]` configuration section: webhook and email notifications.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Notice {
+pub struct NotificationConfig {
     /// The allowlist of networks and hosts for webhooks, and of email domains for subscriptions. Default: empty, which
     /// disables webhooks.
-    pub allow: Vec<Place>,
+    pub allow: Vec<AllowedDestination>,
     /// The mail server.
-    pub smtp: Smtp,
+    pub smtp: SmtpConfig,
 }
 
 /// The `[notice.smtp]` configuration section: the mail server for email notifications.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Smtp {
+pub struct SmtpConfig {
     /// The host name of the mail server. Default: none, which disables email.
     pub host: Option<String>,
     /// The mail server's port, 1 to 65 535. Default: 587.
@@ -354,37 +354,37 @@ pub enum SmtpTls {
 /// A network in CIDR notation, or a single address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
-pub struct Network(pub IpNet);
+pub struct IpNetwork(pub IpNet);
 
-impl TryFrom<String> for Network {
+impl TryFrom<String> for IpNetwork {
     type Error = &'static str;
 
-    fn try_from(text: String) -> Result<Network, &'static str> {
+    fn try_from(text: String) -> Result<IpNetwork, &'static str> {
         let address = || text.parse::<IpAddr>().ok().map(IpNet::from);
-        text.parse().ok().or_else(address).map(Network).ok_or("neither a network nor an address")
+        text.parse().ok().or_else(address).map(IpNetwork).ok_or("neither a network nor an address")
     }
 }
 
 /// An entry of the `notice.allow` list: a permitted notification destination.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
-pub enum Place {
+pub enum AllowedDestination {
     /// Any address in this network.
     Network(IpNet),
     /// The host with this name.
     Host(String),
 }
 
-impl TryFrom<String> for Place {
+impl TryFrom<String> for AllowedDestination {
     type Error = &'static str;
 
-    fn try_from(text: String) -> Result<Place, &'static str> {
-        if let Ok(Network(network)) = Network::try_from(text.clone()) {
-            return Ok(Place::Network(network));
+    fn try_from(text: String) -> Result<AllowedDestination, &'static str> {
+        if let Ok(IpNetwork(network)) = IpNetwork::try_from(text.clone()) {
+            return Ok(AllowedDestination::Network(network));
         }
         match fields::host_port_problem(&format!("{text}:1")) {
             Some(_) => Err("neither a network nor a host"),
-            None => Ok(Place::Host(text.to_ascii_lowercase())),
+            None => Ok(AllowedDestination::Host(text.to_ascii_lowercase())),
         }
     }
 }
@@ -402,7 +402,7 @@ pub enum LogFormat {
 /// The `[raft]` configuration section: Raft timing.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Raft {
+pub struct RaftTimingConfig {
     /// How often the leader sends a heartbeat, milliseconds, 10 to 10 000. Default: 250.
     pub heartbeat_ms: u64,
     /// How long a node waits without a leader before it starts an election, milliseconds, at least three
@@ -416,7 +416,7 @@ pub struct Raft {
 /// The `[development]` configuration section: settings that are unsafe for production.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Development {
+pub struct DevelopmentConfig {
     /// Allows features that are unsafe in production, such as an initial credential that never expires. Default: false.
     pub enabled: bool,
     /// Runs cluster time this many times faster than real time. Affects deletions, expiry dates and rotations,
@@ -424,9 +424,9 @@ pub struct Development {
     pub clock_rate: u32,
 }
 
-impl Default for Api {
-    fn default() -> Api {
-        Api {
+impl Default for ApiListenerConfig {
+    fn default() -> ApiListenerConfig {
+        ApiListenerConfig {
             listen: "0.0.0.0:7400".to_owned(),
             advertise: None,
             workers: None,
@@ -435,57 +435,61 @@ impl Default for Api {
     }
 }
 
-impl Default for Peer {
-    fn default() -> Peer {
-        Peer { listen: "0.0.0.0:7401".to_owned(), advertise: None, refuse: BTreeSet::new() }
+impl Default for PeerListenerConfig {
+    fn default() -> PeerListenerConfig {
+        PeerListenerConfig {
+            listen: "0.0.0.0:7401".to_owned(),
+            advertise: None,
+            refuse: BTreeSet::new(),
+        }
     }
 }
 
-impl Default for Local {
-    fn default() -> Local {
-        Local { listen: "127.0.0.1:7402".to_owned() }
+impl Default for LocalListenerConfig {
+    fn default() -> LocalListenerConfig {
+        LocalListenerConfig { listen: "127.0.0.1:7402".to_owned() }
     }
 }
 
-impl Default for Log {
-    fn default() -> Log {
-        Log { format: LogFormat::Json, level: "info".to_owned() }
+impl Default for LoggingConfig {
+    fn default() -> LoggingConfig {
+        LoggingConfig { format: LogFormat::Json, level: "info".to_owned() }
     }
 }
 
-impl Default for Seal {
-    fn default() -> Seal {
-        Seal { readmission: false, readmissions_per_day: 3 }
+impl Default for UnsealConfig {
+    fn default() -> UnsealConfig {
+        UnsealConfig { readmission: false, readmissions_per_day: 3 }
     }
 }
 
-impl Default for Audit {
-    fn default() -> Audit {
-        Audit {
+impl Default for AuditLogConfig {
+    fn default() -> AuditLogConfig {
+        AuditLogConfig {
             keep_mib: 4_096,
             keep_days: 400,
-            durability: Durability::Written,
+            durability: AuditDurabilityMode::Written,
             sinks: Vec::new(),
         }
     }
 }
 
-impl Default for Smtp {
-    fn default() -> Smtp {
+impl Default for SmtpConfig {
+    fn default() -> SmtpConfig {
         let (port, tls) = (587, SmtpTls::Starttls);
-        Smtp { host: None, port, tls, from: None, user: None, password_file: None }
+        SmtpConfig { host: None, port, tls, from: None, user: None, password_file: None }
     }
 }
 
-impl Default for Raft {
-    fn default() -> Raft {
-        Raft { heartbeat_ms: 250, election_ms: 1_500, settle_s: 3_600 }
+impl Default for RaftTimingConfig {
+    fn default() -> RaftTimingConfig {
+        RaftTimingConfig { heartbeat_ms: 250, election_ms: 1_500, settle_s: 3_600 }
     }
 }
 
-impl Default for Development {
-    fn default() -> Development {
-        Development { enabled: false, clock_rate: 1 }
+impl Default for DevelopmentConfig {
+    fn default() -> DevelopmentConfig {
+        DevelopmentConfig { enabled: false, clock_rate: 1 }
     }
 }
 
@@ -534,7 +538,7 @@ impl Config {
     /// How many threads serve clients.
     pub fn workers(&self) -> usize {
         let cores = || std::thread::available_parallelism().map_or(1, usize::from);
-        self.api.workers.unwrap_or_else(|| cores().min(DEFAULT_WORKERS_AT_MOST))
+        self.api.workers.unwrap_or_else(|| cores().min(MAX_DEFAULT_WORKERS))
     }
 
     fn own_entry(&self) -> Option<&InitialMember> {

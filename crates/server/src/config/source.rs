@@ -5,7 +5,7 @@ use std::path::Path;
 use toml::{Table, Value};
 
 use super::error::{ConfigError, ConfigErrors};
-use super::fields::{self, FIELDS, Field};
+use super::fields::{self, ConfigField, FIELDS};
 
 /// The name prefix of environment variables that override configuration fields.
 const PREFIX: &str = "CONCLAVE__";
@@ -62,7 +62,7 @@ fn override_fields(
     errors
 }
 
-fn set(table: &mut Table, field: &Field, value: Value) {
+fn set(table: &mut Table, field: &ConfigField, value: Value) {
     let mut parts: Vec<_> = field.name.split('.').collect();
     let name = parts.pop().unwrap_or_default();
     let mut section = table;
@@ -93,7 +93,7 @@ fn unknown_fields(table: &Table, within: &str) -> Vec<ConfigError> {
     errors
 }
 
-fn check_field(table: &Table, field: &Field) -> Vec<ConfigError> {
+fn check_field(table: &Table, field: &ConfigField) -> Vec<ConfigError> {
     let (section, name) = field.name.rsplit_once('.').unwrap_or(("", field.name));
     let section = section.split('.').try_fold(table, |table, part| table.get(part)?.as_table());
     match section.and_then(|section| section.get(name)) {

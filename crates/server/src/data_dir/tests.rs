@@ -32,11 +32,11 @@ fn config(data_dir: &Path, cluster: &str, node: u32) -> Config {
     Config::load(&file).unwrap()
 }
 
-fn open(data_dir: &Path) -> Result<DataDir, Failure> {
+fn open(data_dir: &Path) -> Result<DataDir, ExitError> {
     DataDir::open(&config(data_dir, "prod", 1), &SystemEntropy)
 }
 
-fn refusal(result: Result<DataDir, Failure>) -> String {
+fn refusal(result: Result<DataDir, ExitError>) -> String {
     let failure = result.err().expect("refused");
     assert_eq!(failure.code, exit::FAILED);
     failure.to_string()

@@ -6,13 +6,13 @@ use conclave_core::limits::TOKEN_LIFE_MS;
 use conclave_core::roles::Role;
 use zeroize::Zeroizing;
 
-use super::folder::Folder;
-use super::layout::Layout;
-use crate::failure::Failure;
+use super::folder::DevClusterFolder;
+use super::layout::DevPortLayout;
+use crate::failure::ExitError;
 
 /// Name of the principal with the role Operator.
 pub const OPERATOR: &str = "dev-operator";
-const EVERY_S: u64 = 6 * 3_600;
+const BACKUP_INTERVAL_S: u64 = 6 * 3_600;
 /// Backups retained per node: only one day's worth, because all nodes share one disk.
 const KEEP: u32 = 4;
 
@@ -20,7 +20,7 @@ const KEEP: u32 = 4;
 ///
 /// # Errors
 /// Fails if a request is rejected or the token cannot be written.
-pub async fn schedule(folder: &Folder, layout: &Layout) -> Result<(), Failure> {
+pub async fn schedule(folder: &DevClusterFolder, layout: &DevPortLayout) -> Result<(), ExitError> {
     let done = folder.operator_token();
     if done.exists() {
         return Ok(());
@@ -32,7 +32,7 @@ pub async fn schedule(folder: &Folder, layout: &Layout) -> Result<(), Failure> {
     let operator = layout.client(folder, &pending)?;
     if operator.get_backup_schedule().await?.schedule.is_none() {
         let folder = folder.backups().display().to_string();
-        let schedule = Some(v1::BackupSchedule { every_s: EVERY_S, keep: KEEP, folder });
+        let schedule = Some(v1::BackupSchedule { every_s: BACKUP_INTERVAL_S, keep: KEEP, folder });
         let request = v1::ScheduleBackupsRequest { schedule, ..Default::default() };
         operator.schedule_backups(request).await?;
     }

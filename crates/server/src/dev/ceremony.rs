@@ -8,24 +8,24 @@ use conclave_client::{Client, Error, Reason, v1};
 use tokio::time::{sleep, timeout};
 use zeroize::{Zeroize, Zeroizing};
 
-use super::folder::Folder;
-use super::layout::Layout;
+use super::folder::DevClusterFolder;
+use super::layout::DevPortLayout;
 use super::prepare;
-use super::progress::Progress;
-use crate::failure::Failure;
+use super::progress::StartupProgress;
+use crate::failure::ExitError;
 
 /// How many shares are created, and how many unseal the cluster.
 pub const SHARES: u32 = 5;
 pub const THRESHOLD: u32 = 3;
 /// Time limit for the first leader, and for every other step: long enough for elections on a busy machine.
-const STEP_WITHIN: Duration = Duration::from_secs(60);
+const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 /// The delay between status polls and between retries.
-const ASK_EVERY: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The maximum number of unseal ceremonies. A member that missed one ceremony needs another.
-const CEREMONIES: usize = 3;
+const MAX_UNSEAL_ATTEMPTS: usize = 3;
 
 /// Identifies the development cluster once it is unsealed.
-pub struct Cluster {
+pub struct UnsealedDevCluster {
     /// The cluster id.
     pub id: String,
 }
@@ -35,21 +35,21 @@ pub struct Cluster {
 /// # Errors
 /// Fails if the cluster does not respond, or the shares in the folder do not unseal it.
 pub async fn open(
-    folder: &Folder,
-    layout: &Layout,
-    progress: &Progress,
-) -> Result<Cluster, Failure> {
+    folder: &DevClusterFolder,
+    layout: &DevPortLayout,
+    progress: &StartupProgress,
+) -> Result<UnsealedDevCluster, ExitError> {
     let ceremony =
-        Ceremony { folder, client: operator(folder, layout)?, nodes: layout.nodes.len() };
+        DevCeremonyRunner { folder, client: operator(folder, layout)?, nodes: layout.nodes.len() };
     progress.step("waiting for a leader");
-    let status = ceremony.all_answer().await?;
+    let status = ceremony.wait_for_all_nodes().await?;
     let mut dealt = false;
     if !status.cluster.is_some_and(|cluster| cluster.initialized) {
         progress.step(&format!("init: creating {SHARES} shares, {THRESHOLD} needed"));
         dealt = ceremony.init().await?;
     }
     progress.step("unsealing with the shares in the folder");
-    for _ in 0..CEREMONIES {
+    for _ in 0..MAX_UNSEAL_ATTEMPTS {
         match ceremony.unseal().await {
             Ok(()) => {}
             // An earlier start was interrupted between init and the first unseal.
@@ -65,32 +65,32 @@ pub async fn open(
             return Ok(cluster);
         }
     }
-    Err(Failure::refused(
-        format!("a node is still sealed after {CEREMONIES} attempts to unseal it"),
+    Err(ExitError::refused(
+        format!("a node is still sealed after {MAX_UNSEAL_ATTEMPTS} attempts to unseal it"),
         format!("see {}", folder.log(1).display()),
     ))
 }
 
 /// Builds a client for all nodes that authenticates with the operator certificate in the `pki` folder.
-fn operator(folder: &Folder, layout: &Layout) -> Result<Client, Error> {
+fn operator(folder: &DevClusterFolder, layout: &DevPortLayout) -> Result<Client, Error> {
     let file = |ending: &str| folder.pki().join(format!("{}.{ending}", prepare::OPERATOR));
     Client::builder()
-        .addrs(layout.nodes.iter().map(super::layout::Place::api))
+        .addrs(layout.nodes.iter().map(super::layout::DevNodePorts::api))
         .ca_cert(folder.pki().join("ca.pem"))
         .client_cert(file("pem"))
         .client_key(file("key"))
         .build()
 }
 
-struct Ceremony<'a> {
-    folder: &'a Folder,
+struct DevCeremonyRunner<'a> {
+    folder: &'a DevClusterFolder,
     client: Client,
     nodes: usize,
 }
 
-impl Ceremony<'_> {
+impl DevCeremonyRunner<'_> {
     /// Waits until every node responds and a leader is elected, so that one ceremony unseals all nodes.
-    async fn all_answer(&self) -> Result<v1::StatusAnswer, Failure> {
+    async fn wait_for_all_nodes(&self) -> Result<v1::StatusAnswer, ExitError> {
         let asked = async {
             loop {
                 if let Ok(status) = self.client.status(None).await
@@ -99,12 +99,12 @@ impl Ceremony<'_> {
                 {
                     return status;
                 }
-                sleep(ASK_EVERY).await;
+                sleep(POLL_INTERVAL).await;
             }
         };
-        timeout(STEP_WITHIN, asked).await.map_err(|_| {
-            Failure::refused(
-                format!("the nodes did not form a cluster within {} s", STEP_WITHIN.as_secs()),
+        timeout(STEP_TIMEOUT, asked).await.map_err(|_| {
+            ExitError::refused(
+                format!("the nodes did not form a cluster within {} s", STEP_TIMEOUT.as_secs()),
                 format!("see {} and the logs of the other nodes", self.folder.log(1).display()),
             )
         })
@@ -116,14 +116,14 @@ impl Ceremony<'_> {
 
     /// Initialises the cluster and saves the new shares and admin token, which must happen before any share is
     /// submitted. Returns `false` if the cluster is already initialised and confirmed.
-    async fn init(&self) -> Result<bool, Failure> {
+    async fn init(&self) -> Result<bool, ExitError> {
         let request = v1::InitRequest {
             shares: SHARES,
             threshold: THRESHOLD,
             admin_never_expires: true,
             ..v1::InitRequest::default()
         };
-        let dealt = patiently(|| self.client.init(request.clone())).await;
+        let dealt = retry_while_unavailable(|| self.client.init(request.clone())).await;
         let mut answer = match dealt {
             Ok(answer) => answer,
             Err(error) if error.reason == Reason::AlreadyInitialized => return Ok(false),
@@ -135,7 +135,7 @@ impl Ceremony<'_> {
         written.map(|()| true)
     }
 
-    fn keep(&self, answer: &v1::InitAnswer) -> Result<(), Failure> {
+    fn keep(&self, answer: &v1::InitAnswer) -> Result<(), ExitError> {
         for share in &answer.shares {
             self.folder.write(&self.folder.share(share.index), line(&share.text).as_bytes())?;
         }
@@ -146,7 +146,7 @@ impl Ceremony<'_> {
     async fn unseal(&self) -> Result<(), Error> {
         for index in 1..=SHARES {
             let share = self.share(index)?;
-            match patiently(|| self.client.submit_share(share.to_string())).await {
+            match retry_while_unavailable(|| self.client.submit_share(share.to_string())).await {
                 Ok(answer) if !answer.accepted || answer.have >= answer.needed => return Ok(()),
                 Ok(_) => {}
                 // An earlier, interrupted start already submitted this share.
@@ -169,25 +169,25 @@ impl Ceremony<'_> {
     }
 
     /// Waits until every node is unsealed. Returns `None` if a node is still sealed at the timeout.
-    async fn opened(&self) -> Result<Option<Cluster>, Failure> {
+    async fn opened(&self) -> Result<Option<UnsealedDevCluster>, ExitError> {
         let asked = async {
             loop {
-                let status = self.all_answer().await?;
+                let status = self.wait_for_all_nodes().await?;
                 let cluster = status.cluster.unwrap_or_default();
                 if status.nodes.iter().all(|node| node.sealed == Some(false)) && cluster.initialized
                 {
-                    return Ok(Some(Cluster { id: cluster.id }));
+                    return Ok(Some(UnsealedDevCluster { id: cluster.id }));
                 }
-                sleep(ASK_EVERY).await;
+                sleep(POLL_INTERVAL).await;
             }
         };
-        timeout(STEP_WITHIN / 4, asked).await.unwrap_or(Ok(None))
+        timeout(STEP_TIMEOUT / 4, asked).await.unwrap_or(Ok(None))
     }
 }
 
 /// Retries a request while the cluster is unavailable (nodes starting, an election, a lost response). Every ceremony
 /// request is safe to retry.
-async fn patiently<T, F, Fut>(call: F) -> Result<T, Error>
+async fn retry_while_unavailable<T, F, Fut>(call: F) -> Result<T, Error>
 where
     F: Fn() -> Fut,
     Fut: Future<Output = Result<T, Error>>,
@@ -199,10 +199,10 @@ where
                 Err(error) if error.is_unavailable() => last = Some(error),
                 other => return other,
             }
-            sleep(ASK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     };
-    let outcome = timeout(STEP_WITHIN, asked).await;
+    let outcome = timeout(STEP_TIMEOUT, asked).await;
     outcome.unwrap_or_else(|_| {
         Err(last.unwrap_or_else(|| {
             Error::new(Reason::DeadlineExceeded, "the cluster did not answer", "see the logs")
@@ -235,7 +235,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn what_is_unavailable_is_asked_again_and_a_refusal_is_not() {
         let calls = Cell::new(0);
-        let after_two = patiently(|| async {
+        let after_two = retry_while_unavailable(|| async {
             calls.set(calls.get() + 1);
             match calls.get() {
                 1 => Err(Error::new(Reason::NoQuorum, "", "")),
@@ -244,15 +244,17 @@ mod tests {
             }
         });
         assert_eq!(after_two.await.unwrap(), 3);
-        let refused =
-            patiently(|| async { Err::<(), _>(Error::new(Reason::PermissionDenied, "", "")) });
+        let refused = retry_while_unavailable(|| async {
+            Err::<(), _>(Error::new(Reason::PermissionDenied, "", ""))
+        });
         assert_eq!(refused.await.unwrap_err().reason, Reason::PermissionDenied);
     }
 
     #[tokio::test(start_paused = true)]
     async fn patience_ends_with_the_last_reason() {
-        let never =
-            patiently(|| async { Err::<(), _>(Error::new(Reason::NoQuorum, "no leader", "")) });
+        let never = retry_while_unavailable(|| async {
+            Err::<(), _>(Error::new(Reason::NoQuorum, "no leader", ""))
+        });
         assert_eq!(never.await.unwrap_err().message, "no leader");
     }
 }

@@ -3,9 +3,9 @@
 use conclave_client::{Client, Error, Reason, v1};
 use conclave_formats::ciphertext;
 
-use super::folder::Folder;
-use super::layout::Layout;
-use crate::failure::Failure;
+use super::folder::DevClusterFolder;
+use super::layout::DevPortLayout;
+use crate::failure::ExitError;
 
 /// Alias of the first key.
 pub const ALIAS: &str = "demo";
@@ -14,7 +14,7 @@ const PLAIN: &str = "Hello from Conclave.\n\
     This file was encrypted by a cluster whose root key exists only in shares.\n";
 
 /// The result of the encrypt/decrypt smoke test.
-pub struct Round {
+pub struct SmokeTestResult {
     /// The key's id.
     pub key_id: String,
     /// Whether the decrypted file equals the original.
@@ -26,7 +26,10 @@ pub struct Round {
 ///
 /// # Errors
 /// Fails if a request is rejected or a file cannot be read or written.
-pub async fn run(folder: &Folder, layout: &Layout) -> Result<Round, Failure> {
+pub async fn run(
+    folder: &DevClusterFolder,
+    layout: &DevPortLayout,
+) -> Result<SmokeTestResult, ExitError> {
     let client = layout.client(folder, &folder.token())?;
     let key_id = key(&client).await?;
     let file = |name: &str| folder.path("demo").join(name);
@@ -48,7 +51,7 @@ pub async fn run(folder: &Folder, layout: &Layout) -> Result<Round, Failure> {
     folder.write(&file("decrypted.txt"), &decrypted.plaintext)?;
 
     let equal = folder.read(&file("plain.txt"))? == folder.read(&file("decrypted.txt"))?;
-    Ok(Round { key_id, equal })
+    Ok(SmokeTestResult { key_id, equal })
 }
 
 async fn key(client: &Client) -> Result<String, Error> {

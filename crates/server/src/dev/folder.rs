@@ -7,24 +7,24 @@ use std::path::{Path, PathBuf};
 
 use conclave_storage::{DirectoryLock, LOCK_FILE, OpenError};
 
-use crate::failure::Failure;
+use crate::failure::ExitError;
 
 /// Owner-only permission modes for directories and files.
 const PRIVATE_DIRECTORY: u32 = 0o700;
 const PRIVATE_FILE: u32 = 0o600;
 
 /// The folder of a development cluster, locked until this value is dropped.
-pub struct Folder {
+pub struct DevClusterFolder {
     root: PathBuf,
     _lock: DirectoryLock,
 }
 
-impl Folder {
+impl DevClusterFolder {
     /// Opens and locks the folder, creating it at the first start.
     ///
     /// # Errors
     /// Fails if another `conclave dev` holds the lock, or the folder contains unrelated files.
-    pub fn open(path: &Path) -> Result<Folder, Failure> {
+    pub fn open(path: &Path) -> Result<DevClusterFolder, ExitError> {
         let failed = |error: io::Error| cannot_be_used(path, &error);
         if let Some(parent) = path.parent().filter(|parent| !parent.as_os_str().is_empty()) {
             fs::create_dir_all(parent).map_err(failed)?;
@@ -33,7 +33,7 @@ impl Folder {
         let root = fs::canonicalize(path).map_err(failed)?;
         let is_ours = root.join(LOCK_FILE).exists();
         if !is_ours && fs::read_dir(&root).map_err(failed)?.next().is_some() {
-            return Err(Failure::refused(
+            return Err(ExitError::refused(
                 format!(
                     "{}: the folder is not empty and was not made by `conclave dev`",
                     root.display()
@@ -43,13 +43,13 @@ impl Folder {
         }
         fs::set_permissions(&root, Permissions::from_mode(PRIVATE_DIRECTORY)).map_err(failed)?;
         let lock = DirectoryLock::acquire(&root).map_err(|error| match error {
-            OpenError::Locked { holder, .. } => Failure::refused(
+            OpenError::Locked { holder, .. } => ExitError::refused(
                 format!("{}: another `conclave dev`{holder} runs in this folder", root.display()),
                 "stop it, or give another folder with --dir",
             ),
-            other => Failure::data_dir(&other),
+            other => ExitError::data_dir(&other),
         })?;
-        Ok(Folder { root, _lock: lock })
+        Ok(DevClusterFolder { root, _lock: lock })
     }
 
     /// Returns the absolute path of the folder.
@@ -108,17 +108,17 @@ impl Folder {
     }
 
     /// Renames a file in the folder.
-    pub fn rename(&self, from: &Path, to: &Path) -> Result<(), Failure> {
+    pub fn rename(&self, from: &Path, to: &Path) -> Result<(), ExitError> {
         fs::rename(from, to).map_err(|error| cannot_be_used(to, &error))
     }
 
     /// Creates a directory with mode 0700, unless it exists.
-    pub fn make_directory(&self, path: &Path) -> Result<(), Failure> {
+    pub fn make_directory(&self, path: &Path) -> Result<(), ExitError> {
         make_private(path).map_err(|error| cannot_be_used(path, &error))
     }
 
     /// Writes a file atomically, with mode 0600.
-    pub fn write(&self, path: &Path, content: &[u8]) -> Result<(), Failure> {
+    pub fn write(&self, path: &Path, content: &[u8]) -> Result<(), ExitError> {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         let temporary = path.with_file_name(format!(".{name}.tmp"));
         let write = || {
@@ -131,7 +131,7 @@ impl Folder {
     }
 
     /// Reads a file; `None` if there is none.
-    pub fn read(&self, path: &Path) -> Result<Option<Vec<u8>>, Failure> {
+    pub fn read(&self, path: &Path) -> Result<Option<Vec<u8>>, ExitError> {
         match fs::read(path) {
             Ok(content) => Ok(Some(content)),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
@@ -140,7 +140,7 @@ impl Folder {
     }
 
     /// Opens a file for appending (mode 0600 if new), and returns it with its current length.
-    pub fn append(&self, path: &Path) -> Result<(fs::File, u64), Failure> {
+    pub fn append(&self, path: &Path) -> Result<(fs::File, u64), ExitError> {
         let open = || {
             let mut options = OpenOptions::new();
             let file = options.append(true).create(true).mode(PRIVATE_FILE).open(path)?;
@@ -158,8 +158,8 @@ fn make_private(path: &Path) -> io::Result<()> {
     }
 }
 
-fn cannot_be_used(path: &Path, error: &io::Error) -> Failure {
-    Failure::refused(
+fn cannot_be_used(path: &Path, error: &io::Error) -> ExitError {
+    ExitError::refused(
         format!("{}: cannot be used: {error}", path.display()),
         "check the path, its permissions and the space left, or give another folder with --dir",
     )
@@ -173,7 +173,7 @@ mod tests {
     fn a_folder_is_private_and_has_one_holder() {
         let parent = tempfile::tempdir().unwrap();
         let path = parent.path().join("a/b");
-        let folder = Folder::open(&path).unwrap();
+        let folder = DevClusterFolder::open(&path).unwrap();
         assert!(folder.root().is_absolute());
         let mode = |path: &Path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
         assert_eq!(mode(&path), 0o700);
@@ -182,18 +182,18 @@ mod tests {
         assert_eq!(mode(&folder.token()), 0o600);
         assert_eq!(folder.read(&folder.token()).unwrap().unwrap(), b"newer");
         assert_eq!(folder.read(&folder.share(1)).unwrap(), None);
-        let text = Folder::open(&path).err().unwrap().to_string();
+        let text = DevClusterFolder::open(&path).err().unwrap().to_string();
         let pid = std::process::id();
         assert!(text.contains(&format!("another `conclave dev` (pid {pid}) runs")), "{text}");
         drop(folder);
-        Folder::open(&path).unwrap();
+        DevClusterFolder::open(&path).unwrap();
     }
 
     #[test]
     fn a_folder_of_something_else_is_left_alone() {
         let parent = tempfile::tempdir().unwrap();
         fs::write(parent.path().join("thesis.txt"), "years").unwrap();
-        let text = Folder::open(parent.path()).err().unwrap().to_string();
+        let text = DevClusterFolder::open(parent.path()).err().unwrap().to_string();
         assert!(text.contains("was not made by `conclave dev`"), "{text}");
         assert_eq!(fs::read_dir(parent.path()).unwrap().count(), 1);
     }

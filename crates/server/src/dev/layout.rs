@@ -9,9 +9,9 @@ use std::time::Duration;
 use conclave_client::{Client, Error};
 use conclave_core::seams::Entropy;
 
-use super::folder::Folder;
+use super::folder::DevClusterFolder;
 use crate::config::InitialMember;
-use crate::failure::Failure;
+use crate::failure::ExitError;
 use crate::system::SystemEntropy;
 
 /// Default number of nodes, and default first port.
@@ -24,29 +24,29 @@ const STEP: u16 = 10;
 const PICK_FROM: u16 = 12_000;
 const PICK_SPAN: u16 = 18_000;
 /// The maximum number of random base ports to try.
-const PICKS: usize = 200;
+const MAX_PORT_ATTEMPTS: usize = 200;
 
 /// How long to wait for killed processes to release their ports, and the polling interval for that wait.
-const FREE_WITHIN: Duration = Duration::from_secs(2);
-const ASK_EVERY: Duration = Duration::from_millis(50);
+const PORT_RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The nodes and their addresses.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Layout {
+pub struct DevPortLayout {
     /// The nodes in order of id, starting at 1.
-    pub nodes: Vec<Place>,
+    pub nodes: Vec<DevNodePorts>,
 }
 
 /// The id and listen ports of one development node, all on 127.0.0.1.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Place {
+pub struct DevNodePorts {
     /// The node's id.
     pub id: u32,
     /// The API port. The peer port is `port + 1`, and the health probe port is `port + 2`.
     pub port: u16,
 }
 
-impl Place {
+impl DevNodePorts {
     /// Where clients connect.
     pub fn api(&self) -> String {
         address(self.port)
@@ -67,17 +67,17 @@ impl Place {
     }
 }
 
-impl Layout {
+impl DevPortLayout {
     /// Returns the layout recorded in the folder, or a new one, after checking that all of its ports are free.
     ///
     /// # Errors
     /// Fails if the arguments conflict with the recorded layout, or a port is in use.
     pub async fn settle(
-        folder: &Folder,
+        folder: &DevClusterFolder,
         nodes: Option<u32>,
         base_port: Option<u16>,
-    ) -> Result<Layout, Failure> {
-        match Layout::recorded(folder)? {
+    ) -> Result<DevPortLayout, ExitError> {
+        match DevPortLayout::recorded(folder)? {
             Some(layout) => {
                 layout.agrees(folder, nodes, base_port)?;
                 layout.wait_until_free().await;
@@ -86,7 +86,7 @@ impl Layout {
                 )?;
                 Ok(layout)
             }
-            None => Layout::fresh(
+            None => DevPortLayout::fresh(
                 nodes.unwrap_or(DEFAULT_NODES),
                 base_port.unwrap_or(DEFAULT_BASE_PORT),
             ),
@@ -95,8 +95,11 @@ impl Layout {
 
     /// Returns the `cluster.initial_members` list for the nodes' configuration files.
     pub fn members(&self) -> Vec<InitialMember> {
-        let member =
-            |place: &Place| InitialMember { id: place.id, peer: place.peer(), api: place.api() };
+        let member = |place: &DevNodePorts| InitialMember {
+            id: place.id,
+            peer: place.peer(),
+            api: place.api(),
+        };
         self.nodes.iter().map(member).collect()
     }
 
@@ -104,20 +107,20 @@ impl Layout {
     ///
     /// # Errors
     /// The token or the CA certificate cannot be read.
-    pub fn client(&self, folder: &Folder, token_file: &Path) -> Result<Client, Error> {
+    pub fn client(&self, folder: &DevClusterFolder, token_file: &Path) -> Result<Client, Error> {
         Client::builder()
-            .addrs(self.nodes.iter().map(Place::api))
+            .addrs(self.nodes.iter().map(DevNodePorts::api))
             .ca_cert(folder.pki().join("ca.pem"))
             .token_file(token_file)
             .build()
     }
 
-    fn fresh(nodes: u32, base_port: u16) -> Result<Layout, Failure> {
+    fn fresh(nodes: u32, base_port: u16) -> Result<DevPortLayout, ExitError> {
         if base_port == 0 {
-            return Layout::pick(nodes);
+            return DevPortLayout::pick(nodes);
         }
-        let layout = Layout::at(nodes, base_port).ok_or_else(|| {
-            Failure::usage(
+        let layout = DevPortLayout::at(nodes, base_port).ok_or_else(|| {
+            ExitError::usage(
                 format!(
                     "--base-port {base_port}: {nodes} nodes need ports up to {}",
                     last_port(nodes, base_port)
@@ -131,35 +134,35 @@ impl Layout {
         Ok(layout)
     }
 
-    fn pick(nodes: u32) -> Result<Layout, Failure> {
-        for _ in 0..PICKS {
+    fn pick(nodes: u32) -> Result<DevPortLayout, ExitError> {
+        for _ in 0..MAX_PORT_ATTEMPTS {
             let mut random = [0u8; 2];
             SystemEntropy.fill(&mut random);
             let base = PICK_FROM + u16::from_be_bytes(random) % (PICK_SPAN / STEP) * STEP;
-            if let Some(layout) = Layout::at(nodes, base)
+            if let Some(layout) = DevPortLayout::at(nodes, base)
                 && layout.first_taken().is_none()
             {
                 return Ok(layout);
             }
         }
-        Err(Failure::refused(
+        Err(ExitError::refused(
             format!("no free ports were found for {nodes} nodes"),
             "give a first port with --base-port",
         ))
     }
 
-    fn at(nodes: u32, base: u16) -> Option<Layout> {
+    fn at(nodes: u32, base: u16) -> Option<DevPortLayout> {
         u16::try_from(last_port(nodes, base)).ok()?;
-        let place = |id| Place { id, port: base + STEP * (id as u16 - 1) };
-        Some(Layout { nodes: (1..=nodes).map(place).collect() })
+        let place = |id| DevNodePorts { id, port: base + STEP * (id as u16 - 1) };
+        Some(DevPortLayout { nodes: (1..=nodes).map(place).collect() })
     }
 
     /// Reads the layout from node 1's configuration file, if that file exists.
-    fn recorded(folder: &Folder) -> Result<Option<Layout>, Failure> {
+    fn recorded(folder: &DevClusterFolder) -> Result<Option<DevPortLayout>, ExitError> {
         let path = folder.config(1);
         let Some(text) = folder.read(&path)? else { return Ok(None) };
         let unusable = || {
-            Failure::refused(
+            ExitError::refused(
                 format!("{}: the members of the cluster cannot be read from it", path.display()),
                 "restore it, or give another folder with --dir",
             )
@@ -171,10 +174,10 @@ impl Layout {
             members.cloned().and_then(|list| list.try_into().ok()).ok_or_else(unusable)?;
         let place = |member: &InitialMember| {
             let port = member.api.rsplit_once(':')?.1.parse().ok()?;
-            Some(Place { id: member.id, port })
+            Some(DevNodePorts { id: member.id, port })
         };
-        let nodes: Option<Vec<Place>> = members.iter().map(place).collect();
-        let layout = Layout { nodes: nodes.ok_or_else(unusable)? };
+        let nodes: Option<Vec<DevNodePorts>> = members.iter().map(place).collect();
+        let layout = DevPortLayout { nodes: nodes.ok_or_else(unusable)? };
         if layout.nodes.is_empty() || layout.members() != members {
             Err(unusable())
         } else {
@@ -184,21 +187,21 @@ impl Layout {
 
     fn agrees(
         &self,
-        folder: &Folder,
+        folder: &DevClusterFolder,
         nodes: Option<u32>,
         base_port: Option<u16>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), ExitError> {
         let root = folder.root().display();
         let own = self.nodes.len();
         if let Some(asked) = nodes.filter(|asked| *asked as usize != own) {
-            return Err(Failure::usage(
+            return Err(ExitError::usage(
                 format!("--nodes {asked}: the cluster in {root} has {own} nodes"),
                 "omit --nodes, or give another folder with --dir",
             ));
         }
         let port = self.nodes[0].port;
         if let Some(asked) = base_port.filter(|asked| *asked != 0 && *asked != port) {
-            return Err(Failure::refused(
+            return Err(ExitError::refused(
                 format!("--base-port {asked}: the cluster in {root} uses ports from {port} on"),
                 "omit --base-port, or give another folder with --dir",
             ));
@@ -210,23 +213,23 @@ impl Layout {
     async fn wait_until_free(&self) {
         let freed = async {
             while self.first_taken().is_some() {
-                tokio::time::sleep(ASK_EVERY).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         };
         // On a timeout, the caller's `check_free` reports the port that is still in use.
-        let _ = tokio::time::timeout(FREE_WITHIN, freed).await;
+        let _ = tokio::time::timeout(PORT_RELEASE_TIMEOUT, freed).await;
     }
 
-    fn check_free(&self, next: &str) -> Result<(), Failure> {
+    fn check_free(&self, next: &str) -> Result<(), ExitError> {
         match self.first_taken() {
             None => Ok(()),
             Some((port, what, id, error)) if error.kind() == io::ErrorKind::AddrInUse => {
-                Err(Failure::refused(
+                Err(ExitError::refused(
                     format!("port {port} ({what} of node {id}) is in use by another process"),
                     next,
                 ))
             }
-            Some((port, what, id, error)) => Err(Failure::refused(
+            Some((port, what, id, error)) => Err(ExitError::refused(
                 format!("port {port} ({what} of node {id}) cannot be used: {error}"),
                 next,
             )),
@@ -262,15 +265,15 @@ mod tests {
     use crate::dev::prepare;
     use crate::exit;
 
-    fn folder() -> (tempfile::TempDir, Folder) {
+    fn folder() -> (tempfile::TempDir, DevClusterFolder) {
         let parent = tempfile::tempdir().unwrap();
-        let folder = Folder::open(&parent.path().join("dev")).unwrap();
+        let folder = DevClusterFolder::open(&parent.path().join("dev")).unwrap();
         (parent, folder)
     }
 
     #[test]
     fn ports_follow_the_documented_rule() {
-        let layout = Layout::at(3, 7410).unwrap();
+        let layout = DevPortLayout::at(3, 7410).unwrap();
         let ports: Vec<_> =
             layout.nodes.iter().map(|n| (n.id, n.api(), n.peer(), n.local())).collect();
         let at = |port: u16| format!("127.0.0.1:{port}");
@@ -282,17 +285,17 @@ mod tests {
                 (3, at(7430), at(7431), at(7432)),
             ]
         );
-        assert_eq!(Layout::at(7, 65_480), None);
-        assert!(Layout::at(7, 65_473).is_some());
+        assert_eq!(DevPortLayout::at(7, 65_480), None);
+        assert!(DevPortLayout::at(7, 65_473).is_some());
     }
 
     #[tokio::test]
     async fn a_port_in_use_is_named() {
         let (_parent, folder) = folder();
-        let picked = Layout::settle(&folder, Some(1), Some(0)).await.unwrap();
+        let picked = DevPortLayout::settle(&folder, Some(1), Some(0)).await.unwrap();
         let port = picked.nodes[0].port;
         let _taken = TcpListener::bind(picked.nodes[0].peer()).unwrap();
-        let failure = Layout::settle(&folder, Some(1), Some(port)).await.unwrap_err();
+        let failure = DevPortLayout::settle(&folder, Some(1), Some(port)).await.unwrap_err();
         assert_eq!(failure.code, exit::FAILED);
         let expected = format!("error: port {} (peer of node 1) is in use", port + 1);
         assert!(failure.to_string().starts_with(&expected), "{failure}");
@@ -301,21 +304,21 @@ mod tests {
     #[tokio::test]
     async fn the_layout_of_a_folder_stays() {
         let (_parent, folder) = folder();
-        let first = Layout::settle(&folder, Some(3), Some(0)).await.unwrap();
+        let first = DevPortLayout::settle(&folder, Some(3), Some(0)).await.unwrap();
         prepare::prepare(&folder, &first, None).unwrap();
         for (nodes, base) in [(None, None), (Some(3), Some(0)), (None, Some(first.nodes[0].port))] {
-            assert_eq!(Layout::settle(&folder, nodes, base).await.unwrap(), first);
+            assert_eq!(DevPortLayout::settle(&folder, nodes, base).await.unwrap(), first);
         }
-        let other = Layout::settle(&folder, Some(5), None).await.unwrap_err();
+        let other = DevPortLayout::settle(&folder, Some(5), None).await.unwrap_err();
         assert_eq!(other.code, exit::USAGE);
         assert!(other.to_string().contains("has 3 nodes"), "{other}");
-        let other = Layout::settle(&folder, None, Some(7410)).await.unwrap_err();
+        let other = DevPortLayout::settle(&folder, None, Some(7410)).await.unwrap_err();
         assert!(other.to_string().contains("uses ports from"), "{other}");
         let _taken = TcpListener::bind(first.nodes[2].local()).unwrap();
-        let failure = Layout::settle(&folder, None, None).await.unwrap_err().to_string();
+        let failure = DevPortLayout::settle(&folder, None, None).await.unwrap_err().to_string();
         assert!(failure.contains("(local of node 3) is in use"), "{failure}");
         std::fs::write(folder.config(1), "[cluster]").unwrap();
-        let failure = Layout::settle(&folder, None, None).await.unwrap_err().to_string();
+        let failure = DevPortLayout::settle(&folder, None, None).await.unwrap_err().to_string();
         assert!(failure.contains("the members of the cluster cannot be read"), "{failure}");
     }
 }

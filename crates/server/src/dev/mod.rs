@@ -23,12 +23,12 @@ use std::path::PathBuf;
 use clap::Args;
 
 use crate::exit;
-use crate::failure::Failure;
-use crate::signals::Stop;
-use folder::Folder;
-use layout::Layout;
-use nodes::Nodes;
-use progress::Progress;
+use crate::failure::ExitError;
+use crate::signals::StopSignals;
+use folder::DevClusterFolder;
+use layout::DevPortLayout;
+use nodes::DevNodeProcesses;
+use progress::StartupProgress;
 
 /// Arguments of `dev`.
 #[derive(Debug, Args)]
@@ -56,15 +56,15 @@ pub struct DevArgs {
 ///
 /// # Errors
 /// Fails if the cluster cannot be set up. The nodes are stopped before this returns.
-pub async fn run(args: DevArgs) -> Result<u8, Failure> {
-    let mut stop = Stop::new()?;
-    let folder = Folder::open(&args.dir)?;
+pub async fn run(args: DevArgs) -> Result<u8, ExitError> {
+    let mut stop = StopSignals::new()?;
+    let folder = DevClusterFolder::open(&args.dir)?;
     let layout = tokio::select! {
-        settled = Layout::settle(&folder, args.nodes, args.base_port) => settled?,
+        settled = DevPortLayout::settle(&folder, args.nodes, args.base_port) => settled?,
         () = stop.asked() => return Ok(exit::DONE),
     };
-    let mut nodes = Nodes::default();
-    let first_round = first_round(&folder, &layout, args.clock_rate, &mut nodes);
+    let mut nodes = DevNodeProcesses::default();
+    let first_round = start_and_smoke_test(&folder, &layout, args.clock_rate, &mut nodes);
     let outcome = tokio::select! {
         round = first_round => round.map(Some),
         () = stop.asked() => Ok(None),
@@ -85,13 +85,13 @@ pub async fn run(args: DevArgs) -> Result<u8, Failure> {
 
 /// Starts the folder's cluster, creating it if necessary, and runs an encrypt/decrypt smoke test. Returns whether the
 /// decrypted file equals the original.
-async fn first_round(
-    folder: &Folder,
-    layout: &Layout,
+async fn start_and_smoke_test(
+    folder: &DevClusterFolder,
+    layout: &DevPortLayout,
     clock_rate: Option<u32>,
-    nodes: &mut Nodes,
-) -> Result<bool, Failure> {
-    let progress = Progress::new();
+    nodes: &mut DevNodeProcesses,
+) -> Result<bool, ExitError> {
+    let progress = StartupProgress::new();
     progress.step("certificates and configuration");
     let clock_rate = prepare::prepare(folder, layout, clock_rate)?;
     progress.step(&format!("starting {} nodes", layout.nodes.len()));
@@ -105,14 +105,14 @@ async fn first_round(
         }
         progress.step("key \"demo\": encrypting, decrypting and comparing a file");
         let round = demo::run(folder, layout).await?;
-        Ok::<_, Failure>((cluster, round))
+        Ok::<_, ExitError>((cluster, round))
     };
     let (cluster, round) = tokio::select! {
         opened = opened => opened?,
-        ended = nodes.next_end() => return Err(report::ended_too_soon(folder, &ended)),
+        ended = nodes.next_exit() => return Err(report::exited_during_startup(folder, &ended)),
     };
     progress.done();
-    let made = report::Made { cluster: &cluster, key_id: &round.key_id, clock_rate };
+    let made = report::DevClusterInfo { cluster: &cluster, key_id: &round.key_id, clock_rate };
     report::write(folder, layout, nodes, &made)?;
     let screen = report::screen(folder, layout, nodes, round.equal);
     let mut out = std::io::stdout();
@@ -125,10 +125,10 @@ async fn first_round(
 }
 
 /// Reports on stderr each node that exits, until a stop signal arrives.
-async fn watch(folder: &Folder, nodes: &mut Nodes, stop: &mut Stop) {
+async fn watch(folder: &DevClusterFolder, nodes: &mut DevNodeProcesses, stop: &mut StopSignals) {
     loop {
         tokio::select! {
-            ended = nodes.next_end() => say_on_stderr(&report::node_ended(folder, &ended)),
+            ended = nodes.next_exit() => say_on_stderr(&report::node_ended(folder, &ended)),
             () = stop.asked() => return,
         }
     }

@@ -12,25 +12,25 @@ use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
 use tokio::time::timeout;
 
-use super::folder::Folder;
-use super::layout::Layout;
-use crate::failure::Failure;
+use super::folder::DevClusterFolder;
+use super::layout::DevPortLayout;
+use crate::failure::ExitError;
 
 /// The time limit for a node to print `ready`. It allows for a debug build loading its log on a busy machine.
-const READY_WITHIN: Duration = Duration::from_secs(60);
+const NODE_READY_TIMEOUT: Duration = Duration::from_secs(60);
 /// The grace period between SIGTERM and SIGKILL.
-const STOP_WITHIN: Duration = Duration::from_secs(10);
+const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 /// How many trailing bytes of a node's log output are shown when the node fails to start.
 const LOG_TAIL: usize = 2_000;
 
 /// The node processes of a development cluster, including the pids of those that have exited.
 #[derive(Default)]
-pub struct Nodes {
-    running: Vec<Running>,
+pub struct DevNodeProcesses {
+    running: Vec<DevNodeProcess>,
     pids: Vec<u32>,
 }
 
-struct Running {
+struct DevNodeProcess {
     id: u32,
     pid: u32,
     child: Child,
@@ -41,7 +41,7 @@ struct Running {
 }
 
 /// Describes a node process that has exited.
-pub struct Ended {
+pub struct DevNodeExit {
     /// The node id.
     pub id: u32,
     /// The process id.
@@ -52,12 +52,16 @@ pub struct Ended {
     pub said: String,
 }
 
-impl Nodes {
+impl DevNodeProcesses {
     /// Starts all nodes and waits until each has printed `ready`.
     ///
     /// # Errors
     /// Fails if a node exits or times out instead. The error includes the tail of its log output.
-    pub async fn start(&mut self, folder: &Folder, layout: &Layout) -> Result<(), Failure> {
+    pub async fn start(
+        &mut self,
+        folder: &DevClusterFolder,
+        layout: &DevPortLayout,
+    ) -> Result<(), ExitError> {
         for place in &layout.nodes {
             let running = spawn(folder, place.id)?;
             folder.write(
@@ -68,11 +72,11 @@ impl Nodes {
             self.running.push(running);
         }
         for node in &mut self.running {
-            let ready = timeout(READY_WITHIN, node.ready()).await.unwrap_or_else(|_| {
-                Err(format!("was not ready within {} s", READY_WITHIN.as_secs()))
+            let ready = timeout(NODE_READY_TIMEOUT, node.ready()).await.unwrap_or_else(|_| {
+                Err(format!("was not ready within {} s", NODE_READY_TIMEOUT.as_secs()))
             });
             ready.map_err(|problem| {
-                Failure::refused(
+                ExitError::refused(
                     format!("node {} {problem}{}", node.id, node.said()),
                     format!("see {}", node.log.display()),
                 )
@@ -87,24 +91,24 @@ impl Nodes {
     }
 
     /// Waits for the next node process to exit. Never completes if no node is running.
-    pub async fn next_end(&mut self) -> Ended {
+    pub async fn next_exit(&mut self) -> DevNodeExit {
         if self.running.is_empty() {
             return std::future::pending().await;
         }
         let waiting = self.running.iter_mut().map(|node| Box::pin(node.end()));
         let (how, at, _) = select_all(waiting).await;
         let node = self.running.remove(at);
-        Ended { id: node.id, pid: node.pid, said: node.said(), how }
+        DevNodeExit { id: node.id, pid: node.pid, said: node.said(), how }
     }
 
-    /// Sends SIGTERM to all nodes, then SIGKILL to any that are still running after [`STOP_WITHIN`].
+    /// Sends SIGTERM to all nodes, then SIGKILL to any that are still running after [`STOP_TIMEOUT`].
     pub async fn stop(&mut self) {
         let stopping = self.running.drain(..).map(|mut node| async move {
             if let Some(pid) = Pid::from_raw(node.pid as i32) {
                 // This fails only if the process has already exited.
                 let _ = kill_process(pid, Signal::TERM);
             }
-            if timeout(STOP_WITHIN, node.child.wait()).await.is_err() {
+            if timeout(STOP_TIMEOUT, node.child.wait()).await.is_err() {
                 super::say_on_stderr(&format!("node {} did not stop; it is killed", node.id));
                 let _ = node.child.kill().await;
             }
@@ -113,7 +117,7 @@ impl Nodes {
     }
 }
 
-impl Running {
+impl DevNodeProcess {
     /// Waits until the node prints `ready`. If it exits first, the error describes how.
     async fn ready(&mut self) -> Result<(), String> {
         while let Ok(Some(line)) = self.output.next_line().await {
@@ -138,11 +142,11 @@ impl Running {
     }
 }
 
-fn spawn(folder: &Folder, id: u32) -> Result<Running, Failure> {
+fn spawn(folder: &DevClusterFolder, id: u32) -> Result<DevNodeProcess, ExitError> {
     let log = folder.log(id);
     let (log_file, said_before) = folder.append(&log)?;
     let failed = |error: std::io::Error| {
-        Failure::refused(
+        ExitError::refused(
             format!("node {id} cannot be started: {error}"),
             "check that the program file has not been moved or deleted",
         )
@@ -164,7 +168,7 @@ fn spawn(folder: &Folder, id: u32) -> Result<Running, Failure> {
     let gone = || failed(std::io::Error::other("it ended at once"));
     let pid = child.id().ok_or_else(gone)?;
     let output = BufReader::new(child.stdout.take().ok_or_else(gone)?).lines();
-    Ok(Running { id, pid, child, output, log, said_before })
+    Ok(DevNodeProcess { id, pid, child, output, log, said_before })
 }
 
 fn how(status: ExitStatus) -> String {

@@ -2,14 +2,14 @@
 
 use std::path::Path;
 
-use conclave_cli::pki::{self, Subject};
+use conclave_cli::pki::{self, CertificateSubject};
 use toml::{Table, Value};
 
-use super::folder::Folder;
-use super::layout::{Layout, Place};
+use super::folder::DevClusterFolder;
+use super::layout::{DevNodePorts, DevPortLayout};
 use crate::config::Config;
 use crate::data_dir::needs_migration;
-use crate::failure::Failure;
+use crate::failure::ExitError;
 
 /// Name of every development cluster.
 pub const CLUSTER: &str = "dev";
@@ -21,7 +21,11 @@ const DAYS: u32 = 3_640;
 
 /// Creates any files missing from the folder, and sets the clock rate if one is given. Returns the nodes' effective
 /// clock rate.
-pub fn prepare(folder: &Folder, layout: &Layout, clock_rate: Option<u32>) -> Result<u32, Failure> {
+pub fn prepare(
+    folder: &DevClusterFolder,
+    layout: &DevPortLayout,
+    clock_rate: Option<u32>,
+) -> Result<u32, ExitError> {
     refuse_format_1(folder, layout)?;
     certificates(folder, layout)?;
     for directory in [folder.path("shares"), folder.path("demo")] {
@@ -45,17 +49,17 @@ pub fn prepare(folder: &Folder, layout: &Layout, clock_rate: Option<u32>) -> Res
 }
 
 /// Rejects format 1 data. Migration yields one node that the others must join, which `dev` cannot arrange.
-fn refuse_format_1(folder: &Folder, layout: &Layout) -> Result<(), Failure> {
+fn refuse_format_1(folder: &DevClusterFolder, layout: &DevPortLayout) -> Result<(), ExitError> {
     let old = layout.nodes.iter().find_map(|node| needs_migration(&folder.data(node.id)));
     let Some((problem, next)) = old else { return Ok(()) };
     let next = format!(
         "start a new cluster with another --dir. To keep this one, {next}, and then run the nodes with conclave server"
     );
-    Err(Failure::refused(problem, next))
+    Err(ExitError::refused(problem, next))
 }
 
 /// Rewrites only the `clock_rate` line of a configuration file, preserving any other edits.
-fn set_clock_rate(folder: &Folder, path: &Path, rate: u32) -> Result<(), Failure> {
+fn set_clock_rate(folder: &DevClusterFolder, path: &Path, rate: u32) -> Result<(), ExitError> {
     let before = folder.read(path)?.unwrap_or_default();
     let before = String::from_utf8_lossy(&before);
     let is_rate = |line: &&str| line.trim_start().starts_with("clock_rate");
@@ -70,20 +74,20 @@ fn set_clock_rate(folder: &Folder, path: &Path, rate: u32) -> Result<(), Failure
     folder.write(path, after.as_bytes())
 }
 
-fn certificates(folder: &Folder, layout: &Layout) -> Result<(), Failure> {
+fn certificates(folder: &DevClusterFolder, layout: &DevPortLayout) -> Result<(), ExitError> {
     let dir = folder.pki();
     folder.make_directory(&dir)?;
     if is_missing(&dir, "ca")? {
         pki::init(&dir, CLUSTER)?;
     }
     let hosts = || vec!["127.0.0.1".to_owned(), "localhost".to_owned()];
-    let node = |place: &Place| {
-        let subject = Subject::Node { id: place.id.into(), hosts: hosts() };
+    let node = |place: &DevNodePorts| {
+        let subject = CertificateSubject::Node { id: place.id.into(), hosts: hosts() };
         (format!("node-{}", place.id), subject)
     };
     let mut subjects: Vec<_> = layout.nodes.iter().map(node).collect();
-    subjects.push((OPERATOR.to_owned(), Subject::Operator(OPERATOR.to_owned())));
-    subjects.push((ADMIN.to_owned(), Subject::Principal(ADMIN.to_owned())));
+    subjects.push((OPERATOR.to_owned(), CertificateSubject::Operator(OPERATOR.to_owned())));
+    subjects.push((ADMIN.to_owned(), CertificateSubject::Principal(ADMIN.to_owned())));
     for (stem, subject) in subjects {
         if is_missing(&dir, &stem)? {
             pki::issue(&dir, &subject, DAYS)?;
@@ -93,14 +97,14 @@ fn certificates(folder: &Folder, layout: &Layout) -> Result<(), Failure> {
 }
 
 /// Returns whether a certificate and key must be created. Removes half a pair left by an interrupted run.
-fn is_missing(dir: &Path, stem: &str) -> Result<bool, Failure> {
+fn is_missing(dir: &Path, stem: &str) -> Result<bool, ExitError> {
     let pair = ["pem", "key"].map(|ending| dir.join(format!("{stem}.{ending}")));
     if pair.iter().all(|path| path.exists()) {
         return Ok(false);
     }
     for path in pair.iter().filter(|path| path.exists()) {
         std::fs::remove_file(path).map_err(|error| {
-            Failure::refused(
+            ExitError::refused(
                 format!("{}: cannot be removed: {error}", path.display()),
                 "remove it, or give another folder with --dir",
             )
@@ -109,7 +113,11 @@ fn is_missing(dir: &Path, stem: &str) -> Result<bool, Failure> {
     Ok(true)
 }
 
-fn configuration(folder: &Folder, layout: &Layout, place: &Place) -> String {
+fn configuration(
+    folder: &DevClusterFolder,
+    layout: &DevPortLayout,
+    place: &DevNodePorts,
+) -> String {
     let members: Vec<String> = layout
         .members()
         .iter()
@@ -162,8 +170,8 @@ mod tests {
     async fn every_node_gets_a_configuration_and_certificates_that_are_accepted() {
         let parent = tempfile::tempdir().unwrap();
         // A path that must be quoted.
-        let folder = Folder::open(&parent.path().join("it's a \"folder\"")).unwrap();
-        let layout = Layout::settle(&folder, Some(3), Some(0)).await.unwrap();
+        let folder = DevClusterFolder::open(&parent.path().join("it's a \"folder\"")).unwrap();
+        let layout = DevPortLayout::settle(&folder, Some(3), Some(0)).await.unwrap();
         assert_eq!(prepare(&folder, &layout, None).unwrap(), 1);
         assert_eq!(prepare(&folder, &layout, Some(60)).unwrap(), 60);
         assert_eq!(prepare(&folder, &layout, None).unwrap(), 60, "it stays");
@@ -181,8 +189,8 @@ mod tests {
     #[tokio::test]
     async fn what_is_there_stays_and_half_a_pair_is_made_again() {
         let parent = tempfile::tempdir().unwrap();
-        let folder = Folder::open(&parent.path().join("dev")).unwrap();
-        let layout = Layout::settle(&folder, Some(1), Some(0)).await.unwrap();
+        let folder = DevClusterFolder::open(&parent.path().join("dev")).unwrap();
+        let layout = DevPortLayout::settle(&folder, Some(1), Some(0)).await.unwrap();
         prepare(&folder, &layout, None).unwrap();
         let read = |name: &str| std::fs::read(folder.pki().join(name)).unwrap();
         let (ca, node) = (read("ca.pem"), read("node-1.pem"));

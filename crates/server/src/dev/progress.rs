@@ -6,24 +6,24 @@ use std::time::Duration;
 use indicatif::{ProgressBar, ProgressStyle};
 
 /// The spinner's tick interval.
-const TURN: Duration = Duration::from_millis(100);
+const SPINNER_TICK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Shows the startup steps on stderr.
-pub struct Progress {
+pub struct StartupProgress {
     spinner: Option<ProgressBar>,
 }
 
-impl Progress {
+impl StartupProgress {
     /// Creates the progress display, with a spinner if stderr is a terminal.
-    pub fn new() -> Progress {
+    pub fn new() -> StartupProgress {
         let spinner = std::io::stderr().is_terminal().then(|| {
             let bar = ProgressBar::new_spinner();
             let style = ProgressStyle::with_template("{spinner} {msg} ({elapsed})");
             bar.set_style(style.unwrap_or_else(|_| ProgressStyle::default_spinner()));
-            bar.enable_steady_tick(TURN);
+            bar.enable_steady_tick(SPINNER_TICK_INTERVAL);
             bar
         });
-        Progress { spinner }
+        StartupProgress { spinner }
     }
 
     /// Shows the description of the step that is starting.
@@ -42,7 +42,7 @@ impl Progress {
     }
 }
 
-impl Drop for Progress {
+impl Drop for StartupProgress {
     fn drop(&mut self) {
         self.done();
     }

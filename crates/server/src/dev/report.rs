@@ -6,16 +6,16 @@ use std::path::Path;
 use serde_json::json;
 
 use super::backups::OPERATOR;
-use super::ceremony::{Cluster, SHARES, THRESHOLD};
+use super::ceremony::{SHARES, THRESHOLD, UnsealedDevCluster};
 use super::demo::ALIAS;
-use super::folder::Folder;
-use super::layout::{Layout, Place};
-use super::nodes::{Ended, Nodes};
-use crate::failure::Failure;
+use super::folder::DevClusterFolder;
+use super::layout::{DevNodePorts, DevPortLayout};
+use super::nodes::{DevNodeExit, DevNodeProcesses};
+use crate::failure::ExitError;
 
 /// Facts about the started cluster that are written to `dev.json`.
-pub struct Made<'a> {
-    pub cluster: &'a Cluster,
+pub struct DevClusterInfo<'a> {
+    pub cluster: &'a UnsealedDevCluster,
     /// The id of the key `demo`.
     pub key_id: &'a str,
     pub clock_rate: u32,
@@ -23,19 +23,24 @@ pub struct Made<'a> {
 
 /// Writes `env`, `README.txt` and, last, `dev.json`.
 pub fn write(
-    folder: &Folder,
-    layout: &Layout,
-    nodes: &Nodes,
-    made: &Made<'_>,
-) -> Result<(), Failure> {
+    folder: &DevClusterFolder,
+    layout: &DevPortLayout,
+    nodes: &DevNodeProcesses,
+    made: &DevClusterInfo<'_>,
+) -> Result<(), ExitError> {
     folder.write(&folder.path("env"), env(folder, layout).as_bytes())?;
     folder.write(&folder.path("README.txt"), readme(folder).as_bytes())?;
     let json = dev_json(folder, layout, nodes, made);
     folder.write(&folder.path("dev.json"), format!("{json:#}\n").as_bytes())
 }
 
-fn dev_json(folder: &Folder, layout: &Layout, nodes: &Nodes, made: &Made<'_>) -> serde_json::Value {
-    let node = |(place, pid): (&Place, &u32)| {
+fn dev_json(
+    folder: &DevClusterFolder,
+    layout: &DevPortLayout,
+    nodes: &DevNodeProcesses,
+    made: &DevClusterInfo<'_>,
+) -> serde_json::Value {
+    let node = |(place, pid): (&DevNodePorts, &u32)| {
         json!({
             "id": place.id,
             "api": place.api(),
@@ -62,8 +67,8 @@ fn dev_json(folder: &Folder, layout: &Layout, nodes: &Nodes, made: &Made<'_>) ->
     })
 }
 
-fn env(folder: &Folder, layout: &Layout) -> String {
-    let addresses: Vec<String> = layout.nodes.iter().map(Place::api).collect();
+fn env(folder: &DevClusterFolder, layout: &DevPortLayout) -> String {
+    let addresses: Vec<String> = layout.nodes.iter().map(DevNodePorts::api).collect();
     format!(
         "export CONCLAVE_ADDR={}\nexport CONCLAVE_CA_CERT={}\nexport CONCLAVE_TOKEN_FILE={}\n",
         addresses.join(","),
@@ -79,7 +84,7 @@ fn quoted(path: &Path) -> String {
     if text.chars().all(plain) { text } else { format!("'{}'", text.replace('\'', "'\\''")) }
 }
 
-fn readme(folder: &Folder) -> String {
+fn readme(folder: &DevClusterFolder) -> String {
     let root = folder.root().display();
     format!(
         "A Conclave cluster for development, made by `conclave dev --dir {root}`.\n\
@@ -102,7 +107,12 @@ fn readme(folder: &Folder) -> String {
 }
 
 /// Formats the final summary: the nodes with their addresses, and commands to try next.
-pub fn screen(folder: &Folder, layout: &Layout, nodes: &Nodes, equal: bool) -> String {
+pub fn screen(
+    folder: &DevClusterFolder,
+    layout: &DevPortLayout,
+    nodes: &DevNodeProcesses,
+    equal: bool,
+) -> String {
     let root = folder.root().display();
     let conclave = program();
     let survives = match (layout.nodes.len() - 1) / 2 {
@@ -149,17 +159,17 @@ pub fn screen(folder: &Folder, layout: &Layout, nodes: &Nodes, equal: bool) -> S
 }
 
 /// Creates the error for a node that exited before setup and the smoke test finished.
-pub fn ended_too_soon(folder: &Folder, ended: &Ended) -> Failure {
-    let Ended { id, pid, how, said } = ended;
-    Failure::refused(
+pub fn exited_during_startup(folder: &DevClusterFolder, ended: &DevNodeExit) -> ExitError {
+    let DevNodeExit { id, pid, how, said } = ended;
+    ExitError::refused(
         format!("node {id} (pid {pid}) {how}{said}"),
         format!("see {}", folder.log(*id).display()),
     )
 }
 
 /// Formats the message for a node that exited unexpectedly, with instructions for restarting it.
-pub fn node_ended(folder: &Folder, ended: &Ended) -> String {
-    let Ended { id, pid, how, .. } = ended;
+pub fn node_ended(folder: &DevClusterFolder, ended: &DevNodeExit) -> String {
+    let DevNodeExit { id, pid, how, .. } = ended;
     let conclave = program();
     format!(
         "node {id} (pid {pid}) {how}. It is not restarted; its log: {}\n\

@@ -2,15 +2,15 @@
 
 use tokio::net::TcpListener;
 
-use super::connection::Accepted;
-use super::places::{Bounds, Places};
-use super::workers::Workers;
+use super::connection::AcceptedConnection;
+use super::places::{ConnectionLimits, ConnectionSlots};
+use super::workers::ApiWorkerPool;
 use crate::limits::ACCEPT_RETRY;
 
 /// Accepts connections and passes each to a worker, until the future is dropped. When authenticated clients hold all
 /// connection slots, further connections wait in the kernel's backlog.
-pub async fn accept(listener: &TcpListener, workers: &Workers) {
-    let places = Places::new(Bounds::of_node());
+pub async fn accept(listener: &TcpListener, workers: &ApiWorkerPool) {
+    let places = ConnectionSlots::new(ConnectionLimits::of_node());
     loop {
         let accepted = async {
             let (stream, source) = listener.accept().await?;
@@ -21,7 +21,7 @@ pub async fn accept(listener: &TcpListener, workers: &Workers) {
         match accepted.await {
             Ok((stream, source)) => {
                 let place = places.take(source.ip()).await;
-                workers.hand_over(Accepted { stream, source, place });
+                workers.hand_over(AcceptedConnection { stream, source, place });
             }
             Err(error) => {
                 tracing::warn!(%error, "a connection could not be accepted");

@@ -7,9 +7,9 @@ use std::task::{Context, Poll, ready};
 
 use axum::Router;
 use axum::body::Body;
-use conclave_api::{CertificateIdentity, PeerIdentity, Standing, speaks_grpc};
+use conclave_api::{CertificateIdentity, ConnectionAuthState, PeerIdentity, is_grpc_request};
 use conclave_formats::limits::MAX_MESSAGE;
-use conclave_proto::{Unit, Whole};
+use conclave_proto::{BufferedBody, BufferingUnit};
 use http::Request;
 use hyper::body::{Bytes, Frame, Incoming};
 use hyper::service::service_fn;
@@ -24,40 +24,41 @@ use tonic::Status;
 use tower::Service as _;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-use super::hang_up::Wishes;
-use super::places::{Place, StrangersCall};
+use super::hang_up::DrainReceiver;
+use super::places::{ConnectionSlot, UnauthenticatedCall};
 use crate::limits::{
-    AFTER_SHARES, FIRST_REQUEST, HANDSHAKE, HTTP1_BUFFER, KEEP_ALIVE_INTERVAL, KEEP_ALIVE_TIMEOUT,
-    MAX_CONCURRENT_STREAMS, MAX_HEADER_BYTES, MESSAGE_ARRIVES, WINDOW_BYTES,
+    CLOSE_DELAY_AFTER_SHARE, FIRST_REQUEST_TIMEOUT, HTTP1_BUFFER, KEEP_ALIVE_INTERVAL,
+    KEEP_ALIVE_TIMEOUT, MAX_CONCURRENT_STREAMS, MAX_HEADER_BYTES, MESSAGE_RECEIVE_TIMEOUT,
+    TLS_HANDSHAKE_TIMEOUT, WINDOW_BYTES,
 };
 use crate::tls::{san, sha256};
 
 /// An accepted connection that is being passed to a worker.
-pub struct Accepted {
+pub struct AcceptedConnection {
     /// The socket, not registered with any runtime.
     pub stream: std::net::TcpStream,
     /// The client's address.
     pub source: std::net::SocketAddr,
     /// The connection's slot in the node's connection limit.
-    pub place: Place,
+    pub place: ConnectionSlot,
 }
 
 /// The TLS acceptor, router and HTTP settings with which a worker serves its connections.
-pub struct Service {
+pub struct ConnectionHandler {
     acceptor: TlsAcceptor,
     router: Router,
     http: Builder<TokioExecutor>,
 }
 
-impl Service {
+impl ConnectionHandler {
     /// Serves `router` over TLS, HTTP/2 or HTTP/1.1 as the client chooses.
-    pub fn new(tls: Arc<ServerConfig>, router: Router) -> Service {
-        Service { acceptor: TlsAcceptor::from(tls), router, http: http() }
+    pub fn new(tls: Arc<ServerConfig>, router: Router) -> ConnectionHandler {
+        ConnectionHandler { acceptor: TlsAcceptor::from(tls), router, http: http() }
     }
 
     /// Serves one connection until it closes or is evicted to make room for another.
-    pub async fn serve(self: Arc<Self>, accepted: Accepted, wishes: Wishes) {
-        let Accepted { stream, source, place } = accepted;
+    pub async fn serve(self: Arc<Self>, accepted: AcceptedConnection, wishes: DrainReceiver) {
+        let AcceptedConnection { stream, source, place } = accepted;
         let place = Arc::new(place);
         tokio::select! {
             () = self.serve_in(&place, stream, source, wishes) => {}
@@ -68,10 +69,10 @@ impl Service {
     /// Runs the TLS handshake and serves requests. On a drain signal, only in-flight requests are completed.
     async fn serve_in(
         &self,
-        place: &Arc<Place>,
+        place: &Arc<ConnectionSlot>,
         stream: std::net::TcpStream,
         source: std::net::SocketAddr,
-        mut wishes: Wishes,
+        mut wishes: DrainReceiver,
     ) {
         // A handshake carries no client data, so sealing the node does not abort it. Otherwise a custodian who connects
         // at that moment to unseal would be disconnected.
@@ -95,7 +96,7 @@ impl Service {
     ) -> std::io::Result<TlsStream<TcpStream>> {
         let stream = TcpStream::from_std(stream)?;
         let handshake = self.acceptor.accept(stream);
-        tokio::time::timeout(HANDSHAKE, handshake).await.unwrap_or_else(|elapsed| {
+        tokio::time::timeout(TLS_HANDSHAKE_TIMEOUT, handshake).await.unwrap_or_else(|elapsed| {
             Err(std::io::Error::new(std::io::ErrorKind::TimedOut, elapsed))
         })
     }
@@ -104,8 +105,8 @@ impl Service {
         &self,
         tls: TlsStream<TcpStream>,
         identity: PeerIdentity,
-        place: &Arc<Place>,
-        mut wishes: Wishes,
+        place: &Arc<ConnectionSlot>,
+        mut wishes: DrainReceiver,
     ) {
         let asked = Arc::new(AtomicBool::new(false));
         let (router, called) = (self.router.clone(), asked.clone());
@@ -114,13 +115,19 @@ impl Service {
             let call = place.call();
             // Only gRPC reflection responds before the request stream ends, and only to authenticated clients.
             let unit = match request.uri().path().starts_with("/grpc.reflection.") {
-                _ if !speaks_grpc(request.headers()) => Unit::Body,
-                true => Unit::Message,
-                false => Unit::Request,
+                _ if !is_grpc_request(request.headers()) => BufferingUnit::Body,
+                true => BufferingUnit::Message,
+                false => BufferingUnit::Request,
             };
             let stranger = call.as_ref().ok().cloned().flatten();
-            let mut request = request.map(|body| Paid {
-                body: Whole::new(body, unit, place.clone(), MAX_MESSAGE, MESSAGE_ARRIVES),
+            let mut request = request.map(|body| MeteredBody {
+                body: BufferedBody::new(
+                    body,
+                    unit,
+                    place.clone(),
+                    MAX_MESSAGE,
+                    MESSAGE_RECEIVE_TIMEOUT,
+                ),
                 stranger,
             });
             request.extensions_mut().insert(identity.clone());
@@ -128,13 +135,15 @@ impl Service {
             async move {
                 match call {
                     Ok(None) => answer.await,
-                    Ok(Some(call)) => Ok(answer.await?.map(|body| Body::new(Until(body, call)))),
+                    Ok(Some(call)) => {
+                        Ok(answer.await?.map(|body| Body::new(ReservationHoldingBody(body, call))))
+                    }
                     Err(refused) => Ok(refused.into_http()),
                 }
             }
         });
         let mut connection = std::pin::pin!(self.http.serve_connection(TokioIo::new(tls), service));
-        let mut silence = std::pin::pin!(tokio::time::sleep(FIRST_REQUEST));
+        let mut silence = std::pin::pin!(tokio::time::sleep(FIRST_REQUEST_TIMEOUT));
         let (mut watching, mut ending, mut holds_shares) = (true, false, false);
         loop {
             tokio::select! {
@@ -149,7 +158,7 @@ impl Service {
                     ending = true;
                 }
                 () = place.standing().has_carried_shares() => {
-                    silence.as_mut().reset(tokio::time::Instant::now() + AFTER_SHARES);
+                    silence.as_mut().reset(tokio::time::Instant::now() + CLOSE_DELAY_AFTER_SHARE);
                     (watching, holds_shares) = (true, true);
                 }
                 () = silence.as_mut(), if watching => {
@@ -176,18 +185,18 @@ fn http() -> Builder<TokioExecutor> {
         .max_header_list_size(MAX_HEADER_BYTES);
     http.http1()
         .timer(TokioTimer::new())
-        .header_read_timeout(FIRST_REQUEST)
+        .header_read_timeout(FIRST_REQUEST_TIMEOUT)
         .max_buf_size(HTTP1_BUFFER);
     http
 }
 
 /// A request body whose bytes count against the memory limits if the client is unauthenticated.
-struct Paid<B> {
+struct MeteredBody<B> {
     body: B,
-    stranger: Option<Arc<StrangersCall>>,
+    stranger: Option<Arc<UnauthenticatedCall>>,
 }
 
-impl<B> hyper::body::Body for Paid<B>
+impl<B> hyper::body::Body for MeteredBody<B>
 where
     B: hyper::body::Body<Data = Bytes, Error = Status> + Unpin,
 {
@@ -212,9 +221,12 @@ where
 }
 
 /// A response body that keeps an unauthenticated request's memory reservation until the body is sent.
-struct Until(Body, #[expect(dead_code, reason = "dropped with the body")] Arc<StrangersCall>);
+struct ReservationHoldingBody(
+    Body,
+    #[expect(dead_code, reason = "dropped with the body")] Arc<UnauthenticatedCall>,
+);
 
-impl hyper::body::Body for Until {
+impl hyper::body::Body for ReservationHoldingBody {
     type Data = <Body as hyper::body::Body>::Data;
     type Error = <Body as hyper::body::Body>::Error;
 
@@ -234,7 +246,7 @@ impl hyper::body::Body for Until {
 fn identity(
     tls: &TlsStream<TcpStream>,
     source: std::net::SocketAddr,
-    standing: Arc<Standing>,
+    standing: Arc<ConnectionAuthState>,
 ) -> PeerIdentity {
     let (_, session) = tls.get_ref();
     let leaf = session.peer_certificates().and_then(<[_]>::first);

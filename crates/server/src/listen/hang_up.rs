@@ -5,28 +5,28 @@ use tokio::sync::watch;
 
 /// The sender of the signal that drains and closes all client connections.
 #[derive(Debug)]
-pub struct HangUp {
-    wish: watch::Sender<Wish>,
+pub struct DrainSignal {
+    wish: watch::Sender<DrainState>,
 }
 
 /// A connection's receiver for the drain signal.
 #[derive(Clone, Debug)]
-pub struct Wishes {
-    wish: watch::Receiver<Wish>,
+pub struct DrainReceiver {
+    wish: watch::Receiver<DrainState>,
     sealed_before: u64,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-struct Wish {
+struct DrainState {
     stopping: bool,
     /// The number of times the node has been sealed.
     sealed: u64,
 }
 
-impl HangUp {
+impl DrainSignal {
     /// Creates the sender, with no drain signalled yet.
-    pub fn new() -> HangUp {
-        HangUp { wish: watch::Sender::new(Wish::default()) }
+    pub fn new() -> DrainSignal {
+        DrainSignal { wish: watch::Sender::new(DrainState::default()) }
     }
 
     /// Signals the currently open connections to close, because the node was sealed.
@@ -40,25 +40,25 @@ impl HangUp {
     }
 
     /// Returns a receiver for the drain signal.
-    pub fn wishes(&self) -> Wishes {
-        Wishes { wish: self.wish.subscribe(), sealed_before: 0 }
+    pub fn wishes(&self) -> DrainReceiver {
+        DrainReceiver { wish: self.wish.subscribe(), sealed_before: 0 }
     }
 }
 
-impl Wishes {
+impl DrainReceiver {
     /// Marks the connection as established, so that only seals from this point on close it.
     pub fn begin(&mut self) {
         self.sealed_before = self.wish.borrow_and_update().sealed;
     }
 
-    /// Waits until the node is stopping. Never completes if the [`HangUp`] was dropped.
+    /// Waits until the node is stopping. Never completes if the [`DrainSignal`] was dropped.
     pub async fn stop(&mut self) {
         if self.wish.wait_for(|wish| wish.stopping).await.is_err() {
             std::future::pending::<()>().await;
         }
     }
 
-    /// Waits until the node stops or is sealed. Never completes if the [`HangUp`] was dropped.
+    /// Waits until the node stops or is sealed. Never completes if the [`DrainSignal`] was dropped.
     pub async fn end(&mut self) {
         let before = self.sealed_before;
         let wished = self.wish.wait_for(|wish| wish.stopping || wish.sealed != before);
@@ -76,13 +76,13 @@ mod tests {
 
     use super::*;
 
-    async fn ends(wishes: &mut Wishes) -> bool {
+    async fn ends(wishes: &mut DrainReceiver) -> bool {
         timeout(Duration::from_millis(10), wishes.end()).await.is_ok()
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_seal_ends_the_connections_that_were_open() {
-        let hang_up = HangUp::new();
+        let hang_up = DrainSignal::new();
         let mut first = hang_up.wishes();
         first.begin();
         assert!(!ends(&mut first).await);
@@ -95,7 +95,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_seal_does_not_stop_a_handshake_and_a_stop_does() {
-        let hang_up = HangUp::new();
+        let hang_up = DrainSignal::new();
         let mut shaking = hang_up.wishes();
         hang_up.sealed();
         assert!(timeout(Duration::from_millis(10), shaking.stop()).await.is_err());
@@ -105,7 +105,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn stopping_ends_all_of_them() {
-        let hang_up = HangUp::new();
+        let hang_up = DrainSignal::new();
         let (mut open, mut late) = (hang_up.wishes(), hang_up.wishes());
         open.begin();
         hang_up.stop();

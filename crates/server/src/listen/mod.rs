@@ -15,22 +15,22 @@ mod workers;
 use std::io;
 use std::net::{SocketAddr, TcpListener};
 
-use crate::failure::Failure;
+use crate::failure::ExitError;
 
 pub use accept::accept;
-pub use hang_up::HangUp;
 #[cfg(test)]
-pub use hang_up::Wishes;
+pub use hang_up::DrainReceiver;
+pub use hang_up::DrainSignal;
 pub use proxies::behind_proxies;
-pub use workers::Workers;
+pub use workers::ApiWorkerPool;
 
 /// Binds a non-blocking listener to `address`. `field` is the configuration field to name in errors.
 ///
 /// # Errors
 /// Fails if the port is in use or the address does not belong to this machine.
-pub fn bind(field: &str, address: &str) -> Result<TcpListener, Failure> {
+pub fn bind(field: &str, address: &str) -> Result<TcpListener, ExitError> {
     let refused = |problem: &str, allowed: &str, next: &str| {
-        Failure::refused(format!("{field} = \"{address}\": {problem}; allowed: {allowed}"), next)
+        ExitError::refused(format!("{field} = \"{address}\": {problem}; allowed: {allowed}"), next)
     };
     let parsed: SocketAddr = address.parse().map_err(|_| {
         refused("not an address to listen on", "\"IP:PORT\"", &format!("correct {field}"))

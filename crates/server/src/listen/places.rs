@@ -11,33 +11,34 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use conclave_api::{Standing, network_of, too_much_at_once};
-use conclave_proto::Ledger;
+use conclave_api::{ConnectionAuthState, network_of, too_many_in_flight};
+use conclave_proto::MemoryBudget;
 use rustix::process::{Resource, getrlimit};
 use tokio::sync::Notify;
 use tonic::Status;
 
 use crate::limits::{
-    CALL_BYTES, CONNECTION_BYTES, MAX_CONNECTIONS, NODE_BYTES, OTHER_FILES, SOURCE_BYTES,
+    CALL_BYTES, CONNECTION_BYTES, MAX_CONNECTIONS, NODE_BYTES, RESERVED_FILE_DESCRIPTORS,
+    SOURCE_BYTES,
 };
 
 /// Limits on the number of connections and on the bytes they hold. Partly received messages and in-flight
 /// unauthenticated requests count against the byte limits.
 #[derive(Clone, Copy, Debug)]
-pub struct Bounds {
+pub struct ConnectionLimits {
     connections: usize,
     bytes_of_connection: usize,
     bytes_of_source: usize,
     bytes: usize,
 }
 
-impl Bounds {
+impl ConnectionLimits {
     /// Returns the node's limits, allowing fewer connections if the open file limit is low.
-    pub fn of_node() -> Bounds {
+    pub fn of_node() -> ConnectionLimits {
         let files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
         let files = usize::try_from(files).unwrap_or(usize::MAX);
-        Bounds {
-            connections: files.saturating_sub(OTHER_FILES).clamp(1, MAX_CONNECTIONS),
+        ConnectionLimits {
+            connections: files.saturating_sub(RESERVED_FILE_DESCRIPTORS).clamp(1, MAX_CONNECTIONS),
             bytes_of_connection: CONNECTION_BYTES,
             bytes_of_source: SOURCE_BYTES,
             bytes: NODE_BYTES,
@@ -47,16 +48,16 @@ impl Bounds {
 
 /// The node's pool of client connection slots, with their memory accounting.
 #[derive(Debug)]
-pub struct Places {
-    bounds: Bounds,
-    taken: Mutex<Taken>,
+pub struct ConnectionSlots {
+    bounds: ConnectionLimits,
+    taken: Mutex<OccupiedSlots>,
     left: Notify,
 }
 
 #[derive(Debug, Default)]
-struct Taken {
+struct OccupiedSlots {
     /// The occupied slots by number, which increases in the order of allocation.
-    places: BTreeMap<u64, Taker>,
+    places: BTreeMap<u64, ConnectionSlotEntry>,
     /// A logical clock, advanced by each new slot and unauthenticated request, to find the longest idle connection.
     turn: u64,
     held: usize,
@@ -65,40 +66,40 @@ struct Taken {
 }
 
 #[derive(Debug)]
-struct Taker {
+struct ConnectionSlotEntry {
     source: IpAddr,
     used: u64,
     held: usize,
-    standing: Arc<Standing>,
+    standing: Arc<ConnectionAuthState>,
     go: Arc<Notify>,
 }
 
 /// One connection's slot in the connection limit, released on drop.
 #[derive(Debug)]
-pub struct Place {
+pub struct ConnectionSlot {
     number: u64,
-    places: Arc<Places>,
-    standing: Arc<Standing>,
+    places: Arc<ConnectionSlots>,
+    standing: Arc<ConnectionAuthState>,
     go: Arc<Notify>,
 }
 
 /// The memory reservation of an in-flight unauthenticated request, released on drop.
 #[derive(Debug)]
-pub struct StrangersCall {
-    place: Arc<Place>,
+pub struct UnauthenticatedCall {
+    place: Arc<ConnectionSlot>,
     /// The bytes currently charged to this request.
     bytes: AtomicUsize,
 }
 
-impl Places {
+impl ConnectionSlots {
     /// Creates a pool in which all slots are free.
-    pub fn new(bounds: Bounds) -> Arc<Places> {
-        Arc::new(Places { bounds, taken: Mutex::default(), left: Notify::new() })
+    pub fn new(bounds: ConnectionLimits) -> Arc<ConnectionSlots> {
+        Arc::new(ConnectionSlots { bounds, taken: Mutex::default(), left: Notify::new() })
     }
 
     /// Acquires a slot for a connection from `source`. If the pool is full, evicts the longest idle unauthenticated
     /// connection, preferably from the same source. If there is none, waits for a free slot.
-    pub async fn take(self: &Arc<Self>, source: IpAddr) -> Place {
+    pub async fn take(self: &Arc<Self>, source: IpAddr) -> ConnectionSlot {
         loop {
             let left = self.left.notified();
             if let Some(place) = self.try_take(network_of(source)) {
@@ -108,19 +109,24 @@ impl Places {
         }
     }
 
-    fn try_take(self: &Arc<Self>, source: IpAddr) -> Option<Place> {
+    fn try_take(self: &Arc<Self>, source: IpAddr) -> Option<ConnectionSlot> {
         let mut taken = self.taken();
         if taken.places.len() >= self.bounds.connections {
-            let idle = |entry: &Taker| u64::MAX - entry.used;
+            let idle = |entry: &ConnectionSlotEntry| u64::MAX - entry.used;
             taken.displace(Some(source), idle).or_else(|| taken.displace(None, idle))?;
         }
         taken.turn += 1;
         let number = taken.turn;
-        let (standing, go) = (Arc::new(Standing::default()), Arc::new(Notify::new()));
-        let entry =
-            Taker { source, used: number, held: 0, standing: standing.clone(), go: go.clone() };
+        let (standing, go) = (Arc::new(ConnectionAuthState::default()), Arc::new(Notify::new()));
+        let entry = ConnectionSlotEntry {
+            source,
+            used: number,
+            held: 0,
+            standing: standing.clone(),
+            go: go.clone(),
+        };
         taken.places.insert(number, entry);
-        Some(Place { number, places: self.clone(), standing, go })
+        Some(ConnectionSlot { number, places: self.clone(), standing, go })
     }
 
     /// Tries to reserve `bytes` for a slot, evicting the largest unauthenticated connections if necessary.
@@ -131,7 +137,7 @@ impl Places {
         if entry.held + bytes > self.bounds.bytes_of_connection {
             return false;
         }
-        let most = |entry: &Taker| entry.held as u64;
+        let most = |entry: &ConnectionSlotEntry| entry.held as u64;
         while taken.held_by.get(&source).unwrap_or(&0) + bytes > self.bounds.bytes_of_source {
             if taken.displace(Some(source), most).is_none() {
                 return false;
@@ -150,15 +156,19 @@ impl Places {
         true
     }
 
-    fn taken(&self) -> MutexGuard<'_, Taken> {
+    fn taken(&self) -> MutexGuard<'_, OccupiedSlots> {
         self.taken.lock()
     }
 }
 
-impl Taken {
+impl OccupiedSlots {
     /// Evicts the unauthenticated connection with the highest `rank`, considering only `source` if it is given.
-    fn displace(&mut self, source: Option<IpAddr>, rank: impl Fn(&Taker) -> u64) -> Option<()> {
-        let is_eligible = |entry: &Taker| {
+    fn displace(
+        &mut self,
+        source: Option<IpAddr>,
+        rank: impl Fn(&ConnectionSlotEntry) -> u64,
+    ) -> Option<()> {
+        let is_eligible = |entry: &ConnectionSlotEntry| {
             !entry.standing.is_known() && source.is_none_or(|source| entry.source == source)
         };
         let eligible = self.places.iter().filter(|(_, entry)| is_eligible(entry));
@@ -168,7 +178,7 @@ impl Taken {
         Some(())
     }
 
-    fn remove(&mut self, number: u64) -> Option<Taker> {
+    fn remove(&mut self, number: u64) -> Option<ConnectionSlotEntry> {
         let entry = self.places.remove(&number)?;
         self.forget(entry.source, entry.held);
         Some(entry)
@@ -186,9 +196,9 @@ impl Taken {
     }
 }
 
-impl Place {
+impl ConnectionSlot {
     /// Returns the connection's authentication state.
-    pub fn standing(&self) -> &Arc<Standing> {
+    pub fn standing(&self) -> &Arc<ConnectionAuthState> {
         &self.standing
     }
 
@@ -201,12 +211,12 @@ impl Place {
     ///
     /// # Errors
     /// Fails if the client has too many requests or bytes in flight.
-    pub fn call(self: &Arc<Self>) -> Result<Option<Arc<StrangersCall>>, Status> {
+    pub fn call(self: &Arc<Self>) -> Result<Option<Arc<UnauthenticatedCall>>, Status> {
         if self.standing.is_known() {
             return Ok(None);
         }
         self.hold(CALL_BYTES)?;
-        let call = StrangersCall { place: self.clone(), bytes: AtomicUsize::new(CALL_BYTES) };
+        let call = UnauthenticatedCall { place: self.clone(), bytes: AtomicUsize::new(CALL_BYTES) };
         let mut taken = self.places.taken();
         taken.turn += 1;
         let turn = taken.turn;
@@ -217,11 +227,11 @@ impl Place {
     }
 }
 
-impl Ledger for Place {
+impl MemoryBudget for ConnectionSlot {
     fn hold(&self, bytes: usize) -> Result<(), Status> {
         match self.places.hold(self.number, bytes) {
             true => Ok(()),
-            false => Err(too_much_at_once()),
+            false => Err(too_many_in_flight()),
         }
     }
 
@@ -239,14 +249,14 @@ impl Ledger for Place {
     }
 }
 
-impl Drop for Place {
+impl Drop for ConnectionSlot {
     fn drop(&mut self) {
         self.places.taken().remove(self.number);
         self.places.left.notify_one();
     }
 }
 
-impl StrangersCall {
+impl UnauthenticatedCall {
     /// Charges body bytes passed to the handler. They stay in memory until the response, which may take long.
     ///
     /// # Errors
@@ -258,7 +268,7 @@ impl StrangersCall {
     }
 }
 
-impl Drop for StrangersCall {
+impl Drop for UnauthenticatedCall {
     fn drop(&mut self) {
         self.place.release(*self.bytes.get_mut());
     }
@@ -272,7 +282,7 @@ mod tests {
 
     use super::*;
 
-    const BOUNDS: Bounds = Bounds {
+    const BOUNDS: ConnectionLimits = ConnectionLimits {
         connections: 4,
         bytes_of_connection: 5 * CALL_BYTES,
         bytes_of_source: 8 * CALL_BYTES,
@@ -283,7 +293,7 @@ mod tests {
         IpAddr::from([192, 0, 2, last])
     }
 
-    async fn taken(places: &Arc<Places>, sources: &[u8]) -> Vec<Arc<Place>> {
+    async fn taken(places: &Arc<ConnectionSlots>, sources: &[u8]) -> Vec<Arc<ConnectionSlot>> {
         let mut all = Vec::new();
         for last in sources {
             all.push(Arc::new(places.take(source(*last)).await));
@@ -292,7 +302,7 @@ mod tests {
     }
 
     /// Returns the indexes of the connections that have been evicted.
-    async fn gone(all: &[Arc<Place>]) -> Vec<usize> {
+    async fn gone(all: &[Arc<ConnectionSlot>]) -> Vec<usize> {
         let mut gone = Vec::new();
         for (at, place) in all.iter().enumerate() {
             if timeout(Duration::from_millis(1), place.displaced()).await.is_ok() {
@@ -304,7 +314,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_newcomer_displaces_the_stranger_that_was_idle_longest_of_its_own_source_first() {
-        let places = Places::new(BOUNDS);
+        let places = ConnectionSlots::new(BOUNDS);
         let all = taken(&places, &[1, 1, 2, 2]).await;
         drop(all[0].call().unwrap());
         let _same = places.take(source(2)).await;
@@ -315,9 +325,9 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn whoever_is_known_keeps_the_place_and_newcomers_wait() {
-        let places = Places::new(BOUNDS);
+        let places = ConnectionSlots::new(BOUNDS);
         let mut all = taken(&places, &[1, 1, 2, 2]).await;
-        all.iter().for_each(|place| place.standing().vouch());
+        all.iter().for_each(|place| place.standing().mark_authenticated());
         let mut waiting = std::pin::pin!(places.take(source(1)));
         assert!(timeout(Duration::from_secs(9), waiting.as_mut()).await.is_err());
         assert!(gone(&all).await.is_empty());
@@ -327,7 +337,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn too_much_in_one_connection_is_refused() {
-        let places = Places::new(BOUNDS);
+        let places = ConnectionSlots::new(BOUNDS);
         let all = taken(&places, &[1]).await;
         let calls: Vec<_> = (0..5).map(|_| all[0].call().unwrap()).collect();
         assert!(all[0].call().is_err());
@@ -341,7 +351,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_stranger_pays_for_a_message_until_it_is_answered() {
-        let places = Places::new(BOUNDS);
+        let places = ConnectionSlots::new(BOUNDS);
         let all = taken(&places, &[1]).await;
         let call = all[0].call().unwrap().unwrap();
         call.pay(3 * CALL_BYTES).unwrap();
@@ -353,7 +363,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn the_stranger_that_holds_the_most_goes_for_the_others() {
-        let places = Places::new(BOUNDS);
+        let places = ConnectionSlots::new(BOUNDS);
         let all = taken(&places, &[1, 1, 2, 3]).await;
         all[0].hold(5 * CALL_BYTES).unwrap();
         all[1].hold(3 * CALL_BYTES).unwrap();
@@ -369,9 +379,9 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn when_the_known_hold_it_all_more_is_refused() {
-        let places = Places::new(BOUNDS);
+        let places = ConnectionSlots::new(BOUNDS);
         let all = taken(&places, &[1, 2, 3]).await;
-        all.iter().for_each(|place| place.standing().vouch());
+        all.iter().for_each(|place| place.standing().mark_authenticated());
         all[0].hold(5 * CALL_BYTES).unwrap();
         all[1].hold(5 * CALL_BYTES).unwrap();
         all[2].hold(2 * CALL_BYTES).unwrap();

@@ -9,17 +9,17 @@ use conclave_api::PeerIdentity;
 use http::HeaderMap;
 use tower::util::MapRequestLayer;
 
-use crate::config::Network;
+use crate::config::IpNetwork;
 
 /// The only forwarding header that is read. A proxy that sets one passes on the client's values for the others.
 const FORWARDED_FOR: &str = "x-forwarded-for";
 
 /// Replaces the source of each request from a trusted proxy by the address of its client.
-pub fn behind_proxies(router: Router, trusted: &[Network]) -> Router {
+pub fn behind_proxies(router: Router, trusted: &[IpNetwork]) -> Router {
     if trusted.is_empty() {
         return router;
     }
-    let trusted: Arc<[Network]> = trusted.into();
+    let trusted: Arc<[IpNetwork]> = trusted.into();
     router.layer(MapRequestLayer::new(move |request: Request| {
         let (mut parts, body) = request.into_parts();
         let peer = parts.extensions.get_mut::<PeerIdentity>();
@@ -31,7 +31,7 @@ pub fn behind_proxies(router: Router, trusted: &[Network]) -> Router {
 }
 
 /// Walks `X-Forwarded-For` from the right while the sender is a trusted proxy. Earlier entries can be forged.
-fn client(peer: IpAddr, headers: &HeaderMap, trusted: &[Network]) -> IpAddr {
+fn client(peer: IpAddr, headers: &HeaderMap, trusted: &[IpNetwork]) -> IpAddr {
     let values = headers.get_all(FORWARDED_FOR).iter().rev();
     let mut entries = values.flat_map(|value| value.as_bytes().rsplit(|byte| *byte == b','));
     let mut sender = peer.to_canonical();
@@ -55,7 +55,8 @@ mod tests {
 
     #[test]
     fn only_trusted_proxies_name_the_client() {
-        let trusted = ["10.0.0.0/8", "fd00::1"].map(|it| Network::try_from(it.to_owned()).unwrap());
+        let trusted =
+            ["10.0.0.0/8", "fd00::1"].map(|it| IpNetwork::try_from(it.to_owned()).unwrap());
         let cases: [(&str, &[&str], &str); 10] = [
             ("192.0.2.1", &["198.51.100.7"], "192.0.2.1"),
             ("10.0.0.1", &[], "10.0.0.1"),

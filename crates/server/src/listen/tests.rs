@@ -17,26 +17,26 @@ use tokio::net::TcpListener;
 
 use super::*;
 
-type Issuer = CertifiedIssuer<'static, KeyPair>;
-type Tls = StreamOwned<ClientConnection, std::net::TcpStream>;
+type TestCertIssuer = CertifiedIssuer<'static, KeyPair>;
+type ClientTlsStream = StreamOwned<ClientConnection, std::net::TcpStream>;
 
 const GET_WHO: &[u8] = b"GET /who HTTP/1.1\r\nhost: localhost\r\n\r\n";
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// A test listener with two workers, which respond with the caller's identity and the serving thread's name.
-struct Server {
+struct TestListener {
     address: SocketAddr,
-    hang_up: Arc<HangUp>,
-    ca: Issuer,
+    hang_up: Arc<DrainSignal>,
+    ca: TestCertIssuer,
     stop: tokio::sync::oneshot::Sender<()>,
     stopped: std::thread::JoinHandle<()>,
 }
 
-impl Server {
-    fn start(router: Router) -> Server {
+impl TestListener {
+    fn start(router: Router) -> TestListener {
         let ca = authority();
         let tls = server_tls(&ca);
-        let hang_up = Arc::new(HangUp::new());
+        let hang_up = Arc::new(DrainSignal::new());
         let listener = bind("api.listen", "127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         let (stop, stopping) = tokio::sync::oneshot::channel();
@@ -45,7 +45,7 @@ impl Server {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
             runtime.unwrap().block_on(async {
                 let listener = TcpListener::from_std(listener).unwrap();
-                let workers = Workers::start(tls, vec![router; 2], told).unwrap();
+                let workers = ApiWorkerPool::start(tls, vec![router; 2], told).unwrap();
                 tokio::select! {
                     () = accept(&listener, &workers) => {}
                     _ = stopping => {}
@@ -54,10 +54,10 @@ impl Server {
                 workers.stop().await;
             });
         });
-        Server { address, hang_up, ca, stop, stopped }
+        TestListener { address, hang_up, ca, stop, stopped }
     }
 
-    fn connect(&self, certificate: Option<&str>) -> Tls {
+    fn connect(&self, certificate: Option<&str>) -> ClientTlsStream {
         let mut roots = RootCertStore::empty();
         roots.add(self.ca.der().clone()).unwrap();
         let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
@@ -98,15 +98,15 @@ fn who() -> Router {
     Router::new().route("/who", get(answer))
 }
 
-fn authority() -> Issuer {
+fn authority() -> TestCertIssuer {
     let mut params = CertificateParams::default();
     params.distinguished_name.push(DnType::CommonName, "ca");
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    Issuer::self_signed(params, KeyPair::generate().unwrap()).unwrap()
+    TestCertIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap()
 }
 
 fn issue(
-    ca: &Issuer,
+    ca: &TestCertIssuer,
     uri: &str,
 ) -> (rustls::pki_types::CertificateDer<'static>, PrivateKeyDer<'static>) {
     let mut params = CertificateParams::new(vec!["localhost".to_owned()]).unwrap();
@@ -117,7 +117,7 @@ fn issue(
     (certificate.der().clone(), PrivateKeyDer::try_from(key.serialize_der()).unwrap())
 }
 
-fn server_tls(ca: &Issuer) -> Arc<ServerConfig> {
+fn server_tls(ca: &TestCertIssuer) -> Arc<ServerConfig> {
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let mut roots = RootCertStore::empty();
     roots.add(ca.der().clone()).unwrap();
@@ -135,7 +135,7 @@ fn server_tls(ca: &Issuer) -> Arc<ServerConfig> {
 }
 
 /// Sends an HTTP request and returns the response body.
-fn ask(tls: &mut Tls, request: &[u8]) -> String {
+fn ask(tls: &mut ClientTlsStream, request: &[u8]) -> String {
     tls.write_all(request).unwrap();
     let mut answer = Vec::new();
     let mut byte = [0];
@@ -151,7 +151,7 @@ fn ask(tls: &mut Tls, request: &[u8]) -> String {
 }
 
 /// Returns whether the server has closed the connection, with or without a TLS `close_notify`.
-fn is_closed(tls: &mut Tls) -> bool {
+fn is_closed(tls: &mut ClientTlsStream) -> bool {
     match tls.read(&mut [0; 64]) {
         Ok(read) => read == 0,
         Err(error) => matches!(
@@ -163,7 +163,7 @@ fn is_closed(tls: &mut Tls) -> bool {
 
 #[test]
 fn each_connection_has_its_own_identity_and_the_threads_take_turns() {
-    let server = Server::start(who());
+    let server = TestListener::start(who());
     let mut first = server.connect(Some("conclave://dev/principal/alice"));
     let mut second = server.connect(None);
     let mut third = server.connect(Some("https://example.org"));
@@ -179,7 +179,7 @@ fn each_connection_has_its_own_identity_and_the_threads_take_turns() {
 
 #[test]
 fn a_certificate_of_another_authority_is_refused() {
-    let server = Server::start(who());
+    let server = TestListener::start(who());
     let mut stranger = server.connect(None);
     // The client trusts the server's CA, but presents a certificate from a different CA.
     let (certificate, key) = issue(&authority(), "conclave://dev/principal/alice");
@@ -202,7 +202,7 @@ fn a_certificate_of_another_authority_is_refused() {
 
 #[test]
 fn a_seal_ends_open_connections_and_a_new_one_is_served() {
-    let server = Server::start(who());
+    let server = TestListener::start(who());
     let mut open = server.connect(None);
     ask(&mut open, GET_WHO);
     server.hang_up.sealed();
@@ -223,7 +223,7 @@ fn stopping_finishes_the_call_in_flight() {
             "finished"
         }
     };
-    let server = Server::start(Router::new().route("/who", get(slow)));
+    let server = TestListener::start(Router::new().route("/who", get(slow)));
     let mut caller = server.connect(None);
     let mut idle = server.connect(None);
     let call = std::thread::spawn(move || {
@@ -248,7 +248,7 @@ fn stopping_finishes_the_call_in_flight() {
 
 #[test]
 fn a_request_with_too_long_headers_is_refused() {
-    let server = Server::start(who());
+    let server = TestListener::start(who());
     let mut tls = server.connect(None);
     let padding = "x".repeat(2 * crate::limits::HTTP1_BUFFER);
     let request = format!("GET /who HTTP/1.1\r\nhost: localhost\r\npadding: {padding}\r\n\r\n");

@@ -11,21 +11,21 @@ use tokio::runtime::{Builder, Handle};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-use super::connection::{Accepted, Service};
-use super::hang_up::{HangUp, Wishes};
+use super::connection::{AcceptedConnection, ConnectionHandler};
+use super::hang_up::{DrainReceiver, DrainSignal};
 use crate::allocator;
-use crate::limits::{DRAIN, GIVE_BACK};
+use crate::limits::{DRAIN_TIMEOUT, MEMORY_RELEASE_DELAY};
 
 /// The worker threads that serve client connections, each with a single-threaded runtime.
-pub struct Workers {
-    queues: Vec<mpsc::UnboundedSender<Accepted>>,
+pub struct ApiWorkerPool {
+    queues: Vec<mpsc::UnboundedSender<AcceptedConnection>>,
     threads: Vec<JoinHandle<()>>,
     runtimes: Vec<(String, Handle)>,
     next: AtomicUsize,
-    hang_up: Arc<HangUp>,
+    hang_up: Arc<DrainSignal>,
 }
 
-impl Workers {
+impl ApiWorkerPool {
     /// Starts one thread per router, which serves that router over TLS until `hang_up` signals a stop.
     ///
     /// # Errors
@@ -33,10 +33,10 @@ impl Workers {
     pub fn start(
         tls: Arc<ServerConfig>,
         routers: Vec<Router>,
-        hang_up: Arc<HangUp>,
-    ) -> io::Result<Workers> {
+        hang_up: Arc<DrainSignal>,
+    ) -> io::Result<ApiWorkerPool> {
         let next = AtomicUsize::new(0);
-        let mut workers = Workers {
+        let mut workers = ApiWorkerPool {
             queues: Vec::new(),
             threads: Vec::new(),
             runtimes: Vec::new(),
@@ -44,7 +44,7 @@ impl Workers {
             hang_up,
         };
         for (number, router) in (1..).zip(routers) {
-            let service = Arc::new(Service::new(tls.clone(), router));
+            let service = Arc::new(ConnectionHandler::new(tls.clone(), router));
             let runtime = Builder::new_current_thread().enable_all().build()?;
             let (queue, waiting) = mpsc::unbounded_channel();
             let work = work(waiting, service, workers.hang_up.wishes());
@@ -59,7 +59,7 @@ impl Workers {
     }
 
     /// Passes a connection to the next worker in round-robin order.
-    pub fn hand_over(&self, accepted: Accepted) {
+    pub fn hand_over(&self, accepted: AcceptedConnection) {
         let turn = self.next.fetch_add(1, Ordering::Relaxed) % self.queues.len();
         if self.queues[turn].send(accepted).is_err() {
             tracing::error!(worker = turn + 1, "a worker has ended; the connection is closed");
@@ -71,7 +71,7 @@ impl Workers {
         &self.runtimes
     }
 
-    /// Signals all connections to close and waits up to [`DRAIN`] for in-flight requests.
+    /// Signals all connections to close and waits up to [`DRAIN_TIMEOUT`] for in-flight requests.
     pub async fn stop(self) {
         self.hang_up.stop();
         drop(self.queues);
@@ -88,9 +88,9 @@ impl Workers {
 
 /// A worker's main loop: serves queued connections until the queue closes, then drains them.
 async fn work(
-    mut waiting: mpsc::UnboundedReceiver<Accepted>,
-    service: Arc<Service>,
-    wishes: Wishes,
+    mut waiting: mpsc::UnboundedReceiver<AcceptedConnection>,
+    service: Arc<ConnectionHandler>,
+    wishes: DrainReceiver,
 ) {
     let mut connections = JoinSet::new();
     let mut has_freed = false;
@@ -103,14 +103,14 @@ async fn work(
                 None => break,
             },
             Some(_) = connections.join_next() => has_freed = true,
-            () = tokio::time::sleep(GIVE_BACK), if has_freed => {
-                allocator::give_back();
+            () = tokio::time::sleep(MEMORY_RELEASE_DELAY), if has_freed => {
+                allocator::release_free_memory();
                 has_freed = false;
             }
         }
     }
     let drained = async { while connections.join_next().await.is_some() {} };
-    if tokio::time::timeout(DRAIN, drained).await.is_err() {
+    if tokio::time::timeout(DRAIN_TIMEOUT, drained).await.is_err() {
         tracing::warn!(open = connections.len(), "calls in flight were cut off");
     }
 }

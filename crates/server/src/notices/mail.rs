@@ -6,7 +6,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use conclave_api::Mail;
+use conclave_api::MailNotification;
 use lettre::Message;
 use lettre::message::header::ContentType;
 use lettre::transport::smtp::authentication::{Credentials, Mechanism};
@@ -17,16 +17,16 @@ use tokio::time::timeout;
 use zeroize::Zeroizing;
 
 use super::UNREACHABLE;
-use crate::config::{Smtp, SmtpTls};
-use crate::fetch::{Stream, connect, with_causes};
+use crate::config::{SmtpConfig, SmtpTls};
+use crate::fetch::{OutboundStream, connect, with_causes};
 
 /// The timeout for connecting to the mail server, including its greeting, TLS and authentication.
-const GREETS: Duration = Duration::from_secs(60);
+const SMTP_SETUP_TIMEOUT: Duration = Duration::from_secs(60);
 /// The maximum bytes read from a mail server, including certificates. The SMTP client has no line length limit.
-const MOST_SAID: usize = 256 << 10;
+const MAX_SMTP_READ_BYTES: usize = 256 << 10;
 
 /// Sends one email through the configured mail server.
-pub(super) async fn send(smtp: &Smtp, mail: Mail) -> Result<(), String> {
+pub(super) async fn send(smtp: &SmtpConfig, mail: MailNotification) -> Result<(), String> {
     let wrong = |error: &dyn std::fmt::Display| error.to_string();
     let host = smtp.host.as_ref().ok_or("the configuration of this node names no mail server")?;
     let from = smtp.from.as_deref().unwrap_or_default();
@@ -52,7 +52,10 @@ pub(super) async fn send(smtp: &Smtp, mail: Mail) -> Result<(), String> {
         let address = format!("{host}:{}", smtp.port);
         let stream = connect(&address, smtp.tls == SmtpTls::Tls).await;
         let stream = stream.map_err(|error| unreachable(with_causes(&error)))?;
-        let (stream, hello) = (Box::new(Brief { stream, left: MOST_SAID }), ClientId::default());
+        let (stream, hello) = (
+            Box::new(ReadLimitedStream { stream, left: MAX_SMTP_READ_BYTES }),
+            ClientId::default(),
+        );
         let server = AsyncSmtpConnection::connect_with_transport(stream, &hello).await;
         let mut server = server.map_err(refused)?;
         if smtp.tls == SmtpTls::Starttls {
@@ -69,7 +72,7 @@ pub(super) async fn send(smtp: &Smtp, mail: Mail) -> Result<(), String> {
         }
         Ok::<_, String>(server)
     };
-    let greeted = timeout(GREETS, greeted).await;
+    let greeted = timeout(SMTP_SETUP_TIMEOUT, greeted).await;
     let mut server = greeted.map_err(|error| unreachable(with_causes(&error)))??;
     server.send(message.envelope(), &message.formatted()).await.map_err(refused)?;
     // The server has accepted the email, so a failed `QUIT` does not matter.
@@ -79,18 +82,18 @@ pub(super) async fn send(smtp: &Smtp, mail: Mail) -> Result<(), String> {
 
 /// A stream that fails once more than a fixed number of bytes has been read from it.
 #[derive(Debug)]
-struct Brief {
-    stream: Box<dyn Stream>,
+struct ReadLimitedStream {
+    stream: Box<dyn OutboundStream>,
     left: usize,
 }
 
-impl AsyncTokioStream for Brief {
+impl AsyncTokioStream for ReadLimitedStream {
     fn peer_addr(&self) -> io::Result<SocketAddr> {
         Err(io::ErrorKind::Unsupported.into())
     }
 }
 
-impl AsyncRead for Brief {
+impl AsyncRead for ReadLimitedStream {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -105,7 +108,7 @@ impl AsyncRead for Brief {
     }
 }
 
-impl AsyncWrite for Brief {
+impl AsyncWrite for ReadLimitedStream {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -142,15 +145,15 @@ mod tests {
             }
             said
         });
-        let smtp = Smtp {
+        let smtp = SmtpConfig {
             host: Some("127.0.0.1".to_owned()),
             port,
             tls: SmtpTls::None,
             from: Some("keys@example.com".to_owned()),
-            ..Smtp::default()
+            ..SmtpConfig::default()
         };
         let (to, subject) = ("ann@example.com".to_owned(), "subject".to_owned());
-        let mail = Mail { to, subject, text: "text".to_owned(), id: "1@x".to_owned() };
+        let mail = MailNotification { to, subject, text: "text".to_owned(), id: "1@x".to_owned() };
         let sent = send(&smtp, mail).await;
         assert_eq!(sent, Err("the mail server: it cannot be reached".to_owned()));
         let said = talk.await.unwrap();

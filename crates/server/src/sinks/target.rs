@@ -15,25 +15,25 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixDatagram;
 use tokio::time::timeout;
 
-use crate::config::{Sink, SinkAddress};
-use crate::fetch::{Https, Stream, connect, https, with_causes};
+use crate::config::{AuditSinkAddress, AuditSinkConfig};
+use crate::fetch::{HttpsClient, OutboundStream, connect, https, with_causes};
 use crate::system::SystemClock;
 
 /// Facility "log audit", severity "informational" (RFC 5424).
 const PRIORITY: u32 = 13 * 8 + 6;
 
 /// A connection to an audit sink, opened lazily on the first send.
-pub(super) struct Connection {
-    address: SinkAddress,
+pub(super) struct AuditSinkConnection {
+    address: AuditSinkAddress,
     token_file: Option<PathBuf>,
-    stream: Option<Box<dyn Stream>>,
-    client: Option<Https<Full<Bytes>>>,
+    stream: Option<Box<dyn OutboundStream>>,
+    client: Option<HttpsClient<Full<Bytes>>>,
 }
 
-impl Connection {
-    pub(super) fn new(sink: &Sink) -> Connection {
+impl AuditSinkConnection {
+    pub(super) fn new(sink: &AuditSinkConfig) -> AuditSinkConnection {
         let (address, token_file) = (sink.to.clone(), sink.token_file.clone());
-        Connection { address, token_file, stream: None, client: None }
+        AuditSinkConnection { address, token_file, stream: None, client: None }
     }
 
     /// Drops the connection, so that the next send reconnects.
@@ -44,14 +44,14 @@ impl Connection {
     /// Sends lines to the sink. After an error, some of them may have been delivered.
     pub(super) async fn send(&mut self, lines: &[String]) -> Result<(), String> {
         match self.address.clone() {
-            SinkAddress::File(path) => append_durably(&path, text(lines).as_bytes())
+            AuditSinkAddress::File(path) => append_durably(&path, text(lines).as_bytes())
                 .map_err(|error| format!("{}: {error}", path.display())),
-            SinkAddress::Unix(path) => datagrams(&path, lines)
+            AuditSinkAddress::Unix(path) => datagrams(&path, lines)
                 .await
                 .map_err(|error| format!("{}: {error}", path.display())),
-            SinkAddress::Tcp(address) => self.stream(&address, false, lines).await,
-            SinkAddress::Tls(address) => self.stream(&address, true, lines).await,
-            SinkAddress::Web(url) => self.post(&url, lines).await,
+            AuditSinkAddress::Tcp(address) => self.stream(&address, false, lines).await,
+            AuditSinkAddress::Tls(address) => self.stream(&address, true, lines).await,
+            AuditSinkAddress::Web(url) => self.post(&url, lines).await,
         }
     }
 

@@ -22,8 +22,8 @@ use rustls::sign::CertifiedKey;
 use rustls::{ClientConfig, ServerConfig, SupportedCipherSuite};
 
 use crate::config::{Config, ConfigErrors};
-use shown::Shown;
-use trusted::{Authorities, Clients, Servers, Trusted};
+use shown::NodeCertResolver;
+use trusted::{CaVerifiers, InboundCertVerifier, PeerServerCertVerifier, ReloadableTrustStore};
 
 /// The ALPN protocols of the client API: HTTP/2 and HTTP/1.1.
 const ALPN_API: [&[u8]; 2] = [b"h2", b"http/1.1"];
@@ -33,8 +33,8 @@ const ALPN_PEER: [&[u8]; 1] = [b"h2"];
 /// The node's validated certificate, private key and trusted CAs.
 pub struct NodeTls {
     provider: Arc<CryptoProvider>,
-    shown: Arc<Shown>,
-    trusted: Arc<Trusted>,
+    shown: Arc<NodeCertResolver>,
+    trusted: Arc<ReloadableTrustStore>,
     /// When the certificate expires, in milliseconds since the Unix epoch.
     over_ms: Arc<AtomicU64>,
 }
@@ -48,7 +48,8 @@ impl NodeTls {
     pub fn load(config: &Config, clock: &dyn Clock) -> Result<NodeTls, ConfigErrors> {
         let provider = Arc::new(default_provider());
         let (certified, authorities) = read(config, &provider, clock)?;
-        let (shown, trusted) = (Shown::new(certified), Trusted::new(authorities));
+        let (shown, trusted) =
+            (NodeCertResolver::new(certified), ReloadableTrustStore::new(authorities));
         let (shown, trusted) = (Arc::new(shown), Arc::new(trusted));
         let tls = NodeTls { provider, shown, trusted, over_ms: Arc::default() };
         tls.note_expiry();
@@ -101,7 +102,9 @@ impl NodeTls {
             .with_protocol_versions(&[&rustls::version::TLS13])
             .map_err(unusable)?
             .dangerous()
-            .with_custom_certificate_verifier(Arc::new(Servers(self.trusted.clone())))
+            .with_custom_certificate_verifier(Arc::new(PeerServerCertVerifier(
+                self.trusted.clone(),
+            )))
             .with_client_cert_resolver(self.shown.clone());
         client.alpn_protocols = protocols(&ALPN_PEER);
         client.resumption = rustls::client::Resumption::disabled();
@@ -109,7 +112,7 @@ impl NodeTls {
     }
 
     fn server(&self, mandatory: bool, alpn: &[&[u8]]) -> Result<ServerConfig, ConfigErrors> {
-        let verifier = Arc::new(Clients { trusted: self.trusted.clone(), mandatory });
+        let verifier = Arc::new(InboundCertVerifier { trusted: self.trusted.clone(), mandatory });
         let mut server = ServerConfig::builder_with_provider(self.provider.clone())
             .with_protocol_versions(&[&rustls::version::TLS13])
             .map_err(unusable)?
@@ -127,12 +130,12 @@ fn read(
     config: &Config,
     provider: &Arc<CryptoProvider>,
     clock: &dyn Clock,
-) -> Result<(CertifiedKey, Authorities), ConfigErrors> {
+) -> Result<(CertifiedKey, CaVerifiers), ConfigErrors> {
     let chain = files::certificates("tls.cert", &config.tls.cert)?;
     let roots = Arc::new(files::roots(&config.tls.ca)?);
     let key = files::private_key(&config.tls.key)?;
     check::certificate(config, &chain, &roots, provider, clock)?;
-    let authorities = Authorities::new(&roots, provider).map_err(unusable)?;
+    let authorities = CaVerifiers::new(&roots, provider).map_err(unusable)?;
     Ok((check::certified_key(config, chain, key, provider)?, authorities))
 }
 

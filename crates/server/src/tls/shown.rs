@@ -10,12 +10,12 @@ use rustls::sign::CertifiedKey;
 
 /// A replaceable certificate resolver, which rustls queries in each handshake.
 #[derive(Debug)]
-pub struct Shown(ArcSwap<CertifiedKey>);
+pub struct NodeCertResolver(ArcSwap<CertifiedKey>);
 
-impl Shown {
+impl NodeCertResolver {
     /// Creates a resolver that presents `certified`.
-    pub fn new(certified: CertifiedKey) -> Shown {
-        Shown(ArcSwap::from_pointee(certified))
+    pub fn new(certified: CertifiedKey) -> NodeCertResolver {
+        NodeCertResolver(ArcSwap::from_pointee(certified))
     }
 
     /// Replaces the certificate for future handshakes. Open connections are unaffected.
@@ -29,13 +29,13 @@ impl Shown {
     }
 }
 
-impl ResolvesServerCert for Shown {
+impl ResolvesServerCert for NodeCertResolver {
     fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         Some(self.get())
     }
 }
 
-impl ResolvesClientCert for Shown {
+impl ResolvesClientCert for NodeCertResolver {
     fn resolve(&self, _: &[&[u8]], _: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
         Some(self.get())
     }

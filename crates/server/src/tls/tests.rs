@@ -18,14 +18,14 @@ use rustls::server::danger::ClientCertVerifier;
 use super::*;
 use crate::system::SystemClock;
 
-type Issuer = CertifiedIssuer<'static, KeyPair>;
+type TestCaIssuer = CertifiedIssuer<'static, KeyPair>;
 
 /// The test clock's time, later than the issue date of every certificate that these tests date explicitly.
 const NOW_MS: u64 = 1_800_000_000_000;
 
-struct At(u64);
+struct FixedTestClock(u64);
 
-impl Clock for At {
+impl Clock for FixedTestClock {
     fn boot(&self) -> Option<uuid::Uuid> {
         None
     }
@@ -39,11 +39,11 @@ impl Clock for At {
     }
 }
 
-fn authority(name: &str) -> Issuer {
+fn authority(name: &str) -> TestCaIssuer {
     let mut params = CertificateParams::default();
     params.distinguished_name.push(DnType::CommonName, name);
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    Issuer::self_signed(params, KeyPair::generate().unwrap()).unwrap()
+    TestCaIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap()
 }
 
 /// Parameters of a node's certificate with these SAN URIs, valid from 2020 to 2040.
@@ -61,13 +61,13 @@ fn node(uris: &[&str]) -> CertificateParams {
 }
 
 /// A directory with `ca.pem`, `node.pem` and `node.key`, and the configuration that names them.
-struct Files {
+struct TestTlsFiles {
     directory: tempfile::TempDir,
     config: Config,
 }
 
-impl Files {
-    fn new(ca: &Issuer, signer: &Issuer, params: CertificateParams) -> Files {
+impl TestTlsFiles {
+    fn new(ca: &TestCaIssuer, signer: &TestCaIssuer, params: CertificateParams) -> TestTlsFiles {
         let directory = tempfile::tempdir().unwrap();
         let key = KeyPair::generate().unwrap();
         let certificate = params.signed_by(&key, signer).unwrap();
@@ -95,12 +95,12 @@ impl Files {
         );
         fs::write(path("node.toml"), text).unwrap();
         let config = Config::load(&path("node.toml")).unwrap();
-        Files { directory, config }
+        TestTlsFiles { directory, config }
     }
 
-    fn good() -> Files {
+    fn good() -> TestTlsFiles {
         let ca = authority("ca");
-        Files::new(&ca, &ca, node(&["conclave://prod/node/3"]))
+        TestTlsFiles::new(&ca, &ca, node(&["conclave://prod/node/3"]))
     }
 
     fn path(&self, name: &str) -> std::path::PathBuf {
@@ -108,7 +108,7 @@ impl Files {
     }
 
     fn load_at(&self, at_ms: u64) -> Result<NodeTls, ConfigErrors> {
-        NodeTls::load(&self.config, &At(at_ms))
+        NodeTls::load(&self.config, &FixedTestClock(at_ms))
     }
 
     fn refusal(&self) -> String {
@@ -132,7 +132,7 @@ fn assert_says(text: &str, parts: &[&str]) {
 
 #[test]
 fn a_good_certificate_serves_clients_and_members() {
-    let tls = NodeTls::load(&Files::good().config, &SystemClock).unwrap();
+    let tls = NodeTls::load(&TestTlsFiles::good().config, &SystemClock).unwrap();
     let api = tls.api().unwrap();
     assert_eq!(api.alpn_protocols, [b"h2".to_vec(), b"http/1.1".to_vec()]);
     assert_eq!(api.send_tls13_tickets, 0);
@@ -144,11 +144,11 @@ fn a_good_certificate_serves_clients_and_members() {
 /// A chain of mutually signed certificates is cheap to create, but takes the verifier seconds to search.
 #[test]
 fn a_long_chain_is_refused_unread() {
-    let files = Files::good();
+    let files = TestTlsFiles::good();
     let tls = NodeTls::load(&files.config, &SystemClock).unwrap();
     let own = files::certificates("tls.cert", &files.config.tls.cert).unwrap().remove(0);
     let now = UnixTime::now();
-    let verifier = Clients { trusted: tls.trusted, mandatory: true };
+    let verifier = InboundCertVerifier { trusted: tls.trusted, mandatory: true };
     let verify =
         |between: usize| verifier.verify_client_cert(&own, &vec![own.clone(); between], now);
     assert!(verify(3).is_ok());
@@ -161,17 +161,17 @@ fn a_long_chain_is_refused_unread() {
 #[test]
 fn an_authority_is_replaced_by_two_reloads() {
     let (old, new) = (authority("old"), authority("new"));
-    let files = Files::new(&old, &old, node(&["conclave://prod/node/3"]));
+    let files = TestTlsFiles::new(&old, &old, node(&["conclave://prod/node/3"]));
     let tls = files.load_at(NOW_MS).unwrap();
-    let certificate = |signer: &Issuer| {
+    let certificate = |signer: &TestCaIssuer| {
         let (key, params) = (KeyPair::generate().unwrap(), node(&["conclave://prod/node/1"]));
         (params.signed_by(&key, signer).unwrap().der().clone(), key)
     };
     let of_both = [&old, &new].map(|signer| certificate(signer).0);
     let now = UnixTime::since_unix_epoch(Duration::from_millis(NOW_MS));
     let believed = || {
-        let clients = Clients { trusted: tls.trusted.clone(), mandatory: true };
-        let servers = Servers(tls.trusted.clone());
+        let clients = InboundCertVerifier { trusted: tls.trusted.clone(), mandatory: true };
+        let servers = PeerServerCertVerifier(tls.trusted.clone());
         let name = ServerName::try_from("localhost").unwrap();
         of_both.each_ref().map(|it| {
             let as_client = clients.verify_client_cert(it, &[], now).is_ok();
@@ -183,10 +183,10 @@ fn an_authority_is_replaced_by_two_reloads() {
             as_client
         })
     };
-    let reload = |authorities: &[&Issuer]| {
+    let reload = |authorities: &[&TestCaIssuer]| {
         let pem: String = authorities.iter().map(|it| it.pem()).collect();
         fs::write(files.path("ca.pem"), pem).unwrap();
-        tls.reload(&files.config, &At(NOW_MS)).map_err(|errors| errors.to_string())
+        tls.reload(&files.config, &FixedTestClock(NOW_MS)).map_err(|errors| errors.to_string())
     };
     assert_eq!(believed(), [true, false]);
     assert_says(&reload(&[&new]).unwrap_err(), &["tls.cert", "verified"]);
@@ -204,15 +204,15 @@ fn an_authority_is_replaced_by_two_reloads() {
 #[test]
 fn a_new_certificate_is_shown_after_a_reload_and_a_bad_one_is_not() {
     let ca = authority("ca");
-    let files = Files::new(&ca, &ca, node(&["conclave://prod/node/3"]));
+    let files = TestTlsFiles::new(&ca, &ca, node(&["conclave://prod/node/3"]));
     let tls = files.load_at(NOW_MS).unwrap();
     let first = tls.shown.get();
-    let issue = |uri: &str, signer: &Issuer| {
+    let issue = |uri: &str, signer: &TestCaIssuer| {
         let key = KeyPair::generate().unwrap();
         let certificate = node(&[uri]).signed_by(&key, signer).unwrap();
         fs::write(files.path("node.pem"), certificate.pem()).unwrap();
         private(&files.path("node.key"), &key.serialize_pem());
-        tls.reload(&files.config, &At(NOW_MS)).map_err(|errors| errors.to_string())
+        tls.reload(&files.config, &FixedTestClock(NOW_MS)).map_err(|errors| errors.to_string())
     };
     let refused = issue("conclave://prod/node/2", &ca).unwrap_err();
     assert_says(&refused, &["tls.cert", "that of conclave://prod/node/2"]);
@@ -226,7 +226,7 @@ fn a_new_certificate_is_shown_after_a_reload_and_a_bad_one_is_not() {
 #[test]
 fn the_certificate_names_this_node_of_this_cluster() {
     let ca = authority("ca");
-    let refused = |uris: &[&str]| Files::new(&ca, &ca, node(uris)).refusal();
+    let refused = |uris: &[&str]| TestTlsFiles::new(&ca, &ca, node(uris)).refusal();
     let allowed = "allowed: URI:conclave://prod/node/3 (cluster.name = \"prod\", node.id = 3)";
     let table: [(&[&str], &str); 6] = [
         (&["conclave://prod/node/2"], "that of conclave://prod/node/2"),
@@ -239,14 +239,14 @@ fn the_certificate_names_this_node_of_this_cluster() {
     for (uris, problem) in table {
         assert_says(&refused(uris), &["error: tls.cert: ", problem, allowed, "next: "]);
     }
-    Files::new(&ca, &ca, node(&["conclave://prod/node/3", "https://example.org"]))
+    TestTlsFiles::new(&ca, &ca, node(&["conclave://prod/node/3", "https://example.org"]))
         .load_at(NOW_MS)
         .unwrap_or_else(|errors| panic!("names of others do not matter: {errors}"));
 }
 
 #[test]
 fn the_certificate_is_valid_now() {
-    let files = Files::good();
+    let files = TestTlsFiles::good();
     let message = |at| files.load_at(at).err().unwrap().to_string();
     assert_says(&message(2_300_000_000_000), &["tls.cert", "the certificate expired at"]);
     assert_says(&message(1_500_000_000_000), &["tls.cert", "is not valid before"]);
@@ -255,18 +255,18 @@ fn the_certificate_is_valid_now() {
 #[test]
 fn the_certificate_was_issued_by_the_authority_for_both_directions() {
     let ca = authority("ca");
-    let other = Files::new(&ca, &authority("other"), node(&["conclave://prod/node/3"]));
+    let other = TestTlsFiles::new(&ca, &authority("other"), node(&["conclave://prod/node/3"]));
     assert_says(&other.refusal(), &["cannot be verified", "issued by the authority in tls.ca"]);
     for usage in [ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth] {
         let mut params = node(&["conclave://prod/node/3"]);
         params.extended_key_usages = vec![usage];
-        assert_says(&Files::new(&ca, &ca, params).refusal(), &["cannot be verified"]);
+        assert_says(&TestTlsFiles::new(&ca, &ca, params).refusal(), &["cannot be verified"]);
     }
 }
 
 #[test]
 fn the_key_belongs_to_the_certificate_and_to_its_owner_alone() {
-    let files = Files::good();
+    let files = TestTlsFiles::good();
     fs::set_permissions(files.path("node.key"), Permissions::from_mode(0o640)).unwrap();
     let parts = ["tls.key", "mode 0640 lets other users in; allowed: 0600", "next: chmod 600 '"];
     assert_says(&files.refusal(), &parts);
@@ -278,7 +278,7 @@ fn the_key_belongs_to_the_certificate_and_to_its_owner_alone() {
 
 #[test]
 fn a_file_that_is_missing_or_no_certificate_is_named() {
-    let files = Files::good();
+    let files = TestTlsFiles::good();
     fs::write(files.path("ca.pem"), "hello").unwrap();
     assert_says(&files.refusal(), &["tls.ca", "ca.pem", "it holds no certificate"]);
     fs::remove_file(files.path("node.pem")).unwrap();

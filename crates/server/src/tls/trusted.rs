@@ -11,40 +11,40 @@ use rustls::{DigitallySignedStruct, DistinguishedName, Error, RootCertStore, Sig
 use std::sync::Arc;
 
 /// The maximum number of intermediate certificates in a client's chain. Usually there are none.
-const BETWEEN: usize = 3;
+const MAX_INTERMEDIATES: usize = 3;
 
 /// The currently trusted CAs, swapped atomically on reload.
 #[derive(Debug)]
-pub(super) struct Trusted(ArcSwap<Authorities>);
+pub(super) struct ReloadableTrustStore(ArcSwap<CaVerifiers>);
 
 /// The rustls client and server certificate verifiers for one set of trusted CAs.
 #[derive(Debug)]
-pub(super) struct Authorities {
+pub(super) struct CaVerifiers {
     clients: Arc<dyn ClientCertVerifier>,
     servers: Arc<WebPkiServerVerifier>,
 }
 
-impl Authorities {
+impl CaVerifiers {
     /// # Errors
     /// Fails if rustls cannot build verifiers from `roots`, for example because it is empty.
     pub(super) fn new(
         roots: &Arc<RootCertStore>,
         provider: &Arc<CryptoProvider>,
-    ) -> Result<Authorities, VerifierBuilderError> {
+    ) -> Result<CaVerifiers, VerifierBuilderError> {
         let (roots, provider) = (|| roots.clone(), || provider.clone());
-        Ok(Authorities {
+        Ok(CaVerifiers {
             clients: WebPkiClientVerifier::builder_with_provider(roots(), provider()).build()?,
             servers: WebPkiServerVerifier::builder_with_provider(roots(), provider()).build()?,
         })
     }
 }
 
-impl Trusted {
-    pub(super) fn new(authorities: Authorities) -> Trusted {
-        Trusted(ArcSwap::from_pointee(authorities))
+impl ReloadableTrustStore {
+    pub(super) fn new(authorities: CaVerifiers) -> ReloadableTrustStore {
+        ReloadableTrustStore(ArcSwap::from_pointee(authorities))
     }
 
-    pub(super) fn set(&self, authorities: Authorities) {
+    pub(super) fn set(&self, authorities: CaVerifiers) {
         self.0.store(Arc::new(authorities));
     }
 }
@@ -54,22 +54,22 @@ impl Trusted {
 /// Rejects long chains before path building: about 50 KB of mutually signed certificates would keep the verifier, and
 /// with it the thread that serves the connection, busy for seconds.
 #[derive(Debug)]
-pub(super) struct Clients {
-    pub(super) trusted: Arc<Trusted>,
+pub(super) struct InboundCertVerifier {
+    pub(super) trusted: Arc<ReloadableTrustStore>,
     /// Whether a client certificate is required.
     pub(super) mandatory: bool,
 }
 
-impl ClientCertVerifier for Clients {
+impl ClientCertVerifier for InboundCertVerifier {
     fn verify_client_cert(
         &self,
         leaf: &CertificateDer<'_>,
         between: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        if between.len() > BETWEEN {
+        if between.len() > MAX_INTERMEDIATES {
             return Err(Error::General(format!(
-                "{} certificates between that of the client and the authority; at most {BETWEEN}",
+                "{} certificates between that of the client and the authority; at most {MAX_INTERMEDIATES}",
                 between.len()
             )));
         }
@@ -110,9 +110,9 @@ impl ClientCertVerifier for Clients {
 
 /// Verifies the server certificates of the peers to which this node connects.
 #[derive(Debug)]
-pub(super) struct Servers(pub(super) Arc<Trusted>);
+pub(super) struct PeerServerCertVerifier(pub(super) Arc<ReloadableTrustStore>);
 
-impl ServerCertVerifier for Servers {
+impl ServerCertVerifier for PeerServerCertVerifier {
     fn verify_server_cert(
         &self,
         leaf: &CertificateDer<'_>,

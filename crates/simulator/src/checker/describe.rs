@@ -1,6 +1,6 @@
 //! Formats operations and key states for violation reports.
 
-use crate::history::{Action, Operation, Outcome, State, Versions};
+use crate::history::{Action, KeyVersionSet, ObservedKeyState, Operation, Outcome};
 use conclave_testkit::trace::Micros;
 
 /// Formats an operation: client, node, time interval, request and response.
@@ -37,17 +37,17 @@ fn answer(operation: &Operation) -> String {
 }
 
 /// Returns the display name of a key state.
-pub(super) fn state(state: State) -> &'static str {
+pub(super) fn state(state: ObservedKeyState) -> &'static str {
     match state {
-        State::Enabled => "enabled",
-        State::Disabled => "disabled",
-        State::PendingDeletion => "pending deletion",
-        State::Destroyed => "destroyed",
-        State::Purged => "purged",
+        ObservedKeyState::Enabled => "enabled",
+        ObservedKeyState::Disabled => "disabled",
+        ObservedKeyState::PendingDeletion => "pending deletion",
+        ObservedKeyState::Destroyed => "destroyed",
+        ObservedKeyState::Purged => "purged",
     }
 }
 
 /// Formats the disabled versions as a suffix. Returns an empty string if there are none.
-pub(super) fn off(off: Versions) -> String {
+pub(super) fn off(off: KeyVersionSet) -> String {
     if off.is_empty() { String::new() } else { format!(" without {off:?}") }
 }

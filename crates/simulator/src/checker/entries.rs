@@ -1,7 +1,7 @@
 //! The invocations and returns of a history as a time-ordered linked list, from which the linearizability search
 //! removes calls and restores them when it backtracks.
 
-use super::wgl::Call;
+use super::wgl::TimedCall;
 use conclave_testkit::trace::Micros;
 
 /// Position of the sentinel before the first entry.
@@ -9,9 +9,9 @@ const HEAD: usize = 0;
 
 /// A linked list with two entries for each completed call: its invocation and its return. Calls with an unknown outcome
 /// have no entries.
-pub(super) struct Entries {
+pub(super) struct CallEventList {
     /// The entries in time order. Position `n` is at index `n - 1`, because the head has no entry.
-    entries: Vec<Entry>,
+    entries: Vec<CallEvent>,
     next: Vec<usize>,
     prev: Vec<usize>,
     /// For each call, the positions of its invocation and its return.
@@ -21,7 +21,7 @@ pub(super) struct Entries {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Entry {
+struct CallEvent {
     at: Micros,
     // Invocations sort before returns, so that calls touching in the same microsecond are concurrent.
     is_return: bool,
@@ -30,16 +30,16 @@ struct Entry {
 
 /// Compact identifier of the set of removed calls: the first remaining position, and a removal bitmap of the calls
 /// invoked before that position's call returns. No later call can have been removed.
-pub(super) type Emptied = (usize, Vec<u64>);
+pub(super) type LinearizedCallSet = (usize, Vec<u64>);
 
-impl Entries {
-    pub(super) fn new<Op>(calls: &[Call<Op>]) -> Entries {
+impl CallEventList {
+    pub(super) fn new<Op>(calls: &[TimedCall<Op>]) -> CallEventList {
         let mut entries = Vec::new();
-        for (call, Call { invoked, returned, .. }) in calls.iter().enumerate() {
+        for (call, TimedCall { invoked, returned, .. }) in calls.iter().enumerate() {
             if let Some(returned) = *returned {
                 assert!(*invoked <= returned, "call {call} returned before it was invoked");
-                entries.push(Entry { at: *invoked, is_return: false, call });
-                entries.push(Entry { at: returned, is_return: true, call });
+                entries.push(CallEvent { at: *invoked, is_return: false, call });
+                entries.push(CallEvent { at: returned, is_return: true, call });
             }
         }
         entries.sort_unstable();
@@ -49,7 +49,7 @@ impl Entries {
             *(if entry.is_return { &mut of.1 } else { &mut of.0 }) = place;
         }
         let tail = entries.len() + 1;
-        Entries {
+        CallEventList {
             next: (0..=tail).map(|place| (place + 1).min(tail)).collect(),
             prev: (0..=tail).map(|place| place.saturating_sub(1)).collect(),
             lifted: vec![false; calls.len()],
@@ -124,7 +124,7 @@ impl Entries {
         self.lifted[call] = false;
     }
 
-    pub(super) fn emptied(&self) -> Emptied {
+    pub(super) fn emptied(&self) -> LinearizedCallSet {
         let first = self.first();
         let Some(call) = self.invoked_at(first) else { return (first, Vec::new()) };
         let window = &self.entries[first - 1..self.places[call].1 - 1];
@@ -143,12 +143,12 @@ impl Entries {
 mod tests {
     use super::*;
 
-    fn entries(calls: &[(Micros, Option<Micros>)]) -> Entries {
-        let call = |&(invoked, returned)| Call { op: (), invoked, returned, rank: None };
-        Entries::new(&calls.iter().map(call).collect::<Vec<_>>())
+    fn entries(calls: &[(Micros, Option<Micros>)]) -> CallEventList {
+        let call = |&(invoked, returned)| TimedCall { op: (), invoked, returned, rank: None };
+        CallEventList::new(&calls.iter().map(call).collect::<Vec<_>>())
     }
 
-    fn candidates(entries: &Entries) -> Vec<usize> {
+    fn candidates(entries: &CallEventList) -> Vec<usize> {
         entries.candidates().collect()
     }
 

@@ -23,8 +23,8 @@ use super::history::{Action, History, KeyNo, Operation, Outcome, TokenNo};
 use super::violation::Violation;
 use key_model::KeyModel;
 use token_model::TokenModel;
-use version_oracle::Effect;
-use wgl::{Call, Model, Stuck, Verdict};
+use version_oracle::LoggedKeyChange;
+use wgl::{LinearizabilityVerdict, LongestLinearization, SequentialModel, TimedCall};
 
 /// Maximum number of search steps per key or token, which amounts to a few seconds. A real cluster's history needs
 /// about one step per operation.
@@ -34,10 +34,10 @@ pub const BUDGET: u64 = 2_000_000;
 pub const UNDECIDED: &str = "linearizability within the budget";
 
 /// For each key, the changes that took effect, in log order.
-pub type Orders = BTreeMap<KeyNo, Vec<Effect>>;
+pub type KeyChangeOrders = BTreeMap<KeyNo, Vec<LoggedKeyChange>>;
 
 /// A kind of object, key or token, whose instances are each checked for linearizability separately.
-pub trait Subject: Model<Op = (Action, Outcome)> {
+pub trait CheckedModel: SequentialModel<Op = (Action, Outcome)> {
     /// The invariant name under which violations are reported.
     const INVARIANT: &'static str;
 
@@ -50,7 +50,7 @@ pub trait Subject: Model<Op = (Action, Outcome)> {
 
 /// Checks a history, one key or token at a time. The history must contain every operation that changed a key or token.
 /// A key with no entry in `orders` is checked against client observations only.
-pub fn check_history(history: &History, orders: Option<&Orders>) -> Vec<Violation> {
+pub fn check_history(history: &History, orders: Option<&KeyChangeOrders>) -> Vec<Violation> {
     let mut violations = Vec::new();
     for (key, operations) in by(history, Action::key) {
         violations.extend(search::<KeyModel>(&format!("key {key}"), &operations, BUDGET));
@@ -82,7 +82,7 @@ fn token_of(action: Action) -> Option<TokenNo> {
 }
 
 /// Whether an operation constrains the object's state. Reads with an unknown outcome and unrelated rejections do not.
-fn is_telling<S: Subject>(operation: &Operation) -> bool {
+fn reveals_state<S: CheckedModel>(operation: &Operation) -> bool {
     match &operation.outcome {
         Outcome::Done(_) => true,
         Outcome::Refused(reason) => S::is_telling(operation.action, reason),
@@ -91,10 +91,10 @@ fn is_telling<S: Subject>(operation: &Operation) -> bool {
 }
 
 /// Converts an operation for the search. The log orders changes, so an acknowledged one is ranked by index.
-fn call(operation: &Operation) -> Call<(Action, Outcome)> {
+fn call(operation: &Operation) -> TimedCall<(Action, Outcome)> {
     let is_known = operation.outcome != Outcome::Unknown;
     let change = operation.done().filter(|_| operation.action.is_mutation());
-    Call {
+    TimedCall {
         op: (operation.action, operation.outcome.clone()),
         invoked: operation.invoked,
         returned: is_known.then_some(operation.returned),
@@ -102,23 +102,31 @@ fn call(operation: &Operation) -> Call<(Action, Outcome)> {
     }
 }
 
-fn search<S: Subject>(name: &str, operations: &[&Operation], budget: u64) -> Option<Violation> {
+fn search<S: CheckedModel>(
+    name: &str,
+    operations: &[&Operation],
+    budget: u64,
+) -> Option<Violation> {
     let mut telling = operations.to_vec();
-    telling.retain(|operation| is_telling::<S>(operation));
+    telling.retain(|operation| reveals_state::<S>(operation));
     let calls: Vec<_> = telling.iter().map(|operation| call(operation)).collect();
     match wgl::check::<S>(&calls, budget) {
-        Verdict::Linearizable => None,
-        Verdict::Violation(stuck) => {
+        LinearizabilityVerdict::Linearizable => None,
+        LinearizabilityVerdict::Violation(stuck) => {
             Some(Violation::new(S::INVARIANT, explain::<S>(name, &telling, &stuck)))
         }
-        Verdict::Undecided => {
+        LinearizabilityVerdict::Undecided => {
             let text = format!("{name}: nothing is proven of {} operations", calls.len());
             Some(Violation::new(UNDECIDED, text))
         }
     }
 }
 
-fn explain<S: Subject>(name: &str, of: &[&Operation], stuck: &Stuck<S::State>) -> String {
+fn explain<S: CheckedModel>(
+    name: &str,
+    of: &[&Operation],
+    stuck: &LongestLinearization<S::State>,
+) -> String {
     let lines = |calls: &[usize]| -> String {
         calls.iter().map(|call| format!("\n    {}", describe::operation(of[*call]))).collect()
     };

@@ -8,7 +8,7 @@ use conclave_testkit::trace::Micros;
 
 /// Counts of the concurrent and indeterminate operations in a history.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Overlap {
+pub struct ConcurrencyStats {
     /// Number of operations on keys.
     pub on_keys: usize,
     /// Number of key operations that overlapped another client's operation on the same key.
@@ -19,12 +19,12 @@ pub struct Overlap {
     pub unknown: usize,
 }
 
-impl Overlap {
+impl ConcurrencyStats {
     /// Computes the counts. An operation with an unknown outcome is in flight until its client gave up.
-    pub fn of(history: &History) -> Overlap {
+    pub fn of(history: &History) -> ConcurrencyStats {
         let is_unknown = |operation: &&Operation| operation.outcome == Outcome::Unknown;
         let keys = super::by(history, Action::key);
-        Overlap {
+        ConcurrencyStats {
             on_keys: keys.values().map(Vec::len).sum(),
             overlapping: keys.into_values().map(overlapping).sum(),
             operations: history.operations.len(),
@@ -43,7 +43,7 @@ impl Overlap {
     }
 }
 
-impl fmt::Display for Overlap {
+impl fmt::Display for ConcurrencyStats {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
@@ -70,7 +70,7 @@ fn overlapping(mut operations: Vec<&Operation>) -> usize {
             further => further,
         };
     }
-    let mut latest = Latest::default();
+    let mut latest = LatestReturnByClient::default();
     let mut count = 0;
     for (operation, next) in operations.into_iter().zip(next) {
         let meets_next = next.is_some_and(|invoked| invoked < operation.returned);
@@ -83,9 +83,9 @@ fn overlapping(mut operations: Vec<&Operation>) -> usize {
 
 /// The latest return time seen so far for each client.
 #[derive(Default)]
-struct Latest(BTreeMap<u32, Micros>);
+struct LatestReturnByClient(BTreeMap<u32, Micros>);
 
-impl Latest {
+impl LatestReturnByClient {
     fn note(&mut self, operation: &Operation) {
         let latest = self.0.entry(operation.client).or_default();
         *latest = operation.returned.max(*latest);
@@ -99,9 +99,9 @@ impl Latest {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::generator::{Run, Shape};
+    use super::super::tests::generator::{GeneratedHistory, HistoryParams};
     use super::*;
-    use conclave_testkit::Dice;
+    use conclave_testkit::SeededRng;
 
     fn operation(client: u32, invoked: Micros, returned: Micros) -> Operation {
         Operation {
@@ -117,7 +117,7 @@ mod tests {
     }
 
     fn counted(operations: &[Operation]) -> usize {
-        Overlap::of(&History { operations: operations.to_vec() }).overlapping
+        ConcurrencyStats::of(&History { operations: operations.to_vec() }).overlapping
     }
 
     #[test]
@@ -155,7 +155,7 @@ mod tests {
     #[test]
     fn the_count_is_that_of_looking_at_every_pair() {
         for seed in 0..200 {
-            let shape = Shape {
+            let shape = HistoryParams {
                 clients: 4,
                 operations: 8,
                 keys: 2,
@@ -164,7 +164,7 @@ mod tests {
                 longest: 100,
                 grain: [1, 50][seed as usize % 2],
             };
-            let history = Run::draw(&mut Dice::new(seed), &shape).history;
+            let history = GeneratedHistory::draw(&mut SeededRng::new(seed), &shape).history;
             let meets = |one: &Operation| {
                 history.operations.iter().any(|other| {
                     one.client != other.client
@@ -176,7 +176,7 @@ mod tests {
             let on_keys = history.operations.iter().filter(|one| one.action.key().is_some());
             let (all, meeting): (Vec<_>, Vec<_>) =
                 (on_keys.clone().collect(), on_keys.filter(|operation| meets(operation)).collect());
-            let overlap = Overlap::of(&history);
+            let overlap = ConcurrencyStats::of(&history);
             assert_eq!(
                 (overlap.on_keys, overlap.overlapping),
                 (all.len(), meeting.len()),
@@ -190,8 +190,8 @@ mod tests {
         let mut operations = vec![operation(0, 0, 10), operation(1, 5, 20), operation(2, 30, 40)];
         operations[2].outcome = Outcome::Refused("NO_QUORUM".to_owned());
         operations.push(Operation { action: Action::Seal, ..operations[2].clone() });
-        let overlap = Overlap::of(&History { operations });
+        let overlap = ConcurrencyStats::of(&History { operations });
         assert_eq!(overlap.to_string(), "4 operations, 66.7 % overlap, 50.0 % of unknown outcome");
-        assert_eq!(Overlap::default().overlap_percent(), 0.0);
+        assert_eq!(ConcurrencyStats::default().overlap_percent(), 0.0);
     }
 }

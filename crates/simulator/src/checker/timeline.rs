@@ -1,16 +1,16 @@
 //! The sequence of states of a key, with the time range in which each may have been current.
 
 use super::key_model::{KeyModel, KeyState, ask};
-use super::wgl::Model;
+use super::wgl::SequentialModel;
 use crate::history::{Action, Outcome};
 use conclave_testkit::trace::Micros;
 
 /// The invocation time of a change and, if its outcome is known, its return time.
-pub(super) type Interval = (Micros, Option<Micros>);
+pub(super) type ChangeInterval = (Micros, Option<Micros>);
 
 /// The states of a key, one after each change. State 0 precedes the first change. Each change increments the revision,
 /// so a state's number equals its revision.
-pub(super) struct Timeline {
+pub(super) struct KeyStateTimeline {
     states: Vec<KeyState>,
     /// For each state, the earliest time at which it can have begun. Ascending.
     begins: Vec<Micros>,
@@ -18,15 +18,17 @@ pub(super) struct Timeline {
     ends: Vec<Micros>,
 }
 
-impl Timeline {
+impl KeyStateTimeline {
     /// Replays `changes` on the model. On failure, returns the position of the invalid change and the reason.
-    pub(super) fn new(changes: &[(Action, Interval)]) -> Result<Timeline, (usize, String)> {
+    pub(super) fn new(
+        changes: &[(Action, ChangeInterval)],
+    ) -> Result<KeyStateTimeline, (usize, String)> {
         let mut states = vec![KeyModel::initial()];
         for (number, (action, _)) in changes.iter().enumerate() {
             let after = ask(states[number], *action);
             states.push(after.map_err(|reason| (number, reason.to_owned()))?);
         }
-        Ok(Timeline { begins: begins(changes), ends: ends(changes), states })
+        Ok(KeyStateTimeline { begins: begins(changes), ends: ends(changes), states })
     }
 
     pub(super) fn state(&self, number: usize) -> &KeyState {
@@ -58,7 +60,7 @@ impl Timeline {
 }
 
 /// Computes each state's earliest start: the latest invocation among the changes that led to it.
-fn begins(changes: &[(Action, Interval)]) -> Vec<Micros> {
+fn begins(changes: &[(Action, ChangeInterval)]) -> Vec<Micros> {
     let mut latest = 0;
     let later = changes.iter().map(|(_, (invoked, _))| {
         latest = latest.max(*invoked);
@@ -68,7 +70,7 @@ fn begins(changes: &[(Action, Interval)]) -> Vec<Micros> {
 }
 
 /// Computes each state's latest end: the earliest acknowledgement among the changes that follow it.
-fn ends(changes: &[(Action, Interval)]) -> Vec<Micros> {
+fn ends(changes: &[(Action, ChangeInterval)]) -> Vec<Micros> {
     let mut ends = vec![Micros::MAX; changes.len() + 1];
     for (number, (_, (_, returned))) in changes.iter().enumerate().rev() {
         ends[number] = ends[number + 1].min(returned.unwrap_or(Micros::MAX));
@@ -78,12 +80,12 @@ fn ends(changes: &[(Action, Interval)]) -> Vec<Micros> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::key_model::MOST_VERSIONS;
+    use super::super::key_model::MAX_MODEL_VERSIONS;
     use super::*;
-    use crate::history::Answer;
+    use crate::history::ObservedResponse;
 
     /// Builds a timeline whose states 1 to 6 follow create, rotate, disable, enable, rotate and disable.
-    fn timeline() -> Timeline {
+    fn timeline() -> KeyStateTimeline {
         let changes = [
             (Action::Create(0), (10, Some(20))),
             (Action::Rotate(0), (15, None)),
@@ -92,7 +94,7 @@ mod tests {
             (Action::Rotate(0), (70, Some(80))),
             (Action::Disable(0), (90, None)),
         ];
-        Timeline::new(&changes).unwrap()
+        KeyStateTimeline::new(&changes).unwrap()
     }
 
     #[test]
@@ -132,8 +134,12 @@ mod tests {
     #[test]
     fn the_first_fit_lies_between_its_bounds() {
         let timeline = timeline();
-        let used =
-            |version| (Action::Encrypt(0), Outcome::Done(Answer { version, ..Answer::default() }));
+        let used = |version| {
+            (
+                Action::Encrypt(0),
+                Outcome::Done(ObservedResponse { version, ..ObservedResponse::default() }),
+            )
+        };
         let refused = (Action::Encrypt(0), Outcome::Refused("KEY_STATE".to_owned()));
         let table = [
             (used(2), (0, 6), Some(2)),
@@ -156,12 +162,12 @@ mod tests {
     #[test]
     fn the_limit_of_versions_is_met_where_it_is_reached() {
         let mut changes = vec![(Action::Create(0), (0, None))];
-        changes.resize(MOST_VERSIONS as usize, (Action::Rotate(0), (0, None)));
-        let timeline = Timeline::new(&changes).unwrap();
+        changes.resize(MAX_MODEL_VERSIONS as usize, (Action::Rotate(0), (0, None)));
+        let timeline = KeyStateTimeline::new(&changes).unwrap();
         let op = (Action::Rotate(0), Outcome::Refused("VERSION_LIMIT".to_owned()));
         assert_eq!(timeline.first_fit(0, 100, &op), Some(100));
         changes.push((Action::Rotate(0), (0, None)));
-        let failure = Timeline::new(&changes).err();
+        let failure = KeyStateTimeline::new(&changes).err();
         assert_eq!(failure, Some((100, "VERSION_LIMIT".to_owned())));
     }
 }

@@ -1,7 +1,7 @@
 //! The sequential model of a token: accepted until it is revoked, and rejected afterwards.
 
-use super::Subject;
-use super::wgl::Model;
+use super::CheckedModel;
+use super::wgl::SequentialModel;
 use crate::history::{Action, Outcome};
 
 /// The sequential specification of one token, which exists from the start.
@@ -10,21 +10,26 @@ pub struct TokenModel;
 
 /// Whether a token is revoked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Revoked(pub bool);
+pub struct TokenRevocationState(pub bool);
 
-impl Model for TokenModel {
-    type State = Revoked;
+impl SequentialModel for TokenModel {
+    type State = TokenRevocationState;
     type Op = (Action, Outcome);
-    type Floor = Revoked;
+    type Floor = TokenRevocationState;
 
-    fn initial() -> Revoked {
-        Revoked(false)
+    fn initial() -> TokenRevocationState {
+        TokenRevocationState(false)
     }
 
-    fn step(state: &Revoked, (action, outcome): &(Action, Outcome)) -> Option<Revoked> {
+    fn step(
+        state: &TokenRevocationState,
+        (action, outcome): &(Action, Outcome),
+    ) -> Option<TokenRevocationState> {
         match (action, outcome) {
             // Revocation is idempotent: revoking a revoked token succeeds.
-            (Action::Revoke(_), Outcome::Done(_) | Outcome::Unknown) => Some(Revoked(true)),
+            (Action::Revoke(_), Outcome::Done(_) | Outcome::Unknown) => {
+                Some(TokenRevocationState(true))
+            }
             (Action::Show(_), Outcome::Done(_)) => (!state.0).then_some(*state),
             (Action::Show(_), Outcome::Refused(_)) => state.0.then_some(*state),
             // The token always exists, so `NOT_FOUND` is never a valid response.
@@ -32,20 +37,20 @@ impl Model for TokenModel {
         }
     }
 
-    fn floor(state: &Revoked) -> Revoked {
+    fn floor(state: &TokenRevocationState) -> TokenRevocationState {
         *state
     }
 
-    fn raise(floor: &mut Revoked, (action, outcome): &Self::Op) {
+    fn raise(floor: &mut TokenRevocationState, (action, outcome): &Self::Op) {
         floor.0 |= matches!((action, outcome), (Action::Revoke(_), Outcome::Done(_)));
     }
 
-    fn is_past(floor: &Revoked, (action, outcome): &Self::Op) -> bool {
+    fn is_past(floor: &TokenRevocationState, (action, outcome): &Self::Op) -> bool {
         floor.0 && matches!((action, outcome), (Action::Show(_), Outcome::Done(_)))
     }
 }
 
-impl Subject for TokenModel {
+impl CheckedModel for TokenModel {
     const INVARIANT: &'static str = "linearizability of a token";
 
     /// A revocation uses the caller's own credential, so `UNAUTHENTICATED` says nothing about the target token.
@@ -56,7 +61,7 @@ impl Subject for TokenModel {
         }
     }
 
-    fn show(Revoked(revoked): &Revoked) -> String {
+    fn show(TokenRevocationState(revoked): &TokenRevocationState) -> String {
         if *revoked { "revoked" } else { "good" }.to_owned()
     }
 }
@@ -64,13 +69,13 @@ impl Subject for TokenModel {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::Answer;
+    use crate::history::ObservedResponse;
 
     #[test]
     fn a_token_is_good_until_it_is_revoked() {
-        let done = || Outcome::Done(Answer::default());
+        let done = || Outcome::Done(ObservedResponse::default());
         let refused = |reason: &str| Outcome::Refused(reason.to_owned());
-        let (good, revoked) = (Some(Revoked(false)), Some(Revoked(true)));
+        let (good, revoked) = (Some(TokenRevocationState(false)), Some(TokenRevocationState(true)));
         let table = [
             (Action::Show(0), done(), good, None),
             (Action::Show(0), refused("UNAUTHENTICATED"), None, revoked),
@@ -80,12 +85,23 @@ mod tests {
         ];
         for (action, outcome, from_good, from_revoked) in table {
             let op = (action, outcome);
-            assert_eq!(TokenModel::step(&Revoked(false), &op), from_good, "{op:?} of a good one");
-            assert_eq!(TokenModel::step(&Revoked(true), &op), from_revoked, "{op:?} of a revoked");
+            assert_eq!(
+                TokenModel::step(&TokenRevocationState(false), &op),
+                from_good,
+                "{op:?} of a good one"
+            );
+            assert_eq!(
+                TokenModel::step(&TokenRevocationState(true), &op),
+                from_revoked,
+                "{op:?} of a revoked"
+            );
             // An operation that `is_past` prunes must be impossible, and a revocation raises the floor.
-            assert!(!TokenModel::is_past(&Revoked(false), &op));
-            assert!(!TokenModel::is_past(&Revoked(true), &op) || from_revoked.is_none(), "{op:?}");
-            let mut floor = Revoked(false);
+            assert!(!TokenModel::is_past(&TokenRevocationState(false), &op));
+            assert!(
+                !TokenModel::is_past(&TokenRevocationState(true), &op) || from_revoked.is_none(),
+                "{op:?}"
+            );
+            let mut floor = TokenRevocationState(false);
             TokenModel::raise(&mut floor, &op);
             assert_eq!(floor.0, op == (Action::Revoke(0), done()), "{op:?}");
         }

@@ -7,8 +7,8 @@ use conclave_core::audit::AuditRecord;
 use uuid::Uuid;
 
 use super::key_model::KeyModel;
-use super::timeline::{Interval, Timeline};
-use super::{Subject, describe, is_telling};
+use super::timeline::{ChangeInterval, KeyStateTimeline};
+use super::{CheckedModel, describe, reveals_state};
 use crate::history::{Action, KeyNo, Operation, Outcome};
 use crate::violation::Violation;
 use conclave_testkit::trace::Micros;
@@ -18,7 +18,7 @@ pub const INVARIANT: &str = "answers follow the order of the log";
 
 /// A change of a key that took effect.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Effect {
+pub struct LoggedKeyChange {
     /// Log index of the change.
     pub index: u64,
     /// The request ID of the change.
@@ -27,10 +27,10 @@ pub struct Effect {
     pub action: Action,
 }
 
-impl Effect {
+impl LoggedKeyChange {
     /// Converts an audit record to a key change, or `None` if it changed no key. Records omit which version was enabled
     /// or disabled, so that comes from `asked`, the client action with the same request ID.
-    pub fn of(record: &AuditRecord, key: KeyNo, asked: Option<Action>) -> Option<Effect> {
+    pub fn of(record: &AuditRecord, key: KeyNo, asked: Option<Action>) -> Option<LoggedKeyChange> {
         let action = match record.action.as_str() {
             "CreateKey" => Action::Create(key),
             "EnableKey" => Action::Enable(key),
@@ -47,43 +47,47 @@ impl Effect {
             _ => return None,
         };
         let took_effect = record.refused.is_none();
-        took_effect.then_some(Effect { index: record.index, request: record.request.0, action })
+        took_effect.then_some(LoggedKeyChange {
+            index: record.index,
+            request: record.request.0,
+            action,
+        })
     }
 }
 
 /// Checks the operations on one key against the log order of its changes. `operations` must include every change that
 /// took effect.
-pub fn check(order: &[Effect], operations: &[&Operation]) -> Vec<Violation> {
-    let mut oracle = Oracle { order, texts: Vec::new() };
+pub fn check(order: &[LoggedKeyChange], operations: &[&Operation]) -> Vec<Violation> {
+    let mut oracle = LogOrderOracle { order, texts: Vec::new() };
     oracle.check(operations);
     oracle.texts.into_iter().map(|text| Violation::new(INVARIANT, text)).collect()
 }
 
-struct Oracle<'a> {
-    order: &'a [Effect],
+struct LogOrderOracle<'a> {
+    order: &'a [LoggedKeyChange],
     texts: Vec<String>,
 }
 
 /// A checked observation: an operation that was served from some state without changing it.
-struct Seen {
+struct StateObservation {
     returned: Micros,
     /// The newest state observed by any operation that had returned by `returned`.
     newest: usize,
 }
 
-impl Oracle<'_> {
+impl LogOrderOracle<'_> {
     fn check(&mut self, operations: &[&Operation]) {
         self.check_order();
         let asked = self.match_effects(operations);
         self.check_time(&asked);
-        let change = |(effect, asked): (&Effect, &Option<&Operation>)| {
-            let interval: Interval = asked.map_or((0, None), |operation| {
+        let change = |(effect, asked): (&LoggedKeyChange, &Option<&Operation>)| {
+            let interval: ChangeInterval = asked.map_or((0, None), |operation| {
                 (operation.invoked, operation.done().map(|_| operation.returned))
             });
             (effect.action, interval)
         };
         let changes: Vec<_> = self.order.iter().zip(&asked).map(change).collect();
-        match Timeline::new(&changes) {
+        match KeyStateTimeline::new(&changes) {
             Ok(timeline) => self.check_answers(&timeline, operations),
             Err((place, reason)) => {
                 let text = format!("{}: the state before it says {reason}", self.named(place));
@@ -167,18 +171,18 @@ impl Oracle<'_> {
     /// Checks that each response matches a state that the key had during the operation, and is no older than any
     /// response that returned before the invocation. Picking the earliest matching state constrains later responses the
     /// least.
-    fn check_answers(&mut self, timeline: &Timeline, operations: &[&Operation]) {
+    fn check_answers(&mut self, timeline: &KeyStateTimeline, operations: &[&Operation]) {
         let mut answers = operations.to_vec();
         answers.retain(|operation| is_observation(operation));
         answers.sort_by_key(|operation| operation.returned);
-        let mut seen: Vec<Seen> = Vec::new();
+        let mut seen: Vec<StateObservation> = Vec::new();
         for operation in answers {
             let before = seen.partition_point(|seen| seen.returned < operation.invoked);
             let known = before.checked_sub(1).map_or(0, |last| seen[last].newest);
             match self.place(timeline, operation, known) {
                 Ok(state) => {
                     let newest = seen.last().map_or(state, |last| last.newest.max(state));
-                    seen.push(Seen { returned: operation.returned, newest });
+                    seen.push(StateObservation { returned: operation.returned, newest });
                 }
                 Err(why) => self.texts.push(format!("{}: {why}", describe::operation(operation))),
             }
@@ -188,7 +192,7 @@ impl Oracle<'_> {
     /// Returns the earliest state, no older than `known`, that can have produced the operation's response.
     fn place(
         &self,
-        timeline: &Timeline,
+        timeline: &KeyStateTimeline,
         operation: &Operation,
         known: usize,
     ) -> Result<usize, String> {
@@ -223,13 +227,13 @@ impl Oracle<'_> {
         Err(format!("at log index {} the key was at revision {at_index}", answer.index))
     }
 
-    fn span(&self, timeline: &Timeline, first: usize, last: usize) -> String {
+    fn span(&self, timeline: &KeyStateTimeline, first: usize, last: usize) -> String {
         let (from, to) = (self.after(timeline, first), self.after(timeline, last));
         if first == last { from } else { format!("{from}, up to {to}") }
     }
 
     /// Formats a state and the change that produced it.
-    fn after(&self, timeline: &Timeline, state: usize) -> String {
+    fn after(&self, timeline: &KeyStateTimeline, state: usize) -> String {
         let shown = KeyModel::show(timeline.state(state));
         match state.checked_sub(1) {
             Some(place) => format!("{shown} (after {})", self.named(place)),
@@ -238,7 +242,7 @@ impl Oracle<'_> {
     }
 
     fn named(&self, place: usize) -> String {
-        let Effect { index, request, action } = &self.order[place];
+        let LoggedKeyChange { index, request, action } = &self.order[place];
         format!("{action:?} at log index {index} (request {request})")
     }
 }
@@ -246,7 +250,7 @@ impl Oracle<'_> {
 /// Whether the operation revealed the key's state without changing it.
 fn is_observation(operation: &Operation) -> bool {
     let refused = matches!(operation.outcome, Outcome::Refused(_));
-    is_telling::<KeyModel>(operation) && (refused || !operation.action.is_mutation())
+    reveals_state::<KeyModel>(operation) && (refused || !operation.action.is_mutation())
 }
 
 #[cfg(test)]

@@ -16,11 +16,11 @@
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 
-use super::entries::{Emptied, Entries};
+use super::entries::{CallEventList, LinearizedCallSet};
 use conclave_testkit::trace::Micros;
 
 /// The sequential specification of an object.
-pub trait Model {
+pub trait SequentialModel {
     /// The state of the object.
     type State: Clone + Eq + Ord + Debug;
     /// A request together with its response. Equal operations have the same effect.
@@ -46,7 +46,7 @@ pub trait Model {
 
 /// An operation and the time interval in which it was in flight.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Call<Op> {
+pub struct TimedCall<Op> {
     /// The request and its response.
     pub op: Op,
     /// When the request was sent.
@@ -60,18 +60,18 @@ pub struct Call<Op> {
 
 /// The result of a linearizability search.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Verdict<S> {
+pub enum LinearizabilityVerdict<S> {
     /// A valid linearization exists.
     Linearizable,
     /// No valid linearization exists.
-    Violation(Stuck<S>),
+    Violation(LongestLinearization<S>),
     /// The step budget ran out before the search finished.
     Undecided,
 }
 
 /// The furthest point that a failed search reached. Calls are identified by their index in the input.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Stuck<S> {
+pub struct LongestLinearization<S> {
     /// Number of calls in the longest valid partial linearization.
     pub placed: usize,
     /// The last few calls of that partial linearization, in order.
@@ -85,20 +85,23 @@ pub struct Stuck<S> {
 }
 
 /// Number of trailing calls of the longest partial linearization that a violation report lists.
-const LAST_NAMED: usize = 6;
+const REPORTED_CALLS: usize = 6;
 
 /// Number of upcoming invocations and returns that are inspected to prune a branch.
-const AHEAD: usize = 100;
+const LOOKAHEAD_EVENTS: usize = 100;
 
 /// Searches for a linearization of `calls`. Gives up after `budget` model steps.
-pub fn check<M: Model>(calls: &[Call<M::Op>], budget: u64) -> Verdict<M::State> {
-    Search::<M>::new(calls, budget).run()
+pub fn check<M: SequentialModel>(
+    calls: &[TimedCall<M::Op>],
+    budget: u64,
+) -> LinearizabilityVerdict<M::State> {
+    LinearizationSearch::<M>::new(calls, budget).run()
 }
 
-struct Search<'a, M: Model> {
-    calls: &'a [Call<M::Op>],
+struct LinearizationSearch<'a, M: SequentialModel> {
+    calls: &'a [TimedCall<M::Op>],
     /// Calls with a known outcome that are not linearized yet.
-    entries: Entries,
+    entries: CallEventList,
     /// Calls with an unknown outcome, grouped by identical operation, each group in invocation order.
     unknown: Vec<Vec<usize>>,
     /// For each group in `unknown`, the length of the prefix that is already linearized.
@@ -109,16 +112,16 @@ struct Search<'a, M: Model> {
     ranked_placed: usize,
     state: M::State,
     /// The calls linearized so far, as a stack for backtracking.
-    path: Vec<Placed<M::State>>,
-    seen: BTreeSet<(Emptied, Vec<usize>, M::State)>,
-    farthest: Option<Stuck<M::State>>,
+    path: Vec<LinearizedCall<M::State>>,
+    seen: BTreeSet<(LinearizedCallSet, Vec<usize>, M::State)>,
+    farthest: Option<LongestLinearization<M::State>>,
     /// The upcoming call that caused the most recent choice to be pruned.
     past: Option<usize>,
     steps_left: u64,
 }
 
-struct Placed<S> {
-    what: Choice,
+struct LinearizedCall<S> {
+    what: CandidateCall,
     /// The model's state before this call.
     before: S,
     /// Whether the call was linearized eagerly, so that backtracking need not try alternatives.
@@ -126,7 +129,7 @@ struct Placed<S> {
 }
 
 #[derive(Clone, Copy)]
-enum Choice {
+enum CandidateCall {
     Known(usize),
     /// The next unused call in this group of calls with an unknown outcome.
     Unknown(usize),
@@ -134,17 +137,17 @@ enum Choice {
 
 /// The position at which the search resumes looking for the next call to linearize.
 #[derive(Clone, Copy)]
-enum Cursor {
+enum CandidateCursor {
     Entry(usize),
     Group(usize),
 }
 
-impl<'a, M: Model> Search<'a, M> {
-    fn new(calls: &'a [Call<M::Op>], budget: u64) -> Self {
+impl<'a, M: SequentialModel> LinearizationSearch<'a, M> {
+    fn new(calls: &'a [TimedCall<M::Op>], budget: u64) -> Self {
         let unknown = groups(calls);
-        Search {
+        LinearizationSearch {
             calls,
-            entries: Entries::new(calls),
+            entries: CallEventList::new(calls),
             used: vec![0; unknown.len()],
             unknown,
             ranked: ranked(calls),
@@ -158,28 +161,32 @@ impl<'a, M: Model> Search<'a, M> {
         }
     }
 
-    fn run(mut self) -> Verdict<M::State> {
+    fn run(mut self) -> LinearizabilityVerdict<M::State> {
         loop {
-            self.place_at_once();
+            self.place_eagerly();
             if self.entries.is_empty() {
-                return Verdict::Linearizable;
+                return LinearizabilityVerdict::Linearizable;
             }
-            let mut cursor = Cursor::Entry(self.entries.first());
+            let mut cursor = CandidateCursor::Entry(self.entries.first());
             while !self.place_next(cursor) {
                 if self.steps_left == 0 {
-                    return Verdict::Undecided;
+                    return LinearizabilityVerdict::Undecided;
                 }
                 self.note_where_stuck();
-                match self.back_off() {
+                match self.backtrack() {
                     Some(next) => cursor = next,
-                    None => return Verdict::Violation(self.farthest.expect("noted just now")),
+                    None => {
+                        return LinearizabilityVerdict::Violation(
+                            self.farthest.expect("noted just now"),
+                        );
+                    }
                 }
             }
         }
     }
 
     /// Eagerly linearizes every candidate call that is valid in the current state and does not change it.
-    fn place_at_once(&mut self) {
+    fn place_eagerly(&mut self) {
         let mut place = self.entries.first();
         while let Some(call) = self.entries.invoked_at(place) {
             let before = self.entries.before(place);
@@ -188,7 +195,7 @@ impl<'a, M: Model> Search<'a, M> {
                 continue;
             }
             let same = self.state.clone();
-            self.place(Choice::Known(call), same, true);
+            self.place(CandidateCall::Known(call), same, true);
             // A ranked call may have unblocked a call that was skipped earlier, so restart from the front.
             let is_ranked = self.calls[call].rank.is_some();
             place = if is_ranked { self.entries.first() } else { self.entries.after(before) };
@@ -196,14 +203,14 @@ impl<'a, M: Model> Search<'a, M> {
     }
 
     /// Linearizes the first call from `cursor` on that leads to an unvisited configuration, if there is one.
-    fn place_next(&mut self, mut cursor: Cursor) -> bool {
+    fn place_next(&mut self, mut cursor: CandidateCursor) -> bool {
         while let Some(choice) = self.choice_at(&mut cursor) {
             let Some(after) = self.step(self.call_of(choice)) else { continue };
             if after == self.state {
                 continue;
             }
             self.place(choice, after, false);
-            let past = self.past_ahead();
+            let past = self.find_impossible_call();
             if past.is_none() && self.is_new() {
                 self.past = None;
                 return true;
@@ -216,9 +223,9 @@ impl<'a, M: Model> Search<'a, M> {
 
     /// Finds an upcoming call that has become impossible, given the current state and the calls that returned before
     /// its invocation.
-    fn past_ahead(&self) -> Option<usize> {
+    fn find_impossible_call(&self) -> Option<usize> {
         let mut floor = M::floor(&self.state);
-        let mut ahead = self.entries.ahead().take(AHEAD);
+        let mut ahead = self.entries.ahead().take(LOOKAHEAD_EVENTS);
         let past = ahead.find(|(call, is_return)| {
             let op = &self.calls[*call].op;
             if *is_return {
@@ -235,26 +242,26 @@ impl<'a, M: Model> Search<'a, M> {
     }
 
     /// Returns the next choice and advances the cursor. Calls with known outcomes are mandatory, so come first.
-    fn choice_at(&self, cursor: &mut Cursor) -> Option<Choice> {
-        while let Cursor::Entry(place) = *cursor {
-            *cursor = Cursor::Entry(self.entries.after(place));
+    fn choice_at(&self, cursor: &mut CandidateCursor) -> Option<CandidateCall> {
+        while let CandidateCursor::Entry(place) = *cursor {
+            *cursor = CandidateCursor::Entry(self.entries.after(place));
             match self.entries.invoked_at(place) {
-                Some(call) if self.has_turn(call) => return Some(Choice::Known(call)),
+                Some(call) if self.has_turn(call) => return Some(CandidateCall::Known(call)),
                 Some(_) => {}
-                None => *cursor = Cursor::Group(0),
+                None => *cursor = CandidateCursor::Group(0),
             }
         }
-        let Cursor::Group(mut group) = *cursor else { return None };
+        let CandidateCursor::Group(mut group) = *cursor else { return None };
         let deadline = self.entries.first_return()?;
         while group < self.unknown.len() {
             let next = self.unknown[group].get(self.used[group]);
             if next.is_some_and(|call| self.calls[*call].invoked <= deadline) {
-                *cursor = Cursor::Group(group + 1);
-                return Some(Choice::Unknown(group));
+                *cursor = CandidateCursor::Group(group + 1);
+                return Some(CandidateCall::Unknown(group));
             }
             group += 1;
         }
-        *cursor = Cursor::Group(group);
+        *cursor = CandidateCursor::Group(group);
         None
     }
 
@@ -263,10 +270,10 @@ impl<'a, M: Model> Search<'a, M> {
         self.calls[call].rank.is_none() || self.ranked.get(self.ranked_placed) == Some(&call)
     }
 
-    fn call_of(&self, choice: Choice) -> usize {
+    fn call_of(&self, choice: CandidateCall) -> usize {
         match choice {
-            Choice::Known(call) => call,
-            Choice::Unknown(group) => self.unknown[group][self.used[group]],
+            CandidateCall::Known(call) => call,
+            CandidateCall::Unknown(group) => self.unknown[group][self.used[group]],
         }
     }
 
@@ -275,41 +282,41 @@ impl<'a, M: Model> Search<'a, M> {
         M::step(&self.state, &self.calls[call].op)
     }
 
-    fn place(&mut self, what: Choice, after: M::State, at_once: bool) {
+    fn place(&mut self, what: CandidateCall, after: M::State, at_once: bool) {
         match what {
-            Choice::Known(call) => {
+            CandidateCall::Known(call) => {
                 self.entries.lift(call);
                 self.ranked_placed += usize::from(self.calls[call].rank.is_some());
             }
-            Choice::Unknown(group) => self.used[group] += 1,
+            CandidateCall::Unknown(group) => self.used[group] += 1,
         }
         let before = std::mem::replace(&mut self.state, after);
-        self.path.push(Placed { what, before, at_once });
+        self.path.push(LinearizedCall { what, before, at_once });
     }
 
-    fn unplace(&mut self) -> Option<Placed<M::State>> {
+    fn unplace(&mut self) -> Option<LinearizedCall<M::State>> {
         let placed = self.path.pop()?;
         match placed.what {
-            Choice::Known(call) => {
+            CandidateCall::Known(call) => {
                 self.entries.unlift(call);
                 self.ranked_placed -= usize::from(self.calls[call].rank.is_some());
             }
-            Choice::Unknown(group) => self.used[group] -= 1,
+            CandidateCall::Unknown(group) => self.used[group] -= 1,
         }
         self.state = placed.before.clone();
         Some(placed)
     }
 
     /// Backtracks to the most recent branching point and returns the cursor for its next alternative.
-    fn back_off(&mut self) -> Option<Cursor> {
+    fn backtrack(&mut self) -> Option<CandidateCursor> {
         loop {
             let placed = self.unplace()?;
             if !placed.at_once {
                 return Some(match placed.what {
-                    Choice::Known(call) => {
-                        Cursor::Entry(self.entries.after(self.entries.place_of(call)))
+                    CandidateCall::Known(call) => {
+                        CandidateCursor::Entry(self.entries.after(self.entries.place_of(call)))
                     }
-                    Choice::Unknown(group) => Cursor::Group(group + 1),
+                    CandidateCall::Unknown(group) => CandidateCursor::Group(group + 1),
                 });
             }
         }
@@ -321,9 +328,9 @@ impl<'a, M: Model> Search<'a, M> {
             return;
         }
         let mut used = self.used.clone();
-        let named = self.path.iter().rev().take(LAST_NAMED).map(|placed| match placed.what {
-            Choice::Known(call) => call,
-            Choice::Unknown(group) => {
+        let named = self.path.iter().rev().take(REPORTED_CALLS).map(|placed| match placed.what {
+            CandidateCall::Known(call) => call,
+            CandidateCall::Unknown(group) => {
                 used[group] -= 1;
                 self.unknown[group][used[group]]
             }
@@ -332,12 +339,12 @@ impl<'a, M: Model> Search<'a, M> {
         last.reverse();
         let unplaced = self.entries.candidates().collect();
         let (state, past) = (self.state.clone(), self.past);
-        self.farthest = Some(Stuck { placed, last, state, unplaced, past });
+        self.farthest = Some(LongestLinearization { placed, last, state, unplaced, past });
     }
 }
 
 /// Groups the calls with an unknown outcome by identical operation, each group in invocation order.
-fn groups<Op: Eq>(calls: &[Call<Op>]) -> Vec<Vec<usize>> {
+fn groups<Op: Eq>(calls: &[TimedCall<Op>]) -> Vec<Vec<usize>> {
     let mut unknown: Vec<usize> =
         (0..calls.len()).filter(|call| calls[*call].returned.is_none()).collect();
     unknown.sort_by_key(|call| calls[*call].invoked);
@@ -352,7 +359,7 @@ fn groups<Op: Eq>(calls: &[Call<Op>]) -> Vec<Vec<usize>> {
 }
 
 /// Returns the indexes of the calls that have a rank, in rank order.
-fn ranked<Op>(calls: &[Call<Op>]) -> Vec<usize> {
+fn ranked<Op>(calls: &[TimedCall<Op>]) -> Vec<usize> {
     let mut ranked: Vec<usize> =
         (0..calls.len()).filter(|call| calls[*call].rank.is_some()).collect();
     ranked.sort_by_key(|call| calls[*call].rank);

@@ -28,10 +28,10 @@ use conclave_core::state::State;
 use conclave_formats::Reason;
 use uuid::Uuid;
 
-use super::chain::{self, Chain};
+use super::chain::{self, MemberAuditLog};
 use super::told;
-use crate::evidence::{Evidence, MemberEnd};
-use crate::history::{Action, Answer, Operation, Outcome};
+use crate::evidence::{MemberFinalState, RunEvidence};
+use crate::history::{Action, ObservedResponse, Operation, Outcome};
 use crate::violation::Violation;
 
 /// Name of the invariant.
@@ -42,39 +42,39 @@ const DECIDED_BY_THE_LOG: [Reason; 3] =
     [Reason::KeyState, Reason::AlreadyExists, Reason::VersionLimit];
 
 /// Checks the invariant.
-pub fn check(evidence: &Evidence) -> Vec<Violation> {
+pub fn check(evidence: &RunEvidence) -> Vec<Violation> {
     let Some(longest) = chain::longest(evidence) else {
         let text = "nothing is left: no member is up at the end";
         return vec![Violation::new(NAME, text)];
     };
     let mut texts = Vec::new();
     for end in &evidence.ends {
-        let chain = Chain::of(end);
-        let member = Member { end, chain: &chain, by_index: chain.by_index() };
+        let chain = MemberAuditLog::of(end);
+        let member = MemberAuditView { end, chain: &chain, by_index: chain.by_index() };
         let of_node = |text: String| format!("node {}: {text}", end.node);
         // The member that has applied the most entries gets no allowance for replication lag.
         let caught_up_by = if end.node == longest.node { u64::MAX } else { evidence.healed };
         texts.extend(member.lost(evidence, caught_up_by).into_iter().map(of_node));
         texts.extend(member.unrevoked(evidence).map(of_node));
-        texts.extend(member.done_all_the_same(evidence).into_iter().map(of_node));
+        texts.extend(member.rejected_but_applied(evidence).into_iter().map(of_node));
     }
     texts.into_iter().map(|text| Violation::new(NAME, text)).collect()
 }
 
 /// If `operation` is an acknowledged change, returns its command name in the audit log and its response.
-fn acknowledged(operation: &Operation) -> Option<(&'static str, &Answer)> {
+fn acknowledged(operation: &Operation) -> Option<(&'static str, &ObservedResponse)> {
     Some((chain::command_of(operation.action)?, operation.done()?))
 }
 
-struct Member<'a> {
-    end: &'a MemberEnd,
-    chain: &'a Chain,
+struct MemberAuditView<'a> {
+    end: &'a MemberFinalState,
+    chain: &'a MemberAuditLog,
     by_index: BTreeMap<u64, &'a AuditRecord>,
 }
 
-impl Member<'_> {
+impl MemberAuditView<'_> {
     /// Describes the acknowledged changes that this member lacks.
-    fn lost(&self, evidence: &Evidence, caught_up_by: u64) -> Vec<String> {
+    fn lost(&self, evidence: &RunEvidence, caught_up_by: u64) -> Vec<String> {
         let operations = evidence.history.operations.iter();
         operations
             .filter_map(|operation| {
@@ -101,10 +101,10 @@ impl Member<'_> {
     /// Describes how this member's audit log contradicts `answer`, if it does.
     fn misrecorded(
         &self,
-        evidence: &Evidence,
+        evidence: &RunEvidence,
         operation: &Operation,
         command: &str,
-        answer: &Answer,
+        answer: &ObservedResponse,
     ) -> Option<String> {
         let Some(record) = self.by_index.get(&answer.index) else {
             let applied = self.end.applied;
@@ -128,7 +128,7 @@ impl Member<'_> {
     }
 
     /// Describes the key or version that an acknowledged command wrote but this member lacks, if any.
-    fn unmade(&self, action: Action, answer: &Answer) -> Option<String> {
+    fn unmade(&self, action: Action, answer: &ObservedResponse) -> Option<String> {
         action.key()?;
         let id = self.by_index.get(&answer.index)?.key?;
         let Some(key) = chain::key(self.end, id) else {
@@ -162,7 +162,7 @@ impl Member<'_> {
 
     /// Reports a violation if this member has fewer revoked tokens than clients have revoked. Only counts are compared,
     /// because only the clients know the token numbers.
-    fn unrevoked(&self, evidence: &Evidence) -> Option<String> {
+    fn unrevoked(&self, evidence: &RunEvidence) -> Option<String> {
         let revoked = evidence.history.operations.iter().filter_map(|operation| {
             let Action::Revoke(token) = operation.action else { return None };
             let is_here = operation.done()?.index <= self.end.applied;
@@ -175,7 +175,7 @@ impl Member<'_> {
     }
 
     /// Describes the requests that were definitely rejected but took effect anyway.
-    fn done_all_the_same(&self, evidence: &Evidence) -> Vec<String> {
+    fn rejected_but_applied(&self, evidence: &RunEvidence) -> Vec<String> {
         let done: BTreeMap<Uuid, u64> =
             self.chain.done().map(|record| (record.request.0, record.index)).collect();
         let refused = evidence.history.operations.iter().filter(|op| is_certainly_refused(op));

@@ -12,18 +12,18 @@
 use std::collections::BTreeMap;
 
 use conclave_core::audit::AuditRecord;
-use conclave_core::canonical::Canonical;
+use conclave_core::canonical::CanonicalHasher;
 use conclave_core::codec;
 
 use super::chain;
-use crate::evidence::{Evidence, MemberEnd};
+use crate::evidence::{MemberFinalState, RunEvidence};
 use crate::violation::Violation;
 
 /// Name of the invariant.
 pub const NAME: &str = "the audit chain verifies";
 
 /// Checks the invariant.
-pub fn check(evidence: &Evidence) -> Vec<Violation> {
+pub fn check(evidence: &RunEvidence) -> Vec<Violation> {
     let each = evidence.ends.iter().filter_map(|end| {
         let why = broken(end)?;
         Some(Violation::new(NAME, format!("node {}: {why}", end.node)))
@@ -32,7 +32,7 @@ pub fn check(evidence: &Evidence) -> Vec<Violation> {
 }
 
 /// Describes the first defect in a member's audit log. Later defects would only follow from it.
-fn broken(end: &MemberEnd) -> Option<String> {
+fn broken(end: &MemberFinalState) -> Option<String> {
     let machine = chain::machine(end);
     let mut next = machine.audit_begins();
     // If the start of the log has been pruned, the first remaining record's link cannot be verified.
@@ -62,7 +62,7 @@ fn broken(end: &MemberEnd) -> Option<String> {
 }
 
 /// Describes the first mismatch between a member's audit files and its state. The files may lag behind.
-fn in_files(end: &MemberEnd) -> Option<String> {
+fn in_files(end: &MemberFinalState) -> Option<String> {
     let stored = chain::stored(end).into_iter().collect::<BTreeMap<_, _>>();
     let is_other = |(seq, record): &(u64, &AuditRecord)| {
         let of_state = stored.get(&seq.to_be_bytes()[..]);
@@ -74,7 +74,7 @@ fn in_files(end: &MemberEnd) -> Option<String> {
 
 /// Computes the hash of an audit record, as specified in docs/formats.md.
 fn hash(record: &AuditRecord) -> [u8; 32] {
-    let mut form = Canonical::new("conclave audit record v1");
+    let mut form = CanonicalHasher::new("conclave audit record v1");
     form.number(record.seq)
         .bytes(&record.prev)
         .number(record.at_ms)
@@ -95,7 +95,7 @@ fn hash(record: &AuditRecord) -> [u8; 32] {
 }
 
 /// Compares each member's audit log with the next member's, and reports the first record that differs in each pair.
-fn differences(ends: &[MemberEnd]) -> Vec<Violation> {
+fn differences(ends: &[MemberFinalState]) -> Vec<Violation> {
     let chains: Vec<BTreeMap<_, _>> =
         ends.iter().map(|end| chain::stored(end).into_iter().collect()).collect();
     let neighbours = ends.iter().zip(&chains).zip(ends.iter().zip(&chains).skip(1));

@@ -11,12 +11,12 @@ use conclave_core::records::{Record, RecordsRead, Table};
 use conclave_core::state::State;
 use conclave_formats::Reason;
 
-use crate::evidence::{Evidence, MemberEnd};
-use crate::history::{Action, Short};
+use crate::evidence::{MemberFinalState, RunEvidence};
+use crate::history::{Action, ShortLivedKeyAction};
 
 /// Rejections that the idempotency table does not store, and that are re-evaluated on each retry. Another log entry
 /// with the same request ID may therefore have a different outcome.
-const NOT_REMEMBERED: [Reason; 6] = [
+const UNSTORED_REJECTIONS: [Reason; 6] = [
     // A request that awaits approval is decided later, under the same request ID.
     Reason::ApprovalRequired,
     Reason::Unauthenticated,
@@ -27,13 +27,13 @@ const NOT_REMEMBERED: [Reason; 6] = [
 ];
 
 /// A member's decoded control-plane audit log: the commands that the member has applied.
-pub(super) struct Chain(Vec<AuditRecord>);
+pub(super) struct MemberAuditLog(Vec<AuditRecord>);
 
-impl Chain {
+impl MemberAuditLog {
     /// Reads a member's audit log. Skips records that cannot be decoded, which `audit_chain` reports.
-    pub(super) fn of(end: &MemberEnd) -> Chain {
+    pub(super) fn of(end: &MemberFinalState) -> MemberAuditLog {
         let records = stored(end).into_iter();
-        Chain(records.filter_map(|(_, bytes)| codec::decode(&bytes).ok()).collect())
+        MemberAuditLog(records.filter_map(|(_, bytes)| codec::decode(&bytes).ok()).collect())
     }
 
     /// All records, in the order of the log.
@@ -68,13 +68,13 @@ impl Chain {
 }
 
 /// Returns a member's audit records in their stored encoding, oldest first.
-pub(super) fn stored(end: &MemberEnd) -> Vec<Record> {
+pub(super) fn stored(end: &MemberFinalState) -> Vec<Record> {
     end.records.range(Table::Audit, Bound::Unbounded, Bound::Unbounded, usize::MAX)
 }
 
 /// Whether this record's outcome is stored in the idempotency table, and so decides the response to a retry. Timer
 /// records never are, because timers are not retried.
-pub(super) fn is_remembered(record: &AuditRecord) -> bool {
+pub(super) fn is_stored_for_retries(record: &AuditRecord) -> bool {
     match &record.refused {
         _ if is_timer(record) => false,
         // A retry authorizes the same key transfer to the same recipient key, and is not counted again.
@@ -84,17 +84,17 @@ pub(super) fn is_remembered(record: &AuditRecord) -> bool {
         // A `SEALED` rejection means that the command had no valid command signature.
         Some(reason) if reason == Reason::Sealed.as_str() => false,
         None => true,
-        Some(reason) => NOT_REMEMBERED.iter().all(|other| other.as_str() != reason),
+        Some(reason) => UNSTORED_REJECTIONS.iter().all(|other| other.as_str() != reason),
     }
 }
 
 /// Whether a request that is rejected for this reason may still take effect through another attempt.
 pub(super) fn is_about_this_attempt_only(reason: Reason) -> bool {
-    NOT_REMEMBERED.contains(&reason)
+    UNSTORED_REJECTIONS.contains(&reason)
 }
 
 /// Returns the member that has applied the most log entries.
-pub(super) fn longest(evidence: &Evidence) -> Option<&MemberEnd> {
+pub(super) fn longest(evidence: &RunEvidence) -> Option<&MemberFinalState> {
     evidence.ends.iter().max_by_key(|end| end.applied)
 }
 
@@ -122,18 +122,20 @@ pub(super) fn command_of(action: Action) -> Option<&'static str> {
     }
 }
 
-fn command_of_short(what: Short) -> Option<&'static str> {
+fn command_of_short(what: ShortLivedKeyAction) -> Option<&'static str> {
     match what {
-        Short::Create => Some("CreateKey"),
-        Short::Enable => Some("EnableKey"),
-        Short::Register => Some("RegisterResource"),
-        Short::Unregister => Some("UnregisterResource"),
-        Short::Delete(_) => Some("DeleteKey"),
-        Short::Cancel => Some("CancelDeletion"),
-        Short::DeleteNow => Some("DeleteNow"),
-        Short::Restore => Some("RestoreKey"),
-        Short::Purge => Some("PurgeKey"),
-        Short::Get | Short::Encrypt | Short::Decrypt => None,
+        ShortLivedKeyAction::Create => Some("CreateKey"),
+        ShortLivedKeyAction::Enable => Some("EnableKey"),
+        ShortLivedKeyAction::Register => Some("RegisterResource"),
+        ShortLivedKeyAction::Unregister => Some("UnregisterResource"),
+        ShortLivedKeyAction::Delete(_) => Some("DeleteKey"),
+        ShortLivedKeyAction::Cancel => Some("CancelDeletion"),
+        ShortLivedKeyAction::DeleteNow => Some("DeleteNow"),
+        ShortLivedKeyAction::Restore => Some("RestoreKey"),
+        ShortLivedKeyAction::Purge => Some("PurgeKey"),
+        ShortLivedKeyAction::Get | ShortLivedKeyAction::Encrypt | ShortLivedKeyAction::Decrypt => {
+            None
+        }
     }
 }
 
@@ -149,26 +151,26 @@ pub(super) fn is_effect(record: &AuditRecord) -> bool {
 }
 
 /// Returns the record of key `id` in a member's final state.
-pub(super) fn key(end: &MemberEnd, id: KeyId) -> Option<KeyRecord> {
+pub(super) fn key(end: &MemberFinalState, id: KeyId) -> Option<KeyRecord> {
     State(&end.records).key(id)
 }
 
 /// Returns all key records in a member's final state.
-pub(super) fn keys(end: &MemberEnd) -> Vec<KeyRecord> {
+pub(super) fn keys(end: &MemberFinalState) -> Vec<KeyRecord> {
     State(&end.records).keys(None, usize::MAX)
 }
 
 /// Returns the version records of key `id` in a member's final state.
-pub(super) fn versions(end: &MemberEnd, id: KeyId) -> Vec<VersionRecord> {
+pub(super) fn versions(end: &MemberFinalState, id: KeyId) -> Vec<VersionRecord> {
     State(&end.records).versions(id)
 }
 
 /// Returns the seal record in a member's final state.
-pub(super) fn seal(end: &MemberEnd) -> Option<SealRecord> {
+pub(super) fn seal(end: &MemberFinalState) -> Option<SealRecord> {
     State(&end.records).seal()
 }
 
 /// Returns the state machine's counters in a member's final state.
-pub(super) fn machine(end: &MemberEnd) -> MachineRecord {
+pub(super) fn machine(end: &MemberFinalState) -> MachineRecord {
     State(&end.records).machine()
 }

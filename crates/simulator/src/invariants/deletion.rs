@@ -29,11 +29,13 @@ use conclave_core::lifecycle::KeyState;
 use conclave_core::state;
 use uuid::Uuid;
 
-use super::chain::{self, Chain};
+use super::chain::{self, MemberAuditLog};
 use super::told;
-use crate::evidence::{Evidence, MemberEnd};
-use crate::history::{Action, History, KeyNo, Operation, Outcome, Short, State};
-use crate::short::{Windows, windows};
+use crate::evidence::{MemberFinalState, RunEvidence};
+use crate::history::{
+    Action, History, KeyNo, ObservedKeyState, Operation, Outcome, ShortLivedKeyAction,
+};
+use crate::short::{InstanceDeletionWindows, windows};
 use crate::violation::Violation;
 
 /// Name of the invariant.
@@ -43,7 +45,7 @@ pub const NAME: &str = "a deletion runs its course";
 const LATE_MS: u64 = 1_000;
 
 /// Checks the invariant.
-pub fn check(evidence: &Evidence) -> Vec<Violation> {
+pub fn check(evidence: &RunEvidence) -> Vec<Violation> {
     let asked = asked(&evidence.history);
     let of_members = evidence.ends.iter().flat_map(|end| {
         let texts = of_member(end, &asked).into_iter();
@@ -55,7 +57,7 @@ pub fn check(evidence: &Evidence) -> Vec<Violation> {
 }
 
 /// Returns the clients' actions on short-lived keys, by request ID.
-fn asked(history: &History) -> BTreeMap<Uuid, (KeyNo, Short)> {
+fn asked(history: &History) -> BTreeMap<Uuid, (KeyNo, ShortLivedKeyAction)> {
     let operations = history.operations.iter();
     operations
         .filter_map(|operation| match operation.action {
@@ -66,12 +68,15 @@ fn asked(history: &History) -> BTreeMap<Uuid, (KeyNo, Short)> {
 }
 
 /// Replays a member's audit log on the deletion model and describes each violation.
-fn of_member(end: &MemberEnd, asked: &BTreeMap<Uuid, (KeyNo, Short)>) -> Vec<String> {
-    let chain = Chain::of(end);
+fn of_member(
+    end: &MemberFinalState,
+    asked: &BTreeMap<Uuid, (KeyNo, ShortLivedKeyAction)>,
+) -> Vec<String> {
+    let chain = MemberAuditLog::of(end);
     if !chain.is_whole() {
         return Vec::new();
     }
-    let mut courses: BTreeMap<KeyId, Course> = BTreeMap::new();
+    let mut courses: BTreeMap<KeyId, DeletionModel> = BTreeMap::new();
     let mut texts = Vec::new();
     for record in chain.records().iter().filter(|record| chain::is_effect(record)) {
         let Some(id) = record.key else { continue };
@@ -80,8 +85,8 @@ fn of_member(end: &MemberEnd, asked: &BTreeMap<Uuid, (KeyNo, Short)>) -> Vec<Str
                 let (action, at, index) = (&record.action, record.at_ms, record.index);
                 texts.push(format!("key {id}: {action} at {at} ms, log index {index}: {why}"));
             }
-        } else if let Some((number, Short::Create)) = asked.get(&record.request.0) {
-            courses.insert(id, Course::new(windows(*number)));
+        } else if let Some((number, ShortLivedKeyAction::Create)) = asked.get(&record.request.0) {
+            courses.insert(id, DeletionModel::new(windows(*number)));
         }
     }
     let now_ms = chain::machine(end).cluster_time_ms;
@@ -93,11 +98,11 @@ fn of_member(end: &MemberEnd, asked: &BTreeMap<Uuid, (KeyNo, Short)>) -> Vec<Str
 }
 
 /// A model of one key's progress through the deletion pipeline.
-struct Course {
-    windows: &'static Windows,
-    state: State,
+struct DeletionModel {
+    windows: &'static InstanceDeletionWindows,
+    state: ObservedKeyState,
     /// The key's state when its deletion was requested. A restore returns the key to this state.
-    asked_from: State,
+    asked_from: ObservedKeyState,
     requested_ms: u64,
     destroyed_ms: u64,
     erased: bool,
@@ -107,12 +112,12 @@ struct Course {
     purged: (u64, u64),
 }
 
-impl Course {
-    fn new(windows: &'static Windows) -> Course {
-        Course {
+impl DeletionModel {
+    fn new(windows: &'static InstanceDeletionWindows) -> DeletionModel {
+        DeletionModel {
             windows,
-            state: State::Enabled,
-            asked_from: State::Enabled,
+            state: ObservedKeyState::Enabled,
+            asked_from: ObservedKeyState::Enabled,
             requested_ms: 0,
             destroyed_ms: 0,
             erased: false,
@@ -123,14 +128,16 @@ impl Course {
 
     /// Returns the key's next timer and its deadline. The timer fires strictly after the deadline.
     fn next_timer(&self) -> Option<(&'static str, u64)> {
-        let Windows { grace_ms, restore_ms, purge_ms, .. } = self.windows;
+        let InstanceDeletionWindows { grace_ms, restore_ms, purge_ms, .. } = self.windows;
         match self.state {
-            State::PendingDeletion => Some(("GraceOver", self.requested_ms + grace_ms)),
-            State::Destroyed if !self.erased => {
+            ObservedKeyState::PendingDeletion => Some(("GraceOver", self.requested_ms + grace_ms)),
+            ObservedKeyState::Destroyed if !self.erased => {
                 Some(("RestoreWindowOver", self.destroyed_ms + restore_ms))
             }
-            State::Destroyed => Some(("AutoPurge", self.destroyed_ms + purge_ms)),
-            State::Enabled | State::Disabled | State::Purged => None,
+            ObservedKeyState::Destroyed => Some(("AutoPurge", self.destroyed_ms + purge_ms)),
+            ObservedKeyState::Enabled | ObservedKeyState::Disabled | ObservedKeyState::Purged => {
+                None
+            }
         }
     }
 
@@ -161,7 +168,7 @@ impl Course {
             return Err(format!("held up: {is_held}, protected: {}", self.protected));
         }
         match timer {
-            "GraceOver" if is_held => self.state = State::Disabled,
+            "GraceOver" if is_held => self.state = ObservedKeyState::Disabled,
             "GraceOver" => self.destroy(at_ms),
             "RestoreWindowOver" => self.erased = true,
             _ => self.purge(at_ms, record.index),
@@ -176,38 +183,44 @@ impl Course {
             ("DeleteKey", _) if self.protected => {
                 return Err("a registration prevents its deletion".to_owned());
             }
-            ("DeleteKey", State::Enabled | State::Disabled) => {
+            ("DeleteKey", ObservedKeyState::Enabled | ObservedKeyState::Disabled) => {
                 (self.asked_from, self.requested_ms) = (self.state, at_ms);
-                self.state = State::PendingDeletion;
+                self.state = ObservedKeyState::PendingDeletion;
             }
-            ("CancelDeletion", State::PendingDeletion) => self.state = State::Disabled,
-            ("DeleteNow", State::PendingDeletion) => self.destroy(at_ms),
-            ("RestoreKey", State::Destroyed) if !self.erased => self.state = self.asked_from,
-            ("PurgeKey", State::Destroyed) if at_ms >= purge_from => {
+            ("CancelDeletion", ObservedKeyState::PendingDeletion) => {
+                self.state = ObservedKeyState::Disabled
+            }
+            ("DeleteNow", ObservedKeyState::PendingDeletion) => self.destroy(at_ms),
+            ("RestoreKey", ObservedKeyState::Destroyed) if !self.erased => {
+                self.state = self.asked_from
+            }
+            ("PurgeKey", ObservedKeyState::Destroyed) if at_ms >= purge_from => {
                 self.purge(at_ms, record.index);
             }
-            ("PurgeKey", State::Destroyed) => {
+            ("PurgeKey", ObservedKeyState::Destroyed) => {
                 return Err(format!("it can be purged from {purge_from} ms on"));
             }
-            ("EnableKey", State::Disabled) => self.state = State::Enabled,
-            ("RegisterResource", State::Enabled) => self.protected = true,
-            ("UnregisterResource", state) if state < State::Destroyed => self.protected = false,
+            ("EnableKey", ObservedKeyState::Disabled) => self.state = ObservedKeyState::Enabled,
+            ("RegisterResource", ObservedKeyState::Enabled) => self.protected = true,
+            ("UnregisterResource", state) if state < ObservedKeyState::Destroyed => {
+                self.protected = false
+            }
             (_, state) => return Err(format!("the key is {state:?}")),
         }
         Ok(())
     }
 
     fn destroy(&mut self, at_ms: u64) {
-        (self.state, self.destroyed_ms, self.erased) = (State::Destroyed, at_ms, false);
+        (self.state, self.destroyed_ms, self.erased) = (ObservedKeyState::Destroyed, at_ms, false);
         self.protected = false;
     }
 
     fn purge(&mut self, at_ms: u64, index: u64) {
-        (self.state, self.purged) = (State::Purged, (index, at_ms));
+        (self.state, self.purged) = (ObservedKeyState::Purged, (index, at_ms));
     }
 
     /// Describes how the member's stored state of the key differs from the model, if it does.
-    fn differs(&self, end: &MemberEnd, id: KeyId) -> Option<String> {
+    fn differs(&self, end: &MemberFinalState, id: KeyId) -> Option<String> {
         let state = state::State(&end.records);
         let tombstone = state.tombstone(id.0).map(|stone| (stone.index, stone.purged_at_ms));
         let versions = chain::versions(end, id);
@@ -216,12 +229,14 @@ impl Course {
                 && state.history(id).is_empty()
                 && state.registrations(id).is_empty();
             return match self.state {
-                State::Purged if tombstone != Some(self.purged) => Some(format!(
+                ObservedKeyState::Purged if tombstone != Some(self.purged) => Some(format!(
                     "was purged as (index, time) {:?}, its tombstone says {tombstone:?}",
                     self.purged
                 )),
-                State::Purged if is_empty => None,
-                State::Purged => Some("was purged and has left more than a tombstone".to_owned()),
+                ObservedKeyState::Purged if is_empty => None,
+                ObservedKeyState::Purged => {
+                    Some("was purged and has left more than a tombstone".to_owned())
+                }
                 state => Some(format!("is gone, by the log it is {state:?}")),
             };
         };
@@ -233,7 +248,7 @@ impl Course {
             ));
         }
         let has_material = versions.iter().any(|version| version.material.is_some());
-        let erased = self.state == State::Destroyed && self.erased;
+        let erased = self.state == ObservedKeyState::Destroyed && self.erased;
         (has_material == erased)
             .then(|| format!("has material: {has_material}, although erased: {erased}"))
     }
@@ -247,56 +262,61 @@ impl Course {
     }
 }
 
-fn shown(state: KeyState) -> State {
+fn shown(state: KeyState) -> ObservedKeyState {
     match state {
-        KeyState::Enabled => State::Enabled,
-        KeyState::Disabled | KeyState::Deactivated => State::Disabled,
-        KeyState::PendingDeletion => State::PendingDeletion,
-        KeyState::Destroyed => State::Destroyed,
+        KeyState::Enabled => ObservedKeyState::Enabled,
+        KeyState::Disabled | KeyState::Deactivated => ObservedKeyState::Disabled,
+        KeyState::PendingDeletion => ObservedKeyState::PendingDeletion,
+        KeyState::Destroyed => ObservedKeyState::Destroyed,
     }
 }
 
-fn by_key(history: &History) -> BTreeMap<KeyNo, Vec<Asked<'_>>> {
+fn by_key(history: &History) -> BTreeMap<KeyNo, Vec<ShortLivedKeyOperation<'_>>> {
     let mut all: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for operation in &history.operations {
         if let Action::Short(key, what) = operation.action {
-            all.entry(key).or_default().push(Asked { what, operation });
+            all.entry(key).or_default().push(ShortLivedKeyOperation { what, operation });
         }
     }
     all
 }
 
 /// An operation on a short-lived key.
-struct Asked<'a> {
-    what: Short,
+struct ShortLivedKeyOperation<'a> {
+    what: ShortLivedKeyAction,
     operation: &'a Operation,
 }
 
-impl Asked<'_> {
+impl ShortLivedKeyOperation<'_> {
     fn is_done(&self) -> bool {
         self.operation.done().is_some()
     }
 
     /// Returns the key state that the response reveals. A successful encryption or decryption reveals none.
-    fn seen(&self) -> Option<State> {
+    fn seen(&self) -> Option<ObservedKeyState> {
         match &self.operation.outcome {
             Outcome::Done(answer) if !self.operation.action.is_use() => Some(answer.state),
             Outcome::Refused(reason) => {
                 // Clients only address keys they created, so `NOT_FOUND` means purged (or a missing registration).
-                let is_gone = reason == "NOT_FOUND" && self.what != Short::Unregister;
-                (is_gone && self.what != Short::Create).then_some(State::Purged)
+                let is_gone = reason == "NOT_FOUND" && self.what != ShortLivedKeyAction::Unregister;
+                (is_gone && self.what != ShortLivedKeyAction::Create)
+                    .then_some(ObservedKeyState::Purged)
             }
             _ => None,
         }
     }
 
     /// Whether this operation returned before `other` was invoked.
-    fn is_before(&self, other: &Asked<'_>) -> bool {
+    fn is_before(&self, other: &ShortLivedKeyOperation<'_>) -> bool {
         self.operation.returned < other.operation.invoked
     }
 
     /// Whether this operation may have taken effect between the invocation of `first` and the return of `second`.
-    fn is_between(&self, first: &Asked<'_>, second: &Asked<'_>) -> bool {
+    fn is_between(
+        &self,
+        first: &ShortLivedKeyOperation<'_>,
+        second: &ShortLivedKeyOperation<'_>,
+    ) -> bool {
         let is_refused = matches!(self.operation.outcome, Outcome::Refused(_));
         let may_come_late = self.operation.outcome == Outcome::Unknown;
         !is_refused
@@ -306,11 +326,11 @@ impl Asked<'_> {
 }
 
 /// Describes the impossible sequences of responses that clients observed for one key.
-fn of_clients(all: &[Asked<'_>]) -> Vec<String> {
+fn of_clients(all: &[ShortLivedKeyOperation<'_>]) -> Vec<String> {
     let done = all.iter().filter(|asked| asked.is_done());
     let found = done.filter_map(|asked| {
         let before = || all.iter().filter(|other| other.is_before(asked));
-        let contradicts = |other: &&Asked<'_>| contradicts(all, other, asked);
+        let contradicts = |other: &&ShortLivedKeyOperation<'_>| contradicts(all, other, asked);
         let other = before().find(contradicts)?;
         Some(format!("{} after {}", told(asked.operation), told(other.operation)))
     });
@@ -318,17 +338,25 @@ fn of_clients(all: &[Asked<'_>]) -> Vec<String> {
 }
 
 /// Whether the key state observed by `seen` makes the success of `later` impossible.
-fn contradicts(all: &[Asked<'_>], seen: &Asked<'_>, later: &Asked<'_>) -> bool {
-    let undone = |by: &[Short]| {
+fn contradicts(
+    all: &[ShortLivedKeyOperation<'_>],
+    seen: &ShortLivedKeyOperation<'_>,
+    later: &ShortLivedKeyOperation<'_>,
+) -> bool {
+    let undone = |by: &[ShortLivedKeyAction]| {
         all.iter().any(|asked| by.contains(&asked.what) && asked.is_between(seen, later))
     };
     let is_use = later.operation.action.is_use();
     match seen.seen() {
-        Some(State::Purged) => true,
-        Some(State::Destroyed) if is_use || later.what == Short::Cancel => {
-            !undone(&[Short::Restore])
+        Some(ObservedKeyState::Purged) => true,
+        Some(ObservedKeyState::Destroyed)
+            if is_use || later.what == ShortLivedKeyAction::Cancel =>
+        {
+            !undone(&[ShortLivedKeyAction::Restore])
         }
-        Some(State::PendingDeletion) if is_use => !undone(&[Short::Enable, Short::Restore]),
+        Some(ObservedKeyState::PendingDeletion) if is_use => {
+            !undone(&[ShortLivedKeyAction::Enable, ShortLivedKeyAction::Restore])
+        }
         _ => false,
     }
 }

@@ -12,17 +12,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use conclave_core::digest::StateDigest;
 
-use crate::evidence::{Evidence, MemberEnd};
+use crate::evidence::{MemberFinalState, RunEvidence};
 use crate::violation::Violation;
 
 /// Name of the invariant.
 pub const NAME: &str = "equal log, equal state";
 
 /// Reported state digests, as log index to digest to reporting nodes.
-type Digests = BTreeMap<u64, BTreeMap<String, BTreeSet<u32>>>;
+type DigestsByIndex = BTreeMap<u64, BTreeMap<String, BTreeSet<u32>>>;
 
 /// Checks the invariant.
-pub fn check(evidence: &Evidence) -> Vec<Violation> {
+pub fn check(evidence: &RunEvidence) -> Vec<Violation> {
     let mut digests = evidence.digests.clone();
     let mut found = Vec::new();
     let reached_by_all = evidence.ends.iter().map(|end| end.applied).min();
@@ -42,7 +42,7 @@ pub fn check(evidence: &Evidence) -> Vec<Violation> {
 }
 
 /// Reports a violation if the digest computed from a member's records differs from the one it reported.
-fn damage(end: &MemberEnd, computed: &str) -> Option<Violation> {
+fn damage(end: &MemberFinalState, computed: &str) -> Option<Violation> {
     let given = end.digest.as_deref().filter(|given| *given != computed)?;
     let text = format!(
         "the records of node {} add up to {computed}, not to {given}, after log index {}",
@@ -51,7 +51,7 @@ fn damage(end: &MemberEnd, computed: &str) -> Option<Violation> {
     Some(Violation::new(NAME, text))
 }
 
-fn differences(digests: &Digests) -> impl Iterator<Item = Violation> {
+fn differences(digests: &DigestsByIndex) -> impl Iterator<Item = Violation> {
     digests.iter().filter(|(_, given)| given.len() > 1).map(|(index, given)| {
         let said: Vec<_> =
             given.iter().map(|(digest, nodes)| format!("{digest} by nodes {nodes:?}")).collect();
@@ -63,10 +63,10 @@ fn differences(digests: &Digests) -> impl Iterator<Item = Violation> {
 mod tests {
     use super::*;
     use crate::history::Action;
-    use crate::invariants::testing::{Script, change_key, key_id};
+    use crate::invariants::testing::{ScriptedRun, change_key, key_id};
 
-    fn script() -> Script {
-        let mut script = Script::unsealed();
+    fn script() -> ScriptedRun {
+        let mut script = ScriptedRun::unsealed();
         script.mutate(Action::Create(0));
         script
     }

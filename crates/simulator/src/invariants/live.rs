@@ -7,14 +7,14 @@
 //!
 //! Not detected: failures of operations that no probe attempts.
 
-use crate::evidence::Evidence;
+use crate::evidence::RunEvidence;
 use crate::violation::Violation;
 
 /// Name of the invariant.
 pub const NAME: &str = "it works after the heal";
 
 /// Checks the invariant.
-pub fn check(evidence: &Evidence) -> Vec<Violation> {
+pub fn check(evidence: &RunEvidence) -> Vec<Violation> {
     if evidence.probes.is_empty() {
         return vec![Violation::new(NAME, "nothing was tried after the heal")];
     }
@@ -28,26 +28,26 @@ pub fn check(evidence: &Evidence) -> Vec<Violation> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::evidence::Probe;
-    use crate::invariants::testing::Script;
+    use crate::evidence::LivenessProbe;
+    use crate::invariants::testing::ScriptedRun;
 
     #[test]
     fn what_works_is_no_violation() {
-        assert_eq!(check(&Script::unsealed().evidence()), []);
+        assert_eq!(check(&ScriptedRun::unsealed().evidence()), []);
     }
 
     #[test]
     fn what_does_not_work_is_seen() {
-        let mut evidence = Script::unsealed().evidence();
+        let mut evidence = ScriptedRun::unsealed().evidence();
         let failure = Some("NO_QUORUM".to_owned());
-        evidence.probes.push(Probe { what: "node 3 changes a key".to_owned(), failure });
+        evidence.probes.push(LivenessProbe { what: "node 3 changes a key".to_owned(), failure });
         let text = "node 3 changes a key: NO_QUORUM";
         assert_eq!(check(&evidence), [Violation::new(NAME, text)]);
     }
 
     #[test]
     fn trying_nothing_is_seen() {
-        let mut evidence = Script::unsealed().evidence();
+        let mut evidence = ScriptedRun::unsealed().evidence();
         evidence.probes.clear();
         assert_eq!(check(&evidence).len(), 1);
     }

@@ -31,15 +31,15 @@ pub mod versions_contiguous;
 use std::collections::BTreeMap;
 
 use super::checker;
-use super::evidence::Evidence;
+use super::evidence::RunEvidence;
 use super::history::Operation;
 use super::violation::Violation;
 
 /// Finds the violations of one invariant.
-pub type Check = fn(&Evidence) -> Vec<Violation>;
+pub type InvariantCheck = fn(&RunEvidence) -> Vec<Violation>;
 
 /// The name and check function of every invariant, except those of the linearizability checker.
-pub const ALL: [(&str, Check); 19] = [
+pub const ALL: [(&str, InvariantCheck); 19] = [
     (nobody_dies::NAME, nobody_dies::check),
     (acknowledged::NAME, acknowledged::check),
     (one_effect::NAME, one_effect::check),
@@ -62,10 +62,10 @@ pub const ALL: [(&str, Check); 19] = [
 ];
 
 /// Maximum number of violations reported per invariant. Further ones are only counted.
-const MOST: usize = 3;
+const MAX_REPORTED_VIOLATIONS: usize = 3;
 
 /// Checks all invariants, including linearizability, and returns the violations.
-pub fn check_all(evidence: &Evidence) -> Vec<Violation> {
+pub fn check_all(evidence: &RunEvidence) -> Vec<Violation> {
     let mut found: Vec<_> = ALL.iter().flat_map(|(_, check)| check(evidence)).collect();
     found.extend(checker::check_history(&evidence.history, order::orders(evidence).as_ref()));
     bounded(found)
@@ -77,12 +77,12 @@ fn bounded(mut found: Vec<Violation>) -> Vec<Violation> {
     found.retain(|violation| {
         let count = counts.entry(violation.invariant).or_default();
         *count += 1;
-        *count <= MOST
+        *count <= MAX_REPORTED_VIOLATIONS
     });
-    let more = counts.into_iter().filter(|(_, count)| *count > MOST);
-    found.extend(
-        more.map(|(name, count)| Violation::new(name, format!("and {} more", count - MOST))),
-    );
+    let more = counts.into_iter().filter(|(_, count)| *count > MAX_REPORTED_VIOLATIONS);
+    found.extend(more.map(|(name, count)| {
+        Violation::new(name, format!("and {} more", count - MAX_REPORTED_VIOLATIONS))
+    }));
     found
 }
 

@@ -8,7 +8,7 @@
 //! Not detected: a node that hangs without stopping. `live` detects that after the faults are healed.
 
 use super::told;
-use crate::evidence::{Evidence, LifeEnd, LifeRecord};
+use crate::evidence::{IncarnationRecord, NodeStopReason, RunEvidence};
 use crate::history::{Operation, Outcome};
 use crate::violation::Violation;
 use conclave_testkit::trace::Micros;
@@ -20,7 +20,7 @@ pub const NAME: &str = "nobody dies";
 const ALARM: &str = "INTERNAL";
 
 /// Checks the invariant.
-pub fn check(evidence: &Evidence) -> Vec<Violation> {
+pub fn check(evidence: &RunEvidence) -> Vec<Violation> {
     let deaths = evidence.lives.iter().filter_map(death).map(|(node, at, reason)| {
         format!("node {node} ended itself at {at} µs without cause: {reason}")
     });
@@ -36,9 +36,11 @@ pub fn check(evidence: &Evidence) -> Vec<Violation> {
         .collect()
 }
 
-fn death(life: &LifeRecord) -> Option<(u32, Micros, &str)> {
+fn death(life: &IncarnationRecord) -> Option<(u32, Micros, &str)> {
     match &life.ended {
-        Some((at, LifeEnd::Fatal { reason, excused: false })) => Some((life.node, *at, reason)),
+        Some((at, NodeStopReason::Fatal { reason, excused: false })) => {
+            Some((life.node, *at, reason))
+        }
         _ => None,
     }
 }
@@ -47,25 +49,29 @@ fn death(life: &LifeRecord) -> Option<(u32, Micros, &str)> {
 mod tests {
     use super::*;
     use crate::history::Action;
-    use crate::invariants::testing::Script;
+    use crate::invariants::testing::ScriptedRun;
 
-    fn fatal(excused: bool) -> LifeEnd {
-        LifeEnd::Fatal { reason: "a sync failed".to_owned(), excused }
+    fn fatal(excused: bool) -> NodeStopReason {
+        NodeStopReason::Fatal { reason: "a sync failed".to_owned(), excused }
     }
 
     #[test]
     fn crashes_stops_and_excused_ends_are_no_deaths() {
-        let mut evidence = Script::unsealed().evidence();
-        for end in [LifeEnd::Crashed, LifeEnd::Stopped, fatal(true)] {
-            evidence.lives.push(LifeRecord { node: 2, started: 5, ended: Some((9, end)) });
+        let mut evidence = ScriptedRun::unsealed().evidence();
+        for end in [NodeStopReason::Crashed, NodeStopReason::Stopped, fatal(true)] {
+            evidence.lives.push(IncarnationRecord { node: 2, started: 5, ended: Some((9, end)) });
         }
         assert_eq!(check(&evidence), []);
     }
 
     #[test]
     fn a_death_without_cause_is_seen() {
-        let mut evidence = Script::unsealed().evidence();
-        evidence.lives.push(LifeRecord { node: 2, started: 5, ended: Some((9, fatal(false))) });
+        let mut evidence = ScriptedRun::unsealed().evidence();
+        evidence.lives.push(IncarnationRecord {
+            node: 2,
+            started: 5,
+            ended: Some((9, fatal(false))),
+        });
         let found = check(&evidence);
         assert_eq!(found.len(), 1);
         let text = "node 2 ended itself at 9 µs without cause: a sync failed";
@@ -74,14 +80,14 @@ mod tests {
 
     #[test]
     fn a_node_that_finds_an_invariant_broken_is_seen() {
-        let mut script = Script::unsealed();
+        let mut script = ScriptedRun::unsealed();
         script.pretend(Action::Get(0), Outcome::Refused(ALARM.to_owned()));
         assert_eq!(check(&script.evidence()).len(), 1);
     }
 
     #[test]
     fn panics_and_absurd_answers_are_seen() {
-        let mut evidence = Script::unsealed().evidence();
+        let mut evidence = ScriptedRun::unsealed().evidence();
         evidence.panics.push("index out of bounds (at a.rs:1)".to_owned());
         evidence.absurd.push("node 1 decrypted key 0 to something else".to_owned());
         let found = check(&evidence);

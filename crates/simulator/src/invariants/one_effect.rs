@@ -7,7 +7,7 @@
 //!
 //! * For each principal and request ID, the audit log has at most one record that decides the response: a success or a
 //!   stored rejection. A second is allowed only if the first may have expired from the idempotency table
-//!   (`REQUEST_MEMORY_MS` of cluster time).
+//!   (`IDEMPOTENCY_RETENTION_MS` of cluster time).
 //! * Log indexes increase strictly along the audit log. The exceptions share an entry with the command that follows
 //!   them: a key's due timers, the action released by the last approval, and the share switch after the last proof of a
 //!   rekey.
@@ -23,23 +23,23 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use conclave_core::audit::AuditRecord;
 use conclave_core::ids::KeyId;
-use conclave_core::limits::REQUEST_MEMORY_MS;
+use conclave_core::limits::IDEMPOTENCY_RETENTION_MS;
 use conclave_core::model::KeyRecord;
 
-use super::chain::{self, Chain};
-use crate::evidence::{Evidence, MemberEnd};
+use super::chain::{self, MemberAuditLog};
+use crate::evidence::{MemberFinalState, RunEvidence};
 use crate::violation::Violation;
 
 /// Name of the invariant.
 pub const NAME: &str = "one effect a request";
 
 /// Checks the invariant.
-pub fn check(evidence: &Evidence) -> Vec<Violation> {
+pub fn check(evidence: &RunEvidence) -> Vec<Violation> {
     evidence.ends.iter().flat_map(of_member).collect()
 }
 
-fn of_member(end: &MemberEnd) -> Vec<Violation> {
-    let chain = Chain::of(end);
+fn of_member(end: &MemberFinalState) -> Vec<Violation> {
+    let chain = MemberAuditLog::of(end);
     let mut texts = repeated(&chain);
     texts.extend(out_of_order(&chain));
     if chain.is_whole() {
@@ -51,14 +51,14 @@ fn of_member(end: &MemberEnd) -> Vec<Violation> {
 }
 
 /// Describes the requests whose outcome was decided twice.
-fn repeated(chain: &Chain) -> Vec<String> {
+fn repeated(chain: &MemberAuditLog) -> Vec<String> {
     let mut settled: BTreeMap<_, &AuditRecord> = BTreeMap::new();
     let mut texts = Vec::new();
-    for record in chain.records().iter().filter(|record| chain::is_remembered(record)) {
+    for record in chain.records().iter().filter(|record| chain::is_stored_for_retries(record)) {
         let Some(first) = settled.insert((record.principal, record.request), record) else {
             continue;
         };
-        if record.at_ms < first.at_ms.saturating_add(REQUEST_MEMORY_MS) {
+        if record.at_ms < first.at_ms.saturating_add(IDEMPOTENCY_RETENTION_MS) {
             texts.push(format!(
                 "request {} was decided at log index {} ({}) and again at {} ({})",
                 record.request,
@@ -76,7 +76,7 @@ fn shown(record: &AuditRecord) -> String {
     format!("{} {}", record.action, record.refused.as_deref().unwrap_or("done"))
 }
 
-fn out_of_order(chain: &Chain) -> Vec<String> {
+fn out_of_order(chain: &MemberAuditLog) -> Vec<String> {
     // One log entry can write several records: a key's due timers precede a command on it, the last approval executes
     // the approved action, and the last proof of a rekey switches the shares.
     let is_one_entry = |pair: &[AuditRecord]| {
@@ -96,7 +96,7 @@ fn out_of_order(chain: &Chain) -> Vec<String> {
         .collect()
 }
 
-fn miscounted_keys(end: &MemberEnd, chain: &Chain) -> Vec<String> {
+fn miscounted_keys(end: &MemberFinalState, chain: &MemberAuditLog) -> Vec<String> {
     let keys: BTreeMap<KeyId, KeyRecord> =
         chain::keys(end).into_iter().map(|key| (key.id, key)).collect();
     let changes = chain.changes_by_key();
@@ -133,7 +133,7 @@ fn miscounted(key: &KeyRecord, changes: &[&AuditRecord]) -> Option<String> {
     Some(format!("has {what} {is}, by the log {should}"))
 }
 
-fn miscounted_seals(end: &MemberEnd, chain: &Chain) -> Option<String> {
+fn miscounted_seals(end: &MemberFinalState, chain: &MemberAuditLog) -> Option<String> {
     let generation = chain::seal(end).map_or(0, |seal| seal.generation);
     let raising = ["InitializeSeal", "Seal"];
     let count = chain.done().filter(|record| raising.contains(&record.action.as_str())).count();
@@ -146,12 +146,12 @@ mod tests {
     use super::*;
     use crate::history::Action;
     use crate::invariants::testing::{
-        Script, change_audit, change_key, change_seal, drop_key, key_id, last_audit,
+        ScriptedRun, change_audit, change_key, change_seal, drop_key, key_id, last_audit,
     };
     use conclave_core::records::MemoryRecords;
 
-    fn script() -> Script {
-        let mut script = Script::unsealed();
+    fn script() -> ScriptedRun {
+        let mut script = ScriptedRun::unsealed();
         for action in [
             Action::Create(0),
             Action::Rotate(0),
@@ -230,7 +230,7 @@ mod tests {
         let mut script = script();
         script.mutate(Action::Update(1));
         let first = script.last().clone();
-        script.wait_ms(REQUEST_MEMORY_MS);
+        script.wait_ms(IDEMPOTENCY_RETENTION_MS);
         // Each log entry evicts a few expired requests from the idempotency table.
         for _ in 0..10 {
             script.mutate(Action::Update(0));

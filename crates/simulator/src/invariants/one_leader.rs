@@ -6,14 +6,14 @@
 //!
 //! Not detected: a leader that was elected but never sent a message.
 
-use crate::evidence::Evidence;
+use crate::evidence::RunEvidence;
 use crate::violation::Violation;
 
 /// Name of the invariant.
 pub const NAME: &str = "one leader a term";
 
 /// Checks the invariant.
-pub fn check(evidence: &Evidence) -> Vec<Violation> {
+pub fn check(evidence: &RunEvidence) -> Vec<Violation> {
     let several = evidence.leaders.iter().filter(|(_, leaders)| leaders.len() > 1);
     several
         .map(|(term, leaders)| {
@@ -26,18 +26,18 @@ pub fn check(evidence: &Evidence) -> Vec<Violation> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::invariants::testing::Script;
+    use crate::invariants::testing::ScriptedRun;
 
     #[test]
     fn one_member_leads_in_a_term_and_another_in_the_next() {
-        let mut evidence = Script::unsealed().evidence();
+        let mut evidence = ScriptedRun::unsealed().evidence();
         evidence.leaders = [(1, [11].into()), (2, [12].into()), (4, [11].into())].into();
         assert_eq!(check(&evidence), []);
     }
 
     #[test]
     fn two_leaders_of_a_term_are_seen() {
-        let mut evidence = Script::unsealed().evidence();
+        let mut evidence = ScriptedRun::unsealed().evidence();
         evidence.leaders = [(1, [11].into()), (3, [11, 12].into())].into();
         let found = check(&evidence);
         assert_eq!(found.len(), 1);

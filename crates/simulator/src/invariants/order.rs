@@ -9,22 +9,23 @@ use conclave_core::audit::AuditRecord;
 use conclave_core::ids::KeyId;
 use uuid::Uuid;
 
-use super::chain::{self, Chain};
-use crate::checker::Orders;
-use crate::checker::version_oracle::Effect;
-use crate::evidence::Evidence;
+use super::chain::{self, MemberAuditLog};
+use crate::checker::KeyChangeOrders;
+use crate::checker::version_oracle::LoggedKeyChange;
+use crate::evidence::RunEvidence;
 use crate::history::{Action, KeyNo};
 
 /// Returns the changes of each key in the history, in log order. `None` if no member is running, or if the start of the
 /// audit log has been pruned.
-pub fn orders(evidence: &Evidence) -> Option<Orders> {
-    let chain = Chain::of(chain::longest(evidence)?);
+pub fn orders(evidence: &RunEvidence) -> Option<KeyChangeOrders> {
+    let chain = MemberAuditLog::of(chain::longest(evidence)?);
     let changes = chain.is_whole().then(|| chain.changes_by_key())?;
     let operations = evidence.history.operations.iter();
     let asked: BTreeMap<Uuid, Action> =
         operations.filter_map(|operation| Some((operation.request?, operation.action))).collect();
-    let effect =
-        |record: &AuditRecord, key| Effect::of(record, key, asked.get(&record.request.0).copied());
+    let effect = |record: &AuditRecord, key| {
+        LoggedKeyChange::of(record, key, asked.get(&record.request.0).copied())
+    };
     let orders = ids(evidence, &chain).into_iter().map(|(key, ids)| {
         let mut effects: Vec<_> = ids
             .iter()
@@ -39,7 +40,7 @@ pub fn orders(evidence: &Evidence) -> Option<Orders> {
 
 /// Maps each key number in the history to its IDs: those that clients learned, and those in the audit records of their
 /// requests. Several IDs are a violation, which the oracle reports. No ID means that the key was never changed.
-fn ids(evidence: &Evidence, chain: &Chain) -> BTreeMap<KeyNo, BTreeSet<KeyId>> {
+fn ids(evidence: &RunEvidence, chain: &MemberAuditLog) -> BTreeMap<KeyNo, BTreeSet<KeyId>> {
     let became: BTreeMap<Uuid, KeyId> =
         chain.done().filter_map(|record| Some((record.request.0, record.key?))).collect();
     let mut ids: BTreeMap<KeyNo, BTreeSet<KeyId>> = BTreeMap::new();
@@ -59,15 +60,15 @@ fn ids(evidence: &Evidence, chain: &Chain) -> BTreeMap<KeyNo, BTreeSet<KeyId>> {
 mod tests {
     use super::*;
     use crate::history::Outcome;
-    use crate::invariants::testing::{Script, change_audit, last_audit};
+    use crate::invariants::testing::{ScriptedRun, change_audit, last_audit};
 
-    fn actions(evidence: &Evidence, key: KeyNo) -> Vec<Action> {
+    fn actions(evidence: &RunEvidence, key: KeyNo) -> Vec<Action> {
         orders(evidence).unwrap()[&key].iter().map(|effect| effect.action).collect()
     }
 
     #[test]
     fn refused_commands_are_no_changes() {
-        let mut script = Script::unsealed();
+        let mut script = ScriptedRun::unsealed();
         let asked = [
             Action::Create(0),
             Action::Disable(0),
@@ -92,7 +93,7 @@ mod tests {
     /// No client learns the ID of a key whose creation got no response.
     #[test]
     fn a_change_of_unknown_outcome_is_found_by_its_request() {
-        let mut script = Script::unsealed();
+        let mut script = ScriptedRun::unsealed();
         script.mutate(Action::Create(0));
         script.last().outcome = Outcome::Unknown;
         script.pretend(Action::Create(1), Outcome::Unknown);
@@ -104,7 +105,7 @@ mod tests {
 
     #[test]
     fn the_member_that_has_applied_the_most_is_asked() {
-        let mut script = Script::unsealed();
+        let mut script = ScriptedRun::unsealed();
         script.mutate(Action::Create(0));
         let behind = script.evidence().ends.remove(0);
         script.mutate(Action::Rotate(0));
@@ -115,7 +116,7 @@ mod tests {
 
     #[test]
     fn without_a_whole_chain_there_is_no_order() {
-        let mut evidence = Script::unsealed().evidence();
+        let mut evidence = ScriptedRun::unsealed().evidence();
         for end in &mut evidence.ends {
             for seq in 0..=last_audit(&end.records) {
                 change_audit(&mut end.records, seq, |record| record.seq += 7);

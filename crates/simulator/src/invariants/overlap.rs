@@ -6,34 +6,34 @@
 //!
 //! Not detected: whether the overlapping operations were the ones that matter.
 
-use crate::checker::overlap::Overlap;
-use crate::evidence::Evidence;
+use crate::checker::overlap::ConcurrencyStats;
+use crate::evidence::RunEvidence;
 use crate::violation::Violation;
 
 /// Name of the invariant.
 pub const NAME: &str = "operations overlap";
 
 /// Minimum percentage of key operations that must overlap another client's operation.
-pub const LEAST_PERCENT: f64 = 20.0;
+pub const MIN_OVERLAP_PERCENT: f64 = 20.0;
 
 /// Checks the invariant.
-pub fn check(evidence: &Evidence) -> Vec<Violation> {
-    let overlap = Overlap::of(&evidence.history);
-    if overlap.overlap_percent() >= LEAST_PERCENT {
+pub fn check(evidence: &RunEvidence) -> Vec<Violation> {
+    let overlap = ConcurrencyStats::of(&evidence.history);
+    if overlap.overlap_percent() >= MIN_OVERLAP_PERCENT {
         return Vec::new();
     }
-    vec![Violation::new(NAME, format!("only {overlap}; {LEAST_PERCENT} % are the least"))]
+    vec![Violation::new(NAME, format!("only {overlap}; {MIN_OVERLAP_PERCENT} % are the least"))]
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::history::Action;
-    use crate::invariants::testing::Script;
+    use crate::invariants::testing::ScriptedRun;
 
     /// Builds a run of ten sequential reads, and shifts `pairs` pairs of them so that they overlap.
-    fn evidence(pairs: usize) -> Evidence {
-        let mut script = Script::unsealed();
+    fn evidence(pairs: usize) -> RunEvidence {
+        let mut script = ScriptedRun::unsealed();
         for _ in 0..10 {
             script.get(0);
         }

@@ -10,14 +10,14 @@
 use std::collections::BTreeSet;
 
 use crate::ceremony::SHARES;
-use crate::evidence::{AfterRenewals, Evidence, ShareSet};
+use crate::evidence::{RenewalCheckResults, RunEvidence, ShareSetProofs};
 use crate::violation::Violation;
 
 /// Name of the invariant.
 pub const NAME: &str = "one set of shares opens everything";
 
 /// Checks the invariant.
-pub fn check(evidence: &Evidence) -> Vec<Violation> {
+pub fn check(evidence: &RunEvidence) -> Vec<Violation> {
     let Some(after) = &evidence.after_renewals else { return Vec::new() };
     let short: BTreeSet<_> = evidence.short.values().collect();
     let lasting = after.decryptions.iter().filter(|tried| !short.contains(&tried.key));
@@ -28,12 +28,12 @@ pub fn check(evidence: &Evidence) -> Vec<Violation> {
     wrong_set(after).into_iter().chain(lost).map(|text| Violation::new(NAME, text)).collect()
 }
 
-fn wrong_set(after: &AfterRenewals) -> Option<String> {
+fn wrong_set(after: &RenewalCheckResults) -> Option<String> {
     let [epoch] = after.unsealing[..] else {
         return Some(format!("the shares of the epochs {:?} unseal", after.unsealing));
     };
     let is_complete = |proofs: &BTreeSet<u8>| proofs.len() == SHARES as usize;
-    let explain = |set: &ShareSet| {
+    let explain = |set: &ShareSetProofs| {
         // The initial share set (epoch 1) needs no proofs of possession.
         if set.epoch == epoch && epoch > 1 && !is_complete(&set.proofs_sent) {
             Some(format!("epoch {epoch} unseals after proofs of only {:?}", set.proofs_sent))
@@ -49,24 +49,29 @@ fn wrong_set(after: &AfterRenewals) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::evidence::Decryption;
-    use crate::invariants::testing::{Script, key_id};
+    use crate::evidence::DecryptionAttempts;
+    use crate::invariants::testing::{ScriptedRun, key_id};
 
     /// Returns the violations after a rekey, where `proofs` is the number of proofs (sent, acknowledged).
     fn violations(proofs: (u8, u8), unsealing: &[u32], decrypts: bool) -> Vec<String> {
-        let first = ShareSet { epoch: 1, ..ShareSet::default() };
-        let second = ShareSet {
+        let first = ShareSetProofs { epoch: 1, ..ShareSetProofs::default() };
+        let second = ShareSetProofs {
             epoch: 2,
             proofs_sent: (1..=proofs.0).collect(),
             proofs_acknowledged: (1..=proofs.1).collect(),
         };
         let after_enabling = if decrypts { Ok(()) } else { Err("INTERNAL".to_owned()) };
         let at_once = Err("KEY_STATE".to_owned());
-        let mut evidence = Script::unsealed().evidence();
-        evidence.after_renewals = Some(AfterRenewals {
+        let mut evidence = ScriptedRun::unsealed().evidence();
+        evidence.after_renewals = Some(RenewalCheckResults {
             sets: vec![first, second],
             unsealing: unsealing.to_vec(),
-            decryptions: vec![Decryption { key: key_id(0), version: 1, at_once, after_enabling }],
+            decryptions: vec![DecryptionAttempts {
+                key: key_id(0),
+                version: 1,
+                at_once,
+                after_enabling,
+            }],
         });
         check(&evidence).into_iter().map(|violation| violation.text).collect()
     }

@@ -14,8 +14,8 @@
 use conclave_core::lifecycle::KeyState;
 use conclave_core::state::State;
 
-use super::chain::Chain;
-use crate::evidence::{Decryption, Evidence, MemberEnd, Restored};
+use super::chain::MemberAuditLog;
+use crate::evidence::{DecryptionAttempts, MemberFinalState, RestoreCheckResults, RunEvidence};
 use crate::history::Action;
 use crate::violation::Violation;
 
@@ -26,7 +26,7 @@ pub const NAME: &str = "a restore loses and revives nothing";
 const NEW_VERSION: [&str; 4] = ["CreateKey", "RotateKey", "RotateAtLimit", "ScheduledRotation"];
 
 /// Checks the invariant.
-pub fn check(evidence: &Evidence) -> Vec<Violation> {
+pub fn check(evidence: &RunEvidence) -> Vec<Violation> {
     let restored = match &evidence.restored {
         None => return Vec::new(),
         Some(Err(error)) => return vec![Violation::new(NAME, format!("it failed: {error}"))],
@@ -42,11 +42,11 @@ pub fn check(evidence: &Evidence) -> Vec<Violation> {
     keys.chain(tokens).map(|text| Violation::new(NAME, text)).collect()
 }
 
-fn keys(end: &MemberEnd, restored: &Restored) -> Vec<String> {
-    let (state, chain) = (State(&end.records), Chain::of(end));
+fn keys(end: &MemberFinalState, restored: &RestoreCheckResults) -> Vec<String> {
+    let (state, chain) = (State(&end.records), MemberAuditLog::of(end));
     let changes = chain.changes_by_key();
-    let judge = |tried: &Decryption| {
-        let Decryption { key, version, at_once, after_enabling } = tried;
+    let judge = |tried: &DecryptionAttempts| {
+        let DecryptionAttempts { key, version, at_once, after_enabling } = tried;
         let changes = changes.get(key).map_or(&[][..], Vec::as_slice);
         let (saved, later) =
             changes.split_at(changes.partition_point(|it| it.index <= restored.backup_index));
@@ -72,12 +72,12 @@ fn keys(end: &MemberEnd, restored: &Restored) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::invariants::testing::{Script, key_id};
+    use crate::invariants::testing::{ScriptedRun, key_id};
 
     /// Whether the invariant holds when key 0 is backed up, the `later` actions run, and decrypting with `version`
     /// after the restore succeeds or fails as given.
     fn holds(later: &[Action], version: u32, [at_once, after_enabling]: [bool; 2]) -> bool {
-        let mut script = Script::unsealed();
+        let mut script = ScriptedRun::unsealed();
         script.mutate(Action::Create(0));
         let backup_index = script.index();
         for action in later {
@@ -86,10 +86,15 @@ mod tests {
         let result = |works: bool| if works { Ok(()) } else { Err("KEY_STATE".to_owned()) };
         let (at_once, after_enabling) = (result(at_once), result(after_enabling));
         let mut evidence = script.evidence();
-        evidence.restored = Some(Ok(Restored {
+        evidence.restored = Some(Ok(RestoreCheckResults {
             backup_index,
             ledger_of: 1,
-            decryptions: vec![Decryption { key: key_id(0), version, at_once, after_enabling }],
+            decryptions: vec![DecryptionAttempts {
+                key: key_id(0),
+                version,
+                at_once,
+                after_enabling,
+            }],
             working_tokens: [0].into(),
         }));
         check(&evidence).is_empty()

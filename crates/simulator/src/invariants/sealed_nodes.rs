@@ -30,10 +30,10 @@
 
 use std::collections::BTreeSet;
 
-use super::chain::{self, Chain};
+use super::chain::{self, MemberAuditLog};
 use super::told;
-use crate::evidence::{Evidence, LifeRecord};
-use crate::history::{Action, Answer, History, Operation, Outcome};
+use crate::evidence::{IncarnationRecord, RunEvidence};
+use crate::history::{Action, History, ObservedResponse, Operation, Outcome};
 use crate::violation::Violation;
 use conclave_testkit::trace::Micros;
 
@@ -41,8 +41,8 @@ use conclave_testkit::trace::Micros;
 pub const NAME: &str = "sealed nodes do not use keys";
 
 /// Checks the invariant.
-pub fn check(evidence: &Evidence) -> Vec<Violation> {
-    let Some(judge) = Judge::of(evidence) else { return Vec::new() };
+pub fn check(evidence: &RunEvidence) -> Vec<Violation> {
+    let Some(judge) = SealedUseChecker::of(evidence) else { return Vec::new() };
     let uses = evidence.history.operations.iter().filter(|op| op.action.is_use());
     uses.filter(|used| used.done().is_some())
         .filter_map(|used| {
@@ -53,7 +53,7 @@ pub fn check(evidence: &Evidence) -> Vec<Violation> {
 }
 
 /// A share that was submitted to a node, and the interval in which it may have taken effect.
-struct Given {
+struct ShareSubmissionWindow {
     share: u32,
     from: Micros,
     /// The latest time at which the share may have taken effect.
@@ -62,14 +62,14 @@ struct Given {
 
 /// A `Seal` operation that was acknowledged to its client.
 #[derive(Clone, Copy, Default)]
-struct Sealed {
+struct AcknowledgedSeal {
     invoked: Micros,
     returned: Micros,
     index: u64,
 }
 
 /// A log entry, with bounds on the time at which it was written.
-struct Recorded {
+struct LogEntryTimeBounds {
     index: u64,
     /// The earliest time at which the entry may have been written.
     from: Micros,
@@ -77,24 +77,24 @@ struct Recorded {
     to: Micros,
 }
 
-struct Judge<'a> {
-    lives: &'a [LifeRecord],
+struct SealedUseChecker<'a> {
+    lives: &'a [IncarnationRecord],
     threshold: usize,
-    shares: Vec<Given>,
+    shares: Vec<ShareSubmissionWindow>,
     /// The acknowledged seals, in log order.
-    seals: Vec<Sealed>,
+    seals: Vec<AcknowledgedSeal>,
     /// The `RecordShare` entries in log order, or `None` if the start of the audit log has been pruned.
-    recorded: Option<Vec<Recorded>>,
+    recorded: Option<Vec<LogEntryTimeBounds>>,
     /// The `ReadmitMember` entries (peer-assisted unseals) in log order, or `None` if the audit log is pruned.
-    readmitted: Option<Vec<Recorded>>,
+    readmitted: Option<Vec<LogEntryTimeBounds>>,
 }
 
-impl Judge<'_> {
+impl SealedUseChecker<'_> {
     /// Builds the checker. Returns `None` if no member is running or the cluster has no seal record.
-    fn of(evidence: &Evidence) -> Option<Judge<'_>> {
+    fn of(evidence: &RunEvidence) -> Option<SealedUseChecker<'_>> {
         let end = chain::longest(evidence)?;
-        let chain = Chain::of(end);
-        Some(Judge {
+        let chain = MemberAuditLog::of(end);
+        Some(SealedUseChecker {
             lives: &evidence.lives,
             threshold: chain::seal(end)?.threshold.into(),
             shares: shares(&evidence.history),
@@ -126,8 +126,8 @@ impl Judge<'_> {
     }
 
     /// Returns the first incarnation of the node that was running at some point during the use.
-    fn first_life(&self, used: &Operation) -> Option<&LifeRecord> {
-        let goes_on = |life: &&LifeRecord| {
+    fn first_life(&self, used: &Operation) -> Option<&IncarnationRecord> {
+        let goes_on = |life: &&IncarnationRecord| {
             let ended = life.ended.as_ref().map_or(Micros::MAX, |(at, _)| *at);
             life.node == used.node && life.started <= used.returned && ended >= used.invoked
         };
@@ -136,24 +136,25 @@ impl Judge<'_> {
 
     /// Returns the distinct shares that may have taken effect between `from` and `to`.
     fn given(&self, from: Micros, to: Micros) -> BTreeSet<u32> {
-        let meets = |given: &&Given| given.from <= to && given.to >= from;
+        let meets = |given: &&ShareSubmissionWindow| given.from <= to && given.to >= from;
         self.shares.iter().filter(meets).map(|given| given.share).collect()
     }
 
     /// Whether a peer-assisted unseal may have happened after `seal` in this interval. True if the log is pruned.
-    fn can_be_readmitted(&self, seal: Sealed, from: Micros, to: Micros) -> bool {
-        let meets = |it: &Recorded| it.index > seal.index && it.from <= to && it.to >= from;
+    fn can_be_readmitted(&self, seal: AcknowledgedSeal, from: Micros, to: Micros) -> bool {
+        let meets =
+            |it: &LogEntryTimeBounds| it.index > seal.index && it.from <= to && it.to >= from;
         self.readmitted.as_ref().is_none_or(|all| all.iter().any(meets))
     }
 
     /// Returns the last seal acknowledged before the use was invoked, or the start of the run if there is none.
-    fn last_seal(&self, used: &Operation) -> Sealed {
+    fn last_seal(&self, used: &Operation) -> AcknowledgedSeal {
         let seen = self.seals.iter().rev().find(|seal| seal.returned < used.invoked);
         seen.copied().unwrap_or_default()
     }
 
     /// Reports if the log had too few shares after `seal` for the node to be unsealed when `used` returned.
-    fn unrecorded(&self, seal: Sealed, used: &Operation) -> Option<String> {
+    fn unrecorded(&self, seal: AcknowledgedSeal, used: &Operation) -> Option<String> {
         let behind = self.recorded.as_ref()?.iter().filter(|share| share.index > seal.index);
         let in_time = behind.filter(|share| share.from <= used.returned).count();
         (in_time < self.threshold).then(|| {
@@ -163,7 +164,7 @@ impl Judge<'_> {
 }
 
 /// Returns the submitted shares, except those that were rejected with a `SHARE_…` reason.
-fn shares(history: &History) -> Vec<Given> {
+fn shares(history: &History) -> Vec<ShareSubmissionWindow> {
     let given = history.operations.iter().filter_map(|operation| {
         let Action::SubmitShare(share) = operation.action else { return None };
         let to = match &operation.outcome {
@@ -171,17 +172,17 @@ fn shares(history: &History) -> Vec<Given> {
             Outcome::Refused(reason) if reason.starts_with("SHARE_") => return None,
             Outcome::Refused(_) | Outcome::Unknown => Micros::MAX,
         };
-        Some(Given { share, from: operation.invoked, to })
+        Some(ShareSubmissionWindow { share, from: operation.invoked, to })
     });
     given.collect()
 }
 
-fn seals(history: &History) -> Vec<Sealed> {
+fn seals(history: &History) -> Vec<AcknowledgedSeal> {
     let mut seals: Vec<_> = acknowledged(history)
         .filter(|(operation, _)| operation.action == Action::Seal)
         .map(|(operation, answer)| {
             let Operation { invoked, returned, .. } = *operation;
-            Sealed { invoked, returned, index: answer.index }
+            AcknowledgedSeal { invoked, returned, index: answer.index }
         })
         .collect();
     seals.sort_by_key(|seal| seal.index);
@@ -189,7 +190,7 @@ fn seals(history: &History) -> Vec<Sealed> {
 }
 
 /// Returns the successful log entries named `action`, each with bounds on when it was written.
-fn recorded(chain: &Chain, action: &str, history: &History) -> Vec<Recorded> {
+fn recorded(chain: &MemberAuditLog, action: &str, history: &History) -> Vec<LogEntryTimeBounds> {
     let mut known: Vec<_> = acknowledged(history)
         .map(|(operation, answer)| (answer.index, operation.invoked, operation.returned))
         .collect();
@@ -199,7 +200,7 @@ fn recorded(chain: &Chain, action: &str, history: &History) -> Vec<Recorded> {
         .map(|record| {
             let after = known.partition_point(|(index, ..)| *index < record.index);
             let (before, later) = known.split_at(after);
-            Recorded {
+            LogEntryTimeBounds {
                 index: record.index,
                 from: before.iter().map(|(_, invoked, _)| *invoked).max().unwrap_or(0),
                 to: later.iter().map(|(.., returned)| *returned).min().unwrap_or(Micros::MAX),
@@ -209,7 +210,7 @@ fn recorded(chain: &Chain, action: &str, history: &History) -> Vec<Recorded> {
 }
 
 /// Returns the acknowledged changes, whose log index the clients know.
-fn acknowledged(history: &History) -> impl Iterator<Item = (&Operation, &Answer)> {
+fn acknowledged(history: &History) -> impl Iterator<Item = (&Operation, &ObservedResponse)> {
     let changes = history.operations.iter().filter(|op| chain::command_of(op.action).is_some());
     changes.filter_map(|operation| Some((operation, operation.done()?)))
 }

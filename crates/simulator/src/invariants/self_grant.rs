@@ -10,9 +10,9 @@ use std::collections::BTreeSet;
 
 use uuid::Uuid;
 
-use super::chain::{self, Chain};
+use super::chain::{self, MemberAuditLog};
 use super::told;
-use crate::evidence::Evidence;
+use crate::evidence::RunEvidence;
 use crate::history::Action;
 use crate::violation::Violation;
 
@@ -20,7 +20,7 @@ use crate::violation::Violation;
 pub const NAME: &str = "nobody grants to themselves";
 
 /// Checks the invariant.
-pub fn check(evidence: &Evidence) -> Vec<Violation> {
+pub fn check(evidence: &RunEvidence) -> Vec<Violation> {
     let done = requests_done(evidence);
     let attempts = evidence.history.operations.iter().filter(|op| op.action == Action::BindSelf);
     attempts
@@ -33,8 +33,8 @@ pub fn check(evidence: &Evidence) -> Vec<Violation> {
 }
 
 /// Returns the IDs of the requests that took effect, regardless of the responses that clients received.
-fn requests_done(evidence: &Evidence) -> BTreeSet<Uuid> {
-    let chains = chain::longest(evidence).into_iter().map(Chain::of);
+fn requests_done(evidence: &RunEvidence) -> BTreeSet<Uuid> {
+    let chains = chain::longest(evidence).into_iter().map(MemberAuditLog::of);
     chains
         .flat_map(|chain| chain.done().map(|record| record.request.0).collect::<Vec<_>>())
         .collect()
@@ -44,11 +44,11 @@ fn requests_done(evidence: &Evidence) -> BTreeSet<Uuid> {
 mod tests {
     use super::*;
     use crate::history::Outcome;
-    use crate::invariants::testing::Script;
+    use crate::invariants::testing::ScriptedRun;
 
     #[test]
     fn the_state_machine_refuses_it() {
-        let mut script = Script::unsealed();
+        let mut script = ScriptedRun::unsealed();
         let answer = script.mutate(Action::BindSelf);
         assert_eq!(answer, Outcome::Refused("SAME_PRINCIPAL".to_owned()));
         assert_eq!(check(&script.evidence()), []);
@@ -56,7 +56,7 @@ mod tests {
 
     #[test]
     fn one_that_was_done_is_seen() {
-        let mut script = Script::unsealed();
+        let mut script = ScriptedRun::unsealed();
         script.mutate(Action::BindSelf);
         script.pretend_done(Action::BindSelf, 9);
         let found = check(&script.evidence());
@@ -66,7 +66,7 @@ mod tests {
 
     #[test]
     fn one_of_unknown_outcome_that_was_done_is_seen() {
-        let mut script = Script::unsealed();
+        let mut script = ScriptedRun::unsealed();
         script.pretend(Action::BindSelf, Outcome::Unknown);
         assert_eq!(check(&script.evidence()), []);
         // Simulate a state machine that accepted the self-grant.

@@ -1,17 +1,17 @@
-//! Builds `Evidence` for the invariant tests. Real commands run through the real state machine, producing a matching
+//! Builds `RunEvidence` for the invariant tests. Real commands run through the real state machine, producing a matching
 //! client history and three identical members. Tests then corrupt the result to provoke a violation.
 
 use std::collections::BTreeMap;
 
 use conclave_core::apply::apply;
 use conclave_core::audit::AuditRecord;
-use conclave_core::canonical::Canonical;
+use conclave_core::canonical::CanonicalHasher;
 use conclave_core::codec;
 use conclave_core::command::*;
 use conclave_core::digest::StateDigest;
 use conclave_core::entry::*;
 use conclave_core::ids::*;
-use conclave_core::lifecycle::{KeyState, PolicyChange};
+use conclave_core::lifecycle::{DeletionPolicyChange, KeyState};
 use conclave_core::model::{KeyRecord, MachineRecord, SealRecord, VersionRecord};
 use conclave_core::outcome::{self, Applied};
 use conclave_core::records::{MemoryRecords, Records, RecordsRead, Table};
@@ -19,10 +19,15 @@ use conclave_core::roles::Role;
 use conclave_core::state::{State, StateMut, version_key};
 use uuid::Uuid;
 
-use crate::evidence::{Evidence, LifeEnd, LifeRecord, MemberEnd, Probe};
-use crate::history::{self, Action, Answer, History, KeyNo, Operation, Outcome, Short, TokenNo};
-use crate::plan::Plan;
-use crate::short::{INSTANCES, Windows, windows};
+use crate::evidence::{
+    IncarnationRecord, LivenessProbe, MemberFinalState, NodeStopReason, RunEvidence,
+};
+use crate::history::{
+    self, Action, History, KeyNo, ObservedResponse, Operation, Outcome, ShortLivedKeyAction,
+    TokenNo,
+};
+use crate::plan::SimulationPlan;
+use crate::short::{INSTANCES, InstanceDeletionWindows, windows};
 use conclave_testkit::trace::Micros;
 
 /// Duration of each scripted operation, and of the pause after it.
@@ -40,7 +45,7 @@ const NODES: [u32; 3] = [1, 2, 3];
 
 /// A run scripted by a test. Operations run sequentially, on node 1 unless the test specifies another node.
 #[derive(Clone)]
-pub struct Script {
+pub struct ScriptedRun {
     records: MemoryRecords,
     digest: StateDigest,
     index: u64,
@@ -50,14 +55,14 @@ pub struct Script {
     history: History,
     keys: BTreeMap<KeyNo, KeyId>,
     short: BTreeMap<KeyNo, KeyId>,
-    lives: Vec<LifeRecord>,
+    lives: Vec<IncarnationRecord>,
 }
 
-impl Script {
+impl ScriptedRun {
     /// Creates an initialized cluster (five shares, threshold three), unsealed with the first three shares.
-    pub fn unsealed() -> Script {
-        let life = |node| LifeRecord { node, started: 0, ended: None };
-        let mut script = Script {
+    pub fn unsealed() -> ScriptedRun {
+        let life = |node| IncarnationRecord { node, started: 0, ended: None };
+        let mut script = ScriptedRun {
             records: MemoryRecords::default(),
             digest: StateDigest::default(),
             index: 0,
@@ -79,18 +84,18 @@ impl Script {
     }
 
     /// Like `unsealed`, but adds the instances for short-lived keys and a principal that may purge.
-    pub fn with_short_keys() -> Script {
-        let mut script = Script::unsealed();
+    pub fn with_short_keys() -> ScriptedRun {
+        let mut script = ScriptedRun::unsealed();
         for windows in &INSTANCES {
             let command = Command::CreateInstance(CreateInstance {
                 id: instance_of(windows),
                 name: windows.instance.to_owned(),
-                policy: PolicyChange {
+                policy: DeletionPolicyChange {
                     grace_ms: Some(windows.grace_ms),
                     restore_window_ms: Some(windows.restore_ms),
                     purge_floor_ms: Some(windows.floor_ms),
                     auto_purge_ms: Some(windows.purge_ms),
-                    ..PolicyChange::default()
+                    ..DeletionPolicyChange::default()
                 },
             });
             script.step(admin(), command);
@@ -105,16 +110,21 @@ impl Script {
     }
 
     /// Applies a change to a short-lived key and returns the outcome.
-    pub fn short(&mut self, key: KeyNo, what: Short) -> Outcome {
+    pub fn short(&mut self, key: KeyNo, what: ShortLivedKeyAction) -> Outcome {
         self.mutate(Action::Short(key, what))
     }
 
     /// Reads or uses a short-lived key. The outcome is derived from the key's stored record.
-    pub fn look(&mut self, key: KeyNo, what: Short) -> Outcome {
+    pub fn look(&mut self, key: KeyNo, what: ShortLivedKeyAction) -> Outcome {
         let outcome = match State(&self.records).key(short_id(key)) {
             None => Outcome::Refused("NOT_FOUND".to_owned()),
-            Some(record) if what == Short::Get || record.state == KeyState::Enabled => {
-                Outcome::Done(Answer { state: shown(record.state), ..Answer::default() })
+            Some(record)
+                if what == ShortLivedKeyAction::Get || record.state == KeyState::Enabled =>
+            {
+                Outcome::Done(ObservedResponse {
+                    state: shown(record.state),
+                    ..ObservedResponse::default()
+                })
             }
             Some(_) => Outcome::Refused("KEY_STATE".to_owned()),
         };
@@ -155,7 +165,7 @@ impl Script {
         };
         self.step(Caller::Custodian, Command::RecordShare(share));
         let action = Action::SubmitShare(index.into());
-        self.put_down(action, None, Outcome::Done(Answer::default())).node = node;
+        self.put_down(action, None, Outcome::Done(ObservedResponse::default())).node = node;
     }
 
     /// Records a share submission to node 1 that is rejected with `reason`.
@@ -199,7 +209,7 @@ impl Script {
     /// Records a successful encryption with the key's primary version, served by `node`.
     pub fn encrypt(&mut self, node: u32, key: KeyNo) {
         let version = self.key(key).map_or(0, |key| key.primary_version);
-        let answer = Answer { version, ..Answer::default() };
+        let answer = ObservedResponse { version, ..ObservedResponse::default() };
         self.put_down(Action::Encrypt(key), None, Outcome::Done(answer)).node = node;
     }
 
@@ -207,7 +217,7 @@ impl Script {
     pub fn get(&mut self, key: KeyNo) {
         let outcome = match self.key(key) {
             None => Outcome::Refused("NOT_FOUND".to_owned()),
-            Some(key) => Outcome::Done(Answer {
+            Some(key) => Outcome::Done(ObservedResponse {
                 index: self.index,
                 version: key.primary_version,
                 state: shown(key.state),
@@ -227,7 +237,10 @@ impl Script {
 
     /// Adds an operation acknowledged at `index` to the history without applying it to the state machine.
     pub fn pretend_done(&mut self, action: Action, index: u64) {
-        self.pretend(action, Outcome::Done(Answer { index, ..Answer::default() }));
+        self.pretend(
+            action,
+            Outcome::Done(ObservedResponse { index, ..ObservedResponse::default() }),
+        );
     }
 
     /// Returns the last operation, so that a test can modify it.
@@ -236,7 +249,7 @@ impl Script {
     }
 
     /// Returns the response of the last operation, so that a test can modify it.
-    pub fn last_answer(&mut self) -> &mut Answer {
+    pub fn last_answer(&mut self) -> &mut ObservedResponse {
         match &mut self.last().outcome {
             Outcome::Done(answer) => answer,
             other => panic!("{other:?} is no answer"),
@@ -246,9 +259,9 @@ impl Script {
     /// Records a power loss and restart of `node`.
     pub fn restart(&mut self, node: u32) {
         let life = self.lives.iter_mut().rfind(|life| life.node == node).unwrap();
-        life.ended = Some((self.now, LifeEnd::Crashed));
+        life.ended = Some((self.now, NodeStopReason::Crashed));
         self.now += STEP;
-        self.lives.push(LifeRecord { node, started: self.now, ended: None });
+        self.lives.push(IncarnationRecord { node, started: self.now, ended: None });
         self.now += STEP;
     }
 
@@ -280,16 +293,16 @@ impl Script {
     }
 
     /// Returns the evidence for a run that ends at this point.
-    pub fn evidence(&self) -> Evidence {
+    pub fn evidence(&self) -> RunEvidence {
         let digest = self.digest.to_string();
-        let end = |node| MemberEnd {
+        let end = |node| MemberFinalState {
             node,
             applied: self.index,
             digest: Some(digest.clone()),
             records: self.records.clone(),
             changes: Vec::new(),
         };
-        Evidence {
+        RunEvidence {
             plan: plan(),
             ready: STEP,
             healed: self.now,
@@ -302,7 +315,7 @@ impl Script {
             ends: NODES.map(end).into(),
             digests: [(self.index, [(digest.clone(), NODES.into())].into())].into(),
             leaders: [(1, [11].into())].into(),
-            probes: vec![Probe { what: "node 1 changes a key".to_owned(), failure: None }],
+            probes: vec![LivenessProbe { what: "node 1 changes a key".to_owned(), failure: None }],
             absurd: Vec::new(),
             unrecorded: Vec::new(),
             uses_of_keys: 0,
@@ -317,7 +330,7 @@ impl Script {
     fn send(&mut self, action: Action, request: Uuid) -> Outcome {
         let command = self.command(action);
         let caller = match action {
-            Action::Short(_, Short::Purge) => guest(),
+            Action::Short(_, ShortLivedKeyAction::Purge) => guest(),
             _ => admin(),
         };
         let applied = self.apply(caller, request, action, command);
@@ -325,7 +338,9 @@ impl Script {
         if let (Action::Short(..), Outcome::Done(answer)) = (action, &mut outcome) {
             answer.state = after(&applied);
         }
-        if let (Action::Short(key, Short::Create), Outcome::Done(_)) = (action, &outcome) {
+        if let (Action::Short(key, ShortLivedKeyAction::Create), Outcome::Done(_)) =
+            (action, &outcome)
+        {
             self.short.insert(key, short_id(key));
         }
         if let (Action::Create(key), Outcome::Done(_)) = (action, &outcome) {
@@ -351,7 +366,7 @@ impl Script {
         command: Command,
     ) -> Applied {
         self.index += 1;
-        let request_digest = Canonical::new("test").text(&format!("{body:?}")).finish();
+        let request_digest = CanonicalHasher::new("test").text(&format!("{body:?}")).finish();
         let request = RequestId(request);
         let proposal = Proposal {
             caller,
@@ -363,7 +378,7 @@ impl Script {
             source: None,
             reason: None,
         };
-        let entry = Entry { stamp: Stamp::at(self.wall_ms), proposal };
+        let entry = Entry { stamp: EntryTime::at(self.wall_ms), proposal };
         apply(&mut self.records, &mut self.digest, self.index, &entry).0
     }
 
@@ -449,7 +464,7 @@ pub fn short_id(key: KeyNo) -> KeyId {
     KeyId(Uuid::from_u128(0x5e_0000 + u128::from(key)))
 }
 
-fn instance_of(windows: &Windows) -> InstanceId {
+fn instance_of(windows: &InstanceDeletionWindows) -> InstanceId {
     InstanceId(Uuid::from_u128(0x1_5001 + u128::from(windows.grace_ms)))
 }
 
@@ -469,23 +484,27 @@ fn create(key: KeyId, instance: InstanceId, alias: String) -> Command {
     })
 }
 
-fn command_of_short(number: KeyNo, what: Short) -> Command {
+fn command_of_short(number: KeyNo, what: ShortLivedKeyAction) -> Command {
     let (key, resource) = (short_id(number), "sim://protected".to_owned());
     match what {
-        Short::Create => create(key, instance_of(windows(number)), format!("short-{number}")),
-        Short::Enable => Command::EnableKey(EnableKey { key }),
-        Short::Register => Command::RegisterResource(RegisterResource {
+        ShortLivedKeyAction::Create => {
+            create(key, instance_of(windows(number)), format!("short-{number}"))
+        }
+        ShortLivedKeyAction::Enable => Command::EnableKey(EnableKey { key }),
+        ShortLivedKeyAction::Register => Command::RegisterResource(RegisterResource {
             key,
             resource,
             description: String::new(),
             prevent_deletion: true,
         }),
-        Short::Unregister => Command::UnregisterResource(UnregisterResource { key, resource }),
-        Short::Delete(force) => Command::DeleteKey(DeleteKey { key, force }),
-        Short::Cancel => Command::CancelDeletion(CancelDeletion { key }),
-        Short::DeleteNow => Command::DeleteNow(DeleteNow { key }),
-        Short::Restore => Command::RestoreKey(RestoreKey { key }),
-        Short::Purge => Command::PurgeKey(PurgeKey { key }),
+        ShortLivedKeyAction::Unregister => {
+            Command::UnregisterResource(UnregisterResource { key, resource })
+        }
+        ShortLivedKeyAction::Delete(force) => Command::DeleteKey(DeleteKey { key, force }),
+        ShortLivedKeyAction::Cancel => Command::CancelDeletion(CancelDeletion { key }),
+        ShortLivedKeyAction::DeleteNow => Command::DeleteNow(DeleteNow { key }),
+        ShortLivedKeyAction::Restore => Command::RestoreKey(RestoreKey { key }),
+        ShortLivedKeyAction::Purge => Command::PurgeKey(PurgeKey { key }),
         other => panic!("{other:?} is no change"),
     }
 }
@@ -543,24 +562,24 @@ fn material() -> WrappedMaterial {
     WrappedMaterial { generation: 1, wrapped: vec![0xab; 48] }
 }
 
-fn shown(state: KeyState) -> history::State {
+fn shown(state: KeyState) -> history::ObservedKeyState {
     match state {
-        KeyState::Enabled => history::State::Enabled,
-        KeyState::Disabled | KeyState::Deactivated => history::State::Disabled,
-        KeyState::PendingDeletion => history::State::PendingDeletion,
-        KeyState::Destroyed => history::State::Destroyed,
+        KeyState::Enabled => history::ObservedKeyState::Enabled,
+        KeyState::Disabled | KeyState::Deactivated => history::ObservedKeyState::Disabled,
+        KeyState::PendingDeletion => history::ObservedKeyState::PendingDeletion,
+        KeyState::Destroyed => history::ObservedKeyState::Destroyed,
     }
 }
 
-fn off(versions: &[VersionRecord]) -> history::Versions {
+fn off(versions: &[VersionRecord]) -> history::KeyVersionSet {
     versions.iter().filter(|version| !version.enabled).map(|version| version.version).collect()
 }
 
 /// Returns the key's lifecycle state after an applied change.
-fn after(applied: &Applied) -> history::State {
+fn after(applied: &Applied) -> history::ObservedKeyState {
     match &applied.outcome {
         outcome::Outcome::Done(outcome::Effect::Key { state, .. }) => shown(*state),
-        _ => history::State::Purged,
+        _ => history::ObservedKeyState::Purged,
     }
 }
 
@@ -568,9 +587,11 @@ fn answer(applied: &Applied) -> Outcome {
     let Applied { index, replayed, outcome } = applied;
     match outcome {
         outcome::Outcome::Refused(refusal) => Outcome::Refused(refusal.reason().to_string()),
-        outcome::Outcome::Done(_) => {
-            Outcome::Done(Answer { index: *index, replayed: *replayed, ..Answer::default() })
-        }
+        outcome::Outcome::Done(_) => Outcome::Done(ObservedResponse {
+            index: *index,
+            replayed: *replayed,
+            ..ObservedResponse::default()
+        }),
     }
 }
 
@@ -579,8 +600,8 @@ fn chain_command(action: Action) -> bool {
     action.is_mutation() && !matches!(action, Action::SubmitShare(_))
 }
 
-fn plan() -> Plan {
-    Plan {
+fn plan() -> SimulationPlan {
+    SimulationPlan {
         seed: 1,
         voters: 3,
         learners: 0,

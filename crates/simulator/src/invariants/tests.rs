@@ -1,17 +1,17 @@
 use std::collections::BTreeSet;
 
-use super::testing::{STEP, Script, change_audit, key_id, last_audit};
+use super::testing::{STEP, ScriptedRun, change_audit, key_id, last_audit};
 use super::*;
-use crate::history::{Action, Answer, Outcome, Short, State};
-use crate::recorder::Guarded;
+use crate::history::{Action, ObservedKeyState, ObservedResponse, Outcome, ShortLivedKeyAction};
+use crate::recorder::GuardedDeletionAttempt;
 use conclave_core::ids::PrincipalId;
-use conclave_core::model::{UsageRecord, Used};
+use conclave_core::model::{OperationCount, UsageRecord};
 use conclave_core::records::{Records, Table};
 use conclave_core::{codec, journal};
 
 /// Builds a short, correct run in which each operation overlaps the previous one.
-fn script() -> Script {
-    let mut script = Script::unsealed();
+fn script() -> ScriptedRun {
+    let mut script = ScriptedRun::unsealed();
     script.mutate(Action::Create(0));
     script.mutate(Action::Create(1));
     for key in [0, 1] {
@@ -29,18 +29,18 @@ fn script() -> Script {
     script
 }
 
-fn evidence() -> Evidence {
+fn evidence() -> RunEvidence {
     overlapping(script().evidence())
 }
 
-fn overlapping(mut evidence: Evidence) -> Evidence {
+fn overlapping(mut evidence: RunEvidence) -> RunEvidence {
     for operation in &mut evidence.history.operations {
         operation.returned += 2 * STEP;
     }
     evidence
 }
 
-fn names(evidence: &Evidence) -> BTreeSet<&'static str> {
+fn names(evidence: &RunEvidence) -> BTreeSet<&'static str> {
     check_all(evidence).iter().map(|violation| violation.invariant).collect()
 }
 
@@ -58,8 +58,8 @@ fn every_invariant_has_a_name_of_its_own() {
 /// Breaks each invariant in turn and checks that `check_all`, which real runs use, reports it by name.
 #[test]
 fn every_invariant_is_asked() {
-    type Break = fn(&mut Evidence);
-    let breaks: [(&str, Break); 19] = [
+    type EvidenceCorruption = fn(&mut RunEvidence);
+    let breaks: [(&str, EvidenceCorruption); 19] = [
         (nobody_dies::NAME, |evidence| evidence.panics.push("a panic".to_owned())),
         (acknowledged::NAME, |evidence| evidence.ends.clear()),
         (one_effect::NAME, |evidence| {
@@ -69,11 +69,12 @@ fn every_invariant_is_asked() {
             testing::drop_version(&mut evidence.ends[0].records, testing::key_id(0), 1);
         }),
         (deletion::NAME, |evidence| {
-            let action = Action::Short(0, Short::Purge);
-            let purged = Answer { state: State::Purged, ..Answer::default() };
+            let action = Action::Short(0, ShortLivedKeyAction::Purge);
+            let purged =
+                ObservedResponse { state: ObservedKeyState::Purged, ..ObservedResponse::default() };
             let all = &mut evidence.history.operations;
             let first = Operation { action, outcome: Outcome::Done(purged), ..all[0].clone() };
-            let action = Action::Short(0, Short::Get);
+            let action = Action::Short(0, ShortLivedKeyAction::Get);
             let invoked = first.returned + 1;
             let last = Operation { action, invoked, returned: invoked, ..first.clone() };
             all.extend([first, last]);
@@ -96,7 +97,7 @@ fn every_invariant_is_asked() {
             bind.outcome = Outcome::Done(Default::default());
         }),
         (together::NAME, |evidence| {
-            evidence.guarded.insert(key_id(0), Guarded::Agreed);
+            evidence.guarded.insert(key_id(0), GuardedDeletionAttempt::Agreed);
         }),
         (live::NAME, |evidence| evidence.probes.clear()),
         (overlap::NAME, |evidence| {
@@ -109,7 +110,7 @@ fn every_invariant_is_asked() {
             let records = &mut evidence.ends[0].records;
             let key = conclave_core::state::State(records).keys(None, 1)[0].id;
             let (principal, operation) = (PrincipalId::NOBODY, journal::Operation::Encrypt);
-            let used = Used { principal, operation, count: 1, last_ms: 0 };
+            let used = OperationCount { principal, operation, count: 1, last_ms: 0 };
             let usage = UsageRecord { day: 0, version: 1, uses: vec![used] };
             let place = [&key.bytes()[..], &[0; 8]].concat();
             records.put(Table::Usage, &place, codec::encode(&usage));
@@ -147,7 +148,7 @@ fn the_checker_is_asked_for_what_clients_saw() {
     script.get(0);
     script.encrypt(3, 0);
     let names = names(&overlapping(script.evidence()));
-    assert!(names.contains(<checker::key_model::KeyModel as checker::Subject>::INVARIANT));
+    assert!(names.contains(<checker::key_model::KeyModel as checker::CheckedModel>::INVARIANT));
 }
 
 #[test]
@@ -155,8 +156,8 @@ fn many_violations_of_one_invariant_are_counted() {
     let mut evidence = evidence();
     evidence.panics = (0..30).map(|number| format!("panic {number}")).collect();
     let found = check_all(&evidence);
-    assert_eq!(found.len(), MOST + 1);
-    assert_eq!(found[MOST], Violation::new(nobody_dies::NAME, "and 27 more"));
+    assert_eq!(found.len(), MAX_REPORTED_VIOLATIONS + 1);
+    assert_eq!(found[MAX_REPORTED_VIOLATIONS], Violation::new(nobody_dies::NAME, "and 27 more"));
 }
 
 /// A disabled key is used repeatedly. The first use overlaps the disable, so it may be valid.
@@ -173,6 +174,6 @@ fn many_violations_that_the_checker_finds_are_counted() {
         .filter(|violation| violation.invariant == checker::version_oracle::INVARIANT)
         .map(|violation| violation.text.as_str())
         .collect();
-    assert_eq!(by_order.len(), MOST + 1, "{found:?}");
-    assert_eq!(by_order[MOST], "and 6 more");
+    assert_eq!(by_order.len(), MAX_REPORTED_VIOLATIONS + 1, "{found:?}");
+    assert_eq!(by_order[MAX_REPORTED_VIOLATIONS], "and 6 more");
 }

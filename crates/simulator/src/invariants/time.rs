@@ -7,9 +7,9 @@
 //!
 //! Not detected: a cluster time that was briefly ahead, if the clocks have caught up since.
 
-use super::chain::{self, Chain};
+use super::chain::{self, MemberAuditLog};
 use super::told;
-use crate::evidence::{Evidence, MemberEnd};
+use crate::evidence::{MemberFinalState, RunEvidence};
 use crate::history::{Operation, Outcome};
 use crate::violation::Violation;
 use conclave_core::limits::TIME_STEP_MS;
@@ -18,22 +18,22 @@ use conclave_core::limits::TIME_STEP_MS;
 pub const NAME: &str = "no single clock moves the time";
 
 /// Tolerance for stale clock samples: members poll the clocks once a minute, and one may be set back just after.
-const ASKED_BEFORE_MS: u64 = 61_000;
+const CLOCK_SAMPLE_AGE_MS: u64 = 61_000;
 
 /// The error reason for an expired token, which no client should see during a run.
 const EXPIRED: &str = "TOKEN_EXPIRED";
 
 /// Checks the invariant.
-pub fn check(evidence: &Evidence) -> Vec<Violation> {
-    let latest_ms = evidence.reached_ms + ASKED_BEFORE_MS;
+pub fn check(evidence: &RunEvidence) -> Vec<Violation> {
+    let latest_ms = evidence.reached_ms + CLOCK_SAMPLE_AGE_MS;
     let is_ahead = |&(_, time_ms): &(u32, u64)| time_ms > latest_ms;
     let times = evidence.ends.iter().map(|end| (end.node, chain::machine(end).cluster_time_ms));
     let ahead = times.filter(is_ahead).map(|(node, time_ms)| {
         let by_ms = time_ms - evidence.reached_ms;
         Violation::new(NAME, format!("node {node} is {by_ms} ms ahead of most wall clocks"))
     });
-    let seen_ahead = |end: &MemberEnd| {
-        let chain = Chain::of(end);
+    let seen_ahead = |end: &MemberFinalState| {
+        let chain = MemberAuditLog::of(end);
         let noted = chain.records().iter().filter(|record| record.action == "HoldTime");
         let wrong = noted.filter(|record| record.at_ms + TIME_STEP_MS > latest_ms);
         wrong
@@ -50,17 +50,19 @@ pub fn check(evidence: &Evidence) -> Vec<Violation> {
 mod tests {
     use super::*;
     use crate::history::Action;
-    use crate::invariants::testing::Script;
+    use crate::invariants::testing::ScriptedRun;
 
     #[test]
     fn a_time_that_most_clocks_have_not_shown_is_seen() {
-        let mut script = Script::unsealed();
+        let mut script = ScriptedRun::unsealed();
         script.mutate(Action::Create(0));
         let mut evidence = script.evidence();
         let time_ms = evidence.reached_ms;
-        for (reached_ms, violations) in
-            [(time_ms, 0), (time_ms - ASKED_BEFORE_MS, 0), (time_ms - ASKED_BEFORE_MS - 1, 3)]
-        {
+        for (reached_ms, violations) in [
+            (time_ms, 0),
+            (time_ms - CLOCK_SAMPLE_AGE_MS, 0),
+            (time_ms - CLOCK_SAMPLE_AGE_MS - 1, 3),
+        ] {
             evidence.reached_ms = reached_ms;
             assert_eq!(check(&evidence).len(), violations, "{reached_ms}");
         }
@@ -68,7 +70,7 @@ mod tests {
 
     #[test]
     fn a_token_that_expires_early_is_seen() {
-        let mut script = Script::unsealed();
+        let mut script = ScriptedRun::unsealed();
         script.pretend(Action::Get(0), Outcome::Refused(EXPIRED.to_owned()));
         assert_eq!(check(&script.evidence()).len(), 1);
     }

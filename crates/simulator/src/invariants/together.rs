@@ -14,18 +14,18 @@ use conclave_core::ids::KeyId;
 use conclave_core::lifecycle::KeyState;
 use conclave_core::state::State;
 
-use super::chain::{self, Chain};
-use crate::evidence::{Evidence, MemberEnd};
-use crate::recorder::Guarded;
+use super::chain::{self, MemberAuditLog};
+use crate::evidence::{MemberFinalState, RunEvidence};
+use crate::recorder::GuardedDeletionAttempt;
 use crate::violation::Violation;
 
 /// Name of the invariant.
 pub const NAME: &str = "nobody destroys alone";
 
 /// Checks the invariant.
-pub fn check(evidence: &Evidence) -> Vec<Violation> {
-    let of_member = |end: &MemberEnd| {
-        let changes = Chain::of(end);
+pub fn check(evidence: &RunEvidence) -> Vec<Violation> {
+    let of_member = |end: &MemberFinalState| {
+        let changes = MemberAuditLog::of(end);
         let changes = changes.changes_by_key();
         let wrong = evidence.guarded.iter().filter_map(|(key, guarded)| {
             let of_key = changes.get(key).map_or(&[][..], Vec::as_slice);
@@ -41,9 +41,9 @@ pub fn check(evidence: &Evidence) -> Vec<Violation> {
 }
 
 /// Reports guarded keys whose deletion was executed or attempted twice. Ignores requests awaiting approval.
-fn done_again(evidence: &Evidence, end: &MemberEnd) -> Vec<Violation> {
+fn done_again(evidence: &RunEvidence, end: &MemberFinalState) -> Vec<Violation> {
     let mut done: BTreeMap<KeyId, usize> = BTreeMap::new();
-    for record in Chain::of(end).records() {
+    for record in MemberAuditLog::of(end).records() {
         let waits = record.refused.as_deref() == Some("APPROVAL_REQUIRED");
         let key = record.key.filter(|key| evidence.guarded.contains_key(key));
         if let Some(key) = key.filter(|_| record.action == "DeleteKey" && !waits) {
@@ -55,15 +55,20 @@ fn done_again(evidence: &Evidence, end: &MemberEnd) -> Vec<Violation> {
     again.map(text).map(|text| Violation::new(NAME, text)).collect()
 }
 
-fn wrong(end: &MemberEnd, key: KeyId, guarded: Guarded, deletions: usize) -> Option<String> {
+fn wrong(
+    end: &MemberFinalState,
+    key: KeyId,
+    guarded: GuardedDeletionAttempt,
+    deletions: usize,
+) -> Option<String> {
     let deleted = match chain::key(end, key)?.state {
         KeyState::Enabled => 0,
         _ => 1,
     };
     let allowed = match guarded {
-        Guarded::Alone => 0..=0,
-        Guarded::Together => 0..=1,
-        Guarded::Agreed => 1..=1,
+        GuardedDeletionAttempt::Alone => 0..=0,
+        GuardedDeletionAttempt::Together => 0..=1,
+        GuardedDeletionAttempt::Agreed => 1..=1,
     };
     if deletions != deleted || !allowed.contains(&deletions) {
         return Some(format!("({guarded:?}) was deleted {deletions} times, and is so {deleted}"));
@@ -82,11 +87,11 @@ fn wrong(end: &MemberEnd, key: KeyId, guarded: Guarded, deletions: usize) -> Opt
 mod tests {
     use super::*;
     use crate::history::Action;
-    use crate::invariants::testing::{Script, key_id};
+    use crate::invariants::testing::{ScriptedRun, key_id};
 
     /// Returns the violations for a guarded key that had no approval, and was deleted if `deleted` is set.
-    fn found(guarded: Guarded, deleted: bool) -> Vec<Violation> {
-        let mut script = Script::unsealed();
+    fn found(guarded: GuardedDeletionAttempt, deleted: bool) -> Vec<Violation> {
+        let mut script = ScriptedRun::unsealed();
         script.mutate(Action::Create(0));
         if deleted {
             script.mutate(Action::Delete(0));
@@ -98,26 +103,30 @@ mod tests {
 
     #[test]
     fn what_is_there_is_right_unless_both_have_agreed() {
-        assert_eq!(found(Guarded::Alone, false), []);
-        assert_eq!(found(Guarded::Together, false), []);
-        assert_eq!(found(Guarded::Agreed, false).len(), 3, "on each member");
+        assert_eq!(found(GuardedDeletionAttempt::Alone, false), []);
+        assert_eq!(found(GuardedDeletionAttempt::Together, false), []);
+        assert_eq!(found(GuardedDeletionAttempt::Agreed, false).len(), 3, "on each member");
     }
 
     #[test]
     fn one_that_is_carried_out_again_is_seen() {
-        let mut script = Script::unsealed();
+        let mut script = ScriptedRun::unsealed();
         script.mutate(Action::Create(0));
         script.mutate(Action::Delete(0));
         script.mutate(Action::Delete(0));
         let mut evidence = script.evidence();
-        evidence.guarded.insert(key_id(0), Guarded::Agreed);
+        evidence.guarded.insert(key_id(0), GuardedDeletionAttempt::Agreed);
         let found = check(&evidence);
         assert!(found.iter().any(|one| one.text.ends_with("2 times")), "{found:?}");
     }
 
     #[test]
     fn a_deletion_without_an_approval_is_seen() {
-        for guarded in [Guarded::Alone, Guarded::Together, Guarded::Agreed] {
+        for guarded in [
+            GuardedDeletionAttempt::Alone,
+            GuardedDeletionAttempt::Together,
+            GuardedDeletionAttempt::Agreed,
+        ] {
             assert_eq!(found(guarded, true).len(), 3, "{guarded:?}");
         }
     }

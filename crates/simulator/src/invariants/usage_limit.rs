@@ -7,14 +7,14 @@
 use conclave_core::state::State;
 
 use super::chain;
-use crate::evidence::Evidence;
+use crate::evidence::RunEvidence;
 use crate::violation::Violation;
 
 /// Name of the invariant.
 pub const NAME: &str = "usage limits hold";
 
 /// Checks the invariant.
-pub fn check(evidence: &Evidence) -> Vec<Violation> {
+pub fn check(evidence: &RunEvidence) -> Vec<Violation> {
     let limit = evidence.plan.maintenance.usage_limit;
     let (Some(limit), Some(end)) = (limit, chain::longest(evidence)) else { return Vec::new() };
     let excess = evidence.encryptions.iter().filter_map(|(&(key, version), &count)| {
@@ -34,11 +34,11 @@ pub fn check(evidence: &Evidence) -> Vec<Violation> {
 mod tests {
     use super::*;
     use crate::history::Action;
-    use crate::invariants::testing::{Script, change_version, key_id};
+    use crate::invariants::testing::{ScriptedRun, change_version, key_id};
 
     /// The violations for a version with a limit of 10.
     fn violations(reserved: u64, count: u64) -> Vec<String> {
-        let mut script = Script::unsealed();
+        let mut script = ScriptedRun::unsealed();
         script.mutate(Action::Create(0));
         let mut evidence = script.evidence();
         evidence.plan.maintenance.usage_limit = Some(10);

@@ -6,14 +6,14 @@
 
 use conclave_core::state::State;
 
-use crate::evidence::Evidence;
+use crate::evidence::RunEvidence;
 use crate::violation::Violation;
 
 /// Name of the invariant.
 pub const NAME: &str = "no use counts twice";
 
 /// Checks the invariant.
-pub fn check(evidence: &Evidence) -> Vec<Violation> {
+pub fn check(evidence: &RunEvidence) -> Vec<Violation> {
     let ends = evidence.ends.iter().filter_map(|end| {
         let state = State(&end.records);
         let keys = state.keys(None, usize::MAX).into_iter();

@@ -4,25 +4,25 @@
 //!
 //! Not detected: wrong record contents. Also, each record of a call that its client abandoned masks one missing record.
 
-use crate::evidence::Evidence;
+use crate::evidence::RunEvidence;
 use crate::violation::Violation;
 
 /// Name of the invariant.
 pub const NAME: &str = "every use is recorded";
 
 /// Checks the invariant.
-pub fn check(evidence: &Evidence) -> Vec<Violation> {
+pub fn check(evidence: &RunEvidence) -> Vec<Violation> {
     evidence.unrecorded.iter().map(|what| Violation::new(NAME, what.clone())).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::invariants::testing::Script;
+    use crate::invariants::testing::ScriptedRun;
 
     #[test]
     fn an_answer_without_a_record_is_seen() {
-        let mut evidence = Script::unsealed().evidence();
+        let mut evidence = ScriptedRun::unsealed().evidence();
         assert_eq!(check(&evidence), []);
         evidence.unrecorded.push("node 1: 2 operations were answered".to_owned());
         assert_eq!(check(&evidence), [Violation::new(NAME, "node 1: 2 operations were answered")]);

@@ -14,7 +14,7 @@ use std::ops::Bound;
 
 use super::chain;
 use super::told;
-use crate::evidence::{Evidence, MemberEnd};
+use crate::evidence::{MemberFinalState, RunEvidence};
 use crate::history::{Action, Operation};
 use crate::violation::Violation;
 
@@ -22,7 +22,7 @@ use crate::violation::Violation;
 pub const NAME: &str = "versions are contiguous";
 
 /// Checks the invariant.
-pub fn check(evidence: &Evidence) -> Vec<Violation> {
+pub fn check(evidence: &RunEvidence) -> Vec<Violation> {
     let stored = evidence.ends.iter().flat_map(|end| {
         let texts = gaps(end).into_iter().chain(strays(end));
         texts.map(|text| format!("node {}: {text}", end.node)).collect::<Vec<_>>()
@@ -30,7 +30,7 @@ pub fn check(evidence: &Evidence) -> Vec<Violation> {
     stored.chain(never_made(evidence)).map(|text| Violation::new(NAME, text)).collect()
 }
 
-fn gaps(end: &MemberEnd) -> Vec<String> {
+fn gaps(end: &MemberFinalState) -> Vec<String> {
     let keys = chain::keys(end).into_iter();
     keys.filter_map(|key| {
         let versions: Vec<_> =
@@ -44,7 +44,7 @@ fn gaps(end: &MemberEnd) -> Vec<String> {
 }
 
 /// Describes the version records whose key does not exist.
-fn strays(end: &MemberEnd) -> Vec<String> {
+fn strays(end: &MemberFinalState) -> Vec<String> {
     let all = end.records.range(Table::Versions, Bound::Unbounded, Bound::Unbounded, usize::MAX);
     let owners: BTreeSet<_> = all.iter().filter_map(|(key, _)| state::key_id_of(key)).collect();
     let keyless = owners.into_iter().filter(|owner| chain::key(end, *owner).is_none());
@@ -53,7 +53,7 @@ fn strays(end: &MemberEnd) -> Vec<String> {
 
 /// Describes the responses that name a version missing from the most up-to-date member. Versions are never removed, so
 /// that member has every version that ever existed.
-fn never_made(evidence: &Evidence) -> Vec<String> {
+fn never_made(evidence: &RunEvidence) -> Vec<String> {
     let Some(end) = chain::longest(evidence) else { return Vec::new() };
     let answered = evidence.history.operations.iter().filter_map(|op| Some((op, answered(op)?)));
     answered
@@ -76,11 +76,11 @@ fn answered(operation: &Operation) -> Option<u32> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::invariants::testing::{Script, change_key, drop_key, drop_version, key_id};
+    use crate::invariants::testing::{ScriptedRun, change_key, drop_key, drop_version, key_id};
     use conclave_core::records::MemoryRecords;
 
-    fn script() -> Script {
-        let mut script = Script::unsealed();
+    fn script() -> ScriptedRun {
+        let mut script = ScriptedRun::unsealed();
         script.mutate(Action::Create(0));
         script.mutate(Action::Rotate(0));
         script.mutate(Action::Rotate(0));

@@ -3,18 +3,18 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use conclave_api::{End, Next};
-use conclave_testkit::Dice;
+use conclave_api::{BackupPosition, BackupStep};
+use conclave_testkit::SeededRng;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::cluster::SimCluster;
 use crate::plan::PlannedBackups;
-use crate::seat::Life;
+use crate::seat::NodeIncarnation;
 
 /// Pause between two incremental backup points.
 const PAUSE: Duration = Duration::from_millis(100);
 /// Timeout of one backup step. A slower node is partitioned or has crashed, and another node takes over.
-const PATIENCE: Duration = Duration::from_secs(2);
+const BACKUP_STEP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The newest backup file, kept on storage that faults do not affect. Clones share the file.
 #[derive(Clone, Default)]
@@ -27,10 +27,15 @@ impl BackupFile {
     }
 
     /// Keeps the file up to date during the planned time, and at least until there is one backup.
-    pub(super) async fn write(self, cluster: SimCluster, planned: PlannedBackups, mut dice: Dice) {
+    pub(super) async fn write(
+        self,
+        cluster: SimCluster,
+        planned: PlannedBackups,
+        mut dice: SeededRng,
+    ) {
         let until = Instant::now() + Duration::from_millis(planned.until_ms);
         sleep(Duration::from_millis(planned.from_ms)).await;
-        let mut open: Option<(Arc<Life>, End)> = None;
+        let mut open: Option<(Arc<NodeIncarnation>, BackupPosition)> = None;
         while Instant::now() < until || self.0.lock().unwrap().is_empty() {
             sleep(PAUSE).await;
             let (life, end) = match open.take().filter(|(life, _)| life.alive.is()) {
@@ -40,23 +45,27 @@ impl BackupFile {
                     None => continue,
                 },
             };
-            let written = timeout(PATIENCE, self.continue_at(&life, end)).await;
+            let written = timeout(BACKUP_STEP_TIMEOUT, self.continue_at(&life, end)).await;
             open = written.ok().flatten().map(|end| (life, end));
         }
     }
 
     /// Appends an incremental point after `end`, or writes a full backup. Returns the new end, or `None` on failure.
-    async fn continue_at(&self, life: &Life, end: Option<End>) -> Option<End> {
+    async fn continue_at(
+        &self,
+        life: &NodeIncarnation,
+        end: Option<BackupPosition>,
+    ) -> Option<BackupPosition> {
         let backups = life.services.backups();
         backups.ready_at_ms().await?;
         if let Some(end) = end {
             match backups.next(&end).await.ok().filter(|_| life.alive.is())? {
-                Next::Nothing => return Some(end),
-                Next::Point(bytes, end) => {
+                BackupStep::Nothing => return Some(end),
+                BackupStep::Point(bytes, end) => {
                     self.0.lock().unwrap().extend(bytes);
                     return Some(end);
                 }
-                Next::Whole => {}
+                BackupStep::Whole => {}
             }
         }
         let whole = backups.whole().await.ok().filter(|_| life.alive.is())?;

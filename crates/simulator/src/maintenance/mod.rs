@@ -8,18 +8,18 @@ use std::time::Duration;
 
 use conclave_core::replica::Replica;
 use conclave_core::seams::Clock;
-use conclave_testkit::{Dice, SimDisk};
+use conclave_testkit::{SeededRng, SimDisk};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use self::backup::BackupFile;
-use self::renewal::Renewals;
+use self::renewal::RenewalDriver;
 use crate::ceremony::Custodians;
-use crate::cluster::{HEARTBEAT, PATIENCE, SimCluster};
-use crate::evidence::{AfterRenewals, Evidence, Probe, Restored};
-use crate::net::Alive;
-use crate::plan::{Maintenance, Plan};
-use crate::workload::{Client, Workload, uuid};
+use crate::cluster::{HEARTBEAT, PROGRESS_TIMEOUT, SimCluster};
+use crate::evidence::{LivenessProbe, RenewalCheckResults, RestoreCheckResults, RunEvidence};
+use crate::net::RunningFlag;
+use crate::plan::{Maintenance, SimulationPlan};
+use crate::workload::{Workload, WorkloadClient, uuid};
 
 /// Number of the client that does the setup and final checks. Clients of usage-limited keys use the next numbers.
 const CLIENT: u32 = 700;
@@ -27,62 +27,67 @@ const CLIENT: u32 = 700;
 const STREAM: u64 = 0x6D61_696E_745F_3200;
 
 /// The maintenance tasks of a running simulation: backups, renewals and clients of usage-limited keys.
-pub(crate) struct Maintainers {
+pub(crate) struct MaintenanceTasks {
     cluster: SimCluster,
     custodians: Custodians,
-    client: Client,
+    client: WorkloadClient,
     backup: BackupFile,
-    dice: Dice,
+    dice: SeededRng,
     tasks: JoinSet<()>,
 }
 
-impl Maintainers {
+impl MaintenanceTasks {
     /// Sets up and starts the plan's maintenance tasks on a healthy cluster. They wind down when `going` ends.
     pub(crate) async fn start(
         cluster: &SimCluster,
         workload: &Workload,
         custodians: &Custodians,
         admin_token: &str,
-        going: &Alive,
-    ) -> Maintainers {
+        going: &RunningFlag,
+    ) -> MaintenanceTasks {
         let planned = &cluster.plan().maintenance;
-        let mut dice = Dice::new(cluster.plan().seed ^ STREAM);
-        let mut client = workload.client(CLIENT, Dice::new(dice.roll()));
+        let mut dice = SeededRng::new(cluster.plan().seed ^ STREAM);
+        let mut client = workload.client(CLIENT, SeededRng::new(dice.roll()));
         let mut tasks = JoinSet::new();
         if let Some(limit) = planned.usage_limit {
             let keys = client.create_limited_keys(limit).await;
             for node in cluster.nodes() {
-                let client = workload.client(CLIENT + node, Dice::new(dice.roll()));
+                let client = workload.client(CLIENT + node, SeededRng::new(dice.roll()));
                 tasks.spawn(client.use_limited_keys(node, keys.clone(), going.clone()));
             }
         }
         if !planned.renewals.is_empty() {
-            let own = Dice::new(dice.roll());
-            let renewals = Renewals::new(cluster, custodians.clone(), admin_token, own);
+            let own = SeededRng::new(dice.roll());
+            let renewals = RenewalDriver::new(cluster, custodians.clone(), admin_token, own);
             tasks.spawn(renewals.run(going.clone()));
         }
         let backup = BackupFile::default();
         if let Some(planned) = planned.backups {
-            tasks.spawn(backup.clone().write(cluster.clone(), planned, Dice::new(dice.roll())));
+            tasks.spawn(backup.clone().write(
+                cluster.clone(),
+                planned,
+                SeededRng::new(dice.roll()),
+            ));
         }
         let (cluster, custodians) = (cluster.clone(), custodians.clone());
-        Maintainers { cluster, custodians, client, backup, dice, tasks }
+        MaintenanceTasks { cluster, custodians, client, backup, dice, tasks }
     }
 
     /// Waits for the interrupted maintenance tasks to complete, after all faults are healed.
-    pub(crate) async fn finish(&mut self) -> Probe {
-        let ended = timeout(PATIENCE, async { while self.tasks.join_next().await.is_some() {} });
+    pub(crate) async fn finish(&mut self) -> LivenessProbe {
+        let ended =
+            timeout(PROGRESS_TIMEOUT, async { while self.tasks.join_next().await.is_some() {} });
         let failure = ended.await.err().map(|_| {
             let renewal = self.cluster.newest_seal().and_then(|(_, seal)| seal.renewal);
             format!("it is still running; the renewal is {:?}", renewal.map(|it| it.id))
         });
         self.tasks.shutdown().await;
-        Probe { what: "the maintenance comes to an end".to_owned(), failure }
+        LivenessProbe { what: "the maintenance comes to an end".to_owned(), failure }
     }
 
     /// Runs the final checks and adds their results. They restart nodes and change keys, so all other evidence must
     /// have been collected first.
-    pub(crate) async fn check(mut self, evidence: &mut Evidence) {
+    pub(crate) async fn check(mut self, evidence: &mut RunEvidence) {
         if evidence.plan.maintenance.backups.is_some() {
             evidence.restored = Some(self.restore_backup().await);
         }
@@ -92,7 +97,7 @@ impl Maintainers {
     }
 
     /// Restores the backup on a new machine, with the revocation logs of one running node and all stopped nodes.
-    async fn restore_backup(&mut self) -> Result<Restored, String> {
+    async fn restore_backup(&mut self) -> Result<RestoreCheckResults, String> {
         let (old, up) = (&self.cluster, self.cluster.up());
         let chosen = up.get(self.dice.below(up.len().max(1) as u64) as usize);
         let ledger_of = chosen.ok_or("no node is running")?.node;
@@ -107,19 +112,22 @@ impl Maintainers {
         });
 
         let (seed, maintenance) = (self.dice.roll(), Maintenance::default());
-        let plan = Plan { seed, voters: 1, learners: 0, maintenance, ..old.plan().clone() };
+        let plan =
+            SimulationPlan { seed, voters: 1, learners: 0, maintenance, ..old.plan().clone() };
         let new = SimCluster::new(&plan, old.trace().clone());
         let now_ms = old.reached_ms().cast_signed();
-        new.turn_clock(1, |clock| clock.jump_ms(now_ms - clock.wall_ms().cast_signed()));
+        new.adjust_clock(1, |clock| clock.jump_ms(now_ms - clock.wall_ms().cast_signed()));
         new.use_restored_disk(1, disk.hand_over());
         new.start(1).await;
         let restored = match serving_node(&new).await {
-            Some(node) if self.custodians.try_set(&new, node, end.epoch).await => Ok(Restored {
-                backup_index: end.index,
-                ledger_of,
-                working_tokens: self.client.working_tokens(&new, node).await,
-                decryptions: self.client.decrypt_archive(&new, node).await,
-            }),
+            Some(node) if self.custodians.try_set(&new, node, end.epoch).await => {
+                Ok(RestoreCheckResults {
+                    backup_index: end.index,
+                    ledger_of,
+                    working_tokens: self.client.working_tokens(&new, node).await,
+                    decryptions: self.client.decrypt_archive(&new, node).await,
+                })
+            }
             Some(_) => Err(format!("the shares of epoch {} do not unseal it", end.epoch)),
             None => Err(format!("the node does not serve: {:?}", new.lives())),
         };
@@ -129,8 +137,8 @@ impl Maintainers {
     }
 
     /// Tries each set of shares on a cluster that has just lost power, and decrypts with the set that unseals it.
-    async fn try_all_shares(&mut self) -> AfterRenewals {
-        let mut after = AfterRenewals { sets: self.custodians.sets(), ..Default::default() };
+    async fn try_all_shares(&mut self) -> RenewalCheckResults {
+        let mut after = RenewalCheckResults { sets: self.custodians.sets(), ..Default::default() };
         let mut epochs: Vec<u32> = after.sets.iter().map(|set| set.epoch).collect();
         // Try the current share set last, so that one restart is enough.
         let current = self.cluster.newest_seal().map(|(_, seal)| seal.epoch);
@@ -173,5 +181,5 @@ async fn serving_node(cluster: &SimCluster) -> Option<u32> {
             sleep(HEARTBEAT).await;
         }
     };
-    timeout(PATIENCE, found).await.ok()
+    timeout(PROGRESS_TIMEOUT, found).await.ok()
 }

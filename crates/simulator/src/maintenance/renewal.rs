@@ -3,28 +3,28 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use conclave_core::command::{Challenge, Intent, ProveShare};
+use conclave_core::command::{CustodianIntent, ProveShare, ShareProofChallenge};
 use conclave_core::ids::CeremonyId;
-use conclave_core::model::{SealRecord, Stage};
+use conclave_core::model::{RenewalPhase, SealRecord};
 use conclave_crypto::commitment::sign;
 use conclave_crypto::share::Share;
 use conclave_formats::share_text::ShareText;
 use conclave_proto::v1;
 use conclave_proto::v1::submit_proof_request::Intent as Requested;
-use conclave_testkit::Dice;
+use conclave_testkit::SeededRng;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::caller::Caller;
+use crate::caller::SimApiClient;
 use crate::ceremony::{Custodians, SHARES};
 use crate::cluster::{Reply, SimCluster};
-use crate::net::Alive;
+use crate::net::RunningFlag;
 use crate::plan::RenewalKind;
 use crate::workload::uuid;
 
 /// Client number of the Administrator.
-const TERMINAL: u32 = 1_100;
+const ADMIN_CLIENT: u32 = 1_100;
 /// Timeout of the Administrator's requests.
-const PATIENCE: Duration = Duration::from_secs(3);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum pause between two steps, long enough for faults to hit every stage of a renewal.
 const PAUSE_MS: u64 = 400;
 /// If the new wrapping key is not in use after this long, all nodes that held it may have restarted. An unseal ceremony
@@ -32,28 +32,29 @@ const PAUSE_MS: u64 = 400;
 const STALLED: Duration = Duration::from_secs(4);
 
 /// Drives rekeys and wrapping-key rotations, acting as the Administrator and the custodians.
-pub(super) struct Renewals {
+pub(super) struct RenewalDriver {
     cluster: SimCluster,
     custodians: Custodians,
-    admin: Caller,
-    dice: Dice,
+    admin: SimApiClient,
+    dice: SeededRng,
     /// The highest log index observed so far. State from nodes behind this index is ignored.
     seen_index: u64,
 }
 
-impl Renewals {
+impl RenewalDriver {
     pub(super) fn new(
         cluster: &SimCluster,
         custodians: Custodians,
         admin_token: &str,
-        dice: Dice,
-    ) -> Renewals {
-        let admin = Caller::nobody(cluster, TERMINAL, PATIENCE).showing(admin_token);
-        Renewals { cluster: cluster.clone(), custodians, admin, dice, seen_index: 0 }
+        dice: SeededRng,
+    ) -> RenewalDriver {
+        let admin =
+            SimApiClient::nobody(cluster, ADMIN_CLIENT, REQUEST_TIMEOUT).showing(admin_token);
+        RenewalDriver { cluster: cluster.clone(), custodians, admin, dice, seen_index: 0 }
     }
 
     /// Runs the planned renewals in sequence. Once `going` has ended, completes only the one in progress.
-    pub(super) async fn run(mut self, going: Alive) {
+    pub(super) async fn run(mut self, going: RunningFlag) {
         let begun = Instant::now();
         for planned in self.cluster.plan().maintenance.renewals.clone() {
             tokio::select! {
@@ -73,7 +74,7 @@ impl Renewals {
     }
 
     /// Requests the renewal, retrying as needed. Returns whether it started.
-    async fn start(&mut self, kind: RenewalKind, going: &Alive) -> bool {
+    async fn start(&mut self, kind: RenewalKind, going: &RunningFlag) -> bool {
         let request_id = uuid(&mut self.dice).to_string();
         loop {
             let (node, request_id) = (self.next_node().await, request_id.clone());
@@ -104,7 +105,9 @@ impl Renewals {
             let Some(seal) = self.seal() else { continue };
             let Some(renewal) = &seal.renewal else { return };
             match &renewal.stage {
-                Stage::Proving { epoch, proven, .. } if self.custodians.hold(epoch.epoch) => {
+                RenewalPhase::Proving { epoch, proven, .. }
+                    if self.custodians.hold(epoch.epoch) =>
+                {
                     let is_last = proven.len() + 1 == SHARES as usize;
                     match kind {
                         RenewalKind::AbandonedRekey if is_last => return,
@@ -115,16 +118,16 @@ impl Renewals {
                     }
                 }
                 // If the response with the new shares was lost, resubmitting old shares produces another set.
-                Stage::Collecting | Stage::Proving { .. } => {
+                RenewalPhase::Collecting | RenewalPhase::Proving { .. } => {
                     self.give_share(node, &seal, renewal.id).await;
                 }
-                Stage::Distributing(_) => {
+                RenewalPhase::Distributing(_) => {
                     if distributing_since.get_or_insert_with(Instant::now).elapsed() > STALLED {
                         self.custodians.submit_threshold(node).await;
                         distributing_since = None;
                     }
                 }
-                Stage::Rewrapping(_) => {}
+                RenewalPhase::Rewrapping(_) => {}
             }
         }
     }
@@ -152,7 +155,7 @@ impl Renewals {
     ) {
         let index = (1..).find(|index| !proven.contains(index)).expect("one share is missing");
         self.custodians.note(epoch, |set| set.proofs_sent.insert(index));
-        let intent = (Intent::NewShare(id), Requested::NewShare(id.to_string()));
+        let intent = (CustodianIntent::NewShare(id), Requested::NewShare(id.to_string()));
         if self.submit_proof(node, seal, epoch, index, intent).await {
             self.custodians.note(epoch, |set| set.proofs_acknowledged.insert(index));
         }
@@ -160,7 +163,7 @@ impl Renewals {
 
     async fn cancel(&mut self, node: u32, seal: &SealRecord, id: CeremonyId) {
         let index = self.index_outside(&BTreeSet::new());
-        let intent = (Intent::Cancel(id), Requested::Cancel(id.to_string()));
+        let intent = (CustodianIntent::Cancel(id), Requested::Cancel(id.to_string()));
         self.submit_proof(node, seal, seal.epoch, index, intent).await;
     }
 
@@ -171,7 +174,7 @@ impl Renewals {
         seal: &SealRecord,
         epoch: u32,
         index: u8,
-        (intent, requested): (Intent, Requested),
+        (intent, requested): (CustodianIntent, Requested),
     ) -> bool {
         let Some(text) = self.custodians.share(epoch, index) else { return false };
         let text = ShareText::parse(&text).expect("the cluster has dealt it");
@@ -179,7 +182,8 @@ impl Renewals {
         let Reply::Answer(answer) = self.admin.get_challenge(node, request).await else {
             return false;
         };
-        let challenge = Challenge::from_bytes(&answer.challenge).expect("the node has made it");
+        let challenge =
+            ShareProofChallenge::from_bytes(&answer.challenge).expect("the node has made it");
         let proof =
             ProveShare { epoch, index, challenge, signature: [0; 64], intent: Some(intent) };
         let share = Share::from_text(&text).expect("the cluster has dealt it");

@@ -3,17 +3,17 @@
 use std::error::Error;
 use std::sync::Arc;
 
-use conclave_core::backup::{Header, HeaderError, Point};
-use conclave_core::restore::Unknown;
-use conclave_core::restore::ledger::Ledgers;
-use conclave_raft::anew::Files;
+use conclave_core::backup::{BackupFormatError, BackupHeader, BackupIncrement};
+use conclave_core::restore::LedgerGapPolicy;
+use conclave_core::restore::ledger::LedgerSet;
+use conclave_raft::anew::OfflineNodeFiles;
 use conclave_storage::SnapshotStore;
 use conclave_testkit::{FatalLog, SimDisk, TaskSpawner};
 
 use crate::sim_clock::SimClock;
 
 /// The log position and share epoch at the end of a restored backup.
-pub(super) struct BackupEnd {
+pub(super) struct RestoredBackupPosition {
     /// Index of the backup's last log entry.
     pub(super) index: u64,
     /// Epoch of the shares that unseal the restored cluster.
@@ -26,8 +26,8 @@ pub(super) async fn restore(
     ledger_files: &[Vec<u8>],
     disk: &SimDisk,
     lineage: [u8; 16],
-) -> Result<BackupEnd, Box<dyn Error>> {
-    let (header, mut signature) = Header::read(|count| take(&mut backup, count))?;
+) -> Result<RestoredBackupPosition, Box<dyn Error>> {
+    let (header, mut signature) = BackupHeader::read(|count| take(&mut backup, count))?;
     let mut snapshot = SnapshotStore::open(Arc::new(SimDisk::default()))?.begin()?;
     snapshot.write_chunk(&take(&mut backup, usize::try_from(header.state_bytes)?)?)?;
     let snapshot = snapshot.finish()?;
@@ -35,12 +35,13 @@ pub(super) async fn restore(
         return Err("the state in the backup is not the one that was signed".into());
     }
     let (clock, fatal) = (Arc::new(SimClock::new(0)), FatalLog::default());
-    let files = Files::open(Arc::new(disk.clone()), clock, Arc::new(TaskSpawner), fatal.hook())?;
+    let files =
+        OfflineNodeFiles::open(Arc::new(disk.clone()), clock, Arc::new(TaskSpawner), fatal.hook())?;
     files.take(&mut snapshot.reader()?)?;
 
     let mut index = header.index;
     while let Some((point, next)) =
-        Point::read(&header.command_key, &signature, backup.len() as u64, |count| {
+        BackupIncrement::read(&header.command_key, &signature, backup.len() as u64, |count| {
             take(&mut backup, count)
         })?
     {
@@ -55,17 +56,17 @@ pub(super) async fn restore(
         files.replay().await?;
     }
 
-    let mut ledgers = Ledgers::default();
+    let mut ledgers = LedgerSet::default();
     for file in ledger_files {
         ledgers.read(file, header.cluster).map_err(|error| format!("a ledger: {error}"))?;
     }
-    files.begin("RestoreBackup", lineage, &ledgers, Unknown::Unchanged).await?;
+    files.begin("RestoreBackup", lineage, &ledgers, LedgerGapPolicy::Unchanged).await?;
     match fatal.reason() {
         Some(reason) => Err(reason.into()),
-        None => Ok(BackupEnd { index, epoch: header.epoch }),
+        None => Ok(RestoredBackupPosition { index, epoch: header.epoch }),
     }
 }
 
-fn take(bytes: &mut &[u8], count: usize) -> Result<Vec<u8>, HeaderError> {
-    bytes.split_off(..count).map(<[u8]>::to_vec).ok_or(HeaderError::NoBackup)
+fn take(bytes: &mut &[u8], count: usize) -> Result<Vec<u8>, BackupFormatError> {
+    bytes.split_off(..count).map(<[u8]>::to_vec).ok_or(BackupFormatError::NoBackup)
 }

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use conclave_core::access::{AccessFacts, Resource, authenticate, authorize};
-use conclave_core::apply::{Changes, apply};
+use conclave_core::access::{AccessLookup, Resource, authenticate, authorize};
+use conclave_core::apply::{TouchedRecords, apply};
 use conclave_core::audit::AuditRecord;
 use conclave_core::command::{
     Algorithm, BindRole, Command, CreateKey, DisableKey, EnableKey, Grant, Scope, Subject as Whom,
@@ -13,17 +13,17 @@ use conclave_core::entry::{Caller, CredentialRef, Entry};
 use conclave_core::ids::{InstanceId, KeyId, PrincipalId, RequestId, TokenId};
 use conclave_core::outcome::{Applied, Outcome};
 use conclave_core::roles::{Action, Role};
-use conclave_core::view::View;
+use conclave_core::view::StateView;
 use conclave_crypto::token;
 use conclave_formats::token::Token;
 use uuid::Uuid;
 
-use super::Meter;
-use super::node::Machine;
-use super::subject::{Subject, entry};
+use super::BenchmarkMeter;
+use super::node::InMemoryStateMachine;
+use super::subject::{BenchmarkFixture, entry};
 
 /// Measures authenticating a token string and authorizing Encrypt, with `bindings` unrelated role bindings.
-pub(super) fn judge(subject: &Subject, bindings: u64, meter: &mut impl Meter) {
+pub(super) fn judge(subject: &BenchmarkFixture, bindings: u64, meter: &mut impl BenchmarkMeter) {
     let mut machine = subject.machine();
     let caller = subject.caller();
     for number in 1..=bindings {
@@ -32,15 +32,15 @@ pub(super) fn judge(subject: &Subject, bindings: u64, meter: &mut impl Meter) {
         let bind = BindRole { grant, id: Uuid::from_u64_pair(3, number), until_ms: None };
         apply_to(&mut machine, &entry(&caller, number, Command::BindRole(bind)));
     }
-    let view = View::load(&machine.records, machine.index);
+    let view = StateView::load(&machine.records, machine.index);
     let (now_ms, on) = (view.time().unscaled_ms, Resource::of_key(&subject.key_record()));
     meter.meter(
         || (),
         |()| {
             let shown = Token::parse(&subject.token).expect("it was issued");
             let id = TokenId(shown.token_id());
-            let record = AccessFacts::token(&view, id).expect("issued");
-            assert!(token::Shown::of(&shown).matches(&record.hash));
+            let record = AccessLookup::token(&view, id).expect("issued");
+            assert!(token::PresentedTokenHash::of(&shown).matches(&record.hash));
             let credential = CredentialRef::Token(id);
             let caller = Caller::Principal { principal: record.principal, credential };
             let who = authenticate(&view, &caller, now_ms).expect("the token is good");
@@ -50,13 +50,13 @@ pub(super) fn judge(subject: &Subject, bindings: u64, meter: &mut impl Meter) {
 }
 
 /// Measures applying commands that alternately disable and enable a key.
-pub(super) fn switch(subject: &Subject, meter: &mut impl Meter) {
-    let mut switches = Switches::new(subject);
+pub(super) fn switch(subject: &BenchmarkFixture, meter: &mut impl BenchmarkMeter) {
+    let mut switches = KeyToggleEntries::new(subject);
     run(subject, || switches.next(), meter);
 }
 
 /// Measures applying a `CreateKey` command.
-pub(super) fn create(subject: &Subject, meter: &mut impl Meter) {
+pub(super) fn create(subject: &BenchmarkFixture, meter: &mut impl BenchmarkMeter) {
     let (caller, instance) = (subject.caller(), subject.key_record().instance);
     let mut count = 0;
     run(
@@ -69,12 +69,16 @@ pub(super) fn create(subject: &Subject, meter: &mut impl Meter) {
     );
 }
 
-fn run(subject: &Subject, entries: impl FnMut() -> Entry, meter: &mut impl Meter) {
+fn run(
+    subject: &BenchmarkFixture,
+    entries: impl FnMut() -> Entry,
+    meter: &mut impl BenchmarkMeter,
+) {
     let mut machine = subject.machine();
     meter.meter(entries, |entry| apply_to(&mut machine, &entry));
 }
 
-fn apply_to(machine: &mut Machine, entry: &Entry) -> Changes {
+fn apply_to(machine: &mut InMemoryStateMachine, entry: &Entry) -> TouchedRecords {
     machine.index += 1;
     let index = machine.index;
     let (applied, changes) = apply(&mut machine.records, &mut machine.digest, index, entry);
@@ -83,7 +87,7 @@ fn apply_to(machine: &mut Machine, entry: &Entry) -> Changes {
 }
 
 /// Measures hashing one audit record.
-pub(super) fn audit(meter: &mut impl Meter) {
+pub(super) fn audit(meter: &mut impl BenchmarkMeter) {
     let mut record = AuditRecord {
         seq: 0,
         prev: [7; 32],
@@ -107,15 +111,15 @@ pub(super) fn audit(meter: &mut impl Meter) {
 }
 
 /// Generates log entries that alternately disable and enable a key.
-pub(super) struct Switches {
+pub(super) struct KeyToggleEntries {
     caller: Caller,
     key: KeyId,
     count: u64,
 }
 
-impl Switches {
-    pub(super) fn new(subject: &Subject) -> Switches {
-        Switches { caller: subject.caller(), key: subject.key(), count: 0 }
+impl KeyToggleEntries {
+    pub(super) fn new(subject: &BenchmarkFixture) -> KeyToggleEntries {
+        KeyToggleEntries { caller: subject.caller(), key: subject.key(), count: 0 }
     }
 
     pub(super) fn next(&mut self) -> Entry {

@@ -15,27 +15,27 @@ use std::sync::Arc;
 use conclave_storage::{Disk, Spawner};
 
 use conclave_testkit::{SimDisk, TaskSpawner};
-use subject::Subject;
+use subject::BenchmarkFixture;
 
 /// A benchmark driver that measures an operation, by time or by instruction count.
-pub trait Meter {
+pub trait BenchmarkMeter {
     /// Measures `run` any number of times, each time on a fresh input from `prepare`. The cost of `prepare` is not counted.
     fn meter<I, O>(&mut self, prepare: impl FnMut() -> I, run: impl FnMut(I) -> O);
 }
 
 /// The disk and task spawner on which a benchmark case runs.
 #[derive(Clone)]
-pub struct World {
+pub struct BenchmarkEnvironment {
     /// An empty disk, used by one case only.
     pub disk: Arc<dyn Disk>,
     /// Spawns the log writer.
     pub spawner: Arc<dyn Spawner>,
 }
 
-impl World {
+impl BenchmarkEnvironment {
     /// Creates an environment with an in-memory disk that runs everything on one thread.
-    pub fn simulated() -> World {
-        World { disk: Arc::new(SimDisk::default()), spawner: Arc::new(TaskSpawner) }
+    pub fn simulated() -> BenchmarkEnvironment {
+        BenchmarkEnvironment { disk: Arc::new(SimDisk::default()), spawner: Arc::new(TaskSpawner) }
     }
 }
 
@@ -77,20 +77,20 @@ pub const CASES: [&str; 21] = [
 ///
 /// # Panics
 /// If there is no such case.
-pub fn measure<M: Meter>(case: &str, world: World, meter: &mut M) {
+pub fn measure<M: BenchmarkMeter>(case: &str, world: BenchmarkEnvironment, meter: &mut M) {
     match case {
-        "request/encrypt_64" => requests::encrypt(&Subject::new(), 64, meter),
-        "request/decrypt_64" => requests::decrypt(&Subject::new(), 64, meter),
-        "request/disable_enable" => requests::switch(Subject::new(), meter),
-        "authorization/judge" => machine::judge(&Subject::new(), 10, meter),
-        "authorization/judge_10000" => machine::judge(&Subject::new(), 10_000, meter),
-        "apply/switch" => machine::switch(&Subject::new(), meter),
-        "apply/create" => machine::create(&Subject::new(), meter),
-        "state/switch" => storage::switch(&Subject::new(), world, meter),
+        "request/encrypt_64" => requests::encrypt(&BenchmarkFixture::new(), 64, meter),
+        "request/decrypt_64" => requests::decrypt(&BenchmarkFixture::new(), 64, meter),
+        "request/disable_enable" => requests::switch(BenchmarkFixture::new(), meter),
+        "authorization/judge" => machine::judge(&BenchmarkFixture::new(), 10, meter),
+        "authorization/judge_10000" => machine::judge(&BenchmarkFixture::new(), 10_000, meter),
+        "apply/switch" => machine::switch(&BenchmarkFixture::new(), meter),
+        "apply/create" => machine::create(&BenchmarkFixture::new(), meter),
+        "state/switch" => storage::switch(&BenchmarkFixture::new(), world, meter),
         "state/queue" => storage::queue(world, meter),
         "audit/hash" => machine::audit(meter),
-        "log/encode" => storage::encode(&Subject::new(), meter),
-        "log/append" => storage::append(&Subject::new(), &world, meter),
+        "log/encode" => storage::encode(&BenchmarkFixture::new(), meter),
+        "log/append" => storage::append(&BenchmarkFixture::new(), &world, meter),
         "wrap/wrap" => ciphers::wrap(meter),
         "wrap/unwrap" => ciphers::unwrap(meter),
         "data/encrypt_64" => ciphers::encrypt(64, meter),

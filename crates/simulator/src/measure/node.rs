@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use conclave_core::apply::apply;
 use conclave_core::digest::StateDigest;
-use conclave_core::entry::{Entry, Proposal, Stamp};
+use conclave_core::entry::{Entry, EntryTime, Proposal};
 use conclave_core::ids::MemberId;
 use conclave_core::outcome::Applied;
 use conclave_core::records::{MemoryRecords, Record, RecordsRead, Table};
 use conclave_core::replica::{
-    Barrier, BoxFuture, Member, NodeReport, NodeRole, Observer, ProposeError, Replica, StateRead,
-    Unavailable,
+    ApplyObserver, Barrier, BoxFuture, Member, NodeReport, NodeRole, ProposeError, Replica,
+    StateRead, Unavailable,
 };
 use conclave_core::seams::Clock;
 use uuid::Uuid;
@@ -22,37 +22,37 @@ use conclave_testkit::ManualClock;
 
 /// An in-memory state machine: its records, their digest, and the last applied index.
 #[derive(Clone, Default)]
-pub(super) struct Machine {
+pub(super) struct InMemoryStateMachine {
     pub(super) records: MemoryRecords,
     pub(super) digest: StateDigest,
     pub(super) index: u64,
 }
 
 /// A single-node `Replica` that applies proposals immediately. The services own it.
-pub(super) struct Node {
+pub(super) struct BenchmarkReplica {
     clock: Arc<ManualClock>,
-    machine: Mutex<Arc<Machine>>,
-    observer: OnceLock<Weak<dyn Observer>>,
+    machine: Mutex<Arc<InMemoryStateMachine>>,
+    observer: OnceLock<Weak<dyn ApplyObserver>>,
 }
 
-impl Node {
-    pub(super) fn new(clock: Arc<ManualClock>) -> Node {
-        Node { clock, machine: Mutex::default(), observer: OnceLock::new() }
+impl BenchmarkReplica {
+    pub(super) fn new(clock: Arc<ManualClock>) -> BenchmarkReplica {
+        BenchmarkReplica { clock, machine: Mutex::default(), observer: OnceLock::new() }
     }
 
     /// Registers the observer of applied entries. The observer references this node, so it is held weakly.
-    pub(super) fn tell(&self, observer: &Arc<dyn Observer>) {
+    pub(super) fn tell(&self, observer: &Arc<dyn ApplyObserver>) {
         observer.installed(&self.machine().records, 0);
         assert!(self.observer.set(Arc::downgrade(observer)).is_ok(), "a node has one observer");
     }
 
     /// Returns the current state of the state machine.
-    pub(super) fn machine(&self) -> Arc<Machine> {
+    pub(super) fn machine(&self) -> Arc<InMemoryStateMachine> {
         self.machine.lock().unwrap().clone()
     }
 
     fn apply(&self, proposal: Proposal) -> Applied {
-        let entry = Entry { stamp: Stamp::at(self.clock.wall_ms()), proposal };
+        let entry = Entry { stamp: EntryTime::at(self.clock.wall_ms()), proposal };
         let mut shared = self.machine.lock().unwrap();
         let machine = Arc::make_mut(&mut shared);
         machine.index += 1;
@@ -82,7 +82,7 @@ impl Node {
     }
 }
 
-impl Replica for Node {
+impl Replica for BenchmarkReplica {
     fn propose(
         &self,
         proposal: Proposal,
@@ -98,12 +98,12 @@ impl Replica for Node {
         })
     }
 
-    fn time(&self) -> Stamp {
-        Stamp::at(self.clock.wall_ms())
+    fn time(&self) -> EntryTime {
+        EntryTime::at(self.clock.wall_ms())
     }
 
     fn state(&self) -> Box<dyn StateRead> {
-        Box::new(Fixed(self.machine()))
+        Box::new(FrozenStateView(self.machine()))
     }
 
     fn members(&self) -> Vec<Member> {
@@ -143,9 +143,9 @@ impl Replica for Node {
 }
 
 /// An immutable snapshot of the state machine.
-struct Fixed(Arc<Machine>);
+struct FrozenStateView(Arc<InMemoryStateMachine>);
 
-impl RecordsRead for Fixed {
+impl RecordsRead for FrozenStateView {
     fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
         self.0.records.get(table, key)
     }
@@ -161,7 +161,7 @@ impl RecordsRead for Fixed {
     }
 }
 
-impl StateRead for Fixed {
+impl StateRead for FrozenStateView {
     fn applied_index(&self) -> u64 {
         self.0.index
     }

@@ -5,10 +5,10 @@ use conclave_proto::v1;
 use conclave_proto::v1::crypto_client::CryptoClient;
 use conclave_proto::v1::keys_client::KeysClient;
 
-use super::Meter;
-use super::subject::{KEY, Subject};
+use super::BenchmarkMeter;
+use super::subject::{BenchmarkFixture, KEY};
 
-pub(super) fn encrypt(subject: &Subject, length: usize, meter: &mut impl Meter) {
+pub(super) fn encrypt(subject: &BenchmarkFixture, length: usize, meter: &mut impl BenchmarkMeter) {
     let mut crypto = CryptoClient::new(subject.routes.clone());
     let message = v1::EncryptRequest {
         key: KEY.to_owned(),
@@ -22,7 +22,7 @@ pub(super) fn encrypt(subject: &Subject, length: usize, meter: &mut impl Meter) 
     });
 }
 
-pub(super) fn decrypt(subject: &Subject, length: usize, meter: &mut impl Meter) {
+pub(super) fn decrypt(subject: &BenchmarkFixture, length: usize, meter: &mut impl BenchmarkMeter) {
     let mut crypto = CryptoClient::new(subject.routes.clone());
     let message = v1::EncryptRequest {
         key: KEY.to_owned(),
@@ -42,7 +42,7 @@ pub(super) fn decrypt(subject: &Subject, length: usize, meter: &mut impl Meter) 
 }
 
 /// Disables the key and enables it again: two calls.
-pub(super) fn switch(mut subject: Subject, meter: &mut impl Meter) {
+pub(super) fn switch(mut subject: BenchmarkFixture, meter: &mut impl BenchmarkMeter) {
     let mut keys = KeysClient::new(subject.routes.clone());
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
     let mut of_key = || {

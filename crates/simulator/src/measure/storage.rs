@@ -4,16 +4,20 @@ use std::sync::Arc;
 
 use conclave_core::apply::apply;
 use conclave_core::records::{Records, Table};
-use conclave_raft::types::Payload;
+use conclave_raft::types::LogPayload;
 use conclave_storage::{LogFile, LogOptions, StateFile};
 
-use super::machine::{Switches, expect_done};
-use super::subject::Subject;
-use super::{Meter, World};
+use super::machine::{KeyToggleEntries, expect_done};
+use super::subject::BenchmarkFixture;
+use super::{BenchmarkEnvironment, BenchmarkMeter};
 use conclave_testkit::{FatalLog, ManualClock};
 
 /// Measures applying a command in a state file transaction, which is committed but not synced.
-pub(super) fn switch(subject: &Subject, world: World, meter: &mut impl Meter) {
+pub(super) fn switch(
+    subject: &BenchmarkFixture,
+    world: BenchmarkEnvironment,
+    meter: &mut impl BenchmarkMeter,
+) {
     let state = empty_state(world);
     let mut machine = subject.machine();
     let mut fill = state.begin();
@@ -21,7 +25,7 @@ pub(super) fn switch(subject: &Subject, world: World, meter: &mut impl Meter) {
         fill.put(table, key, value.to_vec());
     }
     fill.commit(&[]);
-    let mut switches = Switches::new(subject);
+    let mut switches = KeyToggleEntries::new(subject);
     meter.meter(
         || switches.next(),
         |entry| {
@@ -35,7 +39,7 @@ pub(super) fn switch(subject: &Subject, world: World, meter: &mut impl Meter) {
 }
 
 /// Measures queue-like writes to the state file and a sync, as audit records, events and idempotency keys cause.
-pub(super) fn queue(world: World, meter: &mut impl Meter) {
+pub(super) fn queue(world: BenchmarkEnvironment, meter: &mut impl BenchmarkMeter) {
     const LENGTH: u64 = 1_000;
     let (state, mut numbers) = (empty_state(world), LENGTH..);
     meter.meter(
@@ -54,33 +58,37 @@ pub(super) fn queue(world: World, meter: &mut impl Meter) {
     );
 }
 
-fn empty_state(world: World) -> StateFile {
+fn empty_state(world: BenchmarkEnvironment) -> StateFile {
     let clock = Arc::new(ManualClock::default());
     StateFile::open(world.disk, clock, FatalLog::default().hook()).expect("an empty disk")
 }
 
 /// Encodes `payload` the way `conclave_core::codec` encodes stored values.
-fn bytes_of(payload: &Payload) -> Vec<u8> {
+fn bytes_of(payload: &LogPayload) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(256);
     minicbor::encode(payload, &mut bytes).expect("memory takes all");
     bytes
 }
 
 /// Measures encoding a log entry.
-pub(super) fn encode(subject: &Subject, meter: &mut impl Meter) {
-    let mut switches = Switches::new(subject);
-    let prepare = || Payload::command(switches.next());
+pub(super) fn encode(subject: &BenchmarkFixture, meter: &mut impl BenchmarkMeter) {
+    let mut switches = KeyToggleEntries::new(subject);
+    let prepare = || LogPayload::command(switches.next());
     meter.meter(prepare, |payload| bytes_of(&payload));
 }
 
 /// Measures appending one entry to the log and syncing it.
-pub(super) fn append(subject: &Subject, world: &World, meter: &mut impl Meter) {
-    let World { disk, spawner } = world;
-    let mut switches = Switches::new(subject);
+pub(super) fn append(
+    subject: &BenchmarkFixture,
+    world: &BenchmarkEnvironment,
+    meter: &mut impl BenchmarkMeter,
+) {
+    let BenchmarkEnvironment { disk, spawner } = world;
+    let mut switches = KeyToggleEntries::new(subject);
     let mut next = 0;
     let mut prepare = || {
         next += 1;
-        let payload = Payload::command(switches.next());
+        let payload = LogPayload::command(switches.next());
         vec![(next, Arc::<[u8]>::from(bytes_of(&payload)))]
     };
     let options = LogOptions::default();

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use conclave_api::{ApiConfig, CertificateIdentity, PeerIdentity, Services, Shared};
+use conclave_api::{ApiConfig, CertificateIdentity, NodeComponents, PeerIdentity, Services};
 use conclave_core::command::Command;
-use conclave_core::entry::{Caller, CredentialRef, Entry, Proposal, Stamp};
+use conclave_core::entry::{Caller, CredentialRef, Entry, EntryTime, Proposal};
 use conclave_core::ids::{KeyId, RequestId, TokenId};
 use conclave_core::instances::DEFAULT;
-use conclave_core::journal::UseJournal;
+use conclave_core::journal::AuditJournal;
 use conclave_core::model::KeyRecord;
-use conclave_core::replica::Observer;
+use conclave_core::replica::ApplyObserver;
 use conclave_core::state::State;
 use conclave_crypto::node_key::NodeKey;
 use conclave_formats::names::CertName;
@@ -20,13 +20,13 @@ use conclave_proto::v1::access_client::AccessClient;
 use conclave_proto::v1::bind_role_request::Subject as Whom;
 use conclave_proto::v1::keys_client::KeysClient;
 use conclave_proto::v1::operator_client::OperatorClient;
-use conclave_storage::{JournalConfig, Journals};
+use conclave_storage::{AuditJournals, JournalConfig};
 use tokio::runtime::{Builder, RngSeed, Runtime};
 use tonic::Request;
 use tonic::service::Routes;
 use uuid::Uuid;
 
-use super::node::{Machine, Node};
+use super::node::{BenchmarkReplica, InMemoryStateMachine};
 use crate::entropy::SeededEntropy;
 use conclave_testkit::{FatalLog, ManualClock, SimDisk};
 
@@ -40,15 +40,15 @@ const WORKER: &str = "worker";
 const NOW_MS: u64 = 1_780_000_000_000;
 
 /// The request timeout, the same as the SDK sends.
-const PATIENCE: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The node under benchmark, with the runtime and credentials needed to call it.
-pub(super) struct Subject {
+pub(super) struct BenchmarkFixture {
     pub(super) runtime: Runtime,
     pub(super) routes: Routes,
-    node: Arc<Node>,
+    node: Arc<BenchmarkReplica>,
     /// Keeps the observer alive, because the node holds only a weak reference.
-    _observer: Arc<dyn Observer>,
+    _observer: Arc<dyn ApplyObserver>,
     /// The token of the `worker` principal, which makes the measured calls.
     pub(super) token: String,
     /// The identity of the single connection that all calls share, as a real client's calls do.
@@ -56,8 +56,8 @@ pub(super) struct Subject {
     requests: u128,
 }
 
-impl Subject {
-    pub(super) fn new() -> Subject {
+impl BenchmarkFixture {
+    pub(super) fn new() -> BenchmarkFixture {
         let runtime = Builder::new_current_thread()
             .enable_time()
             .start_paused(true)
@@ -68,15 +68,16 @@ impl Subject {
         clock.set_wall_ms(NOW_MS);
         let entropy = Arc::new(SeededEntropy::new(1));
         let node_key = NodeKey::generate(&*entropy);
-        let shared = Shared::new(config(), clock.clone(), entropy, node_key);
-        let node = Arc::new(Node::new(clock.clone()));
+        let shared = NodeComponents::new(config(), clock.clone(), entropy, node_key);
+        let node = Arc::new(BenchmarkReplica::new(clock.clone()));
         let observer = shared.observer();
         node.tell(&observer);
         let services = Services::new(shared, node.clone());
         let routes = services.routes(journal(clock));
         let (token, requests) = (String::new(), 0);
         let (connection, _observer) = (PeerIdentity::default(), observer);
-        let mut subject = Subject { runtime, routes, node, _observer, token, connection, requests };
+        let mut subject =
+            BenchmarkFixture { runtime, routes, node, _observer, token, connection, requests };
         subject.set_up();
         assert!(!services.is_sealed(), "the share has opened it");
         subject
@@ -96,7 +97,7 @@ impl Subject {
     }
 
     /// Returns a copy of the node's current state.
-    pub(super) fn machine(&self) -> Machine {
+    pub(super) fn machine(&self) -> InMemoryStateMachine {
         (*self.node.machine()).clone()
     }
 
@@ -208,13 +209,13 @@ pub(super) fn entry(caller: &Caller, request: u64, command: Command) -> Entry {
         source: None,
         reason: None,
     };
-    Entry { stamp: Stamp::at(NOW_MS), proposal }
+    Entry { stamp: EntryTime::at(NOW_MS), proposal }
 }
 
 fn request<T>(message: T, token: &str) -> Request<T> {
     let mut request = Request::new(message);
     request.extensions_mut().insert(PeerIdentity::default());
-    request.set_timeout(PATIENCE);
+    request.set_timeout(REQUEST_TIMEOUT);
     if !token.is_empty() {
         let value = format!("Bearer {token}").parse().expect("a token is ASCII");
         request.metadata_mut().insert("authorization", value);
@@ -223,7 +224,7 @@ fn request<T>(message: T, token: &str) -> Request<T> {
 }
 
 /// Opens the data-plane audit log of a node with one worker thread, on an in-memory disk.
-fn journal(clock: Arc<ManualClock>) -> Arc<dyn UseJournal> {
+fn journal(clock: Arc<ManualClock>) -> Arc<dyn AuditJournal> {
     let settings = JournalConfig {
         cluster: CLUSTER.to_owned(),
         node: 1,
@@ -234,7 +235,7 @@ fn journal(clock: Arc<ManualClock>) -> Arc<dyn UseJournal> {
         answers_wait: false,
     };
     let disk = Arc::new(SimDisk::default());
-    let journals = Journals::open(disk, clock, settings, FatalLog::default().hook());
+    let journals = AuditJournals::open(disk, clock, settings, FatalLog::default().hook());
     journals.expect("an empty disk").all()[0].clone()
 }
 

@@ -7,18 +7,18 @@ use tokio::sync::Notify;
 
 /// An awaitable flag that is true until a node incarnation or a run phase ends, permanently. Clones share it.
 #[derive(Clone, Debug, Default)]
-pub struct Alive(Arc<Life>);
+pub struct RunningFlag(Arc<RunningFlagState>);
 
 #[derive(Debug, Default)]
-struct Life {
+struct RunningFlagState {
     ended: AtomicBool,
     bell: Notify,
 }
 
-impl Alive {
+impl RunningFlag {
     /// Creates a flag that has not ended.
-    pub fn new() -> Alive {
-        Alive::default()
+    pub fn new() -> RunningFlag {
+        RunningFlag::default()
     }
 
     /// Marks the flag as ended and wakes all waiters.
@@ -42,7 +42,7 @@ impl Alive {
     }
 
     /// Whether both handles refer to the same flag.
-    pub(super) fn is_same(&self, other: &Alive) -> bool {
+    pub(super) fn is_same(&self, other: &RunningFlag) -> bool {
         Arc::ptr_eq(&self.0, &other.0)
     }
 }

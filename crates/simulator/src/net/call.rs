@@ -5,37 +5,40 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use conclave_core::codec;
-use conclave_raft::transport::{NotAdmitted, TransportError};
-use conclave_raft::wire::{Answer, Header, Proposed, Request};
+use conclave_raft::transport::{PeerRejection, TransportError};
+use conclave_raft::wire::{PeerHeader, PeerRequest, PeerResponse, ProposalOutcome};
 use futures::future::join;
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
-use super::fate::Fate;
+use super::fate::DeliveryOutcome;
 use super::route::{Endpoint, Route, too_long};
-use super::state::Posted;
+use super::state::InFlightMessage;
 
-type Answered = Result<Answer, NotAdmitted>;
-type Reply = oneshot::Sender<Result<Answer, TransportError>>;
+type PeerHandlerResult = Result<PeerResponse, PeerRejection>;
+type PeerResponseSender = oneshot::Sender<Result<PeerResponse, TransportError>>;
 
 /// Sends a request and awaits the response. Hangs if a message is lost, so the caller must apply a timeout.
-pub(super) async fn ask(route: Route, request: Request) -> Result<Answer, TransportError> {
-    let noted = noted_of_request(&request);
+pub(super) async fn ask(
+    route: Route,
+    request: PeerRequest,
+) -> Result<PeerResponse, TransportError> {
+    let noted = request_trace_bytes(&request);
     let length = match &request {
-        Request::Seal(message) => message.len(),
+        PeerRequest::Seal(message) => message.len(),
         _ => noted.len(),
     };
     if let Some(error) = too_long(length) {
         return Err(TransportError::Lost(error));
     }
-    if let Request::Append(append) = &request
+    if let PeerRequest::Append(append) = &request
         && append.vote.committed
     {
         let leader = &append.vote.leader_id;
         route.net.saw_leadership(Some((leader.term, leader.voted_for)));
     }
     let posted = route.net.post(route.from.node, route.to.node, &noted);
-    if let Fate::Refused { after } = posted.fate {
+    if let DeliveryOutcome::Refused { after } = posted.fate {
         route.net.refused(route.from.node, route.to.node);
         sleep(after).await;
         return Err(TransportError::NotSent("no connection could be made".to_owned()));
@@ -50,7 +53,12 @@ pub(super) async fn ask(route: Route, request: Request) -> Result<Answer, Transp
 }
 
 /// Delivers the request and its response, and possibly a duplicate of the request.
-async fn carry(route: Route, request: Request, there: Posted, reply: Reply) {
+async fn carry(
+    route: Route,
+    request: PeerRequest,
+    there: InFlightMessage,
+    reply: PeerResponseSender,
+) {
     let Route { net, from, to, header } = &route;
     if !net.arrives(from, to, &there).await {
         return;
@@ -58,12 +66,16 @@ async fn carry(route: Route, request: Request, there: Posted, reply: Reply) {
     let again = there.again.map(|after| (after, request.clone()));
     let Some(answered) = handle(to, header.clone(), request).await else { return };
     let again = again.filter(|_| may_be_repeated(&answered));
-    let back = net.post(to.node, from.node, &noted_of_answer(&answered));
-    join(bring_back(&route, back, answered, reply), bring_again(&route, again)).await;
+    let back = net.post(to.node, from.node, &response_trace_bytes(&answered));
+    join(deliver_response(&route, back, answered, reply), deliver_duplicate(&route, again)).await;
 }
 
 /// Runs the callee's handler. Returns `None` if the callee stops before it responds.
-async fn handle(to: &Arc<Endpoint>, from: Header, request: Request) -> Option<Answered> {
+async fn handle(
+    to: &Arc<Endpoint>,
+    from: PeerHeader,
+    request: PeerRequest,
+) -> Option<PeerHandlerResult> {
     tokio::select! {
         biased;
         () = to.alive.ended() => None,
@@ -71,7 +83,12 @@ async fn handle(to: &Arc<Endpoint>, from: Header, request: Request) -> Option<An
     }
 }
 
-async fn bring_back(route: &Route, back: Posted, answered: Answered, reply: Reply) {
+async fn deliver_response(
+    route: &Route,
+    back: InFlightMessage,
+    answered: PeerHandlerResult,
+    reply: PeerResponseSender,
+) {
     if route.net.arrives(&route.to, &route.from, &back).await {
         let answer =
             answered.map_err(|why| TransportError::Lost(format!("FailedPrecondition: {why}")));
@@ -81,7 +98,7 @@ async fn bring_back(route: &Route, back: Posted, answered: Answered, reply: Repl
 }
 
 /// Delivers the duplicate request, if any. Its response is discarded, because no caller waits for it.
-async fn bring_again(route: &Route, again: Option<(Duration, Request)>) {
+async fn deliver_duplicate(route: &Route, again: Option<(Duration, PeerRequest)>) {
     let Some((after, request)) = again else { return };
     sleep(after).await;
     if route.to.alive.is() {
@@ -93,24 +110,27 @@ async fn bring_again(route: &Route, again: Option<(Duration, Request)>) {
 /// Whether the request may be duplicated after this response. A response that means "no effect" must stay true, because
 /// the caller reports it to its client as final. Real connections never deliver a request twice, so they cannot break
 /// this either.
-fn may_be_repeated(answered: &Answered) -> bool {
-    !matches!(answered, Err(_) | Ok(Answer::NotNow(_) | Answer::Proposed(Proposed::NotEntered)))
+fn may_be_repeated(answered: &PeerHandlerResult) -> bool {
+    !matches!(
+        answered,
+        Err(_) | Ok(PeerResponse::NotNow(_) | PeerResponse::Proposed(ProposalOutcome::NotEntered))
+    )
 }
 
 /// Returns the bytes that the trace records for a request. Seal messages contribute only their length, because their
 /// ciphertexts and ephemeral keys come from the crypto library's RNG, which cannot be seeded.
-fn noted_of_request(request: &Request) -> Vec<u8> {
+fn request_trace_bytes(request: &PeerRequest) -> Vec<u8> {
     match request {
-        Request::Seal(message) => codec::encode(&(message.len() as u64)),
+        PeerRequest::Seal(message) => codec::encode(&(message.len() as u64)),
         _ => codec::encode(request),
     }
 }
 
 /// Returns the bytes that the trace records for a response.
-fn noted_of_answer(answered: &Answered) -> Vec<u8> {
+fn response_trace_bytes(answered: &PeerHandlerResult) -> Vec<u8> {
     match answered {
-        Ok(Answer::Seal(message)) => codec::encode(&(message.len() as u64)),
+        Ok(PeerResponse::Seal(message)) => codec::encode(&(message.len() as u64)),
         Ok(answer) => codec::encode(answer),
-        Err(NotAdmitted(why)) => why.as_bytes().to_vec(),
+        Err(PeerRejection(why)) => why.as_bytes().to_vec(),
     }
 }

@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use super::Storm;
-use conclave_testkit::Dice;
+use super::LinkDegradation;
+use conclave_testkit::SeededRng;
 
 /// Minimum and maximum latency of a healthy link, in microseconds. The runtime's timers round up to whole milliseconds.
 const LATENCY_US: (u64, u64) = (200, 3_000);
@@ -28,16 +28,16 @@ const REFUSAL_MS: (u64, u64) = (1, 2_000);
 
 /// The condition of a link at the moment a message is sent.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Weather {
+pub(super) struct LinkCondition {
     /// Whether a partition blocks the link.
     pub(super) blocked: bool,
     /// The link's loss rate, duplication rate and extra delay.
-    pub(super) storm: Storm,
+    pub(super) storm: LinkDegradation,
 }
 
 /// Whether and when a message is delivered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Fate {
+pub(super) enum DeliveryOutcome {
     /// Delivered after a delay. A `buffered` message is still at its sender and is lost if the sender stops.
     Arrives { after: Duration, buffered: bool },
     /// Buffered at the sender until the link is unblocked, and then delivered after the delay `then`.
@@ -49,67 +49,73 @@ pub(super) enum Fate {
 }
 
 /// Decides the delivery of a unary message, and the delay of its duplicate if there is one.
-pub(super) fn of_message(dice: &mut Dice, weather: &Weather) -> (Fate, Option<Duration>) {
+pub(super) fn of_message(
+    dice: &mut SeededRng,
+    weather: &LinkCondition,
+) -> (DeliveryOutcome, Option<Duration>) {
     let storm = &weather.storm;
     let after = travel(dice, storm);
     let (is_lost, is_repeated) =
         (dice.chance(storm.loss_percent), dice.chance(storm.duplicate_percent));
     let fate = match (weather.blocked, is_lost) {
-        (true, _) => under_a_cut(dice, after),
-        (false, true) => Fate::Lost,
-        (false, false) => Fate::Arrives { after, buffered: false },
+        (true, _) => delivery_under_partition(dice, after),
+        (false, true) => DeliveryOutcome::Lost,
+        (false, false) => DeliveryOutcome::Arrives { after, buffered: false },
     };
     let again = is_repeated.then(|| travel(dice, storm));
     (fate, again)
 }
 
-fn under_a_cut(dice: &mut Dice, then: Duration) -> Fate {
+fn delivery_under_partition(dice: &mut SeededRng, then: Duration) -> DeliveryOutcome {
     let share = dice.below(100);
     if share < HELD_PERCENT {
-        Fate::Held { then }
+        DeliveryOutcome::Held { then }
     } else if share < HELD_PERCENT + GONE_PERCENT {
-        Fate::Lost
+        DeliveryOutcome::Lost
     } else {
-        Fate::Refused { after: between(dice, REFUSAL_MS, 1_000) }
+        DeliveryOutcome::Refused { after: between(dice, REFUSAL_MS, 1_000) }
     }
 }
 
 /// Decides the delivery of a stream frame.
-pub(super) fn of_frame(dice: &mut Dice, weather: &Weather) -> Fate {
+pub(super) fn of_frame(dice: &mut SeededRng, weather: &LinkCondition) -> DeliveryOutcome {
     let storm = &weather.storm;
     let after = travel(dice, storm);
     if weather.blocked {
-        return Fate::Held { then: after };
+        return DeliveryOutcome::Held { then: after };
     }
     if !dice.chance(storm.loss_percent) {
-        return Fate::Arrives { after, buffered: false };
+        return DeliveryOutcome::Arrives { after, buffered: false };
     }
     if dice.chance(BREAKS_PERCENT) {
-        return Fate::Lost;
+        return DeliveryOutcome::Lost;
     }
-    Fate::Arrives { after: after + between(dice, RETRANSMISSION_MS, 1_000), buffered: true }
+    DeliveryOutcome::Arrives {
+        after: after + between(dice, RETRANSMISSION_MS, 1_000),
+        buffered: true,
+    }
 }
 
 /// If the link is blocked, returns how long opening a stream takes to fail. A new stream is never buffered, because
 /// only a connection that predates the partition has a buffer.
-pub(super) fn refuses_stream(dice: &mut Dice, weather: &Weather) -> Option<Duration> {
+pub(super) fn refuses_stream(dice: &mut SeededRng, weather: &LinkCondition) -> Option<Duration> {
     weather.blocked.then(|| between(dice, REFUSAL_MS, 1_000))
 }
 
 /// Returns the latency of a client message, or `None` if it is lost. Storms drop but never delay these messages, so
 /// that a client can act on one node's response before the other nodes have caught up.
-pub(super) fn of_client(dice: &mut Dice, storm: &Storm) -> Option<Duration> {
+pub(super) fn of_client(dice: &mut SeededRng, storm: &LinkDegradation) -> Option<Duration> {
     let after = between(dice, LATENCY_US, 1);
     (!dice.chance(storm.loss_percent)).then_some(after)
 }
 
 /// Draws a one-way latency, including the storm's extra delay.
-pub(super) fn travel(dice: &mut Dice, storm: &Storm) -> Duration {
+pub(super) fn travel(dice: &mut SeededRng, storm: &LinkDegradation) -> Duration {
     let extra = dice.below(storm.delay_ms * 1_000 + 1);
     between(dice, LATENCY_US, 1) + Duration::from_micros(extra)
 }
 
 /// Draws a duration between two inclusive bounds, given in units of `unit_us` microseconds.
-fn between(dice: &mut Dice, (low, high): (u64, u64), unit_us: u64) -> Duration {
+fn between(dice: &mut SeededRng, (low, high): (u64, u64), unit_us: u64) -> Duration {
     Duration::from_micros((low * unit_us) + dice.below((high - low) * unit_us + 1))
 }

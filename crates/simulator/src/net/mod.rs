@@ -24,42 +24,42 @@ use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::Duration;
 
 use conclave_raft::RaftNode;
-use conclave_raft::transport::{Handler, Transport};
-use conclave_raft::wire::Header;
+use conclave_raft::transport::{PeerHandler, PeerTransport};
+use conclave_raft::wire::PeerHeader;
 use tokio::sync::Notify;
 
-pub use self::alive::Alive;
+pub use self::alive::RunningFlag;
 use self::route::Endpoint;
-use self::state::{Fault, State};
+use self::state::{ActiveNetworkFault, SimNetState};
 use self::transport::SimTransport;
 use conclave_testkit::trace::Trace;
 
 /// The simulated network; clones share it.
 #[derive(Clone)]
-pub struct SimNet(Arc<Shared>);
+pub struct SimNet(Arc<SimNetShared>);
 
-struct Shared {
+struct SimNetShared {
     trace: Trace,
     /// Notified whenever a fault is healed.
     healed: Notify,
-    state: Mutex<State>,
+    state: Mutex<SimNetState>,
 }
 
 /// Provides a node's identity for outgoing peer calls. It is queried for each call and stream, because the node learns
 /// its cluster ID only after it has started.
-pub trait Caller: Send + Sync + 'static {
+pub trait PeerHeaderSource: Send + Sync + 'static {
     /// Returns the request header, without the callee filled in.
-    fn header(&self) -> Header;
+    fn header(&self) -> PeerHeader;
 }
 
-impl Caller for RaftNode {
-    fn header(&self) -> Header {
+impl PeerHeaderSource for RaftNode {
+    fn header(&self) -> PeerHeader {
         RaftNode::header(self, None)
     }
 }
 
-impl Caller for Header {
-    fn header(&self) -> Header {
+impl PeerHeaderSource for PeerHeader {
+    fn header(&self) -> PeerHeader {
         self.clone()
     }
 }
@@ -70,7 +70,7 @@ pub struct FaultId(u64);
 
 /// Message loss, duplication and delay that affect all links at once.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Storm {
+pub struct LinkDegradation {
     /// Percentage of messages that are lost.
     pub loss_percent: u64,
     /// Percentage of messages that are delivered twice.
@@ -101,8 +101,8 @@ pub struct NetStats {
 impl SimNet {
     /// A network without nodes and without faults.
     pub fn new(trace: Trace, seed: u64) -> SimNet {
-        let state = Mutex::new(State::new(seed));
-        SimNet(Arc::new(Shared { trace, healed: Notify::new(), state }))
+        let state = Mutex::new(SimNetState::new(seed));
+        SimNet(Arc::new(SimNetShared { trace, healed: Notify::new(), state }))
     }
 
     /// Makes the node reachable at `address` until `alive` ends. Detaches any earlier incarnation of the node.
@@ -110,9 +110,9 @@ impl SimNet {
         &self,
         node: u32,
         address: String,
-        caller: impl Caller,
-        side: Arc<dyn Handler>,
-        alive: Alive,
+        caller: impl PeerHeaderSource,
+        side: Arc<dyn PeerHandler>,
+        alive: RunningFlag,
     ) {
         self.detach(node);
         let endpoint = Endpoint { node, address, caller: Box::new(caller), side, alive };
@@ -128,36 +128,36 @@ impl SimNet {
     }
 
     /// Returns the transport for one node incarnation. It holds the network weakly, as the network owns the node.
-    pub fn transport(&self, node: u32, alive: Alive) -> Arc<dyn Transport> {
+    pub fn transport(&self, node: u32, alive: RunningFlag) -> Arc<dyn PeerTransport> {
         Arc::new(SimTransport::new(Arc::downgrade(&self.0), node, alive))
     }
 
     /// Partitions the nodes in `side` from all other nodes.
     pub fn split(&self, side: &BTreeSet<u32>) -> FaultId {
-        self.begin(Fault::Split(side.clone()))
+        self.begin(ActiveNetworkFault::Split(side.clone()))
     }
 
     /// Blocks messages from `from` to `to`. The reverse direction stays open.
     pub fn one_way(&self, from: u32, to: u32) -> FaultId {
-        self.begin(Fault::OneWay(from, to))
+        self.begin(ActiveNetworkFault::OneWay(from, to))
     }
 
     /// Blocks messages between `a` and `b` in both directions. Both still reach all other nodes.
     pub fn cut(&self, a: u32, b: u32) -> FaultId {
-        self.begin(Fault::Cut(a, b))
+        self.begin(ActiveNetworkFault::Cut(a, b))
     }
 
     /// Degrades all links. If storms overlap, the worst value of each parameter applies.
-    pub fn storm(&self, storm: Storm) -> FaultId {
-        self.begin(Fault::Storm(storm))
+    pub fn storm(&self, storm: LinkDegradation) -> FaultId {
+        self.begin(ActiveNetworkFault::Storm(storm))
     }
 
     /// Adds a delay of up to `delay_ms` to all messages to and from `node`.
     pub fn slow_links(&self, node: u32, delay_ms: u64) -> FaultId {
-        self.begin(Fault::Slow(node, delay_ms))
+        self.begin(ActiveNetworkFault::Slow(node, delay_ms))
     }
 
-    fn begin(&self, fault: Fault) -> FaultId {
+    fn begin(&self, fault: ActiveNetworkFault) -> FaultId {
         self.state().begin(fault)
     }
 
@@ -189,11 +189,11 @@ impl SimNet {
         self.state().leaders.clone()
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, SimNetState> {
         self.0.state.lock().unwrap()
     }
 
-    fn of(shared: &Weak<Shared>) -> Option<SimNet> {
+    fn of(shared: &Weak<SimNetShared>) -> Option<SimNet> {
         shared.upgrade().map(SimNet)
     }
 }

@@ -2,18 +2,18 @@
 
 use std::sync::Arc;
 
-use conclave_raft::transport::Handler;
-use conclave_raft::wire::{Header, MAX_FRAME_BYTES};
+use conclave_raft::transport::PeerHandler;
+use conclave_raft::wire::{MAX_FRAME_BYTES, PeerHeader};
 
-use super::{Alive, Caller, SimNet};
+use super::{PeerHeaderSource, RunningFlag, SimNet};
 
 /// The network endpoint of one incarnation of a node.
 pub(super) struct Endpoint {
     pub(super) node: u32,
     pub(super) address: String,
-    pub(super) caller: Box<dyn Caller>,
-    pub(super) side: Arc<dyn Handler>,
-    pub(super) alive: Alive,
+    pub(super) caller: Box<dyn PeerHeaderSource>,
+    pub(super) side: Arc<dyn PeerHandler>,
+    pub(super) alive: RunningFlag,
 }
 
 /// A route between two node incarnations. Messages on it never reach a later incarnation of the target.
@@ -22,7 +22,7 @@ pub(super) struct Route {
     pub(super) net: SimNet,
     pub(super) from: Arc<Endpoint>,
     pub(super) to: Arc<Endpoint>,
-    pub(super) header: Header,
+    pub(super) header: PeerHeader,
 }
 
 /// Returns the real transport's error message if `length` exceeds the frame size limit.

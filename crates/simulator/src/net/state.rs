@@ -6,23 +6,23 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-use super::fate::{self, Fate, Weather};
+use super::fate::{self, DeliveryOutcome, LinkCondition};
 use super::route::Endpoint;
-use super::{FaultId, NetStats, SimNet, Storm};
-use conclave_testkit::Dice;
-use conclave_testkit::trace::Kind;
+use super::{FaultId, LinkDegradation, NetStats, SimNet};
+use conclave_testkit::SeededRng;
+use conclave_testkit::trace::TraceEventKind;
 
 /// How long a buffered message waits for a partition to heal. After about this long, both ends of a real connection
 /// notice the silence and close it.
 pub(super) const HELD_FOR: Duration = Duration::from_secs(10);
 
 /// The mutable state of the simulated network: links, endpoints, active faults and counters.
-pub(super) struct State {
+pub(super) struct SimNetState {
     seed: u64,
     links: BTreeMap<(u32, u32), Link>,
-    clients: Dice,
+    clients: SeededRng,
     pub(super) endpoints: BTreeMap<u32, Arc<Endpoint>>,
-    pub(super) faults: BTreeMap<FaultId, Fault>,
+    pub(super) faults: BTreeMap<FaultId, ActiveNetworkFault>,
     begun: u64,
     pub(super) stats: NetStats,
     pub(super) leaders: BTreeMap<u64, BTreeSet<u64>>,
@@ -30,54 +30,54 @@ pub(super) struct State {
 
 /// The RNG and message counters of a directed link from one node to another.
 struct Link {
-    dice: Dice,
+    dice: SeededRng,
     /// Number of unary messages sent on this link.
     sent: u64,
     /// Highest sequence number among the delivered unary messages, used to count reorderings.
     newest: u64,
 }
 
-pub(super) enum Fault {
+pub(super) enum ActiveNetworkFault {
     Split(BTreeSet<u32>),
     OneWay(u32, u32),
     Cut(u32, u32),
-    Storm(Storm),
+    Storm(LinkDegradation),
     /// Adds up to this many milliseconds of delay to all links of this node.
     Slow(u32, u64),
 }
 
-impl Fault {
+impl ActiveNetworkFault {
     fn blocks(&self, from: u32, to: u32) -> bool {
         match self {
-            Fault::Split(side) => side.contains(&from) != side.contains(&to),
-            Fault::OneWay(deaf_from, deaf_to) => (*deaf_from, *deaf_to) == (from, to),
-            Fault::Cut(a, b) => (*a, *b) == (from, to) || (*b, *a) == (from, to),
-            Fault::Storm(_) | Fault::Slow(..) => false,
+            ActiveNetworkFault::Split(side) => side.contains(&from) != side.contains(&to),
+            ActiveNetworkFault::OneWay(deaf_from, deaf_to) => (*deaf_from, *deaf_to) == (from, to),
+            ActiveNetworkFault::Cut(a, b) => (*a, *b) == (from, to) || (*b, *a) == (from, to),
+            ActiveNetworkFault::Storm(_) | ActiveNetworkFault::Slow(..) => false,
         }
     }
 }
 
 /// A unary message in flight.
-pub(super) struct Posted {
-    pub(super) fate: Fate,
+pub(super) struct InFlightMessage {
+    pub(super) fate: DeliveryOutcome,
     /// The delay from the first delivery to the duplicate, if the message is duplicated.
     pub(super) again: Option<Duration>,
     number: u64,
 }
 
 /// A stream frame in flight.
-pub(super) struct Flight {
+pub(super) struct InFlightFrame {
     sent: Instant,
-    fate: Fate,
+    fate: DeliveryOutcome,
 }
 
-impl State {
-    pub(super) fn new(seed: u64) -> State {
-        State {
+impl SimNetState {
+    pub(super) fn new(seed: u64) -> SimNetState {
+        SimNetState {
             seed,
             links: BTreeMap::new(),
             // Node IDs start at 1, so no link shares this RNG seed.
-            clients: dice_of(seed, 0, 0),
+            clients: link_rng(seed, 0, 0),
             endpoints: BTreeMap::new(),
             faults: BTreeMap::new(),
             begun: 0,
@@ -86,7 +86,7 @@ impl State {
         }
     }
 
-    pub(super) fn begin(&mut self, fault: Fault) -> FaultId {
+    pub(super) fn begin(&mut self, fault: ActiveNetworkFault) -> FaultId {
         self.begun += 1;
         let id = FaultId(self.begun);
         self.faults.insert(id, fault);
@@ -95,7 +95,7 @@ impl State {
 
     pub(super) fn client_hop(&mut self) -> Option<Duration> {
         let storm = self.worst_storm();
-        let mut dice = Dice::new(self.clients.roll());
+        let mut dice = SeededRng::new(self.clients.roll());
         let hop = fate::of_client(&mut dice, &storm);
         self.stats.messages += 1;
         self.stats.lost += u64::from(hop.is_none());
@@ -106,12 +106,12 @@ impl State {
         self.faults.values().any(|fault| fault.blocks(from, to))
     }
 
-    fn worst_storm(&self) -> Storm {
+    fn worst_storm(&self) -> LinkDegradation {
         let storms = self.faults.values().filter_map(|fault| match fault {
-            Fault::Storm(storm) => Some(storm),
+            ActiveNetworkFault::Storm(storm) => Some(storm),
             _ => None,
         });
-        storms.fold(Storm::default(), |worst, storm| Storm {
+        storms.fold(LinkDegradation::default(), |worst, storm| LinkDegradation {
             loss_percent: worst.loss_percent.max(storm.loss_percent),
             duplicate_percent: worst.duplicate_percent.max(storm.duplicate_percent),
             delay_ms: worst.delay_ms.max(storm.delay_ms),
@@ -119,35 +119,37 @@ impl State {
     }
 
     /// Returns the combined effect of all storms and slow-link faults on a link.
-    fn storm_on(&self, from: u32, to: u32) -> Storm {
+    fn storm_on(&self, from: u32, to: u32) -> LinkDegradation {
         let slow = self.faults.values().filter_map(|fault| match fault {
-            Fault::Slow(node, delay_ms) if *node == from || *node == to => Some(*delay_ms),
+            ActiveNetworkFault::Slow(node, delay_ms) if *node == from || *node == to => {
+                Some(*delay_ms)
+            }
             _ => None,
         });
         let storm = self.worst_storm();
-        Storm { delay_ms: slow.fold(storm.delay_ms, u64::max), ..storm }
+        LinkDegradation { delay_ms: slow.fold(storm.delay_ms, u64::max), ..storm }
     }
 
     fn link(&mut self, from: u32, to: u32) -> &mut Link {
         let seed = self.seed;
-        let new = || Link { dice: dice_of(seed, from, to), sent: 0, newest: 0 };
+        let new = || Link { dice: link_rng(seed, from, to), sent: 0, newest: 0 };
         self.links.entry((from, to)).or_insert_with(new)
     }
 
     /// Returns a fresh RNG for one message on this link, and the link's current condition.
-    fn throw(&mut self, from: u32, to: u32) -> (Dice, Weather) {
+    fn throw(&mut self, from: u32, to: u32) -> (SeededRng, LinkCondition) {
         let weather =
-            Weather { blocked: self.is_blocked(from, to), storm: self.storm_on(from, to) };
-        (Dice::new(self.link(from, to).dice.roll()), weather)
+            LinkCondition { blocked: self.is_blocked(from, to), storm: self.storm_on(from, to) };
+        (SeededRng::new(self.link(from, to).dice.roll()), weather)
     }
 
-    fn post(&mut self, from: u32, to: u32) -> Posted {
+    fn post(&mut self, from: u32, to: u32) -> InFlightMessage {
         let (mut dice, weather) = self.throw(from, to);
         let (fate, again) = fate::of_message(&mut dice, &weather);
         self.stats.messages += 1;
         let link = self.link(from, to);
         link.sent += 1;
-        Posted { fate, again, number: link.sent }
+        InFlightMessage { fate, again, number: link.sent }
     }
 
     fn arrived(&mut self, from: u32, to: u32, number: u64) {
@@ -158,16 +160,16 @@ impl State {
     }
 }
 
-fn dice_of(seed: u64, from: u32, to: u32) -> Dice {
+fn link_rng(seed: u64, from: u32, to: u32) -> SeededRng {
     let link = u64::from(from) << 32 | u64::from(to);
     // Mix the seed once more, so that the RNG streams of adjacent links are uncorrelated.
-    Dice::new(Dice::new(seed ^ link).roll())
+    SeededRng::new(SeededRng::new(seed ^ link).roll())
 }
 
 impl SimNet {
     /// Sends a unary message. `noted` holds the bytes that the trace records for it.
-    pub(super) fn post(&self, from: u32, to: u32, noted: &[u8]) -> Posted {
-        self.0.trace.note(Kind::Message, (from, to), noted);
+    pub(super) fn post(&self, from: u32, to: u32, noted: &[u8]) -> InFlightMessage {
+        self.0.trace.note(TraceEventKind::Message, (from, to), noted);
         self.state().post(from, to)
     }
 
@@ -179,8 +181,8 @@ impl SimNet {
         to: u32,
         body: &[u8],
         shares_packet: bool,
-    ) -> Flight {
-        self.0.trace.note(Kind::Message, (from, to), body);
+    ) -> InFlightFrame {
+        self.0.trace.note(TraceEventKind::Message, (from, to), body);
         let mut state = self.state();
         let (mut dice, mut weather) = state.throw(from, to);
         if shares_packet {
@@ -188,12 +190,17 @@ impl SimNet {
         } else {
             state.stats.messages += 1;
         }
-        Flight { sent: Instant::now(), fate: fate::of_frame(&mut dice, &weather) }
+        InFlightFrame { sent: Instant::now(), fate: fate::of_frame(&mut dice, &weather) }
     }
 
     /// Waits until a unary message is delivered. Returns false if it is lost.
-    pub(super) async fn arrives(&self, from: &Endpoint, to: &Endpoint, posted: &Posted) -> bool {
-        let flight = Flight { sent: Instant::now(), fate: posted.fate };
+    pub(super) async fn arrives(
+        &self,
+        from: &Endpoint,
+        to: &Endpoint,
+        posted: &InFlightMessage,
+    ) -> bool {
+        let flight = InFlightFrame { sent: Instant::now(), fate: posted.fate };
         let has_arrived = self.lands(from, to, &flight).await;
         if has_arrived {
             self.state().arrived(from.node, to.node, posted.number);
@@ -203,14 +210,21 @@ impl SimNet {
 
     /// Waits until a frame is delivered, and returns false if it is lost. A frame on the wire survives a crash of its
     /// sender, but one that is still in the sender's buffer does not.
-    pub(super) async fn lands(&self, from: &Endpoint, to: &Endpoint, flight: &Flight) -> bool {
+    pub(super) async fn lands(
+        &self,
+        from: &Endpoint,
+        to: &Endpoint,
+        flight: &InFlightFrame,
+    ) -> bool {
         let has_landed = match flight.fate {
-            Fate::Arrives { after, buffered } => {
+            DeliveryOutcome::Arrives { after, buffered } => {
                 sleep_until(flight.sent + after).await;
                 !buffered || from.alive.is()
             }
-            Fate::Held { then } => self.is_released(from, to, flight.sent + HELD_FOR, then).await,
-            Fate::Refused { .. } | Fate::Lost => false,
+            DeliveryOutcome::Held { then } => {
+                self.is_released(from, to, flight.sent + HELD_FOR, then).await
+            }
+            DeliveryOutcome::Refused { .. } | DeliveryOutcome::Lost => false,
         };
         let has_landed = has_landed && to.alive.is();
         if !has_landed {

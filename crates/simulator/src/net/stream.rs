@@ -15,7 +15,7 @@ use futures::stream::{self, BoxStream};
 use futures::{Stream, StreamExt};
 use tokio::sync::mpsc;
 
-use super::Alive;
+use super::RunningFlag;
 use super::route::Route;
 
 pub(super) use self::append::append;
@@ -55,9 +55,9 @@ impl Frame {
 struct Connection {
     route: Route,
     /// Ends when the connection breaks.
-    whole: Alive,
+    whole: RunningFlag,
     /// Ends when the sender abandons the stream. Frames that were already sent are still delivered.
-    wanted: Alive,
+    wanted: RunningFlag,
     /// The error to report to the sender, if `fail` broke the connection.
     fault: OnceLock<String>,
 }
@@ -66,8 +66,8 @@ impl Connection {
     fn new(route: Route) -> Arc<Connection> {
         Arc::new(Connection {
             route,
-            whole: Alive::new(),
-            wanted: Alive::new(),
+            whole: RunningFlag::new(),
+            wanted: RunningFlag::new(),
             fault: OnceLock::new(),
         })
     }
@@ -80,19 +80,19 @@ impl Connection {
 }
 
 /// The sender's end of a stream. Dropping it abandons the stream.
-struct SenderEnd {
+struct StreamSenderEnd {
     connection: Arc<Connection>,
     answers: mpsc::Receiver<Frame>,
 }
 
-impl Drop for SenderEnd {
+impl Drop for StreamSenderEnd {
     fn drop(&mut self) {
         self.connection.wanted.end();
     }
 }
 
 /// An event that the sender of a stream receives from the other end.
-enum Heard {
+enum StreamResponseEvent {
     /// The receiver has accepted the stream.
     Open,
     /// An encoded response.
@@ -103,16 +103,18 @@ enum Heard {
     End,
 }
 
-impl SenderEnd {
+impl StreamSenderEnd {
     /// Waits for the next event. Never resolves if the network has broken the connection.
-    async fn next(&mut self) -> Heard {
+    async fn next(&mut self) -> StreamResponseEvent {
         match self.answers.recv().await {
-            Some(Frame::Open(_)) => Heard::Open,
-            Some(Frame::Body(body)) => Heard::Answer(body),
-            Some(Frame::Status(why)) => Heard::Failure(lost(&format!("FailedPrecondition: {why}"))),
-            Some(Frame::End) => Heard::End,
+            Some(Frame::Open(_)) => StreamResponseEvent::Open,
+            Some(Frame::Body(body)) => StreamResponseEvent::Answer(body),
+            Some(Frame::Status(why)) => {
+                StreamResponseEvent::Failure(lost(&format!("FailedPrecondition: {why}")))
+            }
+            Some(Frame::End) => StreamResponseEvent::End,
             None => match self.connection.fault.get() {
-                Some(why) => Heard::Failure(lost(why)),
+                Some(why) => StreamResponseEvent::Failure(lost(why)),
                 None => std::future::pending().await,
             },
         }

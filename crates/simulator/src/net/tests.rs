@@ -13,34 +13,38 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use conclave_raft::transport::{Target, Transport, TransportError};
-use conclave_raft::wire::{Answer, Header, PROTOCOL, Request};
+use conclave_raft::transport::{PeerTarget, PeerTransport, TransportError};
+use conclave_raft::wire::{PROTOCOL, PeerHeader, PeerRequest, PeerResponse};
 use futures::future::join_all;
 use tokio::runtime::{Builder, RngSeed};
 use tokio::time::{Instant, sleep};
 
-use self::side::Side;
-use super::{Alive, SimNet, Storm};
+use self::side::RecordingPeerHandler;
+use super::{LinkDegradation, RunningFlag, SimNet};
 use conclave_testkit::trace::Trace;
 
 const CALL: Duration = Duration::from_secs(1);
 const IDLE: Duration = Duration::from_secs(1);
 
 /// A simulated network with stub nodes attached.
-struct World {
+struct TestNetwork {
     net: SimNet,
     trace: Trace,
     nodes: BTreeMap<u32, Node>,
 }
 
 struct Node {
-    side: Arc<Side>,
-    alive: Alive,
-    transport: Arc<dyn Transport>,
+    side: Arc<RecordingPeerHandler>,
+    alive: RunningFlag,
+    transport: Arc<dyn PeerTransport>,
 }
 
 /// Runs a test of `size` nodes in simulated time.
-fn simulate<T, F: Future<Output = T>>(seed: u64, size: u32, test: impl FnOnce(World) -> F) -> T {
+fn simulate<T, F: Future<Output = T>>(
+    seed: u64,
+    size: u32,
+    test: impl FnOnce(TestNetwork) -> F,
+) -> T {
     println!("seed {seed}");
     let runtime = Builder::new_current_thread()
         .enable_time()
@@ -51,33 +55,38 @@ fn simulate<T, F: Future<Output = T>>(seed: u64, size: u32, test: impl FnOnce(Wo
     runtime.block_on(async {
         let trace = Trace::new(true);
         let net = SimNet::new(trace.clone(), seed);
-        let mut world = World { net, trace, nodes: BTreeMap::new() };
+        let mut world = TestNetwork { net, trace, nodes: BTreeMap::new() };
         (1..=size).for_each(|node| world.start(node));
         test(world).await
     })
 }
 
-impl World {
+impl TestNetwork {
     /// Starts a new incarnation of `node` and attaches it to the network.
     fn start(&mut self, node: u32) {
-        let (side, alive) = (Arc::new(Side::default()), Alive::new());
+        let (side, alive) = (Arc::new(RecordingPeerHandler::default()), RunningFlag::new());
         self.net.attach(node, address(node), header(node), side.clone(), alive.clone());
         let transport = self.net.transport(node, alive.clone());
         self.nodes.insert(node, Node { side, alive, transport });
     }
 
-    fn side(&self, node: u32) -> &Side {
+    fn side(&self, node: u32) -> &RecordingPeerHandler {
         &self.nodes[&node].side
     }
 
-    async fn call(&self, from: u32, to: u32, request: Request) -> Result<Answer, TransportError> {
+    async fn call(
+        &self,
+        from: u32,
+        to: u32,
+        request: PeerRequest,
+    ) -> Result<PeerResponse, TransportError> {
         self.nodes[&from].transport.call(target(to), request, CALL).await
     }
 
     /// Sends a request that carries `number`, and returns the number echoed in the response.
     async fn ask(&self, from: u32, to: u32, number: u64) -> Result<u64, TransportError> {
         match self.call(from, to, question(number)).await? {
-            Answer::ReadIndex(barrier) => Ok(barrier.index),
+            PeerResponse::ReadIndex(barrier) => Ok(barrier.index),
             other => panic!("{other:?}"),
         }
     }
@@ -94,24 +103,24 @@ impl World {
 }
 
 /// Builds a request that carries `number`.
-fn question(number: u64) -> Request {
-    Request::Report(Some(number), 0)
+fn question(number: u64) -> PeerRequest {
+    PeerRequest::Report(Some(number), 0)
 }
 
 fn address(node: u32) -> String {
     format!("node-{node}:1")
 }
 
-fn target(node: u32) -> Target {
-    Target { node_id: node, member: Some(member(node)), address: address(node) }
+fn target(node: u32) -> PeerTarget {
+    PeerTarget { node_id: node, member: Some(member(node)), address: address(node) }
 }
 
 fn member(node: u32) -> u64 {
     u64::from(node) * 111
 }
 
-fn header(node: u32) -> Header {
-    Header {
+fn header(node: u32) -> PeerHeader {
+    PeerHeader {
         protocol: PROTOCOL,
         cluster_name: "test".to_owned(),
         cluster_id: None,
@@ -123,8 +132,8 @@ fn header(node: u32) -> Header {
     }
 }
 
-fn storm(loss_percent: u64, duplicate_percent: u64, delay_ms: u64) -> Storm {
-    Storm { loss_percent, duplicate_percent, delay_ms }
+fn storm(loss_percent: u64, duplicate_percent: u64, delay_ms: u64) -> LinkDegradation {
+    LinkDegradation { loss_percent, duplicate_percent, delay_ms }
 }
 
 fn is_not_sent<T>(answer: &Result<T, TransportError>) -> bool {

@@ -1,27 +1,29 @@
-//! The Raft `Transport` implementation for the simulated network.
+//! The Raft `PeerTransport` implementation for the simulated network.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use conclave_core::replica::BoxFuture;
-use conclave_raft::transport::{AppendAnswers, Target, Transport, TransportError};
-use conclave_raft::wire::{Answer, Header, Request, SnapshotAnswer, SnapshotHead};
+use conclave_raft::transport::{AppendResponseStream, PeerTarget, PeerTransport, TransportError};
+use conclave_raft::wire::{
+    InstallSnapshotResponse, PeerHeader, PeerRequest, PeerResponse, SnapshotHead,
+};
 use conclave_storage::SnapshotFile;
 use futures::stream::BoxStream;
 use tokio::time::{sleep, timeout};
 
 use super::route::{Endpoint, Route};
-use super::{Alive, Shared, SimNet, call, stream};
+use super::{RunningFlag, SimNet, SimNetShared, call, stream};
 
 /// The peer transport of one incarnation of a node.
 pub(super) struct SimTransport {
-    net: Weak<Shared>,
+    net: Weak<SimNetShared>,
     node: u32,
-    alive: Alive,
+    alive: RunningFlag,
 }
 
 /// The result of resolving a target address to a route.
-enum Way {
+enum RouteLookup {
     Open(Box<Route>),
     /// No node is listening at the address. The caller gets the error after this delay.
     Nobody(Duration),
@@ -30,34 +32,34 @@ enum Way {
 }
 
 impl SimTransport {
-    pub(super) fn new(net: Weak<Shared>, node: u32, alive: Alive) -> SimTransport {
+    pub(super) fn new(net: Weak<SimNetShared>, node: u32, alive: RunningFlag) -> SimTransport {
         SimTransport { net, node, alive }
     }
 
-    fn way(&self, target: &Target) -> Way {
-        let Some(net) = SimNet::of(&self.net) else { return Way::Gone };
+    fn way(&self, target: &PeerTarget) -> RouteLookup {
+        let Some(net) = SimNet::of(&self.net) else { return RouteLookup::Gone };
         let Some(from) = net.endpoint(self.node).filter(|from| from.alive.is_same(&self.alive))
         else {
-            return Way::Gone;
+            return RouteLookup::Gone;
         };
         let there = net.endpoint(target.node_id).filter(|to| to.address == target.address);
         let Some(to) = there else {
-            return Way::Nobody(net.round_trip(self.node, target.node_id));
+            return RouteLookup::Nobody(net.round_trip(self.node, target.node_id));
         };
-        let header = Header { to: target.member, ..from.caller.header() };
-        Way::Open(Box::new(Route { net, from, to, header }))
+        let header = PeerHeader { to: target.member, ..from.caller.header() };
+        RouteLookup::Open(Box::new(Route { net, from, to, header }))
     }
 
     /// Returns the route if there is one. Otherwise fails after a realistic delay of at most `patience`.
-    async fn find(way: Way, patience: Duration) -> Result<Route, TransportError> {
+    async fn find(way: RouteLookup, patience: Duration) -> Result<Route, TransportError> {
         match way {
-            Way::Open(route) => Ok(*route),
-            Way::Nobody(after) if after <= patience => {
+            RouteLookup::Open(route) => Ok(*route),
+            RouteLookup::Nobody(after) if after <= patience => {
                 sleep(after).await;
                 Err(TransportError::Refused("nobody is there".to_owned()))
             }
             // Do not fail immediately: a tight retry loop would keep simulated time from advancing.
-            Way::Nobody(_) | Way::Gone => {
+            RouteLookup::Nobody(_) | RouteLookup::Gone => {
                 sleep(patience).await;
                 Err(TransportError::NotSent("no connection in time".to_owned()))
             }
@@ -72,13 +74,13 @@ impl SimNet {
     }
 }
 
-impl Transport for SimTransport {
+impl PeerTransport for SimTransport {
     fn call(
         &self,
-        to: Target,
-        request: Request,
+        to: PeerTarget,
+        request: PeerRequest,
         patience: Duration,
-    ) -> BoxFuture<'static, Result<Answer, TransportError>> {
+    ) -> BoxFuture<'static, Result<PeerResponse, TransportError>> {
         let way = self.way(&to);
         Box::pin(async move {
             let route = SimTransport::find(way, patience).await?;
@@ -90,10 +92,10 @@ impl Transport for SimTransport {
 
     fn append(
         &self,
-        to: Target,
+        to: PeerTarget,
         requests: BoxStream<'static, Vec<u8>>,
         idle: Duration,
-    ) -> BoxFuture<'static, Result<AppendAnswers, TransportError>> {
+    ) -> BoxFuture<'static, Result<AppendResponseStream, TransportError>> {
         let way = self.way(&to);
         Box::pin(async move {
             let route = SimTransport::find(way, stream::patience(idle)).await?;
@@ -103,11 +105,11 @@ impl Transport for SimTransport {
 
     fn snapshot(
         &self,
-        to: Target,
+        to: PeerTarget,
         head: SnapshotHead,
         file: SnapshotFile,
         idle: Duration,
-    ) -> BoxFuture<'static, Result<SnapshotAnswer, TransportError>> {
+    ) -> BoxFuture<'static, Result<InstallSnapshotResponse, TransportError>> {
         let way = self.way(&to);
         Box::pin(async move {
             let route = SimTransport::find(way, stream::patience(idle)).await?;

@@ -1,33 +1,33 @@
 //! Generates a random plan from a seed.
 
-use super::{Fault, Maintenance, Plan, Timed};
-use conclave_testkit::Dice;
+use super::{Fault, Maintenance, ScheduledFault, SimulationPlan};
+use conclave_testkit::SeededRng;
 
 /// XORed into the seed, so that plan generation and the run itself use different RNG streams.
 const STREAM: u64 = 0x706C_616E_5F31_0000;
 
 /// Generates a random fault, or several related faults that begin at the same time.
-type Drawn = fn(&mut Draw) -> Vec<Fault>;
+type FaultGenerator = fn(&mut PlanGenerator) -> Vec<Fault>;
 
 /// The fault generators, with their relative weights.
-const FAULTS: [(u64, Drawn); 18] = [
-    (12, Draw::isolate),
-    (5, Draw::split_minority),
-    (4, Draw::split_without_majority),
-    (8, Draw::one_way),
-    (5, Draw::mute_or_deaf),
-    (9, Draw::cut),
-    (10, Draw::storm),
-    (8, Draw::slow_links),
-    (12, Draw::crash_one),
-    (4, Draw::crash_majority),
-    (3, Draw::crash_all),
-    (5, Draw::restart),
-    (5, Draw::fail_syncs),
-    (4, Draw::disk_full),
-    (7, Draw::slow_disk),
-    (4, Draw::wall_jump),
-    (3, Draw::drift),
+const FAULTS: [(u64, FaultGenerator); 18] = [
+    (12, PlanGenerator::isolate),
+    (5, PlanGenerator::split_minority),
+    (4, PlanGenerator::split_without_majority),
+    (8, PlanGenerator::one_way),
+    (5, PlanGenerator::block_one_direction),
+    (9, PlanGenerator::cut),
+    (10, PlanGenerator::storm),
+    (8, PlanGenerator::slow_links),
+    (12, PlanGenerator::crash_one),
+    (4, PlanGenerator::crash_majority),
+    (3, PlanGenerator::crash_all),
+    (5, PlanGenerator::restart),
+    (5, PlanGenerator::fail_syncs),
+    (4, PlanGenerator::disk_full),
+    (7, PlanGenerator::slow_disk),
+    (4, PlanGenerator::wall_jump),
+    (3, PlanGenerator::drift),
     (4, |_| vec![Fault::TransferLeader]),
 ];
 
@@ -38,7 +38,7 @@ const PAUSE_MS: (u64, u64) = (500, 2_500);
 const NETWORK_MS: (u64, u64) = (500, 6_000);
 
 /// Range of the time for which a member is Byzantine.
-const LIE_MS: (u64, u64) = (3_000, 10_000);
+const BYZANTINE_MS: (u64, u64) = (3_000, 10_000);
 
 /// Range of the time for which a stopped node stays down.
 const DOWN_MS: (u64, u64) = (100, 4_000);
@@ -47,9 +47,9 @@ const DOWN_MS: (u64, u64) = (100, 4_000);
 /// the recovery can be observed.
 const AFTER_POWER_LOSS_MS: u64 = 6_000;
 
-/// Range of the duration of an isolated fault. No other random fault starts within `AROUND_SCENE_MS` of it.
-const SCENE_MS: (u64, u64) = (4_000, 6_000);
-const AROUND_SCENE_MS: u64 = 1_000;
+/// Range of the duration of an isolated fault. No other random fault starts within `QUIET_MARGIN_MS` of it.
+const ISOLATED_FAULT_MS: (u64, u64) = (4_000, 6_000);
+const QUIET_MARGIN_MS: u64 = 1_000;
 
 /// How long all disks are slowed before the full power loss, so that many writes are in flight.
 const SLOW_BEFORE_POWER_LOSS_MS: u64 = 1_000;
@@ -70,14 +70,14 @@ const LEAP_MS: (u64, u64) = (2 * 3_600_000, 20 * 3_600_000);
 /// A huge clock jump. One arbitrarily wrong clock must be tolerated, so this always hits the same node.
 const FAR_AHEAD: Fault = Fault::WallJump { node: 1, by_ms: 100 * 24 * 3_600_000 };
 
-impl Plan {
+impl SimulationPlan {
     /// Generates the plan for a seed. Within one release, a seed gives the same plan in every process.
-    pub fn from_seed(seed: u64) -> Plan {
-        let mut dice = Dice::new(seed ^ STREAM);
+    pub fn from_seed(seed: u64) -> SimulationPlan {
+        let mut dice = SeededRng::new(seed ^ STREAM);
         let voters = if dice.below(8) == 0 { 5 } else { 3 };
         let learners = u32::from(voters == 3 && dice.chance(40));
-        let mut draw = Draw { dice, voters, nodes: voters + learners };
-        let mut plan = Plan {
+        let mut draw = PlanGenerator { dice, voters, nodes: voters + learners };
+        let mut plan = SimulationPlan {
             seed,
             voters,
             learners,
@@ -92,23 +92,23 @@ impl Plan {
             faults: Vec::new(),
         };
         plan.maintenance = Maintenance::from_seed(seed, plan.safety_ms);
-        let once = draw.once_a_run(&plan);
+        let once = draw.one_off_faults(&plan);
         plan.faults.clone_from(&once);
-        draw.one_after_the_other(&mut plan);
-        draw.quiet_scenes(&mut plan, &once);
+        draw.add_random_faults(&mut plan);
+        draw.add_isolated_faults(&mut plan, &once);
         plan.faults.push(draw.liar(&plan));
         plan.faults.sort_by_key(|timed| timed.at_ms);
         plan
     }
 }
 
-struct Draw {
-    dice: Dice,
+struct PlanGenerator {
+    dice: SeededRng,
     voters: u32,
     nodes: u32,
 }
 
-impl Draw {
+impl PlanGenerator {
     /// Picks the nodes that stay down. With a learner, this is often the learner and one voter, which leaves a majority
     /// of the voters but only half of all members.
     fn stay_down(&mut self) -> Vec<u32> {
@@ -121,34 +121,38 @@ impl Draw {
     }
 
     /// Generates the one-off faults: a full power loss with slow disks, and maybe a seal, data loss or clock jump.
-    fn once_a_run(&mut self, plan: &Plan) -> Vec<Timed> {
+    fn one_off_faults(&mut self, plan: &SimulationPlan) -> Vec<ScheduledFault> {
         let window = (PAUSE_MS.1, plan.safety_ms - AFTER_POWER_LOSS_MS);
         let at_ms = self.between(window);
         let delay_ms = self.between((30, 200));
         let slow = (1..=self.nodes).map(|node| Fault::SlowDisk { node, delay_ms, for_ms: 2_000 });
-        let slow = slow.map(|fault| Timed { at_ms: at_ms - SLOW_BEFORE_POWER_LOSS_MS, fault });
-        let all = self.crash_all().into_iter().map(|fault| Timed { at_ms, fault });
-        let mut once: Vec<Timed> = slow.chain(all).collect();
+        let slow =
+            slow.map(|fault| ScheduledFault { at_ms: at_ms - SLOW_BEFORE_POWER_LOSS_MS, fault });
+        let all = self.crash_all().into_iter().map(|fault| ScheduledFault { at_ms, fault });
+        let mut once: Vec<ScheduledFault> = slow.chain(all).collect();
         if self.dice.chance(33) {
-            once.push(Timed { at_ms: self.between(window), fault: Fault::Seal });
+            once.push(ScheduledFault { at_ms: self.between(window), fault: Fault::Seal });
         }
         once.extend(self.losses(plan, window));
         if self.dice.chance(20) {
             let by_ms = self.between(LEAP_MS);
-            once.push(Timed { at_ms: self.between(window), fault: Fault::ClocksAhead { by_ms } });
+            once.push(ScheduledFault {
+                at_ms: self.between(window),
+                fault: Fault::ClocksAhead { by_ms },
+            });
         }
         once
     }
 
     /// Generates the fault that makes one member Byzantine for a while. Every run has one.
-    fn liar(&mut self, plan: &Plan) -> Timed {
+    fn liar(&mut self, plan: &SimulationPlan) -> ScheduledFault {
         let node = 1 + self.dice.below(u64::from(self.nodes)) as u32;
-        let at_ms = self.dice.below(plan.safety_ms - LIE_MS.1);
-        Timed { at_ms, fault: Fault::Lie { node, for_ms: self.between(LIE_MS) } }
+        let at_ms = self.dice.below(plan.safety_ms - BYZANTINE_MS.1);
+        ScheduledFault { at_ms, fault: Fault::Lie { node, for_ms: self.between(BYZANTINE_MS) } }
     }
 
     /// Generates at most one permanent data loss, so the other nodes keep the data. Only if no voter stays down.
-    fn losses(&mut self, plan: &Plan, window: (u64, u64)) -> Option<Timed> {
+    fn losses(&mut self, plan: &SimulationPlan, window: (u64, u64)) -> Option<ScheduledFault> {
         if plan.stay_down.iter().any(|node| *node <= self.voters) {
             return None;
         }
@@ -158,10 +162,10 @@ impl Draw {
             1 => Fault::LoseState { node, down_ms },
             _ => Fault::LoseDisk { node, down_ms },
         };
-        Some(Timed { at_ms: self.between(window), fault })
+        Some(ScheduledFault { at_ms: self.between(window), fault })
     }
 
-    fn one_after_the_other(&mut self, plan: &mut Plan) {
+    fn add_random_faults(&mut self, plan: &mut SimulationPlan) {
         let most_ms = plan.safety_ms * self.between(OUTAGE_PERCENT) / 100;
         let mut at_ms = self.between(PAUSE_MS);
         while at_ms < plan.safety_ms {
@@ -172,9 +176,9 @@ impl Draw {
 
     /// Adds two faults with little else going on. In one, a node is partitioned for so long that it returns with stale
     /// caches and needs a snapshot. In the other, slow links make a node lag while it keeps serving.
-    fn quiet_scenes(&mut self, plan: &mut Plan, once: &[Timed]) {
+    fn add_isolated_faults(&mut self, plan: &mut SimulationPlan, once: &[ScheduledFault]) {
         let (absent, slow) = (self.node(), self.node());
-        let (for_ms, delay_ms) = (self.between(SCENE_MS), self.between((150, 400)));
+        let (for_ms, delay_ms) = (self.between(ISOLATED_FAULT_MS), self.between((150, 400)));
         let mut scenes = [
             Fault::Split { side: vec![absent], for_ms },
             Fault::SlowLinks { node: slow, delay_ms, for_ms },
@@ -184,21 +188,21 @@ impl Draw {
         }
         let half = plan.safety_ms / 2;
         for (scene, begins) in scenes.into_iter().zip([PAUSE_MS.1, half]) {
-            let latest = begins + half - for_ms - AROUND_SCENE_MS - PAUSE_MS.1;
+            let latest = begins + half - for_ms - QUIET_MARGIN_MS - PAUSE_MS.1;
             let at_ms = self.between((begins, latest));
-            let quiet = at_ms - AROUND_SCENE_MS..at_ms + for_ms + AROUND_SCENE_MS;
+            let quiet = at_ms - QUIET_MARGIN_MS..at_ms + for_ms + QUIET_MARGIN_MS;
             plan.faults.retain(|t| !quiet.contains(&t.at_ms) || once.contains(t));
-            plan.faults.push(Timed { at_ms, fault: scene });
+            plan.faults.push(ScheduledFault { at_ms, fault: scene });
         }
     }
 
     /// Adds a random fault that keeps the total outage within `most_ms`. Adds none if `REDRAWS` draws fail.
-    fn strike(&mut self, plan: &mut Plan, at_ms: u64, most_ms: u64) {
+    fn strike(&mut self, plan: &mut SimulationPlan, at_ms: u64, most_ms: u64) {
         let before = plan.faults.len();
         let most_ms = most_ms.max(plan.outage_ms());
         for _ in 0..REDRAWS {
             let faults = self.any_fault();
-            plan.faults.extend(faults.into_iter().map(|fault| Timed { at_ms, fault }));
+            plan.faults.extend(faults.into_iter().map(|fault| ScheduledFault { at_ms, fault }));
             if plan.outage_ms() <= most_ms {
                 return;
             }
@@ -246,7 +250,7 @@ impl Draw {
     }
 
     /// Blocks either all outgoing or all incoming messages of one node.
-    fn mute_or_deaf(&mut self) -> Vec<Fault> {
+    fn block_one_direction(&mut self) -> Vec<Fault> {
         let (node, mute) = (self.node(), self.dice.chance(50));
         let for_ms = self.between(NETWORK_MS);
         let others = (1..=self.nodes).filter(|other| *other != node);
@@ -372,31 +376,32 @@ mod tests {
 
     const SEEDS: u64 = 1_000;
 
-    static PLANS: LazyLock<Vec<Plan>> = LazyLock::new(|| (0..SEEDS).map(Plan::from_seed).collect());
+    static PLANS: LazyLock<Vec<SimulationPlan>> =
+        LazyLock::new(|| (0..SEEDS).map(SimulationPlan::from_seed).collect());
 
-    fn plans() -> impl Iterator<Item = &'static Plan> {
+    fn plans() -> impl Iterator<Item = &'static SimulationPlan> {
         PLANS.iter()
     }
 
     /// Counts how many of a thousand generated plans match `wanted`.
-    fn count(wanted: impl Fn(&Plan) -> bool) -> usize {
+    fn count(wanted: impl Fn(&SimulationPlan) -> bool) -> usize {
         plans().filter(|plan| wanted(plan)).count()
     }
 
-    fn has(plan: &Plan, wanted: impl Fn(&Fault) -> bool) -> bool {
+    fn has(plan: &SimulationPlan, wanted: impl Fn(&Fault) -> bool) -> bool {
         plan.faults.iter().any(|timed| wanted(&timed.fault))
     }
 
-    fn is_power_loss(plan: &Plan, fault: &Fault) -> bool {
+    fn is_power_loss(plan: &SimulationPlan, fault: &Fault) -> bool {
         matches!(fault, Fault::Crash { nodes, .. } if nodes.len() == plan.nodes() as usize)
     }
 
     #[test]
     fn a_seed_gives_one_plan_and_another_seed_another() {
         for seed in 0..100 {
-            assert_eq!(Plan::from_seed(seed), Plan::from_seed(seed));
-            let next = Plan { seed, ..Plan::from_seed(seed + 1) };
-            assert_ne!(Plan::from_seed(seed), next);
+            assert_eq!(SimulationPlan::from_seed(seed), SimulationPlan::from_seed(seed));
+            let next = SimulationPlan { seed, ..SimulationPlan::from_seed(seed + 1) };
+            assert_ne!(SimulationPlan::from_seed(seed), next);
         }
     }
 
@@ -409,7 +414,7 @@ mod tests {
 
     #[test]
     fn the_shapes_come_as_often_as_wanted() {
-        type Case = (&'static str, fn(&Plan) -> bool, RangeInclusive<usize>);
+        type Case = (&'static str, fn(&SimulationPlan) -> bool, RangeInclusive<usize>);
         let cases: [Case; 9] = [
             ("maintenance", |plan| plan.maintenance != Maintenance::default(), 200..=200),
             ("5 voters", |plan| plan.voters == 5, 90..=160),
@@ -480,7 +485,7 @@ mod tests {
         let mut total = (0, 0);
         for plan in plans() {
             let outage = plan.outage_ms();
-            let most_ms = plan.safety_ms * OUTAGE_PERCENT.1 / 100 + SCENE_MS.1;
+            let most_ms = plan.safety_ms * OUTAGE_PERCENT.1 / 100 + ISOLATED_FAULT_MS.1;
             assert!(outage <= most_ms, "seed {}", plan.seed);
             total = (total.0 + outage, total.1 + plan.safety_ms);
         }

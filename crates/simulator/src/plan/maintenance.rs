@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use conclave_testkit::Dice;
+use conclave_testkit::SeededRng;
 
 /// One seed in this many has maintenance. The others are cheaper, and keep rare interleavings of the ordinary workload.
 const EVERY_NTH_SEED: u64 = 5;
@@ -61,7 +61,7 @@ impl Maintenance {
             return Maintenance::default();
         }
         use RenewalKind::{AbandonedRekey, CancelledRekey, Rekey, RotateWrappingKey};
-        let mut dice = Dice::new(seed ^ STREAM);
+        let mut dice = SeededRng::new(seed ^ STREAM);
         let kinds: &[RenewalKind] = match dice.below(6) {
             0 => &[Rekey, Rekey],
             1 => &[Rekey, AbandonedRekey],

@@ -12,7 +12,7 @@ pub use validate::{FaultError, MAX_NODES, PlanError};
 
 /// The description of a simulation run. Together with the code, it fully determines the run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Plan {
+pub struct SimulationPlan {
     /// Seed for everything that the plan does not specify: delays, client behaviour and entropy.
     pub seed: u64,
     /// Number of voters. They are nodes 1 to `voters`.
@@ -38,12 +38,12 @@ pub struct Plan {
     /// Nodes that stay down in the liveness phase: any learners, and at most a minority of the voters.
     pub stay_down: Vec<u32>,
     /// The faults to inject, in time order.
-    pub faults: Vec<Timed>,
+    pub faults: Vec<ScheduledFault>,
 }
 
 /// A fault and the time at which it is injected.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Timed {
+pub struct ScheduledFault {
     /// Injection time, in milliseconds since the cluster was first unsealed.
     pub at_ms: u64,
     /// The fault to inject.
@@ -182,15 +182,15 @@ pub enum Fault {
     },
 }
 
-impl Plan {
+impl SimulationPlan {
     /// Serializes the plan as pretty-printed JSON.
     pub fn to_json(&self) -> String {
         serde_json::to_string_pretty(self).expect("a plan has only numbers, lists and names")
     }
 
     /// Parses a plan from JSON and validates it.
-    pub fn from_json(text: &str) -> Result<Plan, PlanError> {
-        let plan: Plan =
+    pub fn from_json(text: &str) -> Result<SimulationPlan, PlanError> {
+        let plan: SimulationPlan =
             serde_json::from_str(text).map_err(|error| PlanError::NotAPlan(error.to_string()))?;
         plan.validate()?;
         Ok(plan)
@@ -267,14 +267,14 @@ mod tests {
     #[test]
     fn a_plan_survives_its_file() {
         for seed in 0..50 {
-            let plan = Plan::from_seed(seed);
-            assert_eq!(Plan::from_json(&plan.to_json()), Ok(plan));
+            let plan = SimulationPlan::from_seed(seed);
+            assert_eq!(SimulationPlan::from_json(&plan.to_json()), Ok(plan));
         }
     }
 
     #[test]
     fn a_kind_is_called_as_in_a_file() {
-        for timed in (0..20).flat_map(|seed| Plan::from_seed(seed).faults) {
+        for timed in (0..20).flat_map(|seed| SimulationPlan::from_seed(seed).faults) {
             let name = match serde_json::to_value(&timed.fault).unwrap() {
                 serde_json::Value::Object(fields) => fields.keys().next().cloned(),
                 value => value.as_str().map(str::to_owned),

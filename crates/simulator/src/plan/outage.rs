@@ -1,6 +1,6 @@
 //! Estimates how long a plan's faults make the cluster unavailable, so that generated plans can limit it.
 
-use super::{Fault, Plan, Timed};
+use super::{Fault, ScheduledFault, SimulationPlan};
 
 /// Time resolution of the outage estimate.
 const STEP_MS: u64 = 250;
@@ -15,7 +15,7 @@ const HEAVY_LOSS_PERCENT: u64 = 20;
 /// Message delay at or above which elections time out.
 const HEAVY_DELAY_MS: u64 = 250;
 
-impl Plan {
+impl SimulationPlan {
     /// Estimates the total time in the safety phase for which the cluster is unavailable.
     pub(super) fn outage_ms(&self) -> u64 {
         let mut works_from = 0;
@@ -44,7 +44,7 @@ impl Plan {
     }
 }
 
-impl Timed {
+impl ScheduledFault {
     fn is_active(&self, now: u64) -> bool {
         let for_ms = match &self.fault {
             Fault::Split { for_ms, .. }
@@ -140,13 +140,13 @@ mod tests {
             ("a seal", vec![Fault::Seal], 2_250),
         ];
         for (name, faults, outage_ms) in cases {
-            let at_5_s = |fault| Timed { at_ms: 5_000, fault };
-            let plan = Plan {
+            let at_5_s = |fault| ScheduledFault { at_ms: 5_000, fault };
+            let plan = SimulationPlan {
                 voters: 3,
                 learners: 1,
                 safety_ms: 30_000,
                 faults: faults.into_iter().map(at_5_s).collect(),
-                ..Plan::from_seed(1)
+                ..SimulationPlan::from_seed(1)
             };
             // The recovery time counts from the last step in which the cluster was unavailable.
             let within = outage_ms.saturating_sub(STEP_MS)..=outage_ms;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use super::{Fault, Plan, Timed};
+use super::{Fault, ScheduledFault, SimulationPlan};
 
 /// Maximum number of nodes in a plan. A simulated node costs about as much as a real one.
 pub const MAX_NODES: u32 = 9;
@@ -55,7 +55,7 @@ pub enum FaultError {
     Drift(i64),
 }
 
-impl Plan {
+impl SimulationPlan {
     /// Checks that the plan can be run. A plan generated from a seed always passes.
     pub fn validate(&self) -> Result<(), PlanError> {
         self.validate_shape()?;
@@ -107,7 +107,7 @@ impl Plan {
         Ok(())
     }
 
-    fn validate_fault(&self, timed: &Timed, earlier_ms: u64) -> Result<(), FaultError> {
+    fn validate_fault(&self, timed: &ScheduledFault, earlier_ms: u64) -> Result<(), FaultError> {
         if timed.at_ms < earlier_ms {
             return Err(FaultError::OutOfOrder);
         }
@@ -199,8 +199,8 @@ mod tests {
     use super::*;
 
     /// Returns a valid plan with three voters, a learner and two faults.
-    fn plan() -> Plan {
-        Plan {
+    fn plan() -> SimulationPlan {
+        SimulationPlan {
             seed: 7,
             voters: 3,
             learners: 1,
@@ -213,17 +213,20 @@ mod tests {
             maintenance: Default::default(),
             stay_down: vec![4, 2],
             faults: vec![
-                Timed { at_ms: 1_000, fault: Fault::Crash { nodes: vec![1, 4], down_ms: 500 } },
-                Timed { at_ms: 1_000, fault: Fault::Cut { a: 1, b: 3, for_ms: 500 } },
+                ScheduledFault {
+                    at_ms: 1_000,
+                    fault: Fault::Crash { nodes: vec![1, 4], down_ms: 500 },
+                },
+                ScheduledFault { at_ms: 1_000, fault: Fault::Cut { a: 1, b: 3, for_ms: 500 } },
             ],
         }
     }
 
-    fn refused(change: impl Fn(&mut Plan)) -> String {
+    fn refused(change: impl Fn(&mut SimulationPlan)) -> String {
         let mut plan = plan();
         change(&mut plan);
         let error = plan.validate().unwrap_err();
-        assert_eq!(Plan::from_json(&plan.to_json()), Err(error.clone()));
+        assert_eq!(SimulationPlan::from_json(&plan.to_json()), Err(error.clone()));
         error.to_string()
     }
 
@@ -234,7 +237,7 @@ mod tests {
 
     #[test]
     fn a_plan_that_cannot_be_run_is_told_why() {
-        type Case = (fn(&mut Plan), &'static str);
+        type Case = (fn(&mut SimulationPlan), &'static str);
         let cases: [Case; 9] = [
             (|plan| plan.voters = 0, "a plan needs at least one voter"),
             (|plan| plan.voters = u32::MAX, "4294967296 nodes are too many: at most 9"),
@@ -287,11 +290,11 @@ mod tests {
             ),
         ];
         for (fault, message) in cases {
-            let at_the_end = Timed { at_ms: 30_000, fault: fault.clone() };
+            let at_the_end = ScheduledFault { at_ms: 30_000, fault: fault.clone() };
             let told = refused(|plan| plan.faults.push(at_the_end.clone()));
             assert_eq!(told, format!("fault 3, at 30000 ms: {message}"));
         }
-        let late = Timed { at_ms: 30_001, fault: Fault::Seal };
+        let late = ScheduledFault { at_ms: 30_001, fault: Fault::Seal };
         assert_eq!(
             refused(|plan| plan.faults.push(late.clone())),
             "fault 3, at 30001 ms: it comes after the safety phase (safety_ms)"
@@ -301,7 +304,7 @@ mod tests {
     #[test]
     fn a_text_that_is_no_plan_is_told_where() {
         let text = plan().to_json().replace("\"voters\"", "\"foters\"");
-        let error = Plan::from_json(&text).unwrap_err().to_string();
+        let error = SimulationPlan::from_json(&text).unwrap_err().to_string();
         assert!(error.starts_with("this is not a plan: missing field `voters`"), "{error}");
     }
 }

@@ -9,10 +9,10 @@ use conclave_proto::v1;
 use tokio::time::sleep;
 use uuid::Uuid;
 
-use super::{ATTEMPTS, Ciphertext, Client, uuid};
-use crate::caller::Caller;
+use super::{ATTEMPTS, Ciphertext, WorkloadClient, uuid};
+use crate::caller::SimApiClient;
 use crate::cluster::{Reply, SimCluster};
-use crate::evidence::Decryption;
+use crate::evidence::DecryptionAttempts;
 use crate::history::TokenNo;
 
 /// Pause before a request is retried.
@@ -20,9 +20,9 @@ const RETRY: Duration = Duration::from_secs(1);
 
 /// One sample ciphertext per key and version. Clones share the collection.
 #[derive(Clone, Default)]
-pub(super) struct Archive(Arc<Mutex<BTreeMap<(KeyId, u32), Ciphertext>>>);
+pub(super) struct CiphertextArchive(Arc<Mutex<BTreeMap<(KeyId, u32), Ciphertext>>>);
 
-impl Archive {
+impl CiphertextArchive {
     /// Keeps the ciphertext if it is the first one of its version.
     pub(super) fn add(&self, answer: &v1::EncryptAnswer, plaintext: &[u8]) {
         let key = KeyId(Uuid::parse_str(&answer.key_id).expect("a key id is a UUID"));
@@ -34,16 +34,25 @@ impl Archive {
     }
 }
 
-impl Client {
+impl WorkloadClient {
     /// Decrypts every archived ciphertext on one node of a healthy cluster. For each failure, it then tries as a
     /// Manager to make the key and version usable, and decrypts again.
-    pub async fn decrypt_archive(&mut self, cluster: &SimCluster, node: u32) -> Vec<Decryption> {
+    pub async fn decrypt_archive(
+        &mut self,
+        cluster: &SimCluster,
+        node: u32,
+    ) -> Vec<DecryptionAttempts> {
         let worker = self.workload.worker.clone().calling(cluster);
         let archive = self.workload.archive.0.lock().unwrap().clone();
         let mut results = Vec::new();
         for (&(key, version), ciphertext) in &archive {
             let at_once = decrypt(&worker, node, ciphertext).await;
-            results.push(Decryption { key, version, after_enabling: at_once.clone(), at_once });
+            results.push(DecryptionAttempts {
+                key,
+                version,
+                after_enabling: at_once.clone(),
+                at_once,
+            });
         }
         let mut enabled = BTreeSet::new();
         for (result, ciphertext) in results.iter_mut().zip(archive.values()) {
@@ -71,7 +80,7 @@ impl Client {
     }
 
     /// Tries to cancel deletion of, restore and enable a key. Errors are ignored: the next decryption shows the result.
-    async fn enable_key(&mut self, worker: &Caller, node: u32, key: KeyId) {
+    async fn enable_key(&mut self, worker: &SimApiClient, node: u32, key: KeyId) {
         let [cancel, restore, enable] = [(); 3].map(|()| v1::KeyRequest {
             request_id: uuid(&mut self.dice).to_string(),
             key: key.to_string(),
@@ -81,7 +90,7 @@ impl Client {
         drop(retry(|| worker.enable_key(node, enable.clone())).await);
     }
 
-    async fn enable_version(&mut self, worker: &Caller, node: u32, key: KeyId, version: u32) {
+    async fn enable_version(&mut self, worker: &SimApiClient, node: u32, key: KeyId, version: u32) {
         let request = v1::SetVersionEnabledRequest {
             request_id: uuid(&mut self.dice).to_string(),
             key: key.to_string(),
@@ -92,7 +101,7 @@ impl Client {
     }
 }
 
-async fn decrypt(worker: &Caller, node: u32, ciphertext: &Ciphertext) -> Result<(), String> {
+async fn decrypt(worker: &SimApiClient, node: u32, ciphertext: &Ciphertext) -> Result<(), String> {
     let request = v1::DecryptRequest { ciphertext: ciphertext.bytes.clone(), ..Default::default() };
     let answer = retry(|| worker.decrypt(node, request.clone())).await?;
     if answer.plaintext == ciphertext.plaintext { Ok(()) } else { Err("a wrong plaintext".into()) }

@@ -5,14 +5,14 @@ use conclave_proto::v1;
 use uuid::Uuid;
 
 use super::setup::expect;
-use super::{Client, uuid};
+use super::{WorkloadClient, uuid};
 use crate::cluster::Reply;
-use crate::net::Alive;
+use crate::net::RunningFlag;
 
 /// The longest pause between two encryptions.
 const PAUSE_MS: u64 = 120;
 
-impl Client {
+impl WorkloadClient {
     /// Creates two keys with this usage limit: one rotates at the limit, the other rejects further uses.
     pub async fn create_limited_keys(&mut self, limit: u64) -> Vec<KeyId> {
         let worker = self.workload.worker.clone();
@@ -38,7 +38,7 @@ impl Client {
 
     /// Encrypts with `keys` on one node until `going` ends, and rotates a key that has hit its limit. Each node has its
     /// own such client, so a hanging node does not keep the others from reaching the limit.
-    pub async fn use_limited_keys(mut self, node: u32, keys: Vec<KeyId>, going: Alive) {
+    pub async fn use_limited_keys(mut self, node: u32, keys: Vec<KeyId>, going: RunningFlag) {
         let worker = self.workload.worker.clone();
         while going.is() {
             self.think(PAUSE_MS).await;

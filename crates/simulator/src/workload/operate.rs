@@ -8,17 +8,17 @@ use conclave_raft::wire::JoinSecret;
 use tokio::time::sleep;
 
 use super::setup::expect;
-use super::{Client, uuid};
-use crate::net::Alive;
+use super::{WorkloadClient, uuid};
+use crate::net::RunningFlag;
 
 /// Interval at which the operator checks for nodes that are waiting to join.
-const LOOK: Duration = Duration::from_millis(300);
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
-impl Client {
+impl WorkloadClient {
     /// Adds every node that is waiting to join to the cluster, until `duty` ends.
-    pub async fn let_nodes_in(mut self, duty: Alive) {
+    pub async fn add_waiting_nodes(mut self, duty: RunningFlag) {
         while duty.is() {
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
             for node in self.workload.cluster.outsiders() {
                 let request = v1::AddMemberRequest {
                     request_id: self.request_id(),
@@ -33,7 +33,7 @@ impl Client {
     }
 
     /// Invites and starts the plan's learners, one at a time.
-    pub async fn let_learners_in(&mut self) {
+    pub async fn add_learners(&mut self) {
         let cluster = self.workload.cluster.clone();
         for node in cluster.plan().voters + 1..=cluster.plan().nodes() {
             let request = v1::InviteMemberRequest { request_id: self.request_id(), node };

@@ -5,15 +5,15 @@ use conclave_proto::v1;
 use uuid::Uuid;
 
 use super::setup::bind;
-use super::{Ciphertext, Client, KEPT, Workload};
+use super::{Ciphertext, MAX_KEPT_CIPHERTEXTS, Workload, WorkloadClient};
 use crate::cluster::Reply;
-use crate::history::{Action, Answer, KeyNo, State};
+use crate::history::{Action, KeyNo, ObservedKeyState, ObservedResponse};
 
 /// A reply, reduced to the fields that the history records.
-pub(super) type Told = Reply<Answer>;
+pub(super) type HistoryReply = Reply<ObservedResponse>;
 
-impl Client {
-    pub(super) async fn send_encrypt(&mut self, node: u32, key: KeyNo) -> Told {
+impl WorkloadClient {
+    pub(super) async fn send_encrypt(&mut self, node: u32, key: KeyNo) -> HistoryReply {
         let plaintext = self.dice.bytes(24);
         let request = v1::EncryptRequest {
             key: alias(key),
@@ -26,18 +26,18 @@ impl Client {
                 let version = answer.version;
                 let mut ciphertexts = self.workload.ciphertexts.lock().unwrap();
                 let kept = &mut ciphertexts[key as usize];
-                if kept.len() == KEPT {
-                    kept.remove(self.dice.below(KEPT as u64) as usize);
+                if kept.len() == MAX_KEPT_CIPHERTEXTS {
+                    kept.remove(self.dice.below(MAX_KEPT_CIPHERTEXTS as u64) as usize);
                 }
                 kept.push(Ciphertext { bytes: answer.ciphertext, version, plaintext });
-                Reply::Answer(Answer { version, ..Answer::default() })
+                Reply::Answer(ObservedResponse { version, ..ObservedResponse::default() })
             }
             other => without_answer(other),
         }
     }
 
     /// Sends one attempt of a mutation to `node`.
-    pub(super) async fn send(&mut self, node: u32, action: Action, request: Uuid) -> Told {
+    pub(super) async fn send(&mut self, node: u32, action: Action, request: Uuid) -> HistoryReply {
         if let Action::Short(key, what) = action {
             return self.send_short(node, key, what, request).await;
         }
@@ -96,8 +96,8 @@ impl Client {
         match key_answer {
             Reply::Answer(answer) => {
                 self.learn(action, &answer);
-                let Answer { index, replayed, .. } = told(&answer);
-                Reply::Answer(Answer { index, replayed, ..Answer::default() })
+                let ObservedResponse { index, replayed, .. } = told(&answer);
+                Reply::Answer(ObservedResponse { index, replayed, ..ObservedResponse::default() })
             }
             other => without_answer(other),
         }
@@ -120,13 +120,13 @@ pub(super) fn alias(key: KeyNo) -> String {
     format!("key-{key}")
 }
 
-pub(super) fn told(answer: &v1::KeyAnswer) -> Answer {
+pub(super) fn told(answer: &v1::KeyAnswer) -> ObservedResponse {
     let key = answer.key.as_ref();
     let versions = key.into_iter().flat_map(|key| &key.versions);
-    Answer {
+    ObservedResponse {
         index: answer.log_index,
         version: key.map_or(0, |key| key.primary_version),
-        state: key.map_or(State::Purged, |key| state(key.state())),
+        state: key.map_or(ObservedKeyState::Purged, |key| state(key.state())),
         off: versions.filter(|version| !version.enabled).map(|version| version.version).collect(),
         revision: key.map_or(0, |key| key.revision),
         replayed: answer.replayed,
@@ -134,31 +134,31 @@ pub(super) fn told(answer: &v1::KeyAnswer) -> Answer {
 }
 
 /// Converts a key state from the API. States that never occur in a run map to `Disabled`.
-fn state(state: v1::KeyState) -> State {
+fn state(state: v1::KeyState) -> ObservedKeyState {
     match state {
-        v1::KeyState::Enabled => State::Enabled,
-        v1::KeyState::PendingDeletion => State::PendingDeletion,
-        v1::KeyState::Destroyed => State::Destroyed,
+        v1::KeyState::Enabled => ObservedKeyState::Enabled,
+        v1::KeyState::PendingDeletion => ObservedKeyState::PendingDeletion,
+        v1::KeyState::Destroyed => ObservedKeyState::Destroyed,
         v1::KeyState::Disabled | v1::KeyState::Deactivated | v1::KeyState::Unspecified => {
-            State::Disabled
+            ObservedKeyState::Disabled
         }
     }
 }
 
-fn indexed<T>(reply: Reply<T>, read: impl FnOnce(&T) -> (u64, bool)) -> Told {
+fn indexed<T>(reply: Reply<T>, read: impl FnOnce(&T) -> (u64, bool)) -> HistoryReply {
     match reply {
         Reply::Answer(answer) => {
             let (index, replayed) = read(&answer);
-            Reply::Answer(Answer { index, replayed, ..Answer::default() })
+            Reply::Answer(ObservedResponse { index, replayed, ..ObservedResponse::default() })
         }
         other => without_answer(other),
     }
 }
 
 /// Converts a reply for the history, discarding the body of a successful response.
-pub(super) fn without_answer<T>(reply: Reply<T>) -> Told {
+pub(super) fn without_answer<T>(reply: Reply<T>) -> HistoryReply {
     match reply {
-        Reply::Answer(_) => Reply::Answer(Answer::default()),
+        Reply::Answer(_) => Reply::Answer(ObservedResponse::default()),
         Reply::Refused(reason) => Reply::Refused(reason),
         Reply::NotReached => Reply::NotReached,
         Reply::Unknown => Reply::Unknown,

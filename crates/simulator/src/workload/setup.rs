@@ -4,18 +4,18 @@ use conclave_proto::v1;
 use conclave_proto::v1::bind_role_request::Subject;
 
 use super::uuid;
-use crate::caller::Caller;
+use crate::caller::SimApiClient;
 use crate::cluster::Reply;
-use crate::short::Windows;
-use conclave_testkit::Dice;
+use crate::short::InstanceDeletionWindows;
+use conclave_testkit::SeededRng;
 
 /// Performs the administrator's setup calls before a run. Each call panics if it fails.
-pub(super) struct Setup<'a> {
-    pub(super) admin: &'a Caller,
-    pub(super) dice: &'a mut Dice,
+pub(super) struct WorkloadSetup<'a> {
+    pub(super) admin: &'a SimApiClient,
+    pub(super) dice: &'a mut SeededRng,
 }
 
-impl Setup<'_> {
+impl WorkloadSetup<'_> {
     /// Creates a principal, binds `role` to it, and issues a token for it.
     pub(super) async fn principal(&mut self, name: &str, role: &str) -> v1::CreateTokenAnswer {
         let request_id = self.request_id();
@@ -38,7 +38,7 @@ impl Setup<'_> {
     }
 
     /// Creates an instance for short-lived keys with these deletion windows.
-    pub(super) async fn instance(&mut self, windows: &Windows) {
+    pub(super) async fn instance(&mut self, windows: &InstanceDeletionWindows) {
         let instance = v1::CreateInstanceRequest {
             request_id: self.request_id(),
             name: windows.instance.to_owned(),

@@ -6,68 +6,70 @@ use conclave_proto::v1;
 use futures::future::join_all;
 use uuid::Uuid;
 
-use super::send::{Told, told, without_answer};
-use super::{Ciphertext, Client};
+use super::send::{HistoryReply, told, without_answer};
+use super::{Ciphertext, WorkloadClient};
 use crate::cluster::Reply;
-use crate::history::{Action, Answer, KeyNo, Outcome, Short, State};
-use crate::net::Alive;
+use crate::history::{
+    Action, KeyNo, ObservedKeyState, ObservedResponse, Outcome, ShortLivedKeyAction,
+};
+use crate::net::RunningFlag;
 use crate::short::windows;
-use conclave_testkit::Dice;
+use conclave_testkit::SeededRng;
 
 /// Number of unpurged keys that each client works on at a time.
-const AT_ONCE: usize = 4;
+const ACTIVE_KEYS: usize = 4;
 /// Number of purged keys that each client remembers and keeps trying.
-const REMEMBERED: usize = 8;
+const MAX_PURGED_KEYS: usize = 8;
 /// Maximum think time of a short-lived-key client between two operations.
-const THINKS_MS: u64 = 180;
+const MAX_THINK_MS: u64 = 180;
 /// Percent chance that an operation targets a key that is already purged.
-const TRIES_GONE: u64 = 10;
+const PURGED_KEY_PERCENT: u64 = 10;
 /// Percent chance that a client probes a key on all nodes right after deleting it.
-const LOOKS_AFTER_DELETE: u64 = 40;
+const PROBE_AFTER_DELETE_PERCENT: u64 = 40;
 /// Percent chance that a client tries to purge a key right after destroying it, which is too early.
-const PURGES_AT_ONCE: u64 = 40;
+const EARLY_PURGE_PERCENT: u64 = 40;
 /// Size of the range of key numbers reserved for each client.
-const KEYS_OF_EACH: KeyNo = 100_000;
+const KEYS_PER_CLIENT: KeyNo = 100_000;
 /// The resource that is registered on a key to block its deletion.
 const RESOURCE: &str = "sim://protected";
 
 /// The actions on a short-lived key, with their relative weights.
-const STEPS: [(u64, Short); 12] = [
-    (12, Short::Encrypt),
-    (14, Short::Decrypt),
-    (12, Short::Get),
-    (6, Short::Enable),
-    (3, Short::Register),
-    (4, Short::Unregister),
-    (8, Short::Delete(false)),
-    (8, Short::Delete(true)),
-    (4, Short::Cancel),
-    (8, Short::DeleteNow),
-    (6, Short::Restore),
-    (10, Short::Purge),
+const STEPS: [(u64, ShortLivedKeyAction); 12] = [
+    (12, ShortLivedKeyAction::Encrypt),
+    (14, ShortLivedKeyAction::Decrypt),
+    (12, ShortLivedKeyAction::Get),
+    (6, ShortLivedKeyAction::Enable),
+    (3, ShortLivedKeyAction::Register),
+    (4, ShortLivedKeyAction::Unregister),
+    (8, ShortLivedKeyAction::Delete(false)),
+    (8, ShortLivedKeyAction::Delete(true)),
+    (4, ShortLivedKeyAction::Cancel),
+    (8, ShortLivedKeyAction::DeleteNow),
+    (6, ShortLivedKeyAction::Restore),
+    (10, ShortLivedKeyAction::Purge),
 ];
 
 /// The ID of a short-lived key and its latest ciphertext, as known to the clients.
 #[derive(Clone)]
-pub(super) struct ShortKey {
+pub(super) struct ShortLivedKey {
     id: String,
     ciphertext: Option<Ciphertext>,
 }
 
-impl Client {
+impl WorkloadClient {
     /// Creates short-lived keys and drives them through deletion until `going` ends.
-    pub async fn use_short_keys(mut self, going: Alive) {
-        let mut next = self.number * KEYS_OF_EACH;
+    pub async fn use_short_keys(mut self, going: RunningFlag) {
+        let mut next = self.number * KEYS_PER_CLIENT;
         let (mut mine, mut gone): (Vec<KeyNo>, Vec<KeyNo>) = Default::default();
         while going.is() {
-            self.think(THINKS_MS).await;
-            if mine.len() < AT_ONCE {
-                let created = self.change(Action::Short(next, Short::Create)).await;
+            self.think(MAX_THINK_MS).await;
+            if mine.len() < ACTIVE_KEYS {
+                let created = self.change(Action::Short(next, ShortLivedKeyAction::Create)).await;
                 mine.extend(matches!(created, Some(Outcome::Done(_))).then_some(next));
                 next += 1;
                 continue;
             }
-            if !gone.is_empty() && self.dice.chance(TRIES_GONE) {
+            if !gone.is_empty() && self.dice.chance(PURGED_KEY_PERCENT) {
                 let key = gone[self.dice.below(gone.len() as u64) as usize];
                 let what = self.step();
                 self.short(key, what).await;
@@ -78,7 +80,7 @@ impl Client {
                 let key = mine.swap_remove(place);
                 self.look_everywhere(key).await;
                 gone.push(key);
-                if gone.len() > REMEMBERED {
+                if gone.len() > MAX_PURGED_KEYS {
                     gone.remove(0);
                 }
             }
@@ -91,22 +93,28 @@ impl Client {
         let Some(outcome) = self.short(key, what).await else { return false };
         let is_done = matches!(outcome, Outcome::Done(_));
         match what {
-            Short::Delete(_) if is_done && self.dice.chance(LOOKS_AFTER_DELETE) => {
+            ShortLivedKeyAction::Delete(_)
+                if is_done && self.dice.chance(PROBE_AFTER_DELETE_PERCENT) =>
+            {
                 self.look_everywhere(key).await;
             }
-            Short::DeleteNow if is_done && self.dice.chance(PURGES_AT_ONCE) => {
-                self.change(Action::Short(key, Short::Purge)).await;
+            ShortLivedKeyAction::DeleteNow if is_done && self.dice.chance(EARLY_PURGE_PERCENT) => {
+                self.change(Action::Short(key, ShortLivedKeyAction::Purge)).await;
             }
             _ => {}
         }
         match outcome {
-            Outcome::Done(answer) => what == Short::Purge || answer.state == State::Purged,
-            Outcome::Refused(reason) => reason == "NOT_FOUND" && what != Short::Unregister,
+            Outcome::Done(answer) => {
+                what == ShortLivedKeyAction::Purge || answer.state == ObservedKeyState::Purged
+            }
+            Outcome::Refused(reason) => {
+                reason == "NOT_FOUND" && what != ShortLivedKeyAction::Unregister
+            }
             Outcome::Unknown => false,
         }
     }
 
-    fn step(&mut self) -> Short {
+    fn step(&mut self) -> ShortLivedKeyAction {
         let mut roll = self.dice.below(STEPS.iter().map(|(weight, _)| weight).sum());
         for (weight, step) in STEPS {
             if roll < weight {
@@ -114,11 +122,11 @@ impl Client {
             }
             roll -= weight;
         }
-        Short::Get
+        ShortLivedKeyAction::Get
     }
 
     /// Performs an action on a short-lived key. Returns the outcome, or `None` if no node was reached.
-    async fn short(&mut self, key: KeyNo, what: Short) -> Option<Outcome> {
+    async fn short(&mut self, key: KeyNo, what: ShortLivedKeyAction) -> Option<Outcome> {
         let action = Action::Short(key, what);
         if action.is_mutation() {
             return self.change(action).await;
@@ -127,15 +135,20 @@ impl Client {
         self.short_at(node, key, what).await
     }
 
-    async fn short_at(&mut self, node: u32, key: KeyNo, what: Short) -> Option<Outcome> {
+    async fn short_at(
+        &mut self,
+        node: u32,
+        key: KeyNo,
+        what: ShortLivedKeyAction,
+    ) -> Option<Outcome> {
         let invoked = self.now();
         let known = self.workload.short.lock().unwrap().get(&key).cloned()?;
         let (what, reply) = match (what, known.ciphertext) {
-            (Short::Get, _) => (what, self.send_get_short(node, known.id).await),
-            (Short::Decrypt, Some(ciphertext)) => {
+            (ShortLivedKeyAction::Get, _) => (what, self.send_get_short(node, known.id).await),
+            (ShortLivedKeyAction::Decrypt, Some(ciphertext)) => {
                 (what, self.send_decrypt_short(node, key, ciphertext).await)
             }
-            _ => (Short::Encrypt, self.send_encrypt_short(node, key, known.id).await),
+            _ => (ShortLivedKeyAction::Encrypt, self.send_encrypt_short(node, key, known.id).await),
         };
         self.one_attempt(node, invoked, Action::Short(key, what), reply)
     }
@@ -144,22 +157,26 @@ impl Client {
     async fn look_everywhere(&mut self, key: KeyNo) {
         let nodes = self.workload.cluster.nodes();
         let looks = nodes.into_iter().map(|node| {
-            let number = self.number + super::LOOKS * node;
-            let mut look = self.workload.client(number, Dice::new(self.dice.roll()));
-            let what = [Short::Get, Short::Decrypt, Short::Encrypt][self.dice.below(3) as usize];
+            let number = self.number + super::PROBE_CLIENT_STRIDE * node;
+            let mut look = self.workload.client(number, SeededRng::new(self.dice.roll()));
+            let what = [
+                ShortLivedKeyAction::Get,
+                ShortLivedKeyAction::Decrypt,
+                ShortLivedKeyAction::Encrypt,
+            ][self.dice.below(3) as usize];
             async move { look.short_at(node, key, what).await }
         });
         join_all(looks).await;
     }
 
-    async fn send_get_short(&self, node: u32, key: String) -> Told {
+    async fn send_get_short(&self, node: u32, key: String) -> HistoryReply {
         match self.workload.worker.get_key(node, v1::GetKeyRequest { key }).await {
             Reply::Answer(answer) => Reply::Answer(told(&answer)),
             other => without_answer(other),
         }
     }
 
-    async fn send_encrypt_short(&mut self, node: u32, key: KeyNo, id: String) -> Told {
+    async fn send_encrypt_short(&mut self, node: u32, key: KeyNo, id: String) -> HistoryReply {
         let plaintext = self.dice.bytes(24);
         let request =
             v1::EncryptRequest { key: id, plaintext: plaintext.clone(), ..Default::default() };
@@ -177,7 +194,12 @@ impl Client {
         }
     }
 
-    async fn send_decrypt_short(&self, node: u32, key: KeyNo, ciphertext: Ciphertext) -> Told {
+    async fn send_decrypt_short(
+        &self,
+        node: u32,
+        key: KeyNo,
+        ciphertext: Ciphertext,
+    ) -> HistoryReply {
         let request =
             v1::DecryptRequest { ciphertext: ciphertext.bytes, ..v1::DecryptRequest::default() };
         match self.workload.worker.decrypt(node, request).await {
@@ -198,12 +220,12 @@ impl Client {
         &mut self,
         node: u32,
         number: KeyNo,
-        what: Short,
+        what: ShortLivedKeyAction,
         request: Uuid,
-    ) -> Told {
+    ) -> HistoryReply {
         let request_id = request.to_string();
         let worker = &self.workload.worker;
-        if what == Short::Create {
+        if what == ShortLivedKeyAction::Create {
             let alias = format!("short-{number}");
             let create = v1::CreateKeyRequest { request_id, alias, ..Default::default() };
             let creator = worker.clone().within(windows(number).instance);
@@ -214,10 +236,10 @@ impl Client {
         let key = key.unwrap_or_default();
         let resource = RESOURCE.to_owned();
         let reply = match what {
-            Short::Delete(force) => {
+            ShortLivedKeyAction::Delete(force) => {
                 worker.delete_key(node, v1::DeleteKeyRequest { request_id, key, force }).await
             }
-            Short::Register => {
+            ShortLivedKeyAction::Register => {
                 let register = v1::RegisterResourceRequest {
                     request_id,
                     key,
@@ -227,15 +249,23 @@ impl Client {
                 };
                 worker.register_resource(node, register).await
             }
-            Short::Unregister => {
+            ShortLivedKeyAction::Unregister => {
                 let unregister = v1::UnregisterResourceRequest { request_id, key, resource };
                 worker.unregister_resource(node, unregister).await
             }
-            Short::Enable => worker.enable_key(node, v1::KeyRequest { request_id, key }).await,
-            Short::Cancel => worker.cancel_deletion(node, v1::KeyRequest { request_id, key }).await,
-            Short::DeleteNow => worker.delete_now(node, v1::KeyRequest { request_id, key }).await,
-            Short::Restore => worker.restore_key(node, v1::KeyRequest { request_id, key }).await,
-            Short::Purge => {
+            ShortLivedKeyAction::Enable => {
+                worker.enable_key(node, v1::KeyRequest { request_id, key }).await
+            }
+            ShortLivedKeyAction::Cancel => {
+                worker.cancel_deletion(node, v1::KeyRequest { request_id, key }).await
+            }
+            ShortLivedKeyAction::DeleteNow => {
+                worker.delete_now(node, v1::KeyRequest { request_id, key }).await
+            }
+            ShortLivedKeyAction::Restore => {
+                worker.restore_key(node, v1::KeyRequest { request_id, key }).await
+            }
+            ShortLivedKeyAction::Purge => {
                 let purger = &self.workload.purger;
                 purger.purge_key(node, v1::KeyRequest { request_id, key }).await
             }
@@ -243,18 +273,18 @@ impl Client {
         };
         match reply {
             Reply::Answer(answer) => {
-                Reply::Answer(Answer { off: Default::default(), ..told(&answer) })
+                Reply::Answer(ObservedResponse { off: Default::default(), ..told(&answer) })
             }
             other => without_answer(other),
         }
     }
 
-    fn learn_short(&self, number: KeyNo, created: Reply<v1::KeyAnswer>) -> Told {
+    fn learn_short(&self, number: KeyNo, created: Reply<v1::KeyAnswer>) -> HistoryReply {
         let Reply::Answer(answer) = created else { return without_answer(created) };
         match Uuid::parse_str(&answer.key_id) {
             Ok(id) => {
                 self.workload.recorder.learn_short(number, KeyId(id));
-                let known = ShortKey { id: answer.key_id.clone(), ciphertext: None };
+                let known = ShortLivedKey { id: answer.key_id.clone(), ciphertext: None };
                 self.workload.short.lock().unwrap().insert(number, known);
             }
             Err(_) => self.absurd(format!("{:?} is no key id", answer.key_id)),
@@ -264,6 +294,6 @@ impl Client {
 }
 
 /// Builds the recorded response for an encryption or decryption with `version`.
-fn used(version: u32) -> Answer {
-    Answer { version, ..Answer::default() }
+fn used(version: u32) -> ObservedResponse {
+    ObservedResponse { version, ..ObservedResponse::default() }
 }

@@ -6,35 +6,40 @@ use conclave_proto::v1;
 use futures::future::join_all;
 use uuid::Uuid;
 
-use super::setup::{Setup, expect};
-use super::{ATTEMPTS, Client, PATIENCE, uuid};
-use crate::caller::Caller;
+use super::setup::{WorkloadSetup, expect};
+use super::{ATTEMPTS, REQUEST_TIMEOUT, WorkloadClient, uuid};
+use crate::caller::SimApiClient;
 use crate::cluster::{Reply, SimCluster};
-use crate::net::Alive;
-use crate::recorder::Guarded;
+use crate::net::RunningFlag;
+use crate::recorder::GuardedDeletionAttempt;
 
 /// The instance whose policy requires approval for key deletion.
 const INSTANCE: &str = "guarded";
 /// Maximum think time between two keys that require approval.
-const THINKS_MS: u64 = 400;
+const MAX_THINK_MS: u64 = 400;
 /// Percent chance that one person tries to delete a key alone.
-const ALONE: u64 = 50;
+const SOLO_ATTEMPT_PERCENT: u64 = 50;
 
 /// The Managers who request and approve deletions, each as an authenticated caller.
 #[derive(Clone)]
-pub(super) struct People {
+pub(super) struct ApprovalParticipants {
     /// The requester: one person with two different tokens.
-    one: [Caller; 2],
+    one: [SimApiClient; 2],
     /// Two other Managers, who act as approvers.
-    others: [Caller; 2],
+    others: [SimApiClient; 2],
 }
 
-impl People {
+impl ApprovalParticipants {
     /// Creates the Managers, the guarded instance and its approval policy. This must be the last setup step, because
     /// binding the Manager role requires approval afterwards.
-    pub(super) async fn join(setup: &mut Setup<'_>, cluster: &SimCluster) -> People {
+    pub(super) async fn join(
+        setup: &mut WorkloadSetup<'_>,
+        cluster: &SimCluster,
+    ) -> ApprovalParticipants {
         let caller = |number, token: &v1::CreateTokenAnswer| {
-            Caller::nobody(cluster, number, PATIENCE).showing(&token.secret).within(INSTANCE)
+            SimApiClient::nobody(cluster, number, REQUEST_TIMEOUT)
+                .showing(&token.secret)
+                .within(INSTANCE)
         };
         let first = setup.principal("one", "Manager").await;
         let second = setup.token("one").await;
@@ -55,19 +60,23 @@ impl People {
             ..Default::default()
         };
         expect(setup.admin.set_approval_policy(1, policy).await);
-        People { one: [caller(10, &first), caller(11, &second)], others }
+        ApprovalParticipants { one: [caller(10, &first), caller(11, &second)], others }
     }
 }
 
-impl Client {
+impl WorkloadClient {
     /// Creates keys and tries to delete them, alone or with approval, until `going` ends.
-    pub async fn delete_together(mut self, going: Alive) {
-        let People { one: [one, itself], others } = self.workload.people.clone();
+    pub async fn delete_together(mut self, going: RunningFlag) {
+        let ApprovalParticipants { one: [one, itself], others } = self.workload.people.clone();
         while going.is() {
-            self.think(THINKS_MS).await;
+            self.think(MAX_THINK_MS).await;
             let Some(key) = self.create_guarded(&one).await else { continue };
-            let is_alone = self.dice.chance(ALONE);
-            let guarded = if is_alone { Guarded::Alone } else { Guarded::Together };
+            let is_alone = self.dice.chance(SOLO_ATTEMPT_PERCENT);
+            let guarded = if is_alone {
+                GuardedDeletionAttempt::Alone
+            } else {
+                GuardedDeletionAttempt::Together
+            };
             self.workload.recorder.guard(key, guarded);
             let asked = self.ask(&one, key).await;
             if !matches!(&asked, Reply::Refused(reason) if reason == "APPROVAL_REQUIRED") {
@@ -84,19 +93,19 @@ impl Client {
             // Both approvers act concurrently, although one approval is enough.
             let decided = others.iter().map(|other| {
                 let mut client = self.clone();
-                client.dice = conclave_testkit::Dice::new(self.dice.roll());
+                client.dice = conclave_testkit::SeededRng::new(self.dice.roll());
                 let id = id.clone();
                 async move { client.decide(other, &id).await }
             });
             let decided: Vec<_> = decided.collect();
             if join_all(decided).await.contains(&true) {
-                self.workload.recorder.guard(key, Guarded::Agreed);
+                self.workload.recorder.guard(key, GuardedDeletionAttempt::Agreed);
             }
         }
     }
 
     /// Confirms a clock jump of `ahead_ms` with two separate `AcceptTime` requests, and has both approved.
-    pub async fn believe_clocks(mut self, ahead_ms: u64) {
+    pub async fn accept_clock_jump(mut self, ahead_ms: u64) {
         let (admin, other) = (self.workload.admin.clone(), self.workload.people.others[0].clone());
         for more_s in 0..2 {
             let ahead_s = ahead_ms / 1_000 + more_s;
@@ -104,24 +113,24 @@ impl Client {
                 admin.accept_time(node, v1::AcceptTimeRequest { request_id, ahead_s })
             };
             // Ignore the result: requests that await approval are listed below.
-            let _ = self.insist(accept).await;
+            let _ = self.send_with_retries(accept).await;
         }
         for id in self.find(&admin, "cluster").await {
             self.decide(&other, &id).await;
         }
     }
 
-    async fn create_guarded(&mut self, one: &Caller) -> Option<KeyId> {
+    async fn create_guarded(&mut self, one: &SimApiClient) -> Option<KeyId> {
         let create = |node, request_id| {
             let alias = format!("guarded-{request_id}");
             one.create_key(node, v1::CreateKeyRequest { request_id, alias, ..Default::default() })
         };
-        let Reply::Answer(answer) = self.insist(create).await else { return None };
+        let Reply::Answer(answer) = self.send_with_retries(create).await else { return None };
         Uuid::parse_str(&answer.key_id).ok().map(KeyId)
     }
 
-    async fn ask(&mut self, who: &Caller, key: KeyId) -> Reply<v1::KeyAnswer> {
-        self.insist(|node, request_id| {
+    async fn ask(&mut self, who: &SimApiClient, key: KeyId) -> Reply<v1::KeyAnswer> {
+        self.send_with_retries(|node, request_id| {
             let delete = v1::DeleteKeyRequest { request_id, key: key.to_string(), force: false };
             who.delete_key(node, delete)
         })
@@ -129,33 +138,33 @@ impl Client {
     }
 
     /// Returns the IDs of the open approval requests for `target`.
-    async fn find(&mut self, who: &Caller, target: &str) -> Vec<String> {
+    async fn find(&mut self, who: &SimApiClient, target: &str) -> Vec<String> {
         let open = v1::ListApprovalsRequest { state: "open".to_owned(), ..Default::default() };
-        let listed = self.insist(|node, _| who.list_approvals(node, open.clone())).await;
+        let listed = self.send_with_retries(|node, _| who.list_approvals(node, open.clone())).await;
         let Reply::Answer(listed) = listed else { return Vec::new() };
         let found = listed.approvals.into_iter().filter(|found| found.target == target);
         found.map(|found| found.id).collect()
     }
 
     /// Approves request `id`. Returns whether the response shows that the action was executed.
-    async fn decide(&mut self, who: &Caller, id: &str) -> bool {
+    async fn decide(&mut self, who: &SimApiClient, id: &str) -> bool {
         let decide = |node, request_id| {
             who.approve(node, v1::ApproveRequest { request_id, id: id.to_owned(), signature: None })
         };
-        let Reply::Answer(answer) = self.insist(decide).await else { return false };
+        let Reply::Answer(answer) = self.send_with_retries(decide).await else { return false };
         answer.approval.is_some_and(|approval| approval.state == "executed")
     }
 
-    async fn withdraw(&mut self, who: &Caller, id: &str) {
+    async fn withdraw(&mut self, who: &SimApiClient, id: &str) {
         let withdraw = |node, request_id| {
             who.withdraw_approval(node, v1::DecideRequest { request_id, id: id.to_owned() })
         };
         // If the withdrawal fails, the request simply stays open.
-        let _ = self.insist(withdraw).await;
+        let _ = self.send_with_retries(withdraw).await;
     }
 
     /// Sends a request, retrying on any node with the same request ID until it gets a response or attempts run out.
-    async fn insist<T, A: Future<Output = Reply<T>>>(
+    async fn send_with_retries<T, A: Future<Output = Reply<T>>>(
         &mut self,
         send: impl Fn(u32, String) -> A,
     ) -> Reply<T> {

@@ -3,16 +3,16 @@
 use conclave_proto::v1;
 
 use super::send::without_answer;
-use super::{Client, GUEST_KEY, GUESTS, THINKS_MS, uuid};
+use super::{GUEST_KEY, GUESTS, MAX_THINK_MS, WorkloadClient, uuid};
 use crate::cluster::Reply;
-use crate::history::{Action, Answer, TokenNo};
-use crate::net::Alive;
+use crate::history::{Action, ObservedResponse, TokenNo};
+use crate::net::RunningFlag;
 
-impl Client {
+impl WorkloadClient {
     /// Makes calls with randomly chosen guest tokens until `going` ends.
-    pub async fn show_tokens(mut self, going: Alive) {
+    pub async fn use_guest_tokens(mut self, going: RunningFlag) {
         while going.is() {
-            self.think(3 * THINKS_MS).await;
+            self.think(3 * MAX_THINK_MS).await;
             let token = self.dice.below(GUESTS.into()) as TokenNo;
             self.show(token).await;
         }
@@ -20,7 +20,7 @@ impl Client {
 
     /// Revokes the guest tokens one by one, spread over `safety_ms`. Before each, it attempts a self-grant, which must
     /// always be rejected.
-    pub async fn revoke_tokens(mut self, going: Alive) {
+    pub async fn revoke_tokens(mut self, going: RunningFlag) {
         let pause = self.workload.cluster.plan().safety_ms / u64::from(GUESTS + 1);
         for token in 0..GUESTS {
             self.think(2 * pause).await;
@@ -35,7 +35,7 @@ impl Client {
     async fn show(&mut self, token: TokenNo) {
         let (node, invoked) = (self.node(), self.now());
         let guest = self.workload.guests[token as usize].caller.clone();
-        let done = Answer::default();
+        let done = ObservedResponse::default();
         let reply = if self.dice.chance(50) {
             match guest.random(node, v1::RandomRequest { bytes: 16 }).await {
                 Reply::Answer(_) => Reply::Answer(done),

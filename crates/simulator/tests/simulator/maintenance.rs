@@ -1,14 +1,14 @@
 //! Tests that usage limits, rekeys and restores run deterministically, and that their invariants catch bugs.
 
 use conclave_simulator::plan::{
-    Fault, Maintenance, Plan, PlannedBackups, PlannedRenewal, RenewalKind, Timed,
+    Fault, Maintenance, PlannedBackups, PlannedRenewal, RenewalKind, ScheduledFault, SimulationPlan,
 };
 use conclave_simulator::run::run;
 
 /// A short run. After the backup, node 3 misses enough entries to need a snapshot, and all nodes lose power during
 /// the rekey.
-fn plan() -> Plan {
-    Plan {
+fn plan() -> SimulationPlan {
+    SimulationPlan {
         seed: 5,
         voters: 3,
         learners: 0,
@@ -25,8 +25,11 @@ fn plan() -> Plan {
         },
         stay_down: Vec::new(),
         faults: vec![
-            Timed { at_ms: 2_500, fault: Fault::Split { side: vec![3], for_ms: 2_000 } },
-            Timed { at_ms: 5_500, fault: Fault::Crash { nodes: vec![1, 2, 3], down_ms: 200 } },
+            ScheduledFault { at_ms: 2_500, fault: Fault::Split { side: vec![3], for_ms: 2_000 } },
+            ScheduledFault {
+                at_ms: 5_500,
+                fault: Fault::Crash { nodes: vec![1, 2, 3], down_ms: 200 },
+            },
         ],
     }
 }
@@ -40,7 +43,7 @@ fn a_run_reaches_limits_rekeys_and_restores_repeatably() {
     assert_eq!((counts.rekeys, counts.wrapping_keys_retired), (1, 1), "{report}");
     assert!(counts.decrypted_after_renewals >= 10, "{report}");
     assert!(counts.decrypted_after_restore >= 3, "{report}");
-    assert_eq!(run(&Plan::from_json(&plan().to_json()).unwrap(), false), report);
+    assert_eq!(run(&SimulationPlan::from_json(&plan().to_json()).unwrap(), false), report);
 }
 
 #[cfg(debug_assertions)]

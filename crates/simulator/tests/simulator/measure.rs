@@ -1,14 +1,14 @@
 //! Smoke tests for the benchmark cases, since `cargo test` runs neither benchmarks nor instruction counts.
 
-use conclave_simulator::measure::{CASES, Meter, World, measure};
+use conclave_simulator::measure::{BenchmarkEnvironment, BenchmarkMeter, CASES, measure};
 
 /// Iterations per benchmark case. Must be even, because some cases alternate between two actions.
 const TIMES: u32 = 4;
 
-/// A `Meter` that runs the operation a few times and counts the iterations.
-struct Few(u32);
+/// A `BenchmarkMeter` that runs the operation a few times and counts the iterations.
+struct SmokeTestMeter(u32);
 
-impl Meter for Few {
+impl BenchmarkMeter for SmokeTestMeter {
     fn meter<I, O>(&mut self, mut prepare: impl FnMut() -> I, mut run: impl FnMut(I) -> O) {
         for _ in 0..TIMES {
             run(prepare());
@@ -21,8 +21,8 @@ impl Meter for Few {
 #[test]
 fn every_case_runs() {
     for case in CASES {
-        let mut few = Few(0);
-        measure(case, World::simulated(), &mut few);
+        let mut few = SmokeTestMeter(0);
+        measure(case, BenchmarkEnvironment::simulated(), &mut few);
         assert_eq!(few.0, TIMES, "{case}");
     }
 }

@@ -3,24 +3,28 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use conclave_simulator::plan::{Fault, Maintenance, Plan, Timed};
-use conclave_simulator::report::Report;
+use conclave_simulator::plan::{Fault, Maintenance, ScheduledFault, SimulationPlan};
+use conclave_simulator::report::SimulationReport;
 use conclave_simulator::run::run;
 
 /// The exit code and output of one execution of `simulate`.
 #[derive(Debug)]
-struct Ended {
+struct SimulateOutput {
     code: Option<i32>,
     out: String,
     err: String,
 }
 
 /// Runs `simulate` with `directory` as its working directory.
-fn simulate(directory: &Path, arguments: &[&str]) -> Ended {
+fn simulate(directory: &Path, arguments: &[&str]) -> SimulateOutput {
     let mut command = Command::new(env!("CARGO_BIN_EXE_simulate"));
     let output = command.current_dir(directory).args(arguments).output().unwrap();
     let text = |bytes| String::from_utf8(bytes).unwrap();
-    Ended { code: output.status.code(), out: text(output.stdout), err: text(output.stderr) }
+    SimulateOutput {
+        code: output.status.code(),
+        out: text(output.stdout),
+        err: text(output.stderr),
+    }
 }
 
 /// An empty directory for one test.
@@ -32,8 +36,8 @@ fn directory(test: &str) -> PathBuf {
 }
 
 /// Returns a plan that is cut down to its first few seconds.
-fn short() -> Plan {
-    let mut plan = Plan::from_seed(5);
+fn short() -> SimulationPlan {
+    let mut plan = SimulationPlan::from_seed(5);
     plan.safety_ms = 5_000;
     plan.maintenance = Maintenance::default();
     plan.faults.retain(|timed| timed.at_ms < plan.safety_ms);
@@ -41,10 +45,10 @@ fn short() -> Plan {
 }
 
 /// Returns a plan that fails without any bug: a single client violates the overlap invariant.
-fn lonely() -> Plan {
+fn lonely() -> SimulationPlan {
     let jump = Fault::WallJump { node: 1, by_ms: 10 };
-    let faults = (1..=4).map(|n| Timed { at_ms: n * 100, fault: jump.clone() }).collect();
-    Plan { voters: 1, learners: 0, clients: 1, stay_down: Vec::new(), faults, ..short() }
+    let faults = (1..=4).map(|n| ScheduledFault { at_ms: n * 100, fault: jump.clone() }).collect();
+    SimulationPlan { voters: 1, learners: 0, clients: 1, stay_down: Vec::new(), faults, ..short() }
 }
 
 fn write(directory: &Path, name: &str, text: &str) {
@@ -52,7 +56,7 @@ fn write(directory: &Path, name: &str, text: &str) {
 }
 
 /// Returns the prefix of a printed report: its seed and abbreviated hash.
-fn shown(report: &Report) -> String {
+fn shown(report: &SimulationReport) -> String {
     format!("seed {} hash {} ", report.seed, &report.hash[..16])
 }
 
@@ -67,7 +71,7 @@ fn number_after(out: &str, words: &str) -> f64 {
 #[test]
 fn a_seed_has_one_hash_wherever_and_whenever_it_runs() {
     let directory = directory("hashes");
-    let mut reports = [2, 1].map(|seed| run(&Plan::from_seed(seed), false));
+    let mut reports = [2, 1].map(|seed| run(&SimulationPlan::from_seed(seed), false));
     reports.sort_by_key(|report| report.seed);
 
     let many = simulate(&directory, &["--seeds", "1..3", "--jobs", "2"]);
@@ -101,7 +105,7 @@ fn a_plan_from_a_file_has_the_hash_of_the_plan() {
     let report = run(&plan, false);
     assert_eq!(report.violations, []);
     assert_eq!(run(&plan, false), report, "twice in one process");
-    assert_eq!(run(&Plan::from_json(&plan.to_json()).unwrap(), false), report);
+    assert_eq!(run(&SimulationPlan::from_json(&plan.to_json()).unwrap(), false), report);
 
     write(&directory, "plan.json", &plan.to_json());
     let again = simulate(&directory, &["replay", "plan.json", "--narrative", "told"]);
@@ -128,7 +132,7 @@ fn a_plan_that_fails_ends_with_1_and_is_made_smaller_on_demand() {
     let again = "again by: simulate replay ./lonely-small.json\n";
     assert!(failed.out.contains(again), "{failed:?}");
     let small = std::fs::read_to_string(directory.join("lonely-small.json")).unwrap();
-    assert!(Plan::from_json(&small).unwrap().size() < lonely().size(), "{small}");
+    assert!(SimulationPlan::from_json(&small).unwrap().size() < lonely().size(), "{small}");
     assert_eq!(std::fs::read_to_string(directory.join("lonely.json")).unwrap(), plan);
     assert_eq!(simulate(&directory, &["replay", "lonely-small.json"]).code, Some(1));
 }
@@ -137,7 +141,7 @@ fn a_plan_that_fails_ends_with_1_and_is_made_smaller_on_demand() {
 fn what_cannot_be_run_ends_with_2_and_says_why() {
     let directory = directory("refused");
     write(&directory, "text", "once upon a time");
-    write(&directory, "nobody.json", &Plan { voters: 0, ..short() }.to_json());
+    write(&directory, "nobody.json", &SimulationPlan { voters: 0, ..short() }.to_json());
     write(&directory, "short.json", &short().to_json());
     let cases: [(&[&str], &str); 15] = [
         (&[], "<SEED|--seeds <A..B>>"),
@@ -200,10 +204,10 @@ mod mutants {
         assert_eq!(failed.code, Some(1), "{failed:?}");
         let read = |name: &str| {
             let text = std::fs::read_to_string(directory.join("plans").join(name)).unwrap();
-            Plan::from_json(&text).unwrap()
+            SimulationPlan::from_json(&text).unwrap()
         };
-        assert_eq!(read("seed-1.json"), Plan::from_seed(1));
-        assert!(read("seed-1-small.json").size() < Plan::from_seed(1).size());
+        assert_eq!(read("seed-1.json"), SimulationPlan::from_seed(1));
+        assert!(read("seed-1-small.json").size() < SimulationPlan::from_seed(1).size());
         let command =
             "again by: simulate replay plans/seed-1-small.json --mutant ignore_disabled\n";
         assert!(failed.out.contains(command), "{failed:?}");

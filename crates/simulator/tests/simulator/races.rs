@@ -7,25 +7,25 @@ use conclave_core::mutants::{self, Mutant};
 use conclave_core::replica::Replica;
 use conclave_core::state::State;
 use conclave_proto::v1;
-use conclave_simulator::caller::Caller;
+use conclave_simulator::caller::SimApiClient;
 use conclave_simulator::ceremony::{self, Custodians};
 use conclave_simulator::cluster::{Reply, SimCluster};
-use conclave_simulator::plan::Plan;
-use conclave_simulator::recorder::Recorder;
-use conclave_testkit::Dice;
+use conclave_simulator::plan::SimulationPlan;
+use conclave_simulator::recorder::HistoryRecorder;
+use conclave_testkit::SeededRng;
 use conclave_testkit::trace::Trace;
 use futures::future::join_all;
 use tokio::time::{Instant, sleep, sleep_until};
 
 const PATIENCE: Duration = Duration::from_secs(8);
 /// The shortest allowed lifetime of an approval request.
-const LIFE: Duration = Duration::from_secs(3_600);
+const APPROVAL_LIFETIME: Duration = Duration::from_secs(3_600);
 /// Interval at which a reader polls.
-const LOOK: Duration = Duration::from_millis(7);
+const POLL_INTERVAL: Duration = Duration::from_millis(7);
 /// The racing calls are made within this many milliseconds before or after an approval request expires.
 const RACE_MS: u64 = 25;
 /// Maximum number of open approval requests per person.
-const EACH: u64 = 50;
+const MAX_OPEN_PER_PERSON: u64 = 50;
 
 /// Returns the number of approval requests to race on.
 fn rounds() -> u64 {
@@ -39,13 +39,13 @@ fn answer<T: std::fmt::Debug>(reply: Reply<T>) -> T {
     }
 }
 
-struct Company {
+struct RaceTestCluster {
     cluster: SimCluster,
-    admin: Caller,
-    dice: Dice,
+    admin: SimApiClient,
+    dice: SeededRng,
 }
 
-impl Company {
+impl RaceTestCluster {
     fn id(&mut self) -> String {
         let (high, low) = (self.dice.roll(), self.dice.roll());
         uuid::Builder::from_random_bytes((u128::from(high) << 64 | u128::from(low)).to_be_bytes())
@@ -53,7 +53,7 @@ impl Company {
             .to_string()
     }
 
-    async fn person(&mut self, number: u32, name: &str, role: &str) -> Caller {
+    async fn person(&mut self, number: u32, name: &str, role: &str) -> SimApiClient {
         let (request_id, name) = (self.id(), name.to_owned());
         let create =
             v1::CreatePrincipalRequest { request_id, name: name.clone(), ..Default::default() };
@@ -65,7 +65,7 @@ impl Company {
         let request_id = self.id();
         let create = v1::CreateTokenRequest { request_id, principal: name, ..Default::default() };
         let token = answer(self.admin.create_token(1, create).await);
-        Caller::nobody(&self.cluster, number, PATIENCE).showing(&token.secret)
+        SimApiClient::nobody(&self.cluster, number, PATIENCE).showing(&token.secret)
     }
 
     /// Creates a key that expires at Unix time `expires_s`, and returns its ID.
@@ -95,14 +95,14 @@ impl Company {
             request_id: self.id(),
             scope: "instance:default".to_owned(),
             preset: "dual-delete".to_owned(),
-            life_s: LIFE.as_secs(),
+            life_s: APPROVAL_LIFETIME.as_secs(),
             ..Default::default()
         };
         assert!(matches!(self.admin.set_approval_policy(1, policy).await, Reply::Answer(_)));
     }
 
     /// Creates a key and requests its deletion. Returns the key ID and when the approval request expires.
-    async fn ask(&mut self, who: &Caller) -> (String, Instant) {
+    async fn ask(&mut self, who: &SimApiClient) -> (String, Instant) {
         let request_id = self.id();
         let create = v1::CreateKeyRequest { request_id, ..Default::default() };
         let key = answer(who.create_key(1, create).await).key_id;
@@ -112,12 +112,12 @@ impl Company {
             matches!(&waits, Reply::Refused(reason) if reason == "APPROVAL_REQUIRED"),
             "{waits:?}"
         );
-        (key, Instant::now() + LIFE)
+        (key, Instant::now() + APPROVAL_LIFETIME)
     }
 }
 
 /// Returns the final state of each approval request and of its key, as read from `node`.
-async fn ends(node: u32, people: &[Caller]) -> BTreeMap<String, (String, v1::KeyState)> {
+async fn ends(node: u32, people: &[SimApiClient]) -> BTreeMap<String, (String, v1::KeyState)> {
     let mut ends = BTreeMap::new();
     for who in people {
         let list = v1::ListApprovalsRequest { limit: 1_000, ..Default::default() };
@@ -131,8 +131,8 @@ async fn ends(node: u32, people: &[Caller]) -> BTreeMap<String, (String, v1::Key
 }
 
 /// Runs `act` on an unsealed three-node cluster, in simulated time.
-fn among_three<T>(act: impl AsyncFnOnce(&mut Company) -> T) -> T {
-    let mut plan = Plan::from_seed(15);
+fn among_three<T>(act: impl AsyncFnOnce(&mut RaceTestCluster) -> T) -> T {
+    let mut plan = SimulationPlan::from_seed(15);
     (plan.voters, plan.learners) = (3, 0);
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_time()
@@ -140,13 +140,13 @@ fn among_three<T>(act: impl AsyncFnOnce(&mut Company) -> T) -> T {
         .build()
         .unwrap();
     runtime.block_on(async {
-        let (cluster, dice) = (SimCluster::new(&plan, Trace::new(false)), Dice::new(15));
+        let (cluster, dice) = (SimCluster::new(&plan, Trace::new(false)), SeededRng::new(15));
         cluster.form().await;
         let secrets = ceremony::initialize(&cluster, 1).await;
-        let recorder = Recorder::new(cluster.trace().clone());
-        Custodians::new(&cluster, &recorder, secrets.shares, Dice::new(16)).unseal_all().await;
-        let admin = Caller::nobody(&cluster, 1, PATIENCE).showing(&secrets.admin);
-        let done = act(&mut Company { cluster: cluster.clone(), admin, dice }).await;
+        let recorder = HistoryRecorder::new(cluster.trace().clone());
+        Custodians::new(&cluster, &recorder, secrets.shares, SeededRng::new(16)).unseal_all().await;
+        let admin = SimApiClient::nobody(&cluster, 1, PATIENCE).showing(&secrets.admin);
+        let done = act(&mut RaceTestCluster { cluster: cluster.clone(), admin, dice }).await;
         cluster.dismantle();
         done
     })
@@ -160,7 +160,7 @@ fn is_told_after_the_log() -> bool {
             let expires_s = company.cluster.reached_ms() / 1_000 + 2;
             let key = company.key_until(expires_s).await;
             loop {
-                sleep(LOOK).await;
+                sleep(POLL_INTERVAL).await;
                 if company.state(2, &key).await == v1::KeyState::Deactivated {
                     break;
                 }
@@ -188,22 +188,22 @@ fn stays_gone() -> bool {
         for round in 0..20 {
             // Two clocks are a majority. The leader adopts their time at once; followers sample them less often.
             for node in (1..=3).filter(|node| *node != 1 + round % 3) {
-                company.cluster.turn_clock(node, |clock| clock.jump_ms(3_000));
+                company.cluster.adjust_clock(node, |clock| clock.jump_ms(3_000));
             }
             // Use the next full second, unless it is so close that it might pass before the key is created.
             let expires_s = (company.cluster.reached_ms() + 200) / 1_000 + 1;
             let key = company.key_until(expires_s).await;
             let leader = company.leader().await;
             while company.state(leader, &key).await != v1::KeyState::Deactivated {
-                sleep(LOOK).await;
+                sleep(POLL_INTERVAL).await;
             }
             // Transfer leadership directly, because an API call would append an entry with a new timestamp.
             let gone = company.cluster.life(leader).unwrap();
-            assert!(gone.raft.hand_on_leadership(PATIENCE).await.is_some());
+            assert!(gone.raft.transfer_leadership_away(PATIENCE).await.is_some());
             for look in 0..300 {
                 let state = company.state(1 + look % 3, &key).await;
                 has_stayed &= state == v1::KeyState::Deactivated;
-                sleep(LOOK).await;
+                sleep(POLL_INTERVAL).await;
             }
             assert_ne!(company.leader().await, leader);
         }
@@ -225,28 +225,31 @@ fn a_race_ends_the_same_on_all_nodes() {
         let mary = company.person(2, "mary", "Manager").await;
         let max = company.person(3, "max", "Manager").await;
         let mut people = Vec::new();
-        for number in 0..rounds().div_ceil(EACH) as u32 {
+        for number in 0..rounds().div_ceil(MAX_OPEN_PER_PERSON) as u32 {
             people.push(company.person(10 + number, &format!("asker-{number}"), "Writer").await);
         }
         company.guard().await;
 
         let mut races = Vec::new();
         for round in 0..rounds() {
-            let asker = &people[(round / EACH) as usize];
+            let asker = &people[(round / MAX_OPEN_PER_PERSON) as usize];
             let (key, end) = company.ask(asker).await;
             let list = v1::ListApprovalsRequest { limit: 1_000, ..Default::default() };
             let target = format!("key:{key}");
             let mut open = answer(asker.list_approvals(1, list).await).approvals.into_iter();
             let id = open.find(|approval| approval.target == target).unwrap().id;
-            let mut turn = |who: &Caller| {
+            let mut turn = |who: &SimApiClient| {
                 let at = end + Duration::from_millis(company.dice.below(2 * RACE_MS))
                     - Duration::from_millis(RACE_MS);
                 (who.clone(), at, company.id(), 1 + company.dice.below(3) as u32)
             };
             races.push((id, [turn(&mary), turn(&max), turn(asker)]));
         }
-        let race = |(id, [one, other, asker]): (String, [(Caller, Instant, String, u32); 3])| async move {
-            let approve = |(who, at, request_id, node): (Caller, Instant, String, u32)| {
+        let race = |(id, [one, other, asker]): (
+            String,
+            [(SimApiClient, Instant, String, u32); 3],
+        )| async move {
+            let approve = |(who, at, request_id, node): (SimApiClient, Instant, String, u32)| {
                 let id = id.clone();
                 async move {
                     sleep_until(at).await;

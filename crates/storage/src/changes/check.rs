@@ -1,13 +1,13 @@
 //! Verifies the hash chain of the control-plane audit files, in the data directory or in a copy.
 
-use conclave_core::audit::JournalEnd;
+use conclave_core::audit::JournalHead;
 
 use super::{frame, parse};
-use crate::journal::{Anchors, Broken, Folder};
+use crate::journal::{Anchors, AuditFileSource, AuditVerifyError};
 
 /// The result of verifying the control-plane audit files.
 #[derive(Debug, Default)]
-pub(crate) struct Changes {
+pub(crate) struct ControlAuditSummary {
     /// Number of files verified.
     pub(crate) files: u64,
     /// Number of records verified.
@@ -17,25 +17,31 @@ pub(crate) struct Changes {
     /// Timestamp of the newest record.
     pub(crate) newest_ms: u64,
     /// The data-plane journal checkpoints found in the records, each with its record's timestamp.
-    pub(crate) journals: Vec<(u64, JournalEnd)>,
+    pub(crate) journals: Vec<(u64, JournalHead)>,
 }
 
 /// Verifies that no record in `folder` was modified, removed or reordered. Truncation at the end of the log can only be
 /// detected with an anchor (a record hash known from another source).
-pub(crate) fn check(folder: &Folder<'_>, anchors: &Anchors) -> Result<Changes, Broken> {
+pub(crate) fn check(
+    folder: &AuditFileSource<'_>,
+    anchors: &Anchors,
+) -> Result<ControlAuditSummary, AuditVerifyError> {
     let names = folder.names.iter();
     let mut files: Vec<_> =
         names.filter_map(|name| parse(name).map(|first| (first, name.clone()))).collect();
     files.sort_unstable();
-    let (mut changes, mut end) = (Changes::default(), None);
+    let (mut changes, mut end) = (ControlAuditSummary::default(), None);
     for (first, name) in &files {
-        let broken =
-            |record, reason: String| Broken::Chain { segment: name.clone(), record, reason };
+        let broken = |record, reason: String| AuditVerifyError::Chain {
+            segment: name.clone(),
+            record,
+            reason,
+        };
         if let Some((next, _)) = end.filter(|(next, _)| next != first) {
             return Err(broken(next, format!("the records before {first} are missing")));
         }
         let bytes = (folder.read)(name)?;
-        let mut chain = frame::Chain::new(&bytes, *first, end.map(|(_, head)| head));
+        let mut chain = frame::AuditChainReader::new(&bytes, *first, end.map(|(_, head)| head));
         loop {
             let record = match chain.next() {
                 Ok(Some(record)) => record,
@@ -66,7 +72,7 @@ pub(crate) fn check(folder: &Folder<'_>, anchors: &Anchors) -> Result<Changes, B
     if let Some(((_, seq), _)) = anchors.range((None, next)..=(None, u64::MAX)).next() {
         let segment = files.pop().map_or_else(|| "changes-…".to_owned(), |(_, name)| name);
         let reason = format!("the end was cut off: there was a record {seq}");
-        return Err(Broken::Chain { segment, record: next, reason });
+        return Err(AuditVerifyError::Chain { segment, record: next, reason });
     }
     Ok(changes)
 }

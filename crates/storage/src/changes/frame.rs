@@ -17,7 +17,7 @@ pub(super) const LENGTH_BYTES: usize = 4;
 /// Size of a record's hash.
 const HASH_BYTES: usize = 32;
 /// A larger record length indicates corruption: a record holds at most a few dozen journal checkpoints.
-const MOST_BYTES: usize = 64 * 1024;
+const MAX_RECORD_BYTES: usize = 64 * 1024;
 /// Bytes read per batch in a sequential read: a few thousand records.
 pub(super) const READ_BYTES: usize = 1024 * 1024;
 /// Error message for a truncated file.
@@ -57,7 +57,9 @@ pub(super) fn all(records: &[AuditRecord]) -> Vec<u8> {
 /// Returns the size of the first frame in `bytes`, including both length fields; `None` if it is invalid.
 pub(super) fn bytes_of(bytes: &[u8]) -> Option<usize> {
     let length = u32::from_le_bytes(*bytes.first_chunk()?) as usize;
-    (length <= MOST_BYTES).then_some(length + 2 * LENGTH_BYTES).filter(|all| *all <= bytes.len())
+    (length <= MAX_RECORD_BYTES)
+        .then_some(length + 2 * LENGTH_BYTES)
+        .filter(|all| *all <= bytes.len())
 }
 
 /// Decodes the first record in `bytes`. Also returns its frame size and its stored hash, unverified.
@@ -91,7 +93,7 @@ pub(super) fn read_last(
     let Some(at) = bytes.checked_sub(LENGTH_BYTES as u64) else { return Ok(None) };
     file.read(at, &mut length)?;
     let all = u32::from_le_bytes(length) as usize + 2 * LENGTH_BYTES;
-    let Some(at) = bytes.checked_sub(all as u64).filter(|_| all <= MOST_BYTES) else {
+    let Some(at) = bytes.checked_sub(all as u64).filter(|_| all <= MAX_RECORD_BYTES) else {
         return Ok(None);
     };
     let mut record = vec![0; all];
@@ -100,7 +102,7 @@ pub(super) fn read_last(
 }
 
 /// Reads a file's records from the start, checking that each one extends the hash chain.
-pub(super) struct Chain<'a> {
+pub(super) struct AuditChainReader<'a> {
     bytes: &'a [u8],
     /// Length of the valid prefix read so far, including the header.
     pub(super) whole: usize,
@@ -109,10 +111,10 @@ pub(super) struct Chain<'a> {
     head: Option<[u8; 32]>,
 }
 
-impl<'a> Chain<'a> {
+impl<'a> AuditChainReader<'a> {
     /// Starts reading a file whose first record is number `first`. `head` is the previous record's hash, if known.
-    pub(super) fn new(bytes: &'a [u8], first: u64, head: Option<[u8; 32]>) -> Chain<'a> {
-        Chain { bytes, whole: 0, next: first, head }
+    pub(super) fn new(bytes: &'a [u8], first: u64, head: Option<[u8; 32]>) -> AuditChainReader<'a> {
+        AuditChainReader { bytes, whole: 0, next: first, head }
     }
 
     /// Returns whether the next record is a torn write: it is incomplete, and no valid record ends the file.

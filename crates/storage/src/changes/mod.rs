@@ -3,7 +3,7 @@
 //! A file is named after its first record's sequence number. Records are copied from the state in order. Older ones are
 //! backfilled from other members, newest first, and must chain into the file that follows them.
 //!
-//! Start reading at [`ChangeFiles`]; `frame` defines the file format and `check` verifies a copy.
+//! Start reading at [`ControlAuditFiles`]; `frame` defines the file format and `check` verifies a copy.
 
 mod check;
 mod frame;
@@ -15,10 +15,10 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use conclave_core::audit::AuditRecord;
-use conclave_core::journal::search::{Newest, Search};
+use conclave_core::journal::search::{AuditSearchQuery, RecordCollector};
 use redb::StorageBackend;
 
-use crate::audit_files::Length;
+use crate::audit_files::ExpectedFileLength;
 use crate::database::unfinished;
 use crate::fatal::FatalHook;
 use crate::journal::AUDIT_DIRECTORY;
@@ -28,19 +28,19 @@ use crate::seams::{Disk, OpenMode};
 pub(crate) use check::check;
 
 /// The files that hold a node's control-plane audit log.
-pub struct ChangeFiles {
+pub struct ControlAuditFiles {
     disk: Arc<dyn Disk>,
     fatal: FatalHook,
     /// Serializes changes to the files. Held across disk I/O.
     writes: Mutex<()>,
     /// The file index. Never held across disk I/O, because the consensus thread reads the log's end from it.
-    files: Mutex<Files>,
+    files: Mutex<AuditFileIndex>,
 }
 
 #[derive(Default)]
-struct Files {
+struct AuditFileIndex {
     /// All files, keyed by the sequence number of their first record.
-    all: BTreeMap<u64, File>,
+    all: BTreeMap<u64, AuditFileMetadata>,
     /// The handle of the newest file, if records can be appended to it.
     open: Option<Arc<dyn StorageBackend>>,
     /// Records missing before this sequence number will not be backfilled.
@@ -49,7 +49,7 @@ struct Files {
 
 /// Cached metadata of one control-plane audit file.
 #[derive(Clone, Copy, Debug)]
-struct File {
+struct AuditFileMetadata {
     /// Hash of the record before the first one.
     prev: [u8; 32],
     first_ms: u64,
@@ -63,17 +63,17 @@ struct File {
 
 /// A range of control-plane audit records that are missing from this node's files.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Gap {
+pub struct AuditGap {
     /// Sequence numbers of the missing records.
     pub records: Range<u64>,
     /// Hash of the last missing record.
     pub head: [u8; 32],
 }
 
-impl Gap {
+impl AuditGap {
     /// Returns the part of the gap that remains once `first` and the records after it are stored.
-    pub fn before(&self, first: &AuditRecord) -> Gap {
-        Gap { records: self.records.start..first.seq, head: first.prev }
+    pub fn before(&self, first: &AuditRecord) -> AuditGap {
+        AuditGap { records: self.records.start..first.seq, head: first.prev }
     }
 
     /// Returns whether `records` fill the end of the gap, or all of it. The hash chain rules out forged records.
@@ -88,21 +88,21 @@ impl Gap {
     }
 }
 
-impl ChangeFiles {
+impl ControlAuditFiles {
     /// Opens the existing files. An unreadable file is renamed to `.aside`, and a torn write at the end of the newest
     /// file is truncated. The lost records can be recovered from the state or from other members.
     ///
     /// # Errors
     /// Any I/O error.
-    pub fn open(disk: Arc<dyn Disk>, fatal: FatalHook) -> io::Result<ChangeFiles> {
+    pub fn open(disk: Arc<dyn Disk>, fatal: FatalHook) -> io::Result<ControlAuditFiles> {
         disk.make_directory(AUDIT_DIRECTORY)?;
-        let mut files = Files::default();
+        let mut files = AuditFileIndex::default();
         let names = disk.list(AUDIT_DIRECTORY)?;
         let mut numbers: Vec<u64> = names.iter().filter_map(|name| parse(name)).collect();
         numbers.sort_unstable();
         for first in &numbers {
             let found = match numbers.last() == Some(first) {
-                true => go_on(&*disk, *first)?.map(|(file, open)| (file, Some(open))),
+                true => recover_newest_file(&*disk, *first)?.map(|(file, open)| (file, Some(open))),
                 false => look(&*disk, *first)?.map(|file| (file, None)),
             };
             match found {
@@ -113,10 +113,10 @@ impl ChangeFiles {
                 None => set_aside(&*disk, *first, "it is damaged")?,
             }
         }
-        Ok(ChangeFiles { disk, fatal, writes: Mutex::default(), files: Mutex::new(files) })
+        Ok(ControlAuditFiles { disk, fatal, writes: Mutex::default(), files: Mutex::new(files) })
     }
 
-    /// Returns the next sequence number to append. Every earlier record is durable or in a [`Gap`].
+    /// Returns the next sequence number to append. Every earlier record is durable or in a [`AuditGap`].
     pub fn next(&self) -> u64 {
         self.files().next()
     }
@@ -131,8 +131,9 @@ impl ChangeFiles {
         let open = {
             let files = self.files();
             let current = files.all.last_key_value().map(|(first, file)| (*first, *file));
-            let goes_on =
-                |(_, file): &(u64, File)| file.end == first.seq && file.bytes < CHANGES_FILE_BYTES;
+            let goes_on = |(_, file): &(u64, AuditFileMetadata)| {
+                file.end == first.seq && file.bytes < CHANGES_FILE_BYTES
+            };
             files.open.clone().zip(current.filter(goes_on))
         };
         let Some((file, (number, current))) = open else {
@@ -149,7 +150,7 @@ impl ChangeFiles {
         self.synced(file.sync_data())?;
         let bytes = current.bytes + bytes.len() as u64;
         let (end, head, last_ms) = (last.seq + 1, last.hash(), last.at_ms);
-        self.files().all.insert(number, File { end, head, last_ms, bytes, ..current });
+        self.files().all.insert(number, AuditFileMetadata { end, head, last_ms, bytes, ..current });
         Ok(())
     }
 
@@ -158,12 +159,12 @@ impl ChangeFiles {
     ///
     /// # Errors
     /// Any I/O error.
-    pub fn goes_on_with(&self, record: &AuditRecord) -> io::Result<bool> {
+    pub fn check_continuation(&self, record: &AuditRecord) -> io::Result<bool> {
         let _turn = self.turn();
         let last = self.files().all.last_key_value().map(|(first, file)| (*first, *file));
         match last {
             Some((first, last)) if record.seq == last.end && record.prev != last.head => {
-                self.lose_file(first, "the cluster has another past")?;
+                self.quarantine_file(first, "the cluster has another past")?;
                 Ok(false)
             }
             _ => Ok(true),
@@ -180,7 +181,7 @@ impl ChangeFiles {
             let last = self.files().all.last_key_value().map(|(first, file)| (*first, file.end));
             match last {
                 Some((first, end)) if end > number => {
-                    self.lose_file(first, "the cluster does not have so many records")?;
+                    self.quarantine_file(first, "the cluster does not have so many records")?;
                 }
                 _ => return Ok(()),
             }
@@ -188,7 +189,7 @@ impl ChangeFiles {
     }
 
     /// Returns the newest gap, which may precede the first file. Gaps older than `since_ms` are abandoned.
-    pub fn gap(&self, since_ms: u64) -> Option<Gap> {
+    pub fn gap(&self, since_ms: u64) -> Option<AuditGap> {
         let mut files = self.files();
         let gap = files.gap(since_ms);
         if gap.is_none() {
@@ -201,7 +202,7 @@ impl ChangeFiles {
     ///
     /// # Errors
     /// An I/O error, or `records` are not the missing ones.
-    pub fn fill(&self, gap: &Gap, records: &[AuditRecord]) -> io::Result<()> {
+    pub fn fill(&self, gap: &AuditGap, records: &[AuditRecord]) -> io::Result<()> {
         if !gap.ends_with(records) {
             let wrong = "these are not the records that are missing";
             return Err(io::Error::new(io::ErrorKind::InvalidData, wrong));
@@ -239,13 +240,13 @@ impl ChangeFiles {
     }
 
     /// Returns the name and expected length of each file.
-    pub(crate) fn lengths(&self) -> Vec<(String, Length)> {
+    pub(crate) fn lengths(&self) -> Vec<(String, ExpectedFileLength)> {
         let files = self.files();
         let last = files.all.last_key_value().filter(|_| files.open.is_some());
         let open = last.map(|(first, _)| *first);
-        let length = |(first, file): (&u64, &File)| match Some(*first) == open {
-            true => (name(*first), Length::AtLeast(file.bytes)),
-            false => (name(*first), Length::Exactly(file.bytes)),
+        let length = |(first, file): (&u64, &AuditFileMetadata)| match Some(*first) == open {
+            true => (name(*first), ExpectedFileLength::AtLeast(file.bytes)),
+            false => (name(*first), ExpectedFileLength::Exactly(file.bytes)),
         };
         files.all.iter().map(length).collect()
     }
@@ -254,10 +255,10 @@ impl ChangeFiles {
     pub(crate) fn lose(&self, name: &str) -> io::Result<()> {
         let name = name.strip_prefix(AUDIT_DIRECTORY).and_then(|name| name.strip_prefix('/'));
         let _turn = self.turn();
-        name.and_then(parse).map_or(Ok(()), |first| self.lose_file(first, "it has changed"))
+        name.and_then(parse).map_or(Ok(()), |first| self.quarantine_file(first, "it has changed"))
     }
 
-    fn lose_file(&self, first: u64, why: &str) -> io::Result<()> {
+    fn quarantine_file(&self, first: u64, why: &str) -> io::Result<()> {
         {
             let mut files = self.files();
             files.all.remove(&first);
@@ -295,7 +296,12 @@ impl ChangeFiles {
         }
     }
 
-    fn read_file(&self, first: u64, file: File, from: u64) -> io::Result<Vec<AuditRecord>> {
+    fn read_file(
+        &self,
+        first: u64,
+        file: AuditFileMetadata,
+        from: u64,
+    ) -> io::Result<Vec<AuditRecord>> {
         let bytes = self.bytes(first, frame::HEADER_BYTES as u64..file.bytes)?;
         let damaged = |what| {
             let what = format!("{}: {what}", name(first));
@@ -325,7 +331,12 @@ impl ChangeFiles {
     ///
     /// # Errors
     /// Any I/O error.
-    pub fn search(&self, before: u64, search: &Search, newest: &mut Newest) -> io::Result<()> {
+    pub fn search(
+        &self,
+        before: u64,
+        search: &AuditSearchQuery,
+        newest: &mut RecordCollector,
+    ) -> io::Result<()> {
         let files = self.files().all.clone();
         if let Some((_, oldest)) = files.first_key_value().filter(|(first, _)| **first > 0) {
             newest.kept_since(oldest.first_ms);
@@ -375,7 +386,7 @@ impl ChangeFiles {
         self.synced(file.sync_data())?;
         self.disk.rename(&unfinished, &name)?;
         self.synced(self.disk.sync_dir(AUDIT_DIRECTORY))?;
-        self.files().all.insert(first.seq, File::of(first, last, bytes.len() as u64));
+        self.files().all.insert(first.seq, AuditFileMetadata::of(first, last, bytes.len() as u64));
         Ok(file.into())
     }
 
@@ -392,13 +403,13 @@ impl ChangeFiles {
         result
     }
 
-    fn files(&self) -> MutexGuard<'_, Files> {
+    fn files(&self) -> MutexGuard<'_, AuditFileIndex> {
         self.files.lock()
     }
 }
 
-impl Files {
-    fn gap(&self, since_ms: u64) -> Option<Gap> {
+impl AuditFileIndex {
+    fn gap(&self, since_ms: u64) -> Option<AuditGap> {
         let mut all = self.all.iter().rev().peekable();
         while let Some((first, file)) = all.next() {
             let from = all.peek().map_or(0, |(_, before)| before.end);
@@ -406,7 +417,7 @@ impl Files {
                 return None;
             }
             if from < *first {
-                return Some(Gap { records: from..*first, head: file.prev });
+                return Some(AuditGap { records: from..*first, head: file.prev });
             }
         }
         None
@@ -417,9 +428,9 @@ impl Files {
     }
 }
 
-impl File {
-    fn of(first: &AuditRecord, last: &AuditRecord, bytes: u64) -> File {
-        File {
+impl AuditFileMetadata {
+    fn of(first: &AuditRecord, last: &AuditRecord, bytes: u64) -> AuditFileMetadata {
+        AuditFileMetadata {
             prev: first.prev,
             first_ms: first.at_ms,
             end: last.seq + 1,
@@ -431,7 +442,7 @@ impl File {
 }
 
 /// Builds a file's metadata from its first and last record. Returns `None` if either is unreadable.
-fn look(disk: &dyn Disk, first: u64) -> io::Result<Option<File>> {
+fn look(disk: &dyn Disk, first: u64) -> io::Result<Option<AuditFileMetadata>> {
     let file = disk.open(&name(first), OpenMode::Existing)?;
     let length = file.len()?;
     let start = length.min(frame::READ_BYTES as u64);
@@ -442,15 +453,18 @@ fn look(disk: &dyn Disk, first: u64) -> io::Result<Option<File>> {
     });
     let last_one = frame::read_last(&*file, length)?;
     let both = first_one.zip(last_one).filter(|(one, last)| one.seq == first && last.seq >= first);
-    Ok(both.map(|(one, last)| File::of(&one, &last, length)))
+    Ok(both.map(|(one, last)| AuditFileMetadata::of(&one, &last, length)))
 }
 
 /// Opens the newest file for appending, truncating it after the last record that extends the hash chain.
-fn go_on(disk: &dyn Disk, first: u64) -> io::Result<Option<(File, Arc<dyn StorageBackend>)>> {
+fn recover_newest_file(
+    disk: &dyn Disk,
+    first: u64,
+) -> io::Result<Option<(AuditFileMetadata, Arc<dyn StorageBackend>)>> {
     let file = disk.open(&name(first), OpenMode::Existing)?;
     let mut bytes = vec![0; usize::try_from(file.len()?).map_err(io::Error::other)?];
     file.read(0, &mut bytes)?;
-    let (mut chain, mut ends) = (frame::Chain::new(&bytes, first, None), None);
+    let (mut chain, mut ends) = (frame::AuditChainReader::new(&bytes, first, None), None);
     while let Ok(Some(record)) = chain.next() {
         let one = ends.map_or_else(|| record.clone(), |(one, _)| one);
         ends = Some((one, record));
@@ -466,7 +480,7 @@ fn go_on(disk: &dyn Disk, first: u64) -> io::Result<Option<(File, Arc<dyn Storag
         file.set_len(whole as u64)?;
         file.sync_data()?;
     }
-    Ok(Some((File::of(&one, &last, whole as u64), file.into())))
+    Ok(Some((AuditFileMetadata::of(&one, &last, whole as u64), file.into())))
 }
 
 /// Renames a file to `.aside`, so that the node ignores it but an operator can still inspect it.

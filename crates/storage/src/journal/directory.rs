@@ -6,13 +6,13 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use conclave_core::journal::Position;
+use conclave_core::journal::HashChainPosition;
 use conclave_core::seams::Clock;
 use redb::StorageBackend;
 
 use super::JournalConfig;
-use super::segment::{FORMAT, HEADER_BYTES, Header, HeaderError};
-use crate::audit_files::Length;
+use super::segment::{AuditSegmentHeader, FORMAT, HEADER_BYTES, HeaderError};
+use crate::audit_files::ExpectedFileLength;
 use crate::database::unfinished;
 use crate::error::OpenError;
 use crate::fatal::FatalHook;
@@ -27,14 +27,14 @@ pub(super) const COPIES: u32 = 99;
 
 /// Number of the journal that records refused requests.
 pub const REFUSED: u32 = 0;
-/// Segments of refused requests may use `1 / REFUSED_PART` of the size limit.
-const REFUSED_PART: u64 = 4;
+/// Segments of refused requests may use `1 / REFUSED_QUOTA_DIVISOR` of the size limit.
+const REFUSED_QUOTA_DIVISOR: u64 = 4;
 
 /// Identifies a segment: the worker's number, and the segment's number within that worker's journal.
 pub(super) type SegmentId = (u32, u64);
 
 /// State shared by all of a node's journals: the disk, the configuration and the index of closed segments.
-pub(super) struct Directory {
+pub(super) struct SegmentDirectory {
     pub(super) disk: Arc<dyn Disk>,
     pub(super) config: JournalConfig,
     pub(super) fatal: FatalHook,
@@ -42,30 +42,37 @@ pub(super) struct Directory {
     /// Set while the control-plane audit log cannot be written, which suspends appends to all journals.
     pub(super) is_held_up: AtomicBool,
     /// Segments that are no longer appended to.
-    closed: Mutex<BTreeMap<SegmentId, Closed>>,
+    closed: Mutex<BTreeMap<SegmentId, ClosedAuditSegment>>,
 }
 
 /// Creation time and size of an audit segment that is no longer appended to.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Closed {
+pub(super) struct ClosedAuditSegment {
     pub(super) begun_ms: u64,
     pub(super) bytes: u64,
 }
 
 /// A newly created audit segment, open for appending.
-pub(super) struct Open {
+pub(super) struct NewAuditSegment {
     pub(super) file: Arc<dyn StorageBackend>,
     pub(super) begun_ms: u64,
 }
 
-impl Directory {
+impl SegmentDirectory {
     pub(super) fn new(
         disk: Arc<dyn Disk>,
         clock: Arc<dyn Clock>,
         config: JournalConfig,
         fatal: FatalHook,
-    ) -> Directory {
-        Directory { disk, config, fatal, clock, is_held_up: false.into(), closed: Mutex::default() }
+    ) -> SegmentDirectory {
+        SegmentDirectory {
+            disk,
+            config,
+            fatal,
+            clock,
+            is_held_up: false.into(),
+            closed: Mutex::default(),
+        }
     }
 
     /// Creates the audit directory if needed, removes leftover temporary files, and lists the segments in order.
@@ -114,24 +121,29 @@ impl Directory {
             Ok((header, bytes))
         };
         let (header, bytes) = look().map_err(OpenError::file(&name, "read it"))?;
-        let begun_ms = match Header::decode(&header) {
+        let begun_ms = match AuditSegmentHeader::decode(&header) {
             Ok(header) => header.begun_ms,
             Err(HeaderError::Newer(found)) => return Err(newer(id, found)),
             Err(HeaderError::Damaged(_)) => 0,
         };
-        self.closed().insert(id, Closed { begun_ms, bytes });
+        self.closed().insert(id, ClosedAuditSegment { begun_ms, bytes });
         Ok(())
     }
 
     /// Creates a segment atomically and durably, so that a segment file always has a header. `left` is the size of the
     /// preceding segment if that is about to be closed, and counts towards the size limit.
-    pub(super) fn create(&self, id: SegmentId, position: Position, left: u64) -> io::Result<Open> {
+    pub(super) fn create(
+        &self,
+        id: SegmentId,
+        position: HashChainPosition,
+        left: u64,
+    ) -> io::Result<NewAuditSegment> {
         self.make_room(left);
         let (worker, number) = id;
         let begun_ms = self.clock.wall_ms();
         let JournalConfig { node, member, cluster, .. } = &self.config;
         let (node, member, cluster) = (*node, *member, cluster.clone());
-        let header = Header {
+        let header = AuditSegmentHeader {
             format: FORMAT,
             node,
             member,
@@ -142,7 +154,7 @@ impl Directory {
             position,
             own_link: None,
         };
-        Ok(Open { file: self.replace(id, &header.encode())?, begun_ms })
+        Ok(NewAuditSegment { file: self.replace(id, &header.encode())?, begun_ms })
     }
 
     /// Atomically and durably creates or replaces a segment file with `bytes`.
@@ -179,9 +191,12 @@ impl Directory {
     }
 
     /// Returns the file name and length of each closed segment.
-    pub(super) fn lengths(&self) -> Vec<(String, Length)> {
+    pub(super) fn lengths(&self) -> Vec<(String, ExpectedFileLength)> {
         let closed = self.closed();
-        closed.iter().map(|(id, segment)| (name(*id), Length::Exactly(segment.bytes))).collect()
+        closed
+            .iter()
+            .map(|(id, segment)| (name(*id), ExpectedFileLength::Exactly(segment.bytes)))
+            .collect()
     }
 
     /// Updates the index to match a closed segment that was deleted or modified externally.
@@ -202,7 +217,7 @@ impl Directory {
     }
 
     /// Records a full segment as closed.
-    pub(super) fn close(&self, id: SegmentId, closed: Closed) {
+    pub(super) fn close(&self, id: SegmentId, closed: ClosedAuditSegment) {
         self.closed().insert(id, closed);
     }
 
@@ -224,7 +239,9 @@ impl Directory {
         while closed.values().map(|segment| segment.bytes).sum::<u64>() + open
             > self.config.keep_bytes
         {
-            let Some(id) = oldest(&closed, self.config.keep_bytes / REFUSED_PART) else { return };
+            let Some(id) = oldest(&closed, self.config.keep_bytes / REFUSED_QUOTA_DIVISOR) else {
+                return;
+            };
             closed.remove(&id);
             match self.disk.remove(&name(id)) {
                 Ok(()) => tracing::info!(
@@ -240,7 +257,7 @@ impl Directory {
         }
     }
 
-    fn closed(&self) -> MutexGuard<'_, BTreeMap<SegmentId, Closed>> {
+    fn closed(&self) -> MutexGuard<'_, BTreeMap<SegmentId, ClosedAuditSegment>> {
         self.closed.lock()
     }
 }
@@ -248,7 +265,7 @@ impl Directory {
 /// Picks the segment to delete: the earliest created among the workers' lowest-numbered segments, so that a wrong wall
 /// clock never opens a hole in a chain. Refused requests, which any client can generate, have their own quota
 /// (`for_refused` bytes): they neither evict records of key uses nor are evicted by them.
-fn oldest(closed: &BTreeMap<SegmentId, Closed>, for_refused: u64) -> Option<SegmentId> {
+fn oldest(closed: &BTreeMap<SegmentId, ClosedAuditSegment>, for_refused: u64) -> Option<SegmentId> {
     let of_refused = closed.range(..(REFUSED + 1, 0)).map(|(_, segment)| segment.bytes);
     let is_too_much = of_refused.sum::<u64>() > for_refused;
     let mut before = None;

@@ -1,7 +1,7 @@
 //! The data-plane audit log on disk: one journal per worker, a hash chain stored in segment files in `audit/`.
 //!
 //! A record is written (not synced) before its response is sent, so killing the process loses none. Records are synced
-//! every [`AUDIT_SYNC_INTERVAL`]. Start reading at [`Journal`] and [`Journals`]; `segment` defines the file format,
+//! every [`AUDIT_SYNC_INTERVAL`]. Start reading at [`JournalFile`] and [`AuditJournals`]; `segment` defines the file format,
 //! `open` handles recovery at startup, and `directory` enforces the size limit.
 //!
 //! Out of scope: interpreting records, authorizing readers, and exporting records.
@@ -20,22 +20,24 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use conclave_core::audit::JournalEnd;
+use conclave_core::audit::JournalHead;
 use conclave_core::seams::Clock;
 use tokio::sync::Notify;
 
-use crate::audit_files::Length;
+use crate::audit_files::ExpectedFileLength;
 use crate::error::OpenError;
 use crate::fatal::FatalHook;
 use crate::limits::AUDIT_SYNC_INTERVAL;
 use crate::seams::Disk;
 
-use directory::{COPIES, Directory};
+use directory::{COPIES, SegmentDirectory};
 
 pub use directory::{AUDIT_DIRECTORY, REFUSED};
-pub use verify::{Anchor, Anchors, Broken, Checked, contradiction, of_journals, verify};
-pub(crate) use verify::{Folder, verify_in};
-pub use worker::Journal;
+pub use verify::{
+    Anchor, Anchors, AuditVerifyError, AuditVerifySummary, contradiction, journal_anchors, verify,
+};
+pub(crate) use verify::{AuditFileSource, verify_in};
+pub use worker::JournalFile;
 
 /// Configuration of the data-plane audit log: the identity written to segment headers, and retention.
 #[derive(Clone, Debug)]
@@ -57,16 +59,16 @@ pub struct JournalConfig {
 }
 
 /// A node's data-plane audit log: one journal per worker.
-pub struct Journals {
-    journals: Vec<Arc<Journal>>,
-    directory: Arc<Directory>,
+pub struct AuditJournals {
+    journals: Vec<Arc<JournalFile>>,
+    directory: Arc<SegmentDirectory>,
     /// Cached time ranges of closed segments. Held for the duration of a search.
-    spans: Mutex<search::Spans>,
+    spans: Mutex<search::SegmentTimeRanges>,
     work: Arc<Notify>,
     fatal: FatalHook,
 }
 
-impl Journals {
+impl AuditJournals {
     /// Opens the journal of each worker in `config.workers`, resuming its hash chain or starting a new one. Recovers
     /// from writes interrupted by a process kill or a machine crash, and logs the recovery.
     ///
@@ -77,19 +79,19 @@ impl Journals {
         clock: Arc<dyn Clock>,
         config: JournalConfig,
         fatal: FatalHook,
-    ) -> Result<Journals, OpenError> {
+    ) -> Result<AuditJournals, OpenError> {
         let work = Arc::new(Notify::new());
         let (directory, journals) = open::open(disk, clock, config, &fatal, &work)?;
-        Ok(Journals { journals, directory, spans: Mutex::default(), work, fatal })
+        Ok(AuditJournals { journals, directory, spans: Mutex::default(), work, fatal })
     }
 
     /// The journals of the workers, in order.
-    pub fn all(&self) -> &[Arc<Journal>] {
+    pub fn all(&self) -> &[Arc<JournalFile>] {
         &self.journals[..self.directory.config.workers.clone().count()]
     }
 
     /// Returns the journal that records copies of the state (backups and snapshots), if configured.
-    pub fn copies(&self) -> Option<&Arc<Journal>> {
+    pub fn copies(&self) -> Option<&Arc<JournalFile>> {
         self.journals.iter().find(|journal| journal.worker() == COPIES)
     }
 
@@ -99,12 +101,12 @@ impl Journals {
     }
 
     /// Returns the position up to which each journal is durable.
-    pub fn ends(&self) -> Vec<JournalEnd> {
+    pub fn ends(&self) -> Vec<JournalHead> {
         self.journals.iter().map(|journal| journal.end()).collect()
     }
 
     /// Returns the name and expected length of each segment file.
-    pub(crate) fn lengths(&self) -> Vec<(String, Length)> {
+    pub(crate) fn lengths(&self) -> Vec<(String, ExpectedFileLength)> {
         // List active segments first: one that is closed concurrently then still appears among the closed ones.
         let open: Vec<_> = self.journals.iter().map(|journal| journal.length()).collect();
         open.into_iter().chain(self.directory.lengths()).collect()
@@ -122,7 +124,7 @@ impl Journals {
     }
 
     /// Suspends or resumes appends. They are suspended while the control-plane audit log cannot be written.
-    pub fn hold_up(&self, is_held_up: bool) {
+    pub fn set_suspended(&self, is_held_up: bool) {
         self.directory.is_held_up.store(is_held_up, Ordering::Release);
     }
 
@@ -148,7 +150,7 @@ impl Journals {
     }
 }
 
-impl std::fmt::Debug for Journals {
+impl std::fmt::Debug for AuditJournals {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Journals").field("workers", &self.journals.len()).finish()
     }

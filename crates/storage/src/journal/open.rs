@@ -3,24 +3,24 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use conclave_core::journal::{FrameError, Position};
+use conclave_core::journal::{HashChainPosition, JournalFrameError};
 use conclave_core::seams::Clock;
 use tokio::sync::Notify;
 
 use super::JournalConfig;
-use super::directory::{COPIES, Directory, SegmentId, name, newer};
-use super::segment::{self, Header, HeaderError, Scan};
-use super::worker::{Active, Journal};
+use super::directory::{COPIES, SegmentDirectory, SegmentId, name, newer};
+use super::segment::{self, AuditSegmentHeader, HeaderError, SegmentScan};
+use super::worker::{ActiveAuditSegment, JournalFile};
 use crate::error::OpenError;
 use crate::fatal::FatalHook;
 use crate::seams::Disk;
 
 /// Where a journal's hash chain resumes after a restart.
-enum Goes {
+enum JournalResumePoint {
     /// The chain resumes in the newest segment.
-    On(Active),
+    On(ActiveAuditSegment),
     /// The chain resumes in a new segment, because the newest one is corrupt or from another member or format.
-    After(Position),
+    After(HashChainPosition),
     /// No chain position could be read from the segments.
     Unknown,
 }
@@ -32,9 +32,9 @@ pub(super) fn open(
     config: JournalConfig,
     fatal: &FatalHook,
     work: &Arc<Notify>,
-) -> Result<(Arc<Directory>, Vec<Arc<Journal>>), OpenError> {
+) -> Result<(Arc<SegmentDirectory>, Vec<Arc<JournalFile>>), OpenError> {
     let workers = config.workers.clone().chain(config.records_copies.then_some(COPIES));
-    let directory = Arc::new(Directory::new(disk, clock, config, fatal.clone()));
+    let directory = Arc::new(SegmentDirectory::new(disk, clock, config, fatal.clone()));
     let found =
         directory.list().map_err(OpenError::directory(super::AUDIT_DIRECTORY, "list it"))?;
     let mut of_worker: BTreeMap<u32, Vec<u64>> = BTreeMap::new();
@@ -48,17 +48,19 @@ pub(super) fn open(
         ends.push((worker, numbers.last().copied(), end_of_chain(&directory, worker, &numbers)?));
     }
     for (worker, numbers) in of_worker {
-        keep_end(&directory, worker, &numbers)?;
+        preserve_chain_end(&directory, worker, &numbers)?;
     }
     // The size limit may have been lowered since the last run.
     directory.make_room(0);
-    let journal = |(worker, last, end): (u32, Option<u64>, Goes)| {
+    let journal = |(worker, last, end): (u32, Option<u64>, JournalResumePoint)| {
         let active = match end {
-            Goes::On(active) => active,
-            Goes::After(position) => begin(&directory, worker, last, position)?,
-            Goes::Unknown => begin(&directory, worker, last, Position::START)?,
+            JournalResumePoint::On(active) => active,
+            JournalResumePoint::After(position) => begin(&directory, worker, last, position)?,
+            JournalResumePoint::Unknown => {
+                begin(&directory, worker, last, HashChainPosition::START)?
+            }
         };
-        Ok(Arc::new(Journal::new(directory.clone(), worker, active, work.clone())))
+        Ok(Arc::new(JournalFile::new(directory.clone(), worker, active, work.clone())))
     };
     let journals = ends.into_iter().map(journal).collect::<Result<_, _>>()?;
     Ok((directory, journals))
@@ -66,15 +68,19 @@ pub(super) fn open(
 
 /// Preserves the chain position of a worker that is no longer configured, in a header-only segment that retention never
 /// deletes. The worker may return, and the control-plane audit log has recorded how far its chain reached.
-fn keep_end(directory: &Directory, worker: u32, numbers: &[u64]) -> Result<(), OpenError> {
+fn preserve_chain_end(
+    directory: &SegmentDirectory,
+    worker: u32,
+    numbers: &[u64],
+) -> Result<(), OpenError> {
     let last = numbers.last().copied();
     let position = match end_of_chain(directory, worker, numbers)? {
-        Goes::On(active) => {
+        JournalResumePoint::On(active) => {
             directory.note_closed((worker, active.number))?;
             (active.bytes > segment::HEADER_BYTES as u64).then_some(active.position)
         }
-        Goes::After(position) => Some(position),
-        Goes::Unknown => None,
+        JournalResumePoint::After(position) => Some(position),
+        JournalResumePoint::Unknown => None,
     };
     let Some(position) = position else { return Ok(()) };
     let end = begin(directory, worker, last, position)?;
@@ -82,17 +88,22 @@ fn keep_end(directory: &Directory, worker: u32, numbers: &[u64]) -> Result<(), O
 }
 
 /// Scans a worker's segments from newest to oldest until one yields the chain's position.
-fn end_of_chain(directory: &Directory, worker: u32, numbers: &[u64]) -> Result<Goes, OpenError> {
-    let mut end = Goes::Unknown;
+fn end_of_chain(
+    directory: &SegmentDirectory,
+    worker: u32,
+    numbers: &[u64],
+) -> Result<JournalResumePoint, OpenError> {
+    let mut end = JournalResumePoint::Unknown;
     for number in numbers.iter().rev() {
-        if matches!(end, Goes::Unknown) {
+        if matches!(end, JournalResumePoint::Unknown) {
             end = look(directory, (worker, *number))?;
             // A newer segment is unreadable, so this one cannot be appended to: resume in a new segment.
-            if let (Goes::On(active), true) = (&end, Some(number) != numbers.last()) {
-                end = Goes::After(active.position);
+            if let (JournalResumePoint::On(active), true) = (&end, Some(number) != numbers.last()) {
+                end = JournalResumePoint::After(active.position);
             }
         }
-        let goes_on_here = Some(number) == numbers.last() && matches!(end, Goes::On(_));
+        let goes_on_here =
+            Some(number) == numbers.last() && matches!(end, JournalResumePoint::On(_));
         if !goes_on_here {
             directory.note_closed((worker, *number))?;
         }
@@ -100,22 +111,22 @@ fn end_of_chain(directory: &Directory, worker: u32, numbers: &[u64]) -> Result<G
     Ok(end)
 }
 
-fn look(directory: &Directory, id: SegmentId) -> Result<Goes, OpenError> {
+fn look(directory: &SegmentDirectory, id: SegmentId) -> Result<JournalResumePoint, OpenError> {
     let (file, bytes) = directory.read(id)?;
-    let header = match Header::decode(&bytes) {
+    let header = match AuditSegmentHeader::decode(&bytes) {
         Ok(header) => header,
         Err(HeaderError::Newer(found)) => return Err(newer(id, found)),
         Err(HeaderError::Damaged(what)) => {
             let beyond = segment::last_beyond(&bytes, 0);
             damaged(id, 0, what);
-            return Ok(beyond.map_or(Goes::Unknown, Goes::After));
+            return Ok(beyond.map_or(JournalResumePoint::Unknown, JournalResumePoint::After));
         }
     };
-    let Scan { whole, position, rest } = segment::scan(&bytes, header.start());
+    let SegmentScan { whole, position, rest } = segment::scan(&bytes, header.start());
     if let Some(rest) = rest {
-        if rest.beyond.is_some() || rest.error != FrameError::Short {
+        if rest.beyond.is_some() || rest.error != JournalFrameError::Short {
             damaged(id, whole, &rest.error.to_string());
-            return Ok(Goes::After(rest.beyond.unwrap_or(position)));
+            return Ok(JournalResumePoint::After(rest.beyond.unwrap_or(position)));
         }
         tracing::warn!(
             segment = name(id),
@@ -130,9 +141,9 @@ fn look(directory: &Directory, id: SegmentId) -> Result<Goes, OpenError> {
     file.sync_data().map_err(OpenError::file(&name(id), "sync it"))?;
     if header.member != directory.config.member || header.format != segment::FORMAT {
         // The header fixes the segment's member and format, so a change of either needs a new segment.
-        return Ok(Goes::After(position));
+        return Ok(JournalResumePoint::After(position));
     }
-    Ok(Goes::On(Active {
+    Ok(JournalResumePoint::On(ActiveAuditSegment {
         number: id.1,
         begun_ms: header.begun_ms,
         file: file.into(),
@@ -157,15 +168,15 @@ fn damaged(id: SegmentId, offset: usize, what: &str) {
 }
 
 fn begin(
-    directory: &Directory,
+    directory: &SegmentDirectory,
     worker: u32,
     last: Option<u64>,
-    position: Position,
-) -> Result<Active, OpenError> {
+    position: HashChainPosition,
+) -> Result<ActiveAuditSegment, OpenError> {
     let number = last.unwrap_or(0) + 1;
     let made = directory.create((worker, number), position, 0);
     let made = made.map_err(OpenError::file(&name((worker, number)), "create it"))?;
-    Ok(Active {
+    Ok(ActiveAuditSegment {
         number,
         begun_ms: made.begun_ms,
         file: made.file,

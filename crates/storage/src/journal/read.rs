@@ -3,41 +3,44 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
-use conclave_core::journal::search::{Place, Places, Portion, Reading, Record, UseChain};
-use conclave_core::journal::{LINK_BYTES, MOST_FRAME_BYTES, read_frame};
+use conclave_core::journal::search::{
+    AuditReadPage, AuditReadRequest, AuditSearchRecord, JournalCursor, JournalCursors, JournalId,
+};
+use conclave_core::journal::{LINK_BYTES, MAX_JOURNAL_FRAME_BYTES, read_frame};
 
-use super::Journals;
+use super::AuditJournals;
 use super::directory::SegmentId;
 use super::search::SLACK_MS;
 use super::segment::{HEADER_BYTES, next_good};
 
 /// Maximum number of records read from one worker's journal in one batch.
-const AT_ONCE: usize = 1_000;
+const READ_BATCH_RECORDS: usize = 1_000;
 /// Maximum number of records scanned for one response: about 100 ms of work.
-const MOST: usize = 500_000;
+const MAX_SCANNED_RECORDS: usize = 500_000;
 
-impl Journals {
+impl AuditJournals {
     /// Reads the next page of data-plane audit records. Each worker's records are in the order they were written.
     ///
     /// # Errors
     /// Any I/O error.
-    pub fn read_on(&self, reading: &Reading) -> io::Result<Portion> {
+    pub fn read_on(&self, reading: &AuditReadRequest) -> io::Result<AuditReadPage> {
         // Sync first: after a crash, an unsynced record could be replaced by a different one.
         self.sync();
         let begun = self.begun();
         let workers: BTreeSet<u32> = begun.keys().map(|(worker, _)| *worker).collect();
-        let mut portion = Portion { is_end: true, ..Portion::default() };
+        let mut portion = AuditReadPage { is_end: true, ..AuditReadPage::default() };
         let (search, count) = (&reading.search, workers.len());
-        let (limit, mut left) = ((search.limit as usize / count.max(1)).max(1), MOST);
-        let ends: Places = self.journals.iter().map(|journal| journal.place()).collect();
+        let (limit, mut left) =
+            ((search.limit as usize / count.max(1)).max(1), MAX_SCANNED_RECORDS);
+        let ends: JournalCursors = self.journals.iter().map(|journal| journal.place()).collect();
         for worker in workers {
             let mut place = match (&reading.places, reading.only_new) {
                 (Some(places), _) => places.get(&worker).copied().unwrap_or_default(),
                 (None, true) => match ends.get(&worker) {
                     Some(end) => *end,
-                    None => self.end_of_former(&begun, worker)?,
+                    None => self.end_of_removed_worker(&begun, worker)?,
                 },
-                (None, false) => first_place(&begun, worker, search.from_ms),
+                (None, false) => start_position(&begun, worker, search.from_ms),
             };
             let wanted = portion.records.len() + limit;
             loop {
@@ -45,7 +48,7 @@ impl Journals {
                     portion.is_end = false;
                     break;
                 }
-                let most = limit.min(AT_ONCE).min(left);
+                let most = limit.min(READ_BATCH_RECORDS).min(left);
                 let (records, next, is_damaged) = self.read(&begun, worker, place, most)?;
                 place = next;
                 portion.damaged = Some(is_damaged || portion.damaged == Some(true));
@@ -53,8 +56,9 @@ impl Journals {
                     break;
                 }
                 left -= records.len();
-                let wants =
-                    |one: &Record| search.wants(one.at_ms, one.principal, one.key, &one.action);
+                let wants = |one: &AuditSearchRecord| {
+                    search.wants(one.at_ms, one.principal, one.key, &one.action)
+                };
                 portion.records.extend(records.into_iter().filter(wants));
             }
             portion.places.insert(worker, place);
@@ -68,9 +72,9 @@ impl Journals {
         &self,
         begun: &BTreeMap<SegmentId, u64>,
         worker: u32,
-        mut place: Place,
+        mut place: JournalCursor,
         limit: usize,
-    ) -> io::Result<(Vec<Record>, Place, bool)> {
+    ) -> io::Result<(Vec<AuditSearchRecord>, JournalCursor, bool)> {
         let mut is_damaged = false;
         loop {
             if begun.contains_key(&(worker, place.file)) {
@@ -84,15 +88,19 @@ impl Journals {
             let Some(((_, file), _)) = begun.range(after).next() else {
                 return Ok((Vec::new(), place, is_damaged));
             };
-            place = Place { file: *file, offset: 0 };
+            place = JournalCursor { file: *file, offset: 0 };
         }
     }
 
     /// Returns the end position of the journal of a worker that is no longer configured.
-    fn end_of_former(&self, begun: &BTreeMap<SegmentId, u64>, worker: u32) -> io::Result<Place> {
+    fn end_of_removed_worker(
+        &self,
+        begun: &BTreeMap<SegmentId, u64>,
+        worker: u32,
+    ) -> io::Result<JournalCursor> {
         let last = begun.range((worker, 0)..(worker + 1, 0)).next_back();
         let file = last.map_or(0, |((_, file), _)| *file);
-        Ok(Place { file, offset: self.directory.open((worker, file))?.len()? })
+        Ok(JournalCursor { file, offset: self.directory.open((worker, file))?.len()? })
     }
 
     /// Returns each segment's creation time. Active segments come first, so one that closes meanwhile is not missed.
@@ -105,9 +113,9 @@ impl Journals {
     fn read_segment(
         &self,
         worker: u32,
-        place: Place,
+        place: JournalCursor,
         limit: usize,
-    ) -> io::Result<(Vec<Record>, Place, bool)> {
+    ) -> io::Result<(Vec<AuditSearchRecord>, JournalCursor, bool)> {
         let id = (worker, place.file);
         let open = self.journals.iter().map(|journal| (journal.segment(), journal));
         let open = open.into_iter().find(|((open, _), _)| *open == id);
@@ -128,18 +136,18 @@ impl Journals {
         let start = place.offset.max(HEADER_BYTES as u64);
         // Also read the preceding chain hash, which is needed to verify the first record.
         let from = start - LINK_BYTES as u64;
-        let most = (limit * MOST_FRAME_BYTES + LINK_BYTES) as u64;
+        let most = (limit * MAX_JOURNAL_FRAME_BYTES + LINK_BYTES) as u64;
         let length = file.len()?.min(end).saturating_sub(from).min(most);
         let mut bytes = vec![0; usize::try_from(length).map_err(io::Error::other)?];
         file.read(from, &mut bytes)?;
-        let chain = UseChain { node: self.directory.config.node, worker };
+        let chain = JournalId { node: self.directory.config.node, worker };
         let (mut records, mut at, mut is_damaged) = (Vec::new(), LINK_BYTES, false);
         while records.len() < limit && at < bytes.len() {
             let before = &bytes[at - LINK_BYTES..];
             match (read_frame(before), before.first_chunk()) {
                 (Ok(frame), Some(prev)) => {
                     at += frame.bytes;
-                    records.push(Record::of_use(chain, *prev, frame));
+                    records.push(AuditSearchRecord::of_use(chain, *prev, frame));
                 }
                 _ => {
                     is_damaged = true;
@@ -149,15 +157,18 @@ impl Journals {
             }
         }
         let offset = from + at as u64;
-        Ok((records, Place { file: place.file, offset }, is_damaged))
+        Ok((records, JournalCursor { file: place.file, offset }, is_damaged))
     }
 }
 
 /// Returns the position from which to read a worker's journal to see all records at or after `from_ms`.
-fn first_place(begun: &BTreeMap<SegmentId, u64>, worker: u32, from_ms: u64) -> Place {
+fn start_position(begun: &BTreeMap<SegmentId, u64>, worker: u32, from_ms: u64) -> JournalCursor {
     let of_worker = begun.range((worker, 0)..(worker + 1, 0));
     // A segment is created before its records, but allow slack because the wall clock can be adjusted.
     let is_before = |begun_ms: u64| begun_ms.saturating_add(SLACK_MS) < from_ms;
     let last_before = of_worker.rev().find(|(_, begun_ms)| is_before(**begun_ms));
-    last_before.map_or_else(Place::default, |((_, file), _)| Place { file: *file, offset: 0 })
+    last_before.map_or_else(JournalCursor::default, |((_, file), _)| JournalCursor {
+        file: *file,
+        offset: 0,
+    })
 }

@@ -5,10 +5,12 @@ use std::collections::BTreeMap;
 use std::io;
 use std::ops::RangeInclusive;
 
-use conclave_core::journal::search::{Found, Newest, Record, Search, UseChain};
+use conclave_core::journal::search::{
+    AuditSearchQuery, AuditSearchRecord, AuditSearchResult, JournalId, RecordCollector,
+};
 use conclave_core::journal::{LINK_BYTES, parse_frame, read_frame};
 
-use super::Journals;
+use super::AuditJournals;
 use super::directory::{SegmentId, name};
 use super::segment::{HEADER_BYTES, next_good};
 use crate::limits::AUDIT_SEARCHED_BYTES;
@@ -18,21 +20,21 @@ use crate::limits::AUDIT_SEARCHED_BYTES;
 pub(super) const SLACK_MS: u64 = 10 * 60 * 1_000;
 
 /// The range of record timestamps in each segment, cached once a closed segment has been read.
-pub(super) type Spans = BTreeMap<SegmentId, RangeInclusive<u64>>;
+pub(super) type SegmentTimeRanges = BTreeMap<SegmentId, RangeInclusive<u64>>;
 
-impl Journals {
+impl AuditJournals {
     /// Finds the newest records that match `search`. Reads up to about 1 GiB from disk, which may take seconds.
     ///
     /// # Errors
     /// Any I/O error.
-    pub fn search(&self, search: &Search) -> io::Result<Found> {
+    pub fn search(&self, search: &AuditSearchQuery) -> io::Result<AuditSearchResult> {
         // The lock also serializes searches, so that only one of them opens a segment at a time.
         let mut spans = self.spans.lock();
         // List active segments first: one that is closed concurrently then still appears among the closed ones.
         let open: BTreeMap<_, _> = self.journals.iter().map(|journal| journal.segment()).collect();
         let begun = self.begun();
         spans.retain(|id, _| begun.contains_key(id));
-        let mut newest = Newest::of(search);
+        let mut newest = RecordCollector::of(search);
         for (id, begun_ms) in &begun {
             let is_first = begun.range((id.0, 0)..*id).next().is_none();
             if is_first && id.1 > 1 {
@@ -81,10 +83,10 @@ impl Journals {
         &self,
         id: SegmentId,
         segment: &[u8],
-        search: &Search,
-        newest: &mut Newest,
+        search: &AuditSearchQuery,
+        newest: &mut RecordCollector,
     ) -> RangeInclusive<u64> {
-        let chain = UseChain { node: self.directory.config.node, worker: id.0 };
+        let chain = JournalId { node: self.directory.config.node, worker: id.0 };
         let (mut first_ms, mut last_ms) = (u64::MAX, 0);
         let mut at = HEADER_BYTES;
         while at < segment.len() {
@@ -100,7 +102,9 @@ impl Journals {
             if search.wants(one.at_ms, one.principal, one.key, one.names().0) {
                 // Verify the chain hash of matches only: verifying every record would double the search time.
                 match (read_frame(&segment[at - LINK_BYTES..]), segment[..at].last_chunk()) {
-                    (Ok(_), Some(prev)) => newest.add(Record::of_use(chain, *prev, frame)),
+                    (Ok(_), Some(prev)) => {
+                        newest.add(AuditSearchRecord::of_use(chain, *prev, frame))
+                    }
                     _ => newest.is_damaged(),
                 }
             }
@@ -111,7 +115,7 @@ impl Journals {
 }
 
 /// Estimates each segment's range of record timestamps from the segments' creation times, with slack.
-fn likely_spans(begun: &BTreeMap<SegmentId, u64>) -> Spans {
+fn likely_spans(begun: &BTreeMap<SegmentId, u64>) -> SegmentTimeRanges {
     let span = |(id, begun_ms): (&SegmentId, &u64)| {
         // A segment ends when the worker's next segment is created, unless the clock was set back.
         let next = begun.range((id.0, id.1 + 1)..(id.0 + 1, 0)).next().map(|(_, next)| *next);

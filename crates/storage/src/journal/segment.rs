@@ -2,7 +2,8 @@
 //! previous segment, so the hash chain continues in the first record.
 
 use conclave_core::journal::{
-    Frame, FrameError, LEAST_FRAME_BYTES, LINK_BYTES, Position, link, read_frame,
+    HashChainPosition, JournalFrame, JournalFrameError, LINK_BYTES, MIN_JOURNAL_FRAME_BYTES, link,
+    read_frame,
 };
 
 /// First bytes of every segment.
@@ -25,11 +26,11 @@ const FIELDS_BYTES: usize = 8 + 4 + 4 + 4 + 8 + 8 + 8 + 8 + CLUSTER_BYTES;
 pub(super) const HEADER_BYTES: usize = FIELDS_BYTES + 2 * LINK_BYTES;
 
 /// Bytes searched for a valid record after a corrupt one: a few dozen records.
-const LOOKED_AHEAD: usize = 4_096;
+const RESYNC_WINDOW_BYTES: usize = 4_096;
 
 /// The decoded header of a data-plane audit segment.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Header {
+pub(super) struct AuditSegmentHeader {
     pub(super) format: u32,
     pub(super) node: u32,
     pub(super) member: u64,
@@ -40,7 +41,7 @@ pub(super) struct Header {
     /// Wall-clock creation time, in milliseconds since the Unix epoch.
     pub(super) begun_ms: u64,
     /// The position of the hash chain when the segment was created.
-    pub(super) position: Position,
+    pub(super) position: HashChainPosition,
     /// The header's own chain hash, in format 1 only.
     pub(super) own_link: Option<[u8; LINK_BYTES]>,
 }
@@ -56,29 +57,29 @@ pub(super) enum HeaderError {
 
 /// The result of scanning a segment's records.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Scan {
+pub(super) struct SegmentScan {
     /// Length of the segment's valid prefix, in bytes.
     pub(super) whole: usize,
     /// The position of the hash chain at the end of the valid prefix.
-    pub(super) position: Position,
+    pub(super) position: HashChainPosition,
     /// The invalid data after the valid prefix, if any.
-    pub(super) rest: Option<Rest>,
+    pub(super) rest: Option<InvalidSegmentTail>,
 }
 
 /// The remainder of a segment, starting at its first invalid record.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Rest {
+pub(super) struct InvalidSegmentTail {
     /// Why the record is invalid.
-    pub(super) error: FrameError,
+    pub(super) error: JournalFrameError,
     /// The chain position after the last valid record that follows the invalid one. If this is `None` and the file ends
     /// in the middle of a record, the cause is a torn write.
-    pub(super) beyond: Option<Position>,
+    pub(super) beyond: Option<HashChainPosition>,
 }
 
-impl Header {
+impl AuditSegmentHeader {
     /// Returns the position of the hash chain before the segment's first record.
-    pub(super) fn start(&self) -> Position {
-        Position { head: self.own_link.unwrap_or(self.position.head), ..self.position }
+    pub(super) fn start(&self) -> HashChainPosition {
+        HashChainPosition { head: self.own_link.unwrap_or(self.position.head), ..self.position }
     }
 
     /// Encodes the header in the layout used since format 2.
@@ -100,7 +101,7 @@ impl Header {
     }
 
     /// Reads a header of any format up to [`FORMAT`].
-    pub(super) fn decode(bytes: &[u8]) -> Result<Header, HeaderError> {
+    pub(super) fn decode(bytes: &[u8]) -> Result<AuditSegmentHeader, HeaderError> {
         let short = HeaderError::Damaged("a header that is cut off");
         let mut rest = bytes;
         let mut take = |count| {
@@ -132,8 +133,18 @@ impl Header {
         if format > FORMAT {
             return Err(HeaderError::Newer(format));
         }
-        let position = Position { next_seq, head };
-        Ok(Header { format, node, member, cluster, worker, number, begun_ms, position, own_link })
+        let position = HashChainPosition { next_seq, head };
+        Ok(AuditSegmentHeader {
+            format,
+            node,
+            member,
+            cluster,
+            worker,
+            number,
+            begun_ms,
+            position,
+            own_link,
+        })
     }
 }
 
@@ -144,7 +155,7 @@ fn check(fields: &[u8], head: &[u8; LINK_BYTES]) -> [u8; LINK_BYTES] {
 
 /// Scans the records after a segment's header, up to the first invalid one. `position` is the chain position after the
 /// header.
-pub(super) fn scan(bytes: &[u8], mut position: Position) -> Scan {
+pub(super) fn scan(bytes: &[u8], mut position: HashChainPosition) -> SegmentScan {
     let mut whole = HEADER_BYTES;
     while whole < bytes.len() {
         match frame_at(bytes, whole) {
@@ -153,32 +164,33 @@ pub(super) fn scan(bytes: &[u8], mut position: Position) -> Scan {
                 whole += frame.bytes;
             }
             Err(error) => {
-                let rest = Some(Rest { error, beyond: last_beyond(bytes, whole) });
-                return Scan { whole, position, rest };
+                let rest = Some(InvalidSegmentTail { error, beyond: last_beyond(bytes, whole) });
+                return SegmentScan { whole, position, rest };
             }
         }
     }
-    Scan { whole, position, rest: None }
+    SegmentScan { whole, position, rest: None }
 }
 
 /// Returns the chain position after the last valid record that starts at any offset beyond `at`. A record's hash covers
 /// the 32 bytes before it, so the record can be validated without parsing earlier ones.
-pub(super) fn last_beyond(bytes: &[u8], at: usize) -> Option<Position> {
-    let last = bytes.len().checked_sub(LEAST_FRAME_BYTES)?;
+pub(super) fn last_beyond(bytes: &[u8], at: usize) -> Option<HashChainPosition> {
+    let last = bytes.len().checked_sub(MIN_JOURNAL_FRAME_BYTES)?;
     (at + 1..=last).rev().find_map(|start| Some(after(&frame_at(bytes, start).ok()?)))
 }
 
 /// Returns the offset of the next valid record after a corrupt one at `at`, so that a search can continue.
 pub(super) fn next_good(bytes: &[u8], at: usize) -> Option<usize> {
-    (at + 1..bytes.len().min(at + LOOKED_AHEAD)).find(|start| frame_at(bytes, *start).is_ok())
+    (at + 1..bytes.len().min(at + RESYNC_WINDOW_BYTES))
+        .find(|start| frame_at(bytes, *start).is_ok())
 }
 
-fn frame_at(bytes: &[u8], start: usize) -> Result<Frame, FrameError> {
+fn frame_at(bytes: &[u8], start: usize) -> Result<JournalFrame, JournalFrameError> {
     read_frame(start.checked_sub(LINK_BYTES).and_then(|from| bytes.get(from..)).unwrap_or_default())
 }
 
-fn after(frame: &Frame) -> Position {
-    Position { next_seq: frame.seq + 1, head: frame.link }
+fn after(frame: &JournalFrame) -> HashChainPosition {
+    HashChainPosition { next_seq: frame.seq + 1, head: frame.link }
 }
 
 fn le(bytes: &[u8]) -> u64 {
@@ -195,9 +207,9 @@ mod tests {
 
     #[test]
     fn only_a_whole_header_names_a_newer_format() {
-        let position = Position { next_seq: 0, head: [0; LINK_BYTES] };
+        let position = HashChainPosition { next_seq: 0, head: [0; LINK_BYTES] };
         let cluster = "prod".to_owned();
-        let header = Header {
+        let header = AuditSegmentHeader {
             format: FORMAT,
             node: 1,
             member: 2,
@@ -210,9 +222,9 @@ mod tests {
         };
         let mut bytes = header.encode();
         bytes[8] = FORMAT as u8 + 1;
-        assert!(matches!(Header::decode(&bytes), Err(HeaderError::Damaged(_))));
+        assert!(matches!(AuditSegmentHeader::decode(&bytes), Err(HeaderError::Damaged(_))));
         let check = check(&bytes[..FIELDS_BYTES], &position.head);
         bytes[FIELDS_BYTES..][..LINK_BYTES].copy_from_slice(&check);
-        assert_eq!(Header::decode(&bytes).unwrap_err(), HeaderError::Newer(FORMAT + 1));
+        assert_eq!(AuditSegmentHeader::decode(&bytes).unwrap_err(), HeaderError::Newer(FORMAT + 1));
     }
 }

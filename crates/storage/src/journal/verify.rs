@@ -4,16 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::{fs, io};
 
-use conclave_core::audit::JournalEnd;
-use conclave_core::journal::search::UseChain;
-use conclave_core::journal::{LINK_BYTES, Position, read_frame};
+use conclave_core::audit::JournalHead;
+use conclave_core::journal::search::JournalId;
+use conclave_core::journal::{HashChainPosition, LINK_BYTES, read_frame};
 
 use super::directory::{SegmentId, parse};
-use super::segment::{HEADER_BYTES, Header, HeaderError, last_beyond};
+use super::segment::{AuditSegmentHeader, HEADER_BYTES, HeaderError, last_beyond};
 use crate::changes;
 
 /// Known record hashes, keyed by chain (`None` for the control-plane log) and sequence number.
-pub type Anchors = BTreeMap<(Option<UseChain>, u64), Anchor>;
+pub type Anchors = BTreeMap<(Option<JournalId>, u64), Anchor>;
 
 /// An audit record's hash, known from another source, against which the files are verified.
 #[derive(Clone, Debug)]
@@ -37,7 +37,7 @@ impl Anchor {
 
 /// Counts from a successful verification of the audit files.
 #[derive(Debug, Default)]
-pub struct Checked {
+pub struct AuditVerifySummary {
     /// Number of files verified.
     pub files: u64,
     /// Number of control-plane records verified.
@@ -51,7 +51,7 @@ pub struct Checked {
 
 /// Why verification of the audit files failed.
 #[derive(Debug, thiserror::Error)]
-pub enum Broken {
+pub enum AuditVerifyError {
     /// The hash chain is broken: a record or a file was modified or removed.
     #[error("{segment}, record {record}: {reason}")]
     Chain {
@@ -68,17 +68,17 @@ pub enum Broken {
 }
 
 /// The previously verified segment of the same worker.
-struct Before {
+struct PreviousSegment {
     id: SegmentId,
     name: String,
-    end: Position,
+    end: HashChainPosition,
 }
 
 /// Maximum time to copy a running node's files. The copied control-plane log may be this far ahead of the journals.
-const COPIED_WITHIN_MS: u64 = 60_000;
+const MAX_COPY_DURATION_MS: u64 = 60_000;
 
 /// The end of a worker's hash chain, as far as it has been verified.
-struct Chain {
+struct VerifiedChainEnd {
     /// Name of the last verified segment file.
     name: String,
     /// Sequence number of the next record.
@@ -90,22 +90,25 @@ struct Chain {
 ///
 /// # Errors
 /// The first break in a hash chain.
-pub fn verify(directory: &Path, anchors: &Anchors) -> Result<Checked, Broken> {
+pub fn verify(directory: &Path, anchors: &Anchors) -> Result<AuditVerifySummary, AuditVerifyError> {
     let entries = fs::read_dir(directory)?;
     let names = entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
     let names = names.collect::<io::Result<_>>()?;
-    verify_in(&Folder { names, read: &|name| fs::read(directory.join(name)) }, anchors)
+    verify_in(&AuditFileSource { names, read: &|name| fs::read(directory.join(name)) }, anchors)
 }
 
 /// The audit files to verify: their names, and a function that reads one.
-pub(crate) struct Folder<'a> {
+pub(crate) struct AuditFileSource<'a> {
     pub(crate) names: Vec<String>,
     pub(crate) read: &'a dyn Fn(&str) -> io::Result<Vec<u8>>,
 }
 
-pub(crate) fn verify_in(folder: &Folder<'_>, anchors: &Anchors) -> Result<Checked, Broken> {
+pub(crate) fn verify_in(
+    folder: &AuditFileSource<'_>,
+    anchors: &Anchors,
+) -> Result<AuditVerifySummary, AuditVerifyError> {
     let changes = changes::check(folder, anchors)?;
-    let mut checked = Checked {
+    let mut checked = AuditVerifySummary {
         files: changes.files,
         changes: changes.records,
         uses: 0,
@@ -125,7 +128,7 @@ pub(crate) fn verify_in(folder: &Folder<'_>, anchors: &Anchors) -> Result<Checke
     // The release that wrote format 1 segments had no control-plane audit files.
     let mut needs_changes = false;
     for name in segments.values() {
-        if let Ok(header) = Header::decode(&(folder.read)(name)?) {
+        if let Ok(header) = AuditSegmentHeader::decode(&(folder.read)(name)?) {
             members.insert((header.node, header.member));
             begun_ms = begun_ms.min(header.begun_ms);
             needs_changes |= header.own_link.is_none();
@@ -133,42 +136,45 @@ pub(crate) fn verify_in(folder: &Folder<'_>, anchors: &Anchors) -> Result<Checke
     }
     if changes.files == 0 && needs_changes {
         let reason = "there are no changes that would prove the uses".to_owned();
-        return Err(Broken::Chain { segment: "changes-…".to_owned(), record: 0, reason });
+        return Err(AuditVerifyError::Chain {
+            segment: "changes-…".to_owned(), record: 0, reason
+        });
     }
-    let mut all = of_journals(&changes.journals, |end| members.contains(&(end.node, end.member)));
+    let mut all =
+        journal_anchors(&changes.journals, |end| members.contains(&(end.node, end.member)));
     all.extend(anchors.clone());
 
-    let (mut chains, mut before) = (BTreeMap::new(), None::<Before>);
+    let (mut chains, mut before) = (BTreeMap::new(), None::<PreviousSegment>);
     for (id, name) in &segments {
         let bytes = (folder.read)(name)?;
         let of_thread = before.take().filter(|before| before.id.0 == id.0);
         let (header, end) = segment((*id, name), &bytes, of_thread, &all, &mut checked)?;
-        let chain = UseChain { node: header.node, worker: header.worker };
-        chains.insert(chain, Chain { name: name.clone(), next_seq: end.next_seq });
-        before = Some(Before { id: *id, name: name.clone(), end });
+        let chain = JournalId { node: header.node, worker: header.worker };
+        chains.insert(chain, VerifiedChainEnd { name: name.clone(), next_seq: end.next_seq });
+        before = Some(PreviousSegment { id: *id, name: name.clone(), end });
     }
     let nodes: BTreeSet<u32> = chains.keys().map(|chain| chain.node).collect();
     for ((chain, seq), anchor) in &all {
         let Some(chain) = chain.filter(|chain| nodes.contains(&chain.node)) else { continue };
         // The node keeps writing while its files are copied, so a recent checkpoint may be ahead of the copy.
         let is_new = !anchors.contains_key(&(Some(chain), *seq))
-            && anchor.at_ms.saturating_add(COPIED_WITHIN_MS) > changes.newest_ms;
+            && anchor.at_ms.saturating_add(MAX_COPY_DURATION_MS) > changes.newest_ms;
         let (segment, record) = match chains.get(&chain) {
             Some(end) if *seq >= end.next_seq && !is_new => (end.name.clone(), end.next_seq),
             None if anchor.at_ms > begun_ms => (format!("uses-{:02}-…", chain.worker), 0),
             _ => continue,
         };
         let reason = format!("the end was cut off: there was a record {seq}");
-        return Err(Broken::Chain { segment, record, reason });
+        return Err(AuditVerifyError::Chain { segment, record, reason });
     }
     // Detect a member that wrote records on this node after the oldest segment was created, yet has no segments.
-    let is_other = |(at_ms, end): &&(u64, JournalEnd)| {
+    let is_other = |(at_ms, end): &&(u64, JournalHead)| {
         let is_unknown = nodes.contains(&end.node) && !members.contains(&(end.node, end.member));
-        is_unknown && end.records > 0 && *at_ms > begun_ms.saturating_add(COPIED_WITHIN_MS)
+        is_unknown && end.records > 0 && *at_ms > begun_ms.saturating_add(MAX_COPY_DURATION_MS)
     };
     if let Some((_, end)) = changes.journals.iter().find(is_other) {
         let reason = format!("all that member {} has written is missing", end.member);
-        return Err(Broken::Chain {
+        return Err(AuditVerifyError::Chain {
             segment: format!("uses-{:02}-…", end.worker),
             record: 0,
             reason,
@@ -178,9 +184,9 @@ pub(crate) fn verify_in(folder: &Folder<'_>, anchors: &Anchors) -> Result<Checke
 }
 
 /// Finds a journal checkpoint that contradicts an earlier one. Journals only grow, so this indicates tampering.
-pub fn contradiction(ends: &[(u64, JournalEnd)]) -> Option<Broken> {
-    let mut last: BTreeMap<(u64, u32), JournalEnd> = BTreeMap::new();
-    let is_other = |(_, end): &&(u64, JournalEnd)| {
+pub fn contradiction(ends: &[(u64, JournalHead)]) -> Option<AuditVerifyError> {
+    let mut last: BTreeMap<(u64, u32), JournalHead> = BTreeMap::new();
+    let is_other = |(_, end): &&(u64, JournalHead)| {
         let before = last.insert((end.member, end.worker), *end);
         before.is_some_and(|before| {
             end.records < before.records
@@ -188,7 +194,7 @@ pub fn contradiction(ends: &[(u64, JournalEnd)]) -> Option<Broken> {
         })
     };
     let (_, end) = ends.iter().find(is_other)?;
-    Some(Broken::Chain {
+    Some(AuditVerifyError::Chain {
         segment: format!("uses of thread {} of node {}", end.worker, end.node),
         record: end.records,
         reason: "the cluster has written down another record in this place before".to_owned(),
@@ -196,9 +202,12 @@ pub fn contradiction(ends: &[(u64, JournalEnd)]) -> Option<Broken> {
 }
 
 /// Converts timestamped journal checkpoints from the control-plane log to anchors, keeping those `counts` accepts.
-pub fn of_journals(ends: &[(u64, JournalEnd)], counts: impl Fn(&JournalEnd) -> bool) -> Anchors {
-    let anchor = |(at_ms, end): &(u64, JournalEnd)| {
-        let chain = UseChain { node: end.node, worker: end.worker };
+pub fn journal_anchors(
+    ends: &[(u64, JournalHead)],
+    counts: impl Fn(&JournalHead) -> bool,
+) -> Anchors {
+    let anchor = |(at_ms, end): &(u64, JournalHead)| {
+        let chain = JournalId { node: end.node, worker: end.worker };
         let seq = end.records.checked_sub(1)?;
         Some(((Some(chain), seq), Anchor { hash: end.link.to_vec(), at_ms: *at_ms }))
     };
@@ -208,16 +217,16 @@ pub fn of_journals(ends: &[(u64, JournalEnd)], counts: impl Fn(&JournalEnd) -> b
 fn segment(
     (id, name): (SegmentId, &str),
     bytes: &[u8],
-    before: Option<Before>,
+    before: Option<PreviousSegment>,
     anchors: &Anchors,
-    checked: &mut Checked,
-) -> Result<(Header, Position), Broken> {
+    checked: &mut AuditVerifySummary,
+) -> Result<(AuditSegmentHeader, HashChainPosition), AuditVerifyError> {
     let broken = |record, reason: &str| {
         let (segment, reason) = (name.to_owned(), reason.to_owned());
-        Broken::Chain { segment, record, reason }
+        AuditVerifyError::Chain { segment, record, reason }
     };
     let next = before.as_ref().map_or(0, |before| before.end.next_seq);
-    let header = Header::decode(bytes).map_err(|error| match error {
+    let header = AuditSegmentHeader::decode(bytes).map_err(|error| match error {
         HeaderError::Newer(format) => {
             broken(next, &format!("format {format} is of a newer release"))
         }
@@ -226,7 +235,7 @@ fn segment(
     if (header.worker, header.number) != id {
         return Err(broken(next, "it is another segment, put in this place"));
     }
-    if let Some(Before { id: last, name, end }) = before {
+    if let Some(PreviousSegment { id: last, name, end }) = before {
         if id.1 != last.1 + 1 {
             return Err(broken(next, &format!("a segment is missing after {name}")));
         }
@@ -234,7 +243,7 @@ fn segment(
             return Err(broken(next, &format!("it does not go on where {name} ends")));
         }
     }
-    let chain = Some(UseChain { node: header.node, worker: header.worker });
+    let chain = Some(JournalId { node: header.node, worker: header.worker });
     let (mut position, mut at) = (header.start(), HEADER_BYTES);
     while at < bytes.len() {
         let frame = match read_frame(&bytes[at - LINK_BYTES..]) {
@@ -249,7 +258,7 @@ fn segment(
             anchor.check(&frame.link).map_err(|what| broken(frame.seq, &what))?;
             checked.anchors += 1;
         }
-        position = Position { next_seq: frame.seq + 1, head: frame.link };
+        position = HashChainPosition { next_seq: frame.seq + 1, head: frame.link };
         at += frame.bytes;
         checked.uses += 1;
     }

@@ -5,64 +5,66 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use conclave_core::audit::JournalEnd;
-use conclave_core::journal::search::Place;
-use conclave_core::journal::{JournalBlocked, LINK_BYTES, Position, Use, UseJournal, append_frame};
+use conclave_core::audit::JournalHead;
+use conclave_core::journal::search::JournalCursor;
+use conclave_core::journal::{
+    AuditJournal, HashChainPosition, JournalBlocked, JournalRecord, LINK_BYTES, append_frame,
+};
 use conclave_core::replica::BoxFuture;
 use redb::StorageBackend;
 use tokio::sync::{Notify, watch};
 
 use super::JournalConfig;
-use super::directory::{Closed, Directory, SegmentId, name};
-use super::segment::{self, Header};
-use crate::audit_files::Length;
+use super::directory::{ClosedAuditSegment, SegmentDirectory, SegmentId, name};
+use super::segment::{self, AuditSegmentHeader};
+use crate::audit_files::ExpectedFileLength;
 use crate::limits::AUDIT_PROBE_BYTES;
 
 /// One worker's data-plane audit journal. Designed for a single appending thread; the lock is for the sync task.
-pub struct Journal {
-    directory: Arc<Directory>,
+pub struct JournalFile {
+    directory: Arc<SegmentDirectory>,
     worker: u32,
-    active: Mutex<Active>,
+    active: Mutex<ActiveAuditSegment>,
     blocked: AtomicBool,
     /// The position up to which the journal is durable.
-    synced: watch::Sender<Synced>,
+    synced: watch::Sender<DurablePosition>,
     /// Notified when there are records to sync or a failed write to retry.
     pub(super) work: Arc<Notify>,
 }
 
 /// The position up to which a journal is durable.
 #[derive(Clone, Copy)]
-struct Synced {
+struct DurablePosition {
     /// Segment number.
     number: u64,
     bytes: u64,
-    position: Position,
+    position: HashChainPosition,
 }
 
 /// The audit segment that a journal is currently appending to.
-pub(super) struct Active {
+pub(super) struct ActiveAuditSegment {
     pub(super) number: u64,
     pub(super) begun_ms: u64,
     pub(super) file: Arc<dyn StorageBackend>,
     /// Length of the file up to the end of the last complete record.
     pub(super) bytes: u64,
-    pub(super) position: Position,
+    pub(super) position: HashChainPosition,
     /// Whether anything was written since the last sync.
     pub(super) dirty: bool,
     /// Reusable buffer that holds the previous chain hash and the encoded records of a batch.
     pub(super) buffer: Vec<u8>,
 }
 
-impl Journal {
+impl JournalFile {
     pub(super) fn new(
-        directory: Arc<Directory>,
+        directory: Arc<SegmentDirectory>,
         worker: u32,
-        active: Active,
+        active: ActiveAuditSegment,
         work: Arc<Notify>,
-    ) -> Journal {
+    ) -> JournalFile {
         let synced = watch::Sender::new(active.end());
         let (active, blocked) = (Mutex::new(active), AtomicBool::new(false));
-        Journal { directory, worker, active, blocked, synced, work }
+        JournalFile { directory, worker, active, blocked, synced, work }
     }
 
     pub(super) fn worker(&self) -> u32 {
@@ -76,15 +78,15 @@ impl Journal {
     }
 
     /// Returns the worker and its durable position. Readers stop there: a crash may replace unsynced records.
-    pub(super) fn place(&self) -> (u32, Place) {
+    pub(super) fn place(&self) -> (u32, JournalCursor) {
         let synced = *self.synced.borrow();
-        (self.worker, Place { file: synced.number, offset: synced.bytes })
+        (self.worker, JournalCursor { file: synced.number, offset: synced.bytes })
     }
 
     /// Returns the active segment's file name and minimum length.
-    pub(super) fn length(&self) -> (String, Length) {
+    pub(super) fn length(&self) -> (String, ExpectedFileLength) {
         let active = self.active();
-        (name((self.worker, active.number)), Length::AtLeast(active.bytes))
+        (name((self.worker, active.number)), ExpectedFileLength::AtLeast(active.bytes))
     }
 
     /// If `changed` is the active segment, recreates its file from the open handle, which survives deletion. If the
@@ -98,7 +100,7 @@ impl Journal {
         let mut bytes = vec![0; usize::try_from(active.file.len()?).map_err(io::Error::other)?];
         active.file.read(0, &mut bytes)?;
         bytes.truncate(usize::try_from(active.bytes).map_err(io::Error::other)?);
-        let is_good = Header::decode(&bytes)
+        let is_good = AuditSegmentHeader::decode(&bytes)
             .is_ok_and(|header| segment::scan(&bytes, header.position).position == active.position);
         if is_good {
             active.file = self.directory.replace(id, &bytes)?;
@@ -127,9 +129,9 @@ impl Journal {
     }
 
     /// Advances the durable position to `end`, unless a concurrent rotation has already moved it further.
-    fn durable_to(&self, end: Synced) {
+    fn durable_to(&self, end: DurablePosition) {
         self.synced.send_if_modified(|synced| {
-            let place = |end: &Synced| (end.number, end.position.next_seq);
+            let place = |end: &DurablePosition| (end.number, end.position.next_seq);
             let is_later = place(&end) >= place(synced);
             if is_later {
                 *synced = end;
@@ -145,12 +147,12 @@ impl Journal {
     }
 
     /// Returns a checkpoint of the journal's durable position, for the control-plane audit log.
-    pub(super) fn end(&self) -> JournalEnd {
+    pub(super) fn end(&self) -> JournalHead {
         let JournalConfig { node, member, .. } = &self.directory.config;
-        let Position { next_seq: records, head } = self.synced.borrow().position;
+        let HashChainPosition { next_seq: records, head } = self.synced.borrow().position;
         let mut link = [0; 16];
         link.copy_from_slice(&head[..16]);
-        JournalEnd { member: *member, node: *node, worker: self.worker, records, link }
+        JournalHead { member: *member, node: *node, worker: self.worker, records, link }
     }
 
     /// Whether the last attempt to write into this journal has failed.
@@ -167,7 +169,11 @@ impl Journal {
         }
     }
 
-    fn try_append(&self, active: &mut Active, uses: &[Use]) -> io::Result<()> {
+    fn try_append(
+        &self,
+        active: &mut ActiveAuditSegment,
+        uses: &[JournalRecord],
+    ) -> io::Result<()> {
         if self.cannot_write() {
             active.cut()?;
         }
@@ -179,13 +185,13 @@ impl Journal {
 
     /// Rotates to a new segment. The old one is synced first, so that a machine crash never leaves a hole in the hash
     /// chain. This puts a sync on the request path about once per 500,000 requests.
-    fn rotate(&self, active: &mut Active) -> io::Result<()> {
+    fn rotate(&self, active: &mut ActiveAuditSegment) -> io::Result<()> {
         self.directory.synced(active.file.sync_data())?;
         let id = (self.worker, active.number + 1);
         let next = self.directory.create(id, active.position, active.bytes)?;
-        let closed = Closed { begun_ms: active.begun_ms, bytes: active.bytes };
+        let closed = ClosedAuditSegment { begun_ms: active.begun_ms, bytes: active.bytes };
         self.directory.close((self.worker, active.number), closed);
-        *active = Active {
+        *active = ActiveAuditSegment {
             number: active.number + 1,
             begun_ms: next.begun_ms,
             file: next.file,
@@ -199,7 +205,7 @@ impl Journal {
     }
 
     /// Updates the blocked flag from the result of a write, and logs only when the flag changes.
-    fn told(&self, active: &Active, result: &io::Result<()>) {
+    fn told(&self, active: &ActiveAuditSegment, result: &io::Result<()>) {
         let was_blocked = self.blocked.swap(result.is_err(), Ordering::AcqRel);
         let segment = || name((self.worker, active.number));
         match result {
@@ -214,13 +220,13 @@ impl Journal {
         }
     }
 
-    fn active(&self) -> MutexGuard<'_, Active> {
+    fn active(&self) -> MutexGuard<'_, ActiveAuditSegment> {
         self.active.lock()
     }
 }
 
-impl UseJournal for Journal {
-    fn append(&self, uses: &[Use]) -> Result<(), JournalBlocked> {
+impl AuditJournal for JournalFile {
+    fn append(&self, uses: &[JournalRecord]) -> Result<(), JournalBlocked> {
         if self.directory.is_held_up.load(Ordering::Acquire) {
             return Err(JournalBlocked);
         }
@@ -252,13 +258,13 @@ impl UseJournal for Journal {
     }
 }
 
-impl Active {
-    fn end(&self) -> Synced {
-        Synced { number: self.number, bytes: self.bytes, position: self.position }
+impl ActiveAuditSegment {
+    fn end(&self) -> DurablePosition {
+        DurablePosition { number: self.number, bytes: self.bytes, position: self.position }
     }
 
     /// Appends a batch of records with a single write. The chain position advances only if the write succeeds.
-    fn append(&mut self, uses: &[Use]) -> io::Result<()> {
+    fn append(&mut self, uses: &[JournalRecord]) -> io::Result<()> {
         let mut position = self.position;
         self.buffer.clear();
         self.buffer.extend_from_slice(&position.head);

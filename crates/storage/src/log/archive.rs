@@ -7,34 +7,34 @@ use std::sync::Arc;
 use redb::StorageBackend;
 use tokio::sync::{mpsc, oneshot};
 
-use super::kept::{KeptEntry, Place};
+use super::kept::{EntryLocation, RetainedEntry};
 use super::segments;
-use crate::error::Lost;
+use crate::error::DataLossKind;
 use crate::fatal::FatalHook;
 use crate::seams::{Disk, OpenMode};
 
 /// Reads log entries that have been evicted from memory from their segment files.
-pub(super) struct Archive {
+pub(super) struct DiskEntryReader {
     disk: Arc<dyn Disk>,
     fatal: FatalHook,
     /// The most recently read segment, kept open because a lagging follower reads entries sequentially.
     open: Mutex<Option<(u64, Box<dyn StorageBackend>)>>,
 }
 
-impl Archive {
-    pub(super) fn new(disk: Arc<dyn Disk>, fatal: FatalHook) -> Archive {
-        Archive { disk, fatal, open: Mutex::default() }
+impl DiskEntryReader {
+    pub(super) fn new(disk: Arc<dyn Disk>, fatal: FatalHook) -> DiskEntryReader {
+        DiskEntryReader { disk, fatal, open: Mutex::default() }
     }
 
     /// Loads the entries' bytes, stopping at the first one purged in the meantime. Corruption raises the fatal hook.
-    pub(super) fn read(&self, entries: Vec<(u64, KeptEntry)>) -> Vec<(u64, Arc<[u8]>)> {
+    pub(super) fn read(&self, entries: Vec<(u64, RetainedEntry)>) -> Vec<(u64, Arc<[u8]>)> {
         let read = entries.into_iter().map(|(index, entry)| {
             let bytes = match (entry.bytes, entry.place) {
                 (Some(bytes), _) => Some(bytes),
                 (None, Some(place)) => self.bytes(place).unwrap_or_else(|error| {
                     let name = segments::name(place.segment);
                     let what = format!("{name}: entry {index} cannot be read: {error}");
-                    self.fatal.stop_lost(Lost::Word, &what)
+                    self.fatal.stop_lost(DataLossKind::Word, &what)
                 }),
                 (None, None) => None,
             };
@@ -44,7 +44,7 @@ impl Archive {
     }
 
     /// Reads one entry and verifies its CRC. Returns `None` if its segment was deleted.
-    fn bytes(&self, place: Place) -> io::Result<Option<Arc<[u8]>>> {
+    fn bytes(&self, place: EntryLocation) -> io::Result<Option<Arc<[u8]>>> {
         let mut open = self.open.lock();
         if open.as_ref().is_none_or(|(number, _)| *number != place.segment) {
             let name = segments::name(place.segment);
@@ -65,17 +65,21 @@ impl Archive {
 }
 
 /// A request to the reader task: the entries to load, and the channel for the result.
-pub(super) type Asked = (Vec<(u64, KeptEntry)>, oneshot::Sender<Vec<(u64, Arc<[u8]>)>>);
+pub(super) type EntryReadRequest =
+    (Vec<(u64, RetainedEntry)>, oneshot::Sender<Vec<(u64, Arc<[u8]>)>>);
 
 /// Serves disk reads for async callers that must not block, until all log handles are dropped.
-pub(super) async fn read_for(archive: Arc<Archive>, mut asked: mpsc::UnboundedReceiver<Asked>) {
+pub(super) async fn serve_reads(
+    archive: Arc<DiskEntryReader>,
+    mut asked: mpsc::UnboundedReceiver<EntryReadRequest>,
+) {
     while let Some((entries, done)) = asked.recv().await {
         // The caller may have stopped waiting, for example after a leader change.
         let _ = done.send(archive.read(entries));
     }
 }
 
-impl std::fmt::Debug for Archive {
+impl std::fmt::Debug for DiskEntryReader {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Archive")
     }

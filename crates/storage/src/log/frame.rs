@@ -23,11 +23,11 @@ const FRAME_HEAD_BYTES: usize = 4 + CHECK_BYTES;
 
 /// The key for a segment's frame checksums, derived from its header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct SegmentKey([u8; 32]);
+pub(super) struct SegmentChecksumKey([u8; 32]);
 
 /// Why a log segment's header was rejected.
 #[derive(Debug)]
-pub(super) enum BadHeader {
+pub(super) enum LogHeaderError {
     /// The checksum matches, but the header has a different format version.
     Format(u32),
     /// The header is corrupt or was never written.
@@ -35,7 +35,7 @@ pub(super) enum BadHeader {
 }
 
 /// Builds the header block of segment `number` and derives its checksum key. `salt` must be random.
-pub(super) fn header(number: u64, salt: u128) -> (Vec<u8>, SegmentKey) {
+pub(super) fn header(number: u64, salt: u128) -> (Vec<u8>, SegmentChecksumKey) {
     let mut bytes = Vec::with_capacity(BLOCK);
     bytes.extend_from_slice(MAGIC);
     bytes.extend_from_slice(&FORMAT.to_le_bytes());
@@ -44,23 +44,23 @@ pub(super) fn header(number: u64, salt: u128) -> (Vec<u8>, SegmentKey) {
     let digest = digest_of(&bytes);
     bytes.extend_from_slice(&digest[..CHECK_BYTES]);
     bytes.resize(BLOCK, 0);
-    (bytes, SegmentKey(digest))
+    (bytes, SegmentChecksumKey(digest))
 }
 
 /// Validates the header of segment `number`. Verifies the checksum first, so corruption is not taken for a new format.
-pub(super) fn read_header(bytes: &[u8], number: u64) -> Result<SegmentKey, BadHeader> {
-    let header = bytes.get(..HEADER_BYTES).ok_or(BadHeader::Broken)?;
+pub(super) fn read_header(bytes: &[u8], number: u64) -> Result<SegmentChecksumKey, LogHeaderError> {
+    let header = bytes.get(..HEADER_BYTES).ok_or(LogHeaderError::Broken)?;
     let (fields, check) = header.split_at(HEADER_BYTES - CHECK_BYTES);
     let digest = digest_of(fields);
     if digest[..CHECK_BYTES] != *check || !fields.starts_with(MAGIC) {
-        return Err(BadHeader::Broken);
+        return Err(LogHeaderError::Broken);
     }
     let format = u32::from_le_bytes(array(&fields[8..12]));
     if format != FORMAT {
-        return Err(BadHeader::Format(format));
+        return Err(LogHeaderError::Format(format));
     }
     let is_this = fields[12..20] == number.to_le_bytes();
-    if is_this { Ok(SegmentKey(digest)) } else { Err(BadHeader::Broken) }
+    if is_this { Ok(SegmentChecksumKey(digest)) } else { Err(LogHeaderError::Broken) }
 }
 
 fn digest_of(header: &[u8]) -> [u8; 32] {
@@ -80,7 +80,7 @@ pub(super) fn begin(buffer: &mut Vec<u8>) {
 ///
 /// # Panics
 /// If the payload exceeds 4 GiB, which is far beyond any entry size limit.
-pub(super) fn finish(buffer: &mut Vec<u8>, at: u64, key: SegmentKey) {
+pub(super) fn finish(buffer: &mut Vec<u8>, at: u64, key: SegmentChecksumKey) {
     let payload = buffer.len() - FRAME_HEAD_BYTES;
     let length = u32::try_from(payload).expect("an entry is shorter than four gigabytes");
     let check = check(key, at, &buffer[FRAME_HEAD_BYTES..]);
@@ -89,7 +89,7 @@ pub(super) fn finish(buffer: &mut Vec<u8>, at: u64, key: SegmentKey) {
     buffer.resize(buffer.len().next_multiple_of(BLOCK), 0);
 }
 
-fn check(key: SegmentKey, at: u64, payload: &[u8]) -> [u8; CHECK_BYTES] {
+fn check(key: SegmentChecksumKey, at: u64, payload: &[u8]) -> [u8; CHECK_BYTES] {
     let mut hasher = blake3::Hasher::new_keyed(&key.0);
     hasher.update(&at.to_le_bytes()).update(payload);
     array(&hasher.finalize().as_bytes()[..CHECK_BYTES])
@@ -97,18 +97,18 @@ fn check(key: SegmentKey, at: u64, payload: &[u8]) -> [u8; CHECK_BYTES] {
 
 /// The frames of a segment.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Frames {
+pub(super) struct FrameScan {
     /// Byte ranges of the frames' payloads, in order.
     pub(super) payloads: Vec<Range<usize>>,
     /// Offset at which the next frame would start.
     pub(super) end: usize,
     /// Classification of the bytes from `end` onwards.
-    pub(super) rest: Rest,
+    pub(super) rest: LogSegmentTail,
 }
 
 /// Classification of the bytes after a log segment's last valid frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Rest {
+pub(super) enum LogSegmentTail {
     /// Only zeros, or the end of the file.
     Blank,
     /// A partial frame: a torn write, provided that nothing was written after it.
@@ -118,7 +118,7 @@ pub(super) enum Rest {
 }
 
 /// Scans a segment for the valid frames after its header.
-pub(super) fn frames(bytes: &[u8], key: SegmentKey) -> Frames {
+pub(super) fn frames(bytes: &[u8], key: SegmentChecksumKey) -> FrameScan {
     let (mut payloads, mut end) = (Vec::new(), BLOCK);
     while let Some(payload) = frame_at(bytes, end, key) {
         end = payload.end.next_multiple_of(BLOCK);
@@ -129,14 +129,14 @@ pub(super) fn frames(bytes: &[u8], key: SegmentKey) -> Frames {
         .step_by(BLOCK)
         .find(|at| frame_at(bytes, *at, key).is_some())
     {
-        Some(behind) => Rest::Damaged(behind),
-        None if is_blank(left) => Rest::Blank,
-        None => Rest::Torn,
+        Some(behind) => LogSegmentTail::Damaged(behind),
+        None if is_blank(left) => LogSegmentTail::Blank,
+        None => LogSegmentTail::Torn,
     };
-    Frames { payloads, end, rest }
+    FrameScan { payloads, end, rest }
 }
 
-fn frame_at(bytes: &[u8], at: usize, key: SegmentKey) -> Option<Range<usize>> {
+fn frame_at(bytes: &[u8], at: usize, key: SegmentChecksumKey) -> Option<Range<usize>> {
     let head = bytes.get(at..at + FRAME_HEAD_BYTES)?;
     let length = u32::from_le_bytes(array(&head[..4])) as usize;
     let payload = at + FRAME_HEAD_BYTES..(at + FRAME_HEAD_BYTES).checked_add(length)?;

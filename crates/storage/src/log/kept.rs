@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 /// The location of a log entry's bytes on disk.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Place {
+pub(super) struct EntryLocation {
     pub(super) segment: u64,
     pub(super) at: u64,
     pub(super) length: u32,
@@ -14,21 +14,21 @@ pub(super) struct Place {
     pub(super) check: u32,
 }
 
-impl Place {
-    pub(super) fn of(bytes: &[u8], segment: u64, at: u64) -> Place {
+impl EntryLocation {
+    pub(super) fn of(bytes: &[u8], segment: u64, at: u64) -> EntryLocation {
         let length = u32::try_from(bytes.len()).expect("a frame is shorter than four gigabytes");
-        Place { segment, at, length, check: crc32fast::hash(bytes) }
+        EntryLocation { segment, at, length, check: crc32fast::hash(bytes) }
     }
 }
 
 /// A retained log entry: its bytes while it is cached, and its disk location once it is durable.
 #[derive(Clone, Debug)]
-pub(super) struct KeptEntry {
+pub(super) struct RetainedEntry {
     pub(super) bytes: Option<Arc<[u8]>>,
-    pub(super) place: Option<Place>,
+    pub(super) place: Option<EntryLocation>,
 }
 
-impl KeptEntry {
+impl RetainedEntry {
     pub(super) fn is_in_memory(&self) -> bool {
         self.bytes.is_some()
     }
@@ -41,25 +41,25 @@ impl KeptEntry {
 
 /// All entries that were not purged, with their indexes, ascending.
 #[derive(Debug, Default)]
-pub(super) struct Kept {
+pub(super) struct RetainedEntries {
     /// Entries that are only on disk. There can be hundreds of thousands, so only their location is stored.
-    older: VecDeque<(u64, Place)>,
+    older: VecDeque<(u64, EntryLocation)>,
     /// The entries after `older`, whose bytes are cached in memory.
-    newest: VecDeque<(u64, KeptEntry)>,
+    newest: VecDeque<(u64, RetainedEntry)>,
 }
 
-impl Kept {
+impl RetainedEntries {
     pub(super) fn indexes(&self) -> impl DoubleEndedIterator<Item = u64> {
         let older = self.older.iter().map(|(index, _)| *index);
         older.chain(self.newest.iter().map(|(index, _)| *index))
     }
 
     /// Appends an entry, first dropping any entries at or after `index`.
-    pub(super) fn insert(&mut self, index: u64, bytes: Arc<[u8]>, place: Option<Place>) {
+    pub(super) fn insert(&mut self, index: u64, bytes: Arc<[u8]>, place: Option<EntryLocation>) {
         if self.indexes().next_back() >= Some(index) {
             self.truncate(index);
         }
-        self.newest.push_back((index, KeptEntry { bytes: Some(bytes), place }));
+        self.newest.push_back((index, RetainedEntry { bytes: Some(bytes), place }));
     }
 
     /// Drops the entries from `first` on.
@@ -75,7 +75,7 @@ impl Kept {
     }
 
     /// Records the disk locations of committed entries, skipping those that have since been truncated and replaced.
-    pub(super) fn found(&mut self, entries: &[(u64, Arc<[u8]>)], places: &[Place]) {
+    pub(super) fn found(&mut self, entries: &[(u64, Arc<[u8]>)], places: &[EntryLocation]) {
         let Some((first, _)) = entries.first() else { return };
         let from_first = self.newest.range_mut(count_before(&self.newest, *first)..);
         for ((index, entry), ((of, written), place)) in from_first.zip(entries.iter().zip(places)) {
@@ -87,9 +87,9 @@ impl Kept {
     }
 
     /// Evicts the bytes of all but the newest `in_memory` entries. Entries that are not yet durable stay cached.
-    pub(super) fn let_go(&mut self, in_memory: usize) {
+    pub(super) fn evict_old_entries(&mut self, in_memory: usize) {
         while self.newest.len() > in_memory
-            && let Some(&(index, KeptEntry { place: Some(place), .. })) = self.newest.front()
+            && let Some(&(index, RetainedEntry { place: Some(place), .. })) = self.newest.front()
         {
             if self.older.len() == self.older.capacity() {
                 // Doubling would waste megabytes, because a ring buffer eventually touches all its capacity.
@@ -113,7 +113,7 @@ impl Kept {
         &self,
         range: impl RangeBounds<u64>,
         max_bytes: usize,
-    ) -> Vec<(u64, KeptEntry)> {
+    ) -> Vec<(u64, RetainedEntry)> {
         let first = match range.start_bound() {
             Bound::Included(index) => *index,
             Bound::Excluded(index) => after(Some(*index)),
@@ -131,8 +131,8 @@ impl Kept {
             .collect()
     }
 
-    fn starting_at(&self, first: u64) -> impl DoubleEndedIterator<Item = (u64, KeptEntry)> {
-        let on_disk = |&(index, place)| (index, KeptEntry { bytes: None, place: Some(place) });
+    fn starting_at(&self, first: u64) -> impl DoubleEndedIterator<Item = (u64, RetainedEntry)> {
+        let on_disk = |&(index, place)| (index, RetainedEntry { bytes: None, place: Some(place) });
         let older = self.older.range(count_before(&self.older, first)..).map(on_disk);
         older.chain(self.newest.range(count_before(&self.newest, first)..).cloned())
     }

@@ -9,47 +9,51 @@ use tokio::sync::Notify;
 // Tokio's `Instant` follows simulated time in tests, and does not need a runtime on the writer thread.
 use tokio::time::Instant;
 
-use super::kept::{Kept, Place, after};
-use super::{Done, LogFailure, MetaKey};
+use super::kept::{EntryLocation, RetainedEntries, after};
+use super::{CommitCallback, LogFailure, MetaKey};
 use crate::limits::{LOG_BATCH_BYTES, LOG_BATCH_OPERATIONS};
 
 /// Entries in ascending order of their index.
 pub(super) type Entries = Vec<(u64, Arc<[u8]>)>;
 
 /// Changes to meta records by name.
-pub(super) type NamedChanges = Vec<(String, Option<Vec<u8>>)>;
+pub(super) type NamedMetaChanges = Vec<(String, Option<Vec<u8>>)>;
 
 /// An operation in the queue.
-pub(super) enum Op {
+pub(super) enum LogOperation {
     /// Entries to store.
-    Append { entries: Entries, epoch: u64, done: Done },
+    Append { entries: Entries, epoch: u64, done: CommitCallback },
     /// Change metadata records. Without `done` the change is lazy: it does not trigger a commit.
-    Meta { changes: NamedChanges, done: Option<Done> },
+    Meta { changes: NamedMetaChanges, done: Option<CommitCallback> },
     /// Drop the entries after `last`; `kept` is the last index that is left (filled when queued).
-    Truncate { last: Option<u64>, kept: Option<u64>, epoch: u64, done: Done },
+    Truncate { last: Option<u64>, kept: Option<u64>, epoch: u64, done: CommitCallback },
     /// Drop the entries up to `last`.
-    Purge { last: u64, changes: NamedChanges, done: Done },
+    Purge { last: u64, changes: NamedMetaChanges, done: CommitCallback },
     /// Commit all earlier operations and stop the writer.
-    Close { done: Option<Done> },
+    Close { done: Option<CommitCallback> },
 }
 
-impl Op {
+impl LogOperation {
     fn is_note(&self) -> bool {
-        matches!(self, Op::Meta { done: None, .. })
+        matches!(self, LogOperation::Meta { done: None, .. })
     }
 
     /// Returns whether the operation writes nothing and only waits for earlier operations to be durable.
     pub(super) fn is_empty(&self) -> bool {
         match self {
-            Op::Append { entries, .. } => entries.is_empty(),
-            Op::Meta { changes, .. } => changes.is_empty(),
-            Op::Truncate { .. } | Op::Purge { .. } | Op::Close { .. } => false,
+            LogOperation::Append { entries, .. } => entries.is_empty(),
+            LogOperation::Meta { changes, .. } => changes.is_empty(),
+            LogOperation::Truncate { .. }
+            | LogOperation::Purge { .. }
+            | LogOperation::Close { .. } => false,
         }
     }
 
     fn bytes(&self) -> usize {
         match self {
-            Op::Append { entries, .. } => entries.iter().map(|(_, bytes)| bytes.len()).sum(),
+            LogOperation::Append { entries, .. } => {
+                entries.iter().map(|(_, bytes)| bytes.len()).sum()
+            }
             _ => 0,
         }
     }
@@ -57,10 +61,10 @@ impl Op {
     /// For a mutant: reports success before the sync and disarms the callback. `Close` is not acknowledged early.
     #[cfg(debug_assertions)]
     pub(super) fn acknowledge(&mut self) {
-        let (Op::Append { done, .. }
-        | Op::Truncate { done, .. }
-        | Op::Purge { done, .. }
-        | Op::Meta { done: Some(done), .. }) = self
+        let (LogOperation::Append { done, .. }
+        | LogOperation::Truncate { done, .. }
+        | LogOperation::Purge { done, .. }
+        | LogOperation::Meta { done: Some(done), .. }) = self
         else {
             return;
         };
@@ -68,27 +72,27 @@ impl Op {
     }
 
     /// The callback, if there is one.
-    pub(super) fn into_done(self) -> Option<Done> {
+    pub(super) fn into_done(self) -> Option<CommitCallback> {
         match self {
-            Op::Append { done, .. } | Op::Truncate { done, .. } | Op::Purge { done, .. } => {
-                Some(done)
-            }
-            Op::Meta { done, .. } | Op::Close { done } => done,
+            LogOperation::Append { done, .. }
+            | LogOperation::Truncate { done, .. }
+            | LogOperation::Purge { done, .. } => Some(done),
+            LogOperation::Meta { done, .. } | LogOperation::Close { done } => done,
         }
     }
 }
 
 /// The log contents recovered by replaying the segments at startup.
 #[derive(Debug, Default)]
-pub(super) struct Loaded {
-    pub(super) entries: Kept,
+pub(super) struct RecoveredLog {
+    pub(super) entries: RetainedEntries,
     pub(super) purged: Option<u64>,
     pub(super) meta: BTreeMap<String, Vec<u8>>,
 }
 
 /// The in-memory view of the log and its operation queue, protected by one mutex.
-pub(super) struct State {
-    pub(super) entries: Kept,
+pub(super) struct LogMemoryState {
+    pub(super) entries: RetainedEntries,
     /// Number of the newest entries to cache in memory.
     in_memory: usize,
     pub(super) purged: Option<u64>,
@@ -98,7 +102,7 @@ pub(super) struct State {
     /// Number of truncations so far. Committing an append from an earlier epoch must not advance `synced`, because its
     /// indexes may hold different entries by then.
     epoch: u64,
-    queue: VecDeque<Op>,
+    queue: VecDeque<LogOperation>,
     /// Number of queued operations that require a commit (all but lazy metadata changes).
     urgent: usize,
     /// Set once the log is closed or has failed: the error returned for new operations.
@@ -106,30 +110,30 @@ pub(super) struct State {
 }
 
 /// State shared by the log handles and the writer, with the notification that wakes the writer.
-pub(super) struct Shared {
-    state: Mutex<State>,
+pub(super) struct SharedLogState {
+    state: Mutex<LogMemoryState>,
     pub(super) wake: Notify,
-    pub(super) slowest_commit: Slowest,
+    pub(super) slowest_commit: CommitLatencyTracker,
 }
 
 /// Tracks the longest commit since the last query. A commit in progress counts too, because on a hung disk no commit
 /// ever completes.
 #[derive(Default)]
-pub(super) struct Slowest(Mutex<Commits>);
+pub(super) struct CommitLatencyTracker(Mutex<CommitTimings>);
 
 #[derive(Clone, Copy, Default)]
-struct Commits {
+struct CommitTimings {
     begun: Option<Instant>,
     longest: Option<Duration>,
 }
 
-impl Commits {
+impl CommitTimings {
     fn running(self) -> Option<Duration> {
         self.begun.map(|begun| begun.elapsed())
     }
 }
 
-impl Slowest {
+impl CommitLatencyTracker {
     pub(super) fn begins(&self) {
         self.lock().begun = Some(Instant::now());
     }
@@ -151,21 +155,21 @@ impl Slowest {
         self.lock().running()
     }
 
-    fn lock(&self) -> MutexGuard<'_, Commits> {
+    fn lock(&self) -> MutexGuard<'_, CommitTimings> {
         self.0.lock()
     }
 }
 
-impl std::fmt::Debug for Shared {
+impl std::fmt::Debug for SharedLogState {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Shared")
     }
 }
 
-impl Shared {
-    pub(super) fn new(loaded: Loaded, in_memory: usize) -> Shared {
+impl SharedLogState {
+    pub(super) fn new(loaded: RecoveredLog, in_memory: usize) -> SharedLogState {
         let synced = loaded.entries.indexes().next_back().or(loaded.purged);
-        let state = State {
+        let state = LogMemoryState {
             entries: loaded.entries,
             in_memory,
             purged: loaded.purged,
@@ -176,15 +180,19 @@ impl Shared {
             urgent: 0,
             refusing: None,
         };
-        Shared { state: Mutex::new(state), wake: Notify::new(), slowest_commit: Slowest::default() }
+        SharedLogState {
+            state: Mutex::new(state),
+            wake: Notify::new(),
+            slowest_commit: CommitLatencyTracker::default(),
+        }
     }
 
-    pub(super) fn lock(&self) -> MutexGuard<'_, State> {
+    pub(super) fn lock(&self) -> MutexGuard<'_, LogMemoryState> {
         self.state.lock()
     }
 
     /// Puts entries into memory and into the queue, in one step.
-    pub(super) fn append(&self, entries: Entries, done: Done) -> Result<(), LogFailure> {
+    pub(super) fn append(&self, entries: Entries, done: CommitCallback) -> Result<(), LogFailure> {
         let mut state = self.lock();
         state.accepting()?;
         state.contiguous(&entries)?;
@@ -192,14 +200,14 @@ impl Shared {
             state.entries.insert(*index, bytes.clone(), None);
         }
         let epoch = state.epoch;
-        state.push(Op::Append { entries, epoch, done });
+        state.push(LogOperation::Append { entries, epoch, done });
         drop(state);
         self.wake.notify_one();
         Ok(())
     }
 
     /// Queues an operation. Entries that it truncates or purges are removed from memory immediately.
-    pub(super) fn enqueue(&self, operation: Op) -> Result<(), LogFailure> {
+    pub(super) fn enqueue(&self, operation: LogOperation) -> Result<(), LogFailure> {
         let mut state = self.lock();
         state.accepting()?;
         let operation = state.prepare(operation);
@@ -211,7 +219,7 @@ impl Shared {
 
     /// For a mutant: queues an operation without applying it to the in-memory view.
     #[cfg(debug_assertions)]
-    pub(super) fn enqueue_for_disk(&self, operation: Op) -> Result<(), LogFailure> {
+    pub(super) fn enqueue_for_disk(&self, operation: LogOperation) -> Result<(), LogFailure> {
         let mut state = self.lock();
         state.accepting()?;
         state.push(operation);
@@ -225,13 +233,13 @@ impl Shared {
         let mut state = self.lock();
         state.accepting()?;
         state.meta.insert(key.name().to_owned(), value.clone());
-        if let Some(Op::Meta { changes, done: None }) = state.queue.back_mut() {
+        if let Some(LogOperation::Meta { changes, done: None }) = state.queue.back_mut() {
             // Merge consecutive lazy changes, so that the queue stays bounded while nothing is committed.
             changes.retain(|(name, _)| name != key.name());
             changes.push((key.name().to_owned(), Some(value)));
         } else {
             let changes = vec![(key.name().to_owned(), Some(value))];
-            state.push(Op::Meta { changes, done: None });
+            state.push(LogOperation::Meta { changes, done: None });
         }
         Ok(())
     }
@@ -242,7 +250,7 @@ impl Shared {
     }
 
     /// Dequeues the operations for the next commit, in order. Returns none if no operation requires a commit.
-    pub(super) fn take_batch(&self) -> Vec<Op> {
+    pub(super) fn take_batch(&self) -> Vec<LogOperation> {
         let mut state = self.lock();
         let mut batch = Vec::new();
         let mut bytes = 0;
@@ -260,22 +268,22 @@ impl Shared {
     }
 
     /// Marks a committed batch as durable, records its entries' disk locations, and evicts old entries.
-    pub(super) fn committed(&self, batch: &[Op], mut places: &[Place]) {
+    pub(super) fn committed(&self, batch: &[LogOperation], mut places: &[EntryLocation]) {
         let mut state = self.lock();
         for operation in batch {
             state.committed(operation);
-            if let Op::Append { entries, .. } = operation {
+            if let LogOperation::Append { entries, .. } = operation {
                 let (of_these, rest) = places.split_at(entries.len().min(places.len()));
                 state.entries.found(entries, of_these);
                 places = rest;
             }
         }
         let in_memory = state.in_memory;
-        state.entries.let_go(in_memory);
+        state.entries.evict_old_entries(in_memory);
     }
 
     /// Makes all future operations fail with `failure`, and returns the operations that were still queued.
-    pub(super) fn refuse(&self, failure: LogFailure) -> VecDeque<Op> {
+    pub(super) fn refuse(&self, failure: LogFailure) -> VecDeque<LogOperation> {
         let mut state = self.lock();
         state.refusing = Some(failure);
         state.urgent = 0;
@@ -290,12 +298,12 @@ impl Shared {
     }
 }
 
-impl State {
+impl LogMemoryState {
     fn accepting(&self) -> Result<(), LogFailure> {
         self.refusing.clone().map_or(Ok(()), Err)
     }
 
-    fn push(&mut self, operation: Op) {
+    fn push(&mut self, operation: LogOperation) {
         self.urgent += usize::from(!operation.is_note());
         self.queue.push_back(operation);
     }
@@ -318,45 +326,45 @@ impl State {
     }
 
     /// Applies an operation to the in-memory view before it is queued for the disk.
-    fn prepare(&mut self, operation: Op) -> Op {
+    fn prepare(&mut self, operation: LogOperation) -> LogOperation {
         match operation {
-            Op::Truncate { last, done, .. } => {
+            LogOperation::Truncate { last, done, .. } => {
                 self.entries.truncate(after(last));
                 let kept = self.last();
                 self.synced = self.synced.min(kept);
                 self.epoch += 1;
-                Op::Truncate { last, kept, epoch: self.epoch, done }
+                LogOperation::Truncate { last, kept, epoch: self.epoch, done }
             }
-            Op::Purge { last, changes, done } => {
+            LogOperation::Purge { last, changes, done } => {
                 self.entries.purge(last);
                 self.purged = self.purged.max(Some(last));
                 self.remember(&changes);
-                Op::Purge { last, changes, done }
+                LogOperation::Purge { last, changes, done }
             }
-            Op::Close { done } => {
+            LogOperation::Close { done } => {
                 self.refusing = Some(LogFailure::Closed);
-                Op::Close { done }
+                LogOperation::Close { done }
             }
             other => other,
         }
     }
 
-    fn committed(&mut self, operation: &Op) {
+    fn committed(&mut self, operation: &LogOperation) {
         match operation {
-            Op::Append { entries, epoch, .. } if *epoch == self.epoch => {
+            LogOperation::Append { entries, epoch, .. } if *epoch == self.epoch => {
                 self.synced = self.synced.max(entries.last().map(|(index, _)| *index));
             }
             // The entries that survive the truncation were queued before it, so they are durable too.
-            Op::Truncate { kept, epoch, .. } if *epoch == self.epoch => {
+            LogOperation::Truncate { kept, epoch, .. } if *epoch == self.epoch => {
                 self.synced = self.synced.max(*kept);
             }
-            Op::Meta { changes, done: Some(_) } => self.remember(changes),
-            Op::Purge { last, .. } => self.synced = self.synced.max(Some(*last)),
+            LogOperation::Meta { changes, done: Some(_) } => self.remember(changes),
+            LogOperation::Purge { last, .. } => self.synced = self.synced.max(Some(*last)),
             _ => {}
         }
     }
 
-    fn remember(&mut self, changes: &NamedChanges) {
+    fn remember(&mut self, changes: &NamedMetaChanges) {
         for (name, value) in changes {
             match value {
                 Some(value) => self.meta.insert(name.clone(), value.clone()),

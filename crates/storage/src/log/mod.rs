@@ -19,10 +19,10 @@ use tokio::sync::{mpsc, oneshot};
 use crate::error::OpenError;
 use crate::fatal::FatalHook;
 use crate::limits::{LOG_IN_MEMORY, LOG_SEGMENT_BYTES};
-use crate::seams::{Disk, Priority, Spawner};
-use archive::{Archive, Asked};
-use memory::{Op, Shared};
-use segments::Segments;
+use crate::seams::{Disk, Spawner, ThreadPriority};
+use archive::{DiskEntryReader, EntryReadRequest};
+use memory::{LogOperation, SharedLogState};
+use segments::LogSegments;
 
 /// Subdirectory of the data directory that holds the Raft log.
 pub const LOG_DIRECTORY: &str = "log";
@@ -66,7 +66,7 @@ pub type MetaChanges = Vec<(MetaKey, Option<Vec<u8>>)>;
 
 /// Completion callback, invoked once a log operation is durable or has failed. It runs on the writer thread, so it must
 /// not block or panic.
-pub type Done = Box<dyn FnOnce(Result<(), LogFailure>) + Send>;
+pub type CommitCallback = Box<dyn FnOnce(Result<(), LogFailure>) + Send>;
 
 /// Why a log operation failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -108,10 +108,10 @@ impl From<LogFailure> for io::Error {
 /// After a failed commit, all pending and later operations fail with [`LogFailure::Failed`], and the fatal hook is raised.
 #[derive(Clone, Debug)]
 pub struct LogFile {
-    shared: Arc<Shared>,
-    archive: Arc<Archive>,
-    reader: mpsc::UnboundedSender<Asked>,
-    _last_handle: Arc<LastHandle>,
+    shared: Arc<SharedLogState>,
+    archive: Arc<DiskEntryReader>,
+    reader: mpsc::UnboundedSender<EntryReadRequest>,
+    _last_handle: Arc<LogCloseGuard>,
 }
 
 impl LogFile {
@@ -125,22 +125,22 @@ impl LogFile {
         fatal: FatalHook,
         options: LogOptions,
     ) -> Result<LogFile, OpenError> {
-        let (segments, loaded) = Segments::open(disk.clone(), options)?;
-        let shared = Arc::new(Shared::new(loaded, options.in_memory));
-        let archive = Arc::new(Archive::new(disk.clone(), fatal.clone()));
+        let (segments, loaded) = LogSegments::open(disk.clone(), options)?;
+        let shared = Arc::new(SharedLogState::new(loaded, options.in_memory));
+        let archive = Arc::new(DiskEntryReader::new(disk.clone(), fatal.clone()));
         let writer = writer::run(shared.clone(), segments, disk, fatal);
         spawner
-            .spawn("log-writer", Priority::Normal, Box::pin(writer))
+            .spawn("log-writer", ThreadPriority::Normal, Box::pin(writer))
             .map_err(OpenError::directory(LOG_DIRECTORY, "start its writer"))?;
         let (reader, asked) = mpsc::unbounded_channel();
         spawner
             .spawn(
                 "log-reader",
-                Priority::Normal,
-                Box::pin(archive::read_for(archive.clone(), asked)),
+                ThreadPriority::Normal,
+                Box::pin(archive::serve_reads(archive.clone(), asked)),
             )
             .map_err(OpenError::directory(LOG_DIRECTORY, "start its reader"))?;
-        let last_handle = Arc::new(LastHandle { shared: shared.clone() });
+        let last_handle = Arc::new(LogCloseGuard { shared: shared.clone() });
         Ok(LogFile { shared, archive, reader, _last_handle: last_handle })
     }
 
@@ -152,7 +152,11 @@ impl LogFile {
     /// # Errors
     /// [`LogFailure::NotContiguous`], or the log has failed or is closed. In these cases nothing is stored and `done`
     /// is dropped without being called.
-    pub fn append(&self, entries: Vec<(u64, Arc<[u8]>)>, done: Done) -> Result<(), LogFailure> {
+    pub fn append(
+        &self,
+        entries: Vec<(u64, Arc<[u8]>)>,
+        done: CommitCallback,
+    ) -> Result<(), LogFailure> {
         self.shared.append(entries, done)
     }
 
@@ -171,7 +175,7 @@ impl LogFile {
     /// # Errors
     /// The log has failed or is closed.
     pub async fn write_meta(&self, changes: MetaChanges) -> Result<(), LogFailure> {
-        self.run(|done| Op::Meta { changes: named(changes), done: Some(done) }).await
+        self.run(|done| LogOperation::Meta { changes: named(changes), done: Some(done) }).await
     }
 
     /// Sets a metadata record lazily: it is visible immediately, but becomes durable only with the next commit or on
@@ -189,7 +193,7 @@ impl LogFile {
     /// # Errors
     /// The log has failed or is closed.
     pub async fn truncate_after(&self, last: Option<u64>) -> Result<(), LogFailure> {
-        self.run(|done| Op::Truncate { last, kept: None, epoch: 0, done }).await
+        self.run(|done| LogOperation::Truncate { last, kept: None, epoch: 0, done }).await
     }
 
     /// Removes all entries up to and including `last`, and atomically applies the metadata `changes`. If `last` is
@@ -205,7 +209,8 @@ impl LogFile {
         changes: MetaChanges,
     ) -> impl Future<Output = Result<(), LogFailure>> + use<> {
         let (done, waiting) = waiter();
-        let queued = self.shared.enqueue(Op::Purge { last, changes: named(changes), done });
+        let queued =
+            self.shared.enqueue(LogOperation::Purge { last, changes: named(changes), done });
         async move {
             queued?;
             outcome(waiting).await
@@ -219,7 +224,7 @@ impl LogFile {
     #[cfg(debug_assertions)]
     pub fn purge_disk_to(&self, last: u64, changes: MetaChanges) -> Result<(), LogFailure> {
         let (changes, done) = (named(changes), Box::new(drop));
-        self.shared.enqueue_for_disk(Op::Purge { last, changes, done })
+        self.shared.enqueue_for_disk(LogOperation::Purge { last, changes, done })
     }
 
     /// Makes all queued operations durable, closes the file and stops the writer. Later writes fail with
@@ -228,7 +233,7 @@ impl LogFile {
     /// # Errors
     /// The log has failed, in which case it is closed as well.
     pub async fn close(&self) -> Result<(), LogFailure> {
-        self.run(|done| Op::Close { done: Some(done) }).await
+        self.run(|done| LogOperation::Close { done: Some(done) }).await
     }
 
     /// The entry with this index.
@@ -296,11 +301,14 @@ impl LogFile {
     }
 
     /// Returns how long the current commit has been running, or `None` if no commit is in progress.
-    pub fn commit_under_way(&self) -> Option<Duration> {
+    pub fn current_commit_duration(&self) -> Option<Duration> {
         self.shared.slowest_commit.running()
     }
 
-    async fn run(&self, operation: impl FnOnce(Done) -> Op) -> Result<(), LogFailure> {
+    async fn run(
+        &self,
+        operation: impl FnOnce(CommitCallback) -> LogOperation,
+    ) -> Result<(), LogFailure> {
         let (done, waiting) = waiter();
         self.shared.enqueue(operation(done))?;
         outcome(waiting).await
@@ -309,14 +317,14 @@ impl LogFile {
 
 /// Guard that closes the log when the last handle is dropped, so that the writer stops.
 #[derive(Debug)]
-struct LastHandle {
-    shared: Arc<Shared>,
+struct LogCloseGuard {
+    shared: Arc<SharedLogState>,
 }
 
-impl Drop for LastHandle {
+impl Drop for LogCloseGuard {
     fn drop(&mut self) {
         // An error means that the log is already closed or has failed, so the writer has stopped.
-        let _ = self.shared.enqueue(Op::Close { done: None });
+        let _ = self.shared.enqueue(LogOperation::Close { done: None });
     }
 }
 
@@ -324,7 +332,7 @@ fn named(changes: MetaChanges) -> Vec<(String, Option<Vec<u8>>)> {
     changes.into_iter().map(|(key, value)| (key.name().to_owned(), value)).collect()
 }
 
-fn waiter() -> (Done, oneshot::Receiver<Result<(), LogFailure>>) {
+fn waiter() -> (CommitCallback, oneshot::Receiver<Result<(), LogFailure>>) {
     let (sender, receiver) = oneshot::channel();
     // The receiver may have been dropped; the operation takes effect regardless.
     (Box::new(move |result| drop(sender.send(result))), receiver)

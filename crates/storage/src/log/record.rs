@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::kept::{Place, after};
-use super::memory::{Loaded, NamedChanges, Op};
+use super::kept::{EntryLocation, after};
+use super::memory::{LogOperation, NamedMetaChanges, RecoveredLog};
 
 /// Record type tags as stored on disk.
 const ENTRIES: u8 = 1;
@@ -17,12 +17,12 @@ const CLOSED: u8 = 6;
 /// The current metadata records (`marks`) and purged index. Every segment starts with a copy of them, so that earlier
 /// segments can be deleted.
 #[derive(Debug, Default)]
-pub(super) struct Standing {
+pub(super) struct LogMetadata {
     pub(super) marks: BTreeMap<String, Vec<u8>>,
     pub(super) purged: Option<u64>,
 }
 
-impl Standing {
+impl LogMetadata {
     /// Encodes the purged index and all metadata records into `frame`.
     pub(super) fn put(&self, frame: &mut Vec<u8>) {
         if let Some(last) = self.purged {
@@ -37,11 +37,11 @@ impl Standing {
     pub(super) fn put_operation(
         &mut self,
         frame: &mut Vec<u8>,
-        operation: &Op,
+        operation: &LogOperation,
         mut placed: impl FnMut(&[u8], usize),
     ) {
         match operation {
-            Op::Append { entries, .. } => {
+            LogOperation::Append { entries, .. } => {
                 let Some((first, _)) = entries.first() else { return };
                 frame.push(ENTRIES);
                 put_number(frame, *first);
@@ -51,22 +51,22 @@ impl Standing {
                     placed(bytes, frame.len() - bytes.len());
                 }
             }
-            Op::Meta { changes, .. } => self.change(frame, changes),
-            Op::Truncate { last, .. } => {
+            LogOperation::Meta { changes, .. } => self.change(frame, changes),
+            LogOperation::Truncate { last, .. } => {
                 frame.push(TRUNCATE);
                 put_number(frame, after(*last));
             }
-            Op::Purge { last, changes, .. } => {
+            LogOperation::Purge { last, changes, .. } => {
                 self.purged = self.purged.max(Some(*last));
                 put_purge(frame, *last);
                 self.change(frame, changes);
             }
             // Marks a clean shutdown, so that a damaged frame before this one is not mistaken for a torn write.
-            Op::Close { .. } => frame.push(CLOSED),
+            LogOperation::Close { .. } => frame.push(CLOSED),
         }
     }
 
-    fn change(&mut self, frame: &mut Vec<u8>, changes: &NamedChanges) {
+    fn change(&mut self, frame: &mut Vec<u8>, changes: &NamedMetaChanges) {
         for (name, value) in changes {
             put_change(frame, name, value.as_deref());
             match value {
@@ -99,11 +99,11 @@ fn put_bytes(frame: &mut Vec<u8>, bytes: &[u8]) {
     frame.extend_from_slice(bytes);
 }
 
-impl Loaded {
+impl RecoveredLog {
     /// Applies the records of a frame whose payload starts at offset `at` of `segment`. Returns the highest entry index
     /// in the frame, if any; the outer `None` means that the frame cannot be decoded.
     pub(super) fn replay(&mut self, frame: &[u8], segment: u64, at: usize) -> Option<Option<u64>> {
-        let (mut rest, mut newest) = (Reader(frame), None);
+        let (mut rest, mut newest) = (FrameCursor(frame), None);
         while !rest.0.is_empty() {
             match rest.take(1)?[0] {
                 ENTRIES => {
@@ -111,7 +111,7 @@ impl Loaded {
                     for index in first..first.checked_add(count)? {
                         let bytes = rest.bytes()?;
                         let begins = at + frame.len() - rest.0.len() - bytes.len();
-                        let place = Place::of(bytes, segment, begins as u64);
+                        let place = EntryLocation::of(bytes, segment, begins as u64);
                         self.entries.insert(index, Arc::from(bytes), Some(place));
                         newest = newest.max(Some(index));
                     }
@@ -136,9 +136,9 @@ impl Loaded {
 }
 
 /// A cursor over the unread bytes of a frame.
-struct Reader<'a>(&'a [u8]);
+struct FrameCursor<'a>(&'a [u8]);
 
-impl<'a> Reader<'a> {
+impl<'a> FrameCursor<'a> {
     fn take(&mut self, count: usize) -> Option<&'a [u8]> {
         let (taken, rest) = self.0.split_at_checked(count)?;
         self.0 = rest;

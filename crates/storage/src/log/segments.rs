@@ -8,44 +8,44 @@ use std::sync::Arc;
 
 use redb::StorageBackend;
 
-use super::frame::{self, BLOCK, BadHeader, Rest, SegmentKey};
-use super::kept::{Place, after};
-use super::memory::{Loaded, Op};
-use super::record::Standing;
+use super::frame::{self, BLOCK, LogHeaderError, LogSegmentTail, SegmentChecksumKey};
+use super::kept::{EntryLocation, after};
+use super::memory::{LogOperation, RecoveredLog};
+use super::record::LogMetadata;
 use super::{LOG_DIRECTORY, LogOptions};
-use crate::error::{Lost, OpenError};
-use crate::seams::{Disk, OpenMode, patiently};
+use crate::error::{DataLossKind, OpenError};
+use crate::seams::{Disk, OpenMode, retry_while_disk_full};
 
 /// A segment is preallocated with zeros in this many steps.
-const PORTIONS: u64 = 16;
+const PREALLOCATION_STEPS: u64 = 16;
 
 /// The log's segment files and the write position of the next frame.
-pub(super) struct Segments {
+pub(super) struct LogSegments {
     disk: Arc<dyn Disk>,
     options: LogOptions,
     /// Closed segments, oldest first.
-    full: Vec<Full>,
-    active: Active,
-    standing: Standing,
+    full: Vec<ClosedLogSegment>,
+    active: ActiveLogSegment,
+    standing: LogMetadata,
     /// Reusable buffer for the frame being written.
     buffer: Vec<u8>,
     /// Disk locations of the entries in the most recently written frame.
-    places: Vec<Place>,
+    places: Vec<EntryLocation>,
 }
 
 /// A log segment that is no longer appended to.
-struct Full {
+struct ClosedLogSegment {
     number: u64,
     /// Highest entry index in the segment, or `None` if it has no entries.
     last: Option<u64>,
 }
 
 /// The log segment that is currently appended to.
-struct Active {
+struct ActiveLogSegment {
     number: u64,
     last: Option<u64>,
     file: Box<dyn StorageBackend>,
-    key: SegmentKey,
+    key: SegmentChecksumKey,
     /// Offset of the next frame.
     end: u64,
     /// Length up to which the file is preallocated with zeros. A sync is twice as fast when it does not have to
@@ -53,39 +53,39 @@ struct Active {
     filled: u64,
 }
 
-impl Segments {
+impl LogSegments {
     /// Opens and replays all segments, creating the first one if none exists.
     pub(super) fn open(
         disk: Arc<dyn Disk>,
         options: LogOptions,
-    ) -> Result<(Segments, Loaded), OpenError> {
+    ) -> Result<(LogSegments, RecoveredLog), OpenError> {
         disk.make_directory(LOG_DIRECTORY)
             .map_err(OpenError::directory(LOG_DIRECTORY, "create it"))?;
         let mut numbers = numbers(&*disk)?;
-        let (mut loaded, mut full, mut active) = (Loaded::default(), Vec::new(), None);
+        let (mut loaded, mut full, mut active) = (RecoveredLog::default(), Vec::new(), None);
         if let Some(last) = numbers.pop() {
             for number in numbers {
                 let read = read(&*disk, number, &mut loaded, false)?;
-                loaded.entries.let_go(options.in_memory);
-                full.extend(read.map(|active| Full { number, last: active.last }));
+                loaded.entries.evict_old_entries(options.in_memory);
+                full.extend(read.map(|active| ClosedLogSegment { number, last: active.last }));
             }
             active = read(&*disk, last, &mut loaded, true)?;
             if active.is_none() {
                 discard(&*disk, last)?;
             }
         }
-        loaded.entries.let_go(options.in_memory);
-        without_holes(&loaded)?;
+        loaded.entries.evict_old_entries(options.in_memory);
+        check_contiguous(&loaded)?;
         let active = match active {
             Some(active) => active,
             None => {
-                let number = full.last().map_or(1, |full: &Full| full.number + 1);
+                let number = full.last().map_or(1, |full: &ClosedLogSegment| full.number + 1);
                 begin(&*disk, number, options)
                     .map_err(OpenError::file(&name(number), "begin it"))?
             }
         };
-        let standing = Standing { marks: loaded.meta.clone(), purged: loaded.purged };
-        let segments = Segments {
+        let standing = LogMetadata { marks: loaded.meta.clone(), purged: loaded.purged };
+        let segments = LogSegments {
             disk,
             options,
             full,
@@ -99,31 +99,31 @@ impl Segments {
 
     /// Writes the operations as one frame, syncs it, and returns the entries' disk locations in order. A batch of empty
     /// operations needs no I/O, because all earlier batches are already durable.
-    pub(super) fn commit(&mut self, batch: &[Op]) -> std::io::Result<&[Place]> {
+    pub(super) fn commit(&mut self, batch: &[LogOperation]) -> std::io::Result<&[EntryLocation]> {
         self.places.clear();
-        if batch.iter().all(Op::is_empty) {
+        if batch.iter().all(LogOperation::is_empty) {
             return Ok(&[]);
         }
         if self.active.end >= self.options.segment_bytes {
             let next = begin(&*self.disk, self.active.number + 1, self.options)?;
-            let Active { number, last, .. } = std::mem::replace(&mut self.active, next);
-            self.full.push(Full { number, last });
+            let ActiveLogSegment { number, last, .. } = std::mem::replace(&mut self.active, next);
+            self.full.push(ClosedLogSegment { number, last });
         }
         frame::begin(&mut self.buffer);
         if self.active.end == BLOCK as u64 {
             self.standing.put(&mut self.buffer);
         }
-        let Active { number, end, .. } = self.active;
+        let ActiveLogSegment { number, end, .. } = self.active;
         for operation in batch {
             self.standing.put_operation(&mut self.buffer, operation, |bytes, at| {
-                self.places.push(Place::of(bytes, number, end + at as u64));
+                self.places.push(EntryLocation::of(bytes, number, end + at as u64));
             });
-            if let Op::Append { entries, .. } = operation {
+            if let LogOperation::Append { entries, .. } = operation {
                 self.active.last = self.active.last.max(entries.last().map(|(index, _)| *index));
             }
         }
         self.active.write(&*self.disk, &mut self.buffer, self.options.segment_bytes)?;
-        if batch.iter().any(|operation| matches!(operation, Op::Purge { .. })) {
+        if batch.iter().any(|operation| matches!(operation, LogOperation::Purge { .. })) {
             self.delete_purged();
         }
         Ok(&self.places)
@@ -132,7 +132,7 @@ impl Segments {
     /// Deletes the oldest segments whose entries have all been purged. Segments are deleted rather than recycled
     /// because they contain wrapped keys.
     fn delete_purged(&mut self) {
-        let is_purged = |segment: &Full| segment.last <= self.standing.purged;
+        let is_purged = |segment: &ClosedLogSegment| segment.last <= self.standing.purged;
         let count = self.full.iter().take_while(|segment| is_purged(segment)).count();
         for _ in 0..count {
             let number = self.full[0].number;
@@ -145,7 +145,7 @@ impl Segments {
     }
 }
 
-impl Active {
+impl ActiveLogSegment {
     /// Appends a frame and syncs it. When preallocated space runs out, also writes zeros after the frame, so that most
     /// frames land in blocks that are already allocated.
     fn write(
@@ -157,11 +157,11 @@ impl Active {
         frame::finish(buffer, self.end, self.key);
         let end = self.end + buffer.len() as u64;
         if end > self.filled {
-            let ahead = (segment_bytes / PORTIONS).next_multiple_of(BLOCK as u64);
+            let ahead = (segment_bytes / PREALLOCATION_STEPS).next_multiple_of(BLOCK as u64);
             buffer.resize(buffer.len() + ahead as usize, 0);
             self.filled = end + ahead;
         }
-        patiently(disk, || self.file.write(self.end, buffer))?;
+        retry_while_disk_full(disk, || self.file.write(self.end, buffer))?;
         self.file.sync_data()?;
         self.end = end;
         Ok(())
@@ -182,7 +182,7 @@ fn numbers(disk: &dyn Disk) -> Result<Vec<u64>, OpenError> {
         let what = format!(
             "{LOG_DIRECTORY}: a segment of the log is missing, or something else lies there; found: {found}"
         );
-        OpenError::Damaged { what, lost: Lost::Word }
+        OpenError::Damaged { what, lost: DataLossKind::Word }
     })
 }
 
@@ -191,9 +191,9 @@ fn numbers(disk: &dyn Disk) -> Result<Vec<u64>, OpenError> {
 fn read(
     disk: &dyn Disk,
     number: u64,
-    loaded: &mut Loaded,
+    loaded: &mut RecoveredLog,
     is_last: bool,
-) -> Result<Option<Active>, OpenError> {
+) -> Result<Option<ActiveLogSegment>, OpenError> {
     let name = name(number);
     let failed = |action| OpenError::file(&name, action);
     let file = disk.open(&name, OpenMode::Existing).map_err(OpenError::file(&name, "open it"))?;
@@ -202,21 +202,21 @@ fn read(
     file.read(0, &mut bytes).map_err(failed("read it"))?;
     let damaged = |what: String| {
         let what = format!("{name}: {what}");
-        OpenError::Damaged { what, lost: Lost::Word }
+        OpenError::Damaged { what, lost: DataLossKind::Word }
     };
     let key = match frame::read_header(&bytes, number) {
         Ok(key) => key,
-        Err(BadHeader::Format(found)) => {
+        Err(LogHeaderError::Format(found)) => {
             return Err(OpenError::NewerFormat { file: name, found, known: frame::FORMAT });
         }
         // Frames are only written after the header is durable, so this segment has never held any.
-        Err(BadHeader::Broken) if is_last && bytes.len() <= BLOCK => return Ok(None),
-        Err(BadHeader::Broken) => return Err(damaged("its header is damaged".to_owned())),
+        Err(LogHeaderError::Broken) if is_last && bytes.len() <= BLOCK => return Ok(None),
+        Err(LogHeaderError::Broken) => return Err(damaged("its header is damaged".to_owned())),
     };
     let frames = frame::frames(&bytes, key);
     match frames.rest {
-        Rest::Blank => {}
-        Rest::Torn if is_last => {
+        LogSegmentTail::Blank => {}
+        LogSegmentTail::Torn if is_last => {
             tracing::warn!(
                 segment = name,
                 at = frames.end,
@@ -225,7 +225,7 @@ fn read(
             file.set_len(frames.end as u64).map_err(failed("cut its end off"))?;
             file.sync_data().map_err(failed("sync it"))?;
         }
-        Rest::Torn | Rest::Damaged(_) => {
+        LogSegmentTail::Torn | LogSegmentTail::Damaged(_) => {
             return Err(damaged(format!("the entries from byte {} on are damaged", frames.end)));
         }
     }
@@ -246,20 +246,20 @@ fn read(
             })?);
     }
     let end = frames.end as u64;
-    let filled = if frames.rest == Rest::Blank { length } else { end };
-    Ok(Some(Active { number, last, file, key, end, filled }))
+    let filled = if frames.rest == LogSegmentTail::Blank { length } else { end };
+    Ok(Some(ActiveLogSegment { number, last, file, key, end, filled }))
 }
 
 /// Durably creates an empty segment. A crash during creation leaves at most the header.
-fn begin(disk: &dyn Disk, number: u64, options: LogOptions) -> std::io::Result<Active> {
-    let file = patiently(disk, || disk.open(&name(number), OpenMode::New))?;
+fn begin(disk: &dyn Disk, number: u64, options: LogOptions) -> std::io::Result<ActiveLogSegment> {
+    let file = retry_while_disk_full(disk, || disk.open(&name(number), OpenMode::New))?;
     let salt = u128::from(options.salt) << 64 | u128::from(number);
     let (header, key) = frame::header(number, salt);
-    patiently(disk, || file.write(0, &header))?;
+    retry_while_disk_full(disk, || file.write(0, &header))?;
     file.sync_data()?;
     disk.sync_dir(LOG_DIRECTORY)?;
     let end = BLOCK as u64;
-    Ok(Active { number, last: None, file, key, end, filled: end })
+    Ok(ActiveLogSegment { number, last: None, file, key, end, filled: end })
 }
 
 fn discard(disk: &dyn Disk, number: u64) -> Result<(), OpenError> {
@@ -268,7 +268,7 @@ fn discard(disk: &dyn Disk, number: u64) -> Result<(), OpenError> {
 }
 
 /// Rejects a log with a missing index, which would otherwise be read as a different, shorter log.
-fn without_holes(loaded: &Loaded) -> Result<(), OpenError> {
+fn check_contiguous(loaded: &RecoveredLog) -> Result<(), OpenError> {
     let mut last = loaded.purged;
     for index in loaded.entries.indexes() {
         let expected = last.map_or(index, |last| after(Some(last)));
@@ -276,7 +276,7 @@ fn without_holes(loaded: &Loaded) -> Result<(), OpenError> {
             let what = format!(
                 "{LOG_DIRECTORY}: entry {expected} is missing, the next one is {index}: the log cannot be used"
             );
-            return Err(OpenError::Damaged { what, lost: Lost::Word });
+            return Err(OpenError::Damaged { what, lost: DataLossKind::Word });
         }
         last = Some(index);
     }

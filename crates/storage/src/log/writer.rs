@@ -2,28 +2,28 @@
 
 use std::sync::Arc;
 
-use super::memory::{Op, Shared};
-use super::segments::Segments;
-use super::{Done, LOG_DIRECTORY, LogFailure};
+use super::memory::{LogOperation, SharedLogState};
+use super::segments::LogSegments;
+use super::{CommitCallback, LOG_DIRECTORY, LogFailure};
 use crate::fatal::FatalHook;
 use crate::seams::Disk;
 
 /// Runs until the log is closed or a commit fails. The same code is a thread in production and a
 /// task in the simulator.
 pub(super) fn run(
-    shared: Arc<Shared>,
-    segments: Segments,
+    shared: Arc<SharedLogState>,
+    segments: LogSegments,
     disk: Arc<dyn Disk>,
     fatal: FatalHook,
 ) -> impl Future<Output = ()> + Send {
     // Create the guard outside the future, so that it fires even if the future is dropped without being polled.
-    let end = End(shared);
+    let end = WriterExitGuard(shared);
     async move { write_batches(&end.0, segments, disk, fatal).await }
 }
 
 async fn write_batches(
-    shared: &Shared,
-    mut segments: Segments,
+    shared: &SharedLogState,
+    mut segments: LogSegments,
     disk: Arc<dyn Disk>,
     fatal: FatalHook,
 ) {
@@ -50,7 +50,7 @@ async fn write_batches(
                 return fail(shared, batch, &format!("a write failed: {error}"), &fatal);
             }
         }
-        let close = batch.pop_if(|operation| matches!(operation, Op::Close { .. }));
+        let close = batch.pop_if(|operation| matches!(operation, LogOperation::Close { .. }));
         finish(batch, &Ok(()));
         if let Some(close) = close {
             drop(segments);
@@ -62,9 +62,13 @@ async fn write_batches(
 
 /// For the `AckBeforeSync` mutant: acknowledges a batch as durable, then pauses before it is written.
 #[cfg(debug_assertions)]
-async fn acknowledge(shared: &Shared, batch: &mut [Op], delay: std::time::Duration) {
+async fn acknowledge(
+    shared: &SharedLogState,
+    batch: &mut [LogOperation],
+    delay: std::time::Duration,
+) {
     shared.committed(batch, &[]);
-    batch.iter_mut().for_each(Op::acknowledge);
+    batch.iter_mut().for_each(LogOperation::acknowledge);
     if delay.is_zero() {
         for _ in 0..32 {
             tokio::task::yield_now().await;
@@ -76,7 +80,7 @@ async fn acknowledge(shared: &Shared, batch: &mut [Op], delay: std::time::Durati
 
 /// Handles a failed write, whose data may or may not be on disk: fails all pending operations without retrying, and
 /// stops the node.
-fn fail(shared: &Shared, batch: Vec<Op>, reason: &str, fatal: &FatalHook) {
+fn fail(shared: &SharedLogState, batch: Vec<LogOperation>, reason: &str, fatal: &FatalHook) {
     let failure = LogFailure::Failed(reason.into());
     let waiting = shared.refuse(failure.clone());
     let result = Err(failure);
@@ -85,15 +89,15 @@ fn fail(shared: &Shared, batch: Vec<Op>, reason: &str, fatal: &FatalHook) {
     fatal.raise(&format!("{LOG_DIRECTORY}: {reason}"));
 }
 
-fn finish(batch: impl IntoIterator<Item = Op>, result: &Result<(), LogFailure>) {
-    let callbacks = batch.into_iter().filter_map(Op::into_done);
-    callbacks.for_each(|done: Done| done(result.clone()));
+fn finish(batch: impl IntoIterator<Item = LogOperation>, result: &Result<(), LogFailure>) {
+    let callbacks = batch.into_iter().filter_map(LogOperation::into_done);
+    callbacks.for_each(|done: CommitCallback| done(result.clone()));
 }
 
 /// Guard that fails all queued operations when the writer exits for any reason, so that no caller hangs.
-struct End(Arc<Shared>);
+struct WriterExitGuard(Arc<SharedLogState>);
 
-impl Drop for End {
+impl Drop for WriterExitGuard {
     fn drop(&mut self) {
         self.0.ended();
     }

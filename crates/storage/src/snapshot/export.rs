@@ -16,7 +16,7 @@ use crate::state::tables::file_tables;
 pub struct SnapshotStream {
     read: ReadTxn,
     extra: Vec<(String, Vec<u8>)>,
-    stage: Stage,
+    stage: ExportStage,
     hasher: blake3::Hasher,
     records: u64,
     /// Maximum age of the `read` transaction before the export fails.
@@ -26,7 +26,7 @@ pub struct SnapshotStream {
 }
 
 /// The part of the snapshot to emit next.
-enum Stage {
+enum ExportStage {
     Head,
     /// The records of the table group at this index in `file_tables`, resuming after this redb key.
     Records(usize, Option<Vec<u8>>),
@@ -41,12 +41,20 @@ impl SnapshotStream {
         let hasher = blake3::Hasher::new();
         let tables = file_tables().into_iter().map(|(_, tables)| tables).collect();
         let limit_ms = MAX_READ_AGE_MS;
-        SnapshotStream { read, extra, stage: Stage::Head, hasher, records: 0, limit_ms, tables }
+        SnapshotStream {
+            read,
+            extra,
+            stage: ExportStage::Head,
+            hasher,
+            records: 0,
+            limit_ms,
+            tables,
+        }
     }
 
     /// Sets the export's time limit to `times` times the normal maximum age of a read transaction.
     #[must_use]
-    pub fn times_as_long(mut self, times: u64) -> SnapshotStream {
+    pub fn with_time_limit_factor(mut self, times: u64) -> SnapshotStream {
         self.limit_ms = MAX_READ_AGE_MS.saturating_mul(times);
         self
     }
@@ -57,14 +65,16 @@ impl SnapshotStream {
         }
         let mut chunk = Vec::new();
         while chunk.len() < SNAPSHOT_CHUNK_BYTES {
-            match std::mem::replace(&mut self.stage, Stage::End) {
-                Stage::Head => self.put_head(&mut chunk)?,
-                Stage::Records(position, after) => self.put_records(&mut chunk, position, after)?,
-                Stage::Trailer => {
+            match std::mem::replace(&mut self.stage, ExportStage::End) {
+                ExportStage::Head => self.put_head(&mut chunk)?,
+                ExportStage::Records(position, after) => {
+                    self.put_records(&mut chunk, position, after)?
+                }
+                ExportStage::Trailer => {
                     self.put_trailer(&mut chunk);
                     return Ok(Some(chunk));
                 }
-                Stage::End => return Ok(None),
+                ExportStage::End => return Ok(None),
             }
         }
         self.hasher.update(&chunk);
@@ -79,7 +89,7 @@ impl SnapshotStream {
         for (name, value) in std::mem::take(&mut self.extra) {
             put_item(chunk, &SnapshotItem::Extra { name, value })?;
         }
-        self.stage = Stage::Records(0, None);
+        self.stage = ExportStage::Records(0, None);
         Ok(())
     }
 
@@ -90,7 +100,7 @@ impl SnapshotStream {
         after: Option<Vec<u8>>,
     ) -> Result<(), SnapshotError> {
         let Some(tables) = self.tables.get(position) else {
-            self.stage = Stage::Trailer;
+            self.stage = ExportStage::Trailer;
             return Ok(());
         };
         let is_memory = |table| matches!(table, Table::Requests | Table::RequestOrder);
@@ -101,11 +111,11 @@ impl SnapshotStream {
             put_item(chunk, &SnapshotItem::Record { table, key, value })?;
             self.records += 1;
             if chunk.len() >= SNAPSHOT_CHUNK_BYTES {
-                self.stage = Stage::Records(position, Some(place));
+                self.stage = ExportStage::Records(position, Some(place));
                 return Ok(());
             }
         }
-        self.stage = Stage::Records(position + 1, None);
+        self.stage = ExportStage::Records(position + 1, None);
         Ok(())
     }
 
@@ -119,10 +129,10 @@ impl Iterator for SnapshotStream {
     type Item = Result<Vec<u8>, SnapshotError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        if matches!(self.stage, Stage::End) {
+        if matches!(self.stage, ExportStage::End) {
             return None;
         }
-        self.next_chunk().inspect_err(|_| self.stage = Stage::End).transpose()
+        self.next_chunk().inspect_err(|_| self.stage = ExportStage::End).transpose()
     }
 }
 

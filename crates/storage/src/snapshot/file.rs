@@ -27,10 +27,10 @@ impl Drop for TemporaryFile {
 /// A complete and verified snapshot. Its file is removed with the last clone.
 #[derive(Clone)]
 pub struct SnapshotFile {
-    inner: Arc<Complete>,
+    inner: Arc<VerifiedSnapshot>,
 }
 
-struct Complete {
+struct VerifiedSnapshot {
     file: TemporaryFile,
     length: u64,
     digest: [u8; 32],
@@ -52,7 +52,9 @@ impl SnapshotFile {
             }
         }
         let digest = reader.digest().unwrap_or_default();
-        Ok(SnapshotFile { inner: Arc::new(Complete { file, length, digest, applied, extra }) })
+        Ok(SnapshotFile {
+            inner: Arc::new(VerifiedSnapshot { file, length, digest, applied, extra }),
+        })
     }
 
     /// Returns the file's name within the data directory, for log messages.

@@ -48,7 +48,7 @@ pub enum SnapshotItem {
 }
 
 /// The decoded payload of a snapshot frame.
-pub(super) enum Payload {
+pub(super) enum SnapshotFramePayload {
     Item(SnapshotItem),
     Trailer { records: u64, digest: [u8; 32] },
 }
@@ -92,7 +92,7 @@ pub(super) fn put_frame(out: &mut Vec<u8>, payload: &[u8]) {
 }
 
 /// Decodes a frame payload. The error describes why it is malformed.
-pub(super) fn parse(payload: &[u8]) -> Result<Payload, &'static str> {
+pub(super) fn parse(payload: &[u8]) -> Result<SnapshotFramePayload, &'static str> {
     let (kind, rest) = payload.split_first().ok_or("an empty frame")?;
     match *kind {
         APPLIED => named(rest).map(|(name, value)| SnapshotItem::Applied { name, value }),
@@ -101,7 +101,7 @@ pub(super) fn parse(payload: &[u8]) -> Result<Payload, &'static str> {
         TRAILER => return trailer(rest),
         _ => Err("a frame of unknown kind"),
     }
-    .map(Payload::Item)
+    .map(SnapshotFramePayload::Item)
 }
 
 fn named(rest: &[u8]) -> Result<(String, Vec<u8>), &'static str> {
@@ -123,9 +123,9 @@ fn record(rest: &[u8]) -> Result<SnapshotItem, &'static str> {
     Ok(SnapshotItem::Record { table, key: key.to_vec(), value: value.to_vec() })
 }
 
-fn trailer(rest: &[u8]) -> Result<Payload, &'static str> {
+fn trailer(rest: &[u8]) -> Result<SnapshotFramePayload, &'static str> {
     let wrong = "a trailer of the wrong length";
     let (records, digest) = rest.split_first_chunk::<8>().ok_or(wrong)?;
     let digest = digest.try_into().map_err(|_| wrong)?;
-    Ok(Payload::Trailer { records: u64::from_le_bytes(*records), digest })
+    Ok(SnapshotFramePayload::Trailer { records: u64::from_le_bytes(*records), digest })
 }

@@ -9,17 +9,17 @@ use std::sync::Arc;
 use redb::{BackendError, StorageBackend};
 
 use super::SnapshotError;
-use super::format::{self, Payload, SnapshotItem};
+use super::format::{self, SnapshotFramePayload, SnapshotItem};
 use crate::limits::{MAX_FRAME_BYTES, SNAPSHOT_CHUNK_BYTES};
 use crate::state::tables::{file_key, file_number};
 
 /// An iterator that reads and verifies a snapshot's items in order. The snapshot is only known to be complete and
 /// intact once iteration finishes without an error, so callers must do nothing irreversible before then.
 pub struct SnapshotReader {
-    source: Source,
+    source: BufferedFileReader,
     hasher: blake3::Hasher,
     records: u64,
-    last: Option<Place>,
+    last: Option<ItemSortKey>,
     ended: bool,
     digest: Option<[u8; 32]>,
 }
@@ -34,7 +34,7 @@ impl SnapshotReader {
         file: Arc<File>,
         at: Range<u64>,
     ) -> Result<SnapshotReader, SnapshotError> {
-        SnapshotReader::new(name, Arc::new(Inside { file, at }))
+        SnapshotReader::new(name, Arc::new(FileSlice { file, at }))
     }
 
     /// Returns the verified BLAKE3 digest of the snapshot's contents, once iteration has finished without an error.
@@ -44,8 +44,14 @@ impl SnapshotReader {
 
     pub(super) fn new(name: &str, file: Arc<dyn StorageBackend>) -> Result<Self, SnapshotError> {
         let length = file.len().map_err(SnapshotError::file(name))?;
-        let source =
-            Source { name: name.to_owned(), file, length, offset: 0, buffer: Vec::new(), used: 0 };
+        let source = BufferedFileReader {
+            name: name.to_owned(),
+            file,
+            length,
+            offset: 0,
+            buffer: Vec::new(),
+            used: 0,
+        };
         let hasher = blake3::Hasher::new();
         let mut reader =
             SnapshotReader { source, hasher, records: 0, last: None, ended: false, digest: None };
@@ -81,8 +87,10 @@ impl SnapshotReader {
             return Err(self.source.damaged("a frame whose CRC does not match"));
         }
         match format::parse(&payload).map_err(|what| self.source.damaged(what))? {
-            Payload::Trailer { records, digest } => self.trailer(records, digest).map(|()| None),
-            Payload::Item(item) => {
+            SnapshotFramePayload::Trailer { records, digest } => {
+                self.trailer(records, digest).map(|()| None)
+            }
+            SnapshotFramePayload::Item(item) => {
                 self.hasher.update(&head).update(&payload);
                 self.in_order(&item)?;
                 self.records += u64::from(matches!(item, SnapshotItem::Record { .. }));
@@ -131,9 +139,9 @@ impl Iterator for SnapshotReader {
 }
 
 /// Sort key of a snapshot item: its kind, its redb table number, and its name or redb key.
-type Place = (u8, u8, Vec<u8>);
+type ItemSortKey = (u8, u8, Vec<u8>);
 
-fn place_of(item: &SnapshotItem) -> Place {
+fn place_of(item: &SnapshotItem) -> ItemSortKey {
     match item {
         SnapshotItem::Applied { name, .. } => (0, 0, name.as_bytes().to_vec()),
         SnapshotItem::Extra { .. } => (1, 0, Vec::new()),
@@ -143,12 +151,12 @@ fn place_of(item: &SnapshotItem) -> Place {
 
 /// A read-only view of the byte range of a file that holds a snapshot.
 #[derive(Debug)]
-struct Inside {
+struct FileSlice {
     file: Arc<File>,
     at: Range<u64>,
 }
 
-impl StorageBackend for Inside {
+impl StorageBackend for FileSlice {
     fn len(&self) -> Result<u64, BackendError> {
         Ok(self.file.metadata()?.len().min(self.at.end).saturating_sub(self.at.start))
     }
@@ -171,7 +179,7 @@ impl StorageBackend for Inside {
 }
 
 /// A buffered sequential reader over a snapshot file.
-struct Source {
+struct BufferedFileReader {
     name: String,
     file: Arc<dyn StorageBackend>,
     length: u64,
@@ -182,7 +190,7 @@ struct Source {
     used: usize,
 }
 
-impl Source {
+impl BufferedFileReader {
     fn take(&mut self, count: usize) -> Result<Vec<u8>, SnapshotError> {
         let left = self.length - self.offset;
         if (count as u64) > left {

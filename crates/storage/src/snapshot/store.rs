@@ -8,7 +8,7 @@ use super::file::TemporaryFile;
 use super::{SnapshotError, SnapshotFile, SnapshotStream, SnapshotWriter};
 use crate::error::OpenError;
 use crate::limits::UNSYNCED_BYTES;
-use crate::paced::Paced;
+use crate::paced::SyncPacedFile;
 use crate::seams::{Disk, OpenMode};
 
 /// Directory of the snapshots inside the data directory.
@@ -47,7 +47,7 @@ impl SnapshotStore {
         let number = self.begun.fetch_add(1, Ordering::Relaxed);
         let name = format!("{SNAPSHOT_DIRECTORY}/{number}");
         let file = self.disk.open(&name, OpenMode::New).map_err(SnapshotError::file(&name))?;
-        let file = Arc::new(Paced::new(file, UNSYNCED_BYTES));
+        let file = Arc::new(SyncPacedFile::new(file, UNSYNCED_BYTES));
         Ok(SnapshotWriter::new(TemporaryFile { disk: self.disk.clone(), name, file }))
     }
 

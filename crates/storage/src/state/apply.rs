@@ -9,36 +9,36 @@ use std::ops::Bound;
 use conclave_core::records::{Record, Records, RecordsRead, Table};
 use foldhash::fast::FixedState;
 
-use super::overlay::{Changes, Fronts, Merged, change_of, is_empty};
-use super::turn::Turn;
+use super::overlay::{BatchChanges, MergedRecords, TableLowerBounds, change_of, is_empty};
+use super::turn::StateLockGuard;
 use super::{ReadTxn, StateFile};
 
 /// A write transaction for one batch of log entries. It reads its own writes, which are invisible to other readers
 /// until [`ApplyTxn::commit`]. Dropping the transaction aborts it.
 pub struct ApplyTxn {
     base: ReadTxn,
-    seen: RefCell<Seen>,
-    ranges: RefCell<HashMap<Place, Vec<Record>, FixedState>>,
-    fronts: RefCell<Fronts>,
-    changes: Changes,
+    seen: RefCell<RecordReadCache>,
+    ranges: RefCell<HashMap<RangeCacheKey, Vec<Record>, FixedState>>,
+    fronts: RefCell<TableLowerBounds>,
+    changes: BatchChanges,
     state: StateFile,
-    turn: Turn,
+    turn: StateLockGuard,
 }
 
 /// Per-table cache of reads from the committed state. Entries in a batch often read the same records repeatedly, and
 /// each read would otherwise repeat the lookup and the checksum verification.
-type Seen = [HashMap<Vec<u8>, Option<Vec<u8>>, FixedState>; Table::ALL.len()];
+type RecordReadCache = [HashMap<Vec<u8>, Option<Vec<u8>>, FixedState>; Table::ALL.len()];
 
 /// Key of the range read cache: table, lower bound, upper bound and record limit.
-type Place = (Table, Bound<Vec<u8>>, Bound<Vec<u8>>, usize);
+type RangeCacheKey = (Table, Bound<Vec<u8>>, Bound<Vec<u8>>, usize);
 
 impl ApplyTxn {
-    pub(super) fn new(state: StateFile, turn: Turn) -> ApplyTxn {
+    pub(super) fn new(state: StateFile, turn: StateLockGuard) -> ApplyTxn {
         let base = state.read();
         let fronts = RefCell::new(base.version.overlay.fronts().clone());
         let seen = RefCell::new(array::from_fn(|_| HashMap::default()));
         let ranges = RefCell::default();
-        ApplyTxn { base, seen, ranges, fronts, changes: Changes::new(), state, turn }
+        ApplyTxn { base, seen, ranges, fronts, changes: BatchChanges::new(), state, turn }
     }
 
     /// Returns the applied-state metadata record `name` as it was before this transaction.
@@ -86,7 +86,7 @@ impl ApplyTxn {
         let base = || self.base.iter(table, from, to);
         if let Some(changes) = self.changes.get(&table) {
             let changes = changes.range::<[u8], _>((from, to)).map(change_of);
-            return Merged::new(base(), changes).take(limit).collect();
+            return MergedRecords::new(base(), changes).take(limit).collect();
         }
         // Cache range reads: every command reads its caller's roles.
         let place = (table, from.map(<[u8]>::to_vec), to.map(<[u8]>::to_vec), limit);

@@ -10,12 +10,12 @@ use redb::{Database, ReadOnlyTable, ReadTransaction, ReadableDatabase, ReadableT
 
 use super::{STATE_FILE, stop, tables};
 use crate::check::{damaged, opened};
-use crate::error::Lost;
+use crate::error::DataLossKind;
 use crate::fatal::FatalHook;
 
 /// An immutable view of the state as of one sync. It pins every page that is freed during its lifetime. Reading a
 /// corrupt record raises the fatal hook.
-pub(super) struct Base {
+pub(super) struct OnDiskState {
     tables: [OnceLock<RecordTable>; Table::ALL.len()],
     transaction: ReadTransaction,
     fatal: FatalHook,
@@ -25,14 +25,14 @@ pub(super) struct Base {
 
 type RecordTable = ReadOnlyTable<&'static [u8], &'static [u8]>;
 
-impl Base {
+impl OnDiskState {
     /// Opens a view of the latest state in the file.
-    pub(super) fn new(database: Arc<Database>, fatal: FatalHook) -> Base {
+    pub(super) fn new(database: Arc<Database>, fatal: FatalHook) -> OnDiskState {
         let transaction = database
             .begin_read()
             .unwrap_or_else(|error| stop(&fatal, "no read transaction begins", &error.into()));
         let tables = array::from_fn(|_| OnceLock::new());
-        Base { tables, transaction, fatal, _database: database }
+        OnDiskState { tables, transaction, fatal, _database: database }
     }
 
     /// Returns all applied-state metadata records.
@@ -82,7 +82,7 @@ impl Base {
         &self,
         tables: &[Table],
         after: Option<&[u8]>,
-    ) -> impl Iterator<Item = Placed> {
+    ) -> impl Iterator<Item = RecordWithFileKey> {
         let from = after.map_or(Bound::Unbounded, Bound::Excluded);
         let range = tables.first().map(|table| {
             let range = self.table(*table).range((from, Bound::Unbounded));
@@ -108,7 +108,7 @@ impl Base {
     fn checked(&self, table: &str, key: &[u8], stored: &[u8]) -> Vec<u8> {
         match opened(table, key, stored) {
             Some(value) => value.to_vec(),
-            None => self.fatal.stop_lost(Lost::State, &damaged(STATE_FILE, table, key)),
+            None => self.fatal.stop_lost(DataLossKind::State, &damaged(STATE_FILE, table, key)),
         }
     }
 
@@ -116,7 +116,7 @@ impl Base {
         result.unwrap_or_else(|error| match error {
             redb::Error::Corrupted(what) => {
                 let what = format!("{STATE_FILE}: a page is damaged: {what}");
-                self.fatal.stop_lost(Lost::State, &what)
+                self.fatal.stop_lost(DataLossKind::State, &what)
             }
             error => stop(&self.fatal, "a record cannot be read", &error),
         })
@@ -124,4 +124,4 @@ impl Base {
 }
 
 /// A record with its key in the redb file: redb key, table, logical key, value.
-pub(crate) type Placed = (Vec<u8>, Table, Vec<u8>, Vec<u8>);
+pub(crate) type RecordWithFileKey = (Vec<u8>, Table, Vec<u8>, Vec<u8>);

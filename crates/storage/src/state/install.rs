@@ -6,23 +6,23 @@ use redb::{Database, Durability, WriteTransaction};
 use std::fmt;
 use std::sync::Arc;
 
-use super::turn::Turn;
-use super::{Current, STATE_FILE, StateFile, USAGE, tables};
+use super::turn::StateLockGuard;
+use super::{CurrentStateVersion, DATABASE_OPTIONS, STATE_FILE, StateFile, tables};
 use crate::check::sealed;
-use crate::database::{self, Unfinished};
+use crate::database::{self, StagedDatabase};
 use crate::limits::INSTALL_BATCH_BYTES;
 use crate::snapshot::{SnapshotError, SnapshotFile, SnapshotItem, SnapshotReader};
 
 /// A complete, durable state file built from a snapshot but not yet installed. Dropping it before installation removes
 /// the file.
-pub struct NewState {
-    file: Option<Unfinished>,
+pub struct StagedStateFile {
+    file: Option<StagedDatabase>,
     of: StateFile,
     digest: StateDigest,
-    _building: Turn,
+    _building: StateLockGuard,
 }
 
-impl NewState {
+impl StagedStateFile {
     /// Returns the digest computed from the records themselves, not the one that the snapshot claims.
     pub fn digest(&self) -> StateDigest {
         self.digest
@@ -35,7 +35,7 @@ impl StateFile {
     ///
     /// # Errors
     /// See [`SnapshotError`]; nothing is left behind.
-    pub fn build(&self, snapshot: &SnapshotFile) -> Result<NewState, SnapshotError> {
+    pub fn build(&self, snapshot: &SnapshotFile) -> Result<StagedStateFile, SnapshotError> {
         self.build_from(&mut snapshot.reader()?)
     }
 
@@ -43,16 +43,21 @@ impl StateFile {
     ///
     /// # Errors
     /// See [`SnapshotError`]; nothing is left behind.
-    pub fn build_from(&self, snapshot: &mut SnapshotReader) -> Result<NewState, SnapshotError> {
+    pub fn build_from(
+        &self,
+        snapshot: &mut SnapshotReader,
+    ) -> Result<StagedStateFile, SnapshotError> {
         let Some(building) = self.shared.building.try_take() else {
             return Err(SnapshotError::Build("another one is being built".to_owned()));
         };
         let disk = &self.shared.disk;
-        let file = database::create_unfinished(disk, STATE_FILE, USAGE, tables::create_all)
-            .inspect_err(|_| self.discard_unfinished())
-            .map_err(|error| SnapshotError::Build(error.to_string()))?;
+        let file =
+            database::create_unfinished(disk, STATE_FILE, DATABASE_OPTIONS, tables::create_all)
+                .inspect_err(|_| self.discard_unfinished())
+                .map_err(|error| SnapshotError::Build(error.to_string()))?;
         let digest = StateDigest::default();
-        let mut new = NewState { file: Some(file), of: self.clone(), digest, _building: building };
+        let mut new =
+            StagedStateFile { file: Some(file), of: self.clone(), digest, _building: building };
         if let Some(file) = &new.file {
             new.digest = fill(&file.database, snapshot)?;
             // Nothing depends on this file yet, so a failed sync (such as on a full disk) only discards it.
@@ -66,14 +71,14 @@ impl StateFile {
     ///
     /// Existing [`super::ReadTxn`]s keep the old state until they are dropped. Blocks [`Self::begin`] and
     /// [`Self::sync`] meanwhile, and deadlocks if called while holding an [`super::ApplyTxn`].
-    pub fn install(&self, mut new: NewState) {
+    pub fn install(&self, mut new: StagedStateFile) {
         let Some(file) = new.file.take() else { return };
         let _writing = self.shared.writing.take();
         let _turn = self.turn();
         let database = file.finish(&*self.shared.disk, STATE_FILE).unwrap_or_else(|error| {
             self.shared.stop("the new file cannot be put in place", &error.into())
         });
-        self.set_current(Current::of(Arc::new(database), &self.shared.fatal));
+        self.set_current(CurrentStateVersion::of(Arc::new(database), &self.shared.fatal));
     }
 
     fn discard_unfinished(&self) {
@@ -85,7 +90,7 @@ impl StateFile {
     }
 }
 
-impl Drop for NewState {
+impl Drop for StagedStateFile {
     fn drop(&mut self) {
         if self.file.take().is_some() {
             self.of.discard_unfinished();
@@ -93,7 +98,7 @@ impl Drop for NewState {
     }
 }
 
-impl fmt::Debug for NewState {
+impl fmt::Debug for StagedStateFile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("NewState")
     }

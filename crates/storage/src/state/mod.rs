@@ -22,53 +22,54 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use conclave_core::seams::Clock;
 use redb::Database;
 
-use crate::database::{self, Usage};
+use crate::database::{self, DatabaseOptions};
 use crate::error::OpenError;
 use crate::fatal::FatalHook;
 use crate::limits::{STATE_CACHE_BYTES, UNSYNCED_BYTES};
 use crate::seams::Disk;
-use base::Base;
-use overlay::{Changes, Fronts, Overlay};
-use read::Version;
-use turn::{Turn, Turns};
+use base::OnDiskState;
+use overlay::{BatchChanges, TableLowerBounds, UnsyncedOverlay};
+use read::StateVersion;
+use turn::{StateLock, StateLockGuard};
 
 pub use apply::ApplyTxn;
-pub use install::NewState;
+pub use install::StagedStateFile;
 pub use read::ReadTxn;
 
 /// Name of the state file.
 pub const STATE_FILE: &str = "state.redb";
 
 /// Options for the state file. Writes are paced, because a sync writes a lot and no request waits for it.
-const USAGE: Usage = Usage { cache_bytes: STATE_CACHE_BYTES, unsynced_bytes: UNSYNCED_BYTES };
+const DATABASE_OPTIONS: DatabaseOptions =
+    DatabaseOptions { cache_bytes: STATE_CACHE_BYTES, unsynced_bytes: UNSYNCED_BYTES };
 
 /// A handle to the state file; clones share it.
 #[derive(Clone)]
 pub struct StateFile {
-    shared: Arc<Shared>,
+    shared: Arc<SharedStateFile>,
 }
 
-struct Shared {
+struct SharedStateFile {
     disk: Arc<dyn Disk>,
     clock: Arc<dyn Clock>,
     fatal: FatalHook,
     /// Lock for changing the in-memory state.
-    turns: Turns,
+    turns: StateLock,
     /// Lock for writing to the file. Acquire it before `turns`.
-    writing: Turns,
+    writing: StateLock,
     /// Lock for building a new state file from a snapshot.
-    building: Turns,
+    building: StateLock,
     /// Set after a write has failed; no further commits are allowed.
     stopped: AtomicBool,
-    current: RwLock<Current>,
+    current: RwLock<CurrentStateVersion>,
 }
 
 /// The open database and the latest committed version of the state.
 #[derive(Clone)]
-struct Current {
+struct CurrentStateVersion {
     /// Replaced when a snapshot is installed; readers of the old file keep it alive.
     database: Arc<Database>,
-    version: Arc<Version>,
+    version: Arc<StateVersion>,
 }
 
 impl StateFile {
@@ -83,12 +84,13 @@ impl StateFile {
         fatal: FatalHook,
     ) -> Result<StateFile, OpenError> {
         let create = tables::create_all;
-        let database = database::open_or_create(&disk, STATE_FILE, USAGE, create)?;
+        let database = database::open_or_create(&disk, STATE_FILE, DATABASE_OPTIONS, create)?;
         tables::create_missing(&database).map_err(OpenError::database(STATE_FILE))?;
-        let current = RwLock::new(Current::of(Arc::new(database), &fatal));
-        let (turns, writing, building) = <(Turns, Turns, Turns)>::default();
+        let current = RwLock::new(CurrentStateVersion::of(Arc::new(database), &fatal));
+        let (turns, writing, building) = <(StateLock, StateLock, StateLock)>::default();
         let stopped = AtomicBool::new(false);
-        let shared = Shared { disk, clock, fatal, turns, writing, building, stopped, current };
+        let shared =
+            SharedStateFile { disk, clock, fatal, turns, writing, building, stopped, current };
         Ok(StateFile { shared: Arc::new(shared) })
     }
 
@@ -130,14 +132,17 @@ impl StateFile {
     pub fn begin_sync(&self) -> Option<PendingSync> {
         let writing = self.shared.writing.take();
         let _turn = self.turn();
-        let Current { database, version } = self.current();
+        let CurrentStateVersion { database, version } = self.current();
         if version.overlay.is_synced() {
             return None;
         }
-        let Version { base, overlay, .. } = &*version;
+        let StateVersion { base, overlay, .. } = &*version;
         let (base, frozen, overlay) = (base.clone(), Arc::new(overlay.clone()), overlay.next());
-        let version = Version { base, frozen: Some(frozen.clone()), overlay };
-        self.set_current(Current { database: database.clone(), version: Arc::new(version) });
+        let version = StateVersion { base, frozen: Some(frozen.clone()), overlay };
+        self.set_current(CurrentStateVersion {
+            database: database.clone(),
+            version: Arc::new(version),
+        });
         let (state, is_finished) = (self.clone(), false);
         Some(PendingSync { state, database, frozen, is_finished, _writing: writing })
     }
@@ -146,20 +151,20 @@ impl StateFile {
     fn replace(
         &self,
         newest: &ReadTxn,
-        changes: &Changes,
+        changes: &BatchChanges,
         applied: &[(&str, Vec<u8>)],
-        fronts: Fronts,
+        fronts: TableLowerBounds,
     ) {
-        let Version { base, frozen, overlay } = &*newest.version;
+        let StateVersion { base, frozen, overlay } = &*newest.version;
         let mut overlay = overlay.clone();
         overlay.commit(changes, applied, fronts);
-        let version = Version { base: base.clone(), frozen: frozen.clone(), overlay };
+        let version = StateVersion { base: base.clone(), frozen: frozen.clone(), overlay };
         let version = Arc::new(version);
         self.shared.current.write().version = version;
     }
 
     /// Acquires the lock for changing the state. Stops the node if an earlier write has failed.
-    fn turn(&self) -> Turn {
+    fn turn(&self) -> StateLockGuard {
         let turn = self.shared.turns.take();
         if self.shared.stopped.load(Ordering::Acquire) {
             self.shared.fatal.stop(&format!("{STATE_FILE}: something could not be written before"));
@@ -167,22 +172,22 @@ impl StateFile {
         turn
     }
 
-    fn current(&self) -> Current {
+    fn current(&self) -> CurrentStateVersion {
         self.shared.current.read().clone()
     }
 
-    fn set_current(&self, current: Current) {
+    fn set_current(&self, current: CurrentStateVersion) {
         *self.shared.current.write() = current;
     }
 }
 
-impl Current {
+impl CurrentStateVersion {
     /// Opens the state stored in `database`, with no unsynced changes on top.
-    fn of(database: Arc<Database>, fatal: &FatalHook) -> Current {
-        let base = Base::new(database.clone(), fatal.clone());
-        let overlay = Overlay::new(base.applied());
-        let version = Version { base: Arc::new(base), frozen: None, overlay };
-        Current { database, version: Arc::new(version) }
+    fn of(database: Arc<Database>, fatal: &FatalHook) -> CurrentStateVersion {
+        let base = OnDiskState::new(database.clone(), fatal.clone());
+        let overlay = UnsyncedOverlay::new(base.applied());
+        let version = StateVersion { base: Arc::new(base), frozen: None, overlay };
+        CurrentStateVersion { database, version: Arc::new(version) }
     }
 }
 
@@ -191,25 +196,25 @@ impl Current {
 pub struct PendingSync {
     state: StateFile,
     database: Arc<Database>,
-    frozen: Arc<Overlay>,
+    frozen: Arc<UnsyncedOverlay>,
     is_finished: bool,
-    _writing: Turn,
+    _writing: StateLockGuard,
 }
 
 impl PendingSync {
     /// Writes and syncs the frozen changes, blocking until they are durable. Reads and commits continue meanwhile.
-    pub fn finish(mut self) -> Synced {
+    pub fn finish(mut self) -> SyncedChanges {
         let shared = &self.state.shared;
         write::write(&self.database, &self.frozen)
             .unwrap_or_else(|error| shared.stop("the sync failed", &error));
-        let base = Base::new(self.database.clone(), shared.fatal.clone());
+        let base = OnDiskState::new(self.database.clone(), shared.fatal.clone());
         let _turn = self.state.turn();
         let overlay = self.state.current().version.overlay.clone();
-        let version = Version { base: Arc::new(base), frozen: None, overlay };
+        let version = StateVersion { base: Arc::new(base), frozen: None, overlay };
         let database = self.database.clone();
-        self.state.set_current(Current { database, version: Arc::new(version) });
+        self.state.set_current(CurrentStateVersion { database, version: Arc::new(version) });
         self.is_finished = true;
-        Synced { _frozen: self.frozen.clone() }
+        SyncedChanges { _frozen: self.frozen.clone() }
     }
 }
 
@@ -224,11 +229,11 @@ impl Drop for PendingSync {
 /// Holds the in-memory copy of the changes that were just synced. Dropping the last reference wipes and frees them,
 /// which can take milliseconds, so drop this value on a thread that is not latency-sensitive.
 #[must_use = "freeing it takes a while"]
-pub struct Synced {
-    _frozen: Arc<Overlay>,
+pub struct SyncedChanges {
+    _frozen: Arc<UnsyncedOverlay>,
 }
 
-impl fmt::Debug for Synced {
+impl fmt::Debug for SyncedChanges {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Synced")
     }
@@ -240,7 +245,7 @@ impl fmt::Debug for PendingSync {
     }
 }
 
-impl Shared {
+impl SharedStateFile {
     fn stop(&self, what: &str, error: &redb::Error) -> ! {
         self.stopped.store(true, Ordering::Release);
         stop(&self.fatal, what, error)

@@ -8,32 +8,37 @@ use std::sync::Arc;
 use conclave_core::mutants::Mutant;
 use conclave_core::records::Table;
 
-use super::runs::{Change, Runs};
+use super::runs::{RecordChange, SortedRuns};
 
 /// The changes of one batch of entries: the new value of each record, or `None` if it was removed.
-pub(super) type Changes = BTreeMap<Table, BTreeMap<Vec<u8>, Option<Vec<u8>>>>;
+pub(super) type BatchChanges = BTreeMap<Table, BTreeMap<Vec<u8>, Option<Vec<u8>>>>;
 
-/// Converts an entry of [`Changes`] to a borrowed `Change`.
-pub(super) fn change_of<'a>((key, value): (&'a Vec<u8>, &'a Option<Vec<u8>>)) -> Change<'a> {
+/// Converts an entry of [`BatchChanges`] to a borrowed `RecordChange`.
+pub(super) fn change_of<'a>((key, value): (&'a Vec<u8>, &'a Option<Vec<u8>>)) -> RecordChange<'a> {
     (key, value.as_deref())
 }
 
 /// Unsynced changes layered over the state file. Clones are cheap and unaffected by later commits.
 #[derive(Clone)]
-pub(super) struct Overlay {
-    tables: [Runs; Table::ALL.len()],
+pub(super) struct UnsyncedOverlay {
+    tables: [SortedRuns; Table::ALL.len()],
     /// All applied-state metadata records, including those already in the file.
     applied: Arc<BTreeMap<String, Vec<u8>>>,
     /// Commits since the last sync.
     commits: u64,
-    fronts: Fronts,
+    fronts: TableLowerBounds,
 }
 
-impl Overlay {
+impl UnsyncedOverlay {
     /// Creates an empty overlay over a file with the given applied-state metadata.
-    pub(super) fn new(applied: BTreeMap<String, Vec<u8>>) -> Overlay {
-        let tables = array::from_fn(|_| Runs::default());
-        Overlay { tables, applied: Arc::new(applied), commits: 0, fronts: Fronts::default() }
+    pub(super) fn new(applied: BTreeMap<String, Vec<u8>>) -> UnsyncedOverlay {
+        let tables = array::from_fn(|_| SortedRuns::default());
+        UnsyncedOverlay {
+            tables,
+            applied: Arc::new(applied),
+            commits: 0,
+            fronts: TableLowerBounds::default(),
+        }
     }
 
     /// Whether nothing was committed since the last sync.
@@ -43,15 +48,15 @@ impl Overlay {
 
     /// Returns the number of record changes held in the overlay.
     pub(super) fn records(&self) -> usize {
-        self.tables.iter().map(Runs::len).sum()
+        self.tables.iter().map(SortedRuns::len).sum()
     }
 
     /// Adds the changes of a batch.
     pub(super) fn commit(
         &mut self,
-        changes: &Changes,
+        changes: &BatchChanges,
         applied: &[(&str, Vec<u8>)],
-        fronts: Fronts,
+        fronts: TableLowerBounds,
     ) {
         for (table, records) in changes {
             self.tables[usize::from(table.number())].add(records.iter().map(change_of));
@@ -65,18 +70,18 @@ impl Overlay {
     }
 
     /// Returns the known lower bound on the keys of each table.
-    pub(super) fn fronts(&self) -> &Fronts {
+    pub(super) fn fronts(&self) -> &TableLowerBounds {
         &self.fronts
     }
 
     /// Returns an empty overlay to layer on top of this one, keeping the metadata and the tables' lower bounds.
-    pub(super) fn next(&self) -> Overlay {
+    pub(super) fn next(&self) -> UnsyncedOverlay {
         let fronts = self.fronts.clone();
-        Overlay { fronts, ..Overlay::new((*self.applied).clone()) }
+        UnsyncedOverlay { fronts, ..UnsyncedOverlay::new((*self.applied).clone()) }
     }
 
     /// Returns the latest change to a record, or `None` if the overlay has none.
-    pub(super) fn get(&self, table: Table, key: &[u8]) -> Option<Change<'_>> {
+    pub(super) fn get(&self, table: Table, key: &[u8]) -> Option<RecordChange<'_>> {
         self.of(table).get(key)
     }
 
@@ -86,7 +91,7 @@ impl Overlay {
         table: Table,
         from: Bound<&'a [u8]>,
         to: Bound<&'a [u8]>,
-    ) -> impl Iterator<Item = Change<'a>> {
+    ) -> impl Iterator<Item = RecordChange<'a>> {
         self.of(table).range(from, to)
     }
 
@@ -95,7 +100,7 @@ impl Overlay {
         &self.applied
     }
 
-    fn of(&self, table: Table) -> &Runs {
+    fn of(&self, table: Table) -> &SortedRuns {
         &self.tables[usize::from(table.number())]
     }
 }
@@ -105,15 +110,15 @@ impl Overlay {
 /// Tables used as queues delete from the front, and until the next sync each deleted record stays in the file, with a
 /// tombstone in the overlay. The bound lets a scan from the start of the table skip them.
 #[derive(Clone)]
-pub(super) struct Fronts([Option<Vec<u8>>; Table::ALL.len()]);
+pub(super) struct TableLowerBounds([Option<Vec<u8>>; Table::ALL.len()]);
 
-impl Default for Fronts {
-    fn default() -> Fronts {
-        Fronts(array::from_fn(|_| None))
+impl Default for TableLowerBounds {
+    fn default() -> TableLowerBounds {
+        TableLowerBounds(array::from_fn(|_| None))
     }
 }
 
-impl Fronts {
+impl TableLowerBounds {
     /// Returns the key at which a scan with no lower bound can start, if known.
     pub(super) fn of(&self, table: Table) -> Option<&Vec<u8>> {
         self.0[usize::from(table.number())].as_ref()
@@ -137,25 +142,25 @@ impl Fronts {
 }
 
 /// Iterator that merges base records with the changes layered over them, in ascending key order.
-pub(super) struct Merged<B: Iterator, C: Iterator> {
+pub(super) struct MergedRecords<B: Iterator, C: Iterator> {
     base: std::iter::Peekable<B>,
     changes: std::iter::Peekable<C>,
 }
 
-impl<'a, B, C> Merged<B, C>
+impl<'a, B, C> MergedRecords<B, C>
 where
     B: Iterator<Item = conclave_core::records::Record>,
-    C: Iterator<Item = Change<'a>>,
+    C: Iterator<Item = RecordChange<'a>>,
 {
-    pub(super) fn new(base: B, changes: C) -> Merged<B, C> {
-        Merged { base: base.peekable(), changes: changes.peekable() }
+    pub(super) fn new(base: B, changes: C) -> MergedRecords<B, C> {
+        MergedRecords { base: base.peekable(), changes: changes.peekable() }
     }
 }
 
-impl<'a, B, C> Iterator for Merged<B, C>
+impl<'a, B, C> Iterator for MergedRecords<B, C>
 where
     B: Iterator<Item = conclave_core::records::Record>,
-    C: Iterator<Item = Change<'a>>,
+    C: Iterator<Item = RecordChange<'a>>,
 {
     type Item = conclave_core::records::Record;
 

@@ -8,27 +8,27 @@ use conclave_core::mutants::Mutant;
 use conclave_core::records::{Record, RecordsRead, Table};
 use conclave_core::seams::Clock;
 
-use super::base::{Base, Placed};
-use super::overlay::{Merged, Overlay, is_empty};
-use super::runs::Change;
+use super::base::{OnDiskState, RecordWithFileKey};
+use super::overlay::{MergedRecords, UnsyncedOverlay, is_empty};
+use super::runs::RecordChange;
 use super::tables;
 
 /// A committed state in three layers: the file, the changes being synced (`frozen`), and later commits.
-pub(super) struct Version {
-    pub(super) base: Arc<Base>,
-    pub(super) frozen: Option<Arc<Overlay>>,
-    pub(super) overlay: Overlay,
+pub(super) struct StateVersion {
+    pub(super) base: Arc<OnDiskState>,
+    pub(super) frozen: Option<Arc<UnsyncedOverlay>>,
+    pub(super) overlay: UnsyncedOverlay,
 }
 
-impl Version {
+impl StateVersion {
     /// Returns the latest unsynced change to a record, or `None` if there is none.
-    fn change(&self, table: Table, key: &[u8]) -> Option<Change<'_>> {
+    fn change(&self, table: Table, key: &[u8]) -> Option<RecordChange<'_>> {
         let frozen = || self.frozen().and_then(|frozen| frozen.get(table, key));
         self.overlay.get(table, key).or_else(frozen)
     }
 
     /// Returns the changes that a running sync is writing to the file, if any.
-    fn frozen(&self) -> Option<&Overlay> {
+    fn frozen(&self) -> Option<&UnsyncedOverlay> {
         if Mutant::BlindToSync.active() { None } else { self.frozen.as_deref() }
     }
 }
@@ -40,13 +40,13 @@ impl Version {
 /// snapshot export fails instead. Reading a corrupt record raises the fatal hook.
 #[derive(Clone)]
 pub struct ReadTxn {
-    pub(super) version: Arc<Version>,
+    pub(super) version: Arc<StateVersion>,
     clock: Arc<dyn Clock>,
     begun_ms: u64,
 }
 
 impl ReadTxn {
-    pub(super) fn new(version: Arc<Version>, clock: Arc<dyn Clock>) -> ReadTxn {
+    pub(super) fn new(version: Arc<StateVersion>, clock: Arc<dyn Clock>) -> ReadTxn {
         let begun_ms = clock.elapsed_ms();
         ReadTxn { version, clock, begun_ms }
     }
@@ -73,12 +73,12 @@ impl ReadTxn {
         from: Bound<&'a [u8]>,
         to: Bound<&'a [u8]>,
     ) -> impl Iterator<Item = Record> + 'a {
-        let Version { base, overlay, .. } = &*self.version;
+        let StateVersion { base, overlay, .. } = &*self.version;
         let frozen = self.version.frozen();
         let records = (!is_empty(from, to)).then(|| {
             let frozen = frozen.into_iter().flat_map(move |frozen| frozen.range(table, from, to));
-            let written = Merged::new(base.iter(table, from, to), frozen);
-            Merged::new(written, overlay.range(table, from, to))
+            let written = MergedRecords::new(base.iter(table, from, to), frozen);
+            MergedRecords::new(written, overlay.range(table, from, to))
         });
         records.into_iter().flatten()
     }
@@ -89,7 +89,7 @@ impl ReadTxn {
         &'a self,
         tables: &'a [Table],
         after: Option<&'a [u8]>,
-    ) -> impl Iterator<Item = Placed> + 'a {
+    ) -> impl Iterator<Item = RecordWithFileKey> + 'a {
         let mut base = self.version.base.together(tables, after).peekable();
         // Newest overlay first, because its changes shadow those of the older one.
         let overlays = [Some(&self.version.overlay), self.version.frozen()].into_iter().flatten();

@@ -12,32 +12,39 @@ use conclave_core::mutants::Mutant;
 use foldhash::quality::FixedState;
 
 /// Runs of at least this size are not merged again, because merging delays the commit that callers wait for.
-const FULL_BYTES: usize = 1024 * 1024;
+const MAX_MERGED_RUN_BYTES: usize = 1024 * 1024;
 
 /// A key with its new value, or with `None` if the record was removed.
-pub(super) type Change<'a> = (&'a [u8], Option<&'a [u8]>);
+pub(super) type RecordChange<'a> = (&'a [u8], Option<&'a [u8]>);
 
 /// A list of sorted runs, newest first. Clones are cheap and unaffected by later changes.
 #[derive(Clone, Default)]
-pub(super) struct Runs(Option<Arc<Link>>);
+pub(super) struct SortedRuns(Option<Arc<RunListNode>>);
 
-struct Link {
-    run: Run,
-    filter: Filter,
-    older: Runs,
+struct RunListNode {
+    run: SortedRun,
+    filter: BloomFilter,
+    older: SortedRuns,
 }
 
-impl Runs {
+impl SortedRuns {
     /// Adds changes, which come in ascending order of their keys.
-    pub(super) fn add<'a>(&mut self, changes: impl ExactSizeIterator<Item = Change<'a>> + Clone) {
-        let (mut run, mut older) = (Run::of(changes), &*self);
+    pub(super) fn add<'a>(
+        &mut self,
+        changes: impl ExactSizeIterator<Item = RecordChange<'a>> + Clone,
+    ) {
+        let (mut run, mut older) = (SortedRun::of(changes), &*self);
         while let Some(link) = &older.0
-            && link.run.bytes.len() < FULL_BYTES
+            && link.run.bytes.len() < MAX_MERGED_RUN_BYTES
             && link.run.len() < 2 * run.len()
         {
             (run, older) = (run.over(&link.run), &link.older);
         }
-        *self = Runs(Some(Arc::new(Link { filter: Filter::of(&run), run, older: older.clone() })));
+        *self = SortedRuns(Some(Arc::new(RunListNode {
+            filter: BloomFilter::of(&run),
+            run,
+            older: older.clone(),
+        })));
     }
 
     /// How many changes are in memory. A key counts once for each run that has it.
@@ -46,11 +53,13 @@ impl Runs {
     }
 
     /// The newest change of a key.
-    pub(super) fn get(&self, key: &[u8]) -> Option<Change<'_>> {
+    pub(super) fn get(&self, key: &[u8]) -> Option<RecordChange<'_>> {
         let hash = hash_of(key);
-        self.links().filter(|link| link.filter.may_have(hash)).find_map(|Link { run, .. }| {
-            run.get(run.count_while(|other| other < key)).filter(|(found, _)| *found == key)
-        })
+        self.links().filter(|link| link.filter.may_have(hash)).find_map(
+            |RunListNode { run, .. }| {
+                run.get(run.count_while(|other| other < key)).filter(|(found, _)| *found == key)
+            },
+        )
     }
 
     /// The newest change of each key inside the bounds, ascending.
@@ -58,13 +67,14 @@ impl Runs {
         &'a self,
         from: Bound<&[u8]>,
         to: Bound<&'a [u8]>,
-    ) -> impl Iterator<Item = Change<'a>> + use<'a> {
-        let first = |run: &Run| match from {
+    ) -> impl Iterator<Item = RecordChange<'a>> + use<'a> {
+        let first = |run: &SortedRun| match from {
             Bound::Included(from) => run.count_while(|key| key < from),
             Bound::Excluded(from) => run.count_while(|key| key <= from),
             Bound::Unbounded => 0,
         };
-        let mut cursors: Vec<_> = self.links().map(|Link { run, .. }| (run, first(run))).collect();
+        let mut cursors: Vec<_> =
+            self.links().map(|RunListNode { run, .. }| (run, first(run))).collect();
         let merged = std::iter::from_fn(move || {
             // Among equal keys, `min_by_key` returns the first, which comes from the newest run.
             let least =
@@ -81,18 +91,18 @@ impl Runs {
         })
     }
 
-    fn links(&self) -> impl Iterator<Item = &Link> {
+    fn links(&self) -> impl Iterator<Item = &RunListNode> {
         std::iter::successors(self.0.as_deref(), |link| link.older.0.as_deref())
     }
 }
 
 /// A Bloom filter of the keys of a run, with one word for four keys. Most runs do not have the key that is looked up, and
 /// searching one takes a dozen cache misses.
-struct Filter(Vec<u64>);
+struct BloomFilter(Vec<u64>);
 
-impl Filter {
-    fn of(run: &Run) -> Filter {
-        let mut filter = Filter(vec![0; (run.len() / 4).next_power_of_two()]);
+impl BloomFilter {
+    fn of(run: &SortedRun) -> BloomFilter {
+        let mut filter = BloomFilter(vec![0; (run.len() / 4).next_power_of_two()]);
         for slot in &run.slots {
             let (word, bits) = filter.place(slot.hash);
             filter.0[word] |= bits;
@@ -116,32 +126,32 @@ fn hash_of(key: &[u8]) -> u32 {
 }
 
 /// Changes in ascending order of their keys, each key once.
-struct Run {
+struct SortedRun {
     /// Each key, followed by its value.
     bytes: Vec<u8>,
-    slots: Vec<Slot>,
+    slots: Vec<RunSlot>,
 }
 
 /// The location of one change in its run's bytes. The change ends where the next slot starts.
 #[derive(Clone, Copy)]
-struct Slot {
+struct RunSlot {
     start: u32,
     key_len: u32,
     hash: u32,
     is_removed: bool,
 }
 
-impl Run {
-    fn with_room(changes: usize, bytes: usize) -> Run {
-        Run { bytes: Vec::with_capacity(bytes), slots: Vec::with_capacity(changes) }
+impl SortedRun {
+    fn with_room(changes: usize, bytes: usize) -> SortedRun {
+        SortedRun { bytes: Vec::with_capacity(bytes), slots: Vec::with_capacity(changes) }
     }
 
-    fn of<'a>(changes: impl ExactSizeIterator<Item = Change<'a>> + Clone) -> Run {
-        let size = |(key, value): Change<'_>| key.len() + value.unwrap_or_default().len();
-        let mut run = Run::with_room(changes.len(), changes.clone().map(size).sum());
+    fn of<'a>(changes: impl ExactSizeIterator<Item = RecordChange<'a>> + Clone) -> SortedRun {
+        let size = |(key, value): RecordChange<'_>| key.len() + value.unwrap_or_default().len();
+        let mut run = SortedRun::with_room(changes.len(), changes.clone().map(size).sum());
         for (key, value) in changes {
             let (start, key_len) = (offset(run.bytes.len()), offset(key.len()));
-            run.slots.push(Slot {
+            run.slots.push(RunSlot {
                 start,
                 key_len,
                 hash: hash_of(key),
@@ -154,9 +164,9 @@ impl Run {
     }
 
     /// Merges this run with an older one. Adjacent changes are copied in bulk, since queues change only at their ends.
-    fn over(&self, older: &Run) -> Run {
+    fn over(&self, older: &SortedRun) -> SortedRun {
         let bytes = self.bytes.len() + older.bytes.len();
-        let mut merged = Run::with_room(self.len() + older.len(), bytes);
+        let mut merged = SortedRun::with_room(self.len() + older.len(), bytes);
         let (mut new, mut old) = (0, 0);
         while let (Some((new_key, _)), Some((old_key, _))) = (self.get(new), older.get(old)) {
             match new_key.cmp(old_key) {
@@ -181,10 +191,11 @@ impl Run {
     }
 
     /// Appends a range of changes from another run, and returns the index after that range.
-    fn copy(&mut self, from: &Run, changes: Range<usize>) -> usize {
+    fn copy(&mut self, from: &SortedRun, changes: Range<usize>) -> usize {
         let (was, is) = (from.start(changes.start), self.bytes.len());
         self.bytes.extend_from_slice(&from.bytes[was..from.start(changes.end)]);
-        let moved = |slot: &Slot| Slot { start: offset(slot.start as usize - was + is), ..*slot };
+        let moved =
+            |slot: &RunSlot| RunSlot { start: offset(slot.start as usize - was + is), ..*slot };
         self.slots.extend(from.slots[changes.clone()].iter().map(moved));
         changes.end
     }
@@ -197,14 +208,14 @@ impl Run {
         self.slots.partition_point(|slot| is_before(self.key(slot)))
     }
 
-    fn get(&self, at: usize) -> Option<Change<'_>> {
+    fn get(&self, at: usize) -> Option<RecordChange<'_>> {
         let slot = self.slots.get(at)?;
         let (key, value) =
             self.bytes[slot.start as usize..self.start(at + 1)].split_at(slot.key_len as usize);
         Some((key, (!slot.is_removed).then_some(value)))
     }
 
-    fn key(&self, slot: &Slot) -> &[u8] {
+    fn key(&self, slot: &RunSlot) -> &[u8] {
         &self.bytes[slot.start as usize..][..slot.key_len as usize]
     }
 

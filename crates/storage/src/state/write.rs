@@ -6,27 +6,27 @@ use conclave_core::mutants::Mutant;
 use conclave_core::records::Table;
 use redb::{Database, Durability, ReadableTable};
 
-use super::overlay::Overlay;
+use super::overlay::UnsyncedOverlay;
 use super::tables;
 use crate::check::sealed;
 use crate::seams::rest;
 
 /// Minimum number of consecutive inserts or removals for which it is worth trying a bulk write.
-const FEWEST_TOGETHER: usize = 8;
+const MIN_BULK_CHANGES: usize = 8;
 /// Maximum number of changes per bulk write, so that a background thread can be throttled in between.
-const MOST_TOGETHER: usize = 512;
+const MAX_BULK_CHANGES: usize = 512;
 
 type FileTable<'t> = redb::Table<'t, &'static [u8], &'static [u8]>;
 
 /// A record change with its redb key (`place`).
-struct Placed<'a> {
+struct KeyedChange<'a> {
     place: Vec<u8>,
     table: Table,
     key: &'a [u8],
     value: Option<&'a [u8]>,
 }
 
-impl Placed<'_> {
+impl KeyedChange<'_> {
     fn kind(&self) -> (Table, bool) {
         (self.table, self.value.is_some())
     }
@@ -39,7 +39,7 @@ impl Placed<'_> {
 
 /// Durably writes the changes committed since the last sync, in one transaction. Uses redb's two-phase commit, which
 /// syncs the disk twice.
-pub(super) fn write(database: &Database, committed: &Overlay) -> Result<(), redb::Error> {
+pub(super) fn write(database: &Database, committed: &UnsyncedOverlay) -> Result<(), redb::Error> {
     let mut write = database.begin_write()?;
     write.set_durability(Durability::Immediate)?;
     write.set_two_phase_commit(true);
@@ -47,7 +47,12 @@ pub(super) fn write(database: &Database, committed: &Overlay) -> Result<(), redb
         let mut changes = Vec::new();
         for table in tables {
             for (key, value) in committed.range(table, Bound::Unbounded, Bound::Unbounded) {
-                changes.push(Placed { place: tables::file_key(table, key), table, key, value });
+                changes.push(KeyedChange {
+                    place: tables::file_key(table, key),
+                    table,
+                    key,
+                    value,
+                });
             }
             rest();
         }
@@ -58,7 +63,7 @@ pub(super) fn write(database: &Database, committed: &Overlay) -> Result<(), redb
         changes.sort_by(|one, other| one.place.cmp(&other.place));
         let mut file = write.open_table(definition)?;
         let alike = changes.chunk_by(|one, other| one.kind() == other.kind());
-        for changes in alike.flat_map(|changes| changes.chunks(MOST_TOGETHER)) {
+        for changes in alike.flat_map(|changes| changes.chunks(MAX_BULK_CHANGES)) {
             write_alike(&mut file, changes)?;
         }
     }
@@ -73,16 +78,19 @@ pub(super) fn write(database: &Database, committed: &Overlay) -> Result<(), redb
 
 /// Writes changes that are either all inserts or all removals. Changes to a queue are adjacent in the file, so they are
 /// written in bulk with a single B-tree descent.
-fn write_alike(file: &mut FileTable<'_>, mut changes: &[Placed<'_>]) -> Result<(), redb::Error> {
+fn write_alike(
+    file: &mut FileTable<'_>,
+    mut changes: &[KeyedChange<'_>],
+) -> Result<(), redb::Error> {
     while !changes.is_empty() {
         rest();
         let mut done = match changes[0].value {
-            _ if changes.len() < FEWEST_TOGETHER => 0,
+            _ if changes.len() < MIN_BULK_CHANGES => 0,
             Some(_) => insert_neighbours(file, changes)?,
             None => remove_neighbours(file, changes)?,
         };
         if done == 0 {
-            done = changes.len().min(FEWEST_TOGETHER);
+            done = changes.len().min(MIN_BULK_CHANGES);
             changes[..done].iter().try_for_each(|change| write_one(file, change))?;
         }
         changes = &changes[done..];
@@ -90,7 +98,7 @@ fn write_alike(file: &mut FileTable<'_>, mut changes: &[Placed<'_>]) -> Result<(
     Ok(())
 }
 
-fn write_one(file: &mut FileTable<'_>, change: &Placed<'_>) -> Result<(), redb::StorageError> {
+fn write_one(file: &mut FileTable<'_>, change: &KeyedChange<'_>) -> Result<(), redb::StorageError> {
     match change.stored() {
         Some(stored) => file.insert(change.place.as_slice(), stored.as_slice()).map(drop),
         None => file.remove(change.place.as_slice()).map(drop),
@@ -100,13 +108,13 @@ fn write_one(file: &mut FileTable<'_>, change: &Placed<'_>) -> Result<(), redb::
 /// Bulk-inserts the leading changes if enough of them fall between the same two records. Returns how many.
 fn insert_neighbours(
     file: &mut FileTable<'_>,
-    changes: &[Placed<'_>],
+    changes: &[KeyedChange<'_>],
 ) -> Result<usize, redb::Error> {
     let mut gap = file.lower_bound_mut(Bound::Included(changes[0].place.as_slice()))?;
     let fitting = gap.peek_next()?.map_or(changes.len(), |(next, _)| {
         changes.partition_point(|change| change.place.as_slice() < next.value())
     });
-    let count = if fitting < FEWEST_TOGETHER { 0 } else { fitting };
+    let count = if fitting < MIN_BULK_CHANGES { 0 } else { fitting };
     for change in &changes[..count] {
         gap.insert_before(change.place.as_slice(), change.stored().unwrap_or_default().as_slice())?;
     }
@@ -117,7 +125,7 @@ fn insert_neighbours(
 /// Bulk-removes the leading keys if enough of them have no surviving record in between. Returns how many.
 fn remove_neighbours(
     file: &mut FileTable<'_>,
-    changes: &[Placed<'_>],
+    changes: &[KeyedChange<'_>],
 ) -> Result<usize, redb::Error> {
     let span = |count: usize| changes[0].place.as_slice()..=changes[count - 1].place.as_slice();
     let (mut count, mut at) = (changes.len(), 0);
@@ -131,7 +139,7 @@ fn remove_neighbours(
             break;
         }
     }
-    if count < FEWEST_TOGETHER {
+    if count < MIN_BULK_CHANGES {
         return Ok(0);
     }
     file.retain_in(span(count), |_, _| false)?;

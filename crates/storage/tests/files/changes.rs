@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use conclave_core::audit::AuditRecord;
 use conclave_core::ids::{PrincipalId, RequestId};
-use conclave_core::journal::UseJournal;
-use conclave_core::journal::search::{Found, Newest, Search};
-use conclave_storage::journal::{Anchor, Anchors, Broken, verify};
+use conclave_core::journal::AuditJournal;
+use conclave_core::journal::search::{AuditSearchQuery, AuditSearchResult, RecordCollector};
+use conclave_storage::journal::{Anchor, Anchors, AuditVerifyError, verify};
 use conclave_storage::limits::CHANGES_FILE_BYTES;
-use conclave_storage::{AUDIT_DIRECTORY, AllAuditFiles, Disk, JournalConfig, Seen};
-use conclave_testkit::{Dice, FatalLog, ManualClock, SimDisk};
+use conclave_storage::{AUDIT_DIRECTORY, AuditLogFiles, AuditScrubState, Disk, JournalConfig};
+use conclave_testkit::{FatalLog, ManualClock, SeededRng, SimDisk};
 
 use crate::common::scaled;
 use crate::journal::sized;
@@ -37,7 +37,7 @@ pub fn chain(count: u64) -> Vec<AuditRecord> {
     records
 }
 
-fn open(disk: &SimDisk) -> AllAuditFiles {
+fn open(disk: &SimDisk) -> AuditLogFiles {
     let config = JournalConfig {
         cluster: "test".to_owned(),
         node: 3,
@@ -48,7 +48,7 @@ fn open(disk: &SimDisk) -> AllAuditFiles {
         answers_wait: false,
     };
     let clock = Arc::new(ManualClock::default());
-    AllAuditFiles::open(Arc::new(disk.clone()), clock, config, FatalLog::default().hook()).unwrap()
+    AuditLogFiles::open(Arc::new(disk.clone()), clock, config, FatalLog::default().hook()).unwrap()
 }
 
 /// Returns a disk that holds all of `records`, in files of `each` records.
@@ -65,7 +65,7 @@ pub fn written(records: &[AuditRecord], each: usize) -> SimDisk {
     disk
 }
 
-fn all(files: &AllAuditFiles) -> Vec<AuditRecord> {
+fn all(files: &AuditLogFiles) -> Vec<AuditRecord> {
     let (mut records, mut next) = (Vec::new(), 0);
     loop {
         let page = files.changes.read(next).unwrap();
@@ -134,7 +134,7 @@ fn an_end_that_was_cut_off_or_damaged_anywhere_is_cut_away() {
 fn power_cuts_lose_nothing() {
     let records = chain(200);
     for seed in 0..scaled(200, 5_000) {
-        let (mut dice, mut disk, mut done) = (Dice::new(seed), SimDisk::default(), 0);
+        let (mut dice, mut disk, mut done) = (SeededRng::new(seed), SimDisk::default(), 0);
         while done < records.len() {
             let files = open(&disk);
             assert_eq!(files.changes.next() as usize, done, "seed {seed}");
@@ -187,11 +187,14 @@ fn another_past_takes_the_place_of_the_newest_file() {
     }
     let files = open(&disk).changes;
     let next = AuditRecord { seq: 30, prev: records[29].hash(), ..records[0].clone() };
-    assert!(files.goes_on_with(&next).unwrap());
+    assert!(files.check_continuation(&next).unwrap());
     // The state machine has fewer records than the files, for longer than catching up would explain.
     files.end_before(15).unwrap();
     files.append(&other[files.next() as usize..]).unwrap();
-    assert!(!files.goes_on_with(&AuditRecord { seq: 15, ..next }).unwrap(), "another one again");
+    assert!(
+        !files.check_continuation(&AuditRecord { seq: 15, ..next }).unwrap(),
+        "another one again"
+    );
     files.append(&other[files.next() as usize..]).unwrap();
     let expected: Vec<_> = records[..10].iter().chain(&other[10..]).cloned().collect();
     assert_eq!(all(&open(&disk)), expected);
@@ -206,11 +209,18 @@ fn old_files_go_and_a_search_says_so() {
     let find = |before_ms| {
         let action = Some("DisableKey".to_owned());
         let (from_ms, limit) = (0, 10);
-        let search =
-            Search { from_ms, before_ms, principal: None, key: None, action, limit, anchors: None };
-        let mut newest = Newest::of(&search);
+        let search = AuditSearchQuery {
+            from_ms,
+            before_ms,
+            principal: None,
+            key: None,
+            action,
+            limit,
+            anchors: None,
+        };
+        let mut newest = RecordCollector::of(&search);
         files.search(35, &search, &mut newest).unwrap();
-        let Found { records, kept_since_ms, .. } = newest.found();
+        let AuditSearchResult { records, kept_since_ms, .. } = newest.found();
         (records.iter().map(|record| record.seq).collect::<Vec<_>>(), kept_since_ms)
     };
     assert_eq!(find(u64::MAX), (vec![30, 20, 10, 0], 0));
@@ -224,15 +234,15 @@ fn old_files_go_and_a_search_says_so() {
 #[test]
 fn a_file_that_somebody_touches_is_missed() {
     let records = chain(40);
-    type Touch = fn(&SimDisk, &str);
-    let touches: [(&str, Touch); 3] = [
+    type FileTamperFn = fn(&SimDisk, &str);
+    let touches: [(&str, FileTamperFn); 3] = [
         ("removed", |disk, name| disk.remove(name).unwrap()),
         ("shortened", |disk, name| disk.tamper(name, |bytes| bytes.truncate(bytes.len() - 1))),
         ("edited", |disk, name| disk.tamper(name, |bytes| bytes[100] ^= 1)),
     ];
     for (what, touch) in touches {
         let disk = written(&records, 10);
-        let (files, mut seen) = (open(&disk), Seen::default());
+        let (files, mut seen) = (open(&disk), AuditScrubState::default());
         for _ in 0..10 {
             assert!(files.look(&mut seen).unwrap().is_empty());
         }
@@ -251,7 +261,7 @@ fn a_file_that_somebody_touches_is_missed() {
 #[test]
 fn what_is_being_written_is_put_back() {
     let (disk, records) = (SimDisk::default(), chain(20));
-    let (files, mut seen) = (open(&disk), Seen::default());
+    let (files, mut seen) = (open(&disk), AuditScrubState::default());
     let journal = files.uses.all()[0].clone();
     journal.append(&[sized(1), sized(2)]).unwrap();
     files.changes.append(&records[..10]).unwrap();
@@ -267,7 +277,7 @@ fn what_is_being_written_is_put_back() {
 }
 
 /// A test case: its name, a function that tampers with a copy of the files, and the expected error.
-type Tampering = (&'static str, fn(&Path), &'static str);
+type ControlAuditTamperCase = (&'static str, fn(&Path), &'static str);
 
 fn edit(path: &Path, name: &str, change: impl FnOnce(&mut Vec<u8>)) {
     let mut bytes = fs::read(path.join(name)).unwrap();
@@ -305,7 +315,7 @@ fn a_copy_proves_what_happened() {
     };
     let whole = check(|_| (), &anchors).unwrap();
     assert_eq!((whole.files, whole.changes, whole.uses, whole.anchors), (4, 30, 3, 2));
-    let cases: [Tampering; 9] = [
+    let cases: [ControlAuditTamperCase; 9] = [
         (
             "removed",
             |at| fs::remove_file(at.join(SECOND)).unwrap(),
@@ -357,7 +367,7 @@ fn a_copy_proves_what_happened() {
         ),
     ];
     for (what, tamper, expected) in cases {
-        let broken: Broken = check(tamper, &anchors).unwrap_err();
+        let broken: AuditVerifyError = check(tamper, &anchors).unwrap_err();
         assert!(broken.to_string().contains(expected), "{what}: {broken}");
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use conclave_core::records::{MemoryRecords, Records, RecordsRead, Table};
 use conclave_storage::{LogFile, OpenError, StateFile};
-use conclave_testkit::{Dice, FatalLog, ManualClock, SMALL_LOG, SimDisk, TaskSpawner};
+use conclave_testkit::{FatalLog, ManualClock, SMALL_LOG, SeededRng, SimDisk, TaskSpawner};
 
 /// Runs a test on one thread, writer task included, in virtual time.
 pub fn run<T>(test: impl Future<Output = T>) -> T {
@@ -40,7 +40,7 @@ pub fn entry(text: &str) -> Arc<[u8]> {
 
 /// Applies the pseudo-random changes of batch `number`, which depend only on that number.
 pub fn apply_batch(records: &mut impl Records, number: u64) {
-    let mut dice = Dice::new(number);
+    let mut dice = SeededRng::new(number);
     for _ in 0..1 + dice.below(6) {
         let table = Table::ALL[dice.below(4) as usize];
         let key = format!("key-{}", dice.below(30));

@@ -6,18 +6,19 @@ use std::path::Path;
 use std::sync::Arc;
 
 use conclave_core::ids::PrincipalId;
-use conclave_core::journal::search::{Reading, Record, Search};
+use conclave_core::journal::search::{AuditReadRequest, AuditSearchQuery, AuditSearchRecord};
 use conclave_core::journal::{
-    Frame, JournalBlocked, LINK_BYTES, Operation, Position, Use, UseJournal, Verdict, append_frame,
-    link, read_frame,
+    AuditJournal, AuditOutcome, HashChainPosition, JournalBlocked, JournalFrame, JournalRecord,
+    LINK_BYTES, Operation, append_frame, link, read_frame,
 };
 use conclave_core::seams::Clock;
 use conclave_storage::journal::{Anchor, Anchors, verify};
 use conclave_storage::limits::AUDIT_SYNC_INTERVAL;
 use conclave_storage::{
-    AUDIT_DIRECTORY, Disk, Journal, JournalConfig, Journals, OpenError, write_small_file_atomically,
+    AUDIT_DIRECTORY, AuditJournals, Disk, JournalConfig, JournalFile, OpenError,
+    write_small_file_atomically,
 };
-use conclave_testkit::{Dice, FatalLog, ManualClock, SimDisk};
+use conclave_testkit::{FatalLog, ManualClock, SeededRng, SimDisk};
 
 use crate::changes::{chain, written};
 use crate::common::{run, scaled};
@@ -31,7 +32,7 @@ const SMALL: u64 = 4 * 1_200;
 const LARGE: u64 = 1 << 30;
 
 /// Test fixture: a simulated disk and the settings for opening journals on it.
-struct World {
+struct JournalFixture {
     disk: SimDisk,
     fatal: FatalLog,
     clock: Arc<ManualClock>,
@@ -40,13 +41,13 @@ struct World {
     answers_wait: bool,
 }
 
-impl World {
-    fn new(keep_bytes: u64) -> World {
+impl JournalFixture {
+    fn new(keep_bytes: u64) -> JournalFixture {
         let (disk, fatal, clock) = (SimDisk::default(), FatalLog::default(), Arc::default());
-        World { disk, fatal, clock, workers: 1, keep_bytes, answers_wait: false }
+        JournalFixture { disk, fatal, clock, workers: 1, keep_bytes, answers_wait: false }
     }
 
-    fn try_open(&self) -> Result<Journals, OpenError> {
+    fn try_open(&self) -> Result<AuditJournals, OpenError> {
         let config = JournalConfig {
             cluster: "test".to_owned(),
             node: 3,
@@ -57,15 +58,15 @@ impl World {
             keep_bytes: self.keep_bytes,
         };
         let disk = Arc::new(self.disk.clone());
-        Journals::open(disk, self.clock.clone(), config, self.fatal.hook())
+        AuditJournals::open(disk, self.clock.clone(), config, self.fatal.hook())
     }
 
-    fn open(&self) -> Journals {
+    fn open(&self) -> AuditJournals {
         self.try_open().unwrap()
     }
 
     /// The journal of worker 1.
-    fn first(&self) -> Arc<Journal> {
+    fn first(&self) -> Arc<JournalFile> {
         self.open().all()[0].clone()
     }
 
@@ -78,7 +79,7 @@ impl World {
     }
 
     /// Returns all of a worker's records, and whether the hash chain is intact across all its segments.
-    fn records(&self, worker: u32) -> (Vec<Frame>, bool) {
+    fn records(&self, worker: u32) -> (Vec<JournalFrame>, bool) {
         let (mut frames, mut holds, mut head) = (Vec::new(), true, None::<[u8; LINK_BYTES]>);
         for name in
             self.names().iter().filter(|name| name.starts_with(&format!("uses-{worker:02}-")))
@@ -89,7 +90,7 @@ impl World {
             holds &= link(&[&prev, &bytes[..HEADER - 2 * LINK_BYTES]].concat()) == check;
             let mut at = HEADER;
             while let Ok(frame) = read_frame(&bytes[at - LINK_BYTES..]) {
-                holds &= frames.last().is_none_or(|last: &Frame| last.seq + 1 == frame.seq);
+                holds &= frames.last().is_none_or(|last: &JournalFrame| last.seq + 1 == frame.seq);
                 at += frame.bytes;
                 frames.push(frame);
             }
@@ -124,8 +125,8 @@ fn links(bytes: &[u8]) -> ([u8; LINK_BYTES], [u8; LINK_BYTES]) {
 }
 
 /// Builds a key use record that tests can identify by its `bytes` field.
-pub fn sized(bytes: u64) -> Use {
-    Use {
+pub fn sized(bytes: u64) -> JournalRecord {
+    JournalRecord {
         details: Default::default(),
         at_ms: 5,
         index: 9,
@@ -133,14 +134,14 @@ pub fn sized(bytes: u64) -> Use {
         operation: Operation::Encrypt,
         key: None,
         version: Some(1),
-        verdict: Verdict::Ok,
+        verdict: AuditOutcome::Ok,
         reason: None,
         request: None,
         bytes,
     }
 }
 
-fn write(journal: &Journal, sizes: impl IntoIterator<Item = u64>) {
+fn write(journal: &JournalFile, sizes: impl IntoIterator<Item = u64>) {
     sizes.into_iter().for_each(|size| journal.append(&[sized(size)]).unwrap());
 }
 
@@ -150,10 +151,14 @@ fn numbers(range: std::ops::Range<u64>) -> Vec<u64> {
 
 #[test]
 fn a_batch_is_one_write_and_comes_back() {
-    let world = World::new(LARGE);
+    let world = JournalFixture::new(LARGE);
     let journal = world.first();
     let before = world.disk.writes();
-    let refused = Use { verdict: Verdict::Refused, reason: Some("KEY_STATE".into()), ..sized(1) };
+    let refused = JournalRecord {
+        verdict: AuditOutcome::Refused,
+        reason: Some("KEY_STATE".into()),
+        ..sized(1)
+    };
     let uses = [sized(0), refused, sized(2)];
     journal.append(&uses).unwrap();
     assert_eq!(world.disk.writes(), before + 1);
@@ -169,7 +174,7 @@ fn a_batch_is_one_write_and_comes_back() {
 /// BLAKE3 implementation.
 #[test]
 fn the_form_of_a_header_is_golden() {
-    let world = World::new(LARGE);
+    let world = JournalFixture::new(LARGE);
     world.clock.advance_ms(1_000);
     drop(world.open());
     let fields = concat!(
@@ -192,7 +197,7 @@ fn the_form_of_a_header_is_golden() {
 
 #[test]
 fn the_chain_goes_on_over_restarts() {
-    let world = World::new(LARGE);
+    let world = JournalFixture::new(LARGE);
     for life in 0..3 {
         write(&world.first(), numbers(life * 4..life * 4 + 4));
     }
@@ -204,7 +209,7 @@ fn the_chain_goes_on_over_restarts() {
 /// chain continues.
 #[test]
 fn a_write_that_was_cut_off_anywhere_is_cut_away() {
-    let world = World::new(LARGE);
+    let world = JournalFixture::new(LARGE);
     let name = "uses-01-0000000001";
     write(&world.first(), 0..3);
     let whole = world.bytes(name);
@@ -222,7 +227,7 @@ fn a_write_that_was_cut_off_anywhere_is_cut_away() {
 /// Corruption other than a torn write is evidence, so the file is left untouched.
 #[test]
 fn what_is_damaged_stays_and_the_journal_goes_on_behind_it() {
-    let world = World::new(LARGE);
+    let world = JournalFixture::new(LARGE);
     let (first, second) = ("uses-01-0000000001", "uses-01-0000000002");
     write(&world.first(), 0..4);
     let whole = world.bytes(first);
@@ -230,7 +235,7 @@ fn what_is_damaged_stays_and_the_journal_goes_on_behind_it() {
     let middle = (0..HEADER + RECORD).chain(HEADER + 2 * RECORD..HEADER + 3 * RECORD);
     for at in middle {
         let disk = SimDisk::default();
-        let world = World { disk: disk.clone(), ..World::new(LARGE) };
+        let world = JournalFixture { disk: disk.clone(), ..JournalFixture::new(LARGE) };
         write(&world.first(), 0..4);
         disk.tamper(&path(first), |bytes| bytes[at] ^= 0x40);
         let damaged = world.bytes(first);
@@ -250,7 +255,7 @@ fn what_is_damaged_stays_and_the_journal_goes_on_behind_it() {
 
 #[test]
 fn a_full_segment_is_followed_by_the_next_and_the_chain_goes_through() {
-    let world = World::new(SMALL);
+    let world = JournalFixture::new(SMALL);
     let journal = world.first();
     write(&journal, 0..25);
     assert_eq!(world.names().len(), 3);
@@ -262,8 +267,8 @@ fn a_full_segment_is_followed_by_the_next_and_the_chain_goes_through() {
 
 #[test]
 fn the_oldest_records_go_when_the_bound_is_reached() {
-    let mut world = World::new(SMALL);
-    let bytes = |world: &World| {
+    let mut world = JournalFixture::new(SMALL);
+    let bytes = |world: &JournalFixture| {
         world.names().iter().map(|name| world.bytes(name).len() as u64).sum::<u64>()
     };
     let journal = world.first();
@@ -286,16 +291,16 @@ fn the_oldest_records_go_when_the_bound_is_reached() {
 /// The search covers several segments of two workers, both active and closed.
 #[test]
 fn a_search_finds_the_newest_in_all_segments() {
-    let world = World { workers: 2, ..World::new(2 * SMALL) };
+    let world = JournalFixture { workers: 2, ..JournalFixture::new(2 * SMALL) };
     let journals = world.open();
     for size in 0..48 {
         world.clock.advance_ms(1_000);
-        let one = Use { at_ms: world.clock.wall_ms(), ..sized(size) };
+        let one = JournalRecord { at_ms: world.clock.wall_ms(), ..sized(size) };
         journals.all()[size as usize % 2].append(&[one]).unwrap();
     }
     assert!(world.names().len() > 4, "{:?}", world.names());
     let (from_ms, before_ms) = (0, u64::MAX);
-    let search = Search {
+    let search = AuditSearchQuery {
         from_ms,
         before_ms,
         principal: None,
@@ -307,30 +312,30 @@ fn a_search_finds_the_newest_in_all_segments() {
     let found = journals.search(&search).unwrap();
     let sizes: Vec<_> = found.records.iter().filter_map(|record| record.bytes).collect();
     assert_eq!(sizes, numbers(8..48).into_iter().rev().collect::<Vec<_>>());
-    let of = |record: &Record| (record.chain.map(|chain| chain.worker), record.hash);
+    let of = |record: &AuditSearchRecord| (record.chain.map(|chain| chain.worker), record.hash);
     let (first, second) = (&found.records[0], &found.records[2]);
     assert_eq!(of(first), (Some(2), first.hash));
     assert_eq!((first.prev, first.seq), (second.hash, second.seq + 1), "it is a chain");
-    let rest = Search { before_ms: found.looked_back_to_ms, ..search };
+    let rest = AuditSearchQuery { before_ms: found.looked_back_to_ms, ..search };
     assert_eq!(journals.search(&rest).unwrap().records.len(), 8);
 }
 
 /// A reader resumes where it stopped, skipping records that retention has deleted in the meantime.
 #[test]
 fn records_are_read_in_order_a_portion_at_a_time() {
-    let world = World { workers: 2, ..World::new(2 * SMALL) };
+    let world = JournalFixture { workers: 2, ..JournalFixture::new(2 * SMALL) };
     let journals = world.open();
     let write = |sizes: std::ops::Range<u64>| {
         for size in sizes {
             world.clock.advance_ms(1_000);
-            let one = Use { at_ms: world.clock.wall_ms(), ..sized(size) };
+            let one = JournalRecord { at_ms: world.clock.wall_ms(), ..sized(size) };
             journals.all()[size as usize % 2].append(&[one]).unwrap();
         }
         journals.sync();
     };
     let search = |from_ms| {
         let (before_ms, limit) = (u64::MAX, 10);
-        Search {
+        AuditSearchQuery {
             from_ms,
             before_ms,
             principal: None,
@@ -340,7 +345,7 @@ fn records_are_read_in_order_a_portion_at_a_time() {
             anchors: None,
         }
     };
-    let read = |reading: &mut Reading| {
+    let read = |reading: &mut AuditReadRequest| {
         let mut sizes = [Vec::new(), Vec::new()];
         loop {
             let portion = journals.read_on(reading).unwrap();
@@ -356,17 +361,17 @@ fn records_are_read_in_order_a_portion_at_a_time() {
     };
     let every_second = |from, to| (from..to).step_by(2).collect::<Vec<u64>>();
     write(0..40);
-    let mut all = Reading { search: search(0), places: None, only_new: false };
+    let mut all = AuditReadRequest { search: search(0), places: None, only_new: false };
     assert_eq!(read(&mut all), [every_second(0, 40), every_second(1, 40)]);
     assert_eq!(read(&mut all), [[], []]);
-    let mut new = Reading { only_new: true, ..all.clone() };
+    let mut new = AuditReadRequest { only_new: true, ..all.clone() };
     new.places = None;
     assert_eq!(read(&mut new), [[], []]);
     write(40..50);
     for reading in [&mut all, &mut new] {
         assert_eq!(read(reading), [every_second(40, 50), every_second(41, 50)]);
     }
-    let mut late = Reading { search: search(45_001), places: None, only_new: false };
+    let mut late = AuditReadRequest { search: search(45_001), places: None, only_new: false };
     assert_eq!(read(&mut late), [every_second(46, 50), every_second(45, 50)]);
     write(50..500);
     let [first, _] = read(&mut all);
@@ -374,17 +379,17 @@ fn records_are_read_in_order_a_portion_at_a_time() {
 }
 
 /// A test case: its name, a function that tampers with a copy of the files, and the expected error.
-type Tampering = (&'static str, fn(&Path, &[String]), &'static str);
+type JournalTamperCase = (&'static str, fn(&Path, &[String]), &'static str);
 
 #[test]
 fn a_copy_that_somebody_has_worked_on_is_told_from_a_whole_one() {
-    let world = World::new(SMALL);
+    let world = JournalFixture::new(SMALL);
     let journal = world.first();
     for size in 0..30 {
         world.clock.advance_ms(1_000);
         write(&journal, [size]);
     }
-    let search = Search {
+    let search = AuditSearchQuery {
         from_ms: 0,
         before_ms: u64::MAX,
         principal: None,
@@ -417,7 +422,7 @@ fn a_copy_that_somebody_has_worked_on_is_told_from_a_whole_one() {
         change(&mut bytes);
         fs::write(path, bytes).unwrap();
     }
-    let cases: [Tampering; 7] = [
+    let cases: [JournalTamperCase; 7] = [
         ("removed", |at, names| fs::remove_file(at.join(&names[1])).unwrap(), "is missing after"),
         (
             "swapped",
@@ -468,7 +473,7 @@ fn a_copy_that_somebody_has_worked_on_is_told_from_a_whole_one() {
 /// After the worker count is reduced, retention still deletes the segments of the removed workers.
 #[test]
 fn what_former_workers_have_written_counts_and_goes_too() {
-    let mut world = World { workers: 4, ..World::new(4 * SMALL) };
+    let mut world = JournalFixture { workers: 4, ..JournalFixture::new(4 * SMALL) };
     world.open().all().iter().for_each(|journal| write(journal, 0..9));
     world.clock.advance_ms(1_000);
     world.workers = 1;
@@ -492,7 +497,7 @@ fn what_former_workers_have_written_counts_and_goes_too() {
 /// record.
 #[test]
 fn a_full_disk_blocks_and_room_unblocks() {
-    let world = World::new(LARGE);
+    let world = JournalFixture::new(LARGE);
     let journal = world.first();
     let mut done = Vec::new();
     let mut refused = 0;
@@ -518,7 +523,7 @@ fn a_full_disk_blocks_and_room_unblocks() {
 #[test]
 fn a_blocked_journal_notices_by_itself_that_there_is_room() {
     run(async {
-        let world = World::new(LARGE);
+        let world = JournalFixture::new(LARGE);
         let journals = Arc::new(world.open());
         let journal = journals.all()[0].clone();
         let keeping = journals.clone();
@@ -539,7 +544,7 @@ fn a_blocked_journal_notices_by_itself_that_there_is_room() {
 #[test]
 fn what_was_written_is_synced_in_time() {
     run(async {
-        let world = World::new(LARGE);
+        let world = JournalFixture::new(LARGE);
         let journals = Arc::new(world.open());
         let keeping = journals.clone();
         let task = tokio::spawn(async move { keeping.keep_synced().await });
@@ -560,7 +565,7 @@ fn what_was_written_is_synced_in_time() {
 /// There is no way to tell which writes a failed sync has lost, so the node stops.
 #[test]
 fn a_sync_that_fails_is_fatal() {
-    let world = World::new(LARGE);
+    let world = JournalFixture::new(LARGE);
     let journals = world.open();
     write(&journals.all()[0], [1]);
     world.disk.fail_syncs_from(world.disk.syncs());
@@ -570,7 +575,7 @@ fn a_sync_that_fails_is_fatal() {
 
 #[test]
 fn a_sync_that_fails_between_two_segments_is_fatal() {
-    let world = World::new(SMALL);
+    let world = JournalFixture::new(SMALL);
     let journal = world.first();
     write(&journal, 0..9);
     world.disk.fail_syncs_from(world.disk.syncs());
@@ -582,8 +587,8 @@ fn a_sync_that_fails_between_two_segments_is_fatal() {
 #[test]
 fn what_was_synced_survives_power_cuts() {
     for seed in 0..scaled(300, 10_000) {
-        let mut dice = Dice::new(seed);
-        let mut world = World::new(SMALL * 100);
+        let mut dice = SeededRng::new(seed);
+        let mut world = JournalFixture::new(SMALL * 100);
         let mut synced = Vec::new();
         for _ in 0..3 {
             let journals = world.open();
@@ -609,12 +614,12 @@ fn what_was_synced_survives_power_cuts() {
 #[test]
 fn an_answer_that_waits_for_the_disk_has_its_record_after_a_power_cut() {
     for seed in 0..scaled(100, 2_000) {
-        let mut world = World { answers_wait: true, ..World::new(SMALL * 100) };
+        let mut world = JournalFixture { answers_wait: true, ..JournalFixture::new(SMALL * 100) };
         let answered = run(async {
             let journals = Arc::new(world.open());
             let keeping = journals.clone();
             let task = tokio::spawn(async move { keeping.keep_synced().await });
-            let (journal, mut dice, mut answered) = (&journals.all()[0], Dice::new(seed), 0);
+            let (journal, mut dice, mut answered) = (&journals.all()[0], SeededRng::new(seed), 0);
             for size in 0..1 + dice.below(40) {
                 journal.append(&[sized(size)]).unwrap();
                 if dice.chance(60) {
@@ -633,7 +638,7 @@ fn an_answer_that_waits_for_the_disk_has_its_record_after_a_power_cut() {
 }
 
 /// Returns the `bytes` field of each valid record of worker 1, including records after a gap.
-fn all_sizes(world: &World) -> Vec<u64> {
+fn all_sizes(world: &JournalFixture) -> Vec<u64> {
     let mut sizes = Vec::new();
     for name in world.names() {
         let bytes = world.bytes(&name);
@@ -654,18 +659,18 @@ fn all_sizes(world: &World) -> Vec<u64> {
 /// A crash during rotation leaves the old segment or both segments, but never a file without a header.
 #[test]
 fn a_crash_at_every_call_of_a_change_of_segments_is_survived() {
-    let calls = |world: &World| {
+    let calls = |world: &JournalFixture| {
         let journal = world.first();
         write(&journal, 0..9);
         let before = world.disk.calls();
         let _ = journal.append(&[sized(9)]);
         (before, world.disk.calls())
     };
-    let (before, after) = calls(&World::new(SMALL));
+    let (before, after) = calls(&JournalFixture::new(SMALL));
     assert!(after - before > 5, "the change of segments is not in these calls");
     for stop in before + 1..=after {
         for seed in 0..20 {
-            let mut world = World::new(SMALL);
+            let mut world = JournalFixture::new(SMALL);
             let journal = world.first();
             write(&journal, 0..9);
             world.disk.stop_at_call(stop);
@@ -683,7 +688,7 @@ fn a_crash_at_every_call_of_a_change_of_segments_is_survived() {
 }
 
 /// A segment of worker 1 as release 05cb57e wrote it; moves `position` to its end.
-fn in_format_1(number: u64, position: &mut Position, sizes: &[u64]) -> Vec<u8> {
+fn in_format_1(number: u64, position: &mut HashChainPosition, sizes: &[u64]) -> Vec<u8> {
     let mut bytes = b"CNCLUSES".to_vec();
     bytes.extend([1_u32, 3, 1].map(u32::to_le_bytes).concat());
     bytes.extend([7, number, 0, position.next_seq].map(u64::to_le_bytes).concat());
@@ -697,9 +702,9 @@ fn in_format_1(number: u64, position: &mut Position, sizes: &[u64]) -> Vec<u8> {
 
 #[test]
 fn segments_in_format_1_are_verified_and_continued() {
-    let (world, copy) = (World::new(LARGE), tempfile::tempdir().unwrap());
+    let (world, copy) = (JournalFixture::new(LARGE), tempfile::tempdir().unwrap());
     world.disk.make_directory(AUDIT_DIRECTORY).unwrap();
-    let mut position = Position::START;
+    let mut position = HashChainPosition::START;
     // In format 1, even an empty segment advances the hash chain.
     for (number, sizes) in [(1, &[0, 1][..]), (2, &[]), (3, &[2]), (4, &[])] {
         let (name, bytes) =

@@ -10,7 +10,7 @@ use crate::common::{applied, commit_batch, dump, model, run, scaled};
 use conclave_storage::{
     DirectoryLock, FsDisk, LogFile, MetaKey, StateFile, ThreadSpawner, write_small_file_atomically,
 };
-use conclave_testkit::{Dice, FatalLog, ManualClock, SMALL_LOG, TaskSpawner};
+use conclave_testkit::{FatalLog, ManualClock, SMALL_LOG, SeededRng, TaskSpawner};
 
 /// Environment variable that passes the data directory to the child process.
 const DIRECTORY: &str = "CONCLAVE_STORAGE_KILL_DIRECTORY";
@@ -21,7 +21,7 @@ const CHILD_SEED: &str = "CONCLAVE_STORAGE_KILL_SEED";
 const VOTE: MetaKey = MetaKey::new("vote");
 
 fn bytes_of(index: u64) -> Arc<[u8]> {
-    let mut dice = Dice::new(index);
+    let mut dice = SeededRng::new(index);
     let length = if dice.chance(2) { 20_000 } else { dice.below(500) };
     dice.bytes(length as usize).into()
 }
@@ -43,7 +43,7 @@ fn child() {
     let log = LogFile::open(disk.clone(), &ThreadSpawner, fatal.hook(), SMALL_LOG).unwrap();
     let clock = Arc::new(ManualClock::default());
     let state = StateFile::open(disk.clone(), clock, fatal.hook()).unwrap();
-    let mut dice = Dice::new(std::env::var(CHILD_SEED).unwrap().parse().unwrap());
+    let mut dice = SeededRng::new(std::env::var(CHILD_SEED).unwrap().parse().unwrap());
     run(async {
         loop {
             let next = log.last_index().or(log.purged_index()).map_or(0, |last| last + 1);
@@ -86,14 +86,14 @@ fn child() {
 
 /// The highest numbers that the killed processes acknowledged.
 #[derive(Debug, Default)]
-struct Acknowledged {
+struct AcknowledgedWrites {
     entry: Option<u64>,
     vote: Option<u64>,
     state: Option<u64>,
     file: Option<u64>,
 }
 
-impl Acknowledged {
+impl AcknowledgedWrites {
     fn note(&mut self, line: &str) -> bool {
         let Some((what, number)) = line.strip_prefix("ack ").and_then(|rest| rest.split_once(' '))
         else {
@@ -137,7 +137,7 @@ impl Acknowledged {
     }
 }
 
-fn verify(directory: &Path, acknowledged: &Acknowledged, context: &str) {
+fn verify(directory: &Path, acknowledged: &AcknowledgedWrites, context: &str) {
     let disk = Arc::new(FsDisk::open(directory).unwrap());
     let fatal = FatalLog::default();
     let clock = Arc::new(ManualClock::default());
@@ -173,12 +173,12 @@ fn nothing_acknowledged_is_lost_by_sigkill() {
         .map_or(now.as_nanos() as u64, |seed| seed.parse().unwrap());
     // Bypass the test runner's output capture, so that the seed is always printed.
     writeln!(std::io::stderr(), "CONCLAVE_TEST_SEED={seed}").unwrap();
-    let mut dice = Dice::new(seed);
+    let mut dice = SeededRng::new(seed);
     for directory_number in 0..scaled(3, 25) {
         let parent = tempfile::tempdir().unwrap();
         let directory = parent.path().join("data");
         FsDisk::open(&directory).unwrap();
-        let mut acknowledged = Acknowledged::default();
+        let mut acknowledged = AcknowledgedWrites::default();
         for kill in 0..scaled(8, 20) {
             let lines = 1 + dice.below(800);
             acknowledged.run_and_kill(&directory, lines, dice.roll());

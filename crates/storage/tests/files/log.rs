@@ -288,8 +288,8 @@ fn purging_deletes_whole_segments_and_keeps_what_stands_in_them() {
 
 #[test]
 fn a_damaged_or_missing_segment_is_found_at_open() {
-    type Damage = fn(&SimDisk, &str);
-    let cases: [(&str, Damage, &str); 5] = [
+    type SegmentCorruptionFn = fn(&SimDisk, &str);
+    let cases: [(&str, SegmentCorruptionFn, &str); 5] = [
         (
             "entry",
             |disk, name| disk.tamper(name, |bytes| bytes[5_000] ^= 1),

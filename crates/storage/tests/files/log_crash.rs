@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use crate::common::{entry, open_log, run, scaled};
 use conclave_storage::{Disk, LOG_DIRECTORY, LogFailure, LogFile, MetaKey};
-use conclave_testkit::{Dice, FatalLog, SimDisk};
+use conclave_testkit::{FatalLog, SeededRng, SimDisk};
 
 const VOTE: MetaKey = MetaKey::new("vote");
 const PURGED_ID: MetaKey = MetaKey::new("purged-id");
@@ -17,7 +17,7 @@ const NOTE: MetaKey = MetaKey::new("note");
 
 /// One operation submitted to the log.
 #[derive(Clone, Debug)]
-enum Step {
+enum LogTestStep {
     Append(Vec<(u64, Arc<[u8]>)>),
     Vote(Vec<u8>),
     Note(Vec<u8>),
@@ -27,20 +27,20 @@ enum Step {
 
 /// Reference model of the log's contents after a sequence of steps.
 #[derive(Clone, Debug, Default, PartialEq)]
-struct Model {
+struct LogModel {
     entries: BTreeMap<u64, Arc<[u8]>>,
     purged: Option<u64>,
     meta: BTreeMap<&'static str, Vec<u8>>,
 }
 
-impl Model {
-    fn perform(&mut self, step: &Step) {
+impl LogModel {
+    fn perform(&mut self, step: &LogTestStep) {
         match step {
-            Step::Append(entries) => self.entries.extend(entries.iter().cloned()),
-            Step::Vote(value) => drop(self.meta.insert(VOTE.name(), value.clone())),
-            Step::Note(value) => drop(self.meta.insert(NOTE.name(), value.clone())),
-            Step::Truncate(last) => self.entries.retain(|index, _| Some(*index) <= *last),
-            Step::Purge(last) => {
+            LogTestStep::Append(entries) => self.entries.extend(entries.iter().cloned()),
+            LogTestStep::Vote(value) => drop(self.meta.insert(VOTE.name(), value.clone())),
+            LogTestStep::Note(value) => drop(self.meta.insert(NOTE.name(), value.clone())),
+            LogTestStep::Truncate(last) => self.entries.retain(|index, _| Some(*index) <= *last),
+            LogTestStep::Purge(last) => {
                 self.entries.retain(|index, _| index > last);
                 self.purged = Some(*last);
                 self.meta.insert(PURGED_ID.name(), last.to_be_bytes().to_vec());
@@ -48,54 +48,54 @@ impl Model {
         }
     }
 
-    fn after(steps: &[Step]) -> Model {
-        let mut model = Model::default();
+    fn after(steps: &[LogTestStep]) -> LogModel {
+        let mut model = LogModel::default();
         steps.iter().for_each(|step| model.perform(step));
         model
     }
 
-    fn of(log: &LogFile) -> Model {
+    fn of(log: &LogFile) -> LogModel {
         let meta = [VOTE, PURGED_ID, NOTE].map(|key| (key.name(), log.meta(key)));
-        Model {
+        LogModel {
             entries: log.entries(.., usize::MAX).into_iter().collect(),
             purged: log.purged_index(),
             meta: meta.into_iter().filter_map(|(name, value)| Some((name, value?))).collect(),
         }
     }
 
-    fn next_step(&self, dice: &mut Dice) -> Step {
+    fn next_step(&self, dice: &mut SeededRng) -> LogTestStep {
         let last = self.entries.keys().next_back().copied().or(self.purged);
         let next = last.map_or(0, |last| last + 1);
         match dice.below(20) {
             0 => {
                 let behind = dice.below(self.entries.len() as u64 + 1);
-                Step::Truncate(last.and_then(|last| last.checked_sub(behind)))
+                LogTestStep::Truncate(last.and_then(|last| last.checked_sub(behind)))
             }
             1 if next > 0 => {
                 let behind = dice.below(self.entries.len() as u64 + 1);
-                Step::Purge(next - 1 + dice.below(3) - behind.min(next - 1))
+                LogTestStep::Purge(next - 1 + dice.below(3) - behind.min(next - 1))
             }
-            2 | 3 => Step::Vote(dice.bytes(20)),
-            4..8 => Step::Note(dice.bytes(8)),
+            2 | 3 => LogTestStep::Vote(dice.bytes(20)),
+            4..8 => LogTestStep::Note(dice.bytes(8)),
             _ => {
                 let indexes = next..next + 1 + dice.below(5);
-                let bytes = |dice: &mut Dice| {
+                let bytes = |dice: &mut SeededRng| {
                     let length = if dice.chance(5) { 9_000 } else { dice.below(300) };
                     dice.bytes(length as usize)
                 };
-                Step::Append(indexes.map(|index| (index, bytes(dice).into())).collect())
+                LogTestStep::Append(indexes.map(|index| (index, bytes(dice).into())).collect())
             }
         }
     }
 }
 
 /// Generates a valid pseudo-random sequence of `count` steps.
-fn steps(seed: u64, count: usize) -> Vec<Step> {
-    let (mut dice, mut model) = (Dice::new(seed), Model::default());
+fn steps(seed: u64, count: usize) -> Vec<LogTestStep> {
+    let (mut dice, mut model) = (SeededRng::new(seed), LogModel::default());
     let mut steps = Vec::new();
     while steps.len() < count {
         let step = model.next_step(&mut dice);
-        if matches!(step, Step::Purge(last) if Some(last) <= model.purged) {
+        if matches!(step, LogTestStep::Purge(last) if Some(last) <= model.purged) {
             continue;
         }
         model.perform(&step);
@@ -105,11 +105,11 @@ fn steps(seed: u64, count: usize) -> Vec<Step> {
 }
 
 /// Runs the steps until one fails. Returns how many were submitted and how many were acknowledged.
-async fn perform(log: &LogFile, steps: &[Step], first: usize) -> (usize, usize) {
+async fn perform(log: &LogFile, steps: &[LogTestStep], first: usize) -> (usize, usize) {
     let acknowledged = Arc::new(AtomicUsize::new(first));
     for (at, step) in steps.iter().enumerate().skip(first) {
         let result = match step.clone() {
-            Step::Append(entries) => {
+            LogTestStep::Append(entries) => {
                 let acknowledged = acknowledged.clone();
                 let done = move |result: Result<(), LogFailure>| {
                     if result.is_ok() {
@@ -118,10 +118,10 @@ async fn perform(log: &LogFile, steps: &[Step], first: usize) -> (usize, usize) 
                 };
                 log.append(entries, Box::new(done))
             }
-            Step::Note(value) => log.note_meta(NOTE, value),
-            Step::Vote(value) => log.write_meta(vec![(VOTE, Some(value))]).await,
-            Step::Truncate(last) => log.truncate_after(last).await,
-            Step::Purge(last) => {
+            LogTestStep::Note(value) => log.note_meta(NOTE, value),
+            LogTestStep::Vote(value) => log.write_meta(vec![(VOTE, Some(value))]).await,
+            LogTestStep::Truncate(last) => log.truncate_after(last).await,
+            LogTestStep::Purge(last) => {
                 let id = last.to_be_bytes().to_vec();
                 log.purge_to(last, vec![(PURGED_ID, Some(id))]).await
             }
@@ -130,7 +130,7 @@ async fn perform(log: &LogFile, steps: &[Step], first: usize) -> (usize, usize) 
             // Yield occasionally so that the writer commits, which varies the size of group commits.
             tokio::task::yield_now().await;
         }
-        let durable = !matches!(step, Step::Append(_) | Step::Note(_));
+        let durable = !matches!(step, LogTestStep::Append(_) | LogTestStep::Note(_));
         match result {
             Ok(()) if durable => drop(acknowledged.fetch_max(at + 1, Ordering::SeqCst)),
             Ok(()) => {}
@@ -141,9 +141,15 @@ async fn perform(log: &LogFile, steps: &[Step], first: usize) -> (usize, usize) 
 }
 
 /// Returns the length of the step prefix that the log matches: at least `acknowledged`, at most `asked`.
-fn found(log: &LogFile, steps: &[Step], asked: usize, acknowledged: usize, context: &str) -> usize {
-    let found = Model::of(log);
-    let mut model = Model::after(&steps[..acknowledged]);
+fn found(
+    log: &LogFile,
+    steps: &[LogTestStep],
+    asked: usize,
+    acknowledged: usize,
+    context: &str,
+) -> usize {
+    let found = LogModel::of(log);
+    let mut model = LogModel::after(&steps[..acknowledged]);
     for at in acknowledged..=asked {
         if at > acknowledged {
             model.perform(&steps[at - 1]);
@@ -187,7 +193,7 @@ fn whatever_the_crash_leaves_is_a_prefix_with_all_that_was_acknowledged() {
                 assert_eq!(perform(&log, &steps, kept).await.0, count, "{context}");
                 log.close().await.unwrap();
                 let log = open_log(&disk, &FatalLog::default()).unwrap();
-                assert_eq!(Model::of(&log), Model::after(&steps), "{context}");
+                assert_eq!(LogModel::of(&log), LogModel::after(&steps), "{context}");
             });
         }
     }
@@ -261,7 +267,7 @@ fn a_second_crash_while_recovering_loses_nothing_either() {
     for seed in 0..scaled(30, 300) {
         run(async {
             let steps = steps(seed, 80);
-            let mut dice = Dice::new(seed);
+            let mut dice = SeededRng::new(seed);
             let mut disk = SimDisk::default();
             let (mut asked, mut acknowledged) = (0, 0);
             for round in 0..6 {

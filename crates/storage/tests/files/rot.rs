@@ -7,7 +7,7 @@ use crate::common::{applied, commit_batch, dump, model, open_log, open_state, ru
 use conclave_storage::{MetaKey, STATE_FILE};
 
 const LOG: &str = "log/0000000000000001";
-use conclave_testkit::{Dice, FatalLog, SimDisk};
+use conclave_testkit::{FatalLog, SeededRng, SimDisk};
 
 const VOTE: MetaKey = MetaKey::new("vote");
 
@@ -17,7 +17,7 @@ fn log_disk(closed: bool) -> SimDisk {
     run(async {
         let log = open_log(&disk, &FatalLog::default()).unwrap();
         for index in 0..60u64 {
-            let bytes = Dice::new(index).bytes(200);
+            let bytes = SeededRng::new(index).bytes(200);
             log.append_synced(vec![(index, bytes.into())]).await.unwrap();
         }
         log.write_meta(vec![(VOTE, Some(vec![7; 40]))]).await.unwrap();
@@ -39,7 +39,7 @@ fn state_disk() -> SimDisk {
 }
 
 /// Flips a bit in a byte that is in use.
-fn flip(disk: &SimDisk, file: &str, dice: &mut Dice) -> usize {
+fn flip(disk: &SimDisk, file: &str, dice: &mut SeededRng) -> usize {
     let mut at = 0;
     disk.tamper(file, |bytes| {
         at = loop {
@@ -65,7 +65,7 @@ fn judge(what: &str, outcomes: &BTreeMap<&str, u64>) {
 #[test]
 fn a_flipped_bit_in_the_log_is_refused_or_harmless() {
     for closed in [true, false] {
-        let (mut outcomes, mut dice) = (BTreeMap::new(), Dice::new(5));
+        let (mut outcomes, mut dice) = (BTreeMap::new(), SeededRng::new(5));
         let whole = log_disk(closed);
         for _ in 0..scaled(1_000, 10_000) {
             let disk = whole.copy();
@@ -77,7 +77,10 @@ fn a_flipped_bit_in_the_log_is_refused_or_harmless() {
                 let Ok(log) = opened else { return "refused" };
                 let count = log.entries(.., usize::MAX).len();
                 for (index, bytes) in log.entries(.., usize::MAX) {
-                    assert!(*bytes == *Dice::new(index).bytes(200), "byte {at}, entry {index}");
+                    assert!(
+                        *bytes == *SeededRng::new(index).bytes(200),
+                        "byte {at}, entry {index}"
+                    );
                 }
                 match (count, log.meta(VOTE)) {
                     (60, Some(_)) => "harmless",
@@ -92,7 +95,7 @@ fn a_flipped_bit_in_the_log_is_refused_or_harmless() {
 
 #[test]
 fn a_flipped_bit_in_the_state_is_refused_stops_the_node_or_is_harmless() {
-    let (mut outcomes, mut dice) = (BTreeMap::new(), Dice::new(6));
+    let (mut outcomes, mut dice) = (BTreeMap::new(), SeededRng::new(6));
     let whole = state_disk();
     for _ in 0..scaled(1_000, 10_000) {
         let (disk, fatal) = (whole.copy(), FatalLog::default());

@@ -11,7 +11,7 @@ use conclave_storage::snapshot::{SNAPSHOT_DIRECTORY, SnapshotItem};
 use conclave_storage::{
     Disk, SnapshotError, SnapshotFile, SnapshotStore, SnapshotStream, StateFile,
 };
-use conclave_testkit::{Dice, FatalLog, ManualClock, SimDisk};
+use conclave_testkit::{FatalLog, ManualClock, SeededRng, SimDisk};
 
 fn store(disk: &SimDisk) -> SnapshotStore {
     SnapshotStore::open(Arc::new(disk.clone())).unwrap()
@@ -277,7 +277,7 @@ fn an_export_that_takes_too_long_ends_with_an_error() {
     let disk = SimDisk::default();
     let state = open_state_at(&disk, &FatalLog::default(), clock.clone()).unwrap();
     commit_batch(&state, 1);
-    let (slow, patient) = (stream(&state), stream(&state).times_as_long(2));
+    let (slow, patient) = (stream(&state), stream(&state).with_time_limit_factor(2));
     clock.advance_ms(MAX_READ_AGE_MS + 1);
     store(&disk).build(patient).unwrap();
     let error = store(&disk).build(slow).unwrap_err();
@@ -363,7 +363,7 @@ fn a_crash_during_building_or_installing_leaves_the_old_or_the_new() {
             let disk = prepared();
             disk.stop_at_call(stop);
             let acknowledged = work(&disk, &source);
-            let disk = disk.crash(Dice::new(stop * 1_000 + variant).roll());
+            let disk = disk.crash(SeededRng::new(stop * 1_000 + variant).roll());
             let state = open_state(&disk, &FatalLog::default())
                 .unwrap_or_else(|error| panic!("{context}: {error}"));
             let found = applied(&state);

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use crate::common::{applied, apply_batch, commit_batch, dump, model, open_state, scaled};
 use conclave_core::records::{MemoryRecords, Records, RecordsRead, Table};
 use conclave_storage::{ApplyTxn, FsDisk, ReadTxn, STATE_FILE, StateFile};
-use conclave_testkit::{Dice, FatalLog, ManualClock, SimDisk};
+use conclave_testkit::{FatalLog, ManualClock, SeededRng, SimDisk};
 
 #[test]
 fn handles_travel_between_threads() {
@@ -26,7 +26,7 @@ fn a_transaction_reads_like_the_records_in_memory() {
     for seed in 0..scaled(20, 200) {
         let state = open_state(&SimDisk::default(), &FatalLog::default()).unwrap();
         let mut memory = MemoryRecords::default();
-        let mut dice = Dice::new(seed);
+        let mut dice = SeededRng::new(seed);
         for batch in 1..=8 {
             let mut transaction = state.begin();
             for step in 0..3 {
@@ -64,7 +64,7 @@ fn a_queue_begins_where_its_first_record_is() {
     for seed in 0..scaled(20, 200) {
         let state = open_state(&SimDisk::default(), &FatalLog::default()).unwrap();
         let mut memory = MemoryRecords::default();
-        let mut dice = Dice::new(seed);
+        let mut dice = SeededRng::new(seed);
         for batch in 0..60u64 {
             let mut transaction = state.begin();
             let mut changed = memory.clone();
@@ -102,7 +102,7 @@ fn a_queue_begins_where_its_first_record_is() {
 fn long_rows_of_changes_read_like_the_records_in_memory() {
     for seed in 0..scaled(6, 200) {
         let state = open_state(&SimDisk::default(), &FatalLog::default()).unwrap();
-        let (mut memory, mut dice) = (MemoryRecords::default(), Dice::new(seed));
+        let (mut memory, mut dice) = (MemoryRecords::default(), SeededRng::new(seed));
         for batch in 0..60 {
             let (before, view) = (dump(&memory), state.read());
             let table = [Table::Audit, Table::History, Table::Usage][dice.below(3) as usize];
@@ -147,7 +147,7 @@ fn others_read_and_commit_while_a_sync_runs() {
     for seed in 0..scaled(20, 200) {
         let disk = SimDisk::default();
         let state = open_state(&disk, &FatalLog::default()).unwrap();
-        let mut dice = Dice::new(seed);
+        let mut dice = SeededRng::new(seed);
         let (mut batch, mut synced) = (0, 0);
         let commit = |batch: &mut u64| {
             *batch += 1;
@@ -228,12 +228,12 @@ fn known_bugs_of_reading_are_caught() {
 }
 
 /// Compares point reads and ranges with all kinds of bounds.
-fn compare(records: &impl RecordsRead, memory: &MemoryRecords, dice: &mut Dice) {
-    let key = |dice: &mut Dice| format!("key-{}", dice.below(30)).into_bytes();
+fn compare(records: &impl RecordsRead, memory: &MemoryRecords, dice: &mut SeededRng) {
+    let key = |dice: &mut SeededRng| format!("key-{}", dice.below(30)).into_bytes();
     for table in Table::ALL {
         let (one, other) = (key(dice), key(dice));
         assert_eq!(records.get(table, &one), memory.get(table, &one));
-        let bound = |dice: &mut Dice, key| match dice.below(3) {
+        let bound = |dice: &mut SeededRng, key| match dice.below(3) {
             0 => Bound::Included(key),
             1 => Bound::Excluded(key),
             _ => Bound::Unbounded,

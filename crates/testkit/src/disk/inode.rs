@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use super::sparse::Sparse;
-use crate::Dice;
+use super::sparse::SparseBytes;
+use crate::SeededRng;
 
 /// The size of the unit that a real disk writes atomically, in bytes.
 const SECTOR: usize = 512;
@@ -11,8 +11,8 @@ const SECTOR: usize = 512;
 /// A file, with or without a name. `current` is `durable` with all of `pending` applied.
 #[derive(Clone, Default)]
 pub(super) struct Inode {
-    pub(super) current: Sparse,
-    durable: Sparse,
+    pub(super) current: SparseBytes,
+    durable: SparseBytes,
     pub(super) pending: Vec<FileChange>,
 }
 
@@ -25,7 +25,7 @@ pub(super) enum FileChange {
 
 impl Inode {
     /// A file with these bytes, all durable.
-    pub(super) fn synced(bytes: Sparse) -> Inode {
+    pub(super) fn synced(bytes: SparseBytes) -> Inode {
         Inode { current: bytes.clone(), durable: bytes, pending: Vec::new() }
     }
 
@@ -41,7 +41,7 @@ impl Inode {
     }
 
     /// Returns the file's state after a crash, and the number of unsynced bytes that survived.
-    pub(super) fn survivor(&self, dice: &mut Dice) -> (Inode, u64) {
+    pub(super) fn survivor(&self, dice: &mut SeededRng) -> (Inode, u64) {
         let mut bytes = self.durable.clone();
         let mut kept = 0;
         // Some crashes lose all unsynced changes, some lose none, and the others lose a part.
@@ -57,7 +57,7 @@ impl Inode {
 
 impl FileChange {
     /// Applies the change and returns the number of bytes written.
-    fn apply(&self, bytes: &mut Sparse) -> usize {
+    fn apply(&self, bytes: &mut SparseBytes) -> usize {
         match self {
             FileChange::Length(length) => {
                 bytes.set_len(*length);
@@ -71,7 +71,7 @@ impl FileChange {
     }
 
     /// Applies the change, tearing one in four writes so that only some sectors land. Returns the bytes written.
-    fn torn(&self, dice: &mut Dice, bytes: &mut Sparse) -> usize {
+    fn torn(&self, dice: &mut SeededRng, bytes: &mut SparseBytes) -> usize {
         match self {
             FileChange::Write { offset, data } if dice.chance(25) => {
                 let mut kept = 0;

@@ -15,11 +15,11 @@ use std::time::Duration;
 use conclave_storage::{Disk, LogOptions, OpenMode};
 use redb::{BackendError, StorageBackend};
 
-use crate::Dice;
+use crate::SeededRng;
 use crate::trace::Trace;
 use inode::{FileChange, Inode};
-use sparse::Sparse;
-use watch::{Call, Watch};
+use sparse::SparseBytes;
+use watch::{DiskTracer, TracedDiskOp};
 
 /// Log options with small segments and a small cache, so that segments roll over often and most reads hit the disk.
 pub const SMALL_LOG: LogOptions = LogOptions { segment_bytes: 64 * 1024, in_memory: 8, salt: 1 };
@@ -32,18 +32,18 @@ pub const SMALL_LOG: LogOptions = LogOptions { segment_bytes: 64 * 1024, in_memo
 /// so a seed determines the outcome.
 #[derive(Clone)]
 pub struct SimDisk {
-    state: Arc<Mutex<State>>,
+    state: Arc<Mutex<SimDiskState>>,
 }
 
 #[derive(Clone, Default)]
-struct State {
+struct SimDiskState {
     files: Vec<Inode>,
     /// The current directory entries, from full path to file number.
     names: BTreeMap<String, usize>,
     /// The directory entries that have been synced and are certain to survive a crash.
     durable_names: BTreeMap<String, usize>,
     /// Changes to directory entries since the last sync of their directory, in order.
-    pending_names: Vec<NameChange>,
+    pending_names: Vec<DirEntryChange>,
     calls: u64,
     writes: u64,
     syncs: u64,
@@ -53,11 +53,11 @@ struct State {
     full: bool,
     fenced: bool,
     commit_delay: Duration,
-    watch: Option<Watch>,
+    watch: Option<DiskTracer>,
 }
 
 #[derive(Clone)]
-struct NameChange {
+struct DirEntryChange {
     name: String,
     /// The file that the name refers to after the change, or `None` if the name was removed.
     file: Option<usize>,
@@ -67,7 +67,7 @@ struct NameChange {
 
 impl Default for SimDisk {
     fn default() -> Self {
-        SimDisk { state: Arc::new(Mutex::new(State::default())) }
+        SimDisk { state: Arc::new(Mutex::new(SimDiskState::default())) }
     }
 }
 
@@ -78,7 +78,7 @@ impl SimDisk {
     pub fn crash(&self, seed: u64) -> SimDisk {
         let mut old = self.state();
         old.fenced = true;
-        let mut dice = Dice::new(seed);
+        let mut dice = SeededRng::new(seed);
         let names = old.surviving_names(&mut dice);
         let (mut files, mut kept) = (Vec::new(), 0);
         for file in &old.files {
@@ -87,15 +87,15 @@ impl SimDisk {
             kept += bytes;
         }
         free_nameless(&mut files, &names);
-        let state = State {
+        let state = SimDiskState {
             files,
             durable_names: names.clone(),
             names,
             commit_delay: old.commit_delay,
             watch: old.watch.take(),
-            ..State::default()
+            ..SimDiskState::default()
         };
-        state.note(None, Call::Crash { kept }, true);
+        state.note(None, TracedDiskOp::Crash { kept }, true);
         SimDisk { state: Arc::new(Mutex::new(state)) }
     }
 
@@ -103,21 +103,21 @@ impl SimDisk {
     /// whether synced or not.
     pub fn hand_over(&self) -> SimDisk {
         let mut old = self.state();
-        let next = State { watch: old.watch.take(), ..old.clone() };
+        let next = SimDiskState { watch: old.watch.take(), ..old.clone() };
         old.fenced = true;
         SimDisk { state: Arc::new(Mutex::new(next)) }
     }
 
     /// Returns an independent, untraced copy of this disk, including its unsynced changes.
     pub fn copy(&self) -> SimDisk {
-        let state = State { watch: None, ..self.state().clone() };
+        let state = SimDiskState { watch: None, ..self.state().clone() };
         SimDisk { state: Arc::new(Mutex::new(state)) }
     }
 
     /// Records every later mutating call in `trace`, including after a crash: its kind, location and data, and whether
     /// it succeeded.
     pub fn watch(&self, trace: Trace, node: u32) {
-        self.state().watch = Some(Watch { trace, node });
+        self.state().watch = Some(DiskTracer { trace, node });
     }
 
     /// Returns the number of mutating calls so far: writes, resizes, syncs and directory changes.
@@ -186,10 +186,10 @@ impl SimDisk {
         let file = *state.names.get(name).unwrap_or_else(|| panic!("no file {name}"));
         let mut bytes = state.files[file].current.to_vec();
         change(&mut bytes);
-        state.files[file] = Inode::synced(Sparse::from_bytes(bytes));
+        state.files[file] = Inode::synced(SparseBytes::from_bytes(bytes));
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, SimDiskState> {
         self.state.lock().unwrap()
     }
 }
@@ -205,7 +205,7 @@ impl Disk for SimDisk {
             (OpenMode::New, Some(_)) => return Err(io::ErrorKind::AlreadyExists.into()),
             (OpenMode::New, None) => {
                 let file = state.files.len();
-                state.calling(Some(file), Call::Create(name), |state| {
+                state.calling(Some(file), TracedDiskOp::Create(name), |state| {
                     state.files.push(Inode::default());
                     state.change_names(&[(name, Some(file))]);
                     Ok(())
@@ -236,7 +236,7 @@ impl Disk for SimDisk {
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
         let mut state = self.state();
         let file = state.names.get(from).copied();
-        state.calling(file, Call::Rename { from, to }, |state| {
+        state.calling(file, TracedDiskOp::Rename { from, to }, |state| {
             let file = file.ok_or(io::ErrorKind::NotFound)?;
             state.change_names(&[(from, None), (to, Some(file))]);
             Ok(())
@@ -246,7 +246,7 @@ impl Disk for SimDisk {
     fn remove(&self, name: &str) -> io::Result<()> {
         let mut state = self.state();
         let file = state.names.get(name).copied();
-        state.calling(file, Call::Remove(name), |state| {
+        state.calling(file, TracedDiskOp::Remove(name), |state| {
             file.ok_or(io::ErrorKind::NotFound)?;
             state.change_names(&[(name, None)]);
             Ok(())
@@ -254,7 +254,7 @@ impl Disk for SimDisk {
     }
 
     fn sync_dir(&self, directory: &str) -> io::Result<()> {
-        self.state().calling(None, Call::SyncDirectory(directory), |state| {
+        self.state().calling(None, TracedDiskOp::SyncDirectory(directory), |state| {
             state.sync_names(directory);
             Ok(())
         })
@@ -293,26 +293,29 @@ impl StorageBackend for SimFile {
     }
 
     fn set_len(&self, len: u64) -> Result<(), BackendError> {
-        Ok(self.disk.state().calling(Some(self.file), Call::Length(len), |state| {
+        Ok(self.disk.state().calling(Some(self.file), TracedDiskOp::Length(len), |state| {
             state.files[self.file].change(FileChange::Length(len as usize));
             Ok(())
         })?)
     }
 
     fn sync_data(&self) -> Result<(), BackendError> {
-        Ok(self.disk.state().calling(Some(self.file), Call::Sync, |state| state.sync(self.file))?)
+        Ok(self
+            .disk
+            .state()
+            .calling(Some(self.file), TracedDiskOp::Sync, |state| state.sync(self.file))?)
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         let mut state = self.disk.state();
         state.reading()?;
         let result = state.write(self.file, offset as usize, data);
-        state.note(Some(self.file), Call::Write { offset, data }, result.is_ok());
+        state.note(Some(self.file), TracedDiskOp::Write { offset, data }, result.is_ok());
         Ok(result?)
     }
 }
 
-impl State {
+impl SimDiskState {
     fn reading(&self) -> io::Result<()> {
         if self.fenced { Err(io::Error::other("simulated crash")) } else { Ok(()) }
     }
@@ -328,8 +331,8 @@ impl State {
     fn calling(
         &mut self,
         file: Option<usize>,
-        call: Call<'_>,
-        act: impl FnOnce(&mut State) -> io::Result<()>,
+        call: TracedDiskOp<'_>,
+        act: impl FnOnce(&mut SimDiskState) -> io::Result<()>,
     ) -> io::Result<()> {
         self.reading()?;
         let result = self.writing().and_then(|()| act(self));
@@ -337,7 +340,7 @@ impl State {
         result
     }
 
-    fn note(&self, file: Option<usize>, call: Call<'_>, succeeded: bool) {
+    fn note(&self, file: Option<usize>, call: TracedDiskOp<'_>, succeeded: bool) {
         if let Some(watch) = &self.watch {
             watch.note(file, call, succeeded);
         }
@@ -380,14 +383,15 @@ impl State {
 
     fn change_names(&mut self, changes: &[(&str, Option<usize>)]) {
         for (name, file) in changes {
-            let change = NameChange { name: (*name).to_owned(), file: *file, group: self.calls };
+            let change =
+                DirEntryChange { name: (*name).to_owned(), file: *file, group: self.calls };
             apply(&mut self.names, &change);
             self.pending_names.push(change);
         }
     }
 
     /// Returns the directory entries after a crash. As in a journaling file system, a prefix of the changes survives.
-    fn surviving_names(&self, dice: &mut Dice) -> BTreeMap<String, usize> {
+    fn surviving_names(&self, dice: &mut SeededRng) -> BTreeMap<String, usize> {
         let mut names = self.durable_names.clone();
         let kept = dice.below(self.pending_names.len() as u64 + 1) as usize;
         let last_group = self.pending_names[..kept].last().map(|change| change.group);
@@ -408,7 +412,7 @@ fn free_nameless(files: &mut [Inode], names: &BTreeMap<String, usize>) {
     }
 }
 
-fn apply(names: &mut BTreeMap<String, usize>, change: &NameChange) {
+fn apply(names: &mut BTreeMap<String, usize>, change: &DirEntryChange) {
     match change.file {
         Some(file) => names.insert(change.name.clone(), file),
         None => names.remove(&change.name),

@@ -9,7 +9,7 @@ pub(super) const BLOCK: usize = 4096;
 
 /// The content of a file, as blocks with holes.
 #[derive(Clone, Default)]
-pub(super) struct Sparse {
+pub(super) struct SparseBytes {
     length: usize,
     /// One entry per full or partial block of the file. `None` is a hole, which reads as zeros.
     blocks: Vec<Option<Block>>,
@@ -22,9 +22,9 @@ struct Block {
     start: usize,
 }
 
-impl Sparse {
-    pub(super) fn from_bytes(bytes: Vec<u8>) -> Sparse {
-        let mut sparse = Sparse::default();
+impl SparseBytes {
+    pub(super) fn from_bytes(bytes: Vec<u8>) -> SparseBytes {
+        let mut sparse = SparseBytes::default();
         let length = bytes.len();
         sparse.write(0, &bytes.into(), 0..length);
         sparse
@@ -114,7 +114,7 @@ impl Block {
 }
 
 /// The part of a file range that falls within one block.
-struct Part {
+struct BlockSpan {
     block: usize,
     /// The byte range relative to the start of the block.
     inner: Range<usize>,
@@ -123,13 +123,14 @@ struct Part {
 }
 
 /// Splits a file range at block boundaries.
-fn parts(offset: usize, length: usize) -> impl Iterator<Item = Part> {
+fn parts(offset: usize, length: usize) -> impl Iterator<Item = BlockSpan> {
     let mut done = 0;
     std::iter::from_fn(move || {
         let at = offset + done;
         let start = at % BLOCK;
         let size = (BLOCK - start).min(length - done);
-        let part = Part { block: at / BLOCK, inner: start..start + size, outer: done..done + size };
+        let part =
+            BlockSpan { block: at / BLOCK, inner: start..start + size, outer: done..done + size };
         done += size;
         (size > 0).then_some(part)
     })

@@ -47,7 +47,7 @@ impl FlatFile {
     }
 
     fn crash(&mut self, seed: u64) {
-        let mut dice = Dice::new(seed);
+        let mut dice = SeededRng::new(seed);
         assert_eq!(dice.below(1), 0, "the roll for the names, all of which are durable");
         let percent = [0, 50, 90, 100][dice.below(4) as usize];
         for (offset, data) in self.pending.drain(..) {
@@ -76,7 +76,7 @@ fn put(bytes: &mut Vec<u8>, offset: usize, data: &[u8]) {
 }
 
 /// Returns a random offset or length at or near a block boundary.
-fn odd_size(dice: &mut Dice, blocks: u64) -> usize {
+fn odd_size(dice: &mut SeededRng, blocks: u64) -> usize {
     let size = dice.below(blocks) as usize * BLOCK;
     match dice.below(3) {
         0 => size,
@@ -108,7 +108,7 @@ fn the_next_process_finds_everything_and_the_last_one_writes_no_more() {
 fn blocks_that_are_shared_and_bytes_that_are_copied_make_the_same_file() {
     let (mut torn, mut lost) = (0, 0);
     for seed in 0..200 {
-        let mut dice = Dice::new(seed);
+        let mut dice = SeededRng::new(seed);
         let (mut disk, mut file) = disk_with_file();
         let mut flat = FlatFile::default();
         for step in 0..120 {
@@ -258,8 +258,8 @@ fn watched(left_out: Option<usize>, node: u32, data: &[u8], seed: u64) -> (u64, 
     let (disk, file) = disk_with_file();
     disk.watch(trace.clone(), node);
     disk.fail_syncs_from(1);
-    type Step<'a> = &'a dyn Fn() -> bool;
-    let steps: [Step<'_>; 8] = [
+    type DiskStepFn<'a> = &'a dyn Fn() -> bool;
+    let steps: [DiskStepFn<'_>; 8] = [
         &|| file.write(5, data).is_ok(),
         &|| file.set_len(4000).is_ok(),
         &|| file.sync_data().is_ok(),
@@ -397,8 +397,8 @@ fn commit_until_it_stops(state: &StateFile) -> u64 {
 
 #[test]
 fn a_state_file_stops_at_each_fault_and_opens_again_with_all_that_was_synced() {
-    type Strike = fn(&SimDisk);
-    let faults: [(&str, &str, Strike); 3] = [
+    type InjectDiskFaultFn = fn(&SimDisk);
+    let faults: [(&str, &str, InjectDiskFaultFn); 3] = [
         ("full", "no storage space", |disk| disk.set_full(true)),
         ("write", "I/O error in write", |disk| disk.fail_writes_from(disk.writes() + 40)),
         ("sync", "I/O error in sync", |disk| disk.fail_syncs_from(disk.syncs() + 20)),

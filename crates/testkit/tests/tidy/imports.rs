@@ -1,6 +1,6 @@
 //! Enforces the crate dependency rules of `docs/ARCHITECTURE.md`. Dev-dependencies and tests are exempt.
 
-use crate::Rule;
+use crate::TidyRule;
 use crate::sources::production_lines;
 
 /// The workspace crates that each crate may depend on. A crate that is not listed may depend on none.
@@ -39,7 +39,7 @@ const ALLOWED: [(&str, &[&str]); 15] = [
 ];
 
 /// Third-party crates, each with the only workspace crates that may depend on it.
-const FOREIGN: [(&str, &[&str]); 9] = [
+const CONFINED_DEPENDENCIES: [(&str, &[&str]); 9] = [
     // A pre-release dependency is confined to one crate.
     ("openraft", &["raft"]),
     // Only storage makes bytes durable.
@@ -57,7 +57,7 @@ const FOREIGN: [(&str, &[&str]); 9] = [
     ("criterion", &["microbench"]),
 ];
 
-pub const OUR_CRATES_IN_MANIFESTS: Rule = Rule {
+pub const OUR_CRATES_IN_MANIFESTS: TidyRule = TidyRule {
     name: "imports",
     why: "this crate may not import that one; see docs/ARCHITECTURE.md, who may import whom",
     applies: is_manifest,
@@ -76,7 +76,7 @@ pub const OUR_CRATES_IN_MANIFESTS: Rule = Rule {
     ),
 };
 
-pub const OUR_CRATES_IN_SOURCES: Rule = Rule {
+pub const OUR_CRATES_IN_SOURCES: TidyRule = TidyRule {
     name: "imports",
     why: "this crate may not import that one; see docs/ARCHITECTURE.md, who may import whom",
     applies: |path| path.ends_with(".rs") && path.contains("/src/"),
@@ -96,14 +96,15 @@ pub const OUR_CRATES_IN_SOURCES: Rule = Rule {
     ),
 };
 
-pub const FOREIGN_CRATES: Rule = Rule {
+pub const FOREIGN_CRATES: TidyRule = TidyRule {
     name: "imports",
     why: "this dependency belongs to other crates only; see crates/testkit/tests/tidy/imports.rs",
     applies: is_manifest,
     broken_lines: |path, text| {
         let own = crate_of(path);
-        let elsewhere =
-            |name: &str| FOREIGN.iter().any(|(it, homes)| *it == name && !homes.contains(&own));
+        let elsewhere = |name: &str| {
+            CONFINED_DEPENDENCIES.iter().any(|(it, homes)| *it == name && !homes.contains(&own))
+        };
         lines_of(text, elsewhere)
     },
     planted: ("crates/storage/Cargo.toml", "[dependencies]\naws-lc-rs.workspace = true\n"),
@@ -116,7 +117,7 @@ const OLD_FORMAT_FOLDER: &str = "crates/server/src/migrate/data/format1/";
 const OLD_FORMAT_USER: (&str, [&str; 2]) =
     ("crates/server/src/migrate/data/mod.rs", ["mod format1;", "use format1::OldDirectory;"]);
 
-pub const OLD_FORMAT: Rule = Rule {
+pub const OLD_FORMAT: TidyRule = TidyRule {
     name: "old format",
     why: "the types of data format 1 stay in their module; `migrate data` sees only `OldDirectory`",
     applies: |path| {

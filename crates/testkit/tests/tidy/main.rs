@@ -12,7 +12,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// A lint rule that checks one file at a time.
-struct Rule {
+struct TidyRule {
     name: &'static str,
     why: &'static str,
     /// Whether the rule applies to the file at this path, which is relative to the repository root and uses `/`.
@@ -25,7 +25,7 @@ struct Rule {
     clean: (&'static str, &'static str),
 }
 
-const RULES: [Rule; 10] = [
+const RULES: [TidyRule; 10] = [
     imports::OUR_CRATES_IN_MANIFESTS,
     imports::OUR_CRATES_IN_SOURCES,
     imports::FOREIGN_CRATES,
@@ -38,7 +38,7 @@ const RULES: [Rule; 10] = [
     wrapped::SECRETS,
 ];
 
-impl Rule {
+impl TidyRule {
     /// Returns one message per violating line, in the form `file:line: content (name: why)`.
     fn findings(&self, path: &str, text: &str) -> Vec<String> {
         if !(self.applies)(path) {

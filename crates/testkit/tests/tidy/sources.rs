@@ -1,9 +1,9 @@
 //! Rules on Rust sources.
 
-use crate::Rule;
+use crate::TidyRule;
 
 /// The maximum number of lines in a source file. Longer files are not read from start to end.
-const MOST_LINES: usize = 800;
+const MAX_FILE_LINES: usize = 800;
 
 // Split, so that this file does not break the rule that it states.
 const UNFINISHED_WORDS: [&str; 4] = [
@@ -13,7 +13,7 @@ const UNFINISHED_WORDS: [&str; 4] = [
     concat!("#[", "ignore"),
 ];
 
-pub const UNFINISHED: Rule = Rule {
+pub const UNFINISHED: TidyRule = TidyRule {
     name: "unfinished",
     why: "what is not finished is not in the tree; a test that cannot run fails",
     applies: |path| path.ends_with(".rs"),
@@ -25,12 +25,12 @@ pub const UNFINISHED: Rule = Rule {
     clean: ("crates/api/src/x.rs", "fn f() {\n    let todo = Vec::new();\n}"),
 };
 
-pub const LONG_FILES: Rule = Rule {
+pub const LONG_FILES: TidyRule = TidyRule {
     name: "length",
     why: "a file of more than 800 lines has more than one subject: split it",
     applies: |path| path.ends_with(".rs"),
     broken_lines: |_, text| {
-        if text.lines().count() > MOST_LINES { vec![MOST_LINES + 1] } else { vec![] }
+        if text.lines().count() > MAX_FILE_LINES { vec![MAX_FILE_LINES + 1] } else { vec![] }
     },
     planted: ("crates/api/src/x.rs", LONG),
     clean: ("crates/api/src/x.rs", "fn f() {}\n"),
@@ -38,14 +38,14 @@ pub const LONG_FILES: Rule = Rule {
 
 /// File content that is one line over the limit.
 const LONG: &str = {
-    const BYTES: [u8; MOST_LINES + 1] = [b'\n'; MOST_LINES + 1];
+    const BYTES: [u8; MAX_FILE_LINES + 1] = [b'\n'; MAX_FILE_LINES + 1];
     match std::str::from_utf8(&BYTES) {
         Ok(text) => text,
         Err(_) => "",
     }
 };
 
-pub const CLOCK: Rule = Rule {
+pub const CLOCK: TidyRule = TidyRule {
     name: "clock",
     why: "time comes through core's Clock; only server's system.rs reads it, so that the simulator can replace it",
     applies: is_node_code,
@@ -65,7 +65,7 @@ pub const CLOCK: Rule = Rule {
     ),
 };
 
-pub const ENTROPY: Rule = Rule {
+pub const ENTROPY: TidyRule = TidyRule {
     name: "entropy",
     why: "randomness comes through core's Entropy; only server's system.rs draws it",
     applies: is_node_code,
@@ -78,7 +78,7 @@ pub const ENTROPY: Rule = Rule {
     clean: ("crates/server/src/system.rs", "fn f() {\n    getrandom::fill(&mut b);\n}"),
 };
 
-pub const SYNCING: Rule = Rule {
+pub const SYNCING: TidyRule = TidyRule {
     name: "syncing",
     why: "only storage makes bytes durable",
     applies: |path| {

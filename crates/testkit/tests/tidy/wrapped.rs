@@ -1,6 +1,6 @@
 //! Checks that the rewrap knows every wrapped secret. Any other would be silently lost with the old wrapping key.
 
-use crate::Rule;
+use crate::TidyRule;
 
 const CORE: &str = "crates/core/src/";
 /// The files that each have one field with a wrapped secret that a wrapping-key rotation handles.
@@ -16,7 +16,7 @@ const KNOWN: [&str; 9] = [
     "proof.rs",
 ];
 
-pub const SECRETS: Rule = Rule {
+pub const SECRETS: TidyRule = TidyRule {
     name: "wrapped secrets",
     why: "add it to core's rewrap.rs as docs/adding-a-command.md says, then to the list of this rule",
     applies: |path| path.starts_with(CORE),

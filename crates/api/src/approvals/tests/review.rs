@@ -1,17 +1,17 @@
 //! Tests for the details that approvers see when they review an approval request.
 
 use super::{agree, company, delete, policy, waits};
-use crate::testing::{Actor, FakeCluster, reason};
+use crate::testing::{FakeCluster, TestCaller, reason};
 use conclave_core::command::{Command, RaiseFeatureLevel};
 use conclave_core::features::APPROVAL_REASONS;
 use conclave_formats::approval_reason::HEADER;
 use conclave_proto::v1;
 
-async fn shown(to: &Actor, id: &str) -> v1::Approval {
+async fn shown(to: &TestCaller, id: &str) -> v1::Approval {
     to.get_approval(v1::GetApprovalRequest { id: id.to_owned() }).await.unwrap().approval.unwrap()
 }
 
-fn because(actor: &Actor, reason: &str) -> Actor {
+fn because(actor: &TestCaller, reason: &str) -> TestCaller {
     actor.clone().with_metadata(HEADER, reason)
 }
 
@@ -26,7 +26,7 @@ async fn usage_and_registrations_are_for_approvers_and_readers_of_the_key() {
     let [writer, operator, purger] = &people[..] else { unreachable!() };
     let key_id = admin.key("orders").await;
     admin.register("orders", "s3:archive", false).await.unwrap();
-    writer.seal_up("orders", b"plain").await.unwrap();
+    writer.encrypt_bytes("orders", b"plain").await.unwrap();
     cluster.nodes[0].shared().reporter.report_all().await;
     let by_operators = v1::SetApprovalPolicyRequest {
         actions: vec!["DeleteKey".to_owned()],
@@ -62,7 +62,8 @@ async fn the_use_of_a_key_has_a_reason_too() {
         ..policy("key:letters", "")
     };
     admin.set_approval_policy(guard).await.unwrap();
-    let id = waits(&because(&admin, "court order 12").seal_up("letters", b"a").await.unwrap_err());
+    let id =
+        waits(&because(&admin, "court order 12").encrypt_bytes("letters", b"a").await.unwrap_err());
     assert_eq!(shown(&mary, &id).await.reason, "court order 12");
 }
 

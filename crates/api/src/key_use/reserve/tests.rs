@@ -1,10 +1,10 @@
-use crate::testing::{Actor, FakeCluster, reason, request_id};
+use crate::testing::{FakeCluster, TestCaller, reason, request_id};
 use conclave_core::model::EventKind;
 use conclave_core::state::State;
 use conclave_proto::v1;
 use std::collections::BTreeMap;
 
-async fn limit(admin: &Actor, uses: u64, refuses: bool) {
+async fn limit(admin: &TestCaller, uses: u64, refuses: bool) {
     let usage_limit = Some(v1::UsageLimit { uses, refuses });
     let request = v1::SetKeyPolicyRequest {
         request_id: request_id(),
@@ -16,7 +16,7 @@ async fn limit(admin: &Actor, uses: u64, refuses: bool) {
 }
 
 /// Encrypts `calls` times, round-robin over the nodes. Returns the count per key version; refusals count as version 0.
-async fn spread(cluster: &FakeCluster, admin: &Actor, calls: usize) -> BTreeMap<u32, u64> {
+async fn spread(cluster: &FakeCluster, admin: &TestCaller, calls: usize) -> BTreeMap<u32, u64> {
     let mut counts = BTreeMap::new();
     for node in cluster.nodes.iter().cycle().take(calls) {
         let answer = admin
@@ -32,10 +32,10 @@ async fn spread(cluster: &FakeCluster, admin: &Actor, calls: usize) -> BTreeMap<
 #[tokio::test]
 async fn a_version_encrypts_so_often_and_decrypts_for_ever() {
     let (cluster, admin, _) = FakeCluster::current(3).await;
-    let ciphertext = admin.seal_up(&admin.key("orders").await, b"x").await.unwrap();
+    let ciphertext = admin.encrypt_bytes(&admin.key("orders").await, b"x").await.unwrap();
     limit(&admin, 100, true).await;
     assert_eq!(spread(&cluster, &admin, 130).await, [(0, 30), (1, 100)].into());
-    admin.open_up(&ciphertext).await.unwrap();
+    admin.decrypt_bytes(&ciphertext).await.unwrap();
     let rewrap = admin.rewrap(v1::RewrapRequest { ciphertext, ..Default::default() }).await;
     let data_key = admin
         .generate_data_key(v1::GenerateDataKeyRequest {

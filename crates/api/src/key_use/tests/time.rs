@@ -1,13 +1,13 @@
 //! Tests that time-based key transitions, such as expiry, take effect before any log entry records them.
 
-use crate::testing::{Actor, DAY, FakeCluster, HOUR, Told, fact, reason, request_id};
+use crate::testing::{DAY, FakeCluster, HOUR, ObservedError, TestCaller, fact, reason, request_id};
 use conclave_proto::v1;
 use prost_types::Timestamp;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 /// Sets up a key that expires in an hour and is cached on node 2, with a ciphertext under it.
-async fn expiring() -> (Arc<FakeCluster>, Actor, Vec<u8>) {
+async fn expiring() -> (Arc<FakeCluster>, TestCaller, Vec<u8>) {
     let (cluster, admin, _) = FakeCluster::unsealed(3).await;
     let request = v1::CreateKeyRequest {
         request_id: request_id(),
@@ -17,7 +17,7 @@ async fn expiring() -> (Arc<FakeCluster>, Actor, Vec<u8>) {
     };
     admin.create_key(request).await.unwrap();
     let there = admin.at(&cluster.nodes[1]);
-    let ciphertext = there.seal_up("orders", b"plain").await.unwrap();
+    let ciphertext = there.encrypt_bytes("orders", b"plain").await.unwrap();
     (cluster, there, ciphertext)
 }
 
@@ -26,22 +26,22 @@ async fn an_expired_key_decrypts_and_no_more() {
     let (cluster, there, ciphertext) = expiring().await;
     let index = cluster.index();
     cluster.clock.advance_ms(HOUR - 1);
-    assert!(there.seal_up("orders", b"").await.is_ok());
+    assert!(there.encrypt_bytes("orders", b"").await.is_ok());
     cluster.clock.advance_ms(1);
     for _ in 0..2 {
-        let refused = there.seal_up("orders", b"").await.unwrap_err();
+        let refused = there.encrypt_bytes("orders", b"").await.unwrap_err();
         assert_eq!(reason(&refused), "KEY_STATE");
         assert_eq!(fact(&refused, "state"), "Deactivated");
         assert_eq!(fact(&refused, "action"), "Encrypt");
         assert!(fact(&refused, "allowed").starts_with("Decrypt,Rotate,"), "{refused:?}");
-        assert_eq!(there.open_up(&ciphertext).await.unwrap(), b"plain");
+        assert_eq!(there.decrypt_bytes(&ciphertext).await.unwrap(), b"plain");
     }
     let key = there.look("orders").await.unwrap();
     assert_eq!((key.state(), key.revision), (v1::KeyState::Deactivated, 1));
     assert_eq!(cluster.index(), index);
     cluster.tick();
-    assert_eq!(reason(&there.seal_up("orders", b"").await.unwrap_err()), "KEY_STATE");
-    assert_eq!(there.open_up(&ciphertext).await.unwrap(), b"plain");
+    assert_eq!(reason(&there.encrypt_bytes("orders", b"").await.unwrap_err()), "KEY_STATE");
+    assert_eq!(there.decrypt_bytes(&ciphertext).await.unwrap(), b"plain");
     assert_eq!(there.look("orders").await.unwrap().state(), v1::KeyState::Deactivated);
 }
 
@@ -49,12 +49,12 @@ async fn an_expired_key_decrypts_and_no_more() {
 async fn a_key_past_its_automatic_purge_is_one_that_never_was() {
     let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     let key = admin.key("orders").await;
-    let ciphertext = admin.seal_up("orders", b"plain").await.unwrap();
+    let ciphertext = admin.encrypt_bytes("orders", b"plain").await.unwrap();
     admin.delete(&key, false).await.unwrap();
-    let pending = admin.seal_up("orders", b"").await.unwrap_err();
+    let pending = admin.encrypt_bytes("orders", b"").await.unwrap_err();
     assert_eq!(fact(&pending, "state"), "PendingDeletion");
     cluster.clock.advance_ms(72 * HOUR + 1);
-    let destroyed = admin.open_up(&ciphertext).await.unwrap_err();
+    let destroyed = admin.decrypt_bytes(&ciphertext).await.unwrap_err();
     assert_eq!(
         (reason(&destroyed).as_str(), &*fact(&destroyed, "state")),
         ("KEY_STATE", "Destroyed")
@@ -65,15 +65,16 @@ async fn a_key_past_its_automatic_purge_is_one_that_never_was() {
         for (name, unknown) in
             [("orders", "absent"), (&key, "00000000-0000-4000-8000-000000000000")]
         {
-            let never = Told::of(&admin.seal_up(unknown, b"").await.unwrap_err(), unknown);
+            let never =
+                ObservedError::of(&admin.encrypt_bytes(unknown, b"").await.unwrap_err(), unknown);
             assert_eq!(never.reason(), "NOT_FOUND");
-            let told = |refused: tonic::Status| Told::of(&refused, name);
-            assert_eq!(told(admin.seal_up(name, b"").await.unwrap_err()), never, "{ticked}");
+            let told = |refused: tonic::Status| ObservedError::of(&refused, name);
+            assert_eq!(told(admin.encrypt_bytes(name, b"").await.unwrap_err()), never, "{ticked}");
             assert_eq!(told(admin.look(name).await.unwrap_err()), never, "{ticked}");
-            let disabled = admin.disable_key(Actor::of_key(name)).await.unwrap_err();
+            let disabled = admin.disable_key(TestCaller::of_key(name)).await.unwrap_err();
             assert_eq!(told(disabled), never, "{ticked}");
             if name == key {
-                assert_eq!(told(admin.open_up(&ciphertext).await.unwrap_err()), never);
+                assert_eq!(told(admin.decrypt_bytes(&ciphertext).await.unwrap_err()), never);
             }
         }
         let everything = v1::ListKeysRequest { states: vec![1, 2, 3, 4, 5], ..Default::default() };
@@ -91,8 +92,8 @@ async fn an_idle_node_notices_the_time() {
     let (cluster, there, ciphertext) = expiring().await;
     cluster.nodes[1].set_lagging(true);
     cluster.clock.advance_ms(HOUR);
-    assert_eq!(reason(&there.seal_up("orders", b"").await.unwrap_err()), "KEY_STATE");
-    assert_eq!(there.open_up(&ciphertext).await.unwrap(), b"plain");
+    assert_eq!(reason(&there.encrypt_bytes("orders", b"").await.unwrap_err()), "KEY_STATE");
+    assert_eq!(there.decrypt_bytes(&ciphertext).await.unwrap(), b"plain");
 }
 
 /// In development, cluster time can run fast for keys, but credentials still expire by wall-clock time.
@@ -114,11 +115,11 @@ async fn keys_age_by_cluster_time_and_credentials_by_the_wall() {
     cluster.tick();
 
     cluster.clock.advance_ms(3_599);
-    assert!(holder.seal_up("orders", b"").await.is_ok());
+    assert!(holder.encrypt_bytes("orders", b"").await.is_ok());
     cluster.clock.advance_ms(1);
     assert_eq!(cluster.time().at_ms - cluster.time().unscaled_ms, HOUR - 3_600);
     for actor in [&holder, &reader] {
-        assert_eq!(reason(&actor.seal_up("orders", b"").await.unwrap_err()), "KEY_STATE");
+        assert_eq!(reason(&actor.encrypt_bytes("orders", b"").await.unwrap_err()), "KEY_STATE");
         assert_eq!(actor.look("orders").await.unwrap().state(), v1::KeyState::Deactivated);
     }
     let made = holder.key("bills").await;

@@ -1,6 +1,6 @@
 //! Versions, aliases, policies, registrations, history and impact of a key.
 
-use crate::testing::{Actor, DAY, FakeCluster, reason, refusal, request_id, time};
+use crate::testing::{DAY, FakeCluster, TestCaller, reason, refusal, request_id, time};
 use conclave_proto::v1;
 use prost_types::Timestamp;
 
@@ -76,23 +76,23 @@ async fn a_new_key_has_the_ring_expiry_and_rotation_that_were_asked_for() {
 async fn a_version_has_a_switch_of_its_own() {
     let (_, admin, _) = FakeCluster::unsealed(1).await;
     admin.key("orders").await;
-    let old = admin.seal_up("orders", b"old").await.unwrap();
-    admin.rotate_key(Actor::of_key("orders")).await.unwrap();
+    let old = admin.encrypt_bytes("orders", b"old").await.unwrap();
+    admin.rotate_key(TestCaller::of_key("orders")).await.unwrap();
     let versions = |answer: v1::KeyAnswer| -> Vec<_> {
         let key = answer.key.unwrap();
         key.versions.iter().map(|v| (v.version, v.enabled, v.usable)).collect()
     };
     let off = versions(admin.set_version_enabled(switch(1, false)).await.unwrap());
     assert_eq!(off, [(1, false, false), (2, true, true)]);
-    assert_eq!(reason(&admin.open_up(&old).await.unwrap_err()), "VERSION_STATE");
-    assert!(admin.seal_up("orders", b"new").await.is_ok());
+    assert_eq!(reason(&admin.decrypt_bytes(&old).await.unwrap_err()), "VERSION_STATE");
+    assert!(admin.encrypt_bytes("orders", b"new").await.is_ok());
     // A version keeps its `enabled` flag while the whole key is disabled.
-    let disabled = admin.disable_key(Actor::of_key("orders")).await.unwrap();
+    let disabled = admin.disable_key(TestCaller::of_key("orders")).await.unwrap();
     assert_eq!(versions(disabled), [(1, false, false), (2, true, false)]);
-    admin.enable_key(Actor::of_key("orders")).await.unwrap();
+    admin.enable_key(TestCaller::of_key("orders")).await.unwrap();
     let on = versions(admin.set_version_enabled(switch(1, true)).await.unwrap());
     assert_eq!(on, [(1, true, true), (2, true, true)]);
-    assert_eq!(admin.open_up(&old).await.unwrap(), b"old");
+    assert_eq!(admin.decrypt_bytes(&old).await.unwrap(), b"old");
 }
 
 #[tokio::test]
@@ -100,18 +100,18 @@ async fn an_alias_comes_and_goes() {
     let (cluster, admin, _) = FakeCluster::unsealed(3).await;
     let key = admin.key("orders").await;
     let there = admin.at(&cluster.nodes[1]);
-    let made = there.seal_up("orders", b"").await.unwrap();
+    let made = there.encrypt_bytes("orders", b"").await.unwrap();
     let named = admin.add_alias(alias("orders", "bills")).await.unwrap().key.unwrap();
     assert_eq!(named.aliases, ["orders", "bills"]);
-    assert!(there.seal_up("bills", b"").await.is_ok());
+    assert!(there.encrypt_bytes("bills", b"").await.is_ok());
     let left = admin.remove_alias(alias(&key, "orders")).await.unwrap().key.unwrap();
     assert_eq!(left.aliases, ["bills"]);
-    assert_eq!(reason(&there.seal_up("orders", b"").await.unwrap_err()), "NOT_FOUND");
+    assert_eq!(reason(&there.encrypt_bytes("orders", b"").await.unwrap_err()), "NOT_FOUND");
     // Another key can reuse the alias; existing ciphertexts still decrypt under the first key.
     let heir = admin.key("orders").await;
     assert_eq!(there.look("orders").await.unwrap().id, heir);
-    assert!(there.open_up(&made).await.is_ok());
-    assert!(there.seal_up("orders", b"").await.is_ok());
+    assert!(there.decrypt_bytes(&made).await.is_ok());
+    assert!(there.encrypt_bytes("orders", b"").await.is_ok());
 }
 
 #[tokio::test]
@@ -160,7 +160,7 @@ async fn registered_resources_are_shown_and_hold_deletion_up() {
     let (_, admin, _) = FakeCluster::unsealed(1).await;
     admin.key("orders").await;
     admin.register("orders", "crn:b", true).await.unwrap();
-    admin.rotate_key(Actor::of_key("orders")).await.unwrap();
+    admin.rotate_key(TestCaller::of_key("orders")).await.unwrap();
     let request = v1::RegisterResourceRequest {
         request_id: request_id(),
         key: "orders".to_owned(),
@@ -185,7 +185,7 @@ async fn registered_resources_are_shown_and_hold_deletion_up() {
     assert_eq!(reason(&admin.delete("orders", false).await.unwrap_err()), "REGISTERED");
     let deleted = admin.delete("orders", true).await.unwrap().key.unwrap();
     assert_eq!(deleted.state(), v1::KeyState::PendingDeletion);
-    let destroyed = admin.delete_now(Actor::of_key("orders")).await.unwrap().key.unwrap();
+    let destroyed = admin.delete_now(TestCaller::of_key("orders")).await.unwrap().key.unwrap();
     assert_eq!(destroyed.registrations, []);
 }
 
@@ -296,8 +296,8 @@ async fn a_history_has_what_happened_and_what_was_refused() {
     };
     let created_by = request.request_id.clone();
     admin.create_key(request).await.unwrap();
-    admin.rotate_key(Actor::of_key("orders")).await.unwrap();
-    admin.enable_key(Actor::of_key("orders")).await.unwrap_err();
+    admin.rotate_key(TestCaller::of_key("orders")).await.unwrap();
+    admin.enable_key(TestCaller::of_key("orders")).await.unwrap_err();
     cluster.clock.advance_ms(2 * DAY);
     let auditor = admin.colleague("auditor", "Auditor").await;
     admin.delete("orders", false).await.unwrap();

@@ -1,7 +1,7 @@
 //! Tests for a key's lifecycle from the deletion request to the purge.
 
 use crate::testing::{
-    Actor, DAY, FakeCluster, HOUR, Told, fact, reason, refusal, request_id, time,
+    DAY, FakeCluster, HOUR, ObservedError, TestCaller, fact, reason, refusal, request_id, time,
 };
 use conclave_proto::v1;
 use std::sync::Arc;
@@ -25,7 +25,7 @@ fn line(step: &str, key: &v1::Key) -> String {
 }
 
 /// Sets up a key `orders`, an administrator and a principal with the role KeyPurge.
-async fn purgeable() -> (Arc<FakeCluster>, Actor, Actor, String) {
+async fn purgeable() -> (Arc<FakeCluster>, TestCaller, TestCaller, String) {
     let (cluster, admin, _) = FakeCluster::unsealed(3).await;
     let key = admin.key("orders").await;
     let purger = admin.colleague("purger", "KeyPurge").await;
@@ -33,10 +33,10 @@ async fn purgeable() -> (Arc<FakeCluster>, Actor, Actor, String) {
 }
 
 /// Like `purgeable`, but the key is already destroyed and past its purge floor.
-async fn past_the_floor() -> (Arc<FakeCluster>, Actor, Actor, String) {
+async fn past_the_floor() -> (Arc<FakeCluster>, TestCaller, TestCaller, String) {
     let (cluster, admin, purger, key) = purgeable().await;
     admin.delete(&key, false).await.unwrap();
-    admin.delete_now(Actor::of_key(&key)).await.unwrap();
+    admin.delete_now(TestCaller::of_key(&key)).await.unwrap();
     cluster.clock.advance_ms(4 * HOUR);
     (cluster, admin, purger, key)
 }
@@ -45,7 +45,7 @@ async fn past_the_floor() -> (Arc<FakeCluster>, Actor, Actor, String) {
 async fn a_deletion_says_when_it_leads_where() {
     let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     admin.key("orders").await;
-    let of = || Actor::of_key("orders");
+    let of = || TestCaller::of_key("orders");
     let mut table = String::new();
     let mut note = |step: &str, key: v1::Key| table.push_str(&line(step, &key));
     note("delete", admin.delete("orders", false).await.unwrap().key.unwrap());
@@ -85,9 +85,9 @@ async fn a_deletion_says_when_it_leads_where() {
 async fn what_is_erased_is_shown_and_does_not_come_back() {
     let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     let key = admin.key("orders").await;
-    admin.rotate_key(Actor::of_key(&key)).await.unwrap();
+    admin.rotate_key(TestCaller::of_key(&key)).await.unwrap();
     admin.delete(&key, false).await.unwrap();
-    admin.delete_now(Actor::of_key(&key)).await.unwrap();
+    admin.delete_now(TestCaller::of_key(&key)).await.unwrap();
     let versions = |key: v1::Key| -> Vec<_> {
         key.versions.iter().map(|v| (v.version, v.enabled, v.usable, v.erased)).collect()
     };
@@ -97,7 +97,7 @@ async fn what_is_erased_is_shown_and_does_not_come_back() {
     cluster.clock.advance_ms(1);
     let erased = [(1, true, false, true), (2, true, false, true)];
     assert_eq!(versions(admin.look(&key).await.unwrap()), erased);
-    let refused = admin.restore_key(Actor::of_key(&key)).await.unwrap_err();
+    let refused = admin.restore_key(TestCaller::of_key(&key)).await.unwrap_err();
     assert_eq!(reason(&refused), "WINDOW_OVER");
     assert_eq!(fact(&refused, "over"), "2027-01-31T00:00:00Z");
     assert_eq!(versions(admin.look(&key).await.unwrap()), erased);
@@ -107,22 +107,22 @@ async fn what_is_erased_is_shown_and_does_not_come_back() {
 async fn a_purge_leaves_nothing_but_its_answer() {
     let (cluster, admin, purger, key) = past_the_floor().await;
     assert_eq!(cluster.time().at_ms % DAY, 4 * HOUR);
-    let denied = admin.purge_key(Actor::of_key(&key)).await.unwrap_err();
+    let denied = admin.purge_key(TestCaller::of_key(&key)).await.unwrap_err();
     assert_eq!(reason(&denied), "PERMISSION_DENIED");
-    let purged = purger.purge_key(Actor::of_key(&key)).await.unwrap();
+    let purged = purger.purge_key(TestCaller::of_key(&key)).await.unwrap();
     assert_eq!(purged.key, None);
     assert_eq!((purged.key_id.as_str(), purged.replayed), (key.as_str(), false));
     assert_eq!(purged.log_index, cluster.index());
 
     let unknown = "00000000-0000-4000-8000-000000000000";
-    let told = |refused: tonic::Status, given: &str| Told::of(&refused, given);
+    let told = |refused: tonic::Status, given: &str| ObservedError::of(&refused, given);
     for (name, unknown) in [(key.as_str(), unknown), ("orders", "absent")] {
         let gone = told(admin.look(name).await.unwrap_err(), name);
         assert_eq!(gone, told(admin.look(unknown).await.unwrap_err(), unknown));
         assert_eq!(gone.reason(), "NOT_FOUND");
         let says_so = format!("{gone:?}").contains("a key that was purged");
         assert_eq!(says_so, name == key, "{gone:?}");
-        let again = told(purger.purge_key(Actor::of_key(name)).await.unwrap_err(), name);
+        let again = told(purger.purge_key(TestCaller::of_key(name)).await.unwrap_err(), name);
         assert_eq!(again, gone);
     }
     let heir = admin.key("orders").await;
@@ -133,14 +133,14 @@ async fn a_purge_leaves_nothing_but_its_answer() {
 async fn a_purge_before_its_floor_says_from_when_on() {
     let (cluster, admin, purger, key) = purgeable().await;
     admin.delete(&key, false).await.unwrap();
-    admin.delete_now(Actor::of_key(&key)).await.unwrap();
+    admin.delete_now(TestCaller::of_key(&key)).await.unwrap();
     cluster.clock.advance_ms(4 * HOUR - 1);
-    let early = purger.purge_key(Actor::of_key(&key)).await.unwrap_err();
+    let early = purger.purge_key(TestCaller::of_key(&key)).await.unwrap_err();
     assert_eq!(reason(&early), "TOO_EARLY");
     assert_eq!(fact(&early, "action"), "Purge");
     assert_eq!(fact(&early, "not_before"), "2027-01-01T04:00:00Z");
     cluster.clock.advance_ms(1);
-    assert!(purger.purge_key(Actor::of_key(&key)).await.is_ok());
+    assert!(purger.purge_key(TestCaller::of_key(&key)).await.is_ok());
 }
 
 /// A retry of a successful purge must replay the first response instead of failing with `NOT_FOUND`.
@@ -148,7 +148,7 @@ async fn a_purge_before_its_floor_says_from_when_on() {
 async fn a_repeat_of_a_purge_gets_the_first_answer() {
     for name_of in [|key: &str| key.to_owned(), |_: &str| "orders".to_owned()] {
         let (cluster, admin, purger, key) = past_the_floor().await;
-        let request = Actor::of_key(&name_of(&key));
+        let request = TestCaller::of_key(&name_of(&key));
         let first = purger.purge_key(request.clone()).await.unwrap();
         let replayed = v1::KeyAnswer { replayed: true, ..first.clone() };
         for node in &cluster.nodes {
@@ -165,7 +165,7 @@ async fn a_repeat_of_a_purge_gets_the_first_answer() {
 #[tokio::test]
 async fn a_purge_whose_answer_was_lost_is_found_by_its_repeat() {
     let (cluster, _, purger, key) = past_the_floor().await;
-    let request = Actor::of_key(&key);
+    let request = TestCaller::of_key(&key);
     cluster.lose_answer.store(true, std::sync::atomic::Ordering::SeqCst);
     let unknown = purger.purge_key(request.clone()).await.unwrap_err();
     assert_eq!(reason(&unknown), "OUTCOME_UNKNOWN");
@@ -177,14 +177,14 @@ async fn a_purge_whose_answer_was_lost_is_found_by_its_repeat() {
 async fn the_first_answer_is_for_the_same_request_of_the_same_caller() {
     let (cluster, admin, purger, key) = past_the_floor().await;
     let second = admin.colleague("second", "KeyPurge").await;
-    let request = Actor::of_key(&key);
+    let request = TestCaller::of_key(&key);
     purger.purge_key(request.clone()).await.unwrap();
     let other_method = purger.restore_key(request.clone()).await.unwrap_err();
     let other_caller = second.purge_key(request.clone()).await.unwrap_err();
     let other_body = v1::KeyRequest { key: "orders".to_owned(), ..request.clone() };
     let other_body = purger.purge_key(other_body).await.unwrap_err();
     let without_credential =
-        Actor::nobody(&cluster.nodes[0]).purge_key(request.clone()).await.unwrap_err();
+        TestCaller::nobody(&cluster.nodes[0]).purge_key(request.clone()).await.unwrap_err();
     assert_eq!(reason(&other_method), "PERMISSION_DENIED");
     assert_eq!(reason(&other_caller), "NOT_FOUND");
     assert_eq!(reason(&other_body), "NOT_FOUND");
@@ -208,7 +208,7 @@ async fn a_repeat_for_a_key_that_was_moved_away_learns_nothing() {
     admin.ring("payroll").await;
     let key = admin.key_in("payroll", "orders").await;
     let writer = admin.colleague_in("ring:payroll", "writer", "Writer").await;
-    let rotate = Actor::of_key(&key);
+    let rotate = TestCaller::of_key(&key);
     writer.rotate_key(rotate.clone()).await.unwrap();
     let request = v1::UpdateKeyRequest {
         request_id: request_id(),
@@ -226,7 +226,7 @@ async fn a_repeat_where_the_key_is_still_there_is_judged_anew() {
     let (cluster, admin, _) = FakeCluster::unsealed(3).await;
     let key = admin.key("orders").await;
     let writer = admin.colleague("writer", "Writer").await;
-    let rotate = Actor::of_key(&key);
+    let rotate = TestCaller::of_key(&key);
     writer.rotate_key(rotate.clone()).await.unwrap();
     cluster.nodes[2].restart();
     let sealed = writer.at(&cluster.nodes[2]).rotate_key(rotate.clone()).await.unwrap_err();
@@ -267,7 +267,7 @@ async fn a_repeat_of_a_deletion_shows_what_it_came_to() {
     let key = admin.key("orders").await;
     let request = v1::DeleteKeyRequest { request_id: request_id(), key, force: false };
     let first = admin.delete_key(request.clone()).await.unwrap().key.unwrap();
-    admin.cancel_deletion(Actor::of_key("orders")).await.unwrap();
+    admin.cancel_deletion(TestCaller::of_key("orders")).await.unwrap();
     let repeat = admin.delete_key(request).await.unwrap();
     assert!(repeat.replayed);
     let repeated = repeat.key.unwrap();
@@ -291,7 +291,7 @@ async fn what_is_refused_on_the_way_says_why_and_until_when() {
         ..Default::default()
     };
     there.create_key(request).await.unwrap();
-    let (orders, bills) = (|| Actor::of_key("orders"), || Actor::of_key("bills"));
+    let (orders, bills) = (|| TestCaller::of_key("orders"), || TestCaller::of_key("bills"));
     let mut table = String::new();
     let mut note = |step: &str, refused: tonic::Status| {
         table.push_str(&format!("{step}: {}\n", refusal(&refused)));
@@ -310,7 +310,10 @@ async fn what_is_refused_on_the_way_says_why_and_until_when() {
     note("restore in the cool-down", there.restore_key(bills()).await.unwrap_err());
     there.delete("brief", false).await.unwrap();
     cluster.clock.advance_ms(30_000);
-    note("restore an expired one", there.restore_key(Actor::of_key("brief")).await.unwrap_err());
+    note(
+        "restore an expired one",
+        there.restore_key(TestCaller::of_key("brief")).await.unwrap_err(),
+    );
     there.restore_key(bills()).await.unwrap();
     there.rotate_key(bills()).await.unwrap();
     note("rotate in the cool-down", there.rotate_key(bills()).await.unwrap_err());

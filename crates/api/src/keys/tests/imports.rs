@@ -1,6 +1,6 @@
 //! Tests for importing key material.
 
-use crate::testing::{Actor, FakeCluster, reason, request_id};
+use crate::testing::{FakeCluster, TestCaller, reason, request_id};
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 use aws_lc_rs::rsa::{OAEP_SHA256_MGF1SHA256, OaepPublicEncryptingKey, PublicEncryptingKey};
 use conclave_proto::v1;
@@ -9,7 +9,7 @@ use conclave_proto::v1::import_key_request::Material;
 const KEY: [u8; 32] = [7; 32];
 const IV: [u8; 12] = [1; 12];
 
-async fn params(admin: &Actor, retrievals: u32) -> v1::ImportParamsAnswer {
+async fn params(admin: &TestCaller, retrievals: u32) -> v1::ImportParamsAnswer {
     let request =
         v1::CreateImportParamsRequest { request_id: request_id(), valid_s: 60, retrievals };
     admin.create_import_params(request).await.unwrap()
@@ -34,7 +34,7 @@ fn import(alias: &str, material: Material) -> v1::ImportKeyRequest {
     }
 }
 
-async fn exported(admin: &Actor, key: &str) -> Vec<u8> {
+async fn exported(admin: &TestCaller, key: &str) -> Vec<u8> {
     let request = v1::ExportKeyRequest { key: key.to_owned(), version: 0 };
     admin.export_key(request).await.unwrap().material
 }

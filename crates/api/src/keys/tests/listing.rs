@@ -1,6 +1,6 @@
 //! Tests for listing keys by ring, state and instance, and for pagination.
 
-use crate::testing::{Actor, DAY, FakeCluster, reason};
+use crate::testing::{DAY, FakeCluster, TestCaller, reason};
 use conclave_proto::v1;
 
 fn list() -> v1::ListKeysRequest {
@@ -17,7 +17,7 @@ fn in_states(states: &[v1::KeyState]) -> v1::ListKeysRequest {
 }
 
 /// Fetches all pages. Returns each key's first alias, sorted, and the number of pages.
-async fn pages(actor: &Actor, request: v1::ListKeysRequest) -> (Vec<String>, usize) {
+async fn pages(actor: &TestCaller, request: v1::ListKeysRequest) -> (Vec<String>, usize) {
     let (mut seen, mut pages, mut cursor) = (Vec::new(), 0, String::new());
     loop {
         let request = v1::ListKeysRequest { cursor, ..request.clone() };
@@ -32,7 +32,7 @@ async fn pages(actor: &Actor, request: v1::ListKeysRequest) -> (Vec<String>, usi
     }
 }
 
-async fn names(actor: &Actor, request: v1::ListKeysRequest) -> Vec<String> {
+async fn names(actor: &TestCaller, request: v1::ListKeysRequest) -> Vec<String> {
     pages(actor, request).await.0
 }
 
@@ -81,10 +81,10 @@ async fn destroyed_keys_are_listed_on_request_and_time_counts_without_an_entry()
         ..Default::default()
     };
     admin.create_key(request).await.unwrap();
-    admin.disable_key(Actor::of_key("disabled")).await.unwrap();
+    admin.disable_key(TestCaller::of_key("disabled")).await.unwrap();
     admin.delete("pending", false).await.unwrap();
     admin.delete("destroyed", false).await.unwrap();
-    admin.delete_now(Actor::of_key("destroyed")).await.unwrap();
+    admin.delete_now(TestCaller::of_key("destroyed")).await.unwrap();
     let all = [Enabled, Disabled, Deactivated, PendingDeletion, Destroyed];
     let index = cluster.index();
     let at_first: [(&[v1::KeyState], &[&str]); 7] = [
@@ -122,7 +122,7 @@ async fn pages_of_a_ring_hold_its_keys_alone() {
         admin.key(&format!("other-{number}")).await;
         admin.key_in("payroll", &format!("key-{number}")).await;
     }
-    admin.disable_key(Actor::of_key("key-3")).await.unwrap();
+    admin.disable_key(TestCaller::of_key("key-3")).await.unwrap();
     let all: Vec<String> = (0..7).map(|number| format!("key-{number}")).collect();
     let request = v1::ListKeysRequest { limit: 3, ..in_ring("payroll") };
     assert_eq!(pages(&admin, request.clone()).await, (all.clone(), 3));
@@ -163,7 +163,7 @@ async fn what_time_changes_next_comes_first() {
     for alias in ["later", "soon", "never"] {
         admin.key(alias).await;
     }
-    let upcoming = async |actor: &Actor| {
+    let upcoming = async |actor: &TestCaller| {
         let answer = actor.list_upcoming(v1::ListUpcomingRequest::default()).await.unwrap();
         answer.keys.into_iter().map(|key| key.aliases[0].clone()).collect::<Vec<_>>()
     };

@@ -18,11 +18,11 @@ async fn one_ceremony_opens_the_whole_cluster() {
     assert!(seal.confirmed && seal.ceremony.is_none());
     let proven: Vec<bool> = seal.last_proven_ms.iter().map(Option::is_some).collect();
     assert_eq!(proven, [true, false, false, true, true]);
-    let admin = Actor::with_token(&cluster.nodes[2], &admin_token);
+    let admin = TestCaller::with_token(&cluster.nodes[2], &admin_token);
     let key = admin.key("orders").await;
-    let ciphertext = admin.seal_up(&key, b"plain").await.unwrap();
+    let ciphertext = admin.encrypt_bytes(&key, b"plain").await.unwrap();
     let elsewhere = admin.at(&cluster.nodes[1]);
-    assert_eq!(elsewhere.open_up(&ciphertext).await.unwrap(), b"plain");
+    assert_eq!(elsewhere.decrypt_bytes(&ciphertext).await.unwrap(), b"plain");
 }
 
 #[tokio::test]
@@ -119,7 +119,7 @@ async fn shares_are_wiped_when_their_ceremony_lapses() {
 async fn a_restarted_member_needs_its_own_ceremony_and_any_node_takes_it() {
     let (cluster, admin, shares) = FakeCluster::unsealed(3).await;
     let key = admin.key("orders").await;
-    let ciphertext = admin.seal_up(&key, b"plain").await.unwrap();
+    let ciphertext = admin.encrypt_bytes(&key, b"plain").await.unwrap();
     // Submit the shares to the sealed member itself, to an unsealed node, and to several nodes.
     for at in [[3, 3, 3], [1, 1, 1], [1, 2, 3]] {
         cluster.nodes[2].restart();
@@ -129,7 +129,7 @@ async fn a_restarted_member_needs_its_own_ceremony_and_any_node_takes_it() {
         }
         assert_eq!(sealed_nodes(&cluster), [false; 3], "{at:?}");
         let there = admin.at(&cluster.nodes[2]);
-        assert_eq!(there.open_up(&ciphertext).await.unwrap(), b"plain");
+        assert_eq!(there.decrypt_bytes(&ciphertext).await.unwrap(), b"plain");
     }
 }
 
@@ -138,7 +138,7 @@ async fn seal_makes_every_reachable_node_forget() {
     let (cluster, admin, shares) = FakeCluster::unsealed(3).await;
     let key = admin.key("orders").await;
     for node in &cluster.nodes {
-        admin.at(node).seal_up(&key, b"warm").await.unwrap();
+        admin.at(node).encrypt_bytes(&key, b"warm").await.unwrap();
         assert_eq!(node.shared().key_use.unwrapped.len(), 1);
     }
     cluster.nodes[1].set_lagging(true);
@@ -148,7 +148,7 @@ async fn seal_makes_every_reachable_node_forget() {
     assert_eq!(sealed_nodes(&cluster), [true, true, false]);
     for node in &cluster.nodes[..2] {
         assert_eq!(node.shared().key_use.unwrapped.len(), 0);
-        let refused = admin.at(node).seal_up(&key, b"").await.unwrap_err();
+        let refused = admin.at(node).encrypt_bytes(&key, b"").await.unwrap_err();
         assert_eq!(reason(&refused), "SEALED");
     }
     cluster.nodes[2].set_up(true);
@@ -156,7 +156,7 @@ async fn seal_makes_every_reachable_node_forget() {
     for share in &shares[..3] {
         cluster.submit(3, share).await.unwrap();
     }
-    assert!(admin.seal_up(&key, b"again").await.is_ok());
+    assert!(admin.encrypt_bytes(&key, b"again").await.is_ok());
 }
 
 #[tokio::test]
@@ -166,8 +166,8 @@ async fn only_an_administrator_seals() {
     let node = &cluster.nodes[0];
     for (actor, expected) in [
         (manager, "PERMISSION_DENIED"),
-        (Actor::operator(node), "PERMISSION_DENIED"),
-        (Actor::nobody(node), "UNAUTHENTICATED"),
+        (TestCaller::operator(node), "PERMISSION_DENIED"),
+        (TestCaller::nobody(node), "UNAUTHENTICATED"),
     ] {
         assert_eq!(reason(&actor.seal(seal_request()).await.unwrap_err()), expected);
     }
@@ -177,7 +177,7 @@ async fn only_an_administrator_seals() {
 #[tokio::test]
 async fn a_seal_ends_a_running_ceremony() {
     let (cluster, init) = FakeCluster::initialized(1).await;
-    let admin = Actor::with_token(&cluster.nodes[0], &init.admin_token);
+    let admin = TestCaller::with_token(&cluster.nodes[0], &init.admin_token);
     let shares = texts(init);
     cluster.submit(1, &shares[0]).await.unwrap();
     cluster.submit(1, &shares[1]).await.unwrap();
@@ -251,7 +251,7 @@ async fn a_deadline_during_the_hand_over_leaves_the_unseal_running() {
     cluster.submit(1, &shares[0]).await.unwrap();
     cluster.submit(1, &shares[1]).await.unwrap();
     cluster.nodes[1].barriers_open.send_replace(false);
-    let hasty = Actor::nobody(&cluster.nodes[0]).with_metadata("grpc-timeout", "1S");
+    let hasty = TestCaller::nobody(&cluster.nodes[0]).with_metadata("grpc-timeout", "1S");
     let request = v1::SubmitShareRequest { share: shares[2].clone(), renewal: Default::default() };
     let refused = hasty.submit_share(request).await.unwrap_err();
     assert_eq!(reason(&refused), "OUTCOME_UNKNOWN");

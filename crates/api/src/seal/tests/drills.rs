@@ -4,11 +4,11 @@ use conclave_core::limits::{CHALLENGE_MS, PROVEN_WITHIN_MS};
 #[tokio::test]
 async fn a_share_is_proven_without_being_sent() {
     let (cluster, admin, shares) = FakeCluster::unsealed(3).await;
-    let nobody = Actor::nobody(&cluster.nodes[1]);
+    let nobody = TestCaller::nobody(&cluster.nodes[1]);
     // Share drills also work on a sealed cluster.
     admin.seal(seal_request()).await.unwrap();
     let request = nobody.signed(&shares[3], None).await.unwrap();
-    let elsewhere = Actor::nobody(&cluster.nodes[0]).drill(request.clone()).await.unwrap_err();
+    let elsewhere = TestCaller::nobody(&cluster.nodes[0]).drill(request.clone()).await.unwrap_err();
     assert_eq!(reason(&elsewhere), "CEREMONY_EXPIRED", "a node knows only its own challenges");
     let answer = nobody.drill(request.clone()).await.unwrap();
     assert_eq!((answer.index, answer.epoch), (4, 1));
@@ -22,7 +22,7 @@ async fn a_share_is_proven_without_being_sent() {
 #[tokio::test]
 async fn what_proves_nothing_never_reaches_the_log() {
     let (cluster, _, shares) = FakeCluster::unsealed(1).await;
-    let nobody = Actor::nobody(&cluster.nodes[0]);
+    let nobody = TestCaller::nobody(&cluster.nodes[0]);
     let good = nobody.signed(&shares[3], None).await.unwrap();
     let index = cluster.index();
     for (what, request, expected) in [
@@ -57,7 +57,7 @@ async fn what_proves_nothing_never_reaches_the_log() {
 #[tokio::test]
 async fn whoever_sends_many_is_told_to_wait_and_good_ones_get_through() {
     let (cluster, _, shares) = FakeCluster::unsealed(1).await;
-    let nobody = Actor::nobody(&cluster.nodes[0]);
+    let nobody = TestCaller::nobody(&cluster.nodes[0]);
     let good = nobody.signed(&shares[3], None).await.unwrap();
     let bad = v1::DrillRequest { index: 5, ..good.clone() };
     let mut told = reason(&nobody.drill(bad.clone()).await.unwrap_err());
@@ -81,7 +81,7 @@ async fn a_share_that_nobody_has_shown_for_half_a_year_is_an_alarm() {
     };
     cluster.clock.advance_ms(PROVEN_WITHIN_MS - 60_000);
     assert_eq!(alarm().await, None);
-    let nobody = Actor::nobody(&cluster.nodes[0]);
+    let nobody = TestCaller::nobody(&cluster.nodes[0]);
     for share in &shares[..4] {
         let request = nobody.signed(share, None).await.unwrap();
         nobody.drill(request).await.unwrap();

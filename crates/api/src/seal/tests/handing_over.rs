@@ -16,16 +16,18 @@ async fn recorded() -> (Arc<FakeCluster>, Vec<Vec<u8>>) {
     (cluster, messages)
 }
 
-async fn answer(cluster: &FakeCluster, to: usize, from: usize, message: &[u8]) -> Reply {
-    let from =
-        conclave_core::replica::Started { member: cluster.nodes[from - 1].member_id(), start: 1 };
+async fn answer(cluster: &FakeCluster, to: usize, from: usize, message: &[u8]) -> SealPeerReply {
+    let from = conclave_core::replica::MemberIncarnation {
+        member: cluster.nodes[from - 1].member_id(),
+        start: 1,
+    };
     let answer = cluster.nodes[to - 1].peer_seal().answer(from, message.to_vec()).await;
-    Reply::decode(&answer).unwrap()
+    SealPeerReply::decode(&answer).unwrap()
 }
 
-fn refused(reply: Reply) -> Option<Reason> {
+fn refused(reply: SealPeerReply) -> Option<Reason> {
     match reply {
-        Reply::Refused(error) => ApiError::from(error).reason(),
+        SealPeerReply::Refused(error) => ApiError::from(error).reason(),
         other => panic!("not refused: {other:?}"),
     }
 }
@@ -35,23 +37,29 @@ async fn hand_over_foreign_keys(cluster: &FakeCluster, generation: u32) {
     let seal = cluster.nodes[0].shared().gate.view.load().seal().unwrap().clone();
     let (ceremony, seal_generation) = (seal.ceremony.clone().unwrap().id, seal.generation);
     let member = cluster.nodes[1].member_id();
-    let context =
-        handover_context(Purpose::WrappingKeys, seal.keyspace, ceremony, member, seal_generation);
-    let ask = Ask::HandoverKey { ceremony, seal_generation }.encode();
+    let context = handover_context(
+        HandoverPurpose::WrappingKeys,
+        seal.keyspace,
+        ceremony,
+        member,
+        seal_generation,
+    );
+    let ask = SealRequest_::HandoverKey { ceremony, seal_generation }.encode();
     let offer = answer(cluster, 2, 1, &ask).await.into_offer().unwrap();
     let entropy = crate::testing::SeededEntropy::new(77);
     let key = conclave_crypto::WrappingKey::generate(&entropy, generation);
     let plain = conclave_crypto::wrapping_keys::encode(&[&key]).unwrap();
     let sealed = seal_to(&offer.public_key, &context, &plain).unwrap();
-    let ask = Ask::WrappingKeys { ceremony, seal_generation, sealed }.encode();
+    let ask = SealRequest_::WrappingKeys { ceremony, seal_generation, sealed }.encode();
     assert_eq!(refused(answer(cluster, 2, 1, &ask).await), None);
 }
 
 #[tokio::test]
 async fn a_hand_over_replayed_to_anybody_opens_nothing() {
     let (cluster, messages) = recorded().await;
-    let is_keys =
-        |message: &&Vec<u8>| matches!(Ask::decode(message), Some(Ask::WrappingKeys { .. }));
+    let is_keys = |message: &&Vec<u8>| {
+        matches!(SealRequest_::decode(message), Some(SealRequest_::WrappingKeys { .. }))
+    };
     let keys = messages.iter().find(is_keys).unwrap();
     cluster.nodes[1].restart();
     cluster.nodes[2].restart();
@@ -69,12 +77,12 @@ async fn keys_for_one_member_do_not_open_another_in_the_same_ceremony() {
     cluster.submit(1, &texts(init)[0]).await.unwrap();
     let seal = cluster.nodes[0].shared().gate.view.load().seal().unwrap().clone();
     let (ceremony, seal_generation) = (seal.ceremony.clone().unwrap().id, seal.generation);
-    let ask = Ask::HandoverKey { ceremony, seal_generation }.encode();
+    let ask = SealRequest_::HandoverKey { ceremony, seal_generation }.encode();
     let two = answer(&cluster, 2, 1, &ask).await.into_offer().unwrap();
     let three = answer(&cluster, 3, 1, &ask).await.into_offer().unwrap();
     let context = |node: usize| {
         let member = cluster.nodes[node - 1].member_id();
-        let purpose = Purpose::WrappingKeys;
+        let purpose = HandoverPurpose::WrappingKeys;
         handover_context(purpose, seal.keyspace, ceremony, member, seal_generation)
     };
     let members = cluster.nodes[0].shared().gate.replica().members();
@@ -84,7 +92,7 @@ async fn keys_for_one_member_do_not_open_another_in_the_same_ceremony() {
     assert!(two.verify(&members[1].node_key, &context(3)).is_err());
     // Encrypt to node 3's key, but with node 2's context.
     let sealed = seal_to(&three.public_key, &context(2), b"keys").unwrap();
-    let ask = Ask::WrappingKeys { ceremony, seal_generation, sealed }.encode();
+    let ask = SealRequest_::WrappingKeys { ceremony, seal_generation, sealed }.encode();
     assert_eq!(refused(answer(&cluster, 3, 1, &ask).await), Some(Reason::NoQuorum));
     assert_eq!(sealed_nodes(&cluster), [true; 3]);
 }
@@ -104,9 +112,9 @@ async fn only_the_collector_of_the_running_ceremony_gets_a_key_to_hand_over_to()
         (1, ceremony, seal.generation - 1, false),
     ];
     for (from, ceremony, seal_generation, offered) in cases {
-        let ask = Ask::HandoverKey { ceremony, seal_generation }.encode();
+        let ask = SealRequest_::HandoverKey { ceremony, seal_generation }.encode();
         let reply = answer(&cluster, 2, from, &ask).await;
-        assert_eq!(matches!(reply, Reply::Key { .. }), offered, "{from} {reply:?}");
+        assert_eq!(matches!(reply, SealPeerReply::Key { .. }), offered, "{from} {reply:?}");
     }
 }
 
@@ -141,7 +149,7 @@ async fn an_open_node_takes_no_keys() {
     cluster.submit(1, &shares[0]).await.unwrap();
     let seal = cluster.nodes[0].shared().gate.view.load().seal().unwrap().clone();
     let (ceremony, seal_generation) = (seal.ceremony.clone().unwrap().id, seal.generation);
-    let ask = Ask::HandoverKey { ceremony, seal_generation }.encode();
+    let ask = SealRequest_::HandoverKey { ceremony, seal_generation }.encode();
     assert_eq!(refused(answer(&cluster, 2, 1, &ask).await), Some(Reason::CeremonyExpired));
     assert!(answer(&cluster, 3, 1, &ask).await.into_offer().is_ok());
 }
@@ -167,7 +175,7 @@ async fn a_share_for_a_ceremony_that_this_node_does_not_collect_is_not_taken() {
     let (cluster, _) = FakeCluster::initialized(2).await;
     let ceremony = CeremonyId(uuid::Uuid::nil());
     let sealed = vec![1; 80];
-    let ask = Ask::Share {
+    let ask = SealRequest_::Share {
         ceremony,
         seal_generation: 1,
         sealed,
@@ -176,5 +184,5 @@ async fn a_share_for_a_ceremony_that_this_node_does_not_collect_is_not_taken() {
         source: None,
     };
     let reply = answer(&cluster, 2, 1, &ask.encode()).await;
-    assert!(matches!(reply, Reply::NotCollecting), "{reply:?}");
+    assert!(matches!(reply, SealPeerReply::NotCollecting), "{reply:?}");
 }

@@ -6,14 +6,14 @@ use std::time::Duration;
 /// Enough time for a sealed node to request the wrapping keys from a peer.
 const A_WHILE: Duration = Duration::from_secs(5);
 
-async fn cluster() -> (Arc<FakeCluster>, Actor, Vec<String>) {
+async fn cluster() -> (Arc<FakeCluster>, TestCaller, Vec<String>) {
     FakeCluster::of(3, |config| config.readmissions_per_day = 2).opened().await
 }
 
 /// Runs a node's peer-assisted unseal loop for a while, and returns whether the node is still sealed.
 async fn asks(cluster: &FakeCluster, node: usize) -> bool {
     let services = cluster.nodes[node - 1].services();
-    let _ = tokio::time::timeout(A_WHILE, services.keep_asking_back_in()).await;
+    let _ = tokio::time::timeout(A_WHILE, services.run_peer_assisted_unseal()).await;
     cluster.nodes[node - 1].is_sealed()
 }
 
@@ -29,7 +29,7 @@ async fn a_restarted_node_gets_the_keys_so_often_a_day() {
     }
     cluster.nodes[1].restart();
     assert!(!asks(&cluster, 2).await, "each node counts by itself");
-    admin.at(&cluster.nodes[1]).seal_up(&key, b"order").await.unwrap();
+    admin.at(&cluster.nodes[1]).encrypt_bytes(&key, b"order").await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
@@ -62,7 +62,7 @@ async fn works_beside_a_liar() -> bool {
     cluster.nodes[0].services().hand_over_foreign_keys(true);
     cluster.nodes[2].restart();
     assert!(!asks(&cluster, 3).await);
-    admin.at(&cluster.nodes[2]).seal_up(&key, b"order").await.is_ok()
+    admin.at(&cluster.nodes[2]).encrypt_bytes(&key, b"order").await.is_ok()
 }
 
 #[cfg(debug_assertions)]

@@ -1,6 +1,6 @@
 use super::*;
 use crate::testing::{DAY, HOUR, SeededEntropy};
-use conclave_core::command::Intent;
+use conclave_core::command::CustodianIntent;
 use conclave_core::ids::{ApprovalId, TokenId};
 use conclave_core::model::RecoveryGoal;
 use conclave_crypto::token;
@@ -9,17 +9,17 @@ use tonic::Status;
 /// A time span that exceeds the one-day recovery delay by less than an hour.
 const DELAY_MS: u64 = DAY + 2 * HOUR / 3;
 
-fn for_admin(cluster: &FakeCluster, seed: u64) -> (RecoveryGoal, Actor) {
+fn for_admin(cluster: &FakeCluster, seed: u64) -> (RecoveryGoal, TestCaller) {
     let token = token::issue(&SeededEntropy::new(900 + seed));
     let goal = RecoveryGoal::Admin { token: TokenId(token.token_id()), hash: token::hash(&token) };
-    (goal, Actor::with_token(&cluster.nodes[0], &token.encode()))
+    (goal, TestCaller::with_token(&cluster.nodes[0], &token.encode()))
 }
 
 fn for_request(waits: &Status) -> RecoveryGoal {
     RecoveryGoal::Approval(ApprovalId(fact(waits, "approval").parse().unwrap()))
 }
 
-async fn stop(by: &Actor, goal: RecoveryGoal) -> Result<v1::CeremonyAnswer, Status> {
+async fn stop(by: &TestCaller, goal: RecoveryGoal) -> Result<v1::CeremonyAnswer, Status> {
     by.stop_recovery(v1::StopRecoveryRequest {
         request_id: request_id(),
         id: goal.id().to_string(),
@@ -39,7 +39,7 @@ async fn when_everybody_is_gone_two_recoveries_bring_authority_back() {
     cluster.work_for_ms(DAY - 2 * HOUR).await;
     assert_eq!(refused(rescuer.look("orders").await), "UNAUTHENTICATED");
     cluster.work_for_ms(2 * HOUR + HOUR / 4).await;
-    assert_eq!(refused(rescuer.seal_up("orders", b"x").await), "PERMISSION_DENIED");
+    assert_eq!(refused(rescuer.encrypt_bytes("orders", b"x").await), "PERMISSION_DENIED");
     let alice = rescuer.colleague("alice", "").await;
     let waits = rescuer.bind("Manager", "alice").await.unwrap_err();
     let renew = v1::RenewTokenRequest { request_id: request_id(), ..Default::default() };
@@ -61,15 +61,15 @@ async fn custodians_stand_in_for_one_request_once() {
     admin.colleague("mary", "Manager").await;
     admin.key("orders").await;
     admin.guard("Encrypt").await;
-    let named = admin.seal_up("orders", b"x").await.unwrap_err();
-    let other = admin.seal_up("orders", b"other").await.unwrap_err();
+    let named = admin.encrypt_bytes("orders", b"x").await.unwrap_err();
+    let other = admin.encrypt_bytes("orders", b"other").await.unwrap_err();
     cluster.recover(&shares, for_request(&named)).await;
-    let start = Intent::StartRecovery(for_request(&other));
+    let start = CustodianIntent::StartRecovery(for_request(&other));
     assert_eq!(refused(cluster.sign(&shares[4..], start).await), "ALREADY_EXISTS");
     cluster.work_for_ms(DELAY_MS).await;
-    admin.seal_up("orders", b"x").await.unwrap();
+    admin.encrypt_bytes("orders", b"x").await.unwrap();
     for plaintext in [&b"x"[..], b"other"] {
-        assert_eq!(refused(admin.seal_up("orders", plaintext).await), "APPROVAL_REQUIRED");
+        assert_eq!(refused(admin.encrypt_bytes("orders", plaintext).await), "APPROVAL_REQUIRED");
     }
 }
 
@@ -91,21 +91,21 @@ async fn a_request_that_lives_for_an_hour_is_recovered_but_no_longer_approved() 
         let request = v1::GetApprovalRequest { id: fact(waits, "approval") };
         admin.get_approval(request).await.unwrap().approval.unwrap().state
     };
-    let stopped = admin.seal_up("orders", b"other").await.unwrap_err();
+    let stopped = admin.encrypt_bytes("orders", b"other").await.unwrap_err();
     cluster.recover(&shares, for_request(&stopped)).await;
     cluster.work_for_ms(2 * HOUR).await;
     assert_eq!(refused(mary.agree(&stopped).await), "APPROVAL_DENIED");
     stop(&mary, for_request(&stopped)).await.unwrap();
     assert_eq!(state(&stopped).await, "expired");
 
-    let waits = admin.seal_up("orders", b"x").await.unwrap_err();
+    let waits = admin.encrypt_bytes("orders", b"x").await.unwrap_err();
     let goal = for_request(&waits);
-    cluster.sign(&shares[..1], Intent::StartRecovery(goal)).await.unwrap();
+    cluster.sign(&shares[..1], CustodianIntent::StartRecovery(goal)).await.unwrap();
     cluster.work_for_ms(20 * HOUR).await;
-    cluster.sign(&shares[1..3], Intent::Recover(goal.id())).await.unwrap();
+    cluster.sign(&shares[1..3], CustodianIntent::Recover(goal.id())).await.unwrap();
     cluster.work_for_ms(DELAY_MS).await;
     assert_eq!(state(&waits).await, "granted");
-    admin.seal_up("orders", b"x").await.unwrap();
+    admin.encrypt_bytes("orders", b"x").await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
@@ -115,9 +115,12 @@ async fn a_manager_or_enough_custodians_stop_it_and_nobody_else() {
     let local = admin.colleague_in("instance:default", "max", "Manager").await;
     let (goal, rescuer) = for_admin(&cluster, 1);
     // A recovery that a single custodian has started does not block another one.
-    cluster.sign(&shares[4..], Intent::StartRecovery(for_admin(&cluster, 2).0)).await.unwrap();
+    cluster
+        .sign(&shares[4..], CustodianIntent::StartRecovery(for_admin(&cluster, 2).0))
+        .await
+        .unwrap();
     assert_eq!(
-        refused(cluster.sign(&shares[4..], Intent::StartRecovery(goal)).await),
+        refused(cluster.sign(&shares[4..], CustodianIntent::StartRecovery(goal)).await),
         "ALREADY_EXISTS"
     );
     cluster.recover(&shares, goal).await;
@@ -126,9 +129,9 @@ async fn a_manager_or_enough_custodians_stop_it_and_nobody_else() {
     }
     stop(&admin, goal).await.unwrap();
     cluster.recover(&shares, goal).await;
-    cluster.sign(&shares[3..], Intent::StopRecovery(goal.id())).await.unwrap();
+    cluster.sign(&shares[3..], CustodianIntent::StopRecovery(goal.id())).await.unwrap();
     assert_eq!(admin.alarms().await, ["recovery"]);
-    cluster.sign(&shares[..1], Intent::StopRecovery(goal.id())).await.unwrap();
+    cluster.sign(&shares[..1], CustodianIntent::StopRecovery(goal.id())).await.unwrap();
     cluster.work_for_ms(DELAY_MS).await;
     assert_eq!(refused(rescuer.look("orders").await), "UNAUTHENTICATED");
 }

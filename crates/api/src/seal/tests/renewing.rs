@@ -1,7 +1,7 @@
 use super::*;
-use crate::seal::advance::Seen;
+use crate::seal::advance::ObservedCeremonyProgress;
 use crate::testing::DAY;
-use conclave_core::command::Intent;
+use conclave_core::command::CustodianIntent;
 use conclave_core::limits::{CANCELS_PER_DAY, CEREMONY_MS, RENEWAL_MS};
 
 /// Enough time for the nodes to finish a renewal while one member is unreachable.
@@ -16,15 +16,15 @@ async fn opens(cluster: &FakeCluster, shares: &[String]) -> bool {
     !sealed_nodes(cluster).contains(&true)
 }
 
-async fn all_decrypt(cluster: &FakeCluster, admin: &Actor, ciphertext: &[u8]) {
+async fn all_decrypt(cluster: &FakeCluster, admin: &TestCaller, ciphertext: &[u8]) {
     for node in &cluster.nodes {
-        assert_eq!(admin.at(node).open_up(ciphertext).await.unwrap(), b"data");
+        assert_eq!(admin.at(node).decrypt_bytes(ciphertext).await.unwrap(), b"data");
     }
 }
 
-async fn in_use() -> (Arc<FakeCluster>, Actor, Vec<String>, Vec<u8>) {
+async fn in_use() -> (Arc<FakeCluster>, TestCaller, Vec<String>, Vec<u8>) {
     let (cluster, admin, shares) = FakeCluster::current(3).await;
-    let ciphertext = admin.seal_up(&admin.key("orders").await, b"data").await.unwrap();
+    let ciphertext = admin.encrypt_bytes(&admin.key("orders").await, b"data").await.unwrap();
     (cluster, admin, shares, ciphertext)
 }
 
@@ -34,14 +34,17 @@ async fn a_rekey_replaces_all_that_old_shares_lead_to_and_no_node_stops_serving(
     let (before, id) = (cluster.seal(), admin.start_rekey().await.unwrap());
     assert_eq!(refused(admin.start_rotation().await), "ALREADY_EXISTS");
     assert_eq!(
-        refused(Actor::nobody(&cluster.nodes[0]).give(id, &old[..1]).await),
+        refused(TestCaller::nobody(&cluster.nodes[0]).give(id, &old[..1]).await),
         "PERMISSION_DENIED"
     );
     admin.at(&cluster.nodes[1]).give(id, &old[..2]).await.unwrap();
     let new = admin.at(&cluster.nodes[2]).give(id, &old[4..]).await.unwrap();
-    assert_eq!(refused(cluster.sign(&old[..1], Intent::NewShare(id)).await), "SHARE_OLD_EPOCH");
-    assert_eq!(refused(cluster.sign(&new[..1], Intent::Cancel(id)).await), "SHARE_WRONG");
-    cluster.sign(&new, Intent::NewShare(id)).await.unwrap();
+    assert_eq!(
+        refused(cluster.sign(&old[..1], CustodianIntent::NewShare(id)).await),
+        "SHARE_OLD_EPOCH"
+    );
+    assert_eq!(refused(cluster.sign(&new[..1], CustodianIntent::Cancel(id)).await), "SHARE_WRONG");
+    cluster.sign(&new, CustodianIntent::NewShare(id)).await.unwrap();
     cluster.work_for_ms(ENOUGH_MS).await;
     let after = cluster.seal();
     assert_eq!(
@@ -62,7 +65,7 @@ async fn all_nodes_crash_after_each_entry_of_a_rekey() {
         cluster.lose_quorum_after.store(cluster.index() + entries, Ordering::SeqCst);
         let id = admin.start_rekey().await.unwrap();
         let new = admin.give(id, &old[..3]).await.unwrap_or_default();
-        cluster.sign(&new, Intent::NewShare(id)).await.ok();
+        cluster.sign(&new, CustodianIntent::NewShare(id)).await.ok();
         cluster.work_for_ms(ENOUGH_MS).await;
         if cluster.quorum.swap(true, Ordering::SeqCst) {
             assert_eq!(entries - 1, 14, "entries of a rekey");
@@ -84,7 +87,7 @@ async fn nodes_that_have_lost_the_new_key_serve_on_and_ask_for_it() {
     let id = admin.start_rekey().await.unwrap();
     let new = admin.give(id, &old[..3]).await.unwrap();
     assert!(opens(&cluster, &old).await);
-    cluster.sign(&new, Intent::NewShare(id)).await.unwrap();
+    cluster.sign(&new, CustodianIntent::NewShare(id)).await.unwrap();
     cluster.work_for_ms(2 * ENOUGH_MS).await;
     assert_eq!(admin.alarms().await, ["renewal_stuck", "backup_missing"]);
     all_decrypt(&cluster, &admin, &ciphertext).await;
@@ -114,11 +117,14 @@ async fn shares_that_are_dealt_again_cancelled_or_expired_never_count() {
     let (cluster, admin, old, _) = in_use().await;
     let id = admin.start_rekey().await.unwrap();
     let lost = admin.give(id, &old[..3]).await.unwrap();
-    cluster.sign(&lost[..2], Intent::NewShare(id)).await.unwrap();
+    cluster.sign(&lost[..2], CustodianIntent::NewShare(id)).await.unwrap();
     let second = admin.give(id, &old[..3]).await.unwrap();
-    assert_eq!(refused(cluster.sign(&lost[2..], Intent::NewShare(id)).await), "SHARE_WRONG");
-    cluster.sign(&second[2..], Intent::NewShare(id)).await.unwrap();
-    cluster.sign(&old[..1], Intent::Cancel(id)).await.unwrap();
+    assert_eq!(
+        refused(cluster.sign(&lost[2..], CustodianIntent::NewShare(id)).await),
+        "SHARE_WRONG"
+    );
+    cluster.sign(&second[2..], CustodianIntent::NewShare(id)).await.unwrap();
+    cluster.sign(&old[..1], CustodianIntent::Cancel(id)).await.unwrap();
     let next = admin.start_rekey().await.unwrap();
     assert_eq!(refused(admin.give(id, &old[..1]).await), "NOT_FOUND", "nobody agreed to this one");
     let late = admin.give(next, &old[..3]).await.unwrap();
@@ -142,9 +148,9 @@ async fn two_principals_accept_fewer_proofs_but_never_under_the_threshold() {
     assert_eq!(mary.agree(&cancel).await.unwrap(), "executed");
     let id = admin.start_rekey().await.unwrap();
     let new = admin.give(id, &old[..3]).await.unwrap();
-    cluster.sign(&new[..1], Intent::NewShare(id)).await.unwrap();
+    cluster.sign(&new[..1], CustodianIntent::NewShare(id)).await.unwrap();
     assert_eq!(refused(end(id, 2).await), "TOO_EARLY");
-    cluster.sign(&new[1..2], Intent::NewShare(id)).await.unwrap();
+    cluster.sign(&new[1..2], CustodianIntent::NewShare(id)).await.unwrap();
     let waits = end(id, 2).await.unwrap_err();
     assert_eq!(cluster.seal().epoch, 1);
     mary.agree(&waits).await.unwrap();
@@ -154,8 +160,9 @@ async fn two_principals_accept_fewer_proofs_but_never_under_the_threshold() {
 #[tokio::test]
 async fn the_thief_of_a_share_cannot_cancel_for_ever() {
     let (cluster, admin, shares, _) = in_use().await;
-    let cancel =
-        async || cluster.sign(&shares[..1], Intent::Cancel(admin.start_rekey().await?)).await;
+    let cancel = async || {
+        cluster.sign(&shares[..1], CustodianIntent::Cancel(admin.start_rekey().await?)).await
+    };
     for _ in 0..CANCELS_PER_DAY {
         cancel().await.unwrap();
     }
@@ -167,11 +174,11 @@ async fn material_in_an_open_request_moves_too() {
     let (cluster, admin, shares, _) = in_use().await;
     let mary = admin.colleague("mary", "Manager").await;
     admin.guard("RotateKey").await;
-    let waits = admin.rotate_key(Actor::of_key("orders")).await.unwrap_err();
+    let waits = admin.rotate_key(TestCaller::of_key("orders")).await.unwrap_err();
     cluster.rotate_wrapping_key(&admin, &shares).await;
     admin.give(admin.start_rotation().await.unwrap(), &shares[..3]).await.unwrap();
     for node in cluster.nodes.iter().rev() {
-        node.shared().ceremonies.advance(&mut Seen::default()).await.unwrap();
+        node.shared().ceremonies.advance(&mut ObservedCeremonyProgress::default()).await.unwrap();
     }
     assert_eq!(cluster.generations(), [2, 3]);
     assert_eq!(
@@ -181,7 +188,7 @@ async fn material_in_an_open_request_moves_too() {
     );
     cluster.work_for_ms(ENOUGH_MS).await;
     assert_eq!(mary.agree(&waits).await.unwrap(), "executed");
-    all_decrypt(&cluster, &admin, &admin.seal_up("orders", b"data").await.unwrap()).await;
+    all_decrypt(&cluster, &admin, &admin.encrypt_bytes("orders", b"data").await.unwrap()).await;
 }
 
 #[tokio::test]
@@ -212,7 +219,10 @@ async fn an_excluded_share_cannot_get_in_the_way() {
     admin.give(id, &old[..2]).await.unwrap();
     assert_eq!(refused(cluster.submit(1, &old[4]).await), "PERMISSION_DENIED");
     assert_eq!(refused(admin.give(id, &old[4..]).await), "PERMISSION_DENIED");
-    assert_eq!(refused(cluster.sign(&old[4..], Intent::Cancel(id)).await), "PERMISSION_DENIED");
+    assert_eq!(
+        refused(cluster.sign(&old[4..], CustodianIntent::Cancel(id)).await),
+        "PERMISSION_DENIED"
+    );
     assert_eq!(admin.give(id, &old[2..3]).await.unwrap().len(), 5);
 }
 
@@ -226,8 +236,13 @@ async fn the_new_key_waits_for_a_majority_and_is_for_unsealed_members_only() {
     assert_eq!(cluster.generations(), [1]);
     let (seal, thief, member) =
         (cluster.seal(), cluster.nodes[2].shared().ceremonies, cluster.nodes[2].member_id());
-    let context =
-        handover_context(Purpose::NextWrappingKey, seal.keyspace, id, member, seal.generation);
+    let context = handover_context(
+        HandoverPurpose::NextWrappingKey,
+        seal.keyspace,
+        id,
+        member,
+        seal.generation,
+    );
     let offer = HandoverKey::generate(&*thief.entropy).offer(&thief.node_key, &context);
     let given = cluster.nodes[0].shared().ceremonies.give_next_key(member, &offer, &[0; 64]).await;
     assert_eq!(given.unwrap_err().reason(), Some(Reason::Sealed));

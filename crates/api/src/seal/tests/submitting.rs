@@ -18,7 +18,7 @@ async fn bad_shares_are_named_and_never_reach_the_log() {
     let shares = texts(init);
     // Initialize the other cluster through node 2, whose seed yields a different keyspace id.
     let other = FakeCluster::new(2);
-    let foreign = Actor::operator(&other.nodes[1]).init(v1::InitRequest::default()).await;
+    let foreign = TestCaller::operator(&other.nodes[1]).init(v1::InitRequest::default()).await;
     let foreign = texts(foreign.unwrap());
     cluster.submit(1, &shares[0]).await.unwrap();
     let index = cluster.index();

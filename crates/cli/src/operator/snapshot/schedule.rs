@@ -6,10 +6,10 @@ use clap::Args;
 use conclave_client::v1;
 use serde_json::json;
 
-use crate::confirm::Question;
-use crate::failure::Failure;
-use crate::globals::Globals;
-use crate::output::{self, Answer, Outcome};
+use crate::confirm::ConfirmationPrompt;
+use crate::failure::CliError;
+use crate::globals::GlobalArgs;
+use crate::output::{self, CliResult, CommandOutput};
 use crate::table;
 use crate::values::{backup_json, backup_text, counted, parse_seconds, seconds_text};
 
@@ -33,12 +33,14 @@ pub struct ScheduleArgs {
     yes: bool,
 }
 
-pub(super) async fn run(args: ScheduleArgs, globals: &Globals) -> Outcome {
+pub(super) async fn run(args: ScheduleArgs, globals: &GlobalArgs) -> CliResult {
     let (client, request_id) = (globals.client()?, globals.request_id());
     let ScheduleArgs { off, every: every_s, keep, to, yes } = args;
     let schedule = to.map(|folder| v1::BackupSchedule { every_s, keep, folder });
-    let question =
-        Question { yes: yes || !output::can_ask(), command: "operator snapshot schedule" };
+    let question = ConfirmationPrompt {
+        yes: yes || !output::can_prompt(),
+        command: "operator snapshot schedule",
+    };
     if let Some(schedule) = schedule.as_ref().filter(|_| !question.yes)
         && let Some(deletions) = deletions(schedule, globals).await?
     {
@@ -70,16 +72,19 @@ pub(super) async fn run(args: ScheduleArgs, globals: &Globals) -> Outcome {
     if let Some(newest) = &answer.newest {
         text += &format!("newest: {}\n", backup_text(newest));
     }
-    Ok(Answer::new(json, text))
+    Ok(CommandOutput::new(json, text))
 }
 
 /// Describes the backups that nodes would delete under a new schedule. `None`: there are none.
-async fn deletions(new: &v1::BackupSchedule, globals: &Globals) -> Result<Option<String>, Failure> {
+async fn deletions(
+    new: &v1::BackupSchedule,
+    globals: &GlobalArgs,
+) -> Result<Option<String>, CliError> {
     let client = globals.client()?;
     let current = client.get_backup_schedule().await?.schedule;
     let members = client.status(None).await?.nodes;
     let mut previews = BTreeMap::new();
-    for node in globals.client_of_each()? {
+    for node in globals.client_per_node()? {
         // A node that is down, or runs an earlier release, counts as unknown below.
         if let Ok(preview) = node.preview_backup_schedule(new.clone()).await {
             previews.insert(preview.node, preview);

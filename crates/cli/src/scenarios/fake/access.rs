@@ -5,15 +5,15 @@ use conclave_proto::served_in_part;
 use tonic::{Request, Response};
 use v1::access_server::Access;
 
-use super::{Answer, Fake, Served, not_faked};
+use super::{FakeGrpcNode, FakeNodeService, RpcResult, not_faked};
 
-conclave_proto::access_calls! { served_in_part Access for Served(Fake) }
+conclave_proto::access_calls! { served_in_part Access for FakeNodeService(FakeGrpcNode) }
 
-impl Fake {
+impl FakeGrpcNode {
     async fn create_principal(
         &self,
         r: Request<v1::CreatePrincipalRequest>,
-    ) -> Answer<v1::PrincipalAnswer> {
+    ) -> RpcResult<v1::PrincipalAnswer> {
         self.count();
         let principal = v1::Principal { name: r.into_inner().name, ..Default::default() };
         let principal = Some(principal);
@@ -23,7 +23,7 @@ impl Fake {
     async fn list_principals(
         &self,
         r: Request<v1::ListPrincipalsRequest>,
-    ) -> Answer<v1::ListPrincipalsAnswer> {
+    ) -> RpcResult<v1::ListPrincipalsAnswer> {
         let at: u32 = r.into_inner().cursor.parse().unwrap_or(0);
         let more = at + 1 < self.called().principals;
         let principal = v1::Principal { name: format!("p{at}"), ..Default::default() };
@@ -34,7 +34,7 @@ impl Fake {
     async fn create_token(
         &self,
         r: Request<v1::CreateTokenRequest>,
-    ) -> Answer<v1::CreateTokenAnswer> {
+    ) -> RpcResult<v1::CreateTokenAnswer> {
         self.count();
         let r = r.into_inner();
         let replayed = r.principal == "again";
@@ -55,7 +55,7 @@ impl Fake {
             replayed,
         }))
     }
-    async fn bind_role(&self, r: Request<v1::BindRoleRequest>) -> Answer<v1::BindingAnswer> {
+    async fn bind_role(&self, r: Request<v1::BindRoleRequest>) -> RpcResult<v1::BindingAnswer> {
         use v1::bind_role_request::Subject;
         self.count();
         let r = r.into_inner();
@@ -68,7 +68,7 @@ impl Fake {
         let binding = Some(v1::Binding { id, role: r.role, subject, scope: r.scope, until });
         Ok(Response::new(v1::BindingAnswer { binding, log_index: 6, replayed: false }))
     }
-    async fn check_role(&self, _: Request<v1::CheckRoleRequest>) -> Answer<v1::CheckRoleAnswer> {
+    async fn check_role(&self, _: Request<v1::CheckRoleRequest>) -> RpcResult<v1::CheckRoleAnswer> {
         let because = "no role".to_owned();
         Ok(Response::new(v1::CheckRoleAnswer { allowed: false, because }))
     }

@@ -8,16 +8,16 @@ use conclave_proto::served_in_part;
 use tonic::{Code, Request, Response, Status};
 use v1::crypto_server::Crypto;
 
-use super::{Answer, Fake, Served, find, refuse};
+use super::{FakeGrpcNode, FakeNodeService, RpcResult, find, refuse};
 
-conclave_proto::crypto_calls! { served_in_part Crypto for Served(Fake) }
+conclave_proto::crypto_calls! { served_in_part Crypto for FakeNodeService(FakeGrpcNode) }
 
-impl Fake {
-    async fn encrypt(&self, r: Request<v1::EncryptRequest>) -> Answer<v1::EncryptAnswer> {
+impl FakeGrpcNode {
+    async fn encrypt(&self, r: Request<v1::EncryptRequest>) -> RpcResult<v1::EncryptAnswer> {
         let r = r.into_inner();
         self.encrypted(&r.key, &r.associated_data, r.plaintext).map(Response::new)
     }
-    async fn decrypt(&self, r: Request<v1::DecryptRequest>) -> Answer<v1::DecryptAnswer> {
+    async fn decrypt(&self, r: Request<v1::DecryptRequest>) -> RpcResult<v1::DecryptAnswer> {
         let r = r.into_inner();
         let mut state = self.called();
         let invalid = || refuse(Code::InvalidArgument, "CIPHERTEXT_INVALID", &[]);
@@ -34,7 +34,7 @@ impl Fake {
         let plaintext = plain.map_err(|_| invalid())?.to_vec();
         Ok(Response::new(v1::DecryptAnswer { plaintext, key_id, version: 1, primary_version: 1 }))
     }
-    async fn rewrap(&self, r: Request<v1::RewrapRequest>) -> Answer<v1::RewrapAnswer> {
+    async fn rewrap(&self, r: Request<v1::RewrapRequest>) -> RpcResult<v1::RewrapAnswer> {
         let v1::RewrapRequest { ciphertext, associated_data, key } = r.into_inner();
         let aad = associated_data.clone();
         let old = v1::DecryptRequest { ciphertext, associated_data, key };
@@ -46,7 +46,7 @@ impl Fake {
     async fn generate_data_key(
         &self,
         r: Request<v1::GenerateDataKeyRequest>,
-    ) -> Answer<v1::GenerateDataKeyAnswer> {
+    ) -> RpcResult<v1::GenerateDataKeyAnswer> {
         let r = r.into_inner();
         let plaintext = vec![5; r.bytes as usize];
         let wrapped = self.encrypted(&r.key, &r.associated_data, plaintext.clone())?;
@@ -57,13 +57,13 @@ impl Fake {
             version: 1,
         }))
     }
-    async fn random(&self, r: Request<v1::RandomRequest>) -> Answer<v1::RandomAnswer> {
+    async fn random(&self, r: Request<v1::RandomRequest>) -> RpcResult<v1::RandomAnswer> {
         self.count();
         Ok(Response::new(v1::RandomAnswer { bytes: vec![6; r.into_inner().bytes as usize] }))
     }
 }
 
-impl Fake {
+impl FakeGrpcNode {
     fn encrypted(
         &self,
         key: &str,

@@ -7,14 +7,14 @@ use uuid::Uuid;
 use v1::KeyState;
 use v1::keys_server::Keys;
 
-use super::{Answer, Fake, Served, changed, find, refuse};
+use super::{FakeGrpcNode, FakeNodeService, RpcResult, changed, find, refuse};
 
 /// The fixed timestamp that the fake node uses for all events.
 const NOW: Option<prost_types::Timestamp> =
     Some(prost_types::Timestamp { seconds: 1_795_255_200, nanos: 0 });
 
-impl Fake {
-    fn change(&self, name: &str, change: impl FnOnce(&mut v1::Key)) -> Answer<v1::KeyAnswer> {
+impl FakeGrpcNode {
+    fn change(&self, name: &str, change: impl FnOnce(&mut v1::Key)) -> RpcResult<v1::KeyAnswer> {
         self.try_change(name, |key| {
             change(key);
             Ok(())
@@ -25,7 +25,7 @@ impl Fake {
         &self,
         name: &str,
         change: impl FnOnce(&mut v1::Key) -> Result<(), Status>,
-    ) -> Answer<v1::KeyAnswer> {
+    ) -> RpcResult<v1::KeyAnswer> {
         let mut state = self.called();
         let key = find(&mut state.keys, name)?;
         change(key)?;
@@ -34,15 +34,15 @@ impl Fake {
         Ok(Response::new(v1::KeyAnswer { key, log_index: 9, replayed: false, key_id }))
     }
 
-    fn becomes(&self, r: Request<v1::KeyRequest>, state: KeyState) -> Answer<v1::KeyAnswer> {
+    fn becomes(&self, r: Request<v1::KeyRequest>, state: KeyState) -> RpcResult<v1::KeyAnswer> {
         self.change(&r.into_inner().key, |key| key.state = state.into())
     }
 }
 
-conclave_proto::keys_calls! { served_in_part Keys for Served(Fake) }
+conclave_proto::keys_calls! { served_in_part Keys for FakeNodeService(FakeGrpcNode) }
 
-impl Fake {
-    async fn create_key(&self, r: Request<v1::CreateKeyRequest>) -> Answer<v1::KeyAnswer> {
+impl FakeGrpcNode {
+    async fn create_key(&self, r: Request<v1::CreateKeyRequest>) -> RpcResult<v1::KeyAnswer> {
         let r = r.into_inner();
         let mut state = self.called();
         if state.keys.iter().any(|key| key.aliases.contains(&r.alias)) {
@@ -75,10 +75,10 @@ impl Fake {
         let key = Some(key);
         Ok(Response::new(v1::KeyAnswer { key, log_index: 8, replayed: false, key_id }))
     }
-    async fn get_key(&self, r: Request<v1::GetKeyRequest>) -> Answer<v1::KeyAnswer> {
+    async fn get_key(&self, r: Request<v1::GetKeyRequest>) -> RpcResult<v1::KeyAnswer> {
         self.change(&r.into_inner().key, |_| ())
     }
-    async fn list_keys(&self, r: Request<v1::ListKeysRequest>) -> Answer<v1::ListKeysAnswer> {
+    async fn list_keys(&self, r: Request<v1::ListKeysRequest>) -> RpcResult<v1::ListKeysAnswer> {
         let r = r.into_inner();
         let wanted = |key: &&v1::Key| {
             let in_ring = r.ring.is_empty() || key.ring == r.ring;
@@ -91,16 +91,16 @@ impl Fake {
         let keys = self.called().keys.iter().filter(wanted).cloned().collect();
         Ok(Response::new(v1::ListKeysAnswer { keys, next_cursor: String::new(), log_index: 9 }))
     }
-    async fn rotate_key(&self, r: Request<v1::KeyRequest>) -> Answer<v1::KeyAnswer> {
+    async fn rotate_key(&self, r: Request<v1::KeyRequest>) -> RpcResult<v1::KeyAnswer> {
         self.change(&r.into_inner().key, |key| key.primary_version += 1)
     }
-    async fn enable_key(&self, r: Request<v1::KeyRequest>) -> Answer<v1::KeyAnswer> {
+    async fn enable_key(&self, r: Request<v1::KeyRequest>) -> RpcResult<v1::KeyAnswer> {
         self.becomes(r, KeyState::Enabled)
     }
-    async fn disable_key(&self, r: Request<v1::KeyRequest>) -> Answer<v1::KeyAnswer> {
+    async fn disable_key(&self, r: Request<v1::KeyRequest>) -> RpcResult<v1::KeyAnswer> {
         self.becomes(r, KeyState::Disabled)
     }
-    async fn update_key(&self, r: Request<v1::UpdateKeyRequest>) -> Answer<v1::KeyAnswer> {
+    async fn update_key(&self, r: Request<v1::UpdateKeyRequest>) -> RpcResult<v1::KeyAnswer> {
         let r = r.into_inner();
         self.change(&r.key, |key| {
             key.description = r.description.unwrap_or(std::mem::take(&mut key.description));
@@ -115,14 +115,14 @@ impl Fake {
     async fn set_version_enabled(
         &self,
         r: Request<v1::SetVersionEnabledRequest>,
-    ) -> Answer<v1::KeyAnswer> {
+    ) -> RpcResult<v1::KeyAnswer> {
         let v1::SetVersionEnabledRequest { key, version, enabled, .. } = r.into_inner();
         self.change(&key, |key| {
             key.versions.retain(|it| it.version != version);
             key.versions.push(v1::KeyVersion { version, enabled, ..Default::default() });
         })
     }
-    async fn delete_key(&self, r: Request<v1::DeleteKeyRequest>) -> Answer<v1::KeyAnswer> {
+    async fn delete_key(&self, r: Request<v1::DeleteKeyRequest>) -> RpcResult<v1::KeyAnswer> {
         let r = r.into_inner();
         self.try_change(&r.key, |key| {
             let prevented = key.registrations.iter().any(|it| it.prevent_deletion);
@@ -141,30 +141,33 @@ impl Fake {
             Ok(())
         })
     }
-    async fn cancel_deletion(&self, r: Request<v1::KeyRequest>) -> Answer<v1::KeyAnswer> {
+    async fn cancel_deletion(&self, r: Request<v1::KeyRequest>) -> RpcResult<v1::KeyAnswer> {
         self.becomes(r, KeyState::Disabled)
     }
-    async fn delete_now(&self, r: Request<v1::KeyRequest>) -> Answer<v1::KeyAnswer> {
+    async fn delete_now(&self, r: Request<v1::KeyRequest>) -> RpcResult<v1::KeyAnswer> {
         self.becomes(r, KeyState::Destroyed)
     }
-    async fn restore_key(&self, r: Request<v1::KeyRequest>) -> Answer<v1::KeyAnswer> {
+    async fn restore_key(&self, r: Request<v1::KeyRequest>) -> RpcResult<v1::KeyAnswer> {
         self.becomes(r, KeyState::Enabled)
     }
-    async fn purge_key(&self, r: Request<v1::KeyRequest>) -> Answer<v1::KeyAnswer> {
+    async fn purge_key(&self, r: Request<v1::KeyRequest>) -> RpcResult<v1::KeyAnswer> {
         let mut state = self.called();
         let key_id = find(&mut state.keys, &r.into_inner().key)?.id.clone();
         state.keys.retain(|key| key.id != key_id);
         Ok(Response::new(v1::KeyAnswer { key: None, log_index: 12, replayed: false, key_id }))
     }
-    async fn add_alias(&self, r: Request<v1::AliasRequest>) -> Answer<v1::KeyAnswer> {
+    async fn add_alias(&self, r: Request<v1::AliasRequest>) -> RpcResult<v1::KeyAnswer> {
         let r = r.into_inner();
         self.change(&r.key, |key| key.aliases.push(r.alias))
     }
-    async fn remove_alias(&self, r: Request<v1::AliasRequest>) -> Answer<v1::KeyAnswer> {
+    async fn remove_alias(&self, r: Request<v1::AliasRequest>) -> RpcResult<v1::KeyAnswer> {
         let r = r.into_inner();
         self.change(&r.key, |key| key.aliases.retain(|alias| *alias != r.alias))
     }
-    async fn set_key_policy(&self, r: Request<v1::SetKeyPolicyRequest>) -> Answer<v1::KeyAnswer> {
+    async fn set_key_policy(
+        &self,
+        r: Request<v1::SetKeyPolicyRequest>,
+    ) -> RpcResult<v1::KeyAnswer> {
         let r = r.into_inner();
         self.change(&r.key, |key| {
             if let Some(every_s) = r.rotate_every_s {
@@ -179,7 +182,7 @@ impl Fake {
     async fn register_resource(
         &self,
         r: Request<v1::RegisterResourceRequest>,
-    ) -> Answer<v1::KeyAnswer> {
+    ) -> RpcResult<v1::KeyAnswer> {
         let r = r.into_inner();
         self.change(&r.key, |key| {
             key.registrations.push(v1::Registration {
@@ -195,11 +198,11 @@ impl Fake {
     async fn unregister_resource(
         &self,
         r: Request<v1::UnregisterResourceRequest>,
-    ) -> Answer<v1::KeyAnswer> {
+    ) -> RpcResult<v1::KeyAnswer> {
         let r = r.into_inner();
         self.change(&r.key, |key| key.registrations.retain(|it| it.resource != r.resource))
     }
-    async fn get_history(&self, r: Request<v1::GetKeyRequest>) -> Answer<v1::HistoryAnswer> {
+    async fn get_history(&self, r: Request<v1::GetKeyRequest>) -> RpcResult<v1::HistoryAnswer> {
         let key = self.change(&r.into_inner().key, |_| ())?.into_inner().key.unwrap_or_default();
         let entry = v1::HistoryEntry {
             at: NOW,
@@ -217,7 +220,7 @@ impl Fake {
             aliases: key.aliases,
         }))
     }
-    async fn get_impact(&self, r: Request<v1::GetKeyRequest>) -> Answer<v1::ImpactAnswer> {
+    async fn get_impact(&self, r: Request<v1::GetKeyRequest>) -> RpcResult<v1::ImpactAnswer> {
         let key = self.change(&r.into_inner().key, |_| ())?.into_inner().key.unwrap_or_default();
         let blocked = !key.registrations.is_empty();
         Ok(Response::new(v1::ImpactAnswer {

@@ -6,7 +6,7 @@ use conclave_proto::served_in_part;
 use tonic::{Request, Response};
 use v1::operator_server::Operator;
 
-use super::{Answer, Fake, Served};
+use super::{FakeGrpcNode, FakeNodeService, RpcResult};
 
 /// Returns the text form of share `index` of 5.
 pub(in crate::scenarios) fn share(index: u8) -> String {
@@ -15,10 +15,10 @@ pub(in crate::scenarios) fn share(index: u8) -> String {
     ShareText::new(header, &bytes).unwrap().encode().to_string()
 }
 
-conclave_proto::operator_calls! { served_in_part Operator for Served(Fake) }
+conclave_proto::operator_calls! { served_in_part Operator for FakeNodeService(FakeGrpcNode) }
 
-impl Fake {
-    async fn init(&self, r: Request<v1::InitRequest>) -> Answer<v1::InitAnswer> {
+impl FakeGrpcNode {
+    async fn init(&self, r: Request<v1::InitRequest>) -> RpcResult<v1::InitAnswer> {
         self.count();
         let r = r.into_inner();
         let dealt = |index| v1::DealtShare { index, text: share(index as u8), encrypted: false };
@@ -34,7 +34,7 @@ impl Fake {
     async fn submit_share(
         &self,
         r: Request<v1::SubmitShareRequest>,
-    ) -> Answer<v1::SubmitShareAnswer> {
+    ) -> RpcResult<v1::SubmitShareAnswer> {
         let mut state = self.called();
         let share = ShareText::parse(&r.into_inner().share).unwrap();
         state.submitted.push(share.encode().to_string());
@@ -52,17 +52,17 @@ impl Fake {
             new_shares: Default::default(),
         }))
     }
-    async fn seal(&self, _: Request<v1::SealRequest>) -> Answer<v1::SealAnswer> {
+    async fn seal(&self, _: Request<v1::SealRequest>) -> RpcResult<v1::SealAnswer> {
         self.count();
         let members = vec![v1::MemberSeal { id: 1, sealed: Some(true), why: Default::default() }];
         Ok(Response::new(v1::SealAnswer { members, log_index: 10 }))
     }
-    async fn add_member(&self, r: Request<v1::AddMemberRequest>) -> Answer<v1::AddMemberAnswer> {
+    async fn add_member(&self, r: Request<v1::AddMemberRequest>) -> RpcResult<v1::AddMemberAnswer> {
         self.count();
         let (node, member_id) = (r.into_inner().node, "00000000000000ab".to_owned());
         Ok(Response::new(v1::AddMemberAnswer { node, member_id, log_index: 10, replayed: false }))
     }
-    async fn status(&self, r: Request<v1::StatusRequest>) -> Answer<v1::StatusAnswer> {
+    async fn status(&self, r: Request<v1::StatusRequest>) -> RpcResult<v1::StatusAnswer> {
         self.count();
         let cluster = v1::ClusterStatus {
             term: r.into_inner().at_index(),

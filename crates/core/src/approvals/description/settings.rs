@@ -1,16 +1,16 @@
 //! Human-readable formatting of the settings and values inside commands.
 
-use crate::approvals::policy::{ApprovalPolicy, Covered};
-use crate::command::{LimitChange, RotationChange};
+use crate::approvals::policy::{ApprovalPolicy, CoveredActions};
+use crate::command::{RotationChange, UsageLimitChange};
 use crate::issuers::IssuerRecord;
-use crate::lifecycle::{PolicyChange, RestoreTo};
+use crate::lifecycle::{DeletionPolicyChange, RestoredKeyState};
 use crate::limits::{DAY_MS, HOUR_MS};
-use crate::model::{BackupSchedule, NewShares};
+use crate::model::{BackupSchedule, RekeyParams};
 use aws_lc_rs::digest::{SHA256, digest};
 
 /// One phrase for each setting that changes.
-pub(super) fn deletion_policy(change: &PolicyChange) -> Vec<String> {
-    let PolicyChange {
+pub(super) fn deletion_policy(change: &DeletionPolicyChange) -> Vec<String> {
+    let DeletionPolicyChange {
         preset,
         grace_ms,
         restore_window_ms,
@@ -48,8 +48,8 @@ pub(super) fn deletion_policy(change: &PolicyChange) -> Vec<String> {
         allowed.map(|allowed| format!("{} {name}", if allowed { "allow" } else { "forbid" }))
     });
     let restore_to = restore_to.map(|state| match state {
-        RestoreTo::AskedFrom => "restore keys to their prior state".to_owned(),
-        RestoreTo::Enabled => "restore keys as Enabled".to_owned(),
+        RestoredKeyState::AskedFrom => "restore keys to their prior state".to_owned(),
+        RestoredKeyState::Enabled => "restore keys as Enabled".to_owned(),
     });
     [preset].into_iter().chain(periods).chain(switches).chain([restore_to]).flatten().collect()
 }
@@ -61,7 +61,7 @@ pub(super) fn rotation(change: RotationChange) -> String {
     }
 }
 
-pub(super) fn usage_limit(LimitChange { uses, rotates }: LimitChange) -> String {
+pub(super) fn usage_limit(UsageLimitChange { uses, rotates }: UsageLimitChange) -> String {
     match (uses, rotates) {
         (0, _) => "no usage limit".to_owned(),
         (_, true) => format!("rotate after {}", counted(uses, "encryption")),
@@ -81,8 +81,10 @@ pub(super) fn quota(keys: Option<u64>, calls_per_second: Option<u32>) -> String 
 pub(super) fn approval_policy(policy: &ApprovalPolicy, scope: &str) -> String {
     let ApprovalPolicy { covered, quorum, role, life_ms, signed, set_at: _ } = policy;
     let covered = match covered {
-        Covered::Preset(preset) => preset.to_string(),
-        Covered::Actions(actions) => list(actions.iter().map(ToString::to_string), "nothing"),
+        CoveredActions::Preset(preset) => preset.to_string(),
+        CoveredActions::Actions(actions) => {
+            list(actions.iter().map(ToString::to_string), "nothing")
+        }
     };
     let signed = if *signed { "signed approvals of " } else { "" };
     let (quorum, life) = (quorum.get(), duration(*life_ms));
@@ -107,8 +109,8 @@ pub(super) fn issuer(issuer: &IssuerRecord) -> String {
     )
 }
 
-pub(super) fn rekey(plan: &NewShares) -> String {
-    let NewShares { shares, threshold, recipients, excluded } = plan;
+pub(super) fn rekey(plan: &RekeyParams) -> String {
+    let RekeyParams { shares, threshold, recipients, excluded } = plan;
     let recipients = list(recipients.iter().cloned(), "the requester");
     let excluded = list(excluded.iter().map(u8::to_string), "none");
     format!(

@@ -1,15 +1,15 @@
 //! The line format of a ledger (revocation log). Each line ends with a checksum.
 
-use crate::canonical::Canonical;
+use crate::canonical::CanonicalHasher;
 use crate::codec;
 use crate::records::Table;
-use crate::restore::fact::Fact;
+use crate::restore::fact::LedgerFact;
 use crate::state::State;
 use uuid::Uuid;
 
 /// Identifies the state that a ledger describes at the end of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Position {
+pub struct LedgerPosition {
     /// The log index of the state.
     pub index: u64,
     /// No fact changed until this time, in milliseconds since the Unix epoch.
@@ -20,11 +20,11 @@ pub struct Position {
     audit_head: u64,
 }
 
-impl Position {
-    pub(super) fn of(state: &State<'_>, index: u64) -> Position {
+impl LedgerPosition {
+    pub(super) fn of(state: &State<'_>, index: u64) -> LedgerPosition {
         let machine = state.machine();
         let (audit_records, audit_head) = (machine.next_audit, prefix(machine.audit_head));
-        Position { index, at_ms: machine.unscaled_ms, audit_records, audit_head }
+        LedgerPosition { index, at_ms: machine.unscaled_ms, audit_records, audit_head }
     }
 
     /// Whether `state` is a strict successor of this position. A higher log index does not prove that: the last node of
@@ -44,21 +44,21 @@ fn prefix(hash: [u8; 32]) -> u64 {
 }
 
 /// A ledger line other than the heading.
-pub(super) enum Line {
+pub(super) enum LedgerLine {
     /// The encoded fact of a record; `None` if the record has none any more.
     Fact { table: Table, key: Vec<u8>, fact: Option<Vec<u8>> },
     /// The end of a batch.
-    Position(Position),
+    Position(LedgerPosition),
 }
 
-impl Line {
+impl LedgerLine {
     pub(super) fn append_to(&self, text: &mut String) {
         let words = match self {
-            Line::Fact { table, key, fact } => {
+            LedgerLine::Fact { table, key, fact } => {
                 let fact = fact.as_deref().map_or_else(|| "-".to_owned(), hex);
                 format!("{} {} {fact}", table.name(), hex(key))
             }
-            Line::Position(Position { index, at_ms, audit_records, audit_head }) => {
+            LedgerLine::Position(LedgerPosition { index, at_ms, audit_records, audit_head }) => {
                 format!("at {index} {at_ms} {audit_records} {audit_head:016x}")
             }
         };
@@ -66,19 +66,21 @@ impl Line {
         text.push('\n');
     }
 
-    pub(super) fn parse(text: &str) -> Option<Line> {
+    pub(super) fn parse(text: &str) -> Option<LedgerLine> {
         match checked(text)?.split(' ').collect::<Vec<_>>()[..] {
-            ["at", index, at_ms, audit_records, audit_head] => Some(Line::Position(Position {
-                index: index.parse().ok()?,
-                at_ms: at_ms.parse().ok()?,
-                audit_records: audit_records.parse().ok()?,
-                audit_head: u64::from_str_radix(audit_head, 16).ok()?,
-            })),
+            ["at", index, at_ms, audit_records, audit_head] => {
+                Some(LedgerLine::Position(LedgerPosition {
+                    index: index.parse().ok()?,
+                    at_ms: at_ms.parse().ok()?,
+                    audit_records: audit_records.parse().ok()?,
+                    audit_head: u64::from_str_radix(audit_head, 16).ok()?,
+                }))
+            }
             [table, key, fact] => {
                 let table = Table::ALL.into_iter().find(|it| it.name() == table)?;
-                let is_fact = |bytes: &Vec<u8>| codec::decode::<Fact>(bytes).is_ok();
+                let is_fact = |bytes: &Vec<u8>| codec::decode::<LedgerFact>(bytes).is_ok();
                 let fact = if fact == "-" { None } else { Some(unhex(fact).filter(is_fact)?) };
-                Some(Line::Fact { table, key: unhex(key)?, fact })
+                Some(LedgerLine::Fact { table, key: unhex(key)?, fact })
             }
             _ => None,
         }
@@ -101,7 +103,7 @@ pub(super) fn checked(line: &str) -> Option<&str> {
 }
 
 fn checksum(words: &str) -> String {
-    hex(&Canonical::new("conclave ledger v1").text(words).finish()[..4])
+    hex(&CanonicalHasher::new("conclave ledger v1").text(words).finish()[..4])
 }
 
 fn hex(bytes: &[u8]) -> String {

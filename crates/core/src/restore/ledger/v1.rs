@@ -8,7 +8,7 @@ use uuid::Uuid;
 
 /// What happened to a key, according to a format 1 ledger.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::restore) enum Fate {
+pub(in crate::restore) enum V1KeyOutcome {
     /// The key or one of its versions became unusable.
     Disabled,
     /// The key was purged, or its material erased.
@@ -17,33 +17,33 @@ pub(in crate::restore) enum Fate {
 
 /// One line of a format 1 ledger. A line with the nil key only states that nothing else happened until its time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Event {
+pub(super) struct V1LedgerEvent {
     pub(super) seq: u64,
     at_ms: u64,
     key: KeyId,
-    fate: Fate,
+    fate: V1KeyOutcome,
 }
 
-impl Event {
-    pub(super) fn parse(text: &str) -> Option<Event> {
+impl V1LedgerEvent {
+    pub(super) fn parse(text: &str) -> Option<V1LedgerEvent> {
         let [seq, at_ms, key, fate] = checked(text)?.split(' ').collect::<Vec<_>>()[..] else {
             return None;
         };
         let fate = match fate {
-            "disabled" => Fate::Disabled,
-            "gone" => Fate::Purged,
+            "disabled" => V1KeyOutcome::Disabled,
+            "gone" => V1KeyOutcome::Purged,
             _ => return None,
         };
         let key = KeyId(Uuid::parse_str(key).ok()?);
-        Some(Event { seq: seq.parse().ok()?, at_ms: at_ms.parse().ok()?, key, fate })
+        Some(V1LedgerEvent { seq: seq.parse().ok()?, at_ms: at_ms.parse().ok()?, key, fate })
     }
 }
 
 /// The events of all format 1 ledgers read so far.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(in crate::restore) struct Events(Vec<Event>);
+pub(in crate::restore) struct V1LedgerEvents(Vec<V1LedgerEvent>);
 
-impl Events {
+impl V1LedgerEvents {
     /// Adds numbered lines, and returns their total size in bytes.
     pub(super) fn read<'a>(
         &mut self,
@@ -51,7 +51,7 @@ impl Events {
     ) -> Result<usize, LedgerError> {
         let mut bytes = 0;
         for (number, text) in lines {
-            self.0.push(Event::parse(text).ok_or(LedgerError::Damaged(number))?);
+            self.0.push(V1LedgerEvent::parse(text).ok_or(LedgerError::Damaged(number))?);
             bytes += text.len() + 1;
         }
         Ok(bytes)
@@ -62,7 +62,7 @@ impl Events {
     }
 
     /// The most severe event for each key, from event number `from` on.
-    pub(in crate::restore) fn fates(&self, from: u64) -> BTreeMap<KeyId, Fate> {
+    pub(in crate::restore) fn fates(&self, from: u64) -> BTreeMap<KeyId, V1KeyOutcome> {
         let mut fates = BTreeMap::new();
         for event in self.0.iter().filter(|event| event.seq >= from) {
             let fate = fates.entry(event.key).or_insert(event.fate);

@@ -1,12 +1,12 @@
 //! Produces the text of a ledger (revocation log) as a node applies entries.
 
-use super::line::{self, Line, Position};
+use super::line::{self, LedgerLine, LedgerPosition};
 use super::v1;
 use crate::codec;
-use crate::digest::Touched;
+use crate::digest::TouchedRecordKey;
 use crate::model::VersionRecord;
 use crate::records::{RecordsRead, Table};
-use crate::restore::fact::{self, Fact};
+use crate::restore::fact::{self, LedgerFact};
 use crate::state::{State, decode_record, key_id_of};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -18,16 +18,16 @@ const PAGE: usize = 1_000;
 /// Tracks changes to the state and produces the lines to append to its ledger (revocation log).
 #[derive(Clone, Debug)]
 pub struct LedgerWriter {
-    position: Position,
+    position: LedgerPosition,
     /// The facts last written for [`Table::Meta`], whose records change with every entry while their facts rarely do.
-    meta: BTreeMap<Vec<u8>, Option<Fact>>,
+    meta: BTreeMap<Vec<u8>, Option<LedgerFact>>,
     /// Rings that were written as existing. Each new key changes its ring's record, but not that fact.
     rings: BTreeSet<Vec<u8>>,
 }
 
 /// Lines to append to a ledger.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Batch {
+pub struct LedgerBatch {
     /// The lines; empty if no fact has changed.
     pub text: String,
     /// Whether losing the lines could revive a right or drop a protection.
@@ -60,13 +60,13 @@ impl LedgerWriter {
                 page = records.range(table, Bound::Excluded(last), Bound::Unbounded, PAGE);
             }
         }
-        let mut writer = LedgerWriter::resume(Position::of(&State(records), index));
+        let mut writer = LedgerWriter::resume(LedgerPosition::of(&State(records), index));
         write(&writer.mark(0))?;
         Ok(writer)
     }
 
     /// Continues a ledger that ends at `position`.
-    pub fn resume(position: Position) -> LedgerWriter {
+    pub fn resume(position: LedgerPosition) -> LedgerWriter {
         LedgerWriter { position, meta: BTreeMap::new(), rings: BTreeSet::new() }
     }
 
@@ -77,8 +77,13 @@ impl LedgerWriter {
 
     /// The lines for the entries up to `index`, which changed `touched` and resulted in `records`. A node that replays
     /// its log after a restart gets no lines for entries that the ledger already reflects.
-    pub fn applied(&mut self, records: &dyn RecordsRead, index: u64, touched: &[Touched]) -> Batch {
-        let mut batch = Batch::default();
+    pub fn applied(
+        &mut self,
+        records: &dyn RecordsRead,
+        index: u64,
+        touched: &[TouchedRecordKey],
+    ) -> LedgerBatch {
+        let mut batch = LedgerBatch::default();
         if index <= self.position.index {
             return batch;
         }
@@ -108,9 +113,9 @@ impl LedgerWriter {
                 batch.needs_sync |= table != Table::InstanceCounts;
             }
         }
-        self.position = Position::of(&State(records), index);
+        self.position = LedgerPosition::of(&State(records), index);
         if !batch.text.is_empty() {
-            Line::Position(self.position).append_to(&mut batch.text);
+            LedgerLine::Position(self.position).append_to(&mut batch.text);
         }
         batch
     }
@@ -119,13 +124,13 @@ impl LedgerWriter {
     pub fn mark(&mut self, until_ms: u64) -> String {
         self.position.at_ms = self.position.at_ms.max(until_ms);
         let mut text = String::new();
-        Line::Position(self.position).append_to(&mut text);
+        LedgerLine::Position(self.position).append_to(&mut text);
         text
     }
 }
 
-fn fact_line(table: Table, key: &[u8], fact: Option<&Fact>) -> Line {
-    Line::Fact { table, key: key.to_vec(), fact: fact.map(codec::encode) }
+fn fact_line(table: Table, key: &[u8], fact: Option<&LedgerFact>) -> LedgerLine {
+    LedgerLine::Fact { table, key: key.to_vec(), fact: fact.map(codec::encode) }
 }
 
 /// Whether a version was never disabled and needs no line: only a restore, which skips versions, disables a primary.
@@ -137,33 +142,39 @@ fn was_always_enabled(records: &dyn RecordsRead, place: &[u8], value: &[u8]) -> 
 
 /// What a node should do with the existing ledger file on its disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LedgerEnd {
+pub enum LedgerAction {
     /// Append to the file, which ends cleanly at or after the node's state.
-    Resume(Position),
+    Resume(LedgerPosition),
     /// Keep the file until the state has caught up: it is ahead of the state, but cannot be appended to.
     Keep,
     /// Replace the file, because the state is at least as recent.
     Replace,
 }
 
-impl LedgerEnd {
+impl LedgerAction {
     /// Decides from the file's first line and last lines, given the state at `index`.
-    pub fn of(first: &str, tail: &str, cluster: Uuid, state: &State<'_>, index: u64) -> LedgerEnd {
+    pub fn of(
+        first: &str,
+        tail: &str,
+        cluster: Uuid,
+        state: &State<'_>,
+        index: u64,
+    ) -> LedgerAction {
         let mut lines = tail.lines().rev();
         if first == v1::heading(cluster) {
-            let last = lines.find_map(v1::Event::parse);
+            let last = lines.find_map(v1::V1LedgerEvent::parse);
             let is_ahead = last.is_some_and(|it| it.seq >= state.machine().next_event.max(1));
-            return if is_ahead { LedgerEnd::Keep } else { LedgerEnd::Replace };
+            return if is_ahead { LedgerAction::Keep } else { LedgerAction::Replace };
         }
         let is_clean = tail.ends_with('\n') && !tail.contains('\0');
-        let last = lines.enumerate().find_map(|(after, text)| match Line::parse(text)? {
-            Line::Position(position) => Some((position, after == 0 && is_clean)),
-            Line::Fact { .. } => None,
+        let last = lines.enumerate().find_map(|(after, text)| match LedgerLine::parse(text)? {
+            LedgerLine::Position(position) => Some((position, after == 0 && is_clean)),
+            LedgerLine::Fact { .. } => None,
         });
         match last.filter(|_| first == line::heading(cluster)) {
-            Some((position, true)) if position.index >= index => LedgerEnd::Resume(position),
-            Some((position, false)) if position.index > index => LedgerEnd::Keep,
-            _ => LedgerEnd::Replace,
+            Some((position, true)) if position.index >= index => LedgerAction::Resume(position),
+            Some((position, false)) if position.index > index => LedgerAction::Keep,
+            _ => LedgerAction::Replace,
         }
     }
 }

@@ -11,11 +11,11 @@ use conclave_core::command::*;
 use conclave_core::entry::*;
 use conclave_core::ids::{MemberId, RequestId};
 use conclave_core::journal::Operation;
-use conclave_core::lifecycle::{PolicyChange, Preset, RestoreTo};
+use conclave_core::lifecycle::{DeletionPolicyChange, DeletionPreset, RestoredKeyState};
 use conclave_core::member::RevokedCertificate;
-use conclave_core::model::{Destination, Origin};
+use conclave_core::model::{MaterialOrigin, NotificationDestination};
 use conclave_core::replica::Member;
-use conclave_core::rewrap::{Cursor, Holders};
+use conclave_core::rewrap::{RewrapCursor, WrappedRecordKind};
 use conclave_core::roles::Role;
 use conclave_core::topic::Topic;
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,7 +35,7 @@ pub fn commands() -> Vec<Command> {
         labels: labels.clone(),
         expires_at_ms: Some(START_MS + DAY),
         rotate_every_ms: Some(90 * DAY),
-        origin: Some(Origin { imported: false, exportable: true }),
+        origin: Some(MaterialOrigin { imported: false, exportable: true }),
         ..create_of("orders")
     };
     let update = UpdateKey {
@@ -76,13 +76,16 @@ pub fn commands() -> Vec<Command> {
         Command::SetKeyPolicy(SetKeyPolicy {
             key,
             rotation: Some(RotationChange::Every(30 * DAY)),
-            windows: PolicyChange { grace_ms: Some(4 * DAY), ..PolicyChange::default() },
-            usage_limit: Some(LimitChange { uses: 10_000, rotates: true }),
+            windows: DeletionPolicyChange {
+                grace_ms: Some(4 * DAY),
+                ..DeletionPolicyChange::default()
+            },
+            usage_limit: Some(UsageLimitChange { uses: 10_000, rotates: true }),
         }),
         register("orders", "urn:bucket", true),
         unregister("orders", "urn:bucket"),
         create_instance("shop", policy_change()),
-        set_instance_policy("shop", preset(Preset::SoftDelete)),
+        set_instance_policy("shop", preset(DeletionPreset::SoftDelete)),
         delete_instance("shop"),
         Command::SetDeletionFloor(SetDeletionFloor { floor_ms: DAY }),
         create_ring("shop", "shop"),
@@ -103,7 +106,7 @@ pub fn commands() -> Vec<Command> {
         Command::RemoveIssuer(RemoveIssuer { name: "okta".into() }),
         Command::CloseInstance(CloseInstance { instance: instance_id("shop") }),
         Command::ReopenInstance(ReopenInstance { instance: instance_id("shop") }),
-        Command::UseKey(UseKey { key, purpose: Purpose::Decrypt { ciphertext: [0x44; 32] } }),
+        Command::UseKey(UseKey { key, purpose: KeyUsePurpose::Decrypt { ciphertext: [0x44; 32] } }),
         Command::AddMember(AddMember { member: member(3) }),
         Command::SettleMember(SettleMember { member: 3, was_to: Some(MemberChange::Removed) }),
         Command::InviteMember(InviteMember { node_id: 5, hash: [0x46; 32] }),
@@ -134,7 +137,7 @@ pub fn commands() -> Vec<Command> {
         Command::CountUses(CountUses {
             member: MemberId(7),
             report: report(),
-            counts: vec![Count {
+            counts: vec![KeyUseCount {
                 key,
                 version: 2,
                 operation: Operation::GenerateDataKey,
@@ -150,7 +153,7 @@ pub fn commands() -> Vec<Command> {
         Command::AddSubscription(AddSubscription {
             id: recipient_id("hook"),
             name: text("hook"),
-            to: Destination::Mail(text("keys@shop.example")),
+            to: NotificationDestination::Mail(text("keys@shop.example")),
             topics: BTreeSet::from([Topic::ExpiresSoon]),
         }),
         Command::RemoveSubscription(RemoveSubscription {
@@ -173,9 +176,9 @@ pub fn commands() -> Vec<Command> {
         Command::ProveShare(ProveShare {
             epoch: 1,
             index: 2,
-            challenge: Challenge { at_ms: START_MS, secret: [0x50; 32] },
+            challenge: ShareProofChallenge { at_ms: START_MS, secret: [0x50; 32] },
             signature: [0x51; 64],
-            intent: Some(Intent::Cancel(ceremony_id("a"))),
+            intent: Some(CustodianIntent::Cancel(ceremony_id("a"))),
         }),
         Command::StartRenewal(StartRenewal { shares: Some(plan()) }),
         Command::StageRenewal(StageRenewal {
@@ -189,8 +192,8 @@ pub fn commands() -> Vec<Command> {
         Command::EndRenewal(EndRenewal { renewal: ceremony_id("b"), accept_epoch: Some(2) }),
         Command::AdvanceRenewal(AdvanceRenewal {
             renewal: ceremony_id("b"),
-            by: Advance::Rewrap {
-                from: Cursor { among: Holders::Versions, after: vec![1] },
+            by: RenewalStep::Rewrap {
+                from: RewrapCursor { among: WrappedRecordKind::Versions, after: vec![1] },
                 wrapped: [(vec![2].into(), material(2))].into(),
             },
         }),
@@ -233,9 +236,9 @@ pub fn member(node_id: u32) -> Member {
 }
 
 /// Returns a policy change that sets every field.
-fn policy_change() -> PolicyChange {
-    PolicyChange {
-        preset: Some(Preset::Scheduled),
+fn policy_change() -> DeletionPolicyChange {
+    DeletionPolicyChange {
+        preset: Some(DeletionPreset::Scheduled),
         grace_ms: Some(1),
         restore_window_ms: Some(2),
         purge_floor_ms: Some(3),
@@ -243,7 +246,7 @@ fn policy_change() -> PolicyChange {
         delete_now: Some(false),
         rotate_while_disabled: Some(false),
         rotate_while_pending: Some(false),
-        restore_to: Some(RestoreTo::Enabled),
+        restore_to: Some(RestoredKeyState::Enabled),
         disable_deactivated: Some(true),
         enable_cooldown_ms: Some(5),
         restore_cooldown_ms: Some(6),
@@ -253,7 +256,7 @@ fn policy_change() -> PolicyChange {
 }
 
 /// Returns the position of a command in the list of example commands.
-pub fn place_of_command(command: &Command) -> usize {
+pub fn position_of_command(command: &Command) -> usize {
     match command {
         Command::InitializeSeal(_) => 0,
         Command::RecordShare(_) => 1,
@@ -365,7 +368,7 @@ pub fn callers() -> Vec<Caller> {
 
 pub fn entry(caller: Caller, command: Command) -> Entry {
     Entry {
-        stamp: Stamp {
+        stamp: EntryTime {
             at_ms: START_MS + HOUR,
             unscaled_ms: START_MS,
             rate: 300,

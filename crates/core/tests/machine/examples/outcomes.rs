@@ -5,10 +5,10 @@ use crate::script::*;
 use conclave_core::approvals::acceptance::EntitlementKind;
 use conclave_core::command::*;
 use conclave_core::ids::MemberId;
-use conclave_core::lifecycle::{Allowed, KeyAction, KeyState, PolicyProblem};
+use conclave_core::lifecycle::{Allowed, DeletionPolicyError, KeyAction, KeyState};
 use conclave_core::outcome::{
-    Bounded, CeremonyProblem, Effect, KindProblem, NotReadmitted, ObjectKind, Outcome, Refusal,
-    VersionProblem,
+    CeremonyProblem, Effect, KeyKindProblem, LimitKind, ObjectKind, Outcome, ReadmissionRefusal,
+    Refusal, VersionProblem,
 };
 use conclave_core::roles::{Action, Role};
 use std::collections::BTreeSet;
@@ -129,7 +129,7 @@ pub fn refusals() -> Vec<Refusal> {
             action: KeyAction::Encrypt,
             allowed: Allowed::from_iter([KeyAction::Enable, KeyAction::Update, KeyAction::Read]),
         },
-        Refusal::KeyKind { problem: KindProblem::NotExportable },
+        Refusal::KeyKind { problem: KeyKindProblem::NotExportable },
         Refusal::InstanceClosing { ends_at_ms: START_MS },
         Refusal::Expired,
         Refusal::WindowOver { over_ms: START_MS },
@@ -142,7 +142,7 @@ pub fn refusals() -> Vec<Refusal> {
         Refusal::NotDue,
         Refusal::Permanent { what: ObjectKind::Ring },
         Refusal::NotEmpty { what: ObjectKind::Instance },
-        Refusal::PolicyInvalid(PolicyProblem::UnderFloor { floor_ms: DAY }),
+        Refusal::PolicyInvalid(DeletionPolicyError::UnderFloor { floor_ms: DAY }),
         Refusal::TooFewApprovers {
             needed: 3,
             role: Role::Manager,
@@ -155,16 +155,16 @@ pub fn refusals() -> Vec<Refusal> {
         Refusal::IssuerName,
         Refusal::RotationPeriod,
         Refusal::ExpiryInThePast,
-        Refusal::Limit { what: Bounded::Labels, limit: 20 },
+        Refusal::Limit { what: LimitKind::Labels, limit: 20 },
         Refusal::NodeRemoved { node_id: 6 },
-        Refusal::NotReadmitted { why: NotReadmitted::TooOften },
+        Refusal::NotReadmitted { why: ReadmissionRefusal::TooOften },
         Refusal::TimeHeld,
         Refusal::Superseded,
     ]
 }
 
 /// Returns the position of a refusal in the order of precedence.
-pub fn place_of_refusal(refusal: &Refusal) -> usize {
+pub fn position_of_refusal(refusal: &Refusal) -> usize {
     match refusal {
         Refusal::FeatureLevel { .. } => 0,
         Refusal::NotProven => 1,

@@ -3,20 +3,20 @@
 use super::commands::{jwt, member};
 use crate::random_ceremonies::{next_epoch, next_key, plan};
 use crate::script::*;
-use conclave_core::approvals::policy::{ApprovalPolicy, Covered, Quorum};
-use conclave_core::approvals::statement::Signature;
-use conclave_core::approvals::{Approval, ApprovalRecord, ApprovalState, Stake};
-use conclave_core::audit::{AuditRecord, JournalEnd};
+use conclave_core::approvals::policy::{ApprovalPolicy, ApprovalQuorum, CoveredActions};
+use conclave_core::approvals::statement::ApproverSignature;
+use conclave_core::approvals::{Approval, ApprovalRecord, ApprovalState, PrivilegeImpact};
+use conclave_core::audit::{AuditRecord, JournalHead};
 use conclave_core::command::*;
 use conclave_core::credentials::{Credential, CredentialRecord};
 use conclave_core::entry::*;
-use conclave_core::facts::Facts;
+use conclave_core::facts::AuditFacts;
 use conclave_core::ids::{ApprovalId, MemberId, PrincipalId, RecipientId, RequestId};
 use conclave_core::issuers::{IssuerRecord, JwtAlgorithm};
 use conclave_core::journal::Operation;
-use conclave_core::lifecycle::{DeletionPolicy, KeyState, Preset};
+use conclave_core::lifecycle::{DeletionPolicy, DeletionPreset, KeyState};
 use conclave_core::member::{
-    Invitation, MembersRecord, PastWish, Readmissions, RevokedCertificate,
+    JoinInvitation, MembersRecord, PastMembershipChange, ReadmissionHistory, RevokedCertificate,
 };
 use conclave_core::model::*;
 use conclave_core::proof::CommandKey;
@@ -50,7 +50,7 @@ pub fn key_record() -> KeyRecord {
             force: true,
             destroyed_at_ms: Some(START_MS + 4),
             erased: true,
-            hold: Some(Hold::ReleasedAt(START_MS + 6)),
+            hold: Some(DeletionTimerHold::ReleasedAt(START_MS + 6)),
         }),
         registrations: 2,
         protecting: 1,
@@ -59,7 +59,7 @@ pub fn key_record() -> KeyRecord {
         changed_at: 300,
         approvals: Some(approval_policy()),
         turned_at: Some(200),
-        origin: Some(Origin { imported: true, exportable: true }),
+        origin: Some(MaterialOrigin { imported: true, exportable: true }),
         updated_at_ms: Some(START_MS + 5),
         told_end_ms: Some(START_MS + 365 * DAY),
         usage_limit: Some(UsageLimit { uses: 10_000, rotates: true, set_at: 300 }),
@@ -76,7 +76,7 @@ pub fn import_params() -> ImportParams {
         created_at_ms: START_MS,
         created_by: principal_id("bob"),
         expires_at_ms: START_MS + DAY,
-        retrievals: Some(Retrievals { most: 5, left: 4 }),
+        retrievals: Some(RetrievalLimit { most: 5, left: 4 }),
     }
 }
 
@@ -95,13 +95,13 @@ pub fn instance_record() -> InstanceRecord {
     InstanceRecord {
         id: instance_id("shop"),
         name: "shop".into(),
-        policy: Preset::SoftDelete.policy(),
+        policy: DeletionPreset::SoftDelete.policy(),
         created_at_ms: START_MS,
         created_by: principal_id("bob"),
         rings: 2,
         approvals: Some(approval_policy()),
         key_approvals: Some(vec![approval_policy()]),
-        closing: Some(Closing {
+        closing: Some(InstanceClosure {
             closed_at_ms: START_MS,
             closed_by: principal_id("ann"),
             ends_at_ms: START_MS + DAY,
@@ -124,8 +124,8 @@ pub fn ring_record() -> RingRecord {
     }
 }
 
-pub fn counts() -> Counts {
-    Counts {
+pub fn counts() -> KeyStateCounts {
+    KeyStateCounts {
         keys: [1, 2, 3, 4, 5],
         versions: [10, 20, 30, 40, 50],
         protected: Some(6),
@@ -181,7 +181,7 @@ pub fn event_records() -> Vec<EventRecord> {
         EventKind::UsageLimit { version: 2, limit: 100, left: 10, rotates: true },
         EventKind::Recovery {
             goal: RecoveryGoal::Approval(approval_id("a")),
-            news: RecoveryNews::Begun { due_at_ms: START_MS },
+            news: RecoveryProgress::Begun { due_at_ms: START_MS },
         },
         EventKind::Rekey { epoch: Some(2) },
     ];
@@ -197,9 +197,9 @@ pub fn standing_alarm() -> StandingAlarm {
     StandingAlarm { node: 2, kind: "disk_slow".into() }
 }
 
-pub fn told_alarms() -> ToldAlarms {
-    let told = ToldAlarm { at_ms: START_MS, over: true };
-    ToldAlarms([(standing_alarm(), told)].into())
+pub fn told_alarms() -> NotifiedAlarms {
+    let told = NotifiedAlarm { at_ms: START_MS, over: true };
+    NotifiedAlarms([(standing_alarm(), told)].into())
 }
 
 pub fn recipient_id(name: &str) -> RecipientId {
@@ -211,19 +211,19 @@ pub fn subscription_record() -> SubscriptionRecord {
         id: recipient_id("hook"),
         name: "hook".into(),
         owner: principal_id("bob"),
-        to: Destination::Webhook { host: "hooks.example".into(), wrapped: material(1) },
+        to: NotificationDestination::Webhook { host: "hooks.example".into(), wrapped: material(1) },
         topics: BTreeSet::from([Topic::StateChanged, Topic::ApprovalWaits]),
         created_at_ms: START_MS,
     }
 }
 
 pub fn delivery_record() -> DeliveryRecord {
-    let failing = Some(Failing { since_ms: START_MS, why: "it answers 500".into() });
+    let failing = Some(OngoingDeliveryFailure { since_ms: START_MS, why: "it answers 500".into() });
     DeliveryRecord { next: 300, missed_ms: Some(START_MS), failing, owes_gap: true }
 }
 
 pub fn usage_record() -> UsageRecord {
-    let used = Used {
+    let used = OperationCount {
         principal: principal_id("bob"),
         operation: Operation::Encrypt,
         count: 1_000,
@@ -236,12 +236,12 @@ pub fn last_use() -> LastUse {
     LastUse { at_ms: START_MS, data_keys: BTreeMap::from([(500_000, 7)]) }
 }
 
-pub fn report() -> Report {
-    Report { process: id("process", "a"), number: 300 }
+pub fn report() -> UsageReportId {
+    UsageReportId { process: id("process", "a"), number: 300 }
 }
 
-pub fn reports_record() -> ReportsRecord {
-    ReportsRecord([(7, report())].into())
+pub fn reports_record() -> UsageReportsRecord {
+    UsageReportsRecord([(7, report())].into())
 }
 
 pub fn principal_record() -> PrincipalRecord {
@@ -287,7 +287,7 @@ pub fn token_record() -> TokenRecord {
             until_ms: START_MS + HOUR,
             replaced_ms: START_MS,
         }),
-        session: Some(Box::new(Session {
+        session: Some(Box::new(SessionBinding {
             begun_with: CredentialRef::Token(token_id("bob")),
             generation: 2,
             network: Some("192.0.2.7".into()),
@@ -308,12 +308,12 @@ pub fn issuer_record() -> IssuerRecord {
     }
 }
 
-pub fn signature() -> Signature {
-    Signature { key: [0x22; 32], signature: [0x23; 64] }
+pub fn signature() -> ApproverSignature {
+    ApproverSignature { key: [0x22; 32], signature: [0x23; 64] }
 }
 
 pub fn approval_policy() -> ApprovalPolicy {
-    ApprovalPolicy::dual(Covered::Actions([Action::DeleteKey].into()))
+    ApprovalPolicy::dual(CoveredActions::Actions([Action::DeleteKey].into()))
 }
 
 pub fn approval_id(name: &str) -> ApprovalId {
@@ -328,11 +328,11 @@ pub fn approval_record() -> ApprovalRecord {
         name: "DeleteKey".into(),
         action: Action::DeleteKey,
         scope: Scope::Key(key_id("orders")),
-        stake: Stake::As(Subject::Group("managers".into())),
+        stake: PrivilegeImpact::As(Subject::Group("managers".into())),
         requested_by: principal_id("ann"),
         requested_at_ms: START_MS,
         requested_index: 300,
-        quorum: Quorum::TWO,
+        quorum: ApprovalQuorum::TWO,
         expires_at_ms: START_MS + DAY,
         approvals: vec![Approval {
             principal: principal_id("bob"),
@@ -386,7 +386,7 @@ pub fn seal_record() -> SealRecord {
         first_admin: (principal_id("admin"), token_id("admin")),
         command_key: Some(command_key()),
         lineage: Some([0x89; 16]),
-        drills: Some(Drills {
+        drills: Some(ShareDrillRecord {
             from_ms: START_MS,
             last_ms: BTreeMap::from([(2, START_MS)]),
             cancels: Some(vec![(2, START_MS)]),
@@ -406,13 +406,17 @@ pub fn seal_record() -> SealRecord {
             shares: Some(plan()),
             expires_at_ms: START_MS + DAY,
             moved_ms: START_MS,
-            stage: Stage::Proving { epoch: next_epoch(3, 1), key: next_key(2), proven: [1].into() },
+            stage: RenewalPhase::Proving {
+                epoch: next_epoch(3, 1),
+                key: next_key(2),
+                proven: [1].into(),
+            },
         }),
     }
 }
 
-pub fn memory_record() -> MemoryRecord {
-    MemoryRecord { requests: 300, floor: 200, oldest_ms: START_MS }
+pub fn memory_record() -> IdempotencySummary {
+    IdempotencySummary { requests: 300, floor: 200, oldest_ms: START_MS }
 }
 
 pub fn machine_record() -> MachineRecord {
@@ -428,7 +432,7 @@ pub fn machine_record() -> MachineRecord {
         feature_level: Some(2),
         approvals: Some(approval_policy()),
         closing: Some(1),
-        held: Some(HeldTime {
+        held: Some(UnconfirmedClockJump {
             since_ms: START_MS,
             last_ms: START_MS - SECOND,
             ahead_ms: DAY,
@@ -437,7 +441,7 @@ pub fn machine_record() -> MachineRecord {
         command_key: Some([0x88; 32]),
         lineage: Some([0x89; 16]),
         backups: Some(backup_schedule()),
-        kept_audit: Some(KeptAudit { first: 10, floor: 350 }),
+        kept_audit: Some(AuditRetention { first: 10, floor: 350 }),
         warnings_planned: Some(key_id("orders")),
         acceptances_since: Some(250),
         sweeps_policies: Some(true),
@@ -446,8 +450,8 @@ pub fn machine_record() -> MachineRecord {
     }
 }
 
-pub fn journal_end() -> JournalEnd {
-    JournalEnd { member: 7, node: 3, worker: 1, records: 1_000, link: [0x99; 16] }
+pub fn journal_end() -> JournalHead {
+    JournalHead { member: 7, node: 3, worker: 1, records: 1_000, link: [0x99; 16] }
 }
 
 pub fn backup_schedule() -> BackupSchedule {
@@ -459,14 +463,14 @@ pub fn members_record() -> MembersRecord {
         coming: vec![member(3)],
         leaving: vec![member(4)],
         successor: Some(2),
-        invited: vec![Invitation { node_id: 5, hash: [0x46; 32], until_ms: START_MS + DAY }],
+        invited: vec![JoinInvitation { node_id: 5, hash: [0x46; 32], until_ms: START_MS + DAY }],
         removed: BTreeSet::from([6]),
         revoked: vec![RevokedCertificate { sha256: [0x47; 32], over_ms: START_MS + DAY }],
         readmitted: BTreeMap::from([(
             2,
-            Readmissions { start: 7, key: [0x48; 32], at_ms: vec![START_MS] },
+            ReadmissionHistory { start: 7, key: [0x48; 32], at_ms: vec![START_MS] },
         )]),
-        lately: Some(vec![PastWish { member: member(4), leaves: false, until: 300 }]),
+        lately: Some(vec![PastMembershipChange { member: member(4), leaves: false, until: 300 }]),
     }
 }
 
@@ -482,6 +486,6 @@ pub fn audit_record() -> AuditRecord {
         refused: Some("KEY_STATE".into()),
         request: RequestId(Uuid::from_u128(0x1234)),
         journals: Some(vec![journal_end()]),
-        about: Some(Facts([("role".to_owned(), "Auditor".to_owned())].into())),
+        about: Some(AuditFacts([("role".to_owned(), "Auditor".to_owned())].into())),
     }
 }

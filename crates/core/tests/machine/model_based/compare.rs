@@ -1,7 +1,7 @@
 //! Converts the state machine's results and keys to the model's types for comparison.
 
-use super::model::{VersionView, View};
-use crate::machine::Machine;
+use super::model::{ModelKeyView, VersionView};
+use crate::machine::TestStateMachine;
 use conclave_core::access::{Authenticated, Authorized, Resource, authorize};
 use conclave_core::ids::KeyId;
 use conclave_core::lifecycle::KeyState;
@@ -10,7 +10,7 @@ use conclave_core::outcome::{Effect, Outcome, Refusal};
 use conclave_core::records::MemoryRecords;
 use conclave_core::roles::Action;
 use conclave_core::timers::{self, DeletionTimes};
-use conclave_core::usage::{Consent, permit_use};
+use conclave_core::usage::{ApprovalClearance, permit_use};
 
 /// Converts a result to `Ok` or the stable reason code of its refusal.
 pub fn answer<T>(result: Result<T, &Refusal>) -> Result<(), &'static str> {
@@ -22,7 +22,7 @@ pub fn answer<T>(result: Result<T, &Refusal>) -> Result<(), &'static str> {
 }
 
 /// Whether the key data in a successful command's outcome matches the key after the command.
-pub fn is_told(outcome: &Outcome, after: Option<&View>) -> bool {
+pub fn outcome_matches_key(outcome: &Outcome, after: Option<&ModelKeyView>) -> bool {
     match (outcome, after) {
         (Outcome::Done(Effect::Key { state, primary_version, .. }), Some(view)) => {
             state_name(*state) == view.state && *primary_version == view.primary_version
@@ -32,13 +32,13 @@ pub fn is_told(outcome: &Outcome, after: Option<&View>) -> bool {
     }
 }
 
-pub struct Look<'a> {
-    pub machine: &'a Machine<MemoryRecords>,
+pub struct MachineInspector<'a> {
+    pub machine: &'a TestStateMachine<MemoryRecords>,
     pub who: &'a Authenticated,
     pub now_ms: u64,
 }
 
-impl Look<'_> {
+impl MachineInspector<'_> {
     /// Returns the name of the key's state with all due timers applied.
     pub fn state(&self, id: KeyId) -> Option<&'static str> {
         let key = timers::as_of(&self.machine.state().key(id)?, self.now_ms)?;
@@ -46,7 +46,7 @@ impl Look<'_> {
     }
 
     /// Returns the model's view of the key with all due timers applied.
-    pub fn view(&self, id: KeyId) -> Option<View> {
+    pub fn view(&self, id: KeyId) -> Option<ModelKeyView> {
         let state = self.machine.state();
         let record = state.key(id)?;
         let key = timers::as_of(&record, self.now_ms)?;
@@ -56,7 +56,7 @@ impl Look<'_> {
         let registrations = if destroyed { Vec::new() } else { state.registrations(id) };
         let mut aliases = key.aliases.clone();
         aliases.sort();
-        Some(View {
+        Some(ModelKeyView {
             state: state_name(key.state),
             versions: self.versions(&key, timers::is_behind(&record, self.now_ms)),
             primary_version: key.primary_version,
@@ -131,6 +131,6 @@ fn state_name(state: KeyState) -> &'static str {
 }
 
 /// Returns the proof that the operation needs no approvals.
-fn free(key: &KeyRecord, action: Action) -> Consent {
-    Consent::free(None, key, action).unwrap()
+fn free(key: &KeyRecord, action: Action) -> ApprovalClearance {
+    ApprovalClearance::free(None, key, action).unwrap()
 }

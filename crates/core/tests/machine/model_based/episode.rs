@@ -1,71 +1,71 @@
 //! One episode of the model-based test: the same commands run on a state machine and on the model.
 
-use super::compare::{self, Look};
-use super::model::{Command as ModelCommand, Model, Policy, VERSION_CAP_DEFAULT};
-use super::moves::{self, INSTANCES, Mover};
-use crate::machine::Machine;
+use super::compare::{self, MachineInspector};
+use super::model::{Command as ModelCommand, LifecycleModel, Policy, VERSION_CAP_DEFAULT};
+use super::moves::{self, INSTANCES, StepGenerator};
+use crate::machine::TestStateMachine;
 use crate::script::*;
 use conclave_core::access::{Authenticated, authenticate};
-use conclave_core::canonical::Canonical;
+use conclave_core::canonical::CanonicalHasher;
 use conclave_core::command::*;
 use conclave_core::digest::StateDigest;
 use conclave_core::entry::*;
 use conclave_core::ids::{KeyId, RequestId};
-use conclave_core::lifecycle::{PolicyChange, RestoreTo};
+use conclave_core::lifecycle::{DeletionPolicyChange, RestoredKeyState};
 use conclave_core::limits;
 use conclave_core::outcome::{Applied, Outcome};
 use conclave_core::records::{MemoryRecords, Records};
 use conclave_core::roles::Role;
-use conclave_core::view::View as AccessView;
+use conclave_core::view::StateView as AccessView;
 use std::collections::BTreeMap;
 use std::fmt;
 use uuid::Uuid;
 
 /// A coverage case: the key's state before the command, the command's name, and "done" or the reason code.
-pub type Asked = (&'static str, &'static str, &'static str);
+pub type CoverageCase = (&'static str, &'static str, &'static str);
 
 /// Two principals, because some registrations can be removed only by the principal that created them.
 const PEOPLE: [&str; 2] = ["ann", "bob"];
 /// The number of steps between comparisons of all keys. Other steps compare only the affected key.
-const COMPARED_EVERY: u64 = 25;
+const COMPARE_INTERVAL: u64 = 25;
 /// The number of a key's most recent commands that a mismatch report shows.
-const SHOWN: usize = 40;
+const MAX_COMMANDS_SHOWN: usize = 40;
 
 /// A mismatch between the model and the state machine.
 #[derive(Debug)]
-pub struct Difference {
+pub struct ModelMismatch {
     pub what: String,
     seed: u64,
     step: u64,
     script: String,
 }
 
-impl fmt::Display for Difference {
+impl fmt::Display for ModelMismatch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Difference { what, seed, step, script } = self;
+        let ModelMismatch { what, seed, step, script } = self;
         write!(f, "seed {seed}, step {step}: {what}\nthe key until then:\n{script}")
     }
 }
 
 pub struct Episode {
     seed: u64,
-    mover: Mover,
-    model: Model,
-    machine: Machine<MemoryRecords>,
+    mover: StepGenerator,
+    model: LifecycleModel,
+    machine: TestStateMachine<MemoryRecords>,
     who: Authenticated,
     policies: Vec<Policy>,
     now_ms: u64,
     requests: u128,
     /// The state at the start of the episode. `log` has all entries applied since then, with their results.
-    origin: Machine<MemoryRecords>,
+    origin: TestStateMachine<MemoryRecords>,
     log: Vec<(Entry, Applied)>,
-    done: Vec<Line>,
+    done: Vec<ExecutedCommand>,
     /// The number of ticks per hundred commands: none, few or many.
     ticks: u64,
 }
 
 /// One executed command of an episode, kept for mismatch reports.
-struct Line {
+struct ExecutedCommand {
     at_ms: u64,
     key: u32,
     command: ModelCommand,
@@ -74,7 +74,7 @@ struct Line {
 
 impl Episode {
     pub fn new(seed: u64) -> Episode {
-        let mut script = Script::unsealed();
+        let mut script = ScriptedCluster::unsealed();
         for name in PEOPLE {
             script.admin().send(create_principal(name)).unwrap();
             script.admin().send(create_token(name, name, u64::MAX)).unwrap();
@@ -83,7 +83,7 @@ impl Episode {
             }
         }
         script.admin().send(create_token("admin", "endless", u64::MAX)).unwrap();
-        let mut mover = Mover::new(seed);
+        let mut mover = StepGenerator::new(seed);
         let drawn = [mover.policy(), mover.policy()];
         let presets = [Policy::layered(), Policy::scheduled(), Policy::soft_delete()];
         let policies: Vec<_> = presets.into_iter().chain(drawn).collect();
@@ -96,7 +96,7 @@ impl Episode {
         Episode {
             seed,
             mover,
-            model: Model::new(VERSION_CAP_DEFAULT),
+            model: LifecycleModel::new(VERSION_CAP_DEFAULT),
             who: authenticate(&machine.view, &caller, START_MS).unwrap(),
             policies,
             now_ms: START_MS,
@@ -110,7 +110,7 @@ impl Episode {
     }
 
     /// Runs `steps` commands, and returns how often each combination of state, command and result occurred.
-    pub fn run(mut self, steps: u64) -> Result<BTreeMap<Asked, u64>, Difference> {
+    pub fn run(mut self, steps: u64) -> Result<BTreeMap<CoverageCase, u64>, ModelMismatch> {
         let mut seen = BTreeMap::new();
         for step in 1..=steps {
             let asked = self.step(step).map_err(|(key, what)| self.difference(step, key, what))?;
@@ -120,7 +120,7 @@ impl Episode {
         Ok(seen)
     }
 
-    fn step(&mut self, step: u64) -> Result<Asked, (u32, String)> {
+    fn step(&mut self, step: u64) -> Result<CoverageCase, (u32, String)> {
         self.now_ms = self.mover.time(self.now_ms, &self.model);
         if self.mover.dice.below(100) < self.ticks {
             self.tick();
@@ -134,7 +134,7 @@ impl Episode {
         }
         let command = self.mover.command(self.now_ms, &self.model, &self.policies);
         let asked = self.judge(command)?;
-        if step.is_multiple_of(COMPARED_EVERY) {
+        if step.is_multiple_of(COMPARE_INTERVAL) {
             self.model.advance(self.now_ms);
             for key in self.mover.keys() {
                 self.compare(key).map_err(|what| (key, what))?;
@@ -143,20 +143,23 @@ impl Episode {
         Ok(asked)
     }
 
-    fn judge(&mut self, command: ModelCommand) -> Result<Asked, (u32, String)> {
+    fn judge(&mut self, command: ModelCommand) -> Result<CoverageCase, (u32, String)> {
         let (name, key) = moves::name_and_key(&command);
         self.mover.note(self.now_ms);
         // The key's state before the command.
         let before = self.look().state(key_of(key)).unwrap_or("none");
         let expected = self.model.apply(self.now_ms, &command);
         let (answer, outcome) = self.ask(&command);
-        self.done.push(Line { at_ms: self.now_ms, key, command, answer });
+        self.done.push(ExecutedCommand { at_ms: self.now_ms, key, command, answer });
         if answer != expected {
             return Err((key, format!("{name} got {answer:?}, the model says {expected:?}")));
         }
         self.compare(key).map_err(|what| (key, format!("after {name}: {what}")))?;
         let after = self.model.view(key);
-        if outcome.as_ref().is_some_and(|outcome| !compare::is_told(outcome, after.as_ref())) {
+        if outcome
+            .as_ref()
+            .is_some_and(|outcome| !compare::outcome_matches_key(outcome, after.as_ref()))
+        {
             return Err((key, format!("{name} came to {outcome:?}, but the key is {after:?}")));
         }
         Ok((before, name, answer.err().unwrap_or("done")))
@@ -170,8 +173,8 @@ impl Episode {
         Err(format!("the key is\n  {seen:?}, the model says\n  {expected:?}"))
     }
 
-    fn look(&self) -> Look<'_> {
-        Look { machine: &self.machine, who: &self.who, now_ms: self.now_ms }
+    fn look(&self) -> MachineInspector<'_> {
+        MachineInspector { machine: &self.machine, who: &self.who, now_ms: self.now_ms }
     }
 
     /// Runs the command on the state machine and returns its result.
@@ -199,7 +202,7 @@ impl Episode {
         let proposal = Proposal {
             caller,
             request: RequestId(Uuid::from_u128(self.requests)),
-            request_digest: Canonical::new("test").bytes(&bytes_of(&command)).finish(),
+            request_digest: CanonicalHasher::new("test").bytes(&bytes_of(&command)).finish(),
             seen_index: None,
             command,
             proof: None,
@@ -210,7 +213,7 @@ impl Episode {
     }
 
     fn apply(&mut self, proposal: Proposal) -> Applied {
-        let entry = Entry { stamp: Stamp::at(self.now_ms), proposal };
+        let entry = Entry { stamp: EntryTime::at(self.now_ms), proposal };
         let applied = self.machine.step(&entry).0;
         self.log.push((entry, applied.clone()));
         applied
@@ -234,7 +237,7 @@ impl Episode {
         let (digest, index) = (StateDigest::of(&records), self.machine.index);
         assert_eq!(digest, self.machine.digest, "seed {}", self.seed);
         let view = AccessView::load(&records, index);
-        self.machine = Machine { records, digest, index, view };
+        self.machine = TestStateMachine { records, digest, index, view };
     }
 
     /// Simulates a new leader that got its state by replaying the log.
@@ -262,7 +265,7 @@ impl Episode {
         let remembered = |(entry, applied): &&(Entry, Applied)| {
             entry.proposal.caller != Caller::Cluster
                 && !applied.replayed
-                && self.now_ms - entry.stamp.at_ms < limits::REQUEST_MEMORY_MS
+                && self.now_ms - entry.stamp.at_ms < limits::IDEMPOTENCY_RETENTION_MS
         };
         let again: Vec<_> = self.log[from..].iter().filter(remembered).cloned().collect();
         if again.is_empty() {
@@ -328,7 +331,7 @@ impl Episode {
             }
             ModelCommand::SetRotation { every_ms, .. } => {
                 let change = every_ms.map_or(RotationChange::Off, RotationChange::Every);
-                let windows = PolicyChange::default();
+                let windows = DeletionPolicyChange::default();
                 Command::SetKeyPolicy(SetKeyPolicy {
                     key,
                     rotation: Some(change),
@@ -343,12 +346,12 @@ impl Episode {
                 auto_purge_ms,
                 ..
             } => {
-                let windows = PolicyChange {
+                let windows = DeletionPolicyChange {
                     grace_ms,
                     restore_window_ms,
                     purge_floor_ms,
                     auto_purge_ms,
-                    ..PolicyChange::default()
+                    ..DeletionPolicyChange::default()
                 };
                 Command::SetKeyPolicy(SetKeyPolicy {
                     key,
@@ -382,15 +385,15 @@ impl Episode {
         UpdateKey { key, ring, ..update("", "changed") }
     }
 
-    fn difference(&self, step: u64, key: u32, what: String) -> Difference {
+    fn difference(&self, step: u64, key: u32, what: String) -> ModelMismatch {
         let lines: Vec<_> = self.done.iter().filter(|line| line.key == key).collect();
-        let shown = &lines[lines.len().saturating_sub(SHOWN)..];
+        let shown = &lines[lines.len().saturating_sub(MAX_COMMANDS_SHOWN)..];
         let script: Vec<_> = shown.iter().map(|line| line.to_string()).collect();
-        Difference { what, seed: self.seed, step, script: script.join("\n") }
+        ModelMismatch { what, seed: self.seed, step, script: script.join("\n") }
     }
 }
 
-impl fmt::Display for Line {
+impl fmt::Display for ExecutedCommand {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ms = self.at_ms - START_MS;
         let (days, hours, rest) = (ms / DAY, ms % DAY / HOUR, ms % HOUR);
@@ -407,9 +410,13 @@ fn caller(name: &str, token: &str) -> Caller {
     Caller::Principal { principal: principal_id(name), credential }
 }
 
-fn change_to(policy: &Policy) -> PolicyChange {
-    let to = if policy.restore_to_enabled { RestoreTo::Enabled } else { RestoreTo::AskedFrom };
-    PolicyChange {
+fn change_to(policy: &Policy) -> DeletionPolicyChange {
+    let to = if policy.restore_to_enabled {
+        RestoredKeyState::Enabled
+    } else {
+        RestoredKeyState::AskedFrom
+    };
+    DeletionPolicyChange {
         preset: None,
         grace_ms: Some(policy.grace_ms),
         restore_window_ms: Some(policy.restore_window_ms),

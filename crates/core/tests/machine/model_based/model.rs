@@ -32,7 +32,7 @@ const INVALID_ARGUMENT: &str = "INVALID_ARGUMENT";
 const NOT_DUE: &str = "NOT_DUE";
 
 /// The result of a command: success, or the stable reason code of its refusal.
-type Answer = Result<(), &'static str>;
+type ModelResult = Result<(), &'static str>;
 
 /// The observable state of one key version.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,7 +49,7 @@ pub struct VersionView {
 
 /// The observable state of a key. The deletion fields are `None` unless the key is being deleted.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct View {
+pub struct ModelKeyView {
     /// The name of the key's state.
     pub state: &'static str,
     /// The key's versions, oldest first.
@@ -79,26 +79,26 @@ pub struct View {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum State {
+enum ModelKeyState {
     Enabled,
     Disabled,
     Deactivated,
     PendingDeletion,
     Destroyed,
-    /// A transient state: `Model::sweep` drops the key before it can be observed.
+    /// A transient state: `LifecycleModel::sweep` drops the key before it can be observed.
     Purged,
 }
 
-use State::{Deactivated, Destroyed, Disabled, Enabled, PendingDeletion, Purged};
+use ModelKeyState::{Deactivated, Destroyed, Disabled, Enabled, PendingDeletion, Purged};
 
 /// The states in which a key can be managed and its deletion can be requested.
-const LIVE: [State; 3] = [Enabled, Disabled, Deactivated];
+const LIVE: [ModelKeyState; 3] = [Enabled, Disabled, Deactivated];
 /// The states in which at least some of a key's material can be used.
-const WORKING: [State; 2] = [Enabled, Deactivated];
+const WORKING: [ModelKeyState; 2] = [Enabled, Deactivated];
 /// The states in which a resource can still be unregistered.
-const NOT_GONE: [State; 4] = [Enabled, Disabled, Deactivated, PendingDeletion];
+const NOT_GONE: [ModelKeyState; 4] = [Enabled, Disabled, Deactivated, PendingDeletion];
 
-impl State {
+impl ModelKeyState {
     fn name(self) -> &'static str {
         match self {
             Enabled => "Enabled",
@@ -142,14 +142,14 @@ struct Rotation {
 #[derive(Debug)]
 struct Deletion {
     requested_at: u64,
-    from: State,
+    from: ModelKeyState,
     force: bool,
     destroyed_at: Option<u64>,
 }
 
 #[derive(Debug)]
 struct Key {
-    state: State,
+    state: ModelKeyState,
     policy: Policy,
     versions: BTreeMap<u32, Version>,
     aliases: BTreeSet<String>,
@@ -163,7 +163,7 @@ struct Key {
 
 /// The reference model of all keys in one instance.
 #[derive(Debug)]
-pub struct Model {
+pub struct LifecycleModel {
     /// How many versions a key may have.
     pub version_cap: u32,
     /// How many aliases a key may have.
@@ -172,7 +172,7 @@ pub struct Model {
     purged: BTreeSet<u32>,
 }
 
-impl Model {
+impl LifecycleModel {
     /// Creates a model without keys.
     pub fn new(version_cap: u32) -> Self {
         Self { version_cap, aliases_cap: 5, keys: BTreeMap::new(), purged: BTreeSet::new() }
@@ -181,10 +181,10 @@ impl Model {
     /// Applies one command at `now_ms`, or returns the reason code of its refusal. Due timers take effect even if the
     /// command is refused.
     pub fn apply(&mut self, now_ms: u64, command: &Command) -> Result<(), &'static str> {
-        self.bring_up(command.key(), now_ms);
+        self.run_due_timers(command.key(), now_ms);
         // The key that has the requested alias may be due for its purge, which would free the alias.
         if let Some(holder) = command.claimed_alias().and_then(|alias| self.holder(alias)) {
-            self.bring_up(holder, now_ms);
+            self.run_due_timers(holder, now_ms);
         }
         self.decide(now_ms, command)
     }
@@ -193,17 +193,17 @@ impl Model {
     pub fn advance(&mut self, now_ms: u64) {
         let ids: Vec<u32> = self.keys.keys().copied().collect();
         for id in ids {
-            self.bring_up(id, now_ms);
+            self.run_due_timers(id, now_ms);
         }
     }
 
     /// Returns the key as of the last command or `advance` that touched it. `None` means that the key never existed or
     /// is purged; the two are indistinguishable.
-    pub fn view(&self, key: u32) -> Option<View> {
+    pub fn view(&self, key: u32) -> Option<ModelKeyView> {
         self.keys.get(&key).map(Key::view)
     }
 
-    fn bring_up(&mut self, id: u32, now: u64) {
+    fn run_due_timers(&mut self, id: u32, now: u64) {
         if let Some(key) = self.keys.get_mut(&id) {
             key.run_timers(now);
         }
@@ -223,7 +223,7 @@ impl Model {
     }
 
     /// Executes the command. Timers due by `now` must already have run.
-    fn decide(&mut self, now: u64, command: &Command) -> Answer {
+    fn decide(&mut self, now: u64, command: &Command) -> ModelResult {
         let taken = command.claimed_alias().is_some_and(|alias| self.holder(alias).is_some());
         if let Command::CreateKey { .. } = command {
             return self.create(now, taken, command);
@@ -240,7 +240,7 @@ impl Model {
         answer
     }
 
-    fn create(&mut self, now: u64, taken: bool, command: &Command) -> Answer {
+    fn create(&mut self, now: u64, taken: bool, command: &Command) -> ModelResult {
         let Command::CreateKey { key, alias, policy, expires_at_ms, rotate_every_ms } = command
         else {
             return Err(INVALID_ARGUMENT);
@@ -398,7 +398,7 @@ impl Key {
 
 /// The commands on a key. Each checks the key's state first and changes nothing until all checks have passed.
 impl Key {
-    fn decide(&mut self, now: u64, command: &Command) -> Answer {
+    fn decide(&mut self, now: u64, command: &Command) -> ModelResult {
         match command {
             Command::Encrypt { .. } => self.require(&[Enabled]),
             Command::Decrypt { version, .. } => self.decrypt(*version),
@@ -420,7 +420,7 @@ impl Key {
             Command::RemoveAlias { alias, .. } => self.remove_alias(alias),
             Command::SetRotation { every_ms, .. } => self.set_rotation(now, *every_ms),
             Command::LengthenWindows { .. } => self.lengthen(command),
-            // `Model::decide` handles these commands, because they need more than this key.
+            // `LifecycleModel::decide` handles these commands, because they need more than this key.
             Command::CreateKey { .. }
             | Command::AddAlias { .. }
             | Command::RotateKey { .. }
@@ -428,7 +428,7 @@ impl Key {
         }
     }
 
-    fn require(&self, states: &[State]) -> Answer {
+    fn require(&self, states: &[ModelKeyState]) -> ModelResult {
         if states.contains(&self.state) { Ok(()) } else { Err(KEY_STATE) }
     }
 
@@ -436,13 +436,13 @@ impl Key {
         self.versions.keys().next_back().copied().unwrap_or(0)
     }
 
-    fn decrypt(&self, version: u32) -> Answer {
+    fn decrypt(&self, version: u32) -> ModelResult {
         self.require(&WORKING)?;
         let version = self.versions.get(&version).ok_or(NOT_FOUND)?;
         if version.enabled && !version.erased { Ok(()) } else { Err(VERSION_STATE) }
     }
 
-    fn enable(&mut self, now: u64) -> Answer {
+    fn enable(&mut self, now: u64) -> ModelResult {
         self.require(&[Disabled])?;
         if cooling(now, self.last_disabled, self.policy.enable_cooldown_ms) {
             return Err(TOO_EARLY);
@@ -451,7 +451,7 @@ impl Key {
         Ok(())
     }
 
-    fn disable(&mut self, now: u64) -> Answer {
+    fn disable(&mut self, now: u64) -> ModelResult {
         self.require(&WORKING)?;
         if self.state == Deactivated && !self.policy.disable_deactivated {
             return Err(KEY_STATE);
@@ -461,7 +461,7 @@ impl Key {
         Ok(())
     }
 
-    fn switch(&mut self, number: u32, enabled: bool) -> Answer {
+    fn switch(&mut self, number: u32, enabled: bool) -> ModelResult {
         self.require(&WORKING)?;
         let newest = self.newest();
         let version = self.versions.get_mut(&number).ok_or(NOT_FOUND)?;
@@ -478,7 +478,7 @@ impl Key {
         self.last_rotated = Some(now);
     }
 
-    fn rotate_by_hand(&mut self, now: u64, cap: u32) -> Answer {
+    fn rotate_by_hand(&mut self, now: u64, cap: u32) -> ModelResult {
         self.require(&WORKING)?;
         if self.newest() >= cap {
             return Err(VERSION_LIMIT);
@@ -495,7 +495,7 @@ impl Key {
     }
 
     /// Runs a scheduled rotation. Several missed periods cause one rotation: the next due date is always after `now`.
-    fn rotate_by_schedule(&mut self, now: u64, cap: u32) -> Answer {
+    fn rotate_by_schedule(&mut self, now: u64, cap: u32) -> ModelResult {
         let full = self.newest() >= cap;
         let (runs, restarts) = (self.schedule_runs(), self.policy.manual_rotation_restarts);
         let due = |rotation: &&mut Rotation| runs && rotation.on && now >= rotation.next_at;
@@ -524,7 +524,7 @@ impl Key {
     }
 
     /// Checks retentions first and then other registrations. `force` overrides only the latter.
-    fn deletable(&self, force: bool) -> Answer {
+    fn deletable(&self, force: bool) -> ModelResult {
         if self.registrations.values().any(|registration| registration.prevent_deletion) {
             return Err(RETENTION);
         }
@@ -534,7 +534,7 @@ impl Key {
         Ok(())
     }
 
-    fn request_deletion(&mut self, now: u64, force: bool) -> Answer {
+    fn request_deletion(&mut self, now: u64, force: bool) -> ModelResult {
         self.require(&LIVE)?;
         self.deletable(force)?;
         let from = self.state;
@@ -546,13 +546,13 @@ impl Key {
         Ok(())
     }
 
-    fn cancel_deletion(&mut self, now: u64) -> Answer {
+    fn cancel_deletion(&mut self, now: u64) -> ModelResult {
         self.require(&[PendingDeletion])?;
         self.forget_deletion(now);
         Ok(())
     }
 
-    fn delete_now(&mut self, now: u64) -> Answer {
+    fn delete_now(&mut self, now: u64) -> ModelResult {
         self.require(&[PendingDeletion])?;
         if !self.policy.delete_now {
             return Err(KEY_STATE);
@@ -562,7 +562,7 @@ impl Key {
         Ok(())
     }
 
-    fn restore(&mut self, now: u64) -> Answer {
+    fn restore(&mut self, now: u64) -> ModelResult {
         self.require(&[Destroyed])?;
         // The design's table says "by policy": a policy without a restore window never allows a restore.
         if self.policy.restore_window_ms == 0 {
@@ -583,7 +583,7 @@ impl Key {
         Ok(())
     }
 
-    fn purge(&mut self, now: u64) -> Answer {
+    fn purge(&mut self, now: u64) -> ModelResult {
         self.require(&[Destroyed])?;
         if self.purge_from().is_some_and(|from| now < from) {
             return Err(TOO_EARLY);
@@ -598,7 +598,7 @@ impl Key {
         standing.is_some_and(|it| it.prevent_deletion && it.principal != principal)
     }
 
-    fn register(&mut self, principal: u32, resource: &str, prevent_deletion: bool) -> Answer {
+    fn register(&mut self, principal: u32, resource: &str, prevent_deletion: bool) -> ModelResult {
         self.require(&[Enabled])?;
         if self.protected_from(principal, resource) {
             return Err(RETENTION);
@@ -608,7 +608,7 @@ impl Key {
         Ok(())
     }
 
-    fn unregister(&mut self, principal: u32, resource: &str) -> Answer {
+    fn unregister(&mut self, principal: u32, resource: &str) -> ModelResult {
         self.require(&NOT_GONE)?;
         if self.protected_from(principal, resource) {
             return Err(RETENTION);
@@ -616,7 +616,7 @@ impl Key {
         self.registrations.remove(resource).map(|_| ()).ok_or(NOT_FOUND)
     }
 
-    fn add_alias(&mut self, alias: &str, taken: bool, cap: usize) -> Answer {
+    fn add_alias(&mut self, alias: &str, taken: bool, cap: usize) -> ModelResult {
         self.require(&LIVE)?;
         if taken {
             return Err(ALREADY_EXISTS);
@@ -628,19 +628,19 @@ impl Key {
         Ok(())
     }
 
-    fn remove_alias(&mut self, alias: &str) -> Answer {
+    fn remove_alias(&mut self, alias: &str) -> ModelResult {
         self.require(&LIVE)?;
         if self.aliases.remove(alias) { Ok(()) } else { Err(NOT_FOUND) }
     }
 
-    fn set_rotation(&mut self, now: u64, every: Option<u64>) -> Answer {
+    fn set_rotation(&mut self, now: u64, every: Option<u64>) -> ModelResult {
         self.require(&LIVE)?;
         self.rotation = schedule(now, every)?;
         Ok(())
     }
 
     /// Lengthens the key's deletion windows. Shortening would need an approval, which the model does not support.
-    fn lengthen(&mut self, command: &Command) -> Answer {
+    fn lengthen(&mut self, command: &Command) -> ModelResult {
         let Command::LengthenWindows {
             grace_ms,
             restore_window_ms,
@@ -674,8 +674,8 @@ impl Key {
         Ok(())
     }
 
-    fn view(&self) -> View {
-        View {
+    fn view(&self) -> ModelKeyView {
+        ModelKeyView {
             state: self.state.name(),
             versions: self.version_views(),
             primary_version: self.newest(),

@@ -1,7 +1,7 @@
 //! Random generation of the commands, times and policies of an episode.
 
-use super::model::{Command, Model, Policy, View};
-use crate::dice::Dice;
+use super::model::{Command, LifecycleModel, ModelKeyView, Policy};
+use crate::dice::SeededRng;
 use crate::script::{DAY, HOUR, SECOND};
 
 /// The number of instances in an episode. Three use presets and the others random policies.
@@ -59,8 +59,8 @@ pub fn name_and_key(command: &Command) -> (&'static str, u32) {
 }
 
 /// Generates the random steps of one episode.
-pub struct Mover {
-    pub dice: Dice,
+pub struct StepGenerator {
+    pub dice: SeededRng,
     /// The key in each slot. A purged key is replaced by a new one, because ids are never reused.
     slots: Vec<u32>,
     /// The times of recent commands, used to aim at the deadlines that count from them.
@@ -69,10 +69,15 @@ pub struct Mover {
     rotates: bool,
 }
 
-impl Mover {
-    pub fn new(seed: u64) -> Mover {
+impl StepGenerator {
+    pub fn new(seed: u64) -> StepGenerator {
         let slots = (0..SLOTS).collect();
-        Mover { dice: Dice::new(seed), slots, recent: Vec::new(), rotates: seed % 10 == 9 }
+        StepGenerator {
+            dice: SeededRng::new(seed),
+            slots,
+            recent: Vec::new(),
+            rotates: seed % 10 == 9,
+        }
     }
 
     pub fn keys(&self) -> impl Iterator<Item = u32> {
@@ -80,7 +85,7 @@ impl Mover {
     }
 
     /// Picks the time of the next command: soon, at or next to a key's deadline, or much later.
-    pub fn time(&mut self, now_ms: u64, model: &Model) -> u64 {
+    pub fn time(&mut self, now_ms: u64, model: &LifecycleModel) -> u64 {
         match self.dice.below(if self.rotates { 70 } else { 100 }) {
             0..=34 => now_ms,
             35..=39 => now_ms + 1,
@@ -100,8 +105,9 @@ impl Mover {
         }
     }
 
-    fn boundary(&mut self, now_ms: u64, model: &Model) -> u64 {
-        let views: Vec<View> = self.slots.iter().filter_map(|key| model.view(*key)).collect();
+    fn boundary(&mut self, now_ms: u64, model: &LifecycleModel) -> u64 {
+        let views: Vec<ModelKeyView> =
+            self.slots.iter().filter_map(|key| model.view(*key)).collect();
         let instants = views.iter().flat_map(|view| {
             let rotation = view.rotation.map(|(_, next, _)| next);
             let deletion = [view.destroys_at_ms, view.restore_until_ms, view.purge_from_ms];
@@ -155,7 +161,7 @@ impl Mover {
         }
     }
 
-    pub fn command(&mut self, now_ms: u64, model: &Model, policies: &[Policy]) -> Command {
+    pub fn command(&mut self, now_ms: u64, model: &LifecycleModel, policies: &[Policy]) -> Command {
         if self.rotates && self.dice.chance(85) {
             return Command::RotateKey { key: self.slots[0] };
         }
@@ -170,7 +176,7 @@ impl Mover {
     }
 
     /// Picks a key slot, preferring keys that are being deleted, where deadlines are short and most rules apply.
-    fn slot(&mut self, model: &Model) -> usize {
+    fn slot(&mut self, model: &LifecycleModel) -> usize {
         let drawn: Vec<_> = (0..3).map(|_| self.dice.below(u64::from(SLOTS)) as usize).collect();
         let in_deletion = |slot: &&usize| {
             model.view(self.slots[**slot]).is_some_and(|view| view.requested_at_ms.is_some())

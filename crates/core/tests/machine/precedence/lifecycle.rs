@@ -1,16 +1,16 @@
 //! Refusal precedence scenarios for deletion, rotation schedules, instances and key rings.
 
-use super::{Situation, create, labels, with_manager, with_writer};
+use super::{TwoRefusalScenario, create, labels, with_manager, with_writer};
 use crate::script::*;
 use conclave_core::command::{
     Command, CreateInstance, CreateKey, DeleteRing, RotationChange, Scope, SetKeyPolicy,
 };
-use conclave_core::lifecycle::{PolicyChange, Preset};
+use conclave_core::lifecycle::{DeletionPolicyChange, DeletionPreset};
 use conclave_core::limits;
 use conclave_core::outcome::Refusal;
 use conclave_core::roles::Role;
 
-pub fn situations() -> Vec<(&'static str, Situation)> {
+pub fn situations() -> Vec<(&'static str, TwoRefusalScenario)> {
     vec![
         ("bind: to oneself, a role of the cluster in a part", |first, second| {
             let mut s = with_chief();
@@ -77,15 +77,15 @@ pub fn situations() -> Vec<(&'static str, Situation)> {
             })
         }),
         ("restore: pending, expired", |first, second| {
-            let mut s = with_deletion(Preset::Layered, !first);
+            let mut s = with_deletion(DeletionPreset::Layered, !first);
             s.wait_ms(if second { DAY } else { 0 });
             s.admin().restore("present")
         }),
         ("restore: expired, window over", |first, second| {
-            let mut s = with_deletion(Preset::Layered, true);
+            let mut s = with_deletion(DeletionPreset::Layered, true);
             if !first {
                 // The same scenario with a key that does not expire.
-                s = with_deletion_of(Preset::Layered, true, None);
+                s = with_deletion_of(DeletionPreset::Layered, true, None);
             }
             s.wait_ms(match (first, second) {
                 (_, true) => 30 * DAY + 1,
@@ -95,8 +95,8 @@ pub fn situations() -> Vec<(&'static str, Situation)> {
             s.admin().restore("present")
         }),
         ("restore: expired, cool-down", |first, second| {
-            let mut s = Script::unsealed();
-            s.admin().send(create_instance("soft", preset(Preset::SoftDelete))).unwrap();
+            let mut s = ScriptedCluster::unsealed();
+            s.admin().send(create_instance("soft", preset(DeletionPreset::SoftDelete))).unwrap();
             let expires_at_ms = first.then_some(START_MS + SECOND);
             let create = CreateKey { expires_at_ms, ..create_in("soft", "present") };
             s.admin().send(Command::CreateKey(create)).unwrap();
@@ -105,7 +105,7 @@ pub fn situations() -> Vec<(&'static str, Situation)> {
             s.admin().restore("present")
         }),
         ("delete: pending, retention", |first, second| {
-            let mut s = with_deletion_of(Preset::Layered, false, None);
+            let mut s = with_deletion_of(DeletionPreset::Layered, false, None);
             if !first {
                 s.admin().cancel("present").unwrap();
                 s.admin().enable("present").unwrap();
@@ -126,14 +126,14 @@ pub fn situations() -> Vec<(&'static str, Situation)> {
             s.admin().delete("present")
         }),
         ("delete now: destroyed, retention", |first, second| {
-            let mut s = with_deletion_of(Preset::Layered, first, None);
+            let mut s = with_deletion_of(DeletionPreset::Layered, first, None);
             if second {
                 plant(&mut s, "present", "urn:a", true);
             }
             s.admin().delete_now("present")
         }),
         ("purge: pending, too early", |first, second| {
-            let mut s = with_deletion_of(Preset::Layered, !first, None);
+            let mut s = with_deletion_of(DeletionPreset::Layered, !first, None);
             s.add("purger", &[Role::KeyPurge]);
             s.wait_ms(if second { HOUR } else { 4 * HOUR });
             s.by("purger").purge("present")
@@ -205,12 +205,15 @@ pub fn situations() -> Vec<(&'static str, Situation)> {
             s.admin().send(switch("present", if second { 2 } else { 1 }, false))
         }),
         ("policy of a key: disabled for good, shortened", |first, second| {
-            let mut s = with_deletion_of(Preset::Layered, false, None);
+            let mut s = with_deletion_of(DeletionPreset::Layered, false, None);
             if !first {
                 s.admin().cancel("present").unwrap();
             }
             let grace_ms = Some(if second { HOUR } else { 4 * DAY });
-            s.admin().send(set_windows("present", PolicyChange { grace_ms, ..Default::default() }))
+            s.admin().send(set_windows(
+                "present",
+                DeletionPolicyChange { grace_ms, ..Default::default() },
+            ))
         }),
         ("policy of a key: shortened, period too short", |first, second| {
             let mut s = with_writer();
@@ -219,15 +222,15 @@ pub fn situations() -> Vec<(&'static str, Situation)> {
             s.admin().send(Command::SetKeyPolicy(SetKeyPolicy {
                 key: key_id("present"),
                 rotation: Some(RotationChange::Every(every_ms)),
-                windows: PolicyChange { grace_ms, ..Default::default() },
+                windows: DeletionPolicyChange { grace_ms, ..Default::default() },
                 usage_limit: None,
             }))
         }),
         ("instance: name taken, policy that cannot be", |first, second| {
-            let mut s = Script::unsealed();
+            let mut s = ScriptedCluster::unsealed();
             let name = if first { "default" } else { "shop" };
             let auto_purge_ms = second.then_some(DAY);
-            let policy = PolicyChange { auto_purge_ms, ..Default::default() };
+            let policy = DeletionPolicyChange { auto_purge_ms, ..Default::default() };
             let id = instance_id("shop");
             s.admin().send(Command::CreateInstance(CreateInstance {
                 id,
@@ -236,29 +239,29 @@ pub fn situations() -> Vec<(&'static str, Situation)> {
             }))
         }),
         ("instance: policy that cannot be, name too long", |first, second| {
-            let mut s = Script::unsealed();
+            let mut s = ScriptedCluster::unsealed();
             let name = "n".repeat(limits::NAME_BYTES + usize::from(second));
             let auto_purge_ms = first.then_some(DAY);
-            let policy = PolicyChange { auto_purge_ms, ..Default::default() };
+            let policy = DeletionPolicyChange { auto_purge_ms, ..Default::default() };
             s.admin().send(create_instance(&name, policy))
         }),
         ("policy of an instance: unknown, cannot be", |first, second| {
-            let mut s = Script::unsealed();
+            let mut s = ScriptedCluster::unsealed();
             let auto_purge_ms = second.then_some(DAY);
-            let policy = PolicyChange { auto_purge_ms, ..Default::default() };
+            let policy = DeletionPolicyChange { auto_purge_ms, ..Default::default() };
             s.admin().send(set_instance_policy(if first { "unknown" } else { "default" }, policy))
         }),
         ("delete instance: the one that stays, keys in it", |first, second| {
-            let mut s = Script::unsealed();
+            let mut s = ScriptedCluster::unsealed();
             let name = if first { "default" } else { "shop" };
-            s.admin().send(create_instance("shop", PolicyChange::default())).unwrap();
+            s.admin().send(create_instance("shop", DeletionPolicyChange::default())).unwrap();
             if second {
                 s.admin().send(Command::CreateKey(create_in(name, "present"))).unwrap();
             }
             s.admin().send(delete_instance(name))
         }),
         ("delete ring: unknown, keys in it", |first, second| {
-            let mut s = Script::unsealed();
+            let mut s = ScriptedCluster::unsealed();
             s.admin().send(create_ring("default", "till")).unwrap();
             if second {
                 let create = CreateKey { ring: ring_id("till"), ..create_of("present") };
@@ -267,7 +270,7 @@ pub fn situations() -> Vec<(&'static str, Situation)> {
             s.admin().send(delete_ring("default", if first { "unknown" } else { "till" }, false))
         }),
         ("delete ring: the one that stays, keys in it", |first, second| {
-            let mut s = Script::unsealed();
+            let mut s = ScriptedCluster::unsealed();
             s.admin().send(create_ring("default", "till")).unwrap();
             let ring = if first { home().default_ring() } else { ring_id("till") };
             if second {
@@ -310,12 +313,16 @@ fn of_a_refused_action_the_state_is_told_before_what_is_missing() {
 }
 
 /// Returns a cluster with a key that is pending deletion or destroyed at `START_MS`, and expires a day later.
-fn with_deletion(policy: Preset, destroyed: bool) -> Script {
+fn with_deletion(policy: DeletionPreset, destroyed: bool) -> ScriptedCluster {
     with_deletion_of(policy, destroyed, Some(START_MS + DAY))
 }
 
-fn with_deletion_of(policy: Preset, destroyed: bool, expires_at_ms: Option<u64>) -> Script {
-    let mut s = Script::unsealed();
+fn with_deletion_of(
+    policy: DeletionPreset,
+    destroyed: bool,
+    expires_at_ms: Option<u64>,
+) -> ScriptedCluster {
+    let mut s = ScriptedCluster::unsealed();
     s.admin().send(create_instance("shop", preset(policy))).unwrap();
     let create = CreateKey { expires_at_ms, ..create_in("shop", "present") };
     s.admin().send(Command::CreateKey(create)).unwrap();
@@ -327,15 +334,15 @@ fn with_deletion_of(policy: Preset, destroyed: bool, expires_at_ms: Option<u64>)
 }
 
 /// Returns a cluster with a key under the soft-delete preset, which matches IBM Key Protect.
-fn soft() -> Script {
-    let mut s = Script::unsealed();
-    s.admin().send(create_instance("soft", preset(Preset::SoftDelete))).unwrap();
+fn soft() -> ScriptedCluster {
+    let mut s = ScriptedCluster::unsealed();
+    s.admin().send(create_instance("soft", preset(DeletionPreset::SoftDelete))).unwrap();
     s.admin().send(Command::CreateKey(create_in("soft", "present"))).unwrap();
     s
 }
 
-fn with_chief() -> Script {
-    let mut script = Script::unsealed();
+fn with_chief() -> ScriptedCluster {
+    let mut script = ScriptedCluster::unsealed();
     script.add("chief", &[Role::Administrator]);
     script.add("taker", &[]);
     script

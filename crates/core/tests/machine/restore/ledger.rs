@@ -2,12 +2,12 @@
 
 use super::{CLUSTER, ledger_of, read, restore, with_keys};
 use crate::script::*;
-use conclave_core::canonical::Canonical;
-use conclave_core::digest::Touched;
+use conclave_core::canonical::CanonicalHasher;
+use conclave_core::digest::TouchedRecordKey;
 use conclave_core::lifecycle::KeyState;
 use conclave_core::records::Table;
-use conclave_core::restore::Unknown;
-use conclave_core::restore::ledger::{LedgerError, Ledgers};
+use conclave_core::restore::LedgerGapPolicy;
+use conclave_core::restore::ledger::{LedgerError, LedgerSet};
 use uuid::Uuid;
 
 #[test]
@@ -15,10 +15,10 @@ fn a_flipped_bit_is_refused_and_a_torn_end_is_dropped() {
     let mut s = with_keys(&["orders"]);
     let (mut writer, first) = ledger_of(&s.machine);
     s.admin().disable("orders").unwrap();
-    let touched = [Touched { table: Table::Keys, key: key_id("orders").bytes().to_vec() }];
+    let touched = [TouchedRecordKey { table: Table::Keys, key: key_id("orders").bytes().to_vec() }];
     let batch = writer.applied(&s.machine.records, s.machine.index, &touched).text;
     let whole = (first.clone() + &batch).into_bytes();
-    let dropped = |file: &[u8]| Ledgers::default().read(file, CLUSTER);
+    let dropped = |file: &[u8]| LedgerSet::default().read(file, CLUSTER);
     for at in (0..whole.len() - 1).step_by(7) {
         let mut flipped = whole.clone();
         flipped[at] ^= 1;
@@ -30,7 +30,7 @@ fn a_flipped_bit_is_refused_and_a_torn_end_is_dropped() {
         assert_eq!(read(&[torn]), read(&[&first]));
     }
     assert_eq!(dropped(&whole[..first.len() - 1]), Err(LedgerError::Incomplete));
-    assert_eq!(Ledgers::default().read(&whole, Uuid::nil()), Err(LedgerError::OtherCluster));
+    assert_eq!(LedgerSet::default().read(&whole, Uuid::nil()), Err(LedgerError::OtherCluster));
 }
 
 #[test]
@@ -56,7 +56,7 @@ fn an_older_ledger_changes_nothing() {
     let ledgers = read(&[ledger_of(&s.machine).1]);
     s.admin().enable("orders").unwrap();
     s.add("newcomer", &[]);
-    let report = restore(&mut s.machine, &ledgers, Unknown::Unchanged);
+    let report = restore(&mut s.machine, &ledgers, LedgerGapPolicy::Unchanged);
     assert_eq!((report.ledger_index, report.reapplied.len()), (None, 0));
     assert_eq!(s.state_of("orders"), Some(KeyState::Enabled));
 }
@@ -70,7 +70,11 @@ fn a_shorter_ledger_of_another_history_holds() {
     for _ in 0..3 {
         survivor.admin().update("orders").unwrap();
     }
-    restore(&mut survivor.machine, &read(&[ledger_of(&majority.machine).1]), Unknown::Unchanged);
+    restore(
+        &mut survivor.machine,
+        &read(&[ledger_of(&majority.machine).1]),
+        LedgerGapPolicy::Unchanged,
+    );
     assert_eq!(survivor.state_of("orders"), Some(KeyState::Disabled));
 }
 
@@ -86,10 +90,11 @@ fn a_ledger_of_format_1_still_disables_and_purges() {
         format!("{} 7 {} disabled", next + 1, key_id("off")),
     ];
     let checked = |words: String| {
-        let [a, b, c, d, ..] = Canonical::new("conclave ledger v1").text(&words).finish();
+        let [a, b, c, d, ..] = CanonicalHasher::new("conclave ledger v1").text(&words).finish();
         format!("{words} {:08x}\n", u32::from_be_bytes([a, b, c, d]))
     };
-    let report = restore(&mut s.machine, &read(&[lines.map(checked).concat()]), Unknown::Unchanged);
+    let report =
+        restore(&mut s.machine, &read(&[lines.map(checked).concat()]), LedgerGapPolicy::Unchanged);
     assert_eq!((report.keys_until_ms, report.ledger_until_ms), (Some(7), None));
     let states = aliases.map(|alias| s.state_of(alias));
     assert_eq!(states, [None, Some(KeyState::Disabled), Some(KeyState::Enabled)]);

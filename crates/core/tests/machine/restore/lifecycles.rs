@@ -3,17 +3,17 @@
 
 use super::{Node, reopen, with_keys};
 use crate::approvals::{approve, set_policy};
-use crate::dice::Dice;
+use crate::dice::SeededRng;
 use crate::script::*;
-use conclave_core::approvals::policy::{ApprovalPolicy, ApprovalPreset, Covered};
+use conclave_core::approvals::policy::{ApprovalPolicy, ApprovalPreset, CoveredActions};
 use conclave_core::command::*;
-use conclave_core::entry::{Entry, Stamp};
-use conclave_core::lifecycle::{PolicyChange, Preset};
+use conclave_core::entry::{Entry, EntryTime};
+use conclave_core::lifecycle::{DeletionPolicyChange, DeletionPreset};
 use conclave_core::roles::Role;
 
 /// The state after the setup, and the entries that follow it.
 pub fn log(seed: u64, entries: u64) -> (Node, Vec<Entry>) {
-    let (mut s, mut dice) = (with_keys(&[]), Dice::new(seed));
+    let (mut s, mut dice) = (with_keys(&[]), SeededRng::new(seed));
     s.unchecked = true;
     s.admin().send(create_principal("kim")).unwrap();
     s.admin().send(create_token("kim", "kim", 3_000 * DAY)).unwrap();
@@ -32,18 +32,18 @@ pub fn log(seed: u64, entries: u64) -> (Node, Vec<Entry>) {
             }
         };
         s.apply(proposal.clone());
-        Entry { stamp: Stamp::at(s.now_ms), proposal }
+        Entry { stamp: EntryTime::at(s.now_ms), proposal }
     };
     (start, (0..entries).map(entry).collect())
 }
 
 /// Names change slowly with `number`, because the ids of purged keys and instances are never used again.
-fn command(s: &Script, dice: &mut Dice, number: u64) -> Command {
+fn command(s: &ScriptedCluster, dice: &mut SeededRng, number: u64) -> Command {
     let name = &format!("key-{}", number / 60 + dice.below(6));
     let shop = &format!("shop-{}", number / 300 + dice.below(2));
     let (key, instance, state) = (key_id(name), instance_id(shop), s.machine.state());
     if state.instance(instance).is_none() && state.tombstone(instance.0).is_none() {
-        return create_instance(shop, preset(*dice.pick(&Preset::ALL)));
+        return create_instance(shop, preset(*dice.pick(&DeletionPreset::ALL)));
     }
     let Some(record) = state.key(key) else {
         let expires_at_ms = dice.chance(30).then(|| s.now_ms + dice.below(9 * DAY));
@@ -65,13 +65,13 @@ fn command(s: &Script, dice: &mut Dice, number: u64) -> Command {
         23 => unregister(name, "urn:bucket"),
         24 => {
             let grace_ms = Some(record.policy.grace_ms + HOUR);
-            set_windows(name, PolicyChange { grace_ms, ..PolicyChange::default() })
+            set_windows(name, DeletionPolicyChange { grace_ms, ..DeletionPolicyChange::default() })
         }
         25 => {
             let scope = if dice.chance(50) { Scope::Key(key) } else { Scope::Instance(instance) };
             set_policy(
                 scope,
-                Some(ApprovalPolicy::dual(Covered::Preset(ApprovalPreset::DualDelete))),
+                Some(ApprovalPolicy::dual(CoveredActions::Preset(ApprovalPreset::DualDelete))),
             )
         }
         26..=27 => Command::CloseInstance(CloseInstance { instance }),

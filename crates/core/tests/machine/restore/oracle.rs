@@ -4,13 +4,13 @@ use super::{Node, pass_time};
 use crate::script::*;
 use conclave_core::approvals::policy::ApprovalPolicy;
 use conclave_core::command::*;
-use conclave_core::digest::Tracked;
+use conclave_core::digest::DigestTrackingRecords;
 use conclave_core::lifecycle::{DeletionPolicy, KeyState};
 use conclave_core::model::{BindingRecord, KeyRecord, MachineRecord, PrincipalRecord, TokenRecord};
 use conclave_core::roles::Role;
 use conclave_core::state::{State, StateMut};
 use conclave_core::timers;
-use conclave_core::view::View;
+use conclave_core::view::StateView;
 
 const ALL: usize = usize::MAX;
 
@@ -104,7 +104,7 @@ fn assert_as_long(policy: &DeletionPolicy, later: &DeletionPolicy) {
 /// Asserts that after 100 idle days a Manager can still decrypt with each key that is in `backup` and was usable at the
 /// crash. Returns the number of those keys.
 pub fn assert_nothing_lost(restored: Node, backup: &Node, crashed: &Node) -> usize {
-    let mut s = Script::empty();
+    let mut s = ScriptedCluster::empty();
     let crashed = crashed.state();
     (s.machine, s.now_ms, s.unchecked) = (restored, crashed.machine().cluster_time_ms, true);
     let is_usable = |key: &KeyRecord| {
@@ -144,9 +144,9 @@ pub fn assert_nothing_lost(restored: Node, backup: &Node, crashed: &Node) -> usi
 /// Adds a Manager, as an Administrator or the custodians would. Its commands need no command signature.
 fn add_manager(node: &mut Node) {
     let mut touched = Vec::new();
-    let mut records = Tracked::new(&mut node.records, &mut node.digest, &mut touched);
+    let mut records = DigestTrackingRecords::new(&mut node.records, &mut node.digest, &mut touched);
     let mut state = StateMut(&mut records);
-    let mut donor = Script::unsealed();
+    let mut donor = ScriptedCluster::unsealed();
     donor.add("rescuer", &[Role::Manager]);
     let donor = donor.machine.state();
     let principal: PrincipalRecord = donor.principal(principal_id("rescuer")).unwrap();
@@ -158,5 +158,5 @@ fn add_manager(node: &mut Node) {
     state.put_binding(&donor.binding(&grant(Role::Manager, "rescuer")).unwrap());
     let machine = state.read().machine();
     state.put_machine(&MachineRecord { command_key: None, ..machine });
-    node.view = View::load(&node.records, node.index);
+    node.view = StateView::load(&node.records, node.index);
 }

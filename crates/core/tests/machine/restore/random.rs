@@ -1,20 +1,24 @@
 //! Tests with random logs, a backup at a random point, a crash, and a restore with random revocation logs.
 
 use super::{Node, ledger_of, lifecycles, oracle, read, restore};
-use crate::dice::Dice;
+use crate::dice::SeededRng;
 use crate::random_ceremonies;
-use crate::random_log::Author;
+use crate::random_log::RandomLogGenerator;
 use conclave_core::command::Command;
 use conclave_core::entry::Entry;
 use conclave_core::outcome::Outcome;
-use conclave_core::restore::Unknown;
+use conclave_core::restore::LedgerGapPolicy;
 use conclave_core::restore::ledger::LedgerWriter;
-use conclave_core::restore::rule::{OnRestore, Reapplied};
+use conclave_core::restore::rule::{ReappliedChange, RestoreRule};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Generates commands of all kinds except ceremonies, at the newest feature level or, like old backups, the first.
 fn log(seed: u64, entries: usize) -> Vec<Entry> {
-    let mut author = if seed % 4 == 2 { Author::new(seed) } else { Author::upgraded(seed) };
+    let mut author = if seed % 4 == 2 {
+        RandomLogGenerator::new(seed)
+    } else {
+        RandomLogGenerator::upgraded(seed)
+    };
     (0..entries).map(|_| author.entry()).collect()
 }
 
@@ -40,16 +44,16 @@ fn logs() -> Vec<(u64, Node, Vec<Entry>)> {
 }
 
 /// A node that writes its revocation log while it applies the Raft log.
-struct Follower {
+struct LedgerWritingNode {
     node: Node,
     writer: LedgerWriter,
     ledger: String,
 }
 
-impl Follower {
-    fn new(node: Node) -> Follower {
+impl LedgerWritingNode {
+    fn new(node: Node) -> LedgerWritingNode {
         let (writer, ledger) = ledger_of(&node);
-        Follower { node, writer, ledger }
+        LedgerWritingNode { node, writer, ledger }
     }
 
     /// Applies `count` entries, in batches of random size.
@@ -57,7 +61,7 @@ impl Follower {
         &mut self,
         log: &mut impl Iterator<Item = &'a Entry>,
         count: u64,
-        dice: &mut Dice,
+        dice: &mut SeededRng,
     ) {
         let mut touched = Vec::new();
         for (number, entry) in (1..=count).zip(log) {
@@ -71,7 +75,7 @@ impl Follower {
     }
 
     /// Returns a copy of the revocation log, and asserts that it is equivalent to one written from a snapshot.
-    fn copy(&mut self, dice: &mut Dice) -> String {
+    fn copy(&mut self, dice: &mut SeededRng) -> String {
         self.ledger += &self.writer.mark(0);
         let (_, installed) = ledger_of(&self.node);
         assert!(read(&[&self.ledger]) == read(&[&installed]), "at {}", self.node.index);
@@ -84,8 +88,8 @@ fn a_restore_loses_no_usable_key_and_revives_nothing_that_a_ledger_knows() {
     let (mut rescued, mut reapplied) = (0, BTreeSet::new());
     for (seed, start, log) in logs() {
         println!("seed {seed}");
-        let (mut dice, mut log) = (Dice::new(seed), log.iter());
-        let mut follower = Follower::new(start);
+        let (mut dice, mut log) = (SeededRng::new(seed), log.iter());
+        let mut follower = LedgerWritingNode::new(start);
         follower.follow(&mut log, 60, &mut dice);
         while log.len() >= 200 {
             let mut copies = Vec::new();
@@ -108,7 +112,8 @@ fn a_restore_loses_no_usable_key_and_revives_nothing_that_a_ledger_knows() {
             let turn = dice.below(files.len() as u64 + 1) as usize;
             files.rotate_left(turn);
             let accepts = files.is_empty() || dice.chance(10);
-            let unknown = if accepts { Unknown::DisableKeys } else { Unknown::Unchanged };
+            let unknown =
+                if accepts { LedgerGapPolicy::DisableKeys } else { LedgerGapPolicy::Unchanged };
 
             let mut restored = backup.clone();
             let report = restore(&mut restored, &read(&files), unknown);
@@ -118,8 +123,11 @@ fn a_restore_loses_no_usable_key_and_revives_nothing_that_a_ledger_knows() {
             rescued += oracle::assert_nothing_lost(restored, &backup, &crashed);
         }
     }
-    let lifecycles =
-        [Reapplied::PurgedKeys, Reapplied::CancelledDeletions, Reapplied::ApprovalPolicies];
+    let lifecycles = [
+        ReappliedChange::PurgedKeys,
+        ReappliedChange::CancelledDeletions,
+        ReappliedChange::ApprovalPolicies,
+    ];
     let is_enough = reapplied.len() >= 18 && lifecycles.iter().all(|it| reapplied.contains(it));
     assert!(rescued > 100 && is_enough, "too little happened: {rescued} {reapplied:?}");
 }
@@ -143,16 +151,17 @@ fn a_restore_does_with_each_command_what_its_rule_declares() {
             let is_done = matches!(applied.outcome, Outcome::Done(_)) && !applied.replayed;
             let Some(mut before) = before.filter(|_| is_done) else { continue };
             *tries += 1;
-            let report = restore(&mut before, &read(&[ledger_of(&node).1]), Unknown::Unchanged);
+            let report =
+                restore(&mut before, &read(&[ledger_of(&node).1]), LedgerGapPolicy::Unchanged);
             oracle::assert_nothing_revived(&before, &node);
             let declared = match command.on_restore() {
-                OnRestore::Lost | OnRestore::Voided => &[],
-                OnRestore::Holds(kinds) => kinds,
-                OnRestore::Reported => &[Reapplied::SkippedEpochs],
-                OnRestore::AsRequested => Reapplied::ALL,
+                RestoreRule::Lost | RestoreRule::Voided => &[],
+                RestoreRule::Holds(kinds) => kinds,
+                RestoreRule::Reported => &[ReappliedChange::SkippedEpochs],
+                RestoreRule::AsRequested => ReappliedChange::ALL,
             };
             let is_declared = report.reapplied.keys().all(|what| declared.contains(what))
-                && (!report.was_rekeyed || command.on_restore() == OnRestore::Reported);
+                && (!report.was_rekeyed || command.on_restore() == RestoreRule::Reported);
             assert!(is_declared, "seed {seed}, {command}: {report:?}");
         }
     }

@@ -3,7 +3,7 @@
 use super::*;
 
 pub fn id(kind: &str, name: &str) -> Uuid {
-    let hash = Canonical::new("test id").text(kind).text(name).finish();
+    let hash = CanonicalHasher::new("test id").text(kind).text(name).finish();
     Uuid::from_slice(&hash[..16]).unwrap()
 }
 
@@ -84,7 +84,7 @@ pub fn remove_alias(key: &str, alias: &str) -> Command {
 }
 
 pub fn set_rotation(alias: &str, rotation: RotationChange) -> Command {
-    let windows = PolicyChange::default();
+    let windows = DeletionPolicyChange::default();
     Command::SetKeyPolicy(SetKeyPolicy {
         key: key_id(alias),
         rotation: Some(rotation),
@@ -93,7 +93,7 @@ pub fn set_rotation(alias: &str, rotation: RotationChange) -> Command {
     })
 }
 
-pub fn set_windows(alias: &str, windows: PolicyChange) -> Command {
+pub fn set_windows(alias: &str, windows: DeletionPolicyChange) -> Command {
     Command::SetKeyPolicy(SetKeyPolicy {
         key: key_id(alias),
         rotation: None,
@@ -118,15 +118,15 @@ pub fn unregister(alias: &str, resource: &str) -> Command {
     })
 }
 
-pub fn preset(preset: Preset) -> PolicyChange {
-    PolicyChange { preset: Some(preset), ..PolicyChange::default() }
+pub fn preset(preset: DeletionPreset) -> DeletionPolicyChange {
+    DeletionPolicyChange { preset: Some(preset), ..DeletionPolicyChange::default() }
 }
 
-pub fn create_instance(name: &str, policy: PolicyChange) -> Command {
+pub fn create_instance(name: &str, policy: DeletionPolicyChange) -> Command {
     Command::CreateInstance(CreateInstance { id: instance_id(name), name: name.into(), policy })
 }
 
-pub fn set_instance_policy(name: &str, policy: PolicyChange) -> Command {
+pub fn set_instance_policy(name: &str, policy: DeletionPolicyChange) -> Command {
     Command::SetInstancePolicy(SetInstancePolicy { instance: instance_id(name), policy })
 }
 

@@ -12,10 +12,10 @@ use tower::service_fn;
 const PATIENCE: Duration = Duration::from_secs(5);
 
 /// A test peer that responds to requests in pairs, in reverse order, and closes the stream on an empty request.
-struct Backwards;
+struct ReverseOrderPeer;
 
 #[tonic::async_trait]
-impl Peer for Backwards {
+impl Peer for ReverseOrderPeer {
     type ExchangeStream = BoxStream<'static, Result<Letter, Status>>;
     type AppendStream = BoxStream<'static, Result<Frame, Status>>;
 
@@ -51,21 +51,22 @@ impl Peer for Backwards {
     }
 }
 
-/// Opens an in-memory multiplexed stream to [`Backwards`].
-fn lane() -> Lane {
+/// Opens an in-memory multiplexed stream to [`ReverseOrderPeer`].
+fn lane() -> MultiplexedStream {
     let connector = service_fn(|_: http::Uri| async {
         let (ours, theirs) = tokio::io::duplex(64 * 1024);
         let incoming = futures::stream::iter([Ok::<_, io::Error>(theirs)]);
         let incoming = incoming.chain(futures::stream::pending());
-        let server = tonic::transport::Server::builder().add_service(PeerServer::new(Backwards));
+        let server =
+            tonic::transport::Server::builder().add_service(PeerServer::new(ReverseOrderPeer));
         tokio::spawn(server.serve_with_incoming(incoming));
         Ok::<_, io::Error>(TokioIo::new(ours))
     });
     open(Endpoint::from_static("http://memory").connect_with_connector_lazy(connector))
 }
 
-fn open(channel: Channel) -> Lane {
-    Lane::open(PeerClient::new(channel), Request::new)
+fn open(channel: Channel) -> MultiplexedStream {
+    MultiplexedStream::open(PeerClient::new(channel), Request::new)
 }
 
 #[tokio::test]
@@ -101,7 +102,7 @@ async fn a_question_that_waits_for_the_stream_is_withdrawn() {
     assert!(lock(&lane.asked).waiting.is_empty());
     // The stream must not carry the withdrawn request even if it opens later.
     let (letters, outgoing) = mpsc::unbounded_channel();
-    let mut wanted = Wanted { letters: outgoing, asked: lane.asked.clone() };
+    let mut wanted = OutgoingFrames { letters: outgoing, asked: lane.asked.clone() };
     letters.send(Letter { number: 1, body: Vec::new() }).unwrap();
     drop(letters);
     assert_eq!(wanted.next().await, None);

@@ -9,7 +9,7 @@ mod staging;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use conclave_cli::offline::Done;
+use conclave_cli::offline::OfflineResult;
 use conclave_client::{Error, Reason};
 use conclave_core::state::State;
 use serde_json::{Value, json};
@@ -18,14 +18,18 @@ use tokio::sync::oneshot;
 
 use crate::system::SystemEntropy;
 use crate::{anew, data_dir};
-use format1::OldDirectory;
-use staging::Staging;
+use format1::Format1Directory;
+use staging::StagingDirectory;
 
 /// The action of the audit record that marks the migration.
 const ACTION: &str = "MigrateData";
 
 /// Converts `from` into `data_dir`; without `data_dir`, only verifies it.
-pub async fn run(from: PathBuf, data_dir: Option<PathBuf>, discard_incomplete_write: bool) -> Done {
+pub async fn run(
+    from: PathBuf,
+    data_dir: Option<PathBuf>,
+    discard_incomplete_write: bool,
+) -> OfflineResult {
     let (runtime, (done, result)) = (Handle::current(), oneshot::channel());
     // On its own thread, so that the main thread still notices Ctrl-C.
     let work = move || {
@@ -41,9 +45,13 @@ pub async fn run(from: PathBuf, data_dir: Option<PathBuf>, discard_incomplete_wr
     result.await.map_err(|_| failed(&"its thread has ended"))?
 }
 
-async fn migrate(from: &Path, data_dir: Option<&Path>, discard_incomplete_write: bool) -> Done {
+async fn migrate(
+    from: &Path,
+    data_dir: Option<&Path>,
+    discard_incomplete_write: bool,
+) -> OfflineResult {
     let target = data_dir.map(|path| staging::resolve_target(path, from)).transpose()?;
-    let old = OldDirectory::open(from, discard_incomplete_write)?;
+    let old = Format1Directory::open(from, discard_incomplete_write)?;
     let (mut json, mut text) = describe(&old);
     let Some(target) = target else {
         text.push_str(
@@ -53,7 +61,7 @@ async fn migrate(from: &Path, data_dir: Option<&Path>, discard_incomplete_write:
         return Ok((json, text));
     };
 
-    let staging = Staging::create(&target)?;
+    let staging = StagingDirectory::create(&target)?;
     let failed = |error: io::Error| staging::cannot_write(&target, &error);
     let files = anew::open_existing(staging.disk())?;
     let mut records = files.bulk_records();
@@ -83,7 +91,7 @@ async fn migrate(from: &Path, data_dir: Option<&Path>, discard_incomplete_write:
 }
 
 /// Summarises the old node's log position as JSON and text, so that the operator can choose which node to migrate.
-fn describe(old: &OldDirectory) -> (Value, String) {
+fn describe(old: &Format1Directory) -> (Value, String) {
     let last = old.last_log_id();
     let json = json!({
         "cluster_name": old.cluster_name(),

@@ -13,7 +13,7 @@ use conclave_storage::{DirectoryLock, Disk, FsDisk, LOCK_FILE, OpenError};
 const SUFFIX: &str = ".migrating";
 
 /// The staging directory `.NAME.migrating` next to the target. Removed on drop unless it has been published.
-pub struct Staging {
+pub struct StagingDirectory {
     disk: Arc<FsDisk>,
     target: PathBuf,
     is_published: bool,
@@ -61,12 +61,12 @@ pub fn cannot_write(target: &Path, cause: &dyn std::fmt::Display) -> Error {
     )
 }
 
-impl Staging {
+impl StagingDirectory {
     /// Creates the staging directory, or empties the one left by an interrupted run.
     ///
     /// # Errors
     /// Fails if the directory cannot be written, or another migration is using it.
-    pub fn create(target: &Path) -> Result<Staging, Error> {
+    pub fn create(target: &Path) -> Result<StagingDirectory, Error> {
         let path = staging_path(target);
         let refused = |error: OpenError| match error {
             OpenError::Locked { holder, .. } => Error::new(
@@ -82,7 +82,7 @@ impl Staging {
         let disk = Arc::new(FsDisk::open(&path).map_err(refused)?);
         let lock = DirectoryLock::acquire(&path).map_err(refused)?;
         clear(&path).map_err(|error| cannot_write(target, &error))?;
-        Ok(Staging { disk, target: target.to_owned(), is_published: false, _lock: lock })
+        Ok(StagingDirectory { disk, target: target.to_owned(), is_published: false, _lock: lock })
     }
 
     /// Returns access to the files in the staging directory.
@@ -101,7 +101,7 @@ impl Staging {
     }
 }
 
-impl Drop for Staging {
+impl Drop for StagingDirectory {
     fn drop(&mut self) {
         if !self.is_published {
             // If this fails, the next run removes the files.

@@ -11,8 +11,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 
 #[global_allocator]
-static ONE_WAY: OneWay = OneWay {
-    chunk: Mutex::new(Chunk { next: ptr::null_mut(), left: 0 }),
+static BUMP_ALLOCATOR: BumpAllocator = BumpAllocator {
+    chunk: Mutex::new(ArenaChunk { next: ptr::null_mut(), left: 0 }),
     allocations: AtomicU64::new(0),
 };
 
@@ -25,26 +25,26 @@ const ALIGN: usize = 64;
 
 /// Returns the number of allocations so far. A reallocation counts as a new allocation.
 pub(super) fn allocations() -> u64 {
-    ONE_WAY.allocations.load(Ordering::Relaxed)
+    BUMP_ALLOCATOR.allocations.load(Ordering::Relaxed)
 }
 
-struct OneWay {
-    chunk: Mutex<Chunk>,
+struct BumpAllocator {
+    chunk: Mutex<ArenaChunk>,
     allocations: AtomicU64,
 }
 
 /// The unused remainder of the current chunk from the system allocator.
-struct Chunk {
+struct ArenaChunk {
     next: *mut u8,
     left: usize,
 }
 
 // SAFETY: the memory behind `next` has no owner yet, and has exactly one once it is allocated.
-unsafe impl Send for Chunk {}
+unsafe impl Send for ArenaChunk {}
 
 // SAFETY: each block lies within a chunk from the system allocator and has the size and alignment of its layout. Blocks
 // never overlap because memory is never reused. Returns null when out of memory.
-unsafe impl GlobalAlloc for OneWay {
+unsafe impl GlobalAlloc for BumpAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         self.allocations.fetch_add(1, Ordering::Relaxed);
         if layout.align() > ALIGN {
@@ -62,7 +62,7 @@ unsafe impl GlobalAlloc for OneWay {
     unsafe fn dealloc(&self, _: *mut u8, _: Layout) {}
 }
 
-impl Chunk {
+impl ArenaChunk {
     /// Allocates a new chunk of at least `size` bytes from the system and abandons the rest of the old chunk. Returns
     /// false when out of memory.
     fn renew(&mut self, size: usize) -> bool {
@@ -73,7 +73,7 @@ impl Chunk {
         if next.is_null() {
             return false;
         }
-        *self = Chunk { next, left: size };
+        *self = ArenaChunk { next, left: size };
         true
     }
 

@@ -25,35 +25,35 @@ const HEAD: &str = "\
 /// The recorded instruction and allocation counts of all benchmark cases.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Budget {
+pub(super) struct InstructionBudget {
     /// Allowed deviation from the recorded instruction count, in either direction.
     pub(super) tolerance_percent: u32,
     /// Version of the compiler with which the budget was recorded.
     rustc: String,
     /// Version of valgrind with which the budget was recorded.
     valgrind: String,
-    cases: BTreeMap<String, Count>,
+    cases: BTreeMap<String, OperationCost>,
 }
 
 /// The cost of one operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Count {
+pub(super) struct OperationCost {
     /// Instructions, without those of the C library's allocator.
     pub(super) instructions: u64,
     /// Number of heap allocations.
     pub(super) allocations: u64,
 }
 
-impl Budget {
+impl InstructionBudget {
     /// Reads and parses the budget file.
-    pub(super) fn read(file: &Path) -> Result<Budget, String> {
+    pub(super) fn read(file: &Path) -> Result<InstructionBudget, String> {
         let text = std::fs::read_to_string(file).map_err(|error| error.to_string());
-        let budget = text.and_then(|text| Budget::parse(&text));
+        let budget = text.and_then(|text| InstructionBudget::parse(&text));
         budget.map_err(|error| format!("{}: {error}", file.display()))
     }
 
-    fn parse(text: &str) -> Result<Budget, String> {
+    fn parse(text: &str) -> Result<InstructionBudget, String> {
         toml::from_str(text).map_err(|error| error.to_string())
     }
 
@@ -63,13 +63,13 @@ impl Budget {
     }
 
     fn text(&self) -> String {
-        let Budget { tolerance_percent, rustc, valgrind, cases } = self;
+        let InstructionBudget { tolerance_percent, rustc, valgrind, cases } = self;
         let mut text = format!(
             "{HEAD}tolerance_percent = {tolerance_percent}\nrustc = \"{rustc}\"\nvalgrind = \
              \"{valgrind}\"\n\n[cases]\n"
         );
         for case in CASES {
-            if let Some(Count { instructions, allocations }) = cases.get(case) {
+            if let Some(OperationCost { instructions, allocations }) = cases.get(case) {
                 writeln!(
                     text,
                     "\"{case}\" = {{ instructions = {instructions}, allocations = {allocations} }}"
@@ -81,18 +81,18 @@ impl Budget {
     }
 
     /// Clears all counts and updates the tool versions for a new recording. Keeps the tolerance.
-    pub(super) fn start_anew(&mut self, valgrind: String) {
+    pub(super) fn reset_for_recording(&mut self, valgrind: String) {
         let rustc = RUSTC.to_owned();
         let tolerance_percent = self.tolerance_percent;
-        *self = Budget { tolerance_percent, rustc, valgrind, cases: BTreeMap::new() };
+        *self = InstructionBudget { tolerance_percent, rustc, valgrind, cases: BTreeMap::new() };
     }
 
-    pub(super) fn set(&mut self, case: &str, count: Count) {
+    pub(super) fn set(&mut self, case: &str, count: OperationCost) {
         self.cases.insert(case.to_owned(), count);
     }
 
     /// Returns the recorded cost of a case, or `None` if the case has no budget.
-    pub(super) fn of(&self, case: &str) -> Option<Count> {
+    pub(super) fn of(&self, case: &str) -> Option<OperationCost> {
         self.cases.get(case).copied()
     }
 
@@ -110,7 +110,7 @@ impl Budget {
     }
 
     /// Returns advice to print when a count deviates from the budget.
-    pub(super) fn what_to_do(&self, valgrind: &str) -> String {
+    pub(super) fn mismatch_advice(&self, valgrind: &str) -> String {
         let mut text = format!(
             "If that is meant, write the budget anew and say why in the commit: {RECORD}\nTo see where \
              the instructions are: CONTRIBUTING.md, Measuring."
@@ -132,22 +132,22 @@ mod tests {
 
     #[test]
     fn what_is_written_is_read_again() {
-        let mut budget = Budget {
+        let mut budget = InstructionBudget {
             tolerance_percent: 3,
             rustc: "rustc 1.0".to_owned(),
             valgrind: "valgrind-3".to_owned(),
             cases: BTreeMap::new(),
         };
         for (case, instructions) in CASES.into_iter().zip(1..) {
-            budget.set(case, Count { instructions, allocations: 100 - instructions });
+            budget.set(case, OperationCost { instructions, allocations: 100 - instructions });
         }
-        assert_eq!(Budget::parse(&budget.text()), Ok(budget));
+        assert_eq!(InstructionBudget::parse(&budget.text()), Ok(budget));
     }
 
     /// The checked-in budget has an entry for every benchmark case, and no others.
     #[test]
     fn the_budget_of_the_tree_has_every_case() {
-        let budget = Budget::read(Path::new(FILE)).unwrap();
+        let budget = InstructionBudget::read(Path::new(FILE)).unwrap();
         let written: Vec<_> = budget.cases.keys().map(String::as_str).collect();
         let mut cases = CASES.to_vec();
         cases.sort_unstable();
@@ -156,7 +156,7 @@ mod tests {
 
     #[test]
     fn another_compiler_is_refused_with_what_to_do() {
-        let budget = Budget::read(Path::new(FILE)).unwrap();
+        let budget = InstructionBudget::read(Path::new(FILE)).unwrap();
         assert_eq!(budget.check_compiler(&budget.rustc), Ok(()));
         let refused = budget.check_compiler("rustc 0.1").unwrap_err();
         assert!(refused.contains("rustc 0.1") && refused.contains(RECORD), "{refused}");

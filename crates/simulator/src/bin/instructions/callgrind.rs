@@ -2,7 +2,7 @@
 
 use std::process::{Command, Output};
 
-use super::budget::Count;
+use super::budget::OperationCost;
 use super::counted::TIMES;
 
 /// Callgrind's symbol pattern for `counted`, the function whose instructions are counted.
@@ -15,7 +15,7 @@ pub(super) fn version() -> Result<String, String> {
 }
 
 /// Measures the average cost of one operation of a benchmark case.
-pub(super) fn count(case: &str) -> Result<Count, String> {
+pub(super) fn count(case: &str) -> Result<OperationCost, String> {
     let program = std::env::current_exe().map_err(|error| error.to_string())?;
     let output = run(Command::new("valgrind")
         .args(["--tool=callgrind", "--collect-atstart=no", "--callgrind-out-file=/dev/null"])
@@ -27,7 +27,7 @@ pub(super) fn count(case: &str) -> Result<Count, String> {
     let (told, said) =
         (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     match (collected(&said), told.trim().parse::<u64>()) {
-        (Some(instructions), Ok(allocations)) if instructions > 0 => Ok(Count {
+        (Some(instructions), Ok(allocations)) if instructions > 0 => Ok(OperationCost {
             instructions: instructions / u64::from(TIMES),
             allocations: allocations / u64::from(TIMES),
         }),

@@ -2,7 +2,7 @@
 
 use std::hint::black_box;
 
-use conclave_simulator::measure::{self, Meter, World};
+use conclave_simulator::measure::{self, BenchmarkEnvironment, BenchmarkMeter};
 
 use super::allocator::allocations;
 
@@ -21,19 +21,19 @@ pub(super) fn run(case: &str) -> u64 {
     // Use a new thread: the address of the main stack depends on the size of the environment, and the cost of a memory
     // copy depends on the address.
     let work = move || {
-        let mut counting = Counting { allocations: 0 };
-        measure::measure(&case, World::simulated(), &mut counting);
+        let mut counting = CallgrindMeter { allocations: 0 };
+        measure::measure(&case, BenchmarkEnvironment::simulated(), &mut counting);
         counting.allocations
     };
     let thread = std::thread::Builder::new().stack_size(STACK).spawn(work);
     thread.expect("a thread can be had").join().expect("the case succeeds")
 }
 
-struct Counting {
+struct CallgrindMeter {
     allocations: u64,
 }
 
-impl Meter for Counting {
+impl BenchmarkMeter for CallgrindMeter {
     fn meter<I, O>(&mut self, mut prepare: impl FnMut() -> I, mut run: impl FnMut(I) -> O) {
         for _ in 0..WARM_UP {
             drop(black_box(run(prepare())));

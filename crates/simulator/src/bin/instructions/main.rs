@@ -15,8 +15,8 @@ use clap::Parser;
 use clap::builder::PossibleValuesParser;
 use conclave_simulator::measure::CASES;
 
-use budget::Budget;
-use verdict::Verdict;
+use budget::InstructionBudget;
+use verdict::BudgetComparison;
 
 /// Counts the instructions of the hot path under valgrind and compares them with the budget
 ///
@@ -58,7 +58,7 @@ fn run(cli: &Cli) -> Result<bool, String> {
     }
     check_machine()?;
     let valgrind = callgrind::version()?;
-    let budget = Budget::read(&cli.budget)?;
+    let budget = InstructionBudget::read(&cli.budget)?;
     if cli.record {
         return record(cli, budget, valgrind);
     }
@@ -69,24 +69,24 @@ fn run(cli: &Cli) -> Result<bool, String> {
     let mut verdicts = Vec::new();
     println!("{}", verdict::HEAD);
     for case in cases {
-        let verdict = Verdict::of(case, callgrind::count(case)?, &budget);
+        let verdict = BudgetComparison::of(case, callgrind::count(case)?, &budget);
         println!("{verdict}");
         verdicts.push(verdict);
     }
-    let complaints: Vec<_> = verdicts.iter().filter_map(Verdict::complaint).collect();
+    let complaints: Vec<_> = verdicts.iter().filter_map(BudgetComparison::complaint).collect();
     if !complaints.is_empty() {
-        eprintln!("\n{}\n{}", complaints.join("\n"), budget.what_to_do(&valgrind));
+        eprintln!("\n{}\n{}", complaints.join("\n"), budget.mismatch_advice(&valgrind));
     }
     Ok(complaints.is_empty())
 }
 
-fn record(cli: &Cli, mut budget: Budget, valgrind: String) -> Result<bool, String> {
+fn record(cli: &Cli, mut budget: InstructionBudget, valgrind: String) -> Result<bool, String> {
     let before = budget.clone();
-    budget.start_anew(valgrind);
+    budget.reset_for_recording(valgrind);
     println!("{}", verdict::HEAD);
     for case in CASES {
         let count = callgrind::count(case)?;
-        println!("{}", Verdict::of(case, count, &before));
+        println!("{}", BudgetComparison::of(case, count, &before));
         budget.set(case, count);
     }
     budget.write(&cli.budget)?;

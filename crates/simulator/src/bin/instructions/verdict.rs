@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::budget::{Budget, Count};
+use super::budget::{InstructionBudget, OperationCost};
 
 /// Header row of the results table.
 pub(super) const HEAD: &str =
@@ -10,23 +10,32 @@ pub(super) const HEAD: &str =
 
 /// The measured cost of one benchmark case, together with its budget.
 #[derive(Debug)]
-pub(super) struct Verdict {
+pub(super) struct BudgetComparison {
     case: String,
-    count: Count,
-    budget: Option<Count>,
+    count: OperationCost,
+    budget: Option<OperationCost>,
     tolerance_percent: u32,
 }
 
-impl Verdict {
-    pub(super) fn of(case: &str, count: Count, budget: &Budget) -> Verdict {
+impl BudgetComparison {
+    pub(super) fn of(
+        case: &str,
+        count: OperationCost,
+        budget: &InstructionBudget,
+    ) -> BudgetComparison {
         let tolerance_percent = budget.tolerance_percent;
-        Verdict { case: case.to_owned(), count, budget: budget.of(case), tolerance_percent }
+        BudgetComparison {
+            case: case.to_owned(),
+            count,
+            budget: budget.of(case),
+            tolerance_percent,
+        }
     }
 
     /// Describes the deviation from the budget, if any. A count below the budget also fails, because a stale budget
     /// would let the improvement regress unnoticed.
     pub(super) fn complaint(&self) -> Option<String> {
-        let Verdict { case, count, budget, tolerance_percent } = self;
+        let BudgetComparison { case, count, budget, tolerance_percent } = self;
         let Some(budget) = budget else { return Some(format!("{case}: it has no budget")) };
         let mut wrong = Vec::new();
         if !self.is_near(count.instructions, budget.instructions) {
@@ -61,9 +70,9 @@ fn percent(count: u64, budget: u64) -> f64 {
     (count as f64 - budget as f64) / budget as f64 * 100.0
 }
 
-impl fmt::Display for Verdict {
+impl fmt::Display for BudgetComparison {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Count { instructions, allocations } = self.count;
+        let OperationCost { instructions, allocations } = self.count;
         write!(f, "{:23} {instructions:>12} ", self.case)?;
         match self.budget {
             Some(budget) => write!(
@@ -82,10 +91,10 @@ impl fmt::Display for Verdict {
 mod tests {
     use super::*;
 
-    fn verdict(count: (u64, u64), budget: Option<(u64, u64)>) -> Verdict {
-        let of = |(instructions, allocations)| Count { instructions, allocations };
+    fn verdict(count: (u64, u64), budget: Option<(u64, u64)>) -> BudgetComparison {
+        let of = |(instructions, allocations)| OperationCost { instructions, allocations };
         let (case, budget) = ("a/b".to_owned(), budget.map(of));
-        Verdict { case, count: of(count), budget, tolerance_percent: 3 }
+        BudgetComparison { case, count: of(count), budget, tolerance_percent: 3 }
     }
 
     #[test]

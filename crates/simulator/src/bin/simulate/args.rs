@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::builder::RangedU64ValueParser;
 use clap::{Args, Parser, Subcommand};
 
-use super::attempt::How;
+use super::attempt::PlanRunOptions;
 
 /// Runs whole clusters on one thread, from a seed, under faults, and judges what they did
 ///
@@ -15,15 +15,15 @@ use super::attempt::How;
 #[command(version, args_conflicts_with_subcommands = true)]
 pub(super) struct Cli {
     #[command(flatten)]
-    pub(super) seeds: Seeds,
+    pub(super) seeds: SeedRunArgs,
     #[command(subcommand)]
     pub(super) command: Option<Command>,
 }
 
 #[derive(Args)]
-pub(super) struct Seeds {
+pub(super) struct SeedRunArgs {
     #[command(flatten)]
-    pub(super) which: Which,
+    pub(super) which: SeedSelection,
     /// Threads, one seed each at a time [default: one for each processor]
     #[arg(long, value_name = "N", conflicts_with = "seed", value_parser = threads())]
     pub(super) jobs: Option<usize>,
@@ -34,12 +34,12 @@ pub(super) struct Seeds {
     #[arg(long, value_name = "FILE", conflicts_with = "seeds")]
     pub(super) narrative: Option<PathBuf>,
     #[command(flatten)]
-    pub(super) how: How,
+    pub(super) how: PlanRunOptions,
 }
 
 #[derive(Args)]
 #[group(required = true, multiple = false)]
-pub(super) struct Which {
+pub(super) struct SeedSelection {
     /// Runs this seed and prints its report
     #[arg(value_parser = seed)]
     pub(super) seed: Option<u64>,
@@ -51,14 +51,14 @@ pub(super) struct Which {
 #[derive(Subcommand)]
 pub(super) enum Command {
     /// Runs a plan from a file, as a run that fails leaves it
-    Replay(Replay),
+    Replay(ReplayPlanArgs),
     /// Runs every known bug until it is caught, and prints the table
     #[cfg(debug_assertions)]
-    Mutants(super::mutants::Options),
+    Mutants(super::mutants::MutantTestArgs),
 }
 
 #[derive(Args)]
-pub(super) struct Replay {
+pub(super) struct ReplayPlanArgs {
     /// The plan
     pub(super) plan: PathBuf,
     /// Runs spent on making the plan smaller, if it fails; 0: none
@@ -68,7 +68,7 @@ pub(super) struct Replay {
     #[arg(long, value_name = "FILE")]
     pub(super) narrative: Option<PathBuf>,
     #[command(flatten)]
-    pub(super) how: How,
+    pub(super) how: PlanRunOptions,
 }
 
 /// Returns the argument parser for a thread count from 1 to 256.

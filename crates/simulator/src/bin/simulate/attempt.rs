@@ -5,13 +5,13 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 
 use clap::Args;
-use conclave_simulator::plan::Plan;
-use conclave_simulator::report::Report;
+use conclave_simulator::plan::SimulationPlan;
+use conclave_simulator::report::SimulationReport;
 use conclave_simulator::run;
 
 /// What holds for every run.
 #[derive(Args, Clone)]
-pub(super) struct How {
+pub(super) struct PlanRunOptions {
     /// Where to put the plans of runs that fail
     #[arg(long, value_name = "DIR", default_value = "target/simulate")]
     pub(super) out: PathBuf,
@@ -21,7 +21,7 @@ pub(super) struct How {
     pub(super) mutant: Option<conclave_core::mutants::Mutant>,
 }
 
-impl How {
+impl PlanRunOptions {
     /// Creates the output directory for failing plans, so that a bad path is reported before the first run.
     pub(super) fn prepare(&self) -> Result<(), String> {
         let made = std::fs::create_dir_all(&self.out);
@@ -29,7 +29,11 @@ impl How {
     }
 
     /// Runs a plan, with the selected mutant enabled if there is one.
-    pub(super) fn run(&self, plan: &Plan, with_lines: bool) -> Result<Report, String> {
+    pub(super) fn run(
+        &self,
+        plan: &SimulationPlan,
+        with_lines: bool,
+    ) -> Result<SimulationReport, String> {
         let run = || caught(plan.seed, || run::run(plan, with_lines));
         #[cfg(debug_assertions)]
         if let Some(mutant) = self.mutant {
@@ -50,7 +54,10 @@ impl How {
 
 /// Turns a panic that escapes `run` into an error. A node's panic is recorded in the report instead, so an escaping one
 /// means that the setup failed or the simulator has a bug.
-pub(super) fn caught(seed: u64, run: impl FnOnce() -> Report) -> Result<Report, String> {
+pub(super) fn caught(
+    seed: u64,
+    run: impl FnOnce() -> SimulationReport,
+) -> Result<SimulationReport, String> {
     catch_unwind(AssertUnwindSafe(run))
         .map_err(|panic| format!("seed {seed}: the run panicked: {}", text_of(&*panic)))
 }

@@ -3,46 +3,46 @@
 use std::collections::BTreeSet;
 
 use conclave_simulator::invariants::overlap;
-use conclave_simulator::plan::Plan;
-use conclave_simulator::report::Report;
+use conclave_simulator::plan::SimulationPlan;
+use conclave_simulator::report::SimulationReport;
 use conclave_simulator::shrink;
 
-use super::attempt::How;
+use super::attempt::PlanRunOptions;
 use super::say::say;
 
 /// Returns the file name for a plan, without the extension.
-pub(super) fn name(plan: &Plan) -> String {
+pub(super) fn name(plan: &SimulationPlan) -> String {
     format!("seed-{}", plan.seed)
 }
 
 /// Saves the plan to a file and prints the command that replays it.
-pub(super) fn keep(plan: &Plan, how: &How) -> Result<(), String> {
+pub(super) fn keep(plan: &SimulationPlan, how: &PlanRunOptions) -> Result<(), String> {
     let again = write(plan, &name(plan), how)?;
     say(format_args!("  plan of seed {}; again by: {again}", plan.seed));
     Ok(())
 }
 
 /// Shrinks a failing plan, using at most `runs` runs, and saves the result if it is smaller.
-pub(super) fn make_smaller(
-    plan: &Plan,
-    report: &Report,
+pub(super) fn shrink_and_save(
+    plan: &SimulationPlan,
+    report: &SimulationReport,
     runs: usize,
     name: &str,
-    how: &How,
+    how: &PlanRunOptions,
 ) -> Result<(), String> {
     if runs == 0 {
         return Ok(());
     }
     say(format_args!("  looking for a smaller plan, in at most {runs} runs"));
     let mut done = 0;
-    let fails = |candidate: &Plan| {
+    let fails = |candidate: &SimulationPlan| {
         if candidate == plan {
             return report.violated_by_ms;
         }
         done += 1;
         // A candidate that cannot run at all does not reproduce the original failure.
         let smaller = how.run(candidate, false).ok()?;
-        let is_the_same = is_the_same(violated(report), violated(&smaller));
+        let is_the_same = is_same_failure(violated(report), violated(&smaller));
         smaller.violated_by_ms.filter(|_| is_the_same)
     };
     // Allow one extra call: the first is for the original plan, whose result is already known.
@@ -63,15 +63,15 @@ pub(super) fn make_smaller(
 }
 
 /// A set of invariant names.
-type Names = BTreeSet<&'static str>;
+type InvariantNames = BTreeSet<&'static str>;
 
-fn violated(report: &Report) -> Names {
+fn violated(report: &SimulationReport) -> InvariantNames {
     report.violations.iter().map(|violation| violation.invariant).collect()
 }
 
 /// Whether the shrunk run reproduces the first failure, by violating one of the same invariants. A run with few clients
 /// has too little overlap even without a bug, so the overlap invariant counts only if it was the sole violation.
-fn is_the_same(mut first: Names, mut smaller: Names) -> bool {
+fn is_same_failure(mut first: InvariantNames, mut smaller: InvariantNames) -> bool {
     let showed_too_little = first.remove(overlap::NAME);
     let shows_too_little = smaller.remove(overlap::NAME);
     if first.is_empty() {
@@ -81,7 +81,7 @@ fn is_the_same(mut first: Names, mut smaller: Names) -> bool {
 }
 
 /// Writes a plan to the output directory and returns the command that replays it.
-fn write(plan: &Plan, name: &str, how: &How) -> Result<String, String> {
+fn write(plan: &SimulationPlan, name: &str, how: &PlanRunOptions) -> Result<String, String> {
     let file = how.out.join(format!("{name}.json"));
     let written = std::fs::write(&file, plan.to_json());
     written.map_err(|error| format!("{}: {error}", file.display()))?;
@@ -111,7 +111,7 @@ mod tests {
         for (first, smaller, expected) in cases {
             let names = |names: &[&'static str]| names.iter().copied().collect();
             assert_eq!(
-                is_the_same(names(first), names(smaller)),
+                is_same_failure(names(first), names(smaller)),
                 expected,
                 "{first:?} {smaller:?}"
             );

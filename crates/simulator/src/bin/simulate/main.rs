@@ -16,11 +16,11 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use clap::Parser;
-use conclave_simulator::plan::Plan;
-use conclave_simulator::report::Report;
+use conclave_simulator::plan::SimulationPlan;
+use conclave_simulator::report::SimulationReport;
 
-use args::{Cli, Command, Replay, Seeds};
-use attempt::How;
+use args::{Cli, Command, ReplayPlanArgs, SeedRunArgs};
+use attempt::PlanRunOptions;
 use say::say;
 
 fn main() -> ExitCode {
@@ -52,25 +52,26 @@ fn run(cli: Cli) -> Result<bool, String> {
     }
 }
 
-fn seeds(options: Seeds) -> Result<bool, String> {
-    let Seeds { which, jobs, shrink, narrative, how } = options;
+fn seeds(options: SeedRunArgs) -> Result<bool, String> {
+    let SeedRunArgs { which, jobs, shrink, narrative, how } = options;
     how.prepare()?;
     if let Some(seeds) = which.seeds {
         return many::run(seeds, many::threads(jobs), shrink, &how);
     }
-    let plan = Plan::from_seed(which.seed.unwrap_or_default());
+    let plan = SimulationPlan::from_seed(which.seed.unwrap_or_default());
     let report = one(&plan, narrative.as_deref(), &how)?;
     if !report.violations.is_empty() {
         failure::keep(&plan, &how)?;
-        failure::make_smaller(&plan, &report, shrink, &failure::name(&plan), &how)?;
+        failure::shrink_and_save(&plan, &report, shrink, &failure::name(&plan), &how)?;
     }
     Ok(report.violations.is_empty())
 }
 
-fn replay(options: &Replay) -> Result<bool, String> {
-    let Replay { plan: file, shrink, narrative, how } = options;
+fn replay(options: &ReplayPlanArgs) -> Result<bool, String> {
+    let ReplayPlanArgs { plan: file, shrink, narrative, how } = options;
     let plan = std::fs::read_to_string(file).map_err(|error| error.to_string());
-    let plan = plan.and_then(|text| Plan::from_json(&text).map_err(|error| error.to_string()));
+    let plan =
+        plan.and_then(|text| SimulationPlan::from_json(&text).map_err(|error| error.to_string()));
     let plan = plan.map_err(|error| format!("{}: {error}", file.display()))?;
     if *shrink > 0 {
         how.prepare()?;
@@ -78,13 +79,17 @@ fn replay(options: &Replay) -> Result<bool, String> {
     let report = one(&plan, narrative.as_deref(), how)?;
     if !report.violations.is_empty() {
         let name = file.file_stem().unwrap_or_default().to_string_lossy();
-        failure::make_smaller(&plan, &report, *shrink, &name, how)?;
+        failure::shrink_and_save(&plan, &report, *shrink, &name, how)?;
     }
     Ok(report.violations.is_empty())
 }
 
 /// Runs one plan, prints its report, and writes the event log to `narrative` if given.
-fn one(plan: &Plan, narrative: Option<&Path>, how: &How) -> Result<Report, String> {
+fn one(
+    plan: &SimulationPlan,
+    narrative: Option<&Path>,
+    how: &PlanRunOptions,
+) -> Result<SimulationReport, String> {
     let told = |file: &Path, error| format!("{}: {error}", file.display());
     // Opened before the run, so that a path that cannot be written costs no time.
     let mut lines = match narrative {

@@ -6,10 +6,10 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
-use conclave_simulator::plan::Plan;
-use conclave_simulator::report::Report;
+use conclave_simulator::plan::SimulationPlan;
+use conclave_simulator::report::SimulationReport;
 
-use super::attempt::How;
+use super::attempt::PlanRunOptions;
 use super::failure;
 use super::say::say;
 
@@ -24,18 +24,19 @@ pub(super) fn run(
     seeds: Range<u64>,
     jobs: usize,
     shrink: usize,
-    how: &How,
+    how: &PlanRunOptions,
 ) -> Result<bool, String> {
     let begun = Instant::now();
     let (reports, broken) = run_all(seeds, jobs, how);
     summarize(&reports, jobs, begun.elapsed().as_secs_f64());
-    let failed: Vec<&Report> = reports.iter().filter(|r| !r.violations.is_empty()).collect();
+    let failed: Vec<&SimulationReport> =
+        reports.iter().filter(|r| !r.violations.is_empty()).collect();
     for report in &failed {
-        failure::keep(&Plan::from_seed(report.seed), how)?;
+        failure::keep(&SimulationPlan::from_seed(report.seed), how)?;
     }
     if let Some(first) = failed.first() {
-        let plan = Plan::from_seed(first.seed);
-        failure::make_smaller(&plan, first, shrink, &failure::name(&plan), how)?;
+        let plan = SimulationPlan::from_seed(first.seed);
+        failure::shrink_and_save(&plan, first, shrink, &failure::name(&plan), how)?;
         return Ok(false);
     }
     if broken > 0 {
@@ -45,7 +46,7 @@ pub(super) fn run(
 }
 
 /// Runs the seeds on `jobs` threads. Returns the reports in seed order and the number of runs that panicked.
-fn run_all(seeds: Range<u64>, jobs: usize, how: &How) -> (Vec<Report>, usize) {
+fn run_all(seeds: Range<u64>, jobs: usize, how: &PlanRunOptions) -> (Vec<SimulationReport>, usize) {
     let next = AtomicU64::new(seeds.start);
     let results = Mutex::new(BTreeMap::new());
     std::thread::scope(|scope| {
@@ -56,7 +57,7 @@ fn run_all(seeds: Range<u64>, jobs: usize, how: &How) -> (Vec<Report>, usize) {
                     if seed >= seeds.end {
                         return;
                     }
-                    let result = how.run(&Plan::from_seed(seed), false);
+                    let result = how.run(&SimulationPlan::from_seed(seed), false);
                     match &result {
                         Ok(report) => say(report),
                         Err(why) => eprintln!("{why}"),
@@ -68,12 +69,12 @@ fn run_all(seeds: Range<u64>, jobs: usize, how: &How) -> (Vec<Report>, usize) {
     });
     let results = results.into_inner().unwrap();
     let all = results.len();
-    let reports: Vec<Report> = results.into_values().flatten().collect();
+    let reports: Vec<SimulationReport> = results.into_values().flatten().collect();
     let broken = all - reports.len();
     (reports, broken)
 }
 
-fn summarize(reports: &[Report], jobs: usize, wall: f64) {
+fn summarize(reports: &[SimulationReport], jobs: usize, wall: f64) {
     let mut all = blake3::Hasher::new();
     for report in reports {
         all.update(report.hash.as_bytes());

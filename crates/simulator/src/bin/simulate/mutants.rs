@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use conclave_core::mutants::{self, Mutant};
-use conclave_simulator::plan::{Fault, Plan, Timed};
+use conclave_simulator::plan::{Fault, ScheduledFault, SimulationPlan};
 use conclave_simulator::run;
 
 use super::args;
@@ -21,7 +21,7 @@ const PANICKED: &str = "the run panicked";
 
 /// Mutants that no simulated run can trigger, with the reason. Tests in their own crates cover them. They are skipped
 /// unless named on the command line.
-const OUT_OF_REACH: [(Mutant, &str); 13] = [
+const UNREACHABLE_MUTANTS: [(Mutant, &str); 13] = [
     (
         Mutant::StaleFront,
         "queues grow at their end only: nothing is due before the time that a tick has reached",
@@ -42,7 +42,7 @@ const OUT_OF_REACH: [(Mutant, &str); 13] = [
 
 /// Seeds that have caught rarely triggered mutants, and are therefore tried first. If a code change makes such a seed
 /// ineffective, the search continues with the usual seeds.
-const CAUGHT_BY: [(Mutant, u64); 11] = [
+const KNOWN_CATCHING_SEEDS: [(Mutant, u64); 11] = [
     (Mutant::ConfirmBlindly, 28),
     (Mutant::KeepCacheOnInstall, 7),
     (Mutant::StateOfAnyAge, 117),
@@ -58,7 +58,7 @@ const CAUGHT_BY: [(Mutant, u64); 11] = [
 
 /// How mutants are hunted.
 #[derive(Args)]
-pub(super) struct Options {
+pub(super) struct MutantTestArgs {
     /// Only these [default: all that runs can meet]
     #[arg(value_parser = parser())]
     mutants: Vec<Mutant>,
@@ -79,7 +79,7 @@ pub(super) fn parser() -> impl TypedValueParser<Value = Mutant> {
 }
 
 /// The result of searching for a seed that catches one mutant.
-struct Hunt {
+struct MutantTestResult {
     mutant: Mutant,
     seeds: u64,
     last: u64,
@@ -89,7 +89,7 @@ struct Hunt {
 }
 
 /// Tests the selected mutants and prints a table of results. Returns true if all were caught.
-pub(super) fn run(options: &Options) -> bool {
+pub(super) fn run(options: &MutantTestArgs) -> bool {
     let (mut chosen, mut left_out) = (options.mutants.clone(), Vec::new());
     if chosen.is_empty() {
         (left_out, chosen) = Mutant::ALL.into_iter().partition(|one| out_of_reach(*one).is_some());
@@ -111,7 +111,7 @@ pub(super) fn run(options: &Options) -> bool {
     let mut hunts = hunts.into_inner().unwrap();
     hunts.sort_by_key(|hunt| Mutant::ALL.iter().position(|mutant| *mutant == hunt.mutant));
     say(format_args!("{:<28} {:>5} {:>8}  caught by", "mutant", "seeds", "seconds"));
-    for Hunt { mutant, seeds, took, caught_by, .. } in &hunts {
+    for MutantTestResult { mutant, seeds, took, caught_by, .. } in &hunts {
         let by = if caught_by.is_empty() { "NOT CAUGHT".to_owned() } else { caught_by.join(", ") };
         say(format_args!("{:<28} {seeds:>5} {:>8.1}  {by}", mutant.name(), took.as_secs_f64()));
     }
@@ -124,11 +124,11 @@ pub(super) fn run(options: &Options) -> bool {
 
 /// Returns the reason why no run can trigger `mutant`, or `None` if runs can.
 fn out_of_reach(mutant: Mutant) -> Option<&'static str> {
-    OUT_OF_REACH.into_iter().find(|(known, _)| *known == mutant).map(|(_, why)| why)
+    UNREACHABLE_MUTANTS.into_iter().find(|(known, _)| *known == mutant).map(|(_, why)| why)
 }
 
 /// Whether `plan` can trigger the mutant, that is, make it behave differently from the correct code.
-fn is_met(mutant: Mutant, plan: &Plan) -> bool {
+fn can_trigger(mutant: Mutant, plan: &SimulationPlan) -> bool {
     let has = |wanted: fn(&Fault) -> bool| plan.faults.iter().any(|timed| wanted(&timed.fault));
     match mutant {
         Mutant::StateOfAnyAge => has(|fault| matches!(fault, Fault::LoseState { .. })),
@@ -139,7 +139,7 @@ fn is_met(mutant: Mutant, plan: &Plan) -> bool {
         }
         // This mutant only has a visible effect once the cluster has been sealed.
         Mutant::ReadmitsInSecret => plan.readmission && has(|fault| *fault == Fault::Seal),
-        Mutant::AnyKeysOpen => plan.readmission && restarts_beside_a_liar(plan),
+        Mutant::AnyKeysOpen => plan.readmission && restarts_during_byzantine_fault(plan),
         Mutant::BlocksCountOnce => plan.maintenance.usage_limit.is_some(),
         Mutant::SwitchesEarly | Mutant::RewrapsOnePage => !plan.maintenance.renewals.is_empty(),
         Mutant::PurgedComesBack => plan.maintenance.backups.is_some(),
@@ -148,12 +148,12 @@ fn is_met(mutant: Mutant, plan: &Plan) -> bool {
 }
 
 /// Whether a node restarts, and so requests the keys from its peers, while another node is Byzantine.
-fn restarts_beside_a_liar(plan: &Plan) -> bool {
+fn restarts_during_byzantine_fault(plan: &SimulationPlan) -> bool {
     let mut lies = plan.faults.iter().filter_map(|timed| match timed.fault {
         Fault::Lie { node, for_ms } => Some((node, timed.at_ms..timed.at_ms + for_ms)),
         _ => None,
     });
-    let back = |timed: &Timed| match timed.fault {
+    let back = |timed: &ScheduledFault| match timed.fault {
         Fault::Crash { down_ms, .. } | Fault::Restart { down_ms, .. } => {
             Some(timed.at_ms + down_ms)
         }
@@ -167,17 +167,18 @@ fn restarts_beside_a_liar(plan: &Plan) -> bool {
     })
 }
 
-fn hunt(mutant: Mutant, options: &Options) -> Hunt {
+fn hunt(mutant: Mutant, options: &MutantTestArgs) -> MutantTestResult {
     let begun = Instant::now();
-    let known = CAUGHT_BY.iter().find(|(known, _)| *known == mutant).map(|(_, seed)| *seed);
+    let known =
+        KNOWN_CATCHING_SEEDS.iter().find(|(known, _)| *known == mutant).map(|(_, seed)| *seed);
     let mut next = known.into_iter().chain(options.from..);
     let (mut seeds, mut last) = (0, options.from);
     let mut caught_by = Vec::new();
     while caught_by.is_empty() && begun.elapsed() < Duration::from_secs(options.within) {
         last = next.next().unwrap_or(last);
-        let plan = Plan::from_seed(last);
+        let plan = SimulationPlan::from_seed(last);
         seeds += 1;
-        if !is_met(mutant, &plan) {
+        if !can_trigger(mutant, &plan) {
             continue;
         }
         let result = mutants::with(mutant, || caught(plan.seed, || run::run(&plan, false)));
@@ -187,5 +188,5 @@ fn hunt(mutant: Mutant, options: &Options) -> Hunt {
         };
         caught_by = by.into_iter().collect();
     }
-    Hunt { mutant, seeds, last, took: begun.elapsed(), caught_by }
+    MutantTestResult { mutant, seeds, last, took: begun.elapsed(), caught_by }
 }

@@ -5,18 +5,20 @@ use conclave_core::command::{
     WrappedMaterial, WrappedWrappingKey,
 };
 use conclave_core::digest::StateDigest;
-use conclave_core::entry::{Caller, CredentialRef, Entry, Proposal, Stamp};
+use conclave_core::entry::{Caller, CredentialRef, Entry, EntryTime, Proposal};
 use conclave_core::ids::{
     CeremonyId, InstanceId, KeyId, KeyspaceId, MemberId, PrincipalId, RequestId, TokenId,
 };
-use conclave_core::lifecycle::{self, DeletionPolicy, KeyAction, KeyState as CoreState, Situation};
+use conclave_core::lifecycle::{
+    self, DeletionPolicy, KeyAction, KeyState as CoreState, LifecycleStatus,
+};
 use conclave_core::outcome::{Effect, Outcome as CoreOutcome};
 use conclave_core::records::MemoryRecords;
 use conclave_core::state::State as CoreStateOf;
 use uuid::Uuid;
 
 use super::*;
-use conclave_testkit::Dice;
+use conclave_testkit::SeededRng;
 
 const KEY: KeyId = KeyId(Uuid::from_u128(1));
 const ADMIN: PrincipalId = PrincipalId(Uuid::from_u128(2));
@@ -26,16 +28,19 @@ const KEYSPACE: KeyspaceId = KeyspaceId(Uuid::from_u128(5));
 const INSTANCE: InstanceId = InstanceId(Uuid::from_u128(6));
 
 /// The production state machine, unsealed.
-struct Core {
+struct RealStateMachine {
     records: MemoryRecords,
     digest: StateDigest,
     index: u64,
 }
 
-impl Core {
-    fn unsealed() -> Core {
-        let mut core =
-            Core { records: MemoryRecords::default(), digest: StateDigest::default(), index: 0 };
+impl RealStateMachine {
+    fn unsealed() -> RealStateMachine {
+        let mut core = RealStateMachine {
+            records: MemoryRecords::default(),
+            digest: StateDigest::default(),
+            index: 0,
+        };
         let admin = FirstAdmin {
             principal: ADMIN,
             certificate: None,
@@ -90,7 +95,7 @@ impl Core {
             source: None,
             reason: None,
         };
-        let entry = Entry { stamp: Stamp::at(1), proposal };
+        let entry = Entry { stamp: EntryTime::at(1), proposal };
         let (applied, _) = apply(&mut self.records, &mut self.digest, self.index, &entry);
         match applied.outcome {
             CoreOutcome::Done(effect) => Ok(effect),
@@ -99,7 +104,7 @@ impl Core {
     }
 
     /// Applies `action` to the real state machine. Returns the key's new state or the rejection reason.
-    fn change(&mut self, action: Action) -> Result<KeyFacts, String> {
+    fn change(&mut self, action: Action) -> Result<ModelKey, String> {
         let command = self.command(action);
         let credential = CredentialRef::Token(TOKEN);
         let effect = self.give(Caller::Principal { principal: ADMIN, credential }, command)?;
@@ -108,7 +113,7 @@ impl Core {
         };
         let versions = CoreStateOf(&self.records).versions(KEY);
         let off = versions.iter().filter(|version| !version.enabled);
-        Ok(KeyFacts {
+        Ok(ModelKey {
             state: shown(state),
             primary: primary_version,
             revision,
@@ -160,17 +165,17 @@ impl Core {
     }
 }
 
-fn shown(state: CoreState) -> State {
+fn shown(state: CoreState) -> ObservedKeyState {
     match state {
-        CoreState::Enabled => State::Enabled,
-        CoreState::Disabled => State::Disabled,
-        CoreState::PendingDeletion => State::PendingDeletion,
+        CoreState::Enabled => ObservedKeyState::Enabled,
+        CoreState::Disabled => ObservedKeyState::Disabled,
+        CoreState::PendingDeletion => ObservedKeyState::PendingDeletion,
         other => panic!("no action leads to {other}"),
     }
 }
 
 /// Picks a random change. Rotations are frequent, so that random walks reach the version limit.
-fn any_change(dice: &mut Dice) -> Action {
+fn any_change(dice: &mut SeededRng) -> Action {
     let changes = [Action::Create, Action::Enable, Action::Disable, Action::Update];
     let deletion = [Action::Delete, Action::Cancel];
     match dice.below(16) {
@@ -185,8 +190,8 @@ fn any_change(dice: &mut Dice) -> Action {
 #[test]
 fn changes_are_what_the_state_machine_makes_of_them() {
     for seed in 0..10 {
-        let mut dice = Dice::new(seed);
-        let mut core = Core::unsealed();
+        let mut dice = SeededRng::new(seed);
+        let mut core = RealStateMachine::unsealed();
         let mut state = KeyModel::initial();
         for _ in 0..2_500 {
             let action = any_change(&mut dice);
@@ -210,8 +215,8 @@ fn changes_are_what_the_state_machine_makes_of_them() {
 #[test]
 fn uses_are_allowed_where_the_lifecycle_allows_them() {
     for core in [CoreState::Enabled, CoreState::Disabled, CoreState::PendingDeletion] {
-        let off = Versions::default().set(2, true);
-        let facts = KeyFacts { state: shown(core), primary: 3, revision: 9, off };
+        let off = KeyVersionSet::default().set(2, true);
+        let facts = ModelKey { state: shown(core), primary: 3, revision: 9, off };
         let state = Some(facts);
         let uses = [
             (Action::Encrypt(0), KeyAction::Encrypt),
@@ -219,7 +224,7 @@ fn uses_are_allowed_where_the_lifecycle_allows_them() {
             (Action::Decrypt(0, 3), KeyAction::Decrypt),
         ];
         for (action, asked) in uses {
-            let at = Situation { state: core, expired: false, asked_from: core };
+            let at = LifecycleStatus { state: core, expired: false, asked_from: core };
             let allowed = lifecycle::transition(&DeletionPolicy::default(), at, asked);
             let allowed = allowed.map(|_| state).map_err(|_| "KEY_STATE");
             assert_eq!(ask(state, action), allowed, "{action:?} of {core}");
@@ -237,14 +242,18 @@ fn uses_are_allowed_where_the_lifecycle_allows_them() {
 
 #[test]
 fn an_answer_fits_its_state_and_no_other() {
-    let facts =
-        KeyFacts { state: State::Enabled, primary: 3, revision: 9, off: Versions::default() };
+    let facts = ModelKey {
+        state: ObservedKeyState::Enabled,
+        primary: 3,
+        revision: 9,
+        off: KeyVersionSet::default(),
+    };
     let state = Some(facts);
     let answer = |version, enabled, revision| {
-        let state = if enabled { State::Enabled } else { State::Disabled };
-        Outcome::Done(Answer { version, state, revision, ..Answer::default() })
+        let state = if enabled { ObservedKeyState::Enabled } else { ObservedKeyState::Disabled };
+        Outcome::Done(ObservedResponse { version, state, revision, ..ObservedResponse::default() })
     };
-    let without_1 = Versions::default().set(1, true);
+    let without_1 = KeyVersionSet::default().set(1, true);
     let refused = |reason: &str| Outcome::Refused(reason.to_owned());
     let table = [
         (Action::Encrypt(0), answer(3, false, 0), true),
@@ -260,12 +269,12 @@ fn an_answer_fits_its_state_and_no_other() {
         (Action::Get(0), answer(3, true, 8), false),
         (
             Action::Get(0),
-            Outcome::Done(Answer {
+            Outcome::Done(ObservedResponse {
                 version: 3,
-                state: State::Enabled,
+                state: ObservedKeyState::Enabled,
                 revision: 9,
                 off: without_1,
-                ..Answer::default()
+                ..ObservedResponse::default()
             }),
             false,
         ),
@@ -287,7 +296,7 @@ fn an_answer_fits_its_state_and_no_other() {
         assert_eq!(KeyModel::step(&state, &op), fits.then_some(state), "{op:?}");
     }
     // The response to a change is rendered from a later state, so the model ignores its contents.
-    let rotated = Some(KeyFacts { primary: 4, revision: 10, ..facts });
+    let rotated = Some(ModelKey { primary: 4, revision: 10, ..facts });
     assert_eq!(KeyModel::step(&state, &(Action::Rotate(0), answer(9, false, 99))), Some(rotated));
     assert_eq!(KeyModel::step(&state, &(Action::Rotate(0), Outcome::Unknown)), Some(rotated));
 }
@@ -297,11 +306,11 @@ fn an_answer_fits_its_state_and_no_other() {
 fn what_is_past_never_comes_again() {
     let mut past = 0;
     for seed in 0..300 {
-        let mut dice = Dice::new(seed);
+        let mut dice = SeededRng::new(seed);
         let op = any_observation(&mut dice);
         let (mut state, mut floor) = (KeyModel::initial(), KeyModel::floor(&KeyModel::initial()));
         for _ in 0..20 {
-            let done = (any_change(&mut dice), Outcome::Done(Answer::default()));
+            let done = (any_change(&mut dice), Outcome::Done(ObservedResponse::default()));
             if let Some(after) = KeyModel::step(&state, &done) {
                 state = after;
                 KeyModel::raise(&mut floor, &done);
@@ -316,13 +325,13 @@ fn what_is_past_never_comes_again() {
     assert!(past > 1_000, "{past}");
 }
 
-fn any_observation(dice: &mut Dice) -> (Action, Outcome) {
+fn any_observation(dice: &mut SeededRng) -> (Action, Outcome) {
     let version = 1 + dice.below(5) as u32;
-    let answer = Answer {
+    let answer = ObservedResponse {
         version,
-        state: if dice.chance(50) { State::Enabled } else { State::Disabled },
+        state: if dice.chance(50) { ObservedKeyState::Enabled } else { ObservedKeyState::Disabled },
         revision: 1 + dice.below(10),
-        ..Answer::default()
+        ..ObservedResponse::default()
     };
     let refused = |reason: &str| Outcome::Refused(reason.to_owned());
     match dice.below(7) {

@@ -1,20 +1,20 @@
 //! Brute-force reference implementations of both checkers, feasible only for short histories.
 
 use crate::checker::key_model::{KeyModel, KeyState, ask};
-use crate::checker::version_oracle::Effect;
-use crate::checker::wgl::{Call, Model};
-use crate::checker::{call, is_telling};
+use crate::checker::version_oracle::LoggedKeyChange;
+use crate::checker::wgl::{SequentialModel, TimedCall};
+use crate::checker::{call, reveals_state};
 use crate::history::{Action, Operation, Outcome};
 use conclave_testkit::trace::Micros;
 
 /// Whether some permutation of the calls satisfies the model. Calls with unknown outcome may be omitted.
-pub fn is_linearizable<M: Model>(calls: &[Call<M::Op>]) -> bool {
-    let mut all: Vec<&Call<M::Op>> = calls.iter().collect();
+pub fn is_linearizable<M: SequentialModel>(calls: &[TimedCall<M::Op>]) -> bool {
+    let mut all: Vec<&TimedCall<M::Op>> = calls.iter().collect();
     all.sort_by_key(|call| call.rank);
     permute::<M>(&all, &M::initial())
 }
 
-fn permute<M: Model>(left: &[&Call<M::Op>], state: &M::State) -> bool {
+fn permute<M: SequentialModel>(left: &[&TimedCall<M::Op>], state: &M::State) -> bool {
     left.iter().all(|call| call.returned.is_none())
         || (0..left.len()).any(|number| {
             let call = left[number];
@@ -35,11 +35,11 @@ fn without<T: Copy>(all: &[T], number: usize) -> Vec<T> {
 }
 
 /// Whether some valid permutation contains exactly the changes in `order`, in that order.
-pub fn follows(order: &[Effect], operations: &[&Operation]) -> bool {
-    let by_request = |effect: &Effect| {
+pub fn follows(order: &[LoggedKeyChange], operations: &[&Operation]) -> bool {
+    let by_request = |effect: &LoggedKeyChange| {
         operations.iter().find(|operation| operation.request == Some(effect.request))
     };
-    let changes: Option<Vec<Item>> = order
+    let changes: Option<Vec<TimedOperation>> = order
         .iter()
         .map(|effect| {
             let operation = by_request(effect)?;
@@ -50,7 +50,7 @@ pub fn follows(order: &[Effect], operations: &[&Operation]) -> bool {
                 Outcome::Refused(_) => false,
             };
             let is_it = told_so && operation.action == effect.action;
-            is_it.then_some(Item { invoked, returned, op: None, read_at: None })
+            is_it.then_some(TimedOperation { invoked, returned, op: None, read_at: None })
         })
         .collect();
     let Some(changes) = changes else { return false };
@@ -65,17 +65,22 @@ pub fn follows(order: &[Effect], operations: &[&Operation]) -> bool {
     if !acknowledged.into_iter().all(|operation| in_order(operation)) {
         return false;
     }
-    let observations: Vec<Item> = operations
+    let observations: Vec<TimedOperation> = operations
         .iter()
-        .filter(|operation| is_telling::<KeyModel>(operation) && !in_order(operation))
+        .filter(|operation| reveals_state::<KeyModel>(operation) && !in_order(operation))
         .filter_map(|operation| {
-            let Call { op, invoked, returned, .. } = call(operation);
+            let TimedCall { op, invoked, returned, .. } = call(operation);
             let is_read = matches!(operation.action, Action::Get(_));
             let read_at = operation.done().filter(|_| is_read).map(|answer| answer.index);
-            returned.is_some().then_some(Item { invoked, returned, op: Some(op), read_at })
+            returned.is_some().then_some(TimedOperation {
+                invoked,
+                returned,
+                op: Some(op),
+                read_at,
+            })
         })
         .collect();
-    let search = InOrder { order, changes: &changes };
+    let search = OrderedChanges { order, changes: &changes };
     search.permute(0, KeyModel::initial(), &observations.iter().collect::<Vec<_>>())
 }
 
@@ -83,7 +88,7 @@ fn is_done(operation: &Operation) -> bool {
     operation.done().is_some()
 }
 
-struct Item {
+struct TimedOperation {
     invoked: Micros,
     returned: Option<Micros>,
     /// The observed request and outcome, or `None` for a change.
@@ -92,14 +97,14 @@ struct Item {
     read_at: Option<u64>,
 }
 
-struct InOrder<'a> {
-    order: &'a [Effect],
-    changes: &'a [Item],
+struct OrderedChanges<'a> {
+    order: &'a [LoggedKeyChange],
+    changes: &'a [TimedOperation],
 }
 
-impl InOrder<'_> {
-    fn permute(&self, next: usize, state: KeyState, left: &[&Item]) -> bool {
-        let is_free = |item: &Item| {
+impl OrderedChanges<'_> {
+    fn permute(&self, next: usize, state: KeyState, left: &[&TimedOperation]) -> bool {
+        let is_free = |item: &TimedOperation| {
             let others = left.iter().copied().chain(&self.changes[next..]);
             others.into_iter().all(|other| other.returned.is_none_or(|at| at >= item.invoked))
         };
@@ -120,7 +125,7 @@ impl InOrder<'_> {
         })
     }
 
-    fn fits(&self, next: usize, state: KeyState, item: &Item) -> bool {
+    fn fits(&self, next: usize, state: KeyState, item: &TimedOperation) -> bool {
         let is_at_index = |index: u64| {
             self.order[..next].iter().all(|effect| effect.index <= index)
                 && self.order[next..].iter().all(|effect| effect.index > index)

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 
 use uuid::Uuid;
 
-use crate::checker::Orders;
+use crate::checker::KeyChangeOrders;
 use crate::checker::key_model::{KeyModel, KeyState, ask};
-use crate::checker::version_oracle::Effect;
-use crate::checker::wgl::Model;
-use crate::history::{Action, Answer, History, KeyNo, Operation, Outcome, TokenNo};
-use conclave_testkit::Dice;
+use crate::checker::version_oracle::LoggedKeyChange;
+use crate::checker::wgl::SequentialModel;
+use crate::history::{Action, History, KeyNo, ObservedResponse, Operation, Outcome, TokenNo};
+use conclave_testkit::SeededRng;
 use conclave_testkit::trace::Micros;
 
 /// Time of the first invocation. Leaves room to inject violations before it.
@@ -18,7 +18,7 @@ pub const START: Micros = 1_000;
 
 /// Parameters of a generated history.
 #[derive(Clone, Copy, Debug)]
-pub struct Shape {
+pub struct HistoryParams {
     pub clients: u32,
     /// Number of operations per client.
     pub operations: u32,
@@ -34,9 +34,9 @@ pub struct Shape {
 
 /// A generated history, with the true order of its changes.
 #[derive(Clone, Debug)]
-pub struct Run {
+pub struct GeneratedHistory {
     pub history: History,
-    pub orders: Orders,
+    pub orders: KeyChangeOrders,
     /// Index of the last entry of the log.
     pub index: u64,
     requests: u128,
@@ -44,16 +44,16 @@ pub struct Run {
 }
 
 /// A planned operation whose outcome has not been computed yet.
-struct Sketch {
+struct PlannedOperation {
     client: u32,
     action: Action,
     request: Option<Uuid>,
     invoked: Micros,
     returned: Micros,
-    fate: Fate,
+    fate: PlannedOutcome,
 }
 
-enum Fate {
+enum PlannedOutcome {
     /// The operation takes effect at this time and the client gets a response.
     Answered(Micros),
     /// The operation takes effect at this time, or never, and the client gets no response.
@@ -62,9 +62,9 @@ enum Fate {
     Unrelated,
 }
 
-impl Run {
-    pub fn draw(dice: &mut Dice, shape: &Shape) -> Run {
-        let mut run = Run {
+impl GeneratedHistory {
+    pub fn draw(dice: &mut SeededRng, shape: &HistoryParams) -> GeneratedHistory {
+        let mut run = GeneratedHistory {
             history: History::default(),
             orders: (0..shape.keys).map(|key| (key, Vec::new())).collect(),
             index: 1 + dice.below(100),
@@ -81,10 +81,10 @@ impl Run {
 
     fn sketch_client(
         &mut self,
-        dice: &mut Dice,
-        shape: &Shape,
+        dice: &mut SeededRng,
+        shape: &HistoryParams,
         client: u32,
-        sketches: &mut Vec<Sketch>,
+        sketches: &mut Vec<PlannedOperation>,
     ) {
         let half = shape.longest / 2;
         let grained = |at: Micros| at - at % shape.grain;
@@ -103,44 +103,51 @@ impl Run {
             let fate = match () {
                 () if !creates && dice.chance(shape.unknown_percent) => {
                     let late = point + dice.below(10 * shape.longest);
-                    Fate::Unknown(dice.chance(60).then_some(grained(late)))
+                    PlannedOutcome::Unknown(dice.chance(60).then_some(grained(late)))
                 }
-                () if !creates && dice.chance(3) => Fate::Unrelated,
-                () => Fate::Answered(grained(point)),
+                () if !creates && dice.chance(3) => PlannedOutcome::Unrelated,
+                () => PlannedOutcome::Answered(grained(point)),
             };
             let request = action.is_mutation().then(|| self.new_request());
             let (invoked, until) = (grained(now), grained(returned));
-            sketches.push(Sketch { client, action, request, invoked, returned: until, fate });
+            sketches.push(PlannedOperation {
+                client,
+                action,
+                request,
+                invoked,
+                returned: until,
+                fate,
+            });
             now = returned + 1 + dice.below(half);
         }
     }
 
     /// Executes the planned operations in the order of their linearization points.
-    fn carry_out(&mut self, dice: &mut Dice, sketches: Vec<Sketch>) {
+    fn carry_out(&mut self, dice: &mut SeededRng, sketches: Vec<PlannedOperation>) {
         let mut in_order: Vec<_> = sketches
             .into_iter()
             .map(|sketch| {
                 let point = match sketch.fate {
-                    Fate::Answered(point) | Fate::Unknown(Some(point)) => point,
-                    Fate::Unknown(None) | Fate::Unrelated => sketch.returned,
+                    PlannedOutcome::Answered(point) | PlannedOutcome::Unknown(Some(point)) => point,
+                    PlannedOutcome::Unknown(None) | PlannedOutcome::Unrelated => sketch.returned,
                 };
                 (point, dice.roll(), sketch)
             })
             .collect();
         in_order.sort_by_key(|(point, tie, _)| (*point, *tie));
-        let mut world = World::default();
+        let mut world = GroundTruthState::default();
         for (_, _, sketch) in in_order {
             self.index += dice.below(3);
-            let Sketch { client, action, request, invoked, returned, fate } = sketch;
+            let PlannedOperation { client, action, request, invoked, returned, fate } = sketch;
             let action = world.with_version(dice, action);
             let outcome = match fate {
-                Fate::Unrelated => Outcome::Refused("NO_QUORUM".to_owned()),
-                Fate::Unknown(None) => Outcome::Unknown,
-                Fate::Unknown(Some(_)) => {
+                PlannedOutcome::Unrelated => Outcome::Refused("NO_QUORUM".to_owned()),
+                PlannedOutcome::Unknown(None) => Outcome::Unknown,
+                PlannedOutcome::Unknown(Some(_)) => {
                     self.happen(&mut world, action, request);
                     Outcome::Unknown
                 }
-                Fate::Answered(_) => self.happen(&mut world, action, request),
+                PlannedOutcome::Answered(_) => self.happen(&mut world, action, request),
             };
             let (node, attempts) = (1 + client % 3, 1);
             self.history.operations.push(Operation {
@@ -157,11 +164,20 @@ impl Run {
         self.sort();
     }
 
-    fn happen(&mut self, world: &mut World, action: Action, request: Option<Uuid>) -> Outcome {
+    fn happen(
+        &mut self,
+        world: &mut GroundTruthState,
+        action: Action,
+        request: Option<Uuid>,
+    ) -> Outcome {
         self.index += u64::from(action.is_mutation());
         let (outcome, changed) = world.carry_out(action, self.index);
         if let (true, Some(key), Some(request)) = (changed, action.key(), request) {
-            self.orders.entry(key).or_default().push(Effect { index: self.index, request, action });
+            self.orders.entry(key).or_default().push(LoggedKeyChange {
+                index: self.index,
+                request,
+                action,
+            });
         }
         outcome
     }
@@ -222,18 +238,18 @@ impl Run {
 
 /// The true state of all keys and tokens while a history is generated.
 #[derive(Default)]
-struct World {
+struct GroundTruthState {
     keys: BTreeMap<KeyNo, KeyState>,
     revoked: BTreeMap<TokenNo, bool>,
 }
 
-impl World {
+impl GroundTruthState {
     fn key(&self, key: KeyNo) -> KeyState {
         self.keys.get(&key).copied().flatten()
     }
 
     /// Picks the key version for `action`: usually an existing version, sometimes the next unused one.
-    fn with_version(&self, dice: &mut Dice, action: Action) -> Action {
+    fn with_version(&self, dice: &mut SeededRng, action: Action) -> Action {
         let (Action::Decrypt(key, _) | Action::Switch(key, ..)) = action else { return action };
         let versions = self.key(key).map_or(1, |key| key.primary);
         let after = u64::from(dice.chance(10));
@@ -249,7 +265,7 @@ impl World {
         match action {
             Action::Revoke(token) => {
                 self.revoked.insert(token, true);
-                (Outcome::Done(Answer { index, ..Answer::default() }), false)
+                (Outcome::Done(ObservedResponse { index, ..ObservedResponse::default() }), false)
             }
             Action::Show(token) if self.revoked.contains_key(&token) => {
                 (Outcome::Refused("UNAUTHENTICATED".to_owned()), false)
@@ -260,7 +276,7 @@ impl World {
 
     fn ask_key(&mut self, action: Action, index: u64) -> (Outcome, bool) {
         let Some(number) = action.key() else {
-            return (Outcome::Done(Answer::default()), false);
+            return (Outcome::Done(ObservedResponse::default()), false);
         };
         match ask(self.key(number), action) {
             Err(reason) => (Outcome::Refused(reason.to_owned()), false),
@@ -275,23 +291,25 @@ impl World {
 }
 
 /// Builds the response to `action` for a key in `state`.
-pub fn answer_of(action: Action, state: KeyState) -> Answer {
-    let Some(key) = state else { return Answer::default() };
+pub fn answer_of(action: Action, state: KeyState) -> ObservedResponse {
+    let Some(key) = state else { return ObservedResponse::default() };
     match action {
-        Action::Encrypt(_) => Answer { version: key.primary, ..Answer::default() },
-        Action::Decrypt(_, version) => Answer { version, ..Answer::default() },
-        Action::Get(_) => Answer {
+        Action::Encrypt(_) => {
+            ObservedResponse { version: key.primary, ..ObservedResponse::default() }
+        }
+        Action::Decrypt(_, version) => ObservedResponse { version, ..ObservedResponse::default() },
+        Action::Get(_) => ObservedResponse {
             version: key.primary,
             state: key.state,
             off: key.off,
             revision: key.revision,
-            ..Answer::default()
+            ..ObservedResponse::default()
         },
-        _ => Answer::default(),
+        _ => ObservedResponse::default(),
     }
 }
 
-pub fn any_action(dice: &mut Dice, keys: u32) -> Action {
+pub fn any_action(dice: &mut SeededRng, keys: u32) -> Action {
     let key = dice.below(keys.into()) as KeyNo;
     match dice.below(100) {
         0..2 => Action::Create(key),

@@ -8,16 +8,16 @@ mod plants;
 use std::collections::BTreeMap;
 
 use super::*;
-use crate::history::{Answer, State};
-use conclave_testkit::Dice;
-use generator::{Run, Shape};
-use plants::{PLANTS, Plant, Seen, Site};
+use crate::history::{ObservedKeyState, ObservedResponse};
+use conclave_testkit::SeededRng;
+use generator::{GeneratedHistory, HistoryParams};
+use plants::{ExpectedDetector, InjectionTarget, PLANTS, ViolationInjector};
 
 const HISTORIES: u64 = 1_000;
 
 /// Picks random history parameters, varying unknown outcomes, contention and timestamp ties.
-fn shape(dice: &mut Dice) -> Shape {
-    Shape {
+fn shape(dice: &mut SeededRng) -> HistoryParams {
+    HistoryParams {
         clients: 2 + dice.below(5) as u32,
         operations: 8 + dice.below(8) as u32,
         keys: 1 + dice.below(2) as u32,
@@ -30,14 +30,14 @@ fn shape(dice: &mut Dice) -> Shape {
 
 #[test]
 fn what_a_right_cluster_answers_is_accepted() {
-    let mut overlap = overlap::Overlap::default();
+    let mut overlap = overlap::ConcurrencyStats::default();
     for seed in 0..HISTORIES {
-        let mut dice = Dice::new(seed);
+        let mut dice = SeededRng::new(seed);
         let shape = shape(&mut dice);
-        let run = Run::draw(&mut dice, &shape);
+        let run = GeneratedHistory::draw(&mut dice, &shape);
         let violations = check_history(&run.history, Some(&run.orders));
         assert!(violations.is_empty(), "seed {seed}, {shape:?}: {}", text(&violations));
-        let of_run = overlap::Overlap::of(&run.history);
+        let of_run = overlap::ConcurrencyStats::of(&run.history);
         overlap.on_keys += of_run.on_keys;
         overlap.overlapping += of_run.overlapping;
         overlap.operations += of_run.operations;
@@ -55,7 +55,8 @@ fn what_cannot_be_is_rejected() {
         let operations: Vec<_> = site.run.on_key(site.key).collect();
         let by_oracle = version_oracle::check(&site.run.orders[&site.key], &operations);
         let seen = (!by_search.is_empty(), !by_oracle.is_empty());
-        let expected = (plant.seen != Seen::Oracle, plant.seen != Seen::Search);
+        let expected =
+            (plant.seen != ExpectedDetector::Oracle, plant.seen != ExpectedDetector::Search);
         let texts = (text(&by_search), text(&by_oracle));
         assert_eq!(seen, expected, "seed {seed}, {}: {} {}", plant.name, texts.0, texts.1);
         let undecided = by_search.iter().any(|violation| violation.invariant == UNDECIDED);
@@ -64,13 +65,13 @@ fn what_cannot_be_is_rejected() {
 }
 
 /// Generates a history with this violation injected. Retries, because not every history allows it.
-fn planted(plant: &Plant, seed: u64) -> Site {
-    let mut dice = Dice::new(seed);
+fn planted(plant: &ViolationInjector, seed: u64) -> InjectionTarget {
+    let mut dice = SeededRng::new(seed);
     for _ in 0..200 {
         let shape = shape(&mut dice);
-        let run = Run::draw(&mut dice, &shape);
+        let run = GeneratedHistory::draw(&mut dice, &shape);
         let key = dice.below(shape.keys.into()) as KeyNo;
-        let mut site = Site { run, dice: Dice::new(dice.roll()), key };
+        let mut site = InjectionTarget { run, dice: SeededRng::new(dice.roll()), key };
         if (plant.plant)(&mut site) {
             return site;
         }
@@ -84,14 +85,15 @@ fn the_search_finds_what_trying_everything_finds() {
     for seed in 0..2 * HISTORIES {
         let run = small(seed);
         for (key, operations) in by(&run.history, Action::key) {
-            let telling = operations.iter().filter(|operation| is_telling::<KeyModel>(operation));
+            let telling =
+                operations.iter().filter(|operation| reveals_state::<KeyModel>(operation));
             let mut calls: Vec<_> = telling.map(|operation| call(operation)).collect();
             if seed % 2 == 0 {
                 calls.iter_mut().for_each(|call| call.rank = None);
             }
             let expected = brute::is_linearizable::<KeyModel>(&calls);
             let verdict = wgl::check::<KeyModel>(&calls, BUDGET);
-            let found = verdict == Verdict::Linearizable;
+            let found = verdict == LinearizabilityVerdict::Linearizable;
             assert_eq!(found, expected, "seed {seed}, key {key}: {verdict:?} of {calls:#?}");
             *verdicts.get_mut(&expected).unwrap() += 1;
         }
@@ -120,10 +122,10 @@ fn the_oracle_finds_what_trying_everything_in_order_finds() {
 
 /// Generates at most seven mostly concurrent operations on one key, then applies up to four corruptions, which may or
 /// may not cause a violation.
-fn small(seed: u64) -> Run {
-    let mut dice = Dice::new(seed);
+fn small(seed: u64) -> GeneratedHistory {
+    let mut dice = SeededRng::new(seed);
     let (clients, operations) = [(7, 1), (3, 2), (2, 3), (1, 7)][dice.below(4) as usize];
-    let shape = Shape {
+    let shape = HistoryParams {
         clients,
         operations,
         keys: 1,
@@ -132,14 +134,14 @@ fn small(seed: u64) -> Run {
         longest: 40,
         grain: [1, 10][dice.below(2) as usize],
     };
-    let mut run = Run::draw(&mut dice, &shape);
+    let mut run = GeneratedHistory::draw(&mut dice, &shape);
     for _ in 0..dice.below(5) {
         spoil(&mut run, &mut dice);
     }
     run
 }
 
-fn spoil(run: &mut Run, dice: &mut Dice) {
+fn spoil(run: &mut GeneratedHistory, dice: &mut SeededRng) {
     let place = dice.below(run.history.operations.len() as u64) as usize;
     let operation = &mut run.history.operations[place];
     match dice.below(8) {
@@ -151,8 +153,12 @@ fn spoil(run: &mut Run, dice: &mut Dice) {
             operation.outcome = Outcome::Refused(reason.to_owned());
         }
         2 => {
-            let answer =
-                Answer { index: run.index, version: 1, state: State::Enabled, ..Answer::default() };
+            let answer = ObservedResponse {
+                index: run.index,
+                version: 1,
+                state: ObservedKeyState::Enabled,
+                ..ObservedResponse::default()
+            };
             operation.outcome = Outcome::Done(answer);
         }
         3 => {
@@ -176,7 +182,7 @@ fn spoil(run: &mut Run, dice: &mut Dice) {
     }
 }
 
-fn spoil_answer(operation: &mut Operation, dice: &mut Dice) {
+fn spoil_answer(operation: &mut Operation, dice: &mut SeededRng) {
     let Outcome::Done(answer) = &mut operation.outcome else { return };
     let sign = if dice.chance(50) { 1 } else { -1 };
     match dice.below(5) {
@@ -184,7 +190,11 @@ fn spoil_answer(operation: &mut Operation, dice: &mut Dice) {
         0 => answer.version = answer.version.saturating_add_signed(sign),
         1 => answer.revision = answer.revision.saturating_add_signed(sign.into()),
         2 => {
-            let states = [State::Enabled, State::Disabled, State::PendingDeletion];
+            let states = [
+                ObservedKeyState::Enabled,
+                ObservedKeyState::Disabled,
+                ObservedKeyState::PendingDeletion,
+            ];
             answer.state = states[dice.below(3) as usize];
         }
         _ => answer.index = answer.index.saturating_add_signed(sign.into()),
@@ -192,8 +202,8 @@ fn spoil_answer(operation: &mut Operation, dice: &mut Dice) {
 }
 
 /// Generates a history like that of a one-minute run: 10,000 operations, one in seven with unknown outcome.
-fn long(dice: &mut Dice) -> Run {
-    let shape = Shape {
+fn long(dice: &mut SeededRng) -> GeneratedHistory {
+    let shape = HistoryParams {
         clients: 20,
         operations: 500,
         keys: 4,
@@ -202,13 +212,13 @@ fn long(dice: &mut Dice) -> Run {
         longest: 200_000,
         grain: 1,
     };
-    Run::draw(dice, &shape)
+    GeneratedHistory::draw(dice, &shape)
 }
 
 #[test]
 fn a_long_history_takes_a_few_steps_an_operation() {
     for seed in 0..3 {
-        let run = long(&mut Dice::new(seed));
+        let run = long(&mut SeededRng::new(seed));
         assert_eq!(check_history(&run.history, Some(&run.orders)), [], "seed {seed}");
         for (key, operations) in by(&run.history, Action::key) {
             let steps = 10 * operations.len() as u64;
@@ -220,12 +230,12 @@ fn a_long_history_takes_a_few_steps_an_operation() {
 
 #[test]
 fn a_violation_in_a_long_history_is_decided() {
-    let is_searched = |plant: &&Plant| plant.seen == Seen::Both;
+    let is_searched = |plant: &&ViolationInjector| plant.seen == ExpectedDetector::Both;
     let mut planted = 0;
     for (seed, plant) in (0..).zip(PLANTS.iter().filter(is_searched)) {
         let mut sites = (0..8).map(|attempt| {
-            let mut dice = Dice::new(1_000 * attempt + seed);
-            Site { run: long(&mut dice), dice, key: 0 }
+            let mut dice = SeededRng::new(1_000 * attempt + seed);
+            InjectionTarget { run: long(&mut dice), dice, key: 0 }
         });
         let Some(site) = sites.find_map(|mut site| (plant.plant)(&mut site).then_some(site)) else {
             continue;
@@ -241,9 +251,9 @@ fn a_violation_in_a_long_history_is_decided() {
 
 #[test]
 fn a_search_without_an_end_is_no_success() {
-    let mut dice = Dice::new(7);
+    let mut dice = SeededRng::new(7);
     let shape = shape(&mut dice);
-    let run = Run::draw(&mut dice, &shape);
+    let run = GeneratedHistory::draw(&mut dice, &shape);
     let operations: Vec<_> = run.on_key(0).collect();
     let undecided = search::<KeyModel>("key 0", &operations, 10).unwrap();
     assert_eq!(undecided.invariant, UNDECIDED);

@@ -1,86 +1,160 @@
 //! Injects violations into correct histories. Each injection looks for a point where its change is impossible whatever
 //! the operations with unknown outcome did, and does nothing if there is no such point.
 
-use super::generator::{Run, START, answer_of};
-use crate::checker::key_model::{KeyFacts, KeyState};
-use crate::checker::version_oracle::Effect;
-use crate::history::{Action, Answer, KeyNo, Operation, Outcome, State, TokenNo};
-use conclave_testkit::Dice;
+use super::generator::{GeneratedHistory, START, answer_of};
+use crate::checker::key_model::{KeyState, ModelKey};
+use crate::checker::version_oracle::LoggedKeyChange;
+use crate::history::{
+    Action, KeyNo, ObservedKeyState, ObservedResponse, Operation, Outcome, TokenNo,
+};
+use conclave_testkit::SeededRng;
 use conclave_testkit::trace::Micros;
 
 /// Which checkers must detect an injected violation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Seen {
+pub enum ExpectedDetector {
     Search,
     Oracle,
     Both,
 }
 
-pub struct Plant {
+pub struct ViolationInjector {
     pub name: &'static str,
-    pub seen: Seen,
+    pub seen: ExpectedDetector,
     /// Injects the violation. Returns false if the history has no suitable point.
-    pub plant: fn(&mut Site) -> bool,
+    pub plant: fn(&mut InjectionTarget) -> bool,
 }
 
 /// A history and the key on which to inject a violation.
-pub struct Site {
-    pub run: Run,
-    pub dice: Dice,
+pub struct InjectionTarget {
+    pub run: GeneratedHistory,
+    pub dice: SeededRng,
     pub key: KeyNo,
 }
 
-pub const PLANTS: [Plant; 27] = [
-    Plant { name: "use after a disable", seen: Seen::Both, plant: use_after_disable },
-    Plant { name: "use after a deletion", seen: Seen::Both, plant: use_after_delete },
-    Plant { name: "use after a cancel", seen: Seen::Both, plant: use_after_cancel },
-    Plant { name: "version that is off used", seen: Seen::Both, plant: version_off_used },
-    Plant { name: "version never off", seen: Seen::Both, plant: version_never_off },
-    Plant { name: "no enable after a disable", seen: Seen::Both, plant: not_enabled_again },
-    Plant { name: "refused though enabled", seen: Seen::Both, plant: refused_though_enabled },
-    Plant { name: "stale primary", seen: Seen::Both, plant: stale_primary },
-    Plant { name: "encrypt ahead", seen: Seen::Both, plant: encrypt_ahead },
-    Plant { name: "version never made", seen: Seen::Both, plant: version_never_made },
-    Plant { name: "version forgotten", seen: Seen::Both, plant: version_forgotten },
-    Plant { name: "use before create", seen: Seen::Both, plant: use_before_create },
-    Plant { name: "absent after create", seen: Seen::Both, plant: absent_after_create },
-    Plant { name: "second create", seen: Seen::Both, plant: second_create },
-    Plant { name: "lost update", seen: Seen::Both, plant: lost_update },
-    Plant { name: "revision ahead", seen: Seen::Both, plant: revision_ahead },
-    Plant { name: "early limit", seen: Seen::Both, plant: early_limit },
-    Plant { name: "effect of a refused one", seen: Seen::Both, plant: effect_of_refused },
-    Plant { name: "back in time", seen: Seen::Both, plant: back_in_time },
-    Plant { name: "lost command", seen: Seen::Oracle, plant: lost_command },
-    Plant { name: "order against time", seen: Seen::Both, plant: order_against_time },
-    Plant { name: "second effect", seen: Seen::Oracle, plant: second_effect },
-    Plant { name: "nobody asked", seen: Seen::Oracle, plant: nobody_asked },
-    Plant { name: "wrong index", seen: Seen::Oracle, plant: wrong_index },
-    Plant { name: "read at another index", seen: Seen::Oracle, plant: read_at_another_index },
-    Plant { name: "revoked token", seen: Seen::Search, plant: revoked_token },
-    Plant { name: "good token rejected", seen: Seen::Search, plant: good_token_rejected },
+pub const PLANTS: [ViolationInjector; 27] = [
+    ViolationInjector {
+        name: "use after a disable",
+        seen: ExpectedDetector::Both,
+        plant: use_after_disable,
+    },
+    ViolationInjector {
+        name: "use after a deletion",
+        seen: ExpectedDetector::Both,
+        plant: use_after_delete,
+    },
+    ViolationInjector {
+        name: "use after a cancel",
+        seen: ExpectedDetector::Both,
+        plant: use_after_cancel,
+    },
+    ViolationInjector {
+        name: "version that is off used",
+        seen: ExpectedDetector::Both,
+        plant: version_off_used,
+    },
+    ViolationInjector {
+        name: "version never off",
+        seen: ExpectedDetector::Both,
+        plant: version_never_off,
+    },
+    ViolationInjector {
+        name: "no enable after a disable",
+        seen: ExpectedDetector::Both,
+        plant: not_enabled_again,
+    },
+    ViolationInjector {
+        name: "refused though enabled",
+        seen: ExpectedDetector::Both,
+        plant: refused_though_enabled,
+    },
+    ViolationInjector { name: "stale primary", seen: ExpectedDetector::Both, plant: stale_primary },
+    ViolationInjector { name: "encrypt ahead", seen: ExpectedDetector::Both, plant: encrypt_ahead },
+    ViolationInjector {
+        name: "version never made",
+        seen: ExpectedDetector::Both,
+        plant: version_never_made,
+    },
+    ViolationInjector {
+        name: "version forgotten",
+        seen: ExpectedDetector::Both,
+        plant: version_forgotten,
+    },
+    ViolationInjector {
+        name: "use before create",
+        seen: ExpectedDetector::Both,
+        plant: use_before_create,
+    },
+    ViolationInjector {
+        name: "absent after create",
+        seen: ExpectedDetector::Both,
+        plant: absent_after_create,
+    },
+    ViolationInjector { name: "second create", seen: ExpectedDetector::Both, plant: second_create },
+    ViolationInjector { name: "lost update", seen: ExpectedDetector::Both, plant: lost_update },
+    ViolationInjector {
+        name: "revision ahead",
+        seen: ExpectedDetector::Both,
+        plant: revision_ahead,
+    },
+    ViolationInjector { name: "early limit", seen: ExpectedDetector::Both, plant: early_limit },
+    ViolationInjector {
+        name: "effect of a refused one",
+        seen: ExpectedDetector::Both,
+        plant: effect_of_refused,
+    },
+    ViolationInjector { name: "back in time", seen: ExpectedDetector::Both, plant: back_in_time },
+    ViolationInjector { name: "lost command", seen: ExpectedDetector::Oracle, plant: lost_command },
+    ViolationInjector {
+        name: "order against time",
+        seen: ExpectedDetector::Both,
+        plant: order_against_time,
+    },
+    ViolationInjector {
+        name: "second effect",
+        seen: ExpectedDetector::Oracle,
+        plant: second_effect,
+    },
+    ViolationInjector { name: "nobody asked", seen: ExpectedDetector::Oracle, plant: nobody_asked },
+    ViolationInjector { name: "wrong index", seen: ExpectedDetector::Oracle, plant: wrong_index },
+    ViolationInjector {
+        name: "read at another index",
+        seen: ExpectedDetector::Oracle,
+        plant: read_at_another_index,
+    },
+    ViolationInjector {
+        name: "revoked token",
+        seen: ExpectedDetector::Search,
+        plant: revoked_token,
+    },
+    ViolationInjector {
+        name: "good token rejected",
+        seen: ExpectedDetector::Search,
+        plant: good_token_rejected,
+    },
 ];
 
-fn use_after_disable(site: &mut Site) -> bool {
+fn use_after_disable(site: &mut InjectionTarget) -> bool {
     use_after(site, is_disable)
 }
 
-fn use_after_delete(site: &mut Site) -> bool {
+fn use_after_delete(site: &mut InjectionTarget) -> bool {
     use_after(site, is_delete)
 }
 
 /// Injects a key use after a cancelled deletion, which leaves the key disabled.
-fn use_after_cancel(site: &mut Site) -> bool {
+fn use_after_cancel(site: &mut InjectionTarget) -> bool {
     use_after(site, |action| matches!(action, Action::Cancel(_)))
 }
 
-fn use_after(site: &mut Site, stop: fn(Action) -> bool) -> bool {
+fn use_after(site: &mut InjectionTarget, stop: fn(Action) -> bool) -> bool {
     let Some((window, state)) = site.window(stop, is_enable) else { return false };
     let action = site.any_use(state);
     site.add(action, window, Outcome::Done(answer_of(action, state)));
     true
 }
 
-fn version_off_used(site: &mut Site) -> bool {
+fn version_off_used(site: &mut InjectionTarget) -> bool {
     let is_off = |action| matches!(action, Action::Switch(_, _, false));
     let is_on = |action| matches!(action, Action::Switch(_, _, true));
     let Some((window, Some(key))) = site.window(is_off, is_on) else { return false };
@@ -90,7 +164,7 @@ fn version_off_used(site: &mut Site) -> bool {
     true
 }
 
-fn version_never_off(site: &mut Site) -> bool {
+fn version_never_off(site: &mut InjectionTarget) -> bool {
     let Some(after) = site.some_return(|action| matches!(action, Action::Create(_))) else {
         return false;
     };
@@ -103,14 +177,14 @@ fn version_never_off(site: &mut Site) -> bool {
     true
 }
 
-fn not_enabled_again(site: &mut Site) -> bool {
+fn not_enabled_again(site: &mut InjectionTarget) -> bool {
     let ends = |action| is_enable(action) || is_delete(action);
     let Some((window, _)) = site.window(is_disable, ends) else { return false };
     site.add(Action::Enable(site.key), window, refused("KEY_STATE"));
     true
 }
 
-fn refused_though_enabled(site: &mut Site) -> bool {
+fn refused_though_enabled(site: &mut InjectionTarget) -> bool {
     let starts = |action| is_enable(action) || matches!(action, Action::Create(_));
     let ends = |action| is_disable(action) || is_delete(action);
     let Some((window, _)) = site.window(starts, ends) else { return false };
@@ -120,7 +194,7 @@ fn refused_though_enabled(site: &mut Site) -> bool {
     true
 }
 
-fn stale_primary(site: &mut Site) -> bool {
+fn stale_primary(site: &mut InjectionTarget) -> bool {
     let Some(after) = site.some_return(is_rotate) else { return false };
     let at_least = site.certain_before(after, is_rotate);
     let version = 1 + site.dice.below(at_least) as u32;
@@ -128,7 +202,7 @@ fn stale_primary(site: &mut Site) -> bool {
     true
 }
 
-fn encrypt_ahead(site: &mut Site) -> bool {
+fn encrypt_ahead(site: &mut InjectionTarget) -> bool {
     let after = START + site.dice.below(site.run.end() - START);
     let interval = site.at(after);
     let version = 2 + site.possible_until(interval.1, is_rotate) as u32;
@@ -136,14 +210,14 @@ fn encrypt_ahead(site: &mut Site) -> bool {
     true
 }
 
-fn version_never_made(site: &mut Site) -> bool {
+fn version_never_made(site: &mut InjectionTarget) -> bool {
     let after = START + site.dice.below(site.run.end() - START);
     let version = 2 + site.possible_until(Micros::MAX, is_rotate) as u32;
     site.add(Action::Decrypt(site.key, version), site.at(after), used(version));
     true
 }
 
-fn version_forgotten(site: &mut Site) -> bool {
+fn version_forgotten(site: &mut InjectionTarget) -> bool {
     let Some(after) = site.some_return(is_rotate) else { return false };
     let at_least = site.certain_before(after, is_rotate);
     let version = 1 + site.dice.below(at_least + 1) as u32;
@@ -151,7 +225,7 @@ fn version_forgotten(site: &mut Site) -> bool {
     true
 }
 
-fn use_before_create(site: &mut Site) -> bool {
+fn use_before_create(site: &mut InjectionTarget) -> bool {
     let early = site.dice.below(START - 100);
     let state = site.run.states(site.key).get(1).copied().flatten();
     let actions = [Action::Encrypt, Action::Get, Action::Disable, |key| Action::Decrypt(key, 1)];
@@ -160,7 +234,7 @@ fn use_before_create(site: &mut Site) -> bool {
     true
 }
 
-fn absent_after_create(site: &mut Site) -> bool {
+fn absent_after_create(site: &mut InjectionTarget) -> bool {
     let Some(after) = site.some_return(|action| matches!(action, Action::Create(_))) else {
         return false;
     };
@@ -170,18 +244,18 @@ fn absent_after_create(site: &mut Site) -> bool {
     true
 }
 
-fn second_create(site: &mut Site) -> bool {
+fn second_create(site: &mut InjectionTarget) -> bool {
     let Some(after) = site.some_return(|action| matches!(action, Action::Create(_))) else {
         return false;
     };
     let index = site.run.index + 1;
-    let outcome = Outcome::Done(Answer { index, ..Answer::default() });
+    let outcome = Outcome::Done(ObservedResponse { index, ..ObservedResponse::default() });
     site.add(Action::Create(site.key), site.at(after), outcome);
     true
 }
 
 /// Injects a stale read, which returns a state that the key has already left.
-fn lost_update(site: &mut Site) -> bool {
+fn lost_update(site: &mut InjectionTarget) -> bool {
     let Some(after) = site.some_return(|_| true) else { return false };
     let certain = site.certain_before(after, |_| true);
     let revision = site.dice.below(certain).max(1);
@@ -194,7 +268,7 @@ fn lost_update(site: &mut Site) -> bool {
 }
 
 /// Injects a read that shows a change before any client has requested it.
-fn revision_ahead(site: &mut Site) -> bool {
+fn revision_ahead(site: &mut InjectionTarget) -> bool {
     let after = START + site.dice.below(site.run.end() - START);
     let interval = site.at(after);
     let revision = 1 + site.possible_until(interval.1, |_| true);
@@ -206,14 +280,14 @@ fn revision_ahead(site: &mut Site) -> bool {
     true
 }
 
-fn early_limit(site: &mut Site) -> bool {
+fn early_limit(site: &mut InjectionTarget) -> bool {
     let after = START + site.dice.below(site.run.end() - START);
     site.add(Action::Rotate(site.key), site.at(after), refused("VERSION_LIMIT"));
     true
 }
 
 /// Injects a rejected change whose effect nevertheless appears in a final read.
-fn effect_of_refused(site: &mut Site) -> bool {
+fn effect_of_refused(site: &mut InjectionTarget) -> bool {
     if site.has_unknown_changes() {
         return false;
     }
@@ -227,9 +301,9 @@ fn effect_of_refused(site: &mut Site) -> bool {
 }
 
 /// Injects a rotation whose effect one client sees while it is in flight, but a later client does not.
-fn back_in_time(site: &mut Site) -> bool {
+fn back_in_time(site: &mut InjectionTarget) -> bool {
     let states = site.run.states(site.key);
-    let is_enabled = |key: &KeyFacts| key.state == State::Enabled;
+    let is_enabled = |key: &ModelKey| key.state == ObservedKeyState::Enabled;
     let Some(key) = states[states.len() - 1].filter(is_enabled) else { return false };
     if site.has_unknown_changes() {
         return false;
@@ -237,18 +311,18 @@ fn back_in_time(site: &mut Site) -> bool {
     let from = site.run.end();
     site.run.index += 1;
     let index = site.run.index;
-    let outcome = Outcome::Done(Answer { index, ..Answer::default() });
+    let outcome = Outcome::Done(ObservedResponse { index, ..ObservedResponse::default() });
     let action = Action::Rotate(site.key);
     site.add(action, (from, from + 100), outcome);
     let request = site.run.history.operations.last().and_then(|last| last.request).unwrap();
-    site.order().push(Effect { index, request, action });
+    site.order().push(LoggedKeyChange { index, request, action });
     site.add(Action::Encrypt(site.key), (from + 10, from + 20), used(key.primary + 1));
     site.add(Action::Encrypt(site.key), (from + 30, from + 40), used(key.primary));
     true
 }
 
 /// Removes the last acknowledged command from the log order.
-fn lost_command(site: &mut Site) -> bool {
+fn lost_command(site: &mut InjectionTarget) -> bool {
     let acknowledged: Vec<_> =
         site.run.changes(site.key).filter(|one| is_done_change(one)).collect();
     let requests: Vec<_> = acknowledged.iter().filter_map(|operation| operation.request).collect();
@@ -261,7 +335,7 @@ fn lost_command(site: &mut Site) -> bool {
 }
 
 /// Swaps two sequential updates in the log order, so that it contradicts real time.
-fn order_against_time(site: &mut Site) -> bool {
+fn order_against_time(site: &mut InjectionTarget) -> bool {
     let is_update =
         |one: &&Operation| matches!(one.action, Action::Update(_)) && is_done_change(one);
     let updates: Vec<Operation> = site.run.changes(site.key).filter(is_update).cloned().collect();
@@ -288,24 +362,24 @@ fn order_against_time(site: &mut Site) -> bool {
     true
 }
 
-fn second_effect(site: &mut Site) -> bool {
-    let is_update = |effect: &&Effect| matches!(effect.action, Action::Update(_));
+fn second_effect(site: &mut InjectionTarget) -> bool {
+    let is_update = |effect: &&LoggedKeyChange| matches!(effect.action, Action::Update(_));
     let Some(mut again) = site.order().iter().find(is_update).cloned() else { return false };
     again.index = site.run.index + 1;
     site.order().push(again);
     true
 }
 
-fn nobody_asked(site: &mut Site) -> bool {
+fn nobody_asked(site: &mut InjectionTarget) -> bool {
     let request = site.run.new_request();
     let index = site.run.index + 1;
     let action = Action::Update(site.key);
-    site.order().push(Effect { index, request, action });
+    site.order().push(LoggedKeyChange { index, request, action });
     true
 }
 
 /// Corrupts the log index of the last acknowledged change, which keeps the order of the responses intact.
-fn wrong_index(site: &mut Site) -> bool {
+fn wrong_index(site: &mut InjectionTarget) -> bool {
     let key = Some(site.key);
     let operations = site.run.history.operations.iter_mut();
     let changes = operations.filter(|one| one.action.key() == key && one.action.is_mutation());
@@ -318,7 +392,7 @@ fn wrong_index(site: &mut Site) -> bool {
     true
 }
 
-fn read_at_another_index(site: &mut Site) -> bool {
+fn read_at_another_index(site: &mut InjectionTarget) -> bool {
     let indexes: Vec<u64> = site.order().iter().map(|effect| effect.index).collect();
     let is_read =
         |operation: &Operation| matches!(operation.action, Action::Get(_)) && is_done(operation);
@@ -330,7 +404,7 @@ fn read_at_another_index(site: &mut Site) -> bool {
 
 const TOKEN: TokenNo = 0;
 
-fn revoked_token(site: &mut Site) -> bool {
+fn revoked_token(site: &mut InjectionTarget) -> bool {
     let revocations = site
         .run
         .history
@@ -339,11 +413,11 @@ fn revoked_token(site: &mut Site) -> bool {
         .filter(|operation| operation.action == Action::Revoke(TOKEN) && is_done(operation));
     let Some(after) = revocations.map(|operation| operation.returned).min() else { return false };
     let later = after + 1 + site.dice.below(500);
-    site.add(Action::Show(TOKEN), site.at(later), Outcome::Done(Answer::default()));
+    site.add(Action::Show(TOKEN), site.at(later), Outcome::Done(ObservedResponse::default()));
     true
 }
 
-fn good_token_rejected(site: &mut Site) -> bool {
+fn good_token_rejected(site: &mut InjectionTarget) -> bool {
     let early = site.dice.below(START - 100);
     site.add(Action::Show(TOKEN), site.at(early), refused("UNAUTHENTICATED"));
     true
@@ -378,15 +452,15 @@ fn refused(reason: &str) -> Outcome {
 }
 
 fn used(version: u32) -> Outcome {
-    Outcome::Done(Answer { version, ..Answer::default() })
+    Outcome::Done(ObservedResponse { version, ..ObservedResponse::default() })
 }
 
-impl Site {
+impl InjectionTarget {
     fn add(&mut self, action: Action, interval: (Micros, Micros), outcome: Outcome) {
         self.run.add(action, interval, outcome);
     }
 
-    fn order(&mut self) -> &mut Vec<Effect> {
+    fn order(&mut self) -> &mut Vec<LoggedKeyChange> {
         self.run.orders.get_mut(&self.key).unwrap()
     }
 
@@ -463,11 +537,11 @@ impl Site {
     }
 
     /// Returns the response that a read of the key at this revision would have produced.
-    fn read_at_revision(&mut self, revision: u64) -> Answer {
+    fn read_at_revision(&mut self, revision: u64) -> ObservedResponse {
         let place = revision as usize;
         let index = self.order()[place - 1].index;
         let state = self.run.states(self.key)[place];
-        Answer { index, ..answer_of(Action::Get(self.key), state) }
+        ObservedResponse { index, ..answer_of(Action::Get(self.key), state) }
     }
 
     /// Applies `change` to one of the key's operations that match `which`, if there is any.

@@ -1,22 +1,27 @@
 use super::*;
-use crate::history::{Answer, State};
+use crate::history::{ObservedKeyState, ObservedResponse};
 use conclave_core::ids::{KeyId, PrincipalId, RequestId};
 
 /// Builds a test history: the client operations in the order of their return, and the log order.
-struct Script {
-    order: Vec<Effect>,
+struct OracleTestHistory {
+    order: Vec<LoggedKeyChange>,
     operations: Vec<Operation>,
 }
 
-impl Script {
+impl OracleTestHistory {
     /// Starts a history with a key created between times 0 and 1, at log index 10.
-    fn new() -> Script {
-        let mut script = Script { order: Vec::new(), operations: Vec::new() };
+    fn new() -> OracleTestHistory {
+        let mut script = OracleTestHistory { order: Vec::new(), operations: Vec::new() };
         script.change((0, 1), Action::Create(0), 10);
         script
     }
 
-    fn op(&mut self, interval: (Micros, Micros), action: Action, outcome: Outcome) -> &mut Script {
+    fn op(
+        &mut self,
+        interval: (Micros, Micros),
+        action: Action,
+        outcome: Outcome,
+    ) -> &mut OracleTestHistory {
         let number = self.operations.len() as u32;
         let request = action.is_mutation().then(|| Uuid::from_u128(number.into()));
         self.operations.push(Operation {
@@ -32,25 +37,34 @@ impl Script {
         self
     }
 
-    fn change(&mut self, interval: (Micros, Micros), action: Action, index: u64) -> &mut Script {
+    fn change(
+        &mut self,
+        interval: (Micros, Micros),
+        action: Action,
+        index: u64,
+    ) -> &mut OracleTestHistory {
         let request = Uuid::from_u128(self.operations.len() as u128);
-        self.order.push(Effect { index, request, action });
-        self.op(interval, action, Outcome::Done(Answer { index, ..Answer::default() }))
+        self.order.push(LoggedKeyChange { index, request, action });
+        self.op(
+            interval,
+            action,
+            Outcome::Done(ObservedResponse { index, ..ObservedResponse::default() }),
+        )
     }
 
     /// Adds a change that took effect but whose response was lost.
-    fn lost(&mut self, invoked: Micros, action: Action, index: u64) -> &mut Script {
+    fn lost(&mut self, invoked: Micros, action: Action, index: u64) -> &mut OracleTestHistory {
         let request = Uuid::from_u128(self.operations.len() as u128);
-        self.order.push(Effect { index, request, action });
+        self.order.push(LoggedKeyChange { index, request, action });
         self.op((invoked, invoked + 1), action, Outcome::Unknown)
     }
 
-    fn encrypt(&mut self, interval: (Micros, Micros), version: u32) -> &mut Script {
-        let answer = Answer { version, ..Answer::default() };
+    fn encrypt(&mut self, interval: (Micros, Micros), version: u32) -> &mut OracleTestHistory {
+        let answer = ObservedResponse { version, ..ObservedResponse::default() };
         self.op(interval, Action::Encrypt(0), Outcome::Done(answer))
     }
 
-    fn refused(&mut self, interval: (Micros, Micros), action: Action) -> &mut Script {
+    fn refused(&mut self, interval: (Micros, Micros), action: Action) -> &mut OracleTestHistory {
         self.op(interval, action, Outcome::Refused("KEY_STATE".to_owned()))
     }
 
@@ -85,7 +99,7 @@ fn a_use_lies_where_its_version_was_primary() {
         ((21, 22), 1, "fits no state that the key was in meanwhile: enabled at version 2"),
         ((21, 22), 3, "fits no state"),
     ] {
-        let mut script = Script::new();
+        let mut script = OracleTestHistory::new();
         script.change((10, 20), Action::Rotate(0), 11).encrypt(interval, version);
         script.assert_told(told);
     }
@@ -107,7 +121,7 @@ fn a_use_and_its_refusal_lie_where_the_key_was_enabled_or_not() {
         ((41, 45), "", ENABLED),
     ];
     for (interval, used, refused) in table {
-        let mut script = Script::new();
+        let mut script = OracleTestHistory::new();
         script.change((10, 20), Action::Disable(0), 11).change((30, 40), Action::Enable(0), 12);
         script.encrypt(interval, 1).assert_told(used);
         script.operations.pop();
@@ -117,7 +131,7 @@ fn a_use_and_its_refusal_lie_where_the_key_was_enabled_or_not() {
 
 #[test]
 fn what_nobody_was_told_of_has_an_open_end() {
-    let mut script = Script::new();
+    let mut script = OracleTestHistory::new();
     script.lost(10, Action::Disable(0), 11);
     script.encrypt((5_000, 5_001), 1).refused((5_003, 5_004), Action::Encrypt(0));
     script.assert_fine();
@@ -126,12 +140,12 @@ fn what_nobody_was_told_of_has_an_open_end() {
 
 #[test]
 fn a_read_is_of_the_index_that_it_names() {
-    let read = |index| Answer {
+    let read = |index| ObservedResponse {
         index,
         version: 1,
-        state: State::Enabled,
+        state: ObservedKeyState::Enabled,
         revision: 2,
-        ..Answer::default()
+        ..ObservedResponse::default()
     };
     for (index, told) in [
         (12, "at log index 12 the key was at revision 1"),
@@ -139,7 +153,7 @@ fn a_read_is_of_the_index_that_it_names() {
         (14, ""),
         (15, "at log index 15 the key was at revision 3"),
     ] {
-        let mut script = Script::new();
+        let mut script = OracleTestHistory::new();
         script.change((2, 3), Action::Update(0), 13).change((2, 30), Action::Update(0), 15);
         script.op((10, 20), Action::Get(0), Outcome::Done(read(index)));
         script.assert_told(told);
@@ -148,8 +162,8 @@ fn a_read_is_of_the_index_that_it_names() {
 
 #[test]
 fn an_order_has_each_request_once_where_it_was_acknowledged() {
-    type Spoil = fn(&mut Script);
-    let table: [(&str, Spoil); 9] = [
+    type HistoryCorruption = fn(&mut OracleTestHistory);
+    let table: [(&str, HistoryCorruption); 9] = [
         ("it was acknowledged, and had no effect", |script| {
             script.order.pop();
         }),
@@ -162,7 +176,7 @@ fn an_order_has_each_request_once_where_it_was_acknowledged() {
             script.operations.pop();
         }),
         ("one request had two effects", |script| {
-            let again = Effect { index: 13, ..script.order[2].clone() };
+            let again = LoggedKeyChange { index: 13, ..script.order[2].clone() };
             script.order.push(again);
         }),
         ("the state before it says KEY_STATE", |script| {
@@ -175,11 +189,12 @@ fn an_order_has_each_request_once_where_it_was_acknowledged() {
         }),
         ("stands behind a later entry", |script| {
             script.order[1].index = 20;
-            script.operations[1].outcome = Outcome::Done(Answer { index: 20, ..Answer::default() });
+            script.operations[1].outcome =
+                Outcome::Done(ObservedResponse { index: 20, ..ObservedResponse::default() });
         }),
     ];
     for (told, spoil) in table {
-        let mut script = Script::new();
+        let mut script = OracleTestHistory::new();
         script.change((2, 3), Action::Update(0), 11).change((4, 5), Action::Update(0), 12);
         script.assert_fine();
         spoil(&mut script);
@@ -202,7 +217,7 @@ fn an_effect_is_what_the_audit_chain_says() {
         journals: None,
         about: None,
     };
-    let effect = |action| Some(Effect { index: 7, request: Uuid::from_u128(9), action });
+    let effect = |action| Some(LoggedKeyChange { index: 7, request: Uuid::from_u128(9), action });
     let table = [
         ("CreateKey", effect(Action::Create(3))),
         ("EnableKey", effect(Action::Enable(3))),
@@ -217,10 +232,14 @@ fn an_effect_is_what_the_audit_chain_says() {
     ];
     for (name, expected) in table {
         let asked = Some(Action::Update(3));
-        assert_eq!(Effect::of(&record(name, None), 3, asked), expected, "{name}");
-        assert_eq!(Effect::of(&record(name, Some("KEY_STATE")), 3, asked), None, "{name} refused");
+        assert_eq!(LoggedKeyChange::of(&record(name, None), 3, asked), expected, "{name}");
+        assert_eq!(
+            LoggedKeyChange::of(&record(name, Some("KEY_STATE")), 3, asked),
+            None,
+            "{name} refused"
+        );
     }
     let switch = Action::Switch(3, 2, true);
-    let of_switch = Effect::of(&record("SetVersionEnabled", None), 3, Some(switch));
+    let of_switch = LoggedKeyChange::of(&record("SetVersionEnabled", None), 3, Some(switch));
     assert_eq!(of_switch, effect(switch));
 }

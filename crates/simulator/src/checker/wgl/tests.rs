@@ -1,6 +1,6 @@
 use super::*;
 use crate::checker::key_model::KeyModel;
-use crate::history::{Action, Answer, Outcome, State};
+use crate::history::{Action, ObservedKeyState, ObservedResponse, Outcome};
 
 /// A test model of a read/write register that holds one number.
 struct Register;
@@ -11,7 +11,7 @@ enum Op {
     Read(u32),
 }
 
-impl Model for Register {
+impl SequentialModel for Register {
     type State = u32;
     type Op = Op;
     type Floor = ();
@@ -38,21 +38,21 @@ impl Model for Register {
 
 use Op::{Read, Write};
 
-fn call(invoked: Micros, returned: Micros, op: Op) -> Call<Op> {
-    Call { op, invoked, returned: Some(returned), rank: None }
+fn call(invoked: Micros, returned: Micros, op: Op) -> TimedCall<Op> {
+    TimedCall { op, invoked, returned: Some(returned), rank: None }
 }
 
-fn unknown(invoked: Micros, op: Op) -> Call<Op> {
-    Call { op, invoked, returned: None, rank: None }
+fn unknown(invoked: Micros, op: Op) -> TimedCall<Op> {
+    TimedCall { op, invoked, returned: None, rank: None }
 }
 
-fn verdict(calls: &[Call<Op>]) -> Verdict<u32> {
+fn verdict(calls: &[TimedCall<Op>]) -> LinearizabilityVerdict<u32> {
     check::<Register>(calls, 10_000)
 }
 
 #[test]
 fn classic_histories() {
-    let table: [(&str, bool, Vec<Call<Op>>); 10] = [
+    let table: [(&str, bool, Vec<TimedCall<Op>>); 10] = [
         ("nothing", true, vec![]),
         ("a read of what was there", true, vec![call(0, 1, Read(0))]),
         ("a read of what never was", false, vec![call(0, 1, Read(1))]),
@@ -91,7 +91,11 @@ fn classic_histories() {
     ];
     for (name, is_linearizable, calls) in table {
         let verdict = verdict(&calls);
-        assert_eq!(verdict == Verdict::Linearizable, is_linearizable, "{name}: {verdict:?}");
+        assert_eq!(
+            verdict == LinearizabilityVerdict::Linearizable,
+            is_linearizable,
+            "{name}: {verdict:?}"
+        );
     }
 }
 
@@ -107,11 +111,18 @@ fn an_unknown_outcome_may_come_late_once_or_never() {
     for (name, is_linearizable, mut calls) in table {
         calls.push(write.clone());
         let verdict = verdict(&calls);
-        assert_eq!(verdict == Verdict::Linearizable, is_linearizable, "{name}: {verdict:?}");
+        assert_eq!(
+            verdict == LinearizabilityVerdict::Linearizable,
+            is_linearizable,
+            "{name}: {verdict:?}"
+        );
     }
     let early = [call(0, 1, Read(1)), unknown(2, Write(1))];
-    assert!(matches!(verdict(&early), Verdict::Violation(_)), "not before it was asked for");
-    assert_eq!(verdict(&[write]), Verdict::Linearizable, "nothing has to be placed");
+    assert!(
+        matches!(verdict(&early), LinearizabilityVerdict::Violation(_)),
+        "not before it was asked for"
+    );
+    assert_eq!(verdict(&[write]), LinearizabilityVerdict::Linearizable, "nothing has to be placed");
 }
 
 #[test]
@@ -126,8 +137,8 @@ fn a_violation_names_where_it_lies() {
         call(15, 16, Read(2)),
     ];
     let (last, unplaced) = (vec![0, 1, 2, 4], vec![3, 5]);
-    let expected = Stuck { placed: 4, last, state: 2, unplaced, past: None };
-    assert_eq!(verdict(&calls), Verdict::Violation(expected));
+    let expected = LongestLinearization { placed: 4, last, state: 2, unplaced, past: None };
+    assert_eq!(verdict(&calls), LinearizabilityVerdict::Violation(expected));
 }
 
 /// Without grouping identical unknown calls, the search would visit all 2^40 subsets of the writes.
@@ -138,9 +149,9 @@ fn many_unknown_outcomes_do_not_multiply() {
         let at = 100 + 10 * round;
         call(at, at + 5, Read(1 + (round % 2) as u32))
     }));
-    assert_eq!(verdict(&calls), Verdict::Linearizable);
+    assert_eq!(verdict(&calls), LinearizabilityVerdict::Linearizable);
     calls.push(call(1_000, 1_001, Read(3)));
-    assert!(matches!(verdict(&calls), Verdict::Violation(_)));
+    assert!(matches!(verdict(&calls), LinearizabilityVerdict::Violation(_)));
 }
 
 /// Without memoization, the search would try all 8! orders of the writes.
@@ -149,7 +160,7 @@ fn the_same_set_in_the_same_state_is_looked_at_once() {
     let mut calls: Vec<_> = (1..9).map(|number| call(0, 10, Write(number))).collect();
     calls.push(call(11, 12, Read(9)));
     let verdict = check::<Register>(&calls, 20_000);
-    assert!(matches!(verdict, Verdict::Violation(_)), "{verdict:?}");
+    assert!(matches!(verdict, LinearizabilityVerdict::Violation(_)), "{verdict:?}");
 }
 
 /// Backtracking skips eagerly linearized reads. Otherwise the writes would be retried after each read.
@@ -159,22 +170,27 @@ fn nothing_is_tried_in_place_of_what_goes_at_once() {
     calls.extend((1..4).map(|number| call(0, 10, Write(number))));
     calls.push(call(20, 21, Read(9)));
     let verdict = check::<Register>(&calls, 300);
-    assert!(matches!(verdict, Verdict::Violation(_)), "{verdict:?}");
+    assert!(matches!(verdict, LinearizabilityVerdict::Violation(_)), "{verdict:?}");
 }
 
 /// Disable plus enable reaches the same state as two updates, but consumes the unknown-outcome disable.
 #[test]
 fn how_it_was_reached_is_part_of_what_was_seen() {
     let done = |answer| Outcome::Done(answer);
-    let key = |invoked, returned, action, outcome| Call {
+    let key = |invoked, returned, action, outcome| TimedCall {
         op: (action, outcome),
         invoked,
         returned,
         rank: None,
     };
-    let read = Answer { version: 1, state: State::Enabled, revision: 3, ..Answer::default() };
+    let read = ObservedResponse {
+        version: 1,
+        state: ObservedKeyState::Enabled,
+        revision: 3,
+        ..ObservedResponse::default()
+    };
     let calls = [
-        key(0, Some(1), Action::Create(0), done(Answer::default())),
+        key(0, Some(1), Action::Create(0), done(ObservedResponse::default())),
         key(2, None, Action::Disable(0), Outcome::Unknown),
         key(3, None, Action::Enable(0), Outcome::Unknown),
         key(4, None, Action::Update(0), Outcome::Unknown),
@@ -182,13 +198,16 @@ fn how_it_was_reached_is_part_of_what_was_seen() {
         key(6, Some(7), Action::Get(0), done(read)),
         key(8, Some(9), Action::Encrypt(0), Outcome::Refused("KEY_STATE".to_owned())),
     ];
-    assert_eq!(check::<KeyModel>(&calls, 10_000), Verdict::Linearizable);
+    assert_eq!(check::<KeyModel>(&calls, 10_000), LinearizabilityVerdict::Linearizable);
 }
 
 #[test]
 fn a_budget_that_is_used_up_decides_nothing() {
     let calls = [call(0, 1, Write(1)), call(2, 3, Read(0)), call(4, 5, Read(1))];
     let by_budget: Vec<_> = (0..5).map(|budget| check::<Register>(&calls, budget)).collect();
-    assert!(by_budget[..3].iter().all(|verdict| *verdict == Verdict::Undecided), "{by_budget:?}");
-    assert!(matches!(verdict(&calls), Verdict::Violation(_)));
+    assert!(
+        by_budget[..3].iter().all(|verdict| *verdict == LinearizabilityVerdict::Undecided),
+        "{by_budget:?}"
+    );
+    assert!(matches!(verdict(&calls), LinearizabilityVerdict::Violation(_)));
 }

@@ -1,13 +1,13 @@
 use conclave_core::records::MemoryRecords;
 
 use super::*;
-use crate::history::Short;
+use crate::history::ShortLivedKeyAction;
 use crate::invariants::testing::{
-    Script, change_audit, change_key, drop_key, drop_version, key_id, last_audit, unrevoke,
+    ScriptedRun, change_audit, change_key, drop_key, drop_version, key_id, last_audit, unrevoke,
 };
 
-fn script() -> Script {
-    let mut script = Script::unsealed();
+fn script() -> ScriptedRun {
+    let mut script = ScriptedRun::unsealed();
     let asked = [
         Action::Create(0),
         Action::Create(1),
@@ -36,7 +36,7 @@ fn after(change: impl FnOnce(&mut MemoryRecords)) -> Vec<String> {
     check(&evidence).into_iter().map(|violation| violation.text).collect()
 }
 
-fn refuse(script: &mut Script, reason: &str, attempts: u32) {
+fn refuse(script: &mut ScriptedRun, reason: &str, attempts: u32) {
     script.last().outcome = Outcome::Refused(reason.to_owned());
     script.last().attempts = attempts;
 }
@@ -66,7 +66,7 @@ fn a_command_that_is_nowhere_is_lost() {
         Action::Delete(0),
         Action::Cancel(0),
         Action::Switch(0, 1, false),
-        Action::Short(0, Short::Delete(true)),
+        Action::Short(0, ShortLivedKeyAction::Delete(true)),
         Action::Revoke(0),
         Action::BindSelf,
         Action::Seal,

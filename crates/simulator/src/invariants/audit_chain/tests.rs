@@ -1,12 +1,12 @@
-use conclave_core::model::KeptAudit;
+use conclave_core::model::AuditRetention;
 use conclave_core::records::{MemoryRecords, Records, Table};
 
 use super::*;
 use crate::history::Action;
-use crate::invariants::testing::{Script, change_audit, change_machine, key_id, last_audit};
+use crate::invariants::testing::{ScriptedRun, change_audit, change_machine, key_id, last_audit};
 
-fn script() -> Script {
-    let mut script = Script::unsealed();
+fn script() -> ScriptedRun {
+    let mut script = ScriptedRun::unsealed();
     script.mutate(Action::Create(0));
     script.mutate(Action::Enable(0));
     script.mutate(Action::Rotate(0));
@@ -21,7 +21,7 @@ fn after(change: impl FnOnce(&mut MemoryRecords)) -> Vec<String> {
 }
 
 /// Recomputes the hash links from record `from` to the end, and the chain head.
-fn link_anew(records: &mut MemoryRecords, from: u64) {
+fn recompute_links(records: &mut MemoryRecords, from: u64) {
     let mut head = [0; 32];
     for seq in 0..=last_audit(records) {
         change_audit(records, seq, |record| {
@@ -110,7 +110,7 @@ fn a_record_in_the_place_of_another_is_seen() {
 fn members_with_different_chains_are_seen() {
     let found = after(|records| {
         change_audit(records, 3, |record| record.at_ms += 1);
-        link_anew(records, 4);
+        recompute_links(records, 4);
     });
     let expected =
         ["record 3 of node 1 is not that of node 2", "record 3 of node 2 is not that of node 3"];
@@ -138,7 +138,7 @@ fn a_chain_whose_beginning_was_dropped_verifies_from_there() {
         (3, Some("record 4 stands where 3 should be")),
         (5, Some("record 4 stands where 5 should be")),
     ] {
-        let kept = KeptAudit { first, floor: first };
+        let kept = AuditRetention { first, floor: first };
         change_machine(&mut end.records, |machine| machine.kept_audit = Some(kept));
         assert_eq!(broken(&end).as_deref(), wrong);
     }
@@ -149,7 +149,7 @@ fn files_have_the_records_of_the_state() {
     let found = |change: fn(&mut Vec<AuditRecord>)| {
         let mut evidence = script().evidence();
         let end = &mut evidence.ends[1];
-        end.changes = chain::Chain::of(end).records().to_vec();
+        end.changes = chain::MemberAuditLog::of(end).records().to_vec();
         change(&mut end.changes);
         check(&evidence).into_iter().map(|violation| violation.text).collect::<Vec<_>>()
     };

@@ -2,41 +2,41 @@ use conclave_core::records::{MemoryRecords, Records, RecordsRead, Table};
 use conclave_core::state::{State as Records_, StateMut};
 
 use super::*;
-use crate::history::Answer;
+use crate::history::ObservedResponse;
 use crate::invariants::testing::{
-    Script, change_audit, change_key, change_version, drop_key, last_audit, short_id,
+    ScriptedRun, change_audit, change_key, change_version, drop_key, last_audit, short_id,
 };
 
 /// Builds a run with four keys: purged manually, purged automatically, restored, and destroyed and erased.
-fn script() -> Script {
-    let mut script = Script::with_short_keys();
+fn script() -> ScriptedRun {
+    let mut script = ScriptedRun::with_short_keys();
     for key in 0..4 {
-        assert!(is_done(&script.short(key, Short::Create)));
-        script.look(key, Short::Encrypt);
-        script.short(key, Short::Register);
-        script.short(key, Short::Delete(true));
-        script.short(key, Short::Unregister);
-        assert!(is_done(&script.short(key, Short::Delete(false))));
-        script.look(key, Short::Get);
+        assert!(is_done(&script.short(key, ShortLivedKeyAction::Create)));
+        script.look(key, ShortLivedKeyAction::Encrypt);
+        script.short(key, ShortLivedKeyAction::Register);
+        script.short(key, ShortLivedKeyAction::Delete(true));
+        script.short(key, ShortLivedKeyAction::Unregister);
+        assert!(is_done(&script.short(key, ShortLivedKeyAction::Delete(false))));
+        script.look(key, ShortLivedKeyAction::Get);
     }
-    script.short(0, Short::DeleteNow);
-    script.short(0, Short::Purge);
+    script.short(0, ShortLivedKeyAction::DeleteNow);
+    script.short(0, ShortLivedKeyAction::Purge);
     script.wait_ms(2_000);
     // Cancel exactly at the end of the grace period.
-    assert!(is_done(&script.short(2, Short::Cancel)));
-    script.short(2, Short::Enable);
-    script.short(2, Short::Delete(false));
-    assert!(is_done(&script.short(0, Short::Purge)));
+    assert!(is_done(&script.short(2, ShortLivedKeyAction::Cancel)));
+    script.short(2, ShortLivedKeyAction::Enable);
+    script.short(2, ShortLivedKeyAction::Delete(false));
+    assert!(is_done(&script.short(0, ShortLivedKeyAction::Purge)));
     script.wait_ms(1);
     script.tick();
     script.wait_ms(3_000);
     // The key's overdue timer fires in the same log entry as the restore.
-    assert!(is_done(&script.short(2, Short::Restore)));
-    script.look(2, Short::Decrypt);
+    assert!(is_done(&script.short(2, ShortLivedKeyAction::Restore)));
+    script.look(2, ShortLivedKeyAction::Decrypt);
     script.wait_ms(3_001);
     script.tick();
     for key in 0..4 {
-        script.look(key, Short::Get);
+        script.look(key, ShortLivedKeyAction::Get);
     }
     script
 }
@@ -45,7 +45,7 @@ fn is_done(outcome: &Outcome) -> bool {
     matches!(outcome, Outcome::Done(_))
 }
 
-fn found(evidence: &Evidence) -> Vec<String> {
+fn found(evidence: &RunEvidence) -> Vec<String> {
     check(evidence).into_iter().map(|violation| violation.text).collect()
 }
 
@@ -92,7 +92,7 @@ fn what_is_purged_by_itself_leaves_a_tombstone() {
     let mut script = script();
     script.wait_ms(60_000);
     script.tick();
-    script.look(1, Short::Get);
+    script.look(1, ShortLivedKeyAction::Get);
     let evidence = script.evidence();
     assert_eq!(found(&evidence), [""; 0]);
     assert!(Records_(&evidence.ends[0].records).tombstone(short_id(1).0).is_some());
@@ -175,14 +175,14 @@ fn a_timer_that_does_not_run_is_seen() {
 #[test]
 fn what_clients_see_after_the_end_is_judged() {
     let table = [
-        (0, Short::Get, true),
-        (0, Short::Restore, true),
-        (0, Short::Decrypt, true),
-        (3, Short::Get, false),
-        (3, Short::Decrypt, true),
-        (3, Short::Cancel, true),
-        (3, Short::Purge, false),
-        (2, Short::Decrypt, false),
+        (0, ShortLivedKeyAction::Get, true),
+        (0, ShortLivedKeyAction::Restore, true),
+        (0, ShortLivedKeyAction::Decrypt, true),
+        (3, ShortLivedKeyAction::Get, false),
+        (3, ShortLivedKeyAction::Decrypt, true),
+        (3, ShortLivedKeyAction::Cancel, true),
+        (3, ShortLivedKeyAction::Purge, false),
+        (2, ShortLivedKeyAction::Decrypt, false),
     ];
     for (key, what, is_seen) in table {
         let mut evidence = script().evidence();
@@ -190,7 +190,10 @@ fn what_clients_see_after_the_end_is_judged() {
         let invoked = last.returned + 1;
         evidence.history.operations.push(Operation {
             action: Action::Short(key, what),
-            outcome: Outcome::Done(Answer { state: State::Purged, ..Answer::default() }),
+            outcome: Outcome::Done(ObservedResponse {
+                state: ObservedKeyState::Purged,
+                ..ObservedResponse::default()
+            }),
             request: None,
             invoked,
             returned: invoked + 1,
@@ -213,25 +216,38 @@ fn a_use_after_a_deletion_needs_an_enabling() {
         action: Action::Short(0, what),
         outcome,
     };
-    let done = |state| Outcome::Done(Answer { state, ..Answer::default() });
-    let pending = operation(Short::Delete(false), (10, 20), done(State::PendingDeletion));
+    let done = |state| Outcome::Done(ObservedResponse { state, ..ObservedResponse::default() });
+    let pending = operation(
+        ShortLivedKeyAction::Delete(false),
+        (10, 20),
+        done(ObservedKeyState::PendingDeletion),
+    );
     let refused = Outcome::Refused("KEY_STATE".to_owned());
-    let enabled = done(State::Enabled);
+    let enabled = done(ObservedKeyState::Enabled);
     let table = [
         (None, (21, 30), true),
         (None, (20, 30), false),
-        (Some(operation(Short::Enable, (12, 15), enabled.clone())), (21, 30), false),
-        (Some(operation(Short::Enable, (5, 9), enabled.clone())), (21, 30), true),
-        (Some(operation(Short::Enable, (5, 9), Outcome::Unknown)), (21, 30), false),
-        (Some(operation(Short::Enable, (30, 50), enabled.clone())), (21, 30), false),
-        (Some(operation(Short::Enable, (31, 50), enabled.clone())), (21, 30), true),
-        (Some(operation(Short::Enable, (22, 25), refused)), (21, 30), true),
-        (Some(operation(Short::Restore, (22, 25), enabled.clone())), (21, 30), false),
-        (Some(operation(Short::Cancel, (22, 25), done(State::Disabled))), (21, 30), true),
+        (Some(operation(ShortLivedKeyAction::Enable, (12, 15), enabled.clone())), (21, 30), false),
+        (Some(operation(ShortLivedKeyAction::Enable, (5, 9), enabled.clone())), (21, 30), true),
+        (Some(operation(ShortLivedKeyAction::Enable, (5, 9), Outcome::Unknown)), (21, 30), false),
+        (Some(operation(ShortLivedKeyAction::Enable, (30, 50), enabled.clone())), (21, 30), false),
+        (Some(operation(ShortLivedKeyAction::Enable, (31, 50), enabled.clone())), (21, 30), true),
+        (Some(operation(ShortLivedKeyAction::Enable, (22, 25), refused)), (21, 30), true),
+        (Some(operation(ShortLivedKeyAction::Restore, (22, 25), enabled.clone())), (21, 30), false),
+        (
+            Some(operation(
+                ShortLivedKeyAction::Cancel,
+                (22, 25),
+                done(ObservedKeyState::Disabled),
+            )),
+            (21, 30),
+            true,
+        ),
     ];
     for (other, interval, is_seen) in table {
-        let mut evidence = Script::unsealed().evidence();
-        let used = operation(Short::Encrypt, interval, done(State::Disabled));
+        let mut evidence = ScriptedRun::unsealed().evidence();
+        let used =
+            operation(ShortLivedKeyAction::Encrypt, interval, done(ObservedKeyState::Disabled));
         let all = [Some(pending.clone()), other.clone(), Some(used)];
         evidence.history.operations = all.into_iter().flatten().collect();
         assert_eq!(!found(&evidence).is_empty(), is_seen, "{other:?} {interval:?}");

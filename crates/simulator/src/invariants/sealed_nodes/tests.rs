@@ -1,15 +1,15 @@
 use super::*;
-use crate::invariants::testing::{STEP, Script};
+use crate::invariants::testing::{STEP, ScriptedRun};
 
 /// Builds a run that creates a key and uses it while the cluster is unsealed.
-fn script() -> Script {
-    let mut script = Script::unsealed();
+fn script() -> ScriptedRun {
+    let mut script = ScriptedRun::unsealed();
     script.mutate(Action::Create(0));
     script.encrypt(2, 0);
     script
 }
 
-fn found(script: &Script) -> Vec<String> {
+fn found(script: &ScriptedRun) -> Vec<String> {
     check(&script.evidence()).into_iter().map(|violation| violation.text).collect()
 }
 

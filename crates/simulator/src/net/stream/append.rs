@@ -5,15 +5,18 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use conclave_core::codec;
-use conclave_raft::transport::{AppendAnswers, NotAdmitted, TransportError};
+use conclave_raft::transport::{AppendResponseStream, PeerRejection, TransportError};
 use conclave_raft::wire;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
-use super::pipe::Pipe;
-use super::{Connection, Frame, Heard, SenderEnd, lost, not_sent, once, patience, received};
+use super::pipe::StreamDirection;
+use super::{
+    Connection, Frame, StreamResponseEvent, StreamSenderEnd, lost, not_sent, once, patience,
+    received,
+};
 use crate::net::route::Route;
 
 /// Maximum number of frames in flight in each direction.
@@ -24,7 +27,7 @@ pub(in crate::net) async fn append(
     route: Route,
     requests: BoxStream<'static, Vec<u8>>,
     idle: Duration,
-) -> Result<AppendAnswers, TransportError> {
+) -> Result<AppendResponseStream, TransportError> {
     if let Some(after) = route.net.refuses_stream(route.from.node, route.to.node) {
         sleep(after).await;
         return Err(not_sent("no connection could be made"));
@@ -35,14 +38,16 @@ pub(in crate::net) async fn append(
     let (arrives, arriving) = mpsc::channel(1);
     let (answered, answers) = mpsc::channel(1);
     let sent = once(opening).chain(counted(&connection, requests, outstanding.clone()));
-    tokio::spawn(Pipe::Forth(connection.clone()).carry(sent.boxed(), arrives, WINDOW));
+    tokio::spawn(StreamDirection::Forth(connection.clone()).carry(sent.boxed(), arrives, WINDOW));
     tokio::spawn(serve(connection.clone(), arriving, answered));
-    let mut end = SenderEnd { connection, answers };
+    let mut end = StreamSenderEnd { connection, answers };
     match timeout(patience(idle), end.next()).await {
         Err(_) => Err(not_sent("the stream could not be opened in time")),
-        Ok(Heard::Failure(error)) => Err(error),
-        Ok(Heard::End) => Ok(stream::empty().boxed()),
-        Ok(Heard::Open | Heard::Answer(_)) => Ok(heard(end, outstanding, idle)),
+        Ok(StreamResponseEvent::Failure(error)) => Err(error),
+        Ok(StreamResponseEvent::End) => Ok(stream::empty().boxed()),
+        Ok(StreamResponseEvent::Open | StreamResponseEvent::Answer(_)) => {
+            Ok(heard(end, outstanding, idle))
+        }
     }
 }
 
@@ -80,32 +85,36 @@ async fn serve(
     let Route { to, header, .. } = &connection.route;
     let answers = match to.side.append(header.clone(), requests.boxed()) {
         Ok(answers) => once(Frame::Open(Vec::new())).chain(answers.map(frame_of)).boxed(),
-        Err(NotAdmitted(why)) => once(Frame::Status(why)),
+        Err(PeerRejection(why)) => once(Frame::Status(why)),
     };
-    Pipe::Back(connection).carry(answers, answered, WINDOW).await;
+    StreamDirection::Back(connection).carry(answers, answered, WINDOW).await;
 }
 
-fn frame_of(answer: Result<Vec<u8>, NotAdmitted>) -> Frame {
+fn frame_of(answer: Result<Vec<u8>, PeerRejection>) -> Frame {
     match answer {
         Ok(body) => Frame::Body(body),
-        Err(NotAdmitted(why)) => Frame::Status(why),
+        Err(PeerRejection(why)) => Frame::Status(why),
     }
 }
 
 /// Returns the sender's stream of responses, which fails if a response is outstanding for longer than `idle`.
-fn heard(end: SenderEnd, outstanding: Arc<AtomicUsize>, idle: Duration) -> AppendAnswers {
-    let next = move |state: Option<(SenderEnd, Arc<AtomicUsize>)>| async move {
+fn heard(
+    end: StreamSenderEnd,
+    outstanding: Arc<AtomicUsize>,
+    idle: Duration,
+) -> AppendResponseStream {
+    let next = move |state: Option<(StreamSenderEnd, Arc<AtomicUsize>)>| async move {
         let (mut end, outstanding) = state?;
         loop {
             let is_waited_for = outstanding.load(Ordering::Acquire) > 0;
             match timeout(idle, end.next()).await {
-                Ok(Heard::Answer(body)) => {
+                Ok(StreamResponseEvent::Answer(body)) => {
                     outstanding.fetch_sub(1, Ordering::AcqRel);
                     return Some((Ok(body), Some((end, outstanding))));
                 }
-                Ok(Heard::Open) => {}
-                Ok(Heard::Failure(error)) => return Some((Err(error), None)),
-                Ok(Heard::End) => return None,
+                Ok(StreamResponseEvent::Open) => {}
+                Ok(StreamResponseEvent::Failure(error)) => return Some((Err(error), None)),
+                Ok(StreamResponseEvent::End) => return None,
                 Err(_) if is_waited_for || !end.connection.whole.is() => {
                     return Some((Err(lost("no answer to an append in time")), None));
                 }

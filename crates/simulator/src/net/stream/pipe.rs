@@ -9,17 +9,17 @@ use tokio::sync::mpsc;
 
 use super::{Connection, Frame, once};
 use crate::net::route::{Endpoint, too_long};
-use crate::net::state::Flight;
+use crate::net::state::InFlightFrame;
 
 /// One direction of a stream connection.
-pub(super) enum Pipe {
+pub(super) enum StreamDirection {
     /// From the node that opened the stream to the receiver.
     Forth(Arc<Connection>),
     /// From the receiver back to the node that opened the stream.
     Back(Arc<Connection>),
 }
 
-impl Pipe {
+impl StreamDirection {
     /// Delivers `input` to `output` until the input ends, the source node stops or the connection breaks. At most about
     /// `window` frames are in flight.
     pub(super) async fn carry(
@@ -37,7 +37,11 @@ impl Pipe {
         }
     }
 
-    async fn send(&self, input: BoxStream<'static, Frame>, flights: mpsc::Sender<(Flight, Frame)>) {
+    async fn send(
+        &self,
+        input: BoxStream<'static, Frame>,
+        flights: mpsc::Sender<(InFlightFrame, Frame)>,
+    ) {
         let mut input = input.chain(once(Frame::End));
         loop {
             let next = async {
@@ -59,7 +63,7 @@ impl Pipe {
         }
     }
 
-    fn take_off(&self, frame: &Frame) -> Flight {
+    fn take_off(&self, frame: &Frame) -> InFlightFrame {
         let net = &self.connection().route.net;
         let shares_packet = matches!(frame, Frame::Open(_) | Frame::End);
         net.post_frame(self.source().node, self.sink().node, frame.bytes(), shares_packet)
@@ -67,7 +71,7 @@ impl Pipe {
 
     async fn land(
         &self,
-        mut flights: mpsc::Receiver<(Flight, Frame)>,
+        mut flights: mpsc::Receiver<(InFlightFrame, Frame)>,
         output: mpsc::Sender<Frame>,
     ) {
         let net = &self.connection().route.net;
@@ -75,7 +79,7 @@ impl Pipe {
             if !net.lands(self.source(), self.sink(), &flight).await {
                 return self.connection().whole.end();
             }
-            if output.send(frame).await.is_err() && matches!(self, Pipe::Forth(_)) {
+            if output.send(frame).await.is_err() && matches!(self, StreamDirection::Forth(_)) {
                 return;
             }
             // Keep draining responses even if the sender has gone, so that the handler continues to process the
@@ -86,28 +90,28 @@ impl Pipe {
     /// Resolves when the sender has abandoned the stream. Never resolves in the response direction.
     async fn unwanted(&self) {
         match self {
-            Pipe::Forth(connection) => connection.wanted.ended().await,
-            Pipe::Back(_) => std::future::pending().await,
+            StreamDirection::Forth(connection) => connection.wanted.ended().await,
+            StreamDirection::Back(_) => std::future::pending().await,
         }
     }
 
     fn connection(&self) -> &Connection {
         match self {
-            Pipe::Forth(connection) | Pipe::Back(connection) => connection,
+            StreamDirection::Forth(connection) | StreamDirection::Back(connection) => connection,
         }
     }
 
     fn source(&self) -> &Endpoint {
         match self {
-            Pipe::Forth(connection) => &connection.route.from,
-            Pipe::Back(connection) => &connection.route.to,
+            StreamDirection::Forth(connection) => &connection.route.from,
+            StreamDirection::Back(connection) => &connection.route.to,
         }
     }
 
     fn sink(&self) -> &Endpoint {
         match self {
-            Pipe::Forth(connection) => &connection.route.to,
-            Pipe::Back(connection) => &connection.route.from,
+            StreamDirection::Forth(connection) => &connection.route.to,
+            StreamDirection::Back(connection) => &connection.route.from,
         }
     }
 }

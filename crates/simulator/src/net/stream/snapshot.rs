@@ -4,16 +4,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use conclave_core::codec;
-use conclave_raft::transport::{NotAdmitted, TransportError};
-use conclave_raft::wire::{SnapshotAnswer, SnapshotHead};
+use conclave_raft::transport::{PeerRejection, TransportError};
+use conclave_raft::wire::{InstallSnapshotResponse, SnapshotHead};
 use conclave_storage::SnapshotFile;
 use futures::stream::{self, BoxStream};
 use futures::{Stream, StreamExt};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{sleep, timeout};
 
-use super::pipe::Pipe;
-use super::{Connection, Frame, Heard, SenderEnd, lost, not_sent, once, received};
+use super::pipe::StreamDirection;
+use super::{
+    Connection, Frame, StreamResponseEvent, StreamSenderEnd, lost, not_sent, once, received,
+};
 use crate::net::route::Route;
 
 /// Snapshot bytes per frame. Far below the real transport's size, so that even small snapshots take many frames.
@@ -28,7 +30,7 @@ pub(in crate::net) async fn snapshot(
     head: SnapshotHead,
     file: SnapshotFile,
     idle: Duration,
-) -> Result<SnapshotAnswer, TransportError> {
+) -> Result<InstallSnapshotResponse, TransportError> {
     if let Some(after) = route.net.refuses_stream(route.from.node, route.to.node) {
         sleep(after).await;
         return Err(not_sent("no connection could be made"));
@@ -42,9 +44,9 @@ pub(in crate::net) async fn snapshot(
     let (arrives, arriving) = mpsc::channel(1);
     let (answered, answers) = mpsc::channel(1);
     let sent = once(opening).chain(chunks(file, moved)).boxed();
-    tokio::spawn(Pipe::Forth(connection.clone()).carry(sent, arrives, WINDOW));
+    tokio::spawn(StreamDirection::Forth(connection.clone()).carry(sent, arrives, WINDOW));
     tokio::spawn(serve(connection.clone(), head, arriving, answered));
-    confirmed(SenderEnd { connection, answers }, progress, idle).await
+    confirmed(StreamSenderEnd { connection, answers }, progress, idle).await
 }
 
 /// Splits a snapshot into frames. A read error ends the stream early, and the receiver then rejects the incomplete
@@ -60,10 +62,10 @@ fn chunks(file: SnapshotFile, moved: watch::Sender<u64>) -> impl Stream<Item = F
 
 /// Waits for the receiver's response. Fails if the transfer makes no progress for `idle`.
 async fn confirmed(
-    mut end: SenderEnd,
+    mut end: StreamSenderEnd,
     mut progress: watch::Receiver<u64>,
     idle: Duration,
-) -> Result<SnapshotAnswer, TransportError> {
+) -> Result<InstallSnapshotResponse, TransportError> {
     loop {
         tokio::select! {
             biased;
@@ -84,13 +86,15 @@ async fn confirmed(
     }
 }
 
-fn answer(heard: Heard) -> Result<SnapshotAnswer, TransportError> {
+fn answer(heard: StreamResponseEvent) -> Result<InstallSnapshotResponse, TransportError> {
     match heard {
-        Heard::Answer(body) => {
+        StreamResponseEvent::Answer(body) => {
             conclave_raft::codec::decode(&body).map_err(|error| lost(&error.to_string()))
         }
-        Heard::Failure(error) => Err(error),
-        Heard::Open | Heard::End => Err(lost("the stream ended without an answer")),
+        StreamResponseEvent::Failure(error) => Err(error),
+        StreamResponseEvent::Open | StreamResponseEvent::End => {
+            Err(lost("the stream ended without an answer"))
+        }
     }
 }
 
@@ -115,13 +119,13 @@ async fn serve(
             connection.route.net.snapshot_arrived(connection.route.from.node, to.node);
             Frame::Body(conclave_raft::codec::encode(&answer))
         }
-        Err(NotAdmitted(why)) => Frame::Status(why),
+        Err(PeerRejection(why)) => Frame::Status(why),
     };
-    Pipe::Back(connection).carry(once(answer), answered, WINDOW).await;
+    StreamDirection::Back(connection).carry(once(answer), answered, WINDOW).await;
 }
 
 /// Yields the received chunks, followed by an error unless the stream ended normally.
-fn arrived(frames: mpsc::Receiver<Frame>) -> BoxStream<'static, Result<Vec<u8>, NotAdmitted>> {
+fn arrived(frames: mpsc::Receiver<Frame>) -> BoxStream<'static, Result<Vec<u8>, PeerRejection>> {
     let broken = Frame::Status("the connection broke".to_owned());
     let frames = received(frames).chain(once(broken));
     let chunks = frames.scan(false, |is_over, frame| {
@@ -130,7 +134,7 @@ fn arrived(frames: mpsc::Receiver<Frame>) -> BoxStream<'static, Result<Vec<u8>, 
             Frame::Body(body) => Some(Ok(body)),
             Frame::Status(why) => {
                 *is_over = true;
-                Some(Err(NotAdmitted(why)))
+                Some(Err(PeerRejection(why)))
             }
             Frame::Open(_) | Frame::End => None,
         };

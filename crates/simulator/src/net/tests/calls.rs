@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use conclave_raft::transport::{Target, TransportError};
+use conclave_raft::transport::{PeerTarget, TransportError};
 use conclave_raft::types::AppendRequest;
-use conclave_raft::wire::{MAX_FRAME_BYTES, Request};
+use conclave_raft::wire::{MAX_FRAME_BYTES, PeerRequest};
 
 use super::side::vote;
 use super::*;
@@ -137,7 +137,7 @@ fn questions_do_not_wait_for_each_other() {
 #[test]
 fn who_is_not_there_is_not_reached() {
     simulate(9, 2, |world| async move {
-        let elsewhere = Target { address: "elsewhere:1".to_owned(), ..target(2) };
+        let elsewhere = PeerTarget { address: "elsewhere:1".to_owned(), ..target(2) };
         let (took, answer) = timed(world.ask(1, 3, 1)).await;
         assert!(is_not_sent(&answer));
         assert!(!took.is_zero(), "or asking again and again would stop the time");
@@ -151,14 +151,14 @@ fn who_is_not_there_is_not_reached() {
 fn the_callee_hears_who_calls_and_whom() {
     simulate(10, 2, |world| async move {
         world.ask(1, 2, 1).await.unwrap();
-        assert_eq!(world.side(2).headers(), [Header { to: Some(member(2)), ..header(1) }]);
+        assert_eq!(world.side(2).headers(), [PeerHeader { to: Some(member(2)), ..header(1) }]);
     });
 }
 
 #[test]
 fn a_question_longer_than_a_frame_is_not_sent() {
     simulate(11, 2, |world| async move {
-        let request = |length| Request::Seal(vec![0; length]);
+        let request = |length| PeerRequest::Seal(vec![0; length]);
         assert!(world.call(1, 2, request(1_000)).await.is_ok());
         let answer = world.call(1, 2, request(MAX_FRAME_BYTES + 1)).await;
         assert!(matches!(answer, Err(TransportError::Lost(why)) if why.contains("too large")));
@@ -211,7 +211,7 @@ fn leaders_are_seen_by_their_votes() {
                 leader_commit: None,
             };
             let to = if from == 1 { 2 } else { 1 };
-            let answer = world.call(from, to, Request::Append(append)).await;
+            let answer = world.call(from, to, PeerRequest::Append(append)).await;
             assert!(is_lost(&answer), "the other side only writes down");
         }
         assert_eq!(world.net.leaders(), [(1, [111].into()), (2, [222, 333].into())].into());

@@ -2,14 +2,14 @@
 
 use std::sync::Weak;
 
-use conclave_raft::transport::Handler;
+use conclave_raft::transport::PeerHandler;
 
 use super::*;
 
 #[test]
 fn an_end_is_heard_by_all_who_wait_and_all_who_ask_later() {
     simulate(30, 0, |_| async {
-        let alive = Alive::new();
+        let alive = RunningFlag::new();
         let waiting = [alive.clone(), alive.clone()].map(|alive| {
             tokio::spawn(async move {
                 alive.ended().await;
@@ -129,7 +129,7 @@ fn what_was_sent_before_a_crash_arrives_unless_it_was_held() {
 fn a_transport_does_not_keep_the_network_nor_its_nodes() {
     simulate(37, 1, |mut world| async move {
         let node = world.nodes.remove(&1).unwrap();
-        let side: Weak<dyn Handler> = Arc::downgrade(&(node.side as Arc<dyn Handler>));
+        let side: Weak<dyn PeerHandler> = Arc::downgrade(&(node.side as Arc<dyn PeerHandler>));
         assert!(side.upgrade().is_some());
         drop(world);
         assert!(side.upgrade().is_none());

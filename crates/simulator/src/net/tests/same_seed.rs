@@ -58,7 +58,7 @@ fn a_fault_elsewhere_changes_nothing_on_a_link() {
 }
 
 /// Returns the trace hash of a run that sends only `request`.
-fn hash_of(request: Request) -> blake3::Hash {
+fn hash_of(request: PeerRequest) -> blake3::Hash {
     simulate(73, 2, |world| async move {
         let _ = world.call(1, 2, request).await;
         world.trace.hash()
@@ -70,7 +70,7 @@ fn the_trace_covers_what_is_said() {
     let append = |term| {
         let vote = vote(term, 111, true);
         let entries = Vec::new();
-        Request::Append(AppendRequest { vote, prev_log_id: None, entries, leader_commit: None })
+        PeerRequest::Append(AppendRequest { vote, prev_log_id: None, entries, leader_commit: None })
     };
     assert_eq!(hash_of(append(1)), hash_of(append(1)));
     assert_ne!(hash_of(append(1)), hash_of(append(2)));
@@ -78,7 +78,7 @@ fn the_trace_covers_what_is_said() {
 
 #[test]
 fn of_a_seal_message_the_trace_covers_the_length() {
-    let seal = |byte, length| Request::Seal(vec![byte; length]);
+    let seal = |byte, length| PeerRequest::Seal(vec![byte; length]);
     assert_eq!(hash_of(seal(1, 100)), hash_of(seal(2, 100)));
     assert_ne!(hash_of(seal(1, 100)), hash_of(seal(1, 101)));
 }

@@ -6,9 +6,11 @@ use std::time::Duration;
 use conclave_core::codec;
 use conclave_core::replica::{Barrier, BoxFuture};
 use conclave_raft::codec::VoteForm;
-use conclave_raft::transport::{Handler, NotAdmitted, Shown};
+use conclave_raft::transport::{PeerCertIdentity, PeerHandler, PeerRejection};
 use conclave_raft::types::Vote;
-use conclave_raft::wire::{Answer, Header, Proposed, Request, SnapshotAnswer, SnapshotHead};
+use conclave_raft::wire::{
+    InstallSnapshotResponse, PeerHeader, PeerRequest, PeerResponse, ProposalOutcome, SnapshotHead,
+};
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use tokio::sync::mpsc;
@@ -16,8 +18,8 @@ use tokio::time::{Instant, sleep};
 
 /// A stub peer handler that records the requests it receives and has configurable responses.
 #[derive(Default)]
-pub(super) struct Side {
-    heard: Arc<Mutex<Heard>>,
+pub(super) struct RecordingPeerHandler {
+    heard: Arc<Mutex<ReceivedTraffic>>,
     /// How long the handler takes to process a request.
     pub(super) work: Mutex<Duration>,
     /// Whether the handler rejects requests with a response that means "no effect".
@@ -25,7 +27,7 @@ pub(super) struct Side {
 }
 
 #[derive(Default)]
-struct Heard {
+struct ReceivedTraffic {
     /// The numbers carried by unary and append requests, in arrival order.
     numbers: Vec<u64>,
     /// The arrival time of each request in `numbers`.
@@ -35,10 +37,10 @@ struct Heard {
     /// Number of append streams that have ended.
     ended: u64,
     snapshots: Vec<Result<Vec<u8>, String>>,
-    headers: Vec<Header>,
+    headers: Vec<PeerHeader>,
 }
 
-impl Side {
+impl RecordingPeerHandler {
     /// Returns the numbers of the received requests, in arrival order.
     pub(super) fn numbers(&self) -> Vec<u64> {
         self.heard.lock().unwrap().numbers.clone()
@@ -60,35 +62,41 @@ impl Side {
         self.heard.lock().unwrap().snapshots.clone()
     }
 
-    pub(super) fn headers(&self) -> Vec<Header> {
+    pub(super) fn headers(&self) -> Vec<PeerHeader> {
         self.heard.lock().unwrap().headers.clone()
     }
 
-    fn hear(&self, from: Header, number: u64) {
+    fn hear(&self, from: PeerHeader, number: u64) {
         let mut heard = self.heard.lock().unwrap();
         heard.headers.push(from);
         heard.hear(number);
     }
 }
 
-impl Heard {
+impl ReceivedTraffic {
     fn hear(&mut self, number: u64) {
         self.numbers.push(number);
         self.times.push(Instant::now());
     }
 }
 
-impl Handler for Side {
-    fn refuses(&self, _: &Shown) -> bool {
+impl PeerHandler for RecordingPeerHandler {
+    fn refuses(&self, _: &PeerCertIdentity) -> bool {
         false
     }
 
-    fn call(&self, from: Header, request: Request) -> BoxFuture<'_, Result<Answer, NotAdmitted>> {
+    fn call(
+        &self,
+        from: PeerHeader,
+        request: PeerRequest,
+    ) -> BoxFuture<'_, Result<PeerResponse, PeerRejection>> {
         Box::pin(async move {
             let number = match request {
-                Request::Report(Some(number), _) => number,
-                Request::Seal(message) => return Ok(Answer::Seal(message)),
-                Request::Append(_) => return Err(NotAdmitted("only written down".to_owned())),
+                PeerRequest::Report(Some(number), _) => number,
+                PeerRequest::Seal(message) => return Ok(PeerResponse::Seal(message)),
+                PeerRequest::Append(_) => {
+                    return Err(PeerRejection("only written down".to_owned()));
+                }
                 other => panic!("{other:?}"),
             };
             self.hear(from, number);
@@ -96,19 +104,19 @@ impl Handler for Side {
             sleep(work).await;
             self.heard.lock().unwrap().finished.push(number);
             if *self.refuses.lock().unwrap() {
-                return Ok(Answer::Proposed(Proposed::NotEntered));
+                return Ok(PeerResponse::Proposed(ProposalOutcome::NotEntered));
             }
-            Ok(Answer::ReadIndex(Barrier { index: number, time: Default::default() }))
+            Ok(PeerResponse::ReadIndex(Barrier { index: number, time: Default::default() }))
         })
     }
 
     fn append(
         &self,
-        _: Header,
+        _: PeerHeader,
         mut requests: BoxStream<'static, Vec<u8>>,
-    ) -> Result<BoxStream<'static, Result<Vec<u8>, NotAdmitted>>, NotAdmitted> {
+    ) -> Result<BoxStream<'static, Result<Vec<u8>, PeerRejection>>, PeerRejection> {
         if *self.refuses.lock().unwrap() {
-            return Err(NotAdmitted("not now".to_owned()));
+            return Err(PeerRejection("not now".to_owned()));
         }
         // Like a real member, use a separate task that stops when the response stream is dropped.
         let (answered, mut answers) = mpsc::channel(64);
@@ -127,10 +135,10 @@ impl Handler for Side {
 
     fn snapshot(
         &self,
-        _: Header,
+        _: PeerHeader,
         head: SnapshotHead,
-        mut chunks: BoxStream<'static, Result<Vec<u8>, NotAdmitted>>,
-    ) -> BoxFuture<'_, Result<SnapshotAnswer, NotAdmitted>> {
+        mut chunks: BoxStream<'static, Result<Vec<u8>, PeerRejection>>,
+    ) -> BoxFuture<'_, Result<InstallSnapshotResponse, PeerRejection>> {
         Box::pin(async move {
             let mut bytes = Vec::new();
             while let Some(chunk) = chunks.next().await {
@@ -143,7 +151,7 @@ impl Handler for Side {
                 }
             }
             self.heard.lock().unwrap().snapshots.push(Ok(bytes));
-            Ok(SnapshotAnswer { vote: head.vote })
+            Ok(InstallSnapshotResponse { vote: head.vote })
         })
     }
 }

@@ -2,7 +2,7 @@
 
 use conclave_raft::transport::TransportError;
 use conclave_raft::types::SnapshotMeta;
-use conclave_raft::wire::{SnapshotAnswer, SnapshotHead};
+use conclave_raft::wire::{InstallSnapshotResponse, SnapshotHead};
 use conclave_storage::{SnapshotFile, SnapshotStore, SnapshotStream, StateFile};
 
 use super::side::vote;
@@ -24,8 +24,8 @@ fn snapshot() -> (SnapshotFile, Vec<u8>) {
     (file, bytes)
 }
 
-impl World {
-    async fn send(&self, file: SnapshotFile) -> Result<SnapshotAnswer, TransportError> {
+impl TestNetwork {
+    async fn send(&self, file: SnapshotFile) -> Result<InstallSnapshotResponse, TransportError> {
         let head = SnapshotHead { vote: vote(3, member(1), true), meta: SnapshotMeta::default() };
         self.nodes[&1].transport.snapshot(target(2), head, file, SNAPSHOT_IDLE).await
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use conclave_raft::transport::AppendAnswers;
+use conclave_raft::transport::AppendResponseStream;
 use conclave_raft::types::AppendRequest;
 use conclave_raft::wire::MAX_FRAME_BYTES;
 use futures::StreamExt;
@@ -13,21 +13,21 @@ use super::*;
 use crate::net::state::HELD_FOR;
 
 /// The sender's side of a stream.
-struct Sender {
+struct TestAppendStream {
     requests: Option<mpsc::UnboundedSender<Vec<u8>>>,
-    answers: AppendAnswers,
+    answers: AppendResponseStream,
 }
 
-impl World {
-    async fn open(&self, from: u32, to: u32) -> Result<Sender, TransportError> {
+impl TestNetwork {
+    async fn open(&self, from: u32, to: u32) -> Result<TestAppendStream, TransportError> {
         let (requests, mut queue) = mpsc::unbounded_channel();
         let queue = futures::stream::poll_fn(move |context| queue.poll_recv(context)).boxed();
         let answers = self.nodes[&from].transport.append(target(to), queue, IDLE).await?;
-        Ok(Sender { requests: Some(requests), answers })
+        Ok(TestAppendStream { requests: Some(requests), answers })
     }
 }
 
-impl Sender {
+impl TestAppendStream {
     fn send(&self, numbers: std::ops::Range<u64>) {
         let requests = self.requests.as_ref().unwrap();
         numbers.for_each(|number| drop(requests.send(request(number))));

@@ -8,18 +8,18 @@ const MINUTE: u64 = 60 * SECOND;
 const OK: &str = "OK";
 
 /// Drives a model with a single key, number 1. A test is a list of timed commands and expected results.
-struct Script {
-    model: Model,
+struct ModelScript {
+    model: LifecycleModel,
 }
 
-impl Script {
+impl ModelScript {
     fn new(policy: Policy) -> Self {
         Self::with(policy, None, None)
     }
 
     fn with(policy: Policy, expires_at_ms: Option<u64>, rotate_every_ms: Option<u64>) -> Self {
         let alias = Some("orders".to_owned());
-        let mut script = Self { model: Model::new(VERSION_CAP_DEFAULT) };
+        let mut script = Self { model: LifecycleModel::new(VERSION_CAP_DEFAULT) };
         script.at(0, create(1, alias, policy, expires_at_ms, rotate_every_ms), OK);
         script
     }
@@ -37,7 +37,7 @@ impl Script {
         self
     }
 
-    fn view(&self) -> View {
+    fn view(&self) -> ModelKeyView {
         self.model.view(1).expect("key 1 is there")
     }
 
@@ -121,7 +121,7 @@ fn lengthen(windows: [Option<u64>; 4]) -> Command {
 
 #[test]
 fn story_of_naver() {
-    let mut script = Script::with(Policy::scheduled(), None, Some(90 * DAY));
+    let mut script = ModelScript::with(Policy::scheduled(), None, Some(90 * DAY));
     script.at(DAY, rotate(), OK).at(2 * DAY, rotate(), OK).at(3 * DAY, switch(1, false), OK).at(
         4 * DAY,
         disable(),
@@ -156,7 +156,7 @@ fn story_of_naver() {
 
 #[test]
 fn story_of_key_protect() {
-    let mut script = Script::with(Policy::soft_delete(), Some(200 * DAY), Some(30 * DAY));
+    let mut script = ModelScript::with(Policy::soft_delete(), Some(200 * DAY), Some(30 * DAY));
     script
         .at(HOUR, disable(), OK)
         .at(HOUR + 30 * SECOND, enable(), OK)
@@ -193,7 +193,7 @@ fn grace_ends_after_72_hours_not_at_them() {
     for (late, answer, state) in
         [(0, OK, "Disabled"), (1, KEY_STATE, "Destroyed"), (SECOND, KEY_STATE, "Destroyed")]
     {
-        let mut script = Script::new(Policy::layered());
+        let mut script = ModelScript::new(Policy::layered());
         script.at(HOUR, delete(), OK).is(73 * HOUR - SECOND, "PendingDeletion");
         assert_eq!(script.view().destroys_at_ms, Some(73 * HOUR));
         script.at(73 * HOUR + late, cancel(), answer).is(73 * HOUR + late, state);
@@ -203,7 +203,7 @@ fn grace_ends_after_72_hours_not_at_them() {
 #[test]
 fn restore_works_until_30_days_and_returns_where_deletion_was_asked() {
     for (late, answer) in [(0, OK), (1, WINDOW_OVER), (SECOND, WINDOW_OVER)] {
-        let mut script = Script::new(Policy::layered());
+        let mut script = ModelScript::new(Policy::layered());
         script
             .at(HOUR, disable(), OK)
             .at(HOUR, delete(), OK)
@@ -218,7 +218,7 @@ fn restore_works_until_30_days_and_returns_where_deletion_was_asked() {
 
 #[test]
 fn purge_floor_and_auto_purge() {
-    let mut script = Script::new(Policy::layered());
+    let mut script = ModelScript::new(Policy::layered());
     script
         .at(0, delete(), OK)
         .at(0, delete_now(), OK)
@@ -237,7 +237,7 @@ fn purge_floor_and_auto_purge() {
 
 #[test]
 fn timers_noticed_late_are_dated_at_their_deadlines() {
-    let mut script = Script::new(Policy::layered());
+    let mut script = ModelScript::new(Policy::layered());
     script.at(0, delete(), OK).is(3 * DAY + 30 * DAY, "Destroyed");
     assert_eq!(script.view().destroyed_at_ms, Some(3 * DAY));
     assert!(!script.view().versions[0].erased);
@@ -245,7 +245,7 @@ fn timers_noticed_late_are_dated_at_their_deadlines() {
     assert!(script.view().versions[0].erased);
     script.is(93 * DAY + 1, "purged");
     // The alias is free after a year, even though no command has run the key's timers in that time.
-    let mut script = Script::new(Policy::layered());
+    let mut script = ModelScript::new(Policy::layered());
     script
         .at(0, delete(), OK)
         .at(365 * DAY, create(2, Some("orders".into()), Policy::layered(), None, None), OK)
@@ -254,7 +254,7 @@ fn timers_noticed_late_are_dated_at_their_deadlines() {
 
 #[test]
 fn a_second_deletion_restarts_every_clock() {
-    let mut script = Script::new(Policy::layered());
+    let mut script = ModelScript::new(Policy::layered());
     script
         .at(0, delete(), OK)
         .at(DAY, delete_now(), OK)
@@ -271,7 +271,7 @@ fn a_second_deletion_restarts_every_clock() {
 
 #[test]
 fn cool_downs_end_at_their_boundary() {
-    let mut script = Script::new(Policy::soft_delete());
+    let mut script = ModelScript::new(Policy::soft_delete());
     script
         .at(0, disable(), OK)
         .at(29 * SECOND, enable(), TOO_EARLY)
@@ -285,7 +285,7 @@ fn cool_downs_end_at_their_boundary() {
         .at(DAY + 30 * SECOND, restore(), OK);
     // Cancelling a deletion does not start the enable cool-down; only the earlier explicit disable does.
     let policy = Policy { enable_cooldown_ms: DAY, ..Policy::layered() };
-    let mut script = Script::new(policy);
+    let mut script = ModelScript::new(policy);
     script
         .at(0, delete(), OK)
         .at(HOUR, cancel(), OK)
@@ -299,7 +299,7 @@ fn cool_downs_end_at_their_boundary() {
 
 #[test]
 fn expiry_turns_only_an_enabled_key_and_marks_the_others() {
-    let fresh = || Script::with(Policy::layered(), Some(DAY), None);
+    let fresh = || ModelScript::with(Policy::layered(), Some(DAY), None);
     fresh().is(DAY - SECOND, "Enabled").at(DAY - 1, encrypt(), OK).is(DAY, "Deactivated");
     fresh()
         .at(HOUR, disable(), OK)
@@ -326,7 +326,7 @@ fn rotation_is_due_at_its_date_and_an_outage_runs_once() {
         (Policy::layered(), 3 * period + HOUR + period),
         (Policy::scheduled(), 4 * period), // from the due date
     ] {
-        let mut script = Script::with(policy, None, Some(period));
+        let mut script = ModelScript::with(policy, None, Some(period));
         script
             .at(period - SECOND, scheduled_rotation(), NOT_DUE)
             .at(3 * period + HOUR, scheduled_rotation(), OK)
@@ -334,7 +334,7 @@ fn rotation_is_due_at_its_date_and_an_outage_runs_once() {
         assert_eq!(script.view().primary_version, 2);
         assert_eq!(script.view().rotation, Some((period, next_at, true)));
     }
-    let mut script = Script::with(Policy::scheduled(), None, Some(period));
+    let mut script = ModelScript::with(Policy::scheduled(), None, Some(period));
     script.at(2 * period, scheduled_rotation(), OK);
     assert_eq!(script.view().rotation, Some((period, 3 * period, true)));
 }
@@ -342,11 +342,11 @@ fn rotation_is_due_at_its_date_and_an_outage_runs_once() {
 #[test]
 fn a_manual_rotation_restarts_the_schedule_where_the_policy_says_so() {
     for (policy, next_at) in [(Policy::layered(), 31 * DAY), (Policy::scheduled(), 30 * DAY)] {
-        let mut script = Script::with(policy, None, Some(30 * DAY));
+        let mut script = ModelScript::with(policy, None, Some(30 * DAY));
         script.at(DAY, rotate(), OK);
         assert_eq!(script.view().rotation, Some((30 * DAY, next_at, true)));
     }
-    let mut script = Script::new(Policy::layered());
+    let mut script = ModelScript::new(Policy::layered());
     script
         .at(0, set_rotation(Some(DAY - 1)), INVALID_ARGUMENT)
         .at(0, set_rotation(Some(730 * DAY + 1)), INVALID_ARGUMENT)
@@ -359,7 +359,7 @@ fn a_manual_rotation_restarts_the_schedule_where_the_policy_says_so() {
 
 #[test]
 fn version_101_is_refused_and_the_schedule_turns_itself_off() {
-    let mut script = Script::with(Policy::layered(), None, Some(DAY));
+    let mut script = ModelScript::with(Policy::layered(), None, Some(DAY));
     for _ in 1..100 {
         script.at(HOUR, rotate(), OK);
     }
@@ -376,7 +376,7 @@ fn version_101_is_refused_and_the_schedule_turns_itself_off() {
 
 #[test]
 fn version_switches() {
-    let mut script = Script::new(Policy::layered());
+    let mut script = ModelScript::new(Policy::layered());
     script
         .at(0, switch(1, false), VERSION_STATE) // the newest
         .at(0, rotate(), OK)
@@ -394,7 +394,7 @@ fn version_switches() {
 
 #[test]
 fn registrations_hold_a_deletion_back() {
-    let mut script = Script::new(Policy::layered());
+    let mut script = ModelScript::new(Policy::layered());
     script
         .at(0, register(7, "urn:a", true), OK)
         .at(0, register(8, "urn:b", false), OK)
@@ -425,7 +425,7 @@ fn retention_is_checked_again_at_the_end_of_the_grace() {
     for (expires_at, state) in
         [(None, "Disabled"), (Some(72 * HOUR), "Deactivated"), (Some(72 * HOUR + 1), "Disabled")]
     {
-        let mut script = Script::with(Policy::layered(), expires_at, None);
+        let mut script = ModelScript::with(Policy::layered(), expires_at, None);
         script.at(0, force_delete(), OK);
         let planted = Registration { principal: 7, prevent_deletion: true };
         let key = script.model.keys.get_mut(&1).expect("key 1 is there");
@@ -438,7 +438,7 @@ fn retention_is_checked_again_at_the_end_of_the_grace() {
 
 #[test]
 fn aliases_are_unique_and_five() {
-    let mut script = Script::new(Policy::layered());
+    let mut script = ModelScript::new(Policy::layered());
     script
         .at(0, create(2, Some("orders".into()), Policy::layered(), None, None), ALREADY_EXISTS)
         .at(0, create(2, Some("bills".into()), Policy::layered(), None, None), OK)
@@ -458,7 +458,7 @@ fn aliases_are_unique_and_five() {
 
 #[test]
 fn own_windows_only_lengthen() {
-    let mut script = Script::new(Policy::layered());
+    let mut script = ModelScript::new(Policy::layered());
     script
         .at(0, lengthen([Some(72 * HOUR - 1), None, None, None]), POLICY_INVALID)
         .at(0, lengthen([None, Some(91 * DAY), None, None]), POLICY_INVALID)
@@ -475,11 +475,11 @@ fn own_windows_only_lengthen() {
 #[test]
 fn a_window_of_nothing_goes_straight_on() {
     let no_restore = Policy { restore_window_ms: 0, ..Policy::layered() };
-    let mut script = Script::new(no_restore);
+    let mut script = ModelScript::new(no_restore);
     script.at(0, delete(), OK).at(HOUR, delete_now(), OK).at(HOUR, restore(), KEY_STATE);
     assert!(script.view().versions[0].erased);
     let nothing = Policy { grace_ms: 0, ..Policy::scheduled() };
-    Script::new(nothing).at(0, delete(), OK).is(0, "purged");
+    ModelScript::new(nothing).at(0, delete(), OK).is(0, "purged");
 }
 
 /// The results and the final state do not depend on when timers are run.
@@ -491,7 +491,7 @@ fn looking_changes_nothing() {
         (seed >> 33) % below
     };
     for _ in 0..3_000 {
-        let (mut quiet, mut watched) = (Model::new(6), Model::new(6));
+        let (mut quiet, mut watched) = (LifecycleModel::new(6), LifecycleModel::new(6));
         let mut now = 0;
         for _ in 0..60 {
             now += random(4) * [1, HOUR, 12 * HOUR, 30 * DAY][random(4) as usize];
@@ -543,14 +543,14 @@ fn any_command(random: &mut impl FnMut(u64) -> u64, now: u64) -> Command {
 }
 
 /// The time at which each cell of the matrix is evaluated. Keys in the "expired" situations expire earlier.
-const ASKED: u64 = 48 * HOUR;
+const EVALUATED_AT_MS: u64 = 48 * HOUR;
 
 /// Puts a key into the named situation under the default policy and only then switches to the preset's policy, so that
 /// rows that the preset cannot reach can be tested too.
-fn situation(preset: &str, name: &str) -> Model {
+fn situation(preset: &str, name: &str) -> LifecycleModel {
     let expired = name.ends_with("expired") || name == "Deactivated";
     let expires_at_ms = expired.then_some(36 * HOUR);
-    let mut script = Script::with(Policy::layered(), expires_at_ms, Some(DAY));
+    let mut script = ModelScript::with(Policy::layered(), expires_at_ms, Some(DAY));
     script.at(DAY, scheduled_rotation(), OK).at(DAY, register(7, "urn:a", false), OK);
     let steps: &[Command] = match name {
         "Enabled" | "Deactivated" => &[],
@@ -565,7 +565,7 @@ fn situation(preset: &str, name: &str) -> Model {
         script.at(30 * HOUR, step.clone(), OK);
     }
     let state = name.split(' ').next().expect("a word");
-    script.is(ASKED, state);
+    script.is(EVALUATED_AT_MS, state);
     let key = script.model.keys.get_mut(&1).expect("key 1 is there");
     key.policy = match preset {
         "layered" => Policy::layered(),
@@ -612,7 +612,7 @@ fn cell(preset: &str, name: &str, action: &str) -> Option<String> {
     if let Some(timer) = timer(action) {
         let mut model = situation(preset, name);
         let before = model.view(1);
-        model.keys.get_mut(&1).expect("key 1 is there").fire(timer, ASKED);
+        model.keys.get_mut(&1).expect("key 1 is there").fire(timer, EVALUATED_AT_MS);
         model.sweep(1);
         return Some(change(before, model.view(1), "nothing"));
     }
@@ -625,7 +625,7 @@ fn cell(preset: &str, name: &str, action: &str) -> Option<String> {
         let mut model = situation(preset, name);
         let before = model.view(1);
         // Bypass `apply`, whose timers would move the key out of a situation that the preset cannot reach.
-        results.insert(match model.decide(ASKED, &command) {
+        results.insert(match model.decide(EVALUATED_AT_MS, &command) {
             Ok(()) => change(before, model.view(1), "allowed"),
             Err(KEY_STATE | NOT_DUE) => "refused".to_owned(),
             Err(reason) => format!("refused {reason}"),
@@ -635,9 +635,10 @@ fn cell(preset: &str, name: &str, action: &str) -> Option<String> {
     results.pop_first()
 }
 
-fn change(before: Option<View>, after: Option<View>, same: &str) -> String {
-    let erased = |view: &Option<View>| view.as_ref().is_some_and(|it| it.versions[0].erased);
-    let state = |view: &Option<View>| view.as_ref().map_or("purged", |it| it.state);
+fn change(before: Option<ModelKeyView>, after: Option<ModelKeyView>, same: &str) -> String {
+    let erased =
+        |view: &Option<ModelKeyView>| view.as_ref().is_some_and(|it| it.versions[0].erased);
+    let state = |view: &Option<ModelKeyView>| view.as_ref().map_or("purged", |it| it.state);
     match () {
         () if state(&before) != state(&after) => format!("-> {}", state(&after)),
         () if erased(&before) != erased(&after) => "material erased".to_owned(),

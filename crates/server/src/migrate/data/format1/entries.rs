@@ -1,13 +1,13 @@
 //! Decoders for format 1 Raft log entries.
 
 use conclave_core::command::{self as c, Command, RotationChange};
-use conclave_core::entry::{Caller, CredentialRef, Entry, Proposal, Stamp};
+use conclave_core::entry::{Caller, CredentialRef, Entry, EntryTime, Proposal};
 use conclave_core::ids::{
     CeremonyId, InstanceId, KeyId, KeyspaceId, MemberId, PrincipalId, RequestId, RingId, TokenId,
 };
-use conclave_core::lifecycle::{PolicyChange, Preset};
+use conclave_core::lifecycle::{DeletionPolicyChange, DeletionPreset};
 
-use super::postcard::{Decoded, Malformed, Reader};
+use super::postcard::{MalformedPostcard, PostcardReader, PostcardResult};
 use super::values::{algorithm, grant, labels, material, restore_to, wrapping_key};
 
 /// The term and index of a Raft log entry. The node with the greatest last id has the most recent log.
@@ -19,12 +19,12 @@ pub struct LogId {
     pub index: u64,
 }
 
-pub fn log_id(from: &mut Reader<'_>) -> Decoded<LogId> {
+pub fn log_id(from: &mut PostcardReader<'_>) -> PostcardResult<LogId> {
     Ok(LogId { term: from.u64()?, index: from.u64()? })
 }
 
 /// Decodes a log entry, returning its id and its command, if it has one.
-pub fn log_entry(from: &mut Reader<'_>) -> Decoded<(LogId, Option<Entry>)> {
+pub fn log_entry(from: &mut PostcardReader<'_>) -> PostcardResult<(LogId, Option<Entry>)> {
     let id = log_id(from)?;
     match from.u32()? {
         // The blank entry of a new leader.
@@ -33,18 +33,18 @@ pub fn log_entry(from: &mut Reader<'_>) -> Decoded<(LogId, Option<Entry>)> {
             0 => return Ok((id, Some(entry(from)?))),
             // A state digest for replicas to compare; not needed for migration.
             1 => from.skip_rest(),
-            _ => return Err(Malformed),
+            _ => return Err(MalformedPostcard),
         },
         2 => skip_membership(from)?,
-        _ => return Err(Malformed),
+        _ => return Err(MalformedPostcard),
     }
     Ok((id, None))
 }
 
 /// Skips an encoded Raft membership. It is not needed, because the new cluster starts with one new member.
-pub fn skip_membership(from: &mut Reader<'_>) -> Decoded<()> {
+pub fn skip_membership(from: &mut PostcardReader<'_>) -> PostcardResult<()> {
     let _voters = from.list(|from| from.list(|from| from.u64()))?;
-    let member = |from: &mut Reader<'_>| {
+    let member = |from: &mut PostcardReader<'_>| {
         let _ids = (from.u64()?, from.u64()?, from.u32()?);
         let _addresses = (from.string()?, from.string()?);
         let _node_key = from.hash()?;
@@ -53,9 +53,13 @@ pub fn skip_membership(from: &mut Reader<'_>) -> Decoded<()> {
     from.list(member).map(drop)
 }
 
-fn entry(from: &mut Reader<'_>) -> Decoded<Entry> {
-    let stamp =
-        Stamp { at_ms: from.u64()?, unscaled_ms: from.u64()?, rate: from.u32()?, ahead_ms: None };
+fn entry(from: &mut PostcardReader<'_>) -> PostcardResult<Entry> {
+    let stamp = EntryTime {
+        at_ms: from.u64()?,
+        unscaled_ms: from.u64()?,
+        rate: from.u32()?,
+        ahead_ms: None,
+    };
     let proposal = Proposal {
         caller: caller(from)?,
         request: RequestId(from.uuid()?),
@@ -69,24 +73,24 @@ fn entry(from: &mut Reader<'_>) -> Decoded<Entry> {
     Ok(Entry { stamp, proposal })
 }
 
-fn caller(from: &mut Reader<'_>) -> Decoded<Caller> {
+fn caller(from: &mut PostcardReader<'_>) -> PostcardResult<Caller> {
     Ok(match from.u32()? {
         0 => Caller::Principal {
             principal: PrincipalId(from.uuid()?),
             credential: match from.u32()? {
                 0 => CredentialRef::Token(TokenId(from.uuid()?)),
                 1 => CredentialRef::Certificate(from.string()?, None),
-                _ => return Err(Malformed),
+                _ => return Err(MalformedPostcard),
             },
         },
         1 => Caller::Operator { name: from.string()? },
         2 => Caller::Custodian,
         3 => Caller::Cluster,
-        _ => return Err(Malformed),
+        _ => return Err(MalformedPostcard),
     })
 }
 
-fn command(from: &mut Reader<'_>) -> Decoded<Command> {
+fn command(from: &mut PostcardReader<'_>) -> PostcardResult<Command> {
     Ok(match from.u32()? {
         0 => Command::InitializeSeal(initialize_seal(from)?),
         1 => Command::RecordShare(c::RecordShare {
@@ -199,15 +203,15 @@ fn command(from: &mut Reader<'_>) -> Decoded<Command> {
             ring: RingId(from.uuid()?),
             force: from.bool()?,
         }),
-        _ => return Err(Malformed),
+        _ => return Err(MalformedPostcard),
     })
 }
 
-fn key(from: &mut Reader<'_>) -> Decoded<KeyId> {
+fn key(from: &mut PostcardReader<'_>) -> PostcardResult<KeyId> {
     from.uuid().map(KeyId)
 }
 
-fn initialize_seal(from: &mut Reader<'_>) -> Decoded<c::InitializeSeal> {
+fn initialize_seal(from: &mut PostcardReader<'_>) -> PostcardResult<c::InitializeSeal> {
     Ok(c::InitializeSeal {
         keyspace: KeyspaceId(from.uuid()?),
         epoch: from.u32()?,
@@ -227,7 +231,7 @@ fn initialize_seal(from: &mut Reader<'_>) -> Decoded<c::InitializeSeal> {
     })
 }
 
-fn create_key(from: &mut Reader<'_>) -> Decoded<c::CreateKey> {
+fn create_key(from: &mut PostcardReader<'_>) -> PostcardResult<c::CreateKey> {
     Ok(c::CreateKey {
         key: key(from)?,
         instance: InstanceId(from.uuid()?),
@@ -243,24 +247,28 @@ fn create_key(from: &mut Reader<'_>) -> Decoded<c::CreateKey> {
     })
 }
 
-fn rotate_key(from: &mut Reader<'_>) -> Decoded<c::RotateKey> {
+fn rotate_key(from: &mut PostcardReader<'_>) -> PostcardResult<c::RotateKey> {
     let (key, version) = (key(from)?, from.u32()?);
     Ok(c::RotateKey { key, version, material: material(from)?, imported: None })
 }
 
-fn rotation_change(from: &mut Reader<'_>) -> Decoded<RotationChange> {
+fn rotation_change(from: &mut PostcardReader<'_>) -> PostcardResult<RotationChange> {
     match from.u32()? {
         0 => Ok(RotationChange::Every(from.u64()?)),
         1 => Ok(RotationChange::Off),
-        _ => Err(Malformed),
+        _ => Err(MalformedPostcard),
     }
 }
 
-fn policy_change(from: &mut Reader<'_>) -> Decoded<PolicyChange> {
-    let flag = |from: &mut Reader<'_>| from.option(|from| from.bool());
-    Ok(PolicyChange {
+fn policy_change(from: &mut PostcardReader<'_>) -> PostcardResult<DeletionPolicyChange> {
+    let flag = |from: &mut PostcardReader<'_>| from.option(|from| from.bool());
+    Ok(DeletionPolicyChange {
         preset: from.option(|from| {
-            from.variant(&[Preset::Layered, Preset::Scheduled, Preset::SoftDelete])
+            from.variant(&[
+                DeletionPreset::Layered,
+                DeletionPreset::Scheduled,
+                DeletionPreset::SoftDelete,
+            ])
         })?,
         grace_ms: from.optional_u64()?,
         restore_window_ms: from.optional_u64()?,

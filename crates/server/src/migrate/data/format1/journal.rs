@@ -4,7 +4,7 @@ use std::path::Path;
 use std::{fs, io};
 
 use conclave_client::{Error, Reason};
-use conclave_storage::journal::{self, Anchors, Broken};
+use conclave_storage::journal::{self, Anchors, AuditVerifyError};
 use conclave_storage::{AUDIT_DIRECTORY, Disk, write_small_file_atomically};
 
 use super::unreadable;
@@ -17,7 +17,7 @@ pub fn verify(directory: &Path) -> Result<u64, Error> {
     }
     match journal::verify(&folder, &Anchors::new()) {
         Ok(checked) => Ok(checked.uses),
-        Err(Broken::Io(error)) => Err(unreadable(&folder, &error)),
+        Err(AuditVerifyError::Io(error)) => Err(unreadable(&folder, &error)),
         Err(broken) => Err(Error::new(
             Reason::LocalFile,
             format!("{} is damaged: {broken}", folder.display()),

@@ -3,7 +3,7 @@
 use std::io;
 
 use conclave_core::entry::Entry;
-use conclave_storage::{KeyType, ReadOnlyDatabase};
+use conclave_storage::{ReadOnlyDatabase, TableKeyType};
 
 use super::entries::{LogId, log_entry, log_id};
 use super::postcard::decode;
@@ -13,7 +13,7 @@ const ENTRIES: &str = "entries";
 const META: &str = "meta";
 
 /// The unapplied tail of a format 1 Raft log.
-pub struct Log {
+pub struct Format1LogTail {
     /// The id of the last log entry.
     pub last: LogId,
     /// How many entries follow the last applied one.
@@ -25,17 +25,17 @@ pub struct Log {
     pub commands: Vec<(u64, Entry)>,
 }
 
-impl Log {
+impl Format1LogTail {
     /// Reads and verifies the whole log, including that it continues a state whose last applied entry is `applied`.
-    pub fn read(file: &ReadOnlyDatabase, applied: Option<LogId>) -> io::Result<Log> {
-        let Bounds { purged, committed } = bounds(file)?;
+    pub fn read(file: &ReadOnlyDatabase, applied: Option<LogId>) -> io::Result<Format1LogTail> {
+        let Format1LogBounds { purged, committed } = bounds(file)?;
         let mismatch = |what: &str| damaged(format!("it does not match {STATE_FILE}: {what}"));
         if purged > applied {
             return Err(mismatch("entries between the state and the log are missing"));
         }
         let (mut last, mut unapplied, mut commands) = (purged, 0, Vec::new());
         let mut reaches_state = purged == applied;
-        file.scan(ENTRIES, KeyType::Number, &mut |key, stored| {
+        file.scan(ENTRIES, TableKeyType::Number, &mut |key, stored| {
             let index = last.map_or(0, |last| last.index + 1);
             if key != index.to_be_bytes() {
                 return Err(damaged(format!("entry {index} is missing")));
@@ -59,20 +59,20 @@ impl Log {
             let index = committed.index;
             return Err(damaged(format!("it ends before entry {index}, which was committed")));
         }
-        Ok(Log { last: last.unwrap_or_default(), unapplied, commands })
+        Ok(Format1LogTail { last: last.unwrap_or_default(), unapplied, commands })
     }
 }
 
 #[derive(Default)]
-struct Bounds {
+struct Format1LogBounds {
     /// The last entry that was removed from the start of the log.
     purged: Option<LogId>,
     committed: Option<LogId>,
 }
 
-fn bounds(file: &ReadOnlyDatabase) -> io::Result<Bounds> {
-    let mut bounds = Bounds::default();
-    file.scan(META, KeyType::Text, &mut |name, stored| {
+fn bounds(file: &ReadOnlyDatabase) -> io::Result<Format1LogBounds> {
+    let mut bounds = Format1LogBounds::default();
+    file.scan(META, TableKeyType::Text, &mut |name, stored| {
         let value = ReadOnlyDatabase::value(META, name, stored)?;
         let bound = match name {
             b"purged" => &mut bounds.purged,

@@ -32,7 +32,7 @@ use rustix::fs::{FlockOperation, flock};
 use serde::Deserialize;
 
 use entries::LogId;
-use log::Log;
+use log::Format1LogTail;
 
 const LOCK_FILE: &str = "LOCK";
 const IDENTITY_FILE: &str = "node.json";
@@ -51,11 +51,11 @@ const USE_ANOTHER: &str =
     "migrate the directory of another node of the cluster, or a complete copy of this one";
 
 /// A verified format 1 data directory. Its lock keeps a node from starting on it while this value exists.
-pub struct OldDirectory {
+pub struct Format1Directory {
     path: PathBuf,
-    identity: Identity,
+    identity: Format1Identity,
     state: ReadOnlyDatabase,
-    log: Log,
+    log: Format1LogTail,
     has_incomplete_write: bool,
     use_records: u64,
     _lock: Option<File>,
@@ -63,18 +63,18 @@ pub struct OldDirectory {
 
 /// The fields of `node.json` that carry over. The new cluster and its first member get new ids.
 #[derive(Deserialize)]
-struct Identity {
+struct Format1Identity {
     cluster_name: String,
     node_id: u32,
     format: u32,
 }
 
-impl OldDirectory {
+impl Format1Directory {
     /// Opens the directory for reading and verifies every record in it.
     ///
     /// # Errors
     /// Fails if the directory is in use, of another format, incomplete or corrupt, or was never initialized.
-    pub fn open(path: &Path, discard_incomplete_write: bool) -> Result<OldDirectory, Error> {
+    pub fn open(path: &Path, discard_incomplete_write: bool) -> Result<Format1Directory, Error> {
         fs::read_dir(path).map_err(|error| unreadable(path, &error))?;
         if ![IDENTITY_FILE, LOG_FILE, STATE_FILE].iter().any(|name| path.join(name).exists()) {
             let message = format!("{} is not the data directory of a node", path.display());
@@ -97,13 +97,13 @@ impl OldDirectory {
         if has_incomplete_write && !discard_incomplete_write {
             return Err(incomplete_write(path));
         }
-        let log = Log::read(&log_file, applied.last).map_err(in_file(path, LOG_FILE))?;
+        let log = Format1LogTail::read(&log_file, applied.last).map_err(in_file(path, LOG_FILE))?;
         let use_records = journal::verify(path)?;
 
         let mut commands = log.commands.iter().map(|(_, entry)| &entry.proposal.command);
         has_seal |= commands.any(|command| matches!(command, Command::InitializeSeal(_)));
         let path = path.to_owned();
-        let directory = OldDirectory {
+        let directory = Format1Directory {
             path,
             identity,
             state,
@@ -198,10 +198,10 @@ fn lock(directory: &Path) -> Result<Option<File>, Error> {
     }
 }
 
-fn read_identity(directory: &Path) -> Result<Identity, Error> {
+fn read_identity(directory: &Path) -> Result<Format1Identity, Error> {
     let read =
         || serde_json::from_slice(&fs::read(directory.join(IDENTITY_FILE))?).map_err(damaged);
-    let identity: Identity = read().map_err(in_file(directory, IDENTITY_FILE))?;
+    let identity: Format1Identity = read().map_err(in_file(directory, IDENTITY_FILE))?;
     if identity.format != DIRECTORY_FORMAT {
         return Err(Error::new(
             Reason::LocalFile,

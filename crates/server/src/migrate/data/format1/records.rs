@@ -6,15 +6,15 @@ use conclave_core::ids::{
 };
 use conclave_core::lifecycle::{DeletionPolicy, KeyState};
 use conclave_core::model::{
-    BindingRecord, CeremonyRecord, Counts, Deletion, EventKind, EventRecord, HistoryRecord,
-    InstanceRecord, KeyRecord, MachineRecord, PrincipalRecord, RegistrationRecord, RingRecord,
+    BindingRecord, CeremonyRecord, Deletion, EventKind, EventRecord, HistoryRecord, InstanceRecord,
+    KeyRecord, KeyStateCounts, MachineRecord, PrincipalRecord, RegistrationRecord, RingRecord,
     Rotation, SealRecord, TokenRecord, Tombstone, VersionRecord,
 };
 
-use super::postcard::{Decoded, Malformed, Reader};
+use super::postcard::{MalformedPostcard, PostcardReader, PostcardResult};
 use super::values::{algorithm, grant, labels, material, restore_to, wrapping_key};
 
-pub fn seal(from: &mut Reader<'_>) -> Decoded<SealRecord> {
+pub fn seal(from: &mut PostcardReader<'_>) -> PostcardResult<SealRecord> {
     Ok(SealRecord {
         keyspace: KeyspaceId(from.uuid()?),
         epoch: from.u32()?,
@@ -36,7 +36,7 @@ pub fn seal(from: &mut Reader<'_>) -> Decoded<SealRecord> {
     })
 }
 
-fn ceremony(from: &mut Reader<'_>) -> Decoded<CeremonyRecord> {
+fn ceremony(from: &mut PostcardReader<'_>) -> PostcardResult<CeremonyRecord> {
     Ok(CeremonyRecord {
         id: CeremonyId(from.uuid()?),
         collector: MemberId(from.u64()?),
@@ -47,7 +47,7 @@ fn ceremony(from: &mut Reader<'_>) -> Decoded<CeremonyRecord> {
 }
 
 /// Decodes the machine record. Also returns the log index of the newest request evicted from the idempotency table.
-pub fn machine(from: &mut Reader<'_>) -> Decoded<(MachineRecord, u64)> {
+pub fn machine(from: &mut PostcardReader<'_>) -> PostcardResult<(MachineRecord, u64)> {
     let mut machine = MachineRecord {
         cluster_time_ms: from.u64()?,
         unscaled_ms: from.u64()?,
@@ -63,7 +63,7 @@ pub fn machine(from: &mut Reader<'_>) -> Decoded<(MachineRecord, u64)> {
     Ok((machine, request_floor))
 }
 
-pub fn key(from: &mut Reader<'_>) -> Decoded<KeyRecord> {
+pub fn key(from: &mut PostcardReader<'_>) -> PostcardResult<KeyRecord> {
     Ok(KeyRecord {
         id: KeyId(from.uuid()?),
         instance: InstanceId(from.uuid()?),
@@ -97,12 +97,12 @@ pub fn key(from: &mut Reader<'_>) -> Decoded<KeyRecord> {
     })
 }
 
-fn key_state(from: &mut Reader<'_>) -> Decoded<KeyState> {
+fn key_state(from: &mut PostcardReader<'_>) -> PostcardResult<KeyState> {
     use KeyState::{Deactivated, Destroyed, Disabled, Enabled, PendingDeletion};
     from.variant(&[Enabled, Disabled, Deactivated, PendingDeletion, Destroyed])
 }
 
-fn policy(from: &mut Reader<'_>) -> Decoded<DeletionPolicy> {
+fn policy(from: &mut PostcardReader<'_>) -> PostcardResult<DeletionPolicy> {
     Ok(DeletionPolicy {
         grace_ms: from.u64()?,
         restore_window_ms: from.u64()?,
@@ -120,11 +120,11 @@ fn policy(from: &mut Reader<'_>) -> Decoded<DeletionPolicy> {
     })
 }
 
-fn rotation(from: &mut Reader<'_>) -> Decoded<Rotation> {
+fn rotation(from: &mut PostcardReader<'_>) -> PostcardResult<Rotation> {
     Ok(Rotation { every_ms: from.u64()?, next_at_ms: from.u64()?, on: from.bool()? })
 }
 
-fn deletion(from: &mut Reader<'_>) -> Decoded<Deletion> {
+fn deletion(from: &mut PostcardReader<'_>) -> PostcardResult<Deletion> {
     Ok(Deletion {
         requested_at_ms: from.u64()?,
         requested_by: PrincipalId(from.uuid()?),
@@ -136,7 +136,7 @@ fn deletion(from: &mut Reader<'_>) -> Decoded<Deletion> {
     })
 }
 
-pub fn version(from: &mut Reader<'_>) -> Decoded<VersionRecord> {
+pub fn version(from: &mut PostcardReader<'_>) -> PostcardResult<VersionRecord> {
     Ok(VersionRecord {
         version: from.u32()?,
         enabled: from.bool()?,
@@ -147,7 +147,7 @@ pub fn version(from: &mut Reader<'_>) -> Decoded<VersionRecord> {
     })
 }
 
-pub fn registration(from: &mut Reader<'_>) -> Decoded<RegistrationRecord> {
+pub fn registration(from: &mut PostcardReader<'_>) -> PostcardResult<RegistrationRecord> {
     Ok(RegistrationRecord {
         resource: from.string()?,
         description: from.string()?,
@@ -158,7 +158,7 @@ pub fn registration(from: &mut Reader<'_>) -> Decoded<RegistrationRecord> {
     })
 }
 
-pub fn history(from: &mut Reader<'_>) -> Decoded<HistoryRecord> {
+pub fn history(from: &mut PostcardReader<'_>) -> PostcardResult<HistoryRecord> {
     Ok(HistoryRecord {
         at_ms: from.u64()?,
         principal: PrincipalId(from.uuid()?),
@@ -173,12 +173,12 @@ pub fn history(from: &mut Reader<'_>) -> Decoded<HistoryRecord> {
     })
 }
 
-pub fn tombstone(from: &mut Reader<'_>) -> Decoded<Tombstone> {
+pub fn tombstone(from: &mut PostcardReader<'_>) -> PostcardResult<Tombstone> {
     let instance = InstanceId(from.uuid()?);
     Ok(Tombstone { instance, index: from.u64()?, purged_at_ms: from.u64()? })
 }
 
-pub fn event(from: &mut Reader<'_>) -> Decoded<EventRecord> {
+pub fn event(from: &mut PostcardReader<'_>) -> PostcardResult<EventRecord> {
     Ok(EventRecord {
         seq: from.u64()?,
         at_ms: from.u64()?,
@@ -193,7 +193,7 @@ pub fn event(from: &mut Reader<'_>) -> Decoded<EventRecord> {
             2 => EventKind::RotationStopped,
             3 => EventKind::MaterialErased,
             4 => EventKind::DeletionHeld,
-            _ => return Err(Malformed),
+            _ => return Err(MalformedPostcard),
         },
         ring: None,
         by: None,
@@ -201,7 +201,7 @@ pub fn event(from: &mut Reader<'_>) -> Decoded<EventRecord> {
     })
 }
 
-pub fn instance(from: &mut Reader<'_>) -> Decoded<InstanceRecord> {
+pub fn instance(from: &mut PostcardReader<'_>) -> PostcardResult<InstanceRecord> {
     Ok(InstanceRecord {
         id: InstanceId(from.uuid()?),
         name: from.string()?,
@@ -218,15 +218,15 @@ pub fn instance(from: &mut Reader<'_>) -> Decoded<InstanceRecord> {
     })
 }
 
-pub fn counts(from: &mut Reader<'_>) -> Decoded<Counts> {
-    let mut counts = Counts::default();
+pub fn counts(from: &mut PostcardReader<'_>) -> PostcardResult<KeyStateCounts> {
+    let mut counts = KeyStateCounts::default();
     for count in counts.keys.iter_mut().chain(&mut counts.versions) {
         *count = from.u64()?;
     }
     Ok(counts)
 }
 
-pub fn ring(from: &mut Reader<'_>) -> Decoded<RingRecord> {
+pub fn ring(from: &mut PostcardReader<'_>) -> PostcardResult<RingRecord> {
     Ok(RingRecord {
         id: RingId(from.uuid()?),
         instance: InstanceId(from.uuid()?),
@@ -237,7 +237,7 @@ pub fn ring(from: &mut Reader<'_>) -> Decoded<RingRecord> {
     })
 }
 
-pub fn principal(from: &mut Reader<'_>) -> Decoded<PrincipalRecord> {
+pub fn principal(from: &mut PostcardReader<'_>) -> PostcardResult<PrincipalRecord> {
     Ok(PrincipalRecord {
         id: PrincipalId(from.uuid()?),
         name: from.string()?,
@@ -253,7 +253,7 @@ pub fn principal(from: &mut Reader<'_>) -> Decoded<PrincipalRecord> {
     })
 }
 
-pub fn token(from: &mut Reader<'_>) -> Decoded<TokenRecord> {
+pub fn token(from: &mut PostcardReader<'_>) -> PostcardResult<TokenRecord> {
     Ok(TokenRecord {
         id: TokenId(from.uuid()?),
         principal: PrincipalId(from.uuid()?),
@@ -270,13 +270,13 @@ pub fn token(from: &mut Reader<'_>) -> Decoded<TokenRecord> {
     })
 }
 
-pub fn binding(from: &mut Reader<'_>) -> Decoded<BindingRecord> {
+pub fn binding(from: &mut PostcardReader<'_>) -> PostcardResult<BindingRecord> {
     let (id, grant) = (from.uuid()?, grant(from)?);
     Ok(BindingRecord { id, grant, until_ms: from.optional_u64()?, since: None })
 }
 
 /// Decodes an audit record. Its hash is unchanged, so the audit chain continues across the migration.
-pub fn audit(from: &mut Reader<'_>) -> Decoded<AuditRecord> {
+pub fn audit(from: &mut PostcardReader<'_>) -> PostcardResult<AuditRecord> {
     Ok(AuditRecord {
         seq: from.u64()?,
         prev: from.hash()?,

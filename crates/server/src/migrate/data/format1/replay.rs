@@ -11,12 +11,12 @@ use conclave_core::command::Command;
 use conclave_core::digest::StateDigest;
 use conclave_core::entry::{Caller, Entry};
 use conclave_core::ids::{InstanceId, PrincipalId};
-use conclave_core::model::{Counts, EventKind, EventRecord, KeptAudit};
+use conclave_core::model::{AuditRetention, EventKind, EventRecord, KeyStateCounts};
 use conclave_core::records::{MemoryRecords, Record, Records, RecordsRead, Table};
 use conclave_core::request_memory::{self, UsedRequestId};
 use conclave_core::state::{State, StateMut};
 
-use super::requests::RequestMemory;
+use super::requests::Format1IdempotencyTable;
 
 /// The number of key records read per page.
 const PAGE: usize = 1_000;
@@ -27,7 +27,7 @@ const PAGE: usize = 1_000;
 /// old release did, and then raises the level.
 pub fn finish_state(
     records: &mut dyn Records,
-    mut requests: RequestMemory,
+    mut requests: Format1IdempotencyTable,
     commands: &[(u64, Entry)],
 ) -> u64 {
     for (index, entry) in commands {
@@ -37,13 +37,18 @@ pub fn finish_state(
     machine.remembered = index_requests(records, &requests);
     // Retain all existing audit records, or new ones would evict them before the node has copied them to files.
     let first = machine.audit_begins();
-    machine.kept_audit = Some(KeptAudit { first, floor: first });
+    machine.kept_audit = Some(AuditRetention { first, floor: first });
     StateMut(records).put_machine(&machine);
     index_tokens(records, machine.unscaled_ms);
     count_keys(records)
 }
 
-fn replay(records: &mut dyn Records, requests: &mut RequestMemory, index: u64, entry: &Entry) {
+fn replay(
+    records: &mut dyn Records,
+    requests: &mut Format1IdempotencyTable,
+    index: u64,
+    entry: &Entry,
+) {
     let proposal = &entry.proposal;
     let (principal, request) = (proposal.caller.principal(), proposal.request);
     let known = requests.get(principal, request).filter(|_| proposal.caller != Caller::Cluster);
@@ -55,7 +60,7 @@ fn replay(records: &mut dyn Records, requests: &mut RequestMemory, index: u64, e
     let is_new = known.is_none();
     // This digest is discarded; the real one is computed once, from the finished state.
     let mut digest = StateDigest::default();
-    apply(&mut WithScratch { records, scratch: &mut scratch }, &mut digest, index, entry);
+    apply(&mut ScratchOverlayRecords { records, scratch: &mut scratch }, &mut digest, index, entry);
     if matches!(proposal.command, Command::SetVersionEnabled(_)) {
         remove_version_event(records);
     }
@@ -76,7 +81,7 @@ fn remove_version_event(records: &mut dyn Records) {
     }
 }
 
-fn index_requests(records: &mut dyn Records, requests: &RequestMemory) -> u64 {
+fn index_requests(records: &mut dyn Records, requests: &Format1IdempotencyTable) -> u64 {
     requests.write_floor(records, PrincipalId::NOBODY);
     for principal in State(records).principals(None, usize::MAX) {
         requests.write_floor(records, principal.id);
@@ -108,19 +113,19 @@ fn count_keys(records: &mut dyn Records) -> u64 {
         }
     }
     for (instance, count) in protected {
-        let counts = Counts { protected: Some(count), ..State(records).counts(instance) };
+        let counts = KeyStateCounts { protected: Some(count), ..State(records).counts(instance) };
         StateMut(records).put_counts(instance, &counts);
     }
     all
 }
 
 /// A view of the state that redirects the token expiry and idempotency tables to scratch storage for one entry.
-struct WithScratch<'a> {
+struct ScratchOverlayRecords<'a> {
     records: &'a mut dyn Records,
     scratch: &'a mut MemoryRecords,
 }
 
-impl WithScratch<'_> {
+impl ScratchOverlayRecords<'_> {
     fn is_scratch(table: Table) -> bool {
         use Table::{Memories, MemoryEnds, RequestOrder, Requests, TokenEnds};
         matches!(table, Requests | RequestOrder | Memories | MemoryEnds | TokenEnds)
@@ -135,7 +140,7 @@ impl WithScratch<'_> {
     }
 }
 
-impl RecordsRead for WithScratch<'_> {
+impl RecordsRead for ScratchOverlayRecords<'_> {
     fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
         self.reading(table).get(table, key)
     }
@@ -151,7 +156,7 @@ impl RecordsRead for WithScratch<'_> {
     }
 }
 
-impl Records for WithScratch<'_> {
+impl Records for ScratchOverlayRecords<'_> {
     fn put(&mut self, table: Table, key: &[u8], value: Vec<u8>) {
         self.writing(table).put(table, key, value);
     }

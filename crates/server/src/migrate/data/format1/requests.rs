@@ -7,14 +7,14 @@ use std::collections::BTreeMap;
 
 use conclave_core::codec::encode;
 use conclave_core::ids::{PrincipalId, RequestId};
-use conclave_core::limits::REQUEST_MEMORY_MS;
-use conclave_core::model::MemoryRecord;
+use conclave_core::limits::IDEMPOTENCY_RETENTION_MS;
+use conclave_core::model::IdempotencySummary;
 use conclave_core::records::{Records, Table};
 use conclave_core::request_memory::{self, UsedRequestId};
 use conclave_core::state::StateMut;
 use uuid::Uuid;
 
-use super::postcard::{Decoded, Malformed, decode};
+use super::postcard::{MalformedPostcard, PostcardResult, decode};
 
 /// The maximum number of request ids in format 1's idempotency table.
 const CAPACITY: usize = 1_000_000;
@@ -22,18 +22,18 @@ const CAPACITY: usize = 1_000_000;
 const EXPIRED_PER_REQUEST: usize = 8;
 
 #[derive(Default)]
-pub struct RequestMemory {
+pub struct Format1IdempotencyTable {
     /// The log index of the newest request that was evicted from the idempotency table.
     pub floor: u64,
     by_index: BTreeMap<u64, UsedRequestId>,
     indexes: BTreeMap<(PrincipalId, RequestId), u64>,
 }
 
-impl RequestMemory {
+impl Format1IdempotencyTable {
     /// Adds a record of the table `requests`.
-    pub fn load(&mut self, key: &[u8], value: &[u8]) -> Decoded<()> {
-        let (principal, request) = key.split_at_checked(16).ok_or(Malformed)?;
-        let id = |bytes| Uuid::from_slice(bytes).map_err(|_| Malformed);
+    pub fn load(&mut self, key: &[u8], value: &[u8]) -> PostcardResult<()> {
+        let (principal, request) = key.split_at_checked(16).ok_or(MalformedPostcard)?;
+        let id = |bytes| Uuid::from_slice(bytes).map_err(|_| MalformedPostcard);
         let (principal, request) = (PrincipalId(id(principal)?), RequestId(id(request)?));
         let (digest, index, at_ms) = decode(value, |from| {
             let fields = (from.hash()?, from.u64()?, from.u64()?);
@@ -50,7 +50,7 @@ impl RequestMemory {
         for _ in 0..EXPIRED_PER_REQUEST {
             let is_full = self.by_index.len() > CAPACITY;
             let Some(oldest) = self.by_index.first_entry() else { return };
-            if !is_full && new.at_ms < oldest.get().at_ms.saturating_add(REQUEST_MEMORY_MS) {
+            if !is_full && new.at_ms < oldest.get().at_ms.saturating_add(IDEMPOTENCY_RETENTION_MS) {
                 return;
             }
             let oldest = oldest.remove();
@@ -66,7 +66,7 @@ impl RequestMemory {
     /// Writes the cluster-wide eviction index (`floor`) for one principal. Call this before writing its requests.
     pub fn write_floor(&self, records: &mut dyn Records, principal: PrincipalId) {
         if self.floor > 0 {
-            let memory = MemoryRecord { floor: self.floor, ..MemoryRecord::default() };
+            let memory = IdempotencySummary { floor: self.floor, ..IdempotencySummary::default() };
             records.put(Table::Memories, principal.bytes(), encode(&memory));
         }
     }

@@ -7,11 +7,11 @@ use conclave_core::digest::StateDigest;
 use conclave_core::ids::KeyId;
 use conclave_core::records::Table;
 use conclave_core::state::{MACHINE, SEAL};
-use conclave_storage::{KeyType, ReadOnlyDatabase};
+use conclave_storage::{ReadOnlyDatabase, TableKeyType};
 
 use super::entries::{LogId, log_id, skip_membership};
-use super::postcard::{Decoded, Malformed, Reader, decode};
-use super::requests::RequestMemory;
+use super::postcard::{MalformedPostcard, PostcardReader, PostcardResult, decode};
+use super::requests::Format1IdempotencyTable;
 use super::{damaged, records};
 
 const TABLES: usize = 25;
@@ -22,19 +22,20 @@ const OF_KEYS: (&str, [Table; 4]) =
     ("of_keys", [Table::Keys, Table::Versions, Table::Registrations, Table::History]);
 
 /// A callback that receives the table, key and value of each converted record.
-pub type Sink<'a> = &'a mut dyn FnMut(Table, &[u8], Vec<u8>);
+pub type ConvertedRecordSink<'a> = &'a mut dyn FnMut(Table, &[u8], Vec<u8>);
 
 /// The metadata of a format 1 state file: its last applied log entry and its digest.
-pub struct Applied {
+pub struct Format1StateMetadata {
     /// The id of the last applied log entry.
     pub last: Option<LogId>,
     /// The digest of all state records, as [`StateDigest`] prints it.
     digest: String,
 }
 
-pub fn applied(file: &ReadOnlyDatabase) -> io::Result<Applied> {
-    let mut applied = Applied { last: None, digest: StateDigest::default().to_string() };
-    file.scan(APPLIED, KeyType::Text, &mut |name, stored| {
+pub fn applied(file: &ReadOnlyDatabase) -> io::Result<Format1StateMetadata> {
+    let mut applied =
+        Format1StateMetadata { last: None, digest: StateDigest::default().to_string() };
+    file.scan(APPLIED, TableKeyType::Text, &mut |name, stored| {
         let value = ReadOnlyDatabase::value(APPLIED, name, stored)?;
         applied = decode(value, applied_record).map_err(|_| invalid_record(APPLIED))?;
         Ok(())
@@ -42,17 +43,20 @@ pub fn applied(file: &ReadOnlyDatabase) -> io::Result<Applied> {
     Ok(applied)
 }
 
-fn applied_record(from: &mut Reader<'_>) -> Decoded<Applied> {
+fn applied_record(from: &mut PostcardReader<'_>) -> PostcardResult<Format1StateMetadata> {
     let last = from.option(log_id)?;
     let _membership_log_id = from.option(log_id)?;
     skip_membership(from)?;
     let [a, b, c, d] = [from.u64()?, from.u64()?, from.u64()?, from.u64()?];
-    Ok(Applied { last, digest: format!("{d:016x}{c:016x}{b:016x}{a:016x}") })
+    Ok(Format1StateMetadata { last, digest: format!("{d:016x}{c:016x}{b:016x}{a:016x}") })
 }
 
 /// Converts every record into `sink` and verifies the state digest. The idempotency table is returned instead.
-pub fn read(file: &ReadOnlyDatabase, sink: Sink<'_>) -> io::Result<RequestMemory> {
-    let (mut digest, mut requests) = (StateDigest::default(), RequestMemory::default());
+pub fn read(
+    file: &ReadOnlyDatabase,
+    sink: ConvertedRecordSink<'_>,
+) -> io::Result<Format1IdempotencyTable> {
+    let (mut digest, mut requests) = (StateDigest::default(), Format1IdempotencyTable::default());
     let mut visit = |table: Table, key: &[u8], stored: &[u8]| {
         let value = ReadOnlyDatabase::value(table.name(), key, stored)?;
         digest.add(table, key, value);
@@ -63,9 +67,9 @@ pub fn read(file: &ReadOnlyDatabase, sink: Sink<'_>) -> io::Result<RequestMemory
         Ok(())
     };
     for table in Table::ALL.into_iter().take(TABLES).filter(|table| !OF_KEYS.1.contains(table)) {
-        file.scan(table.name(), KeyType::Bytes, &mut |key, stored| visit(table, key, stored))?;
+        file.scan(table.name(), TableKeyType::Bytes, &mut |key, stored| visit(table, key, stored))?;
     }
-    file.scan(OF_KEYS.0, KeyType::Bytes, &mut |file_key, stored| {
+    file.scan(OF_KEYS.0, TableKeyType::Bytes, &mut |file_key, stored| {
         let (table, key) = split(file_key).ok_or_else(|| invalid_record(OF_KEYS.0))?;
         visit(table, &key, stored)
     })?;
@@ -87,8 +91,8 @@ fn convert(
     table: Table,
     key: &[u8],
     value: &[u8],
-    requests: &mut RequestMemory,
-) -> Decoded<Option<Vec<u8>>> {
+    requests: &mut Format1IdempotencyTable,
+) -> PostcardResult<Option<Vec<u8>>> {
     Ok(Some(match table {
         Table::Meta if key == SEAL => encode(&decode(value, records::seal)?),
         Table::Meta if key == MACHINE => {
@@ -119,7 +123,7 @@ fn convert(
         Table::Requests => return requests.load(key, value).map(|()| None),
         // This table is an index of `Requests`, and is rebuilt later.
         Table::RequestOrder => return Ok(None),
-        _ => return Err(Malformed),
+        _ => return Err(MalformedPostcard),
     }))
 }
 

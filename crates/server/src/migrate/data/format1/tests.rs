@@ -5,14 +5,14 @@ mod archive;
 
 use conclave_core::entry::Entry;
 use conclave_core::ids::RequestId;
-use conclave_core::limits::{AUDIT_RECORDS, DEAD_TOKEN_MS, REQUEST_MEMORY_MS};
+use conclave_core::limits::{AUDIT_RECORDS, DEAD_TOKEN_MS, IDEMPOTENCY_RETENTION_MS};
 use conclave_core::records::{MemoryRecords, RecordsRead};
 use conclave_core::state::{State, StateMut};
 use redb::{Database, ReadableTable, TableDefinition};
 use tempfile::TempDir;
 use uuid::Uuid;
 
-use super::requests::RequestMemory;
+use super::requests::Format1IdempotencyTable;
 use super::*;
 
 const FIXTURES: &str =
@@ -28,22 +28,22 @@ fn unpack(fixture: &str) -> (TempDir, PathBuf) {
 
 fn converted(data: &Path) -> MemoryRecords {
     let mut records = MemoryRecords::default();
-    OldDirectory::open(data, false).unwrap().convert_state(&mut records).unwrap();
+    Format1Directory::open(data, false).unwrap().convert_state(&mut records).unwrap();
     records
 }
 
 fn whole_log(data: &Path) -> Vec<(u64, Entry)> {
-    Log::read(&open_database(&data.join(LOG_FILE)).unwrap(), None).unwrap().commands
+    Format1LogTail::read(&open_database(&data.join(LOG_FILE)).unwrap(), None).unwrap().commands
 }
 
 fn replayed(commands: &[(u64, Entry)]) -> MemoryRecords {
     let mut records = MemoryRecords::default();
-    replay::finish_state(&mut records, RequestMemory::default(), commands);
+    replay::finish_state(&mut records, Format1IdempotencyTable::default(), commands);
     records
 }
 
 fn refusal(data: &Path) -> String {
-    OldDirectory::open(data, false).err().expect("the directory is refused").message
+    Format1Directory::open(data, false).err().expect("the directory is refused").message
 }
 
 /// The old release applied the same log, so this cross-checks the two state machines and all decoders.
@@ -89,7 +89,7 @@ fn a_repeated_request_runs_again_only_after_format_1_has_forgotten_it() {
 
     // A day later, other callers' requests (refused here) evict that request id, removing up to eight ids each.
     for number in index + 3..2 * index {
-        let (number, mut other) = disable(number, number.into(), REQUEST_MEMORY_MS);
+        let (number, mut other) = disable(number, number.into(), IDEMPOTENCY_RETENTION_MS);
         other.proposal.caller = conclave_core::entry::Caller::Custodian;
         log.push((number, other));
     }
@@ -123,8 +123,9 @@ fn a_full_audit_table_loses_no_record_to_the_migration() {
     let mut machine = State(&records).machine();
     (machine.next_audit, machine.kept_audit) = (AUDIT_RECORDS, None);
     StateMut(&mut records).put_machine(&machine);
-    replay::finish_state(&mut records, RequestMemory::default(), &[]);
-    let anew = conclave_core::anew::Anew { action: "MigrateData", index: 1, lineage: [0; 16] };
+    replay::finish_state(&mut records, Format1IdempotencyTable::default(), &[]);
+    let anew =
+        conclave_core::anew::ForcedNewCluster { action: "MigrateData", index: 1, lineage: [0; 16] };
     anew.finish(&mut records, &mut Default::default());
     assert_eq!(State(&records).audit(0, 1)[0].seq, 0);
 }
@@ -157,9 +158,9 @@ fn a_missing_or_changed_record_is_refused() {
 fn a_log_with_missing_entries_is_refused() {
     const ENTRIES: TableDefinition<u64, &[u8]> = TableDefinition::new("entries");
     let without =
-        |fixture: &str, removed: &dyn Fn(&OldDirectory) -> std::ops::RangeInclusive<u64>| {
+        |fixture: &str, removed: &dyn Fn(&Format1Directory) -> std::ops::RangeInclusive<u64>| {
             let (_folder, data) = unpack(fixture);
-            let removed = removed(&OldDirectory::open(&data, false).unwrap());
+            let removed = removed(&Format1Directory::open(&data, false).unwrap());
             edit(&data.join(LOG_FILE), &|log| {
                 let mut entries = log.open_table(ENTRIES).unwrap();
                 removed.clone().for_each(|index| drop(entries.remove(index).unwrap()));
@@ -170,7 +171,8 @@ fn a_log_with_missing_entries_is_refused() {
     assert!(found.ends_with("entry 7 is missing"), "{found}");
     let found = without("clean", &|old| 7..=old.log.last.index);
     assert!(found.ends_with("the log lacks the last entry that the state has applied"), "{found}");
-    let tail = |old: &OldDirectory| old.log.last.index + 1 - old.log.unapplied..=old.log.last.index;
+    let tail =
+        |old: &Format1Directory| old.log.last.index + 1 - old.log.unapplied..=old.log.last.index;
     let found = without("killed", &tail);
     assert!(found.ends_with("which was committed"), "{found}");
 }
