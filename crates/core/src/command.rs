@@ -90,15 +90,94 @@ use crate::roles::Action;
 use crate::rules::{CommandRules, CommandTarget, RequiredCaller};
 pub use crate::wrapped::{WrappedMaterial, WrappedWrappingKey};
 pub use conclave_formats::Algorithm;
+pub use accept_approvers::*;
+pub use accept_time::*;
+pub use add_credential::*;
+pub use add_issuer::*;
+pub use add_member::*;
+pub use add_subscription::*;
+pub use admit_member::*;
+pub use advance_renewal::*;
+pub use anchor_audit::*;
+pub use approve::*;
+pub use bind_role::*;
+pub use cancel_deletion::*;
+pub use change_member::*;
+pub use close_instance::*;
+pub use complete_recovery::*;
+pub use complete_unseal::*;
+pub use confirm_restore::*;
+pub use count_uses::*;
+pub use create_import_params::*;
+pub use create_instance::*;
+pub use create_key::*;
+pub use create_principal::*;
+pub use create_ring::*;
+pub use create_token::*;
+pub use delete_instance::*;
+pub use delete_key::*;
+pub use delete_now::*;
+pub use delete_ring::*;
+pub use disable_key::*;
+pub use disable_principal::*;
+pub use enable_key::*;
+pub use end_renewal::*;
+pub use initialize_seal::*;
+pub use invite_member::*;
+pub use note_backup::*;
+pub use note_deliveries::*;
+pub use prove_share::*;
+pub use purge_key::*;
+pub use raise_feature_level::*;
+pub use readmit_member::*;
+pub use record_share::*;
+pub use register_resource::*;
+pub use reject_approval::*;
+pub use remove_issuer::*;
+pub use remove_subscription::*;
+pub use renew_token::*;
+pub use reopen_instance::*;
+pub use reserve_uses::*;
+pub use restore_key::*;
+pub use revoke_certificate::*;
+pub use revoke_credential::*;
+pub use revoke_token::*;
+pub use rotate_at_limit::*;
+pub use rotate_key::*;
+pub use schedule_backups::*;
+pub use scheduled_rotation::*;
+pub use seal::*;
+pub use set_alias::*;
+pub use set_approval_policy::*;
+pub use set_deletion_floor::*;
+pub use set_group_member::*;
+pub use set_instance_policy::*;
+pub use set_key_policy::*;
+pub use set_mail::*;
+pub use set_quota::*;
+pub use set_version_enabled::*;
+pub use settle_member::*;
+pub use settle_time::*;
+pub use sign_in::*;
+pub use sign_out::*;
+pub use stage_renewal::*;
+pub use start_renewal::*;
+pub use stop_recovery::*;
+pub use take_import_params::*;
+pub use tell_alarms::*;
+pub use tick::*;
+pub use unbind_role::*;
+pub use unregister_resource::*;
+pub use update_key::*;
+pub use use_key::*;
+pub use withdraw_approval::*;
 use minicbor::{Decode, Encode};
 use std::fmt;
 
 /// Defines the commands, each with its number in the log. Numbers are never reused. `since` is the feature level that
 /// introduced a command, and defaults to 1.
 macro_rules! commands {
-    ($($number:tt = $file:ident::$name:ident $(since $level:literal)?,)*) => {
-        $(pub use $file::*;)*
-
+    ($($number:tt = $name:ident $(since $level:literal)?,)*) => {
         /// A command that changes replicated state.
         #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
         #[allow(missing_docs, reason = "each is described where it is defined")]
@@ -125,87 +204,87 @@ macro_rules! commands {
 }
 
 commands! {
-    0 = initialize_seal::InitializeSeal,
-    1 = record_share::RecordShare,
-    2 = complete_unseal::CompleteUnseal,
-    3 = seal::Seal,
-    4 = create_key::CreateKey,
-    5 = rotate_key::RotateKey,
-    6 = enable_key::EnableKey,
-    7 = disable_key::DisableKey,
-    8 = update_key::UpdateKey,
-    9 = create_principal::CreatePrincipal,
-    10 = disable_principal::DisablePrincipal,
-    11 = set_group_member::SetGroupMember,
-    12 = create_token::CreateToken,
-    13 = revoke_token::RevokeToken,
-    14 = bind_role::BindRole,
-    15 = unbind_role::UnbindRole,
-    16 = tick::Tick,
-    17 = scheduled_rotation::ScheduledRotation,
-    18 = set_version_enabled::SetVersionEnabled,
-    19 = delete_key::DeleteKey,
-    20 = cancel_deletion::CancelDeletion,
-    21 = delete_now::DeleteNow,
-    22 = restore_key::RestoreKey,
-    23 = purge_key::PurgeKey,
-    24 = set_alias::SetAlias,
-    25 = set_key_policy::SetKeyPolicy,
-    26 = register_resource::RegisterResource,
-    27 = unregister_resource::UnregisterResource,
-    28 = create_instance::CreateInstance,
-    29 = set_instance_policy::SetInstancePolicy,
-    30 = delete_instance::DeleteInstance,
-    31 = set_deletion_floor::SetDeletionFloor,
-    32 = create_ring::CreateRing,
-    33 = delete_ring::DeleteRing,
-    34 = raise_feature_level::RaiseFeatureLevel,
-    35 = set_approval_policy::SetApprovalPolicy since 2,
-    36 = approve::Approve since 2,
-    37 = reject_approval::RejectApproval since 2,
-    38 = withdraw_approval::WithdrawApproval since 2,
-    39 = add_credential::AddCredential since 2,
-    40 = revoke_credential::RevokeCredential since 2,
-    41 = renew_token::RenewToken since 2,
-    42 = add_issuer::AddIssuer since 2,
-    43 = remove_issuer::RemoveIssuer since 2,
-    44 = close_instance::CloseInstance since 2,
-    45 = reopen_instance::ReopenInstance since 2,
-    46 = use_key::UseKey since 2,
-    47 = add_member::AddMember since 2,
-    48 = settle_member::SettleMember since 2,
-    49 = invite_member::InviteMember since 2,
-    50 = admit_member::AdmitMember since 2,
-    51 = change_member::ChangeMember since 2,
-    52 = revoke_certificate::RevokeCertificate since 2,
-    53 = readmit_member::ReadmitMember since 2,
-    54 = accept_time::AcceptTime since 3,
-    55 = settle_time::SettleTime since 3,
-    56 = create_import_params::CreateImportParams since 5,
-    57 = take_import_params::TakeImportParams since 5,
-    58 = schedule_backups::ScheduleBackups since 6,
-    59 = set_quota::SetQuota since 6,
-    60 = anchor_audit::AnchorAudit since 7,
-    61 = count_uses::CountUses since 8,
-    62 = set_mail::SetMail since 8,
-    63 = add_subscription::AddSubscription since 8,
-    64 = remove_subscription::RemoveSubscription since 8,
-    65 = note_deliveries::NoteDeliveries since 8,
-    66 = tell_alarms::TellAlarms since 8,
-    67 = sign_in::SignIn since 9,
-    68 = sign_out::SignOut since 9,
-    69 = prove_share::ProveShare since 10,
-    70 = start_renewal::StartRenewal since 11,
-    71 = stage_renewal::StageRenewal since 11,
-    72 = end_renewal::EndRenewal since 11,
-    73 = advance_renewal::AdvanceRenewal since 11,
-    74 = stop_recovery::StopRecovery since 11,
-    75 = complete_recovery::CompleteRecovery since 11,
-    76 = reserve_uses::ReserveUses since 11,
-    77 = rotate_at_limit::RotateAtLimit since 11,
-    78 = accept_approvers::AcceptApprovers since 12,
-    79 = confirm_restore::ConfirmRestore since 12,
-    80 = note_backup::NoteBackup since 12,
+    0 = InitializeSeal,
+    1 = RecordShare,
+    2 = CompleteUnseal,
+    3 = Seal,
+    4 = CreateKey,
+    5 = RotateKey,
+    6 = EnableKey,
+    7 = DisableKey,
+    8 = UpdateKey,
+    9 = CreatePrincipal,
+    10 = DisablePrincipal,
+    11 = SetGroupMember,
+    12 = CreateToken,
+    13 = RevokeToken,
+    14 = BindRole,
+    15 = UnbindRole,
+    16 = Tick,
+    17 = ScheduledRotation,
+    18 = SetVersionEnabled,
+    19 = DeleteKey,
+    20 = CancelDeletion,
+    21 = DeleteNow,
+    22 = RestoreKey,
+    23 = PurgeKey,
+    24 = SetAlias,
+    25 = SetKeyPolicy,
+    26 = RegisterResource,
+    27 = UnregisterResource,
+    28 = CreateInstance,
+    29 = SetInstancePolicy,
+    30 = DeleteInstance,
+    31 = SetDeletionFloor,
+    32 = CreateRing,
+    33 = DeleteRing,
+    34 = RaiseFeatureLevel,
+    35 = SetApprovalPolicy since 2,
+    36 = Approve since 2,
+    37 = RejectApproval since 2,
+    38 = WithdrawApproval since 2,
+    39 = AddCredential since 2,
+    40 = RevokeCredential since 2,
+    41 = RenewToken since 2,
+    42 = AddIssuer since 2,
+    43 = RemoveIssuer since 2,
+    44 = CloseInstance since 2,
+    45 = ReopenInstance since 2,
+    46 = UseKey since 2,
+    47 = AddMember since 2,
+    48 = SettleMember since 2,
+    49 = InviteMember since 2,
+    50 = AdmitMember since 2,
+    51 = ChangeMember since 2,
+    52 = RevokeCertificate since 2,
+    53 = ReadmitMember since 2,
+    54 = AcceptTime since 3,
+    55 = SettleTime since 3,
+    56 = CreateImportParams since 5,
+    57 = TakeImportParams since 5,
+    58 = ScheduleBackups since 6,
+    59 = SetQuota since 6,
+    60 = AnchorAudit since 7,
+    61 = CountUses since 8,
+    62 = SetMail since 8,
+    63 = AddSubscription since 8,
+    64 = RemoveSubscription since 8,
+    65 = NoteDeliveries since 8,
+    66 = TellAlarms since 8,
+    67 = SignIn since 9,
+    68 = SignOut since 9,
+    69 = ProveShare since 10,
+    70 = StartRenewal since 11,
+    71 = StageRenewal since 11,
+    72 = EndRenewal since 11,
+    73 = AdvanceRenewal since 11,
+    74 = StopRecovery since 11,
+    75 = CompleteRecovery since 11,
+    76 = ReserveUses since 11,
+    77 = RotateAtLimit since 11,
+    78 = AcceptApprovers since 12,
+    79 = ConfirmRestore since 12,
+    80 = NoteBackup since 12,
 }
 
 impl Encodable for Command {}
